@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 // MaxRegionWords bounds the bitmaps of one DiskChanges: with regions of 4 MiB they cover 120 TiB.
 const MaxRegionWords = 500_000
 
-// BaseID names a content of all of a guest's disks that both hosts have held (see replica/changes); zero: none.
+// BaseID names a content of all of a guest's disks that both hosts have held (see replica/writeintent); zero: none.
 type BaseID [16]byte
 
 // IsZero reports that it names nothing.
@@ -29,7 +29,7 @@ func (b BaseID) IsZero() bool { return b == BaseID{} }
 // From the primary: once the replica's disks are as of the end of Epoch, it may begin its record anew with this base.
 type DiskBase struct {
 	Base  BaseID
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 }
 
 // PartialBase is a DiskBase from the primary during a sync, which can resume from it. The replica's new record keeps the
@@ -117,7 +117,7 @@ func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 func parseBaseMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	if k == kindDiskBase {
-		m := &DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}
+		m := &DiskBase{Base: BaseID(c.digest()), Epoch: raftstate.Epoch(c.u64())}
 		return m, c.end("base of disks")
 	}
 	if k == kindDigestFlow {
@@ -125,7 +125,7 @@ func parseBaseMessage(k frameKind, p []byte) (Message, error) {
 		return m, c.end("digest flow")
 	}
 	if k == kindPartialBase {
-		m := &PartialBase{DiskBase: DiskBase{Base: BaseID(c.digest()), Epoch: pact.Epoch(c.u64())}}
+		m := &PartialBase{DiskBase: DiskBase{Base: BaseID(c.digest()), Epoch: raftstate.Epoch(c.u64())}}
 		for range c.u8() {
 			m.Synced = append(m.Synced, int64(c.u64()))
 		}

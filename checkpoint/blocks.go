@@ -6,7 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // one. It is answered with a BlocksCopy.
 type BlocksWanted struct {
 	Read   uint64 // names the question in its answer
-	Epoch  pact.Epoch
+	Epoch  raftstate.Epoch
 	Disk   uint8
 	Offset int64
 	Bytes  int // at most MaxBlockBytes
@@ -31,7 +31,7 @@ type BlocksWanted struct {
 // BlocksCopy is a range of the replica's disk as of an epoch, the newest that it had when the question came.
 type BlocksCopy struct {
 	Read  uint64
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 	Data  []byte // none: the replica can't help
 }
 
@@ -56,7 +56,7 @@ func SumBlocks(offset int64, data []byte) BlockSum {
 // BlockSums says what ranges of a disk hold as of an epoch, so that a replica whose disk has silently changed notices. It
 // follows that epoch, before the next one.
 type BlockSums struct {
-	Epoch  pact.Epoch
+	Epoch  raftstate.Epoch
 	Disk   uint8
 	Ranges []BlockSum
 }
@@ -158,7 +158,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	switch k {
 	case kindBlocksWanted:
-		m := &BlocksWanted{Read: c.u64(), Epoch: pact.Epoch(c.u64()), Disk: c.u8(), Offset: int64(c.u64())}
+		m := &BlocksWanted{Read: c.u64(), Epoch: raftstate.Epoch(c.u64()), Disk: c.u8(), Offset: int64(c.u64())}
 		n := c.u32()
 		if n > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: %d bytes of a disk are wanted, at most %d", ErrLimit, n, MaxBlockBytes)
@@ -169,7 +169,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 		m.Bytes = int(n)
 		return m, c.end("request for a range of a disk")
 	case kindBlocksCopy:
-		m := &BlocksCopy{Read: c.u64(), Epoch: pact.Epoch(c.u64())}
+		m := &BlocksCopy{Read: c.u64(), Epoch: raftstate.Epoch(c.u64())}
 		n, sum := c.u32(), c.u64()
 		if n > MaxBlockBytes {
 			return nil, fmt.Errorf("%w: a copy of %d bytes of a disk, at most %d", ErrLimit, n, MaxBlockBytes)
@@ -180,7 +180,7 @@ func parseBlockMessage(k frameKind, p []byte) (Message, error) {
 		}
 		return m, c.end("copy of a range of a disk")
 	case kindBlockSums:
-		m := &BlockSums{Epoch: pact.Epoch(c.u64()), Disk: c.u8()}
+		m := &BlockSums{Epoch: raftstate.Epoch(c.u64()), Disk: c.u8()}
 		n := int(c.u16())
 		if err := checkRanges(n); err != nil && !c.short {
 			return nil, err

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // BenchmarkEncode sends 1,000 hot pages of which each epoch changes some bytes, and reports the bytes
@@ -35,7 +35,7 @@ func BenchmarkEncode(b *testing.B) {
 			encode()
 			b.SetBytes(pages * PageSize)
 			var wire uint64
-			n := pact.Epoch(0)
+			n := raftstate.Epoch(0)
 			for b.Loop() {
 				b.StopTimer()
 				for p := range pages {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // The payload of a large frame that the guest sends is also in its socket buffers or page cache, which the replica has. Such a frame
@@ -82,7 +82,7 @@ func (r *Reader) held(c *cursor) error {
 		return err
 	}
 	for c = (&cursor{b: bytes.Clone(body)}); len(c.b) > 0 && !c.short; {
-		f, length := Frame{Epoch: pact.Epoch(c.u64()), NIC: c.u8()}, c.u32()
+		f, length := Frame{Epoch: raftstate.Epoch(c.u64()), NIC: c.u8()}, c.u32()
 		n := int(length &^ frameOfPieces)
 		if r.frameBytes += int64(frameNumberBytes + 4 + n); n > MaxFrameBytes || r.frameBytes > r.limits.OutputBytes {
 			return fmt.Errorf("%w: an Ethernet frame of %d bytes, or more than %d bytes of frames in one epoch", ErrLimit, n, r.limits.OutputBytes)

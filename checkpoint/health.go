@@ -17,7 +17,7 @@ type Health struct {
 	Report   HealthReport
 }
 
-// HealthReport is the wire form of vitals.Report.
+// HealthReport is the wire form of degradation.Report.
 type HealthReport struct {
 	CPU, Storage, Busy uint8
 	Stalled, Avoid     bool

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // The kinds of lockstep. A primary sends the first only to a replica of which its daemon knows that it can run, and a replica the others only in answer to
@@ -18,7 +18,7 @@ const (
 
 // Run comes right before an epoch, and asks the replica to run the guest from there, until the next epoch.
 type Run struct {
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 	Age   time.Duration // since the epoch was captured: the guest's clocks are that much further by now
 }
 
@@ -27,7 +27,7 @@ type Said struct{ Frames []Frame }
 
 // Halted says that the run from a common state says nothing more, and that the next epoch should come at once.
 type Halted struct {
-	Common pact.Epoch
+	Common raftstate.Epoch
 	// Failed says that the cause lies with the replica's host: the next run would hardly do better.
 	Failed bool
 	Why    string
@@ -57,7 +57,7 @@ func parseLockstepMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	switch k {
 	case kindRun:
-		m := &Run{Epoch: pact.Epoch(c.u64()), Age: time.Duration(c.u64())}
+		m := &Run{Epoch: raftstate.Epoch(c.u64()), Age: time.Duration(c.u64())}
 		if m.Age < 0 || m.Age > maxAge {
 			return nil, fmt.Errorf("%w: epoch %d is said to be %v old", ErrCorrupt, m.Epoch, m.Age)
 		}
@@ -66,6 +66,6 @@ func parseLockstepMessage(k frameKind, p []byte) (Message, error) {
 		frames, err := parseFrames(nil, p)
 		return &Said{Frames: frames}, err
 	}
-	m := &Halted{Common: pact.Epoch(c.u64()), Failed: c.u8() != 0, Why: c.str()}
+	m := &Halted{Common: raftstate.Epoch(c.u64()), Failed: c.u8() != 0, Why: c.str()}
 	return m, c.end("halted")
 }

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/memfault"
+	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
 // Lose says that a page of the image is of no use: it can't be read, or does not hold what it should. Deltas to it are

@@ -6,7 +6,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -19,14 +19,14 @@ const (
 // PagesWanted asks the replica for its copies of pages that the primary can't read any more, as of an epoch
 // or a later one. It is answered with a PageCopy for each.
 type PagesWanted struct {
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 	Pages []uint32 // page indexes, strictly ascending
 }
 
 // PageCopy is a page as of an epoch, the newest that the replica holds.
 type PageCopy struct {
 	Page  uint32
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 	Data  []byte // PageSize bytes; none: the replica can't help
 }
 
@@ -40,7 +40,7 @@ type PagesLost struct {
 // PageSums says what pages hold as of an epoch, so that a replica whose image has silently changed notices. It
 // follows right after that epoch.
 type PageSums struct {
-	Epoch pact.Epoch
+	Epoch raftstate.Epoch
 	Pages []uint32 // strictly ascending
 	Sums  []uint64 // XXH3-64 of each
 }
@@ -103,13 +103,13 @@ func parsePageMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	switch k {
 	case kindPagesWanted:
-		m := &PagesWanted{Epoch: pact.Epoch(c.u64())}
+		m := &PagesWanted{Epoch: raftstate.Epoch(c.u64())}
 		if err := c.indexes(&m.Pages, MaxPagesPerMessage); err != nil {
 			return nil, err
 		}
 		return m, c.end("request for pages")
 	case kindPageCopy:
-		m := &PageCopy{Page: c.u32(), Epoch: pact.Epoch(c.u64())}
+		m := &PageCopy{Page: c.u32(), Epoch: raftstate.Epoch(c.u64())}
 		if c.u8() != 0 {
 			sum := c.u64()
 			m.Data = append([]byte(nil), c.bytes(PageSize)...)
@@ -125,7 +125,7 @@ func parsePageMessage(k frameKind, p []byte) (Message, error) {
 		}
 		return m, c.end("list of lost pages")
 	case kindPageSums:
-		m := &PageSums{Epoch: pact.Epoch(c.u64())}
+		m := &PageSums{Epoch: raftstate.Epoch(c.u64())}
 		if err := c.indexes(&m.Pages, MaxPageSums); err != nil {
 			return nil, err
 		}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/pollux-ha/pollux/internal/base/memfault"
+	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
 // patchBatch is one frame of patches on the replica.

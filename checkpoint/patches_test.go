@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // patchPair is a stream whose replica has received all pages once.
@@ -22,7 +22,7 @@ type patchPair struct {
 	enc            *Encoder
 	w              *Writer
 	r              *Reader
-	number         pact.Epoch
+	number         raftstate.Epoch
 	stats          Stats
 }
 
@@ -200,7 +200,7 @@ func TestDiskWritesComeFromPatchedPages(t *testing.T) {
 // A PostgreSQL connection dirties about 155 pages for each request.
 func TestTheCacheHoldsAHundredConnections(t *testing.T) {
 	for memory, fits := range map[uint64]bool{256 << 20: false, 512 << 20: true} {
-		p := newPatchPair(t, 100*155, link.SizesFor(&pact.Spec{MemoryBytes: memory}, 0).Cache)
+		p := newPatchPair(t, 100*155, ipc.SizesFor(&raftstate.Spec{MemoryBytes: memory}, 0).Cache)
 		first := p.stats
 		if p.deliver(p.capture()); first.Missed != 0 || p.stats.Missed != p.stats.Raw || (p.stats.Raw == 0) != fits {
 			t.Errorf("%d MiB: first %+v, then %+v", memory>>20, first, p.stats)

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // kindProbe is numbered apart from the kinds that iota counts.
@@ -16,8 +16,8 @@ const FullProbe = 16 << 10
 // Probe begins a connection that never becomes a stream: it tells both ends that a link between them works, and
 // that the primary lives. Each is answered with the same.
 type Probe struct {
-	Primary  pact.Party
-	Replica  pact.Party
+	Primary  raftstate.Party
+	Replica  raftstate.Party
 	Sequence uint64
 	Fill     int // bytes of zeros that travel with it, at most FullProbe
 }

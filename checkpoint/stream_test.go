@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // image is a memory image of some pages.
@@ -33,7 +33,7 @@ func gather(m image, pages []uint32) []byte {
 type guest struct {
 	rnd   *rand.Rand
 	image image
-	epoch pact.Epoch
+	epoch raftstate.Epoch
 	state []byte
 }
 
@@ -175,7 +175,7 @@ func sameFrames(a, b []Frame) bool {
 }
 
 func TestMessages(t *testing.T) {
-	a, b := pact.Party{Host: "a", Incarnation: 1 << 63}, pact.Party{Host: "b", Incarnation: 7}
+	a, b := raftstate.Party{Host: "a", Incarnation: 1 << 63}, raftstate.Party{Host: "b", Incarnation: 7}
 	messages := []Message{
 		&Hello{Version: 1, Guest: "ledger", Term: 9, Primary: a, Replica: b, Stream: 77, RAMPages: 65536, DiskSizes: []uint64{1 << 30, 512}, Resume: true, Boot: BootDigest([]byte("kernel"), nil)},
 		&Welcome{Version: 1, Stream: 77, Party: b, LastEpoch: 4, LastDigest: Digest{1, 2}, Lacking: true, Refused: "term 3 is over"},
@@ -338,7 +338,7 @@ func TestChain(t *testing.T) {
 	for name, tc := range map[string]struct {
 		previous Digest
 		epochs   []*Epoch
-		last     pact.Epoch
+		last     raftstate.Epoch
 	}{
 		"a gap":                 {ds[0], []*Epoch{e3}, 1},
 		"an epoch again":        {ds[0], []*Epoch{e1}, 1},
@@ -363,7 +363,7 @@ func TestDivergedImageIsNoticed(t *testing.T) {
 	page := bytes.Repeat([]byte{7}, PageSize)
 	var wire bytes.Buffer
 	enc, w, r := NewEncoder(EncoderConfig{4}), NewWriter(&wire), NewReader(&wire, image, DefaultLimits())
-	for n := range pact.Epoch(2) {
+	for n := range raftstate.Epoch(2) {
 		page[100]++
 		if _, err := enc.Encode(w, &Epoch{Number: n + 1, Pages: []uint32{2}, Data: page, State: []byte{}}); err != nil {
 			t.Fatal(err)
@@ -518,7 +518,7 @@ func short(t testing.TB) []byte {
 	var wire bytes.Buffer
 	enc, w := NewEncoder(EncoderConfig{4}), NewWriter(&wire)
 	page := bytes.Repeat([]byte{1}, PageSize)
-	for n := range pact.Epoch(2) {
+	for n := range raftstate.Epoch(2) {
 		page[8] = byte(n)
 		_, err := enc.Encode(w, &Epoch{Number: n, Pages: []uint32{1, 2}, Data: append(bytes.Clone(page), make([]byte, PageSize)...),
 			Background: []Page{{3, make([]byte, PageSize)}}, State: make([]byte, 64),
@@ -559,7 +559,7 @@ func FuzzParts(f *testing.F) {
 		&BlocksWanted{Epoch: 7, Offset: 512, Bytes: 4096}, &BlocksCopy{Epoch: 8, Data: make([]byte, 512)},
 		&BlockSums{Epoch: 9, Ranges: []BlockSum{SumBlocks(0, []byte{1})}}, &BlocksLost{Ranges: []BlockRange{{4096, 512}}},
 		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
-		&Probe{Primary: pact.Party{Host: "a", Incarnation: 1}, Replica: pact.Party{Host: "b", Incarnation: 2}, Fill: 30},
+		&Probe{Primary: raftstate.Party{Host: "a", Incarnation: 1}, Replica: raftstate.Party{Host: "b", Incarnation: 2}, Fill: 30},
 		&Lane{Stream: 1, Index: 2}, &LanesLost{Reason: "why"},
 		&Ahead{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
 	} {

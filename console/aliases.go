@@ -1,26 +1,26 @@
 package console
 
 import (
-	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/access"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/events/review"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/activity"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/cluster/judge/images"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/judge/review"
-	"github.com/pollux-ha/pollux/cluster/judge/site"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/display"
 )
 
@@ -35,7 +35,7 @@ type (
 	AuditFilter = audit.Filter
 	AuditKind   = audit.Kind
 
-	Role = access.Role
+	Role = auth.Role
 
 	AlarmAcknowledgement = alarms.Acknowledgement
 	AlarmEffect          = alarms.Effect
@@ -58,19 +58,19 @@ type (
 	UnownedVolumes    = hostinfo.UnownedVolumes
 	Volume            = hostinfo.Volume
 
-	TaskLane  = activity.Lane
-	TaskState = activity.State
-	TaskStop  = activity.Stop
+	TaskLane  = tasks.Lane
+	TaskState = tasks.State
+	TaskStop  = tasks.Stop
 
 	BackupCalendar = backupplan.Calendar
 	BackupFailure  = backupplan.Failure
 	BackupRecord   = backupplan.Backup
 	RunningBackup  = backupplan.Running
 
-	AvailabilityCause   = coverage.Cause
-	AvailabilityDispute = coverage.Dispute
-	AvailabilityMark    = coverage.Mark
-	AvailabilitySpan    = coverage.Span
+	AvailabilityCause   = availability.Cause
+	AvailabilityDispute = availability.Dispute
+	AvailabilityMark    = availability.Mark
+	AvailabilitySpan    = availability.Span
 
 	DrillPlan   = drill.Plan
 	DrillRecord = drill.Record
@@ -117,75 +117,75 @@ type (
 	SiteCopy          = site.Copy
 	SiteFailoverGuest = site.Taken
 
-	DiskFault            = link.DiskFault
-	DrillComparison      = link.Comparison
-	GuestAddress         = link.Address
-	HotplugStatus        = link.Plugging
-	LinkFault            = link.LinkFault
-	PreseedStatus        = link.Ahead
-	ProcessBackup        = link.Backup
-	ProcessBackupOutcome = link.BackupOutcome
-	ProcessBalloon       = link.Balloon
-	ProcessDiskDamage    = link.DiskDamage
-	ProcessDiskHealth    = link.DiskHealth
-	ProcessDump          = link.Dump
-	ProcessExport        = link.Export
-	ProcessFact          = link.Fact
-	ProcessFault         = link.ProcessFault
-	ProcessFreeze        = link.Freeze
-	ProcessFullBackup    = link.FullBackup
-	ProcessHistogram     = link.Histogram
-	ProcessLockstep      = link.Lockstep
-	ProcessMemory        = link.Memory
-	ProcessRole          = link.Role
-	ProcessSandboxGap    = link.SandboxGap
-	ProcessSecondCopy    = link.SecondCopy
-	ProcessStatus        = link.Status
-	ProcessSwitchFrames  = link.SwitchFrames
-	ProcessSync          = link.Sync
-	ProcessTraffic       = link.Traffic
-	ReplicationLink      = link.Link
-	SentPages            = link.Sent
-	Timestamp            = link.Moment
-	TimingSummary        = link.Summary
+	DiskFault            = ipc.DiskFault
+	DrillComparison      = ipc.Comparison
+	GuestAddress         = ipc.Address
+	HotplugStatus        = ipc.Plugging
+	LinkFault            = ipc.LinkFault
+	PreseedStatus        = ipc.Ahead
+	ProcessBackup        = ipc.Backup
+	ProcessBackupOutcome = ipc.BackupOutcome
+	ProcessBalloon       = ipc.Balloon
+	ProcessDiskDamage    = ipc.DiskDamage
+	ProcessDiskHealth    = ipc.DiskHealth
+	ProcessDump          = ipc.Dump
+	ProcessExport        = ipc.Export
+	ProcessFact          = ipc.Fact
+	ProcessFault         = ipc.ProcessFault
+	ProcessFreeze        = ipc.Freeze
+	ProcessFullBackup    = ipc.FullBackup
+	ProcessHistogram     = ipc.Histogram
+	ProcessLockstep      = ipc.Lockstep
+	ProcessMemory        = ipc.Memory
+	ProcessRole          = ipc.Role
+	ProcessSandboxGap    = ipc.SandboxGap
+	ProcessSecondCopy    = ipc.SecondCopy
+	ProcessStatus        = ipc.Status
+	ProcessSwitchFrames  = ipc.SwitchFrames
+	ProcessSync          = ipc.Sync
+	ProcessTraffic       = ipc.Traffic
+	ReplicationLink      = ipc.Link
+	SentPages            = ipc.Sent
+	Timestamp            = ipc.Moment
+	TimingSummary        = ipc.Summary
 
-	Assignment          = pact.Assignment
-	Bus                 = pact.Bus
-	CDROM               = pact.CDROM
-	CPUSpec             = pact.CPUSpec
-	Cable               = pact.Cable
-	CleanStop           = pact.CleanStop
-	DesiredState        = pact.Desired
-	DeviceSlot          = pact.Place
-	Disc                = pact.Disc
-	DiskClaim           = pact.Claim
-	DiskCopy            = pact.DiskCopy
-	DiskID              = pact.DiskID
-	DiskSpec            = pact.DiskSpec
-	Epoch               = pact.Epoch
-	GuestIdentity       = pact.Identity
-	Halt                = pact.Halt
-	Hardware            = pact.Hardware
-	Hotplug             = pact.Plugging
-	Incarnation         = pact.Incarnation
-	Kind                = pact.Kind
-	LostImage           = pact.LostImage
-	Mode                = pact.Mode
-	NICChange           = pact.NICChange
-	NICConnectionChange = pact.CardChange
-	NICModel            = pact.NICModel
-	NetSpec             = pact.NetSpec
-	OutputMode          = pact.OutputMode
-	PanicPolicy         = pact.PanicPolicy
-	PoweroffPolicy      = pact.PoweroffPolicy
-	ProcessID           = pact.Party
-	Quarantine          = pact.Out
-	QuarantineKind      = pact.OutKind
-	RestoreRecord       = pact.Restored
-	Spec                = pact.Spec
-	Suspension          = pact.Suspension
-	Term                = pact.Term
-	Trust               = pact.Trust
+	Assignment          = raftstate.Assignment
+	Bus                 = raftstate.Bus
+	CDROM               = raftstate.CDROM
+	CPUSpec             = raftstate.CPUSpec
+	Cable               = raftstate.Cable
+	CleanStop           = raftstate.CleanStop
+	DesiredState        = raftstate.Desired
+	DeviceSlot          = raftstate.Place
+	Disc                = raftstate.Disc
+	DiskClaim           = raftstate.Claim
+	DiskCopy            = raftstate.DiskCopy
+	DiskID              = raftstate.DiskID
+	DiskSpec            = raftstate.DiskSpec
+	Epoch               = raftstate.Epoch
+	GuestIdentity       = raftstate.Identity
+	Halt                = raftstate.Halt
+	Hardware            = raftstate.Hardware
+	Hotplug             = raftstate.Plugging
+	Incarnation         = raftstate.Incarnation
+	Kind                = raftstate.Kind
+	LostImage           = raftstate.LostImage
+	Mode                = raftstate.Mode
+	NICChange           = raftstate.NICChange
+	NICConnectionChange = raftstate.CardChange
+	NICModel            = raftstate.NICModel
+	NetSpec             = raftstate.NetSpec
+	OutputMode          = raftstate.OutputMode
+	PanicPolicy         = raftstate.PanicPolicy
+	PoweroffPolicy      = raftstate.PoweroffPolicy
+	ProcessID           = raftstate.Party
+	Quarantine          = raftstate.Out
+	QuarantineKind      = raftstate.OutKind
+	RestoreRecord       = raftstate.Restored
+	Spec                = raftstate.Spec
+	Suspension          = raftstate.Suspension
+	Term                = raftstate.Term
+	Trust               = raftstate.Trust
 
 	CAKeyCopyProof = pki.CopyProof
 	TLSIdentity    = pki.Identity
@@ -198,15 +198,15 @@ type (
 
 // The values of Role, Mode and DesiredState.
 const (
-	Administrator = access.Administrator
-	Operator      = access.Operator
-	Auditor       = access.Auditor
-	Viewer        = access.Viewer
+	Administrator = auth.Administrator
+	Operator      = auth.Operator
+	Auditor       = auth.Auditor
+	Viewer        = auth.Viewer
 
-	Stopped   = pact.Stopped
-	Solo      = pact.Solo
-	Protected = pact.Protected
+	Stopped   = raftstate.Stopped
+	Solo      = raftstate.Solo
+	Protected = raftstate.Protected
 
-	DesiredStopped = pact.DesiredStopped
-	DesiredRunning = pact.DesiredRunning
+	DesiredStopped = raftstate.DesiredStopped
+	DesiredRunning = raftstate.DesiredRunning
 )

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // SetCDROMRequest changes the medium in a guest's drive, also while it runs: POST /api/v1/guests/{name}/cdrom.
@@ -16,7 +16,7 @@ type SetCDROMRequest struct {
 	// Drive is 0, or 1 for a guest with drives on SATA.
 	Drive int `json:"drive,omitempty"`
 	// Bus gives a guest that is stopped drives of that kind. Empty: those that it has, or those that suit its system.
-	Bus pact.Bus `json:"bus,omitempty"`
+	Bus raftstate.Bus `json:"bus,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
 	Revision string `json:"revision,omitempty"`
 }

@@ -15,10 +15,10 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/names"
 )
 
 // Client talks to a daemon, over its Unix socket or, as a user, over TLS. Errors are *Error.
@@ -69,8 +69,8 @@ func NewUserClient(at, token string) (*Client, error) {
 	if token = strings.TrimSpace(token); strings.HasPrefix(token, sessions.Prefix) {
 		cluster, err = sessions.ClusterOf(token)
 	} else {
-		var t access.Token
-		t, err = access.ParseToken(token)
+		var t auth.Token
+		t, err = auth.ParseToken(token)
 		cluster, token = t.CAFingerprint, t.String()
 	}
 	if err != nil {

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // EventCSVHead is the first line of a table of events for spreadsheets.
 func EventCSVHead() string {
-	return plain.CSV("seq", "time", "host", "kind", "guest", "term", "actor", "detail")
+	return textfmt.CSV("seq", "time", "host", "kind", "guest", "term", "actor", "detail")
 }
 
 // CSV is the event as a line of such a table, without its line end.
@@ -30,5 +30,5 @@ func (e *Event) CSV() string {
 		_ = text.Encode(e.Detail) // it was JSON
 		detail = strings.TrimSpace(b.String())
 	}
-	return plain.CSV(number(e.Seq), e.Time.UTC().Format(time.RFC3339Nano), e.Host, e.Kind, e.Guest, number(uint64(e.Term)), e.Actor, detail)
+	return textfmt.CSV(number(e.Seq), e.Time.UTC().Format(time.RFC3339Nano), e.Host, e.Kind, e.Guest, number(uint64(e.Term)), e.Actor, detail)
 }

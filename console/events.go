@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/audit/words"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/audit/eventtext"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Event is one line of a host's event log: GET /api/v1/events?limit=N. EventQuery has what else can be asked for; the newest are given.
@@ -24,7 +24,7 @@ type Event struct {
 	Host   string         `json:"host"`
 	Kind   string         `json:"kind"`
 	Guest  string         `json:"guest,omitempty"`
-	Term   pact.Term      `json:"term,omitempty"`
+	Term   raftstate.Term `json:"term,omitempty"`
 	Actor  string         `json:"actor,omitempty"`
 	Detail map[string]any `json:"detail,omitempty"`
 }
@@ -35,7 +35,7 @@ func (e *Event) Logged() audit.Event {
 }
 
 // Sentence says what happened, for people. Its words may change.
-func (e *Event) Sentence() string { return words.Sentence(e.Logged()) }
+func (e *Event) Sentence() string { return eventtext.Sentence(e.Logged()) }
 
 // EventQuery says which events are wanted: GET /api/v1/events/log. Its zero value is for all.
 type EventQuery struct {

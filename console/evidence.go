@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
 )
 
 // Evidence is what the members' event logs prove of a guest's takeovers, switchovers and tests: GET /api/v1/guests/{name}/evidence?until=TIME.

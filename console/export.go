@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // ExportDisksHeader names the guest's disks in the answer to an ExportRequest, with commas between them. One that is read-only has no name.
@@ -26,7 +26,7 @@ type ExportRequest struct {
 // Export is one under way.
 type Export struct {
 	Host string `json:"host"`
-	link.Export
+	ipc.Export
 }
 
 // Exported is the export of the guest's disks that is under way; nil: there is none.

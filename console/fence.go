@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Fencing is the answer to GET /api/v1/fence: the asked host's fence devices and watchdog, what became of its last
@@ -46,8 +46,8 @@ func (c *Client) TestFence(ctx context.Context, r FenceTestRequest) (*FenceDevic
 }
 
 // ResetMember lets a host that is kept out in again. The answer is what it was kept out for.
-func (c *Client) ResetMember(ctx context.Context, name string, r ResetMemberRequest) ([]pact.Out, error) {
-	out, err := call[[]pact.Out](ctx, c, http.MethodPost, "/members/"+url.PathEscape(name)+"/reset", r)
+func (c *Client) ResetMember(ctx context.Context, name string, r ResetMemberRequest) ([]raftstate.Out, error) {
+	out, err := call[[]raftstate.Out](ctx, c, http.MethodPost, "/members/"+url.PathEscape(name)+"/reset", r)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/net/lobby"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
 const (
@@ -29,7 +29,7 @@ type gate struct {
 	l         net.Listener
 	config    *tls.Config
 	log       *zap.Logger
-	strangers *lobby.Lobby
+	strangers *connlimit.Lobby
 	ready     chan net.Conn
 	ctx       context.Context
 	cancel    context.CancelFunc
@@ -53,7 +53,7 @@ func ListenTLS(address string, id *pki.Identity, log *zap.Logger) (net.Listener,
 		return nil, fmt.Errorf("open api_address %s: %w", address, err)
 	}
 	g := &gate{
-		l: l, config: id.APIConfig(), log: log, strangers: lobby.New(strangersMax),
+		l: l, config: id.APIConfig(), log: log, strangers: connlimit.New(strangersMax),
 		ready: make(chan net.Conn), users: map[string]int{},
 	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // GuestConsole is the newest part of what a guest has written to its serial console: GET /api/v1/guests/{name}/console?bytes=N. With
@@ -37,7 +37,7 @@ func (c *Client) TypeOnConsole(ctx context.Context, name string, r TypeRequest) 
 // FollowConsole reads what a guest has written to its console behind the end of an earlier answer, and waits for some of it. Without an earlier
 // answer it reads the newest part.
 func (c *Client) FollowConsole(ctx context.Context, name string, after *GuestConsole, wait time.Duration) (*GuestConsole, error) {
-	q := url.Values{"bytes": {strconv.Itoa(link.ConsoleMax)}, "wait": {strconv.FormatFloat(wait.Seconds(), 'f', 3, 64)}}
+	q := url.Values{"bytes": {strconv.Itoa(ipc.ConsoleMax)}, "wait": {strconv.FormatFloat(wait.Seconds(), 'f', 3, 64)}}
 	if after != nil {
 		q.Set("after", after.Next)
 	}

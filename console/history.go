@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/review"
+	"github.com/pollux-ha/pollux/cluster/events/review"
 )
 
 // Places are numbers of events, by the names of their logs. As text they are like a:120,b:88.

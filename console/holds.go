@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/pollux-ha/pollux/cluster/judge/retention"
+	"github.com/pollux-ha/pollux/cluster/backup/retention"
 )
 
 // Hold stops the deletion of a guest's restore points, or of all.

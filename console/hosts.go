@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/judge/move"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
 )
 
 // SetHostsRequest gives a guest other hosts, also while it runs: POST /api/v1/guests/{name}/hosts. Where its replica's host leaves, the
@@ -22,7 +22,7 @@ type SetHostsRequest struct {
 }
 
 // ReplicaMove is the move of a guest's replica from one host to another.
-type ReplicaMove = move.Status
+type ReplicaMove = replicamove.Status
 
 // OldCopy is a directory with disks that a guest does not need any more.
 type OldCopy struct {
@@ -54,7 +54,7 @@ type Replacement struct {
 }
 
 // GuestMove is what becomes of one guest whose host is replaced.
-type GuestMove = move.GuestMove
+type GuestMove = replicamove.GuestMove
 
 // SetHosts gives a guest other hosts.
 func (c *Client) SetHosts(ctx context.Context, name string, r SetHostsRequest) (*Guest, error) {

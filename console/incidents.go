@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
+	"github.com/pollux-ha/pollux/cluster/incident"
 )
 
 // Incident is one fault with what it did to guests. Only GET /api/v1/incidents/{id} includes its timeline and measurements.

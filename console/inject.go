@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // FaultRequest has a fault happen to a guest, to see what comes of it: POST /api/v1/guests/{name}/fault. It does not
@@ -13,11 +13,11 @@ import (
 type FaultRequest struct {
 	Fault string `json:"fault"` // "memory", "disk", "link" or "process"
 	// Disk says how a disk is to fail; those from Page up to Copy are about memory.
-	Disk *link.DiskFault `json:"disk,omitempty"`
+	Disk *ipc.DiskFault `json:"disk,omitempty"`
 	// Link says how the links to the twin are to fail.
-	Link *link.LinkFault `json:"link,omitempty"`
+	Link *ipc.LinkFault `json:"link,omitempty"`
 	// Process says how the process that holds the copy is to fail.
-	Process *link.ProcessFault `json:"process,omitempty"`
+	Process *ipc.ProcessFault `json:"process,omitempty"`
 	// Page is the index of a page of guest memory; nil: one that the host chooses.
 	Page  *int   `json:"page,omitempty"`
 	State string `json:"state,omitempty"` // "clean" or "dirty" since the last checkpoint; empty: as it is

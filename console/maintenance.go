@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
 )
 
 // MaintenanceRequest has the guests of a host leave it for planned work, and keeps them away until it is taken back:

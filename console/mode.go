@@ -7,16 +7,16 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // SetModeRequest says how a guest's answers may leave: POST /api/v1/guests/{name}/mode.
 type SetModeRequest struct {
 	// Mode is "checkpoints", "lockstep", "always-lockstep" or "mirror".
-	Mode     pact.OutputMode `json:"mode"`
-	Operator string          `json:"operator,omitempty"`
-	DryRun   bool            `json:"dry_run,omitempty"`
+	Mode     raftstate.OutputMode `json:"mode"`
+	Operator string               `json:"operator,omitempty"`
+	DryRun   bool                 `json:"dry_run,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
 	Revision string `json:"revision,omitempty"`
 }
@@ -31,12 +31,12 @@ func (g *Guest) Lockstep() (said []string) {
 	if !g.Spec.Mode.Runs() {
 		return nil
 	}
-	var l *link.Lockstep
-	var second *link.SecondCopy
+	var l *ipc.Lockstep
+	var second *ipc.SecondCopy
 	for _, p := range g.Processes {
 		switch {
 		case p.Status == nil:
-		case p.Host == g.Primary && p.Status.Role == link.RolePrimary:
+		case p.Host == g.Primary && p.Status.Role == ipc.RolePrimary:
 			if l = p.Status.Lockstep; l == nil {
 				return []string{"It uses checkpoints: its process runs an older release."}
 			}
@@ -48,14 +48,14 @@ func (g *Guest) Lockstep() (said []string) {
 	switch {
 	case l == nil:
 		return []string{"It can use lockstep once it is running and protected."}
-	case l.State != link.InLockstep:
+	case l.State != ipc.InLockstep:
 		said = append(said, "It uses checkpoints now: "+l.Why+".")
 	case l.WaitUs > 0 && l.CheckpointUs > 0:
 		said = append(said, fmt.Sprintf("It is in lockstep now. A response waits %v, compared with %v with checkpoints.", us(l.WaitUs), us(l.CheckpointUs)))
 	default:
 		said = append(said, "It is in lockstep now.")
 	}
-	if second != nil && l.State == link.InLockstep {
+	if second != nil && l.State == ipc.InLockstep {
 		said = append(said, fmt.Sprintf("Its replica uses %.2f CPUs of %s.", second.Processors, g.Replica))
 	}
 	if l.Agreed+l.Differences+l.Late > 0 {

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
+	"github.com/pollux-ha/pollux/cluster/availability"
 )
 
 // Objective is how long a guest may be unprotected or down in a month.
-type Objective = coverage.Objective
+type Objective = availability.Objective
 
 // SetObjectiveRequest says how long a guest may be unprotected or down in a month: POST /api/v1/guests/{name}/objective. The answer is its Coverage
 // of the present month.

@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // SetPanicRequest says what becomes of a guest that has died: POST /api/v1/guests/{name}/on-panic.
 type SetPanicRequest struct {
-	OnPanic  pact.PanicPolicy `json:"on_panic"` // "restart", "stop" or "keep"
-	Operator string           `json:"operator,omitempty"`
-	DryRun   bool             `json:"dry_run,omitempty"`
+	OnPanic  raftstate.PanicPolicy `json:"on_panic"` // "restart", "stop" or "keep"
+	Operator string                `json:"operator,omitempty"`
+	DryRun   bool                  `json:"dry_run,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
 	Revision string `json:"revision,omitempty"`
 }

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 type (

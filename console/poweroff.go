@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // SetPoweroffRequest says what happens when a guest powers itself off: POST /api/v1/guests/{name}/on-poweroff.
 type SetPoweroffRequest struct {
-	OnPoweroff pact.PoweroffPolicy `json:"on_poweroff"` // "stop" or "restart"
-	Operator   string              `json:"operator,omitempty"`
-	DryRun     bool                `json:"dry_run,omitempty"`
+	OnPoweroff raftstate.PoweroffPolicy `json:"on_poweroff"` // "stop" or "restart"
+	Operator   string                   `json:"operator,omitempty"`
+	DryRun     bool                     `json:"dry_run,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
 	Revision string `json:"revision,omitempty"`
 }

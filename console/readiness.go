@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
 )
 
 // Readiness is the answer to GET /api/v1/readiness: would a takeover succeed now, may a host be switched off, what may fail next.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/alert"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
 // Receiver is somebody who is told of alarms, with what has become of that: GET /api/v1/receivers.

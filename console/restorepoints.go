@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 )
 
 // RestorePoint is a backup, a snapshot or a site copy of a guest.

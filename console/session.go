@@ -3,13 +3,13 @@ package console
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
 // Session is a user who has logged in: GET and POST /api/v1/session.
 type Session struct {
-	Name string      `json:"name"`
-	Role access.Role `json:"role"`
+	Name string    `json:"name"`
+	Role auth.Role `json:"role"`
 	// Session is its id; missing: the request has shown a token.
 	Session string `json:"session,omitempty"`
 	// Ends is when it ends, and IdleUntil when it does so if it is not used until then.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/site"
 )
 
 type (

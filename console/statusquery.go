@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // StatusQuery chooses the guests in the answer to GET /api/v1/status: those that fit all that is given. The rest of the answer is about the whole
@@ -95,7 +95,7 @@ func (q StatusQuery) Select(s *ClusterStatus) error {
 	}
 	for _, host := range q.Hosts { // a slip of the pen must not look like a host without guests
 		if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == host }) && !slices.ContainsFunc(s.Guests, func(g Guest) bool { return isOn(&g, host) }) {
-			return Errorf(CodeInvalid, "there is no host %s: `pollux status` lists all", plain.Text(host))
+			return Errorf(CodeInvalid, "there is no host %s: `pollux status` lists all", textfmt.Text(host))
 		}
 	}
 	risk := map[string]bool{}

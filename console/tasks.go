@@ -6,11 +6,11 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/pollux-ha/pollux/cluster/judge/activity"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 )
 
 // Task is an order of somebody, or long work that the cluster has begun by itself.
-type Task = activity.Task
+type Task = tasks.Task
 
 // Tasks is the answer to GET /api/v1/tasks: those that run, those that are planned, and those of the last day, each with the newest first.
 type Tasks struct {

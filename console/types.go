@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Code says what kind of error it was, for programs. Codes are stable.
@@ -175,10 +175,10 @@ const NoRevision = "none"
 
 // Guest is a guest as the asked daemon knows it.
 type Guest struct {
-	Name    string       `json:"name"`
-	Desired pact.Desired `json:"desired"`
-	Mode    pact.Mode    `json:"mode"`
-	Term    pact.Term    `json:"term"`
+	Name    string            `json:"name"`
+	Desired raftstate.Desired `json:"desired"`
+	Mode    raftstate.Mode    `json:"mode"`
+	Term    raftstate.Term    `json:"term"`
 	// Primary and Replica are host names; empty: none.
 	Primary string `json:"primary"`
 	Replica string `json:"replica"`
@@ -193,9 +193,9 @@ type Guest struct {
 	// Reasons are why it does not run, or why a takeover would fail now; those that weigh most come first.
 	Reasons []Reason `json:"reasons,omitempty"`
 	// Forced says why it was stopped by force the last time, until it starts again.
-	Forced     string          `json:"forced,omitempty"`
-	Spec       pact.Spec       `json:"spec"`
-	Assignment pact.Assignment `json:"assignment"`
+	Forced     string               `json:"forced,omitempty"`
+	Spec       raftstate.Spec       `json:"spec"`
+	Assignment raftstate.Assignment `json:"assignment"`
 	// HardwareRevision is for SetHardwareRequest.Revision.
 	HardwareRevision string `json:"hardware_revision,omitempty"`
 	// Revisions has the revision of each setting, by the last word of its route, such as "backup-plan". Lists of guests omit it.
@@ -204,7 +204,7 @@ type Guest struct {
 	Tags []string `json:"tags,omitempty"`
 	Note string   `json:"note,omitempty"`
 	// Addresses are the IP addresses that it has used since it started or last failed over. The guest can claim any address.
-	Addresses []link.Address `json:"addresses,omitempty"`
+	Addresses []ipc.Address `json:"addresses,omitempty"`
 	// Objective is how long it may be unprotected or down in a month; missing where it has none.
 	Objective *Objective `json:"objective,omitempty"`
 	// Pool is the rule within which the cluster chooses its hosts; missing: they are fixed.
@@ -235,20 +235,20 @@ type Reason = health.Reason
 
 // Process is one data-plane process.
 type Process struct {
-	Host        string       `json:"host"`
-	Incarnation string       `json:"incarnation"` // 16 hexadecimal digits
-	PID         int          `json:"pid"`
-	Address     string       `json:"address,omitempty"` // of its checkpoint stream
-	Status      *link.Status `json:"status,omitempty"`  // nil: it has not said anything yet
+	Host        string      `json:"host"`
+	Incarnation string      `json:"incarnation"` // 16 hexadecimal digits
+	PID         int         `json:"pid"`
+	Address     string      `json:"address,omitempty"` // of its checkpoint stream
+	Status      *ipc.Status `json:"status,omitempty"`  // nil: it has not said anything yet
 	// Outdated says that it still runs the program that an upgrade of its host has replaced.
 	Outdated bool `json:"outdated,omitempty"`
 }
 
 // CreateRequest asks for a new guest: POST /api/v1/guests.
 type CreateRequest struct {
-	Name  string    `json:"name"`
-	Spec  pact.Spec `json:"spec"`
-	Start bool      `json:"start"` // start it at once
+	Name  string         `json:"name"`
+	Spec  raftstate.Spec `json:"spec"`
+	Start bool           `json:"start"` // start it at once
 	// Pool has the cluster choose its hosts, now and later, within a rule. Spec.Hosts is empty then.
 	Pool *Rule `json:"pool,omitempty"`
 	// UnprotectedMaxSeconds is its objective: how long it may be unprotected or down in a month. 0: it has none.

@@ -6,14 +6,14 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
 // User is one who may use the API with a token: GET /api/v1/users.
 type User struct {
-	Name    string      `json:"name"`
-	Role    access.Role `json:"role"`
-	Created time.Time   `json:"created"`
+	Name    string    `json:"name"`
+	Role    auth.Role `json:"role"`
+	Created time.Time `json:"created"`
 	// Expires is when the newest token ends; missing: never.
 	Expires time.Time `json:"expires,omitzero"`
 	// FormerUntil is until when a token that was renewed is still good; missing: there is none.
@@ -24,9 +24,9 @@ type User struct {
 
 // AddUserRequest makes a user: POST /api/v1/users.
 type AddUserRequest struct {
-	Name    string      `json:"name"`
-	Role    access.Role `json:"role"`
-	Expires time.Time   `json:"expires,omitzero"` // when the token ends; missing: never
+	Name    string    `json:"name"`
+	Role    auth.Role `json:"role"`
+	Expires time.Time `json:"expires,omitzero"` // when the token ends; missing: never
 	// Password has the user log in with it. He has no token then, until he is given one.
 	Password string `json:"password,omitempty"`
 	Operator string `json:"operator,omitempty"`

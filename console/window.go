@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/maintenanceplan"
+	"github.com/pollux-ha/pollux/cluster/maintenance/maintenanceplan"
 )
 
 // MaintenanceWindow is when a host is to be in maintenance.

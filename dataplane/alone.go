@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/vmm"
@@ -55,7 +55,7 @@ func (s *nextPause) do(ctx context.Context, ask func(), fn func(*vmm.Pause) erro
 func (p *process) forkAlone(ctx context.Context, o *fork.Origin, c *fork.Copy) (pause time.Duration, err error) {
 	// A protected guest must not stand still: its replica might take it for dead.
 	alone := func() error {
-		if a, e := p.roles.Applied(); e == nil || a.Mode != pact.Solo {
+		if a, e := p.roles.Applied(); e == nil || a.Mode != raftstate.Solo {
 			return errNotAlone
 		}
 		return ctx.Err()

@@ -12,19 +12,19 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // backups copy the disks of this process's copy to files that the daemon has made.
 type backups struct {
 	mu    sync.Mutex
-	path  string       // of the next one
-	files []*os.File   // of it, by disk, as far as they have come; nil: none was ordered, or it was refused
-	here  int          // so many have
-	last  *link.Backup // that has begun, or was refused; nil: there is none
+	path  string      // of the next one
+	files []*os.File  // of it, by disk, as far as they have come; nil: none was ordered, or it was refused
+	here  int         // so many have
+	last  *ipc.Backup // that has begun, or was refused; nil: there is none
 	// cancel ends the last one that has begun; nil: none has. Only whoever follows orders uses it.
 	cancel context.CancelCauseFunc
 
@@ -41,7 +41,7 @@ func (b *backups) stop() {
 }
 
 // take takes one more file. files are all, once the last has come, and the backup counts as begun; an error says that there will be none.
-func (b *backups) take(o link.Order, f *os.File, disks int) (files []*os.File, err error) {
+func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -61,7 +61,7 @@ func (b *backups) take(o link.Order, f *os.File, disks int) (files []*os.File, e
 		return nil, nil
 	}
 	files, b.files, b.here = b.files, nil, 0
-	b.last = &link.Backup{Path: o.Path, Turn: b.turn()}
+	b.last = &ipc.Backup{Path: o.Path, Turn: b.turn()}
 	return files, nil
 }
 
@@ -81,7 +81,7 @@ func (b *backups) refuse(path, why string) {
 		return
 	}
 	b.closeAll()
-	b.last = &link.Backup{Path: path, Done: true, Error: why, Turn: b.turn()}
+	b.last = &ipc.Backup{Path: path, Done: true, Error: why, Turn: b.turn()}
 }
 
 // closeAll gives up a backup whose files have not all come. b.mu is held.
@@ -101,7 +101,7 @@ func (b *backups) close() {
 }
 
 // set changes what is told of the backup under way.
-func (b *backups) set(change func(*link.Backup)) {
+func (b *backups) set(change func(*ipc.Backup)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := *b.last
@@ -109,14 +109,14 @@ func (b *backups) set(change func(*link.Backup)) {
 	b.last = &now
 }
 
-func (b *backups) tell(s *link.Status) {
+func (b *backups) tell(s *ipc.Status) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s.Backup = b.last
 }
 
 // backUp takes a file for a backup, and begins it with the last one. The file is this process's from now on.
-func (p *process) backUp(o link.Order, f *os.File) {
+func (p *process) backUp(o ipc.Order, f *os.File) {
 	files, err := p.backups.take(o, f, len(p.store.Sizes()))
 	if err != nil {
 		if f != nil {
@@ -140,7 +140,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 			case <-ctx.Done():
 			}
 		}()
-		to, options, note := targets(o, files, func() (pact.Epoch, error) { return p.awaitUpToDate(ctx) })
+		to, options, note := targets(o, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
 		// A daemon that does not read must not keep the process from its end.
 		defer context.AfterFunc(ctx, func() {
 			for _, f := range files {
@@ -151,10 +151,10 @@ func (p *process) backUp(o link.Order, f *os.File) {
 		})()
 		copyAll := p.store.Backup
 		if o.Stream && o.MemoryRoom > 0 {
-			copyAll = (&snapshot{p: p, memory: link.MemoryStream{Conn: f}, room: o.MemoryRoom, alone: o.Alone}).take
+			copyAll = (&snapshot{p: p, memory: ipc.MemoryStream{Conn: f}, room: o.MemoryRoom, alone: o.Alone}).take
 		}
 		options.Progress = func(done, all int64) {
-			p.backups.set(func(b *link.Backup) { b.Bytes, b.Of = done, all })
+			p.backups.set(func(b *ipc.Backup) { b.Bytes, b.Of = done, all })
 		}
 		scanned, err := copyAll(ctx, to, options)
 		warnings := p.reportTracking(scanned)
@@ -172,7 +172,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 			p.log.Warn("no backup", zap.String("path", o.Path), zap.Error(err))
 		}
 		p.events.Note(audit.GuestBackup, detail)
-		p.backups.set(func(b *link.Backup) {
+		p.backups.set(func(b *ipc.Backup) {
 			if b.Done, b.Note = true, strings.TrimSpace(note()+"\n"+strings.Join(warnings, "\n")); err != nil {
 				b.Error = err.Error()
 			}
@@ -185,7 +185,7 @@ func (p *process) backUp(o link.Order, f *os.File) {
 const checkpointTimeout = 30 * time.Second
 
 // awaitUpToDate waits until this copy has every acknowledged write, and returns its last epoch.
-func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
+func (p *process) awaitUpToDate(ctx context.Context) (raftstate.Epoch, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
 	defer cancel()
 	epoch, err := p.roles.Side().AwaitUpToDate(ctx)
@@ -196,19 +196,19 @@ func (p *process) awaitUpToDate(ctx context.Context) (pact.Epoch, error) {
 }
 
 var (
-	_ store.Dated       = (*link.BackupDisk)(nil)
-	_ store.Suspectable = (*link.BackupDisk)(nil)
+	_ store.Dated       = (*ipc.BackupDisk)(nil)
+	_ store.Suspectable = (*ipc.BackupDisk)(nil)
 )
 
 // targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
-func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
+func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
 	to = make([]store.Target, len(files))
-	var disks []*link.BackupDisk
+	var disks []*ipc.BackupDisk
 	for i, f := range files {
 		switch {
 		case f == nil:
 		case o.Stream:
-			d := &link.BackupDisk{Conn: f, Number: i}
+			d := &ipc.BackupDisk{Conn: f, Number: i}
 			to[i], disks = d, append(disks, d)
 		default:
 			to[i] = store.File{File: f}
@@ -220,9 +220,9 @@ func targets(o link.Order, files []*os.File, upToDate func() (pact.Epoch, error)
 	return to, streamOptions(o, disks[0], upToDate), func() string { return disks[len(disks)-1].Note }
 }
 
-// streamOptions connect a backup with the daemon. That dates it when it answers link.StreamNear, so it must include every
+// streamOptions connect a backup with the daemon. That dates it when it answers ipc.StreamNear, so it must include every
 // write that was acknowledged before.
-func streamOptions(o link.Order, first *link.BackupDisk, upToDate func() (pact.Epoch, error)) (options store.BackupOptions) {
+func streamOptions(o ipc.Order, first *ipc.BackupDisk, upToDate func() (raftstate.Epoch, error)) (options store.BackupOptions) {
 	if o.Near {
 		options.Before = func() error {
 			if err := first.Near(); err != nil {
@@ -237,11 +237,11 @@ func streamOptions(o link.Order, first *link.BackupDisk, upToDate func() (pact.E
 		return options
 	}
 	if o.StreamOptions.Reflink {
-		options.Cloner = link.Cloner{Conn: first.Conn}
+		options.Cloner = ipc.Cloner{Conn: first.Conn}
 	}
 	if options.After, options.ReserveBytes = first.Past, o.StreamOptions.ReserveBytes; o.StreamOptions.Track {
 		options.Baseline = func(number int) (cbt.Baseline, error) {
-			disk := link.BackupDisk{Conn: first.Conn, Number: number}
+			disk := ipc.BackupDisk{Conn: first.Conn, Number: number}
 			if name, err := disk.Baseline(); name == "" {
 				return nil, err
 			}

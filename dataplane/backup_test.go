@@ -10,12 +10,12 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	series "github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/internal/base/fsproxy"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
 // The files of a backup come one by one. It begins with the last, whatever became of the orders before.
@@ -30,12 +30,12 @@ func TestFilesForABackupCome(t *testing.T) {
 		return f
 	}
 	take := func(path string, disk, files int, again bool) ([]*os.File, error) {
-		return b.take(link.Order{Path: path, Disk: disk, Files: files, Again: again}, file(), disks)
+		return b.take(ipc.Order{Path: path, Disk: disk, Files: files, Again: again}, file(), disks)
 	}
-	told := func() link.Backup {
-		var s link.Status
+	told := func() ipc.Backup {
+		var s ipc.Status
 		if b.tell(&s); s.Backup == nil {
-			return link.Backup{}
+			return ipc.Backup{}
 		}
 		return *s.Backup
 	}
@@ -49,14 +49,14 @@ func TestFilesForABackupCome(t *testing.T) {
 	for _, path := range []string{"/one", "/one", "/two"} {
 		waits(path, 0, false)
 	}
-	if is := told(); is != (link.Backup{}) {
+	if is := told(); is != (ipc.Backup{}) {
 		t.Errorf("a backup whose files have not come counts as under way, and keeps others from it: %+v", is)
 	}
 	files, err := take("/two", 2, 2, true)
 	if err != nil || len(files) != disks || files[0] == nil || files[1] != nil || files[2] == nil {
 		t.Fatalf("%v, %v", files, err)
 	}
-	if is := told(); is != (link.Backup{Path: "/two", Turn: 1}) {
+	if is := told(); is != (ipc.Backup{Path: "/two", Turn: 1}) {
 		t.Errorf("told is %+v", is)
 	}
 	if _, err := take("/three", 0, 1, false); err == nil {
@@ -66,10 +66,10 @@ func TestFilesForABackupCome(t *testing.T) {
 	if is := told(); is.Path != "/two" || is.Done {
 		t.Errorf("of the one under way is told %+v", is)
 	}
-	b.set(func(b *link.Backup) { b.Done = true })
+	b.set(func(b *ipc.Backup) { b.Done = true })
 
 	// The first order is refused, and the second one comes all the same. Nothing waits for the first then.
-	refused := link.Backup{Path: "/four", Done: true, Error: "the log can't be written", Turn: 2}
+	refused := ipc.Backup{Path: "/four", Done: true, Error: "the log can't be written", Turn: 2}
 	b.refuse("/four", refused.Error)
 	waits("/four", 2, true)
 	if is := told(); is != refused || b.files != nil {
@@ -100,7 +100,7 @@ func TestBackupOfAPair(t *testing.T) {
 	a.p.machine.Unlock()
 	a.p.roles.Engine().EndEpoch()
 	captured := a.p.status().EpochCaptured
-	r.until("the replica has it", func(pact.Assignment) bool { return a.status.EpochAcked >= captured })
+	r.until("the replica has it", func(raftstate.Assignment) bool { return a.status.EpochAcked >= captured })
 	for _, m := range []*member{a, b} {
 		file, err := os.Create(filepath.Join(t.TempDir(), "disk0"))
 		if err != nil {
@@ -108,12 +108,12 @@ func TestBackupOfAPair(t *testing.T) {
 		}
 		defer file.Close()
 		r.mu.Lock()
-		err = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderBackup, Path: "/backup", Files: 1}, File: file})
+		err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBackup, Path: "/backup", Files: 1}, File: file})
 		r.mu.Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.until("it is done", func(pact.Assignment) bool { return m.status.Backup != nil && m.status.Backup.Done })
+		r.until("it is done", func(raftstate.Assignment) bool { return m.status.Backup != nil && m.status.Backup.Done })
 		if why := m.status.Backup.Error; why != "" {
 			t.Fatal(why)
 		}
@@ -132,7 +132,7 @@ func TestBackupOfAPair(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			set, err := series.Begin(root, []string{"disk0"})
+			set, err := backupstore.Begin(root, []string{"disk0"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -143,16 +143,16 @@ func TestBackupOfAPair(t *testing.T) {
 			nears := 0
 			set.Near = func() { nears++ }
 			written := make(chan error, 1)
-			go func() { written <- series.Receive(set, os.NewFile(uintptr(ends[0]), "ours")) }()
+			go func() { written <- backupstore.Receive(set, os.NewFile(uintptr(ends[0]), "ours")) }()
 			theirs := os.NewFile(uintptr(ends[1]), "theirs")
 			r.mu.Lock()
-			err = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderBackup, Path: "/series", Files: 1, Stream: true, Near: n == 1}, File: theirs})
+			err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBackup, Path: "/series", Files: 1, Stream: true, Near: n == 1}, File: theirs})
 			r.mu.Unlock()
 			theirs.Close()
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.until("it is done", func(pact.Assignment) bool {
+			r.until("it is done", func(raftstate.Assignment) bool {
 				return m.status.Backup != nil && m.status.Backup.Turn == n+2 && m.status.Backup.Done
 			})
 			if b := m.status.Backup; b.Error != "" || !strings.Contains(b.Note, note) {
@@ -162,7 +162,7 @@ func TestBackupOfAPair(t *testing.T) {
 				t.Errorf("%v; the moment was near %d times", err, nears)
 			}
 		}
-		c, err := series.Open(filepath.Join(dir, "disk0.2.qcow2"), encryption.Keys{})
+		c, err := backupstore.Open(filepath.Join(dir, "disk0.2.qcow2"), encryption.Keys{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -195,16 +195,16 @@ func TestBackupIsStopped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stop := link.Order{Kind: link.OrderBackupStop}
+	stop := ipc.Order{Kind: ipc.OrderBackupStop}
 	p.follow(stop, nil) // there is none
-	p.backUp(link.Order{Path: "/deaf", Files: 1, Stream: true}, deaf)
+	p.backUp(ipc.Order{Path: "/deaf", Files: 1, Stream: true}, deaf)
 	p.follow(stop, nil)
 	p.watchers.Wait()
 	if b := p.backups.last; !b.Done || b.Error != errBackupStopped.Error() {
 		t.Errorf("%+v", b)
 	}
 	p.follow(stop, nil) // it is over
-	p.backUp(link.Order{Path: "/next", Files: 1}, file)
+	p.backUp(ipc.Order{Path: "/next", Files: 1}, file)
 	p.watchers.Wait()
 	if b := p.backups.last; !b.Done || b.Error != "" || b.Turn != 2 {
 		t.Errorf("%+v", b)

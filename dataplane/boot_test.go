@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
 // Hosts of the version before, commit a5a6bb21, call our own guest by this digest. One that is called otherwise has no replica during an upgrade.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -21,7 +21,7 @@ func TestBootFilesAreJudged(t *testing.T) {
 		t.Fatal(err)
 	}
 	users := hostfile.Rules{Public: true}
-	for what, s := range map[string]pact.Spec{
+	for what, s := range map[string]raftstate.Spec{
 		"kernel": {Kernel: secret, MemoryBytes: 1 << 20}, "initial RAM disk": {Kernel: builtinLedger, Initrd: secret, MemoryBytes: 1 << 20},
 	} {
 		var m vmm.Config
@@ -30,14 +30,14 @@ func TestBootFilesAreJudged(t *testing.T) {
 		}
 	}
 	var m vmm.Config
-	if err := loadKernel(&m, pact.Spec{Kernel: builtinLedger, Initrd: secret, MemoryBytes: 1 << 20}, hostfile.Rules{}); err != nil || string(m.Initrd) != "secret" {
+	if err := loadKernel(&m, raftstate.Spec{Kernel: builtinLedger, Initrd: secret, MemoryBytes: 1 << 20}, hostfile.Rules{}); err != nil || string(m.Initrd) != "secret" {
 		t.Errorf("without rules: %q, %v", m.Initrd, err)
 	}
 }
 
 // Rules that can't be read are not taken for none.
 func TestRulesThatCantBeRead(t *testing.T) {
-	cfg := link.ProcessConfig{Guest: "g", Party: pact.Party{Host: "a", Incarnation: 1}, Spec: pact.Spec{Kernel: builtinLedger, MemoryBytes: 1 << 20, CPUs: 1}, ControlSocket: "x", EventLog: "x"}
+	cfg := ipc.ProcessConfig{Guest: "g", Party: raftstate.Party{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Kernel: builtinLedger, MemoryBytes: 1 << 20, CPUs: 1}, ControlSocket: "x", EventLog: "x"}
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +46,8 @@ func TestRulesThatCantBeRead(t *testing.T) {
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(link.BootFilesVariable, `{"dirs":`)
-	if code, err := Main(path); code != link.ExitUsage || err == nil || !strings.Contains(err.Error(), link.BootFilesVariable) {
+	t.Setenv(ipc.BootFilesVariable, `{"dirs":`)
+	if code, err := Main(path); code != ipc.ExitUsage || err == nil || !strings.Contains(err.Error(), ipc.BootFilesVariable) {
 		t.Errorf("%d, %v", code, err)
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestTheBootTimeBeginsAfterTheStartOrder(t *testing.T) {
@@ -13,12 +13,12 @@ func TestTheBootTimeBeginsAfterTheStartOrder(t *testing.T) {
 	for _, c := range []struct {
 		now          time.Duration
 		waits, boots bool
-	}{{0, false, true}, {time.Second, true, false}, {time.Hour, false, true}, {time.Hour + link.BootTime, false, false}} {
-		var s link.Status
+	}{{0, false, true}, {time.Second, true, false}, {time.Hour, false, true}, {time.Hour + ipc.BootTime, false, false}} {
+		var s ipc.Status
 		if c.waits {
-			s.Facts = []link.Fact{{Kind: link.FactAwaitsBoot}}
+			s.Facts = []ipc.Fact{{Kind: ipc.FactAwaitsBoot}}
 		}
-		if b.tell(&s, pact.Assignment{Tenure: 3, Restarted: 3}, c.now); (s.Fact(link.FactBooting) != nil) != c.boots {
+		if b.tell(&s, raftstate.Assignment{Tenure: 3, Restarted: 3}, c.now); (s.Fact(ipc.FactBooting) != nil) != c.boots {
 			t.Errorf("%+v: %+v", c, s.Facts)
 		}
 	}

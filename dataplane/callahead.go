@@ -4,11 +4,11 @@ import (
 	"crypto/tls"
 	"net"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // ready is the connection that a twin has opened ahead, and its link.
-func (p *process) ready(twin pact.Party) (conn net.Conn, link int) {
+func (p *process) ready(twin raftstate.Party) (conn net.Conn, link int) {
 	conn = p.roles.Side().Spare(twin.Host, func(c net.Conn) bool {
 		t, ok := c.(*tls.Conn)
 		if !ok {

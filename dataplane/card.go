@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
@@ -26,13 +26,13 @@ type cardFrames struct {
 
 // look brings the numbers up to date. refused asks a card; first is called once for each that has dropped something. What is returned
 // is of the last minutes.
-func (s *switchFrames) look(now time.Duration, cards int, refused func(card int) (uint64, string), first func(link.SwitchFrames)) (told []link.SwitchFrames) {
+func (s *switchFrames) look(now time.Duration, cards int, refused func(card int) (uint64, string), first func(ipc.SwitchFrames)) (told []ipc.SwitchFrames) {
 	s.cards = s.cards[:min(len(s.cards), cards)]
 	s.cards = append(s.cards, make([]cardFrames, cards-len(s.cards))...)
 	for i := range s.cards {
 		c := &s.cards[i]
 		n, protocol := refused(i)
-		f := link.SwitchFrames{Card: i, Frames: n, Protocol: protocol}
+		f := ipc.SwitchFrames{Card: i, Frames: n, Protocol: protocol}
 		if n != c.frames {
 			if c.frames == 0 {
 				first(f)
@@ -47,7 +47,7 @@ func (s *switchFrames) look(now time.Duration, cards int, refused func(card int)
 }
 
 // droppedFrames are those of the last minutes.
-func (p *process) droppedFrames() []link.SwitchFrames {
+func (p *process) droppedFrames() []ipc.SwitchFrames {
 	cards := len(p.plugs.devices().Nets)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,7 +55,7 @@ func (p *process) droppedFrames() []link.SwitchFrames {
 }
 
 // followCards does what a guest's newest assignment says of its network cards.
-func (p *process) followCards(a pact.Assignment) {
+func (p *process) followCards(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest {
 		return
 	}
@@ -70,7 +70,7 @@ func (p *process) followCards(a pact.Assignment) {
 }
 
 // noteSwitchFrames has the event log say once what a guest does to the network.
-func (p *process) noteSwitchFrames(f link.SwitchFrames) {
+func (p *process) noteSwitchFrames(f ipc.SwitchFrames) {
 	p.log.Warn("the guest sends switch control frames, which are dropped", zap.Int("card", f.Card), zap.String("protocol", f.Protocol))
 	p.events.Note(audit.Fault, map[string]any{"what": "network-card", "card": f.Card, "protocol": f.Protocol,
 		"reason": "the guest sends frames that switches act upon; they are dropped"})

@@ -5,21 +5,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 func TestSwitchFramesAreTold(t *testing.T) {
 	var s switchFrames
-	var noted []link.SwitchFrames
+	var noted []ipc.SwitchFrames
 	sent := []uint64{0, 0}
-	look := func(at time.Duration) []link.SwitchFrames {
-		return s.look(at, 2, func(i int) (uint64, string) { return sent[i], "spanning tree" }, func(f link.SwitchFrames) { noted = append(noted, f) })
+	look := func(at time.Duration) []ipc.SwitchFrames {
+		return s.look(at, 2, func(i int) (uint64, string) { return sent[i], "spanning tree" }, func(f ipc.SwitchFrames) { noted = append(noted, f) })
 	}
 	if got := look(time.Hour); got != nil {
 		t.Errorf("told of a quiet guest: %v", got)
 	}
 	sent[1] = 3
-	want := []link.SwitchFrames{{Card: 1, Frames: 3, Protocol: "spanning tree"}}
+	want := []ipc.SwitchFrames{{Card: 1, Frames: 3, Protocol: "spanning tree"}}
 	if got := look(time.Hour + time.Second); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(noted, want) {
 		t.Errorf("told %v, noted %v", got, noted)
 	}

@@ -10,15 +10,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
 // cdrom is what is in the guest's drives. Each host has files of its own: a medium is not mirrored.
 type cdrom struct {
-	changes chan link.Message // of the daemon's
+	changes chan ipc.Message // of the daemon's
 
 	mu     sync.Mutex
 	drives [vmm.SATADrives]drive
@@ -32,12 +32,12 @@ type drive struct {
 }
 
 // open puts in what the guest's spec names. A guest starts without a medium that can't be had.
-func (c *cdrom) open(spec pact.CDROM, allowed hostfile.Rules) *vmm.DriveConfig {
-	c.changes = make(chan link.Message, 16)
+func (c *cdrom) open(spec raftstate.CDROM, allowed hostfile.Rules) *vmm.DriveConfig {
+	c.changes = make(chan ipc.Message, 16)
 	if !spec.Drive {
 		return nil
 	}
-	config := &vmm.DriveConfig{SATA: spec.Bus == pact.BusSATA}
+	config := &vmm.DriveConfig{SATA: spec.Bus == raftstate.BusSATA}
 	for i, disc := range spec.Discs() {
 		d := &c.drives[i]
 		if d.path, allowed.Public = disc.Medium, disc.UserFile; d.path == "" {
@@ -65,7 +65,7 @@ func (d *drive) load(file *os.File) *vmm.Medium {
 }
 
 // change does what the daemon says. set puts a medium into the machine's drive.
-func (c *cdrom) change(m link.Message, set func(drive int, m *vmm.Medium) error) error {
+func (c *cdrom) change(m ipc.Message, set func(drive int, m *vmm.Medium) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	o := m.Order
@@ -113,7 +113,7 @@ func (c *cdrom) close() {
 }
 
 // take keeps a change until changeMedia comes to it. A file system may take its time, and what the daemon says next must not wait.
-func (c *cdrom) take(m link.Message) bool {
+func (c *cdrom) take(m ipc.Message) bool {
 	select {
 	case c.changes <- m:
 		return true
@@ -141,10 +141,10 @@ func (p *process) changeMedia(ctx context.Context) {
 }
 
 // mediumFact tells of a medium that this host has not got. The guest that runs here finds its drive empty; a copy would find it so after a takeover.
-func (p *process) mediumFact(role link.Role) (f link.Fact, is bool) {
+func (p *process) mediumFact(role ipc.Role) (f ipc.Fact, is bool) {
 	why := p.cdrom.missing()
-	if role == link.RolePrimary {
-		return link.Fact{Kind: link.FactNotice, Text: "the guest's drive is empty: " + why}, why != ""
+	if role == ipc.RolePrimary {
+		return ipc.Fact{Kind: ipc.FactNotice, Text: "the guest's drive is empty: " + why}, why != ""
 	}
-	return link.Fact{Kind: link.FactMedium, Text: why}, why != ""
+	return ipc.Fact{Kind: ipc.FactMedium, Text: why}, why != ""
 }

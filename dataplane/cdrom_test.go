@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -28,16 +28,16 @@ func TestMediumOfAGuest(t *testing.T) {
 	writeISO(t, a, 20)
 	writeISO(t, b, 30)
 	for _, c := range []struct {
-		spec  pact.CDROM
+		spec  raftstate.CDROM
 		drive bool
 		size  int64
 		lacks string
 	}{
-		{pact.CDROM{}, false, 0, ""},
-		{pact.CDROM{Drive: true}, true, 0, ""},
-		{pact.CDROM{Drive: true, Medium: a}, true, 20 * 2048, ""},
-		{pact.CDROM{Drive: true, Medium: none}, true, 0, none},
-		{pact.CDROM{Drive: true, Medium: a, UserFile: true}, true, 0, "does not allow"},
+		{raftstate.CDROM{}, false, 0, ""},
+		{raftstate.CDROM{Drive: true}, true, 0, ""},
+		{raftstate.CDROM{Drive: true, Medium: a}, true, 20 * 2048, ""},
+		{raftstate.CDROM{Drive: true, Medium: none}, true, 0, none},
+		{raftstate.CDROM{Drive: true, Medium: a, UserFile: true}, true, 0, "does not allow"},
 	} {
 		var d cdrom
 		config := d.open(c.spec, hostfile.Rules{})
@@ -48,22 +48,22 @@ func TestMediumOfAGuest(t *testing.T) {
 	}
 
 	var d cdrom
-	size := d.open(pact.CDROM{Drive: true, Medium: a}, hostfile.Rules{}).Media[0].Size()
+	size := d.open(raftstate.CDROM{Drive: true, Medium: a}, hostfile.Rules{}).Media[0].Size()
 	defer d.close()
 	for _, c := range []struct {
 		name  string
-		order link.Order
+		order ipc.Order
 		send  bool
 		size  int64
 		lacks bool
 	}{
-		{"it was removed from the host, and is still open", link.Order{Path: a, Lacks: "no such file"}, false, 20 * 2048, false},
-		{"another", link.Order{Path: b}, true, 30 * 2048, false},
-		{"one that this host has not got", link.Order{Path: none, Lacks: "no such file"}, false, 0, true},
-		{"the same, which is there by now", link.Order{Path: b}, true, 30 * 2048, false},
-		{"none", link.Order{}, false, 0, false},
+		{"it was removed from the host, and is still open", ipc.Order{Path: a, Lacks: "no such file"}, false, 20 * 2048, false},
+		{"another", ipc.Order{Path: b}, true, 30 * 2048, false},
+		{"one that this host has not got", ipc.Order{Path: none, Lacks: "no such file"}, false, 0, true},
+		{"the same, which is there by now", ipc.Order{Path: b}, true, 30 * 2048, false},
+		{"none", ipc.Order{}, false, 0, false},
 	} {
-		m := link.Message{Order: &c.order}
+		m := ipc.Message{Order: &c.order}
 		if c.send {
 			var err error
 			if m.File, err = os.Open(c.order.Path); err != nil {
@@ -85,15 +85,15 @@ func TestMediaOfTwoDrives(t *testing.T) {
 	writeISO(t, a, 20)
 	var d cdrom
 	defer d.close()
-	config := d.open(pact.CDROM{Drive: true, Bus: pact.BusSATA, Medium: a, UserFile: true, Second: pact.Disc{Medium: a}}, hostfile.Rules{})
+	config := d.open(raftstate.CDROM{Drive: true, Bus: raftstate.BusSATA, Medium: a, UserFile: true, Second: raftstate.Disc{Medium: a}}, hostfile.Rules{})
 	if !config.SATA || config.Media[0] != nil || config.Media[1].Size() != 20*2048 || !strings.Contains(d.missing(), "does not allow") {
 		t.Fatalf("%+v, lacks %q", config, d.missing())
 	}
 	set := func(drive int, m *vmm.Medium) error { config.Media[drive] = m; return nil }
-	if err := d.change(link.Message{Order: &link.Order{Drive: 1}}, set); err != nil || config.Media[1] != nil || d.missing() == "" {
+	if err := d.change(ipc.Message{Order: &ipc.Order{Drive: 1}}, set); err != nil || config.Media[1] != nil || d.missing() == "" {
 		t.Errorf("drive 1 is emptied: %v, %+v, lacks %q", err, config, d.missing())
 	}
-	if err := d.change(link.Message{Order: &link.Order{Drive: 2}}, set); err == nil {
+	if err := d.change(ipc.Message{Order: &ipc.Order{Drive: 2}}, set); err == nil {
 		t.Error("there is a drive 2")
 	}
 }
@@ -101,11 +101,11 @@ func TestMediaOfTwoDrives(t *testing.T) {
 // What a copy's host lacks keeps the guest from being protected; where the guest runs it is told beside.
 func TestMissingMediumIsTold(t *testing.T) {
 	p := &process{}
-	if _, is := p.mediumFact(link.RoleReplica); is {
+	if _, is := p.mediumFact(ipc.RoleReplica); is {
 		t.Error("a guest without a drive lacks a medium")
 	}
 	p.cdrom.drives[0].lacks = "no such file"
-	for role, kind := range map[link.Role]string{link.RoleReplica: link.FactMedium, link.RoleWaiting: link.FactMedium, link.RolePrimary: link.FactNotice} {
+	for role, kind := range map[ipc.Role]string{ipc.RoleReplica: ipc.FactMedium, ipc.RoleWaiting: ipc.FactMedium, ipc.RolePrimary: ipc.FactNotice} {
 		if f, is := p.mediumFact(role); !is || f.Kind != kind || !strings.Contains(f.Text, "no such file") {
 			t.Errorf("%s: %+v", role, f)
 		}

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // clockBase is what a new guest's hardware clock shows beyond this host's UTC.
 func clockBase(clock string, now time.Time) time.Duration {
-	if clock != pact.ClockLocal {
+	if clock != raftstate.ClockLocal {
 		return 0
 	}
 	_, east := now.Zone()
@@ -31,21 +31,21 @@ func clockBase(clock string, now time.Time) time.Duration {
 }
 
 // clockOffset is what a guest's hardware clock shows beyond this host's UTC when it boots.
-func clockOffset(s pact.Spec, now time.Time) time.Duration {
+func clockOffset(s raftstate.Spec, now time.Time) time.Duration {
 	return clockBase(s.Clock, now) + time.Duration(s.ClockOffset)*time.Second
 }
 
 // clockKeeper has the cluster remember what the guest has made of its hardware clock, as the battery of a real one does.
 type clockKeeper struct {
 	set     chan struct{}
-	propose func(pact.Command)
+	propose func(raftstate.Command)
 
 	mu      sync.Mutex
 	offset  time.Duration // beyond this host's UTC
-	applied pact.Assignment
+	applied raftstate.Assignment
 }
 
-func newClockKeeper(propose func(pact.Command)) *clockKeeper {
+func newClockKeeper(propose func(raftstate.Command)) *clockKeeper {
 	return &clockKeeper{set: make(chan struct{}, 1), propose: propose}
 }
 
@@ -61,7 +61,7 @@ func (k *clockKeeper) heard(offset time.Duration) {
 }
 
 // follow takes the newest assignment.
-func (k *clockKeeper) follow(a pact.Assignment) {
+func (k *clockKeeper) follow(a raftstate.Assignment) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.applied = a
@@ -69,7 +69,7 @@ func (k *clockKeeper) follow(a pact.Assignment) {
 
 // command is what is to be proposed, if anything. A guest for which nobody has chosen a clock has none that the cluster keeps: from the first such
 // entry in its log on a cluster can't go back to the version before, and no guest is to decide that.
-func (k *clockKeeper) command(self pact.Party, now time.Time) (c pact.Command, ok bool) {
+func (k *clockKeeper) command(self raftstate.Party, now time.Time) (c raftstate.Command, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a := k.applied
@@ -78,13 +78,13 @@ func (k *clockKeeper) command(self pact.Party, now time.Time) (c pact.Command, o
 		return c, false
 	}
 	seconds := max(math.MinInt32, min(math.MaxInt32, own.Round(time.Second)/time.Second))
-	return pact.Command{
-		Kind: pact.SetClock, Guest: a.Guest, Term: a.Term, By: self, ID: fmt.Sprintf("clock-%d-%d", self.Incarnation, now.UnixNano()), ClockOffset: int32(seconds),
+	return raftstate.Command{
+		Kind: raftstate.SetClock, Guest: a.Guest, Term: a.Term, By: self, ID: fmt.Sprintf("clock-%d-%d", self.Incarnation, now.UnixNano()), ClockOffset: int32(seconds),
 	}, true
 }
 
 // run proposes what has settled. A word that is lost is not repeated: the guest sets its clock again, or nobody has missed it.
-func (k *clockKeeper) run(ctx context.Context, self pact.Party, settles time.Duration) {
+func (k *clockKeeper) run(ctx context.Context, self raftstate.Party, settles time.Duration) {
 	for {
 		select {
 		case <-k.set:
@@ -110,4 +110,4 @@ func (k *clockKeeper) run(ctx context.Context, self pact.Party, settles time.Dur
 }
 
 // proposeClock asks the daemon to have the cluster remember.
-func (p *process) proposeClock(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }
+func (p *process) proposeClock(c raftstate.Command) { p.control.say(ipc.Message{Proposal: &c}) }

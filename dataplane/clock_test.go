@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A guest in local time follows the host's, also over summer time. What the guest adds comes on top.
@@ -20,9 +20,9 @@ func TestClockOffset(t *testing.T) {
 		now   time.Time
 		want  time.Duration
 	}{
-		{"", 0, now, 0}, {pact.ClockUTC, -90, now, -90 * time.Second}, {pact.ClockLocal, 0, now, time.Hour}, {pact.ClockLocal, 60, now.In(summer), 2*time.Hour + time.Minute},
+		{"", 0, now, 0}, {raftstate.ClockUTC, -90, now, -90 * time.Second}, {raftstate.ClockLocal, 0, now, time.Hour}, {raftstate.ClockLocal, 60, now.In(summer), 2*time.Hour + time.Minute},
 	} {
-		if got := clockOffset(pact.Spec{Clock: c.clock, ClockOffset: c.added}, c.now); got != c.want {
+		if got := clockOffset(raftstate.Spec{Clock: c.clock, ClockOffset: c.added}, c.now); got != c.want {
 			t.Errorf("%s, %d s added, %v: %v, want %v", c.clock, c.added, c.now, got, c.want)
 		}
 	}
@@ -30,24 +30,24 @@ func TestClockOffset(t *testing.T) {
 
 // The cluster hears of a clock that the guest has set to another time, from the process that runs it, and of no other.
 func TestClockIsRemembered(t *testing.T) {
-	self, other := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+	self, other := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
 	berlin := time.FixedZone("CET", 3600)
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, berlin)
-	a := pact.Assignment{Guest: "g", Term: 3, Mode: pact.Solo, Primary: self, Spec: pact.Spec{Clock: pact.ClockLocal}}
+	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockLocal}}
 	for _, c := range []struct {
 		name    string
-		change  func(*pact.Assignment)
+		change  func(*raftstate.Assignment)
 		offset  time.Duration
 		want    int32
 		refused bool
 	}{
 		{name: "to UTC", offset: 0, want: -3600},
 		{name: "what it shows already", offset: time.Hour + 2*time.Second, refused: true},
-		{name: "back to what it was", offset: time.Hour, change: func(a *pact.Assignment) { a.Spec.ClockOffset = -3600 }, want: 0},
+		{name: "back to what it was", offset: time.Hour, change: func(a *raftstate.Assignment) { a.Spec.ClockOffset = -3600 }, want: 0},
 		{name: "to a year that nobody has", offset: 1 << 62, want: 1<<31 - 1},
-		{name: "nobody has chosen a clock", change: func(a *pact.Assignment) { a.Spec.Clock = "" }, refused: true},
-		{name: "elsewhere", change: func(a *pact.Assignment) { a.Primary = other }, refused: true},
-		{name: "stopped", change: func(a *pact.Assignment) { a.Mode = pact.Stopped }, refused: true},
+		{name: "nobody has chosen a clock", change: func(a *raftstate.Assignment) { a.Spec.Clock = "" }, refused: true},
+		{name: "elsewhere", change: func(a *raftstate.Assignment) { a.Primary = other }, refused: true},
+		{name: "stopped", change: func(a *raftstate.Assignment) { a.Mode = raftstate.Stopped }, refused: true},
 	} {
 		k, is := newClockKeeper(nil), a
 		if c.change != nil {
@@ -56,7 +56,7 @@ func TestClockIsRemembered(t *testing.T) {
 		k.follow(is)
 		k.heard(c.offset)
 		got, ok := k.command(self, now)
-		if ok == c.refused || ok && (got.Kind != pact.SetClock || got.ClockOffset != c.want || got.Term != 3 || got.By != self || got.Guest != "g" || got.ID == "") {
+		if ok == c.refused || ok && (got.Kind != raftstate.SetClock || got.ClockOffset != c.want || got.Term != 3 || got.By != self || got.Guest != "g" || got.ID == "") {
 			t.Errorf("%s: %t, %+v", c.name, ok, got)
 		}
 	}
@@ -64,10 +64,10 @@ func TestClockIsRemembered(t *testing.T) {
 
 // It is told once all that the guest writes has settled.
 func TestClockSettles(t *testing.T) {
-	self := pact.Party{Host: "a", Incarnation: 1}
-	told := make(chan pact.Command, 4)
-	k := newClockKeeper(func(c pact.Command) { told <- c })
-	k.follow(pact.Assignment{Guest: "g", Mode: pact.Solo, Primary: self, Spec: pact.Spec{Clock: pact.ClockUTC}})
+	self := raftstate.Party{Host: "a", Incarnation: 1}
+	told := make(chan raftstate.Command, 4)
+	k := newClockKeeper(func(c raftstate.Command) { told <- c })
+	k.follow(raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockUTC}})
 	for _, d := range []time.Duration{time.Minute, time.Hour, 2 * time.Hour} {
 		k.heard(d)
 	}
@@ -92,7 +92,7 @@ func (m *member) cmos(register byte, write ...byte) byte {
 
 // What the guest has made of its clock goes on with it on the other host, and the cluster remembers it for the next start.
 func TestClockOfAPair(t *testing.T) {
-	r, a, b, _ := pairUp(t, func(s *pact.Spec) { s.Clock = pact.ClockUTC })
+	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.Clock = raftstate.ClockUTC })
 	const hour, controlB, set, day24 = 4, 0xb, 0x80, 2
 	bcd := func(v int) byte { return byte(v/10<<4 | v%10) }
 	forward := func(hours int) (from, to int) {
@@ -104,7 +104,7 @@ func TestClockOfAPair(t *testing.T) {
 		return from, to
 	}
 	from, to := forward(3)
-	now := r.until("it is remembered", func(x pact.Assignment) bool { return x.Spec.ClockOffset != 0 })
+	now := r.until("it is remembered", func(x raftstate.Assignment) bool { return x.Spec.ClockOffset != 0 })
 	if want := int32(to-from) * 3600; now.Spec.ClockOffset < want-5 || now.Spec.ClockOffset > want+5 {
 		t.Errorf("%d s are remembered, want %d", now.Spec.ClockOffset, want)
 	}
@@ -112,7 +112,7 @@ func TestClockOfAPair(t *testing.T) {
 	_, to = forward(3)
 	r.ask(a, b) // what the guest was when it heard of this is on the other host
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b { // it runs there
 		t.Fatal("somebody else answered")
 	}

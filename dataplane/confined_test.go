@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/dataplane/confine"
 )
 
@@ -39,12 +39,12 @@ func streamsConfined(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if gaps := r.But([]string{link.OwnFiles, link.OwnUser}).Gaps(); gaps != "" {
+	if gaps := r.But([]string{ipc.OwnFiles, ipc.OwnUser}).Gaps(); gaps != "" {
 		t.Skip(gaps)
 	}
 	l.call(0)
 	for _, p := range []*process{l.near, l.far} {
-		for _, f := range []link.LinkFault{{Link: 0, Kind: link.LinkCut, Seconds: 600}, {Link: link.AllLinks, Kind: link.LinkCut, Seconds: 1e-9}} {
+		for _, f := range []ipc.LinkFault{{Link: 0, Kind: ipc.LinkCut, Seconds: 600}, {Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: 1e-9}} {
 			// Some kernels let nobody attach a filter who has no capabilities.
 			if err := p.wires.inject(f); err != nil && !errors.Is(err, unix.EPERM) {
 				t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/net/lobby"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
 // control is the process's end of the conversation with the daemon. Daemons come and go; the newest
@@ -20,13 +20,13 @@ import (
 type control struct {
 	l     net.Listener
 	log   *zap.Logger
-	hello func() []link.Message // what a new daemon is told first
-	take  func(link.Message)    // one message of the daemon's
-	up    func()                // after hello
-	queue chan link.Message
+	hello func() []ipc.Message // what a new daemon is told first
+	take  func(ipc.Message)    // one message of the daemon's
+	up    func()               // after hello
+	queue chan ipc.Message
 
 	mu     sync.Mutex
-	conn   *link.Conn
+	conn   *ipc.Conn
 	closed bool
 	done   chan struct{}
 	wg     sync.WaitGroup
@@ -50,21 +50,21 @@ func listenControl(path string) (net.Listener, error) {
 }
 
 func (c *control) run() {
-	c.queue, c.done = make(chan link.Message, 256), make(chan struct{})
+	c.queue, c.done = make(chan ipc.Message, 256), make(chan struct{})
 	c.wg.Go(c.send)
 	c.wg.Go(func() {
-		next := lobby.Accepter{From: c.l, Trouble: func(err error) { c.log.Error("accept the daemon's connection", zap.Error(err)) }}
+		next := connlimit.Accepter{From: c.l, Trouble: func(err error) { c.log.Error("accept the daemon's connection", zap.Error(err)) }}
 		for {
 			conn, ok := next.Next()
 			if !ok {
 				return
 			}
-			c.wg.Go(func() { c.serve(link.NewConn(conn)) })
+			c.wg.Go(func() { c.serve(ipc.NewConn(conn)) })
 		}
 	})
 }
 
-func (c *control) serve(conn *link.Conn) {
+func (c *control) serve(conn *ipc.Conn) {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -97,7 +97,7 @@ func (c *control) serve(conn *link.Conn) {
 }
 
 // drop forgets a connection that has failed.
-func (c *control) drop(conn *link.Conn) {
+func (c *control) drop(conn *ipc.Conn) {
 	conn.Close()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,7 +107,7 @@ func (c *control) drop(conn *link.Conn) {
 }
 
 // say sends a message if a daemon is there. It does not wait.
-func (c *control) say(m link.Message) {
+func (c *control) say(m ipc.Message) {
 	select {
 	case c.queue <- m:
 	default: // the daemon does not read; what matters will be said again

@@ -11,13 +11,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/internal/throttle"
 	"github.com/pollux-ha/pollux/lockstep"
-	"github.com/pollux-ha/pollux/replica/ahead"
+	"github.com/pollux-ha/pollux/replica/preseed"
 )
 
 const (
@@ -31,10 +31,10 @@ const (
 // copier copies the disks of a guest that runs here to the host that is to be its next replica. Its zero value copies nothing.
 type copier struct {
 	mu     sync.Mutex
-	to     link.Peer
-	told   *link.Ahead        // nil: nothing is copied
+	to     ipc.Peer
+	told   *ipc.Ahead         // nil: nothing is copied
 	cancel context.CancelFunc // of that copy
-	term   pact.Term          // of that copy
+	term   raftstate.Term     // of that copy
 	noted  string             // the host for which the store may have notes; "": none
 	over   chan struct{}      // closed when the last one's goroutine has ended; nil: there was none
 }
@@ -44,7 +44,7 @@ func (c *copier) end() {
 	if c.cancel != nil {
 		c.cancel()
 	}
-	c.to, c.told, c.cancel = link.Peer{}, nil, nil
+	c.to, c.told, c.cancel = ipc.Peer{}, nil, nil
 }
 
 // close stops the copy. It does not wait for a disk that hangs.
@@ -54,8 +54,8 @@ func (c *copier) close() {
 	c.end()
 }
 
-// orderAhead follows link.OrderAhead. The daemon repeats it until the status shows that it is followed.
-func (p *process) orderAhead(to *link.Peer) {
+// orderAhead follows ipc.OrderAhead. The daemon repeats it until the status shows that it is followed.
+func (p *process) orderAhead(to *ipc.Peer) {
 	a, engine := p.roles.Applied()
 	c := &p.copier
 	c.mu.Lock()
@@ -73,11 +73,11 @@ func (p *process) orderAhead(to *link.Peer) {
 		return
 	}
 	c.end()
-	if engine == nil || a.Mode != pact.Protected || a.Primary != p.cfg.Party {
+	if engine == nil || a.Mode != raftstate.Protected || a.Primary != p.cfg.Party {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	told, before, over := &link.Ahead{To: to.Party}, c.over, make(chan struct{})
+	told, before, over := &ipc.Ahead{To: to.Party}, c.over, make(chan struct{})
 	if was != nil && was.To.Host == to.Party.Host {
 		told.Sent, told.Broke = was.Sent, was.Broke
 	}
@@ -93,7 +93,7 @@ func (p *process) orderAhead(to *link.Peer) {
 }
 
 // followAhead ends a copy with its term, and drops its notes once their host is the replica, or none of the guest's.
-func (p *process) followAhead(a pact.Assignment) {
+func (p *process) followAhead(a raftstate.Assignment) {
 	c := &p.copier
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,8 +108,8 @@ func (p *process) followAhead(a pact.Assignment) {
 }
 
 // copyAhead tries again and again until ctx ends: the daemon decides when to give up. told is guarded by the copier's mutex.
-func (p *process) copyAhead(ctx context.Context, to link.Peer, hello checkpoint.Hello, told *link.Ahead) {
-	tell := func(change func(*link.Ahead)) {
+func (p *process) copyAhead(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, told *ipc.Ahead) {
+	tell := func(change func(*ipc.Ahead)) {
 		p.copier.mu.Lock()
 		defer p.copier.mu.Unlock()
 		change(told)
@@ -120,7 +120,7 @@ func (p *process) copyAhead(ctx context.Context, to link.Peer, hello checkpoint.
 			return
 		}
 		p.log.Warn("copy the disks ahead", zap.Stringer("to", to.Party), zap.Error(err))
-		tell(func(t *link.Ahead) { t.Ready, t.Error = false, err.Error() })
+		tell(func(t *ipc.Ahead) { t.Ready, t.Error = false, err.Error() })
 		if !throttle.Sleep(ctx, pause) {
 			return
 		}
@@ -128,7 +128,7 @@ func (p *process) copyAhead(ctx context.Context, to link.Peer, hello checkpoint.
 }
 
 // copyRounds is one attempt, on one connection.
-func (p *process) copyRounds(ctx context.Context, to link.Peer, hello checkpoint.Hello, tell func(func(*link.Ahead))) error {
+func (p *process) copyRounds(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, tell func(func(*ipc.Ahead))) error {
 	conn, err := p.dialAny(ctx, to)
 	if err != nil {
 		return err
@@ -136,9 +136,9 @@ func (p *process) copyRounds(ctx context.Context, to link.Peer, hello checkpoint
 	yielding := lockstep.Yield(conn, fencing.Boot)
 	defer yielding.Close()
 	defer context.AfterFunc(ctx, func() { yielding.Close() })()
-	rest := courtesy.New(p.machine, fencing.Boot)
-	sender, err := ahead.Open(p.store, yielding, hello, func(passed, sent int64) error {
-		tell(func(t *link.Ahead) { t.Bytes, t.Sent = t.Bytes+passed, t.Sent+sent })
+	rest := cpuyield.New(p.machine, fencing.Boot)
+	sender, err := preseed.Open(p.store, yielding, hello, func(passed, sent int64) error {
+		tell(func(t *ipc.Ahead) { t.Bytes, t.Sent = t.Bytes+passed, t.Sent+sent })
 		rest.GiveWay()
 		return ctx.Err()
 	})
@@ -150,17 +150,17 @@ func (p *process) copyRounds(ctx context.Context, to link.Peer, hello checkpoint
 		all += int64(size)
 	}
 	for round, before, ready := 1, int64(0), false; ; round++ {
-		tell(func(t *link.Ahead) { t.Round, t.Bytes, t.Of, t.Error = round, 0, all, "" })
+		tell(func(t *ipc.Ahead) { t.Round, t.Bytes, t.Of, t.Error = round, 0, all, "" })
 		left, err := sender.Round()
 		if err != nil {
-			tell(func(t *link.Ahead) { t.Broke, t.Error = t.Broke+1, err.Error() })
+			tell(func(t *ipc.Ahead) { t.Broke, t.Error = t.Broke+1, err.Error() })
 			return err
 		}
-		ready, before = ready || ahead.Ready(round, before, left), left
+		ready, before = ready || preseed.Ready(round, before, left), left
 		if !ready {
 			continue
 		}
-		tell(func(t *link.Ahead) { t.Ready = true })
+		tell(func(t *ipc.Ahead) { t.Ready = true })
 		p.change("")
 		if !throttle.Sleep(ctx, aheadRests) {
 			return ctx.Err()
@@ -169,7 +169,7 @@ func (p *process) copyRounds(ctx context.Context, to link.Peer, hello checkpoint
 }
 
 // dialAny takes the first link that leads to a peer.
-func (p *process) dialAny(ctx context.Context, to link.Peer) (_ net.Conn, failed error) {
+func (p *process) dialAny(ctx context.Context, to ipc.Peer) (_ net.Conn, failed error) {
 	for i, address := range to.Addresses() {
 		call, cancel := context.WithTimeout(ctx, aheadDial)
 		conn, err := p.dial(call, lockstep.Route{Party: to.Party, Address: address, Link: i})
@@ -182,7 +182,7 @@ func (p *process) dialAny(ctx context.Context, to link.Peer) (_ net.Conn, failed
 	return nil, failed
 }
 
-func (p *process) tellAhead(s *link.Status) {
+func (p *process) tellAhead(s *ipc.Status) {
 	if err := p.roles.Side().Full(); err != nil {
 		s.AheadFull = err.Error()
 	}

@@ -3,7 +3,7 @@ package dataplane
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // loopRule defines a boot loop: so many consecutive boots, each of which ended within a time.
@@ -31,7 +31,7 @@ type streak struct {
 func (s *streak) continues(r loopRule, now time.Duration) bool {
 	limit := r.within
 	if s.boots >= r.boots {
-		limit = min(limit, max(link.BootTime, 2*s.longest))
+		limit = min(limit, max(ipc.BootTime, 2*s.longest))
 	}
 	return s.boots > 0 && now-s.booted < limit
 }

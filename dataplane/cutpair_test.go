@@ -3,8 +3,8 @@ package dataplane
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // TestCutLinkOfAPair: the link between both hosts of a guest is cut by an operator's order. One of them goes on alone; once the
@@ -14,19 +14,19 @@ func TestCutLinkOfAPair(t *testing.T) {
 	t.Run("replica wins", func(t *testing.T) { cutLink(t, partyB) })
 }
 
-func cutLink(t *testing.T, wins pact.Party) {
+func cutLink(t *testing.T, wins raftstate.Party) {
 	r, a, b, certs := pairUp(t)
-	r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	order := func(seconds float64) {
 		t.Helper()
-		f := &link.LinkFault{Link: link.AllLinks, Kind: link.LinkCut, Seconds: seconds}
-		if err := a.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderLinkFault, LinkFault: f}}); err != nil {
+		f := &ipc.LinkFault{Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: seconds}
+		if err := a.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderLinkFault, LinkFault: f}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	winner, loser, next := a, b, partyB
 	if wins == partyB {
-		winner, loser, next = b, a, pact.Party{Host: "a", Incarnation: 0xa2}
+		winner, loser, next = b, a, raftstate.Party{Host: "a", Incarnation: 0xa2}
 	}
 	muteLoser := func(mute bool) {
 		r.mu.Lock()
@@ -35,14 +35,14 @@ func cutLink(t *testing.T, wins pact.Party) {
 	}
 	muteLoser(true)
 	order(600)
-	got := r.until("one of them goes on alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo })
+	got := r.until("one of them goes on alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo })
 	if got.Primary != wins {
 		t.Fatalf("%v is the primary, want %v", got.Primary, wins)
 	}
 	muteLoser(false)
-	a.awaitLogged(t, link.OrderLinkFault, "outcome", link.LinkCut)
+	a.awaitLogged(t, ipc.OrderLinkFault, "outcome", ipc.LinkCut)
 	if winner == b {
-		a.exited(t, link.ExitReplaced) // and the fault with it
+		a.exited(t, ipc.ExitReplaced) // and the fault with it
 	}
 	loser.drain() // what it was entitled to say before
 	if r.ask(a, b) != winner {
@@ -53,7 +53,7 @@ func cutLink(t *testing.T, wins pact.Party) {
 	} else {
 		r.launch(next, a.dir, certs["a"])
 	}
-	r.until("protected again", func(x pact.Assignment) bool { return x.Mode == pact.Protected && x.Replica == next })
+	r.until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected && x.Replica == next })
 	if r.ask(winner) != winner {
 		t.Error("the guest is gone")
 	}

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -27,7 +27,7 @@ const (
 
 // diagnostics answers requests for support bundles. It uses only the machine, so it works while the roles, the event log or a disk hang.
 type diagnostics struct {
-	requests  chan link.Message
+	requests  chan ipc.Message
 	lastCrash atomic.Pointer[crashReport]
 }
 
@@ -38,7 +38,7 @@ type crashReport struct {
 }
 
 // take never waits, because the daemon's next message may be a failover.
-func (d *diagnostics) take(m link.Message) {
+func (d *diagnostics) take(m ipc.Message) {
 	if m.File == nil {
 		return
 	}
@@ -60,7 +60,7 @@ func (p *process) serveDiagnostics(ctx context.Context) {
 	}
 }
 
-func (p *process) answerDiagnostics(ctx context.Context, m link.Message) {
+func (p *process) answerDiagnostics(ctx context.Context, m ipc.Message) {
 	defer m.File.Close()
 	state := p.machine.Diagnose(ctx, diagnoseSamples, diagnoseTimeout)
 	if c := p.diagnostics.lastCrash.Load(); c != nil {
@@ -70,7 +70,7 @@ func (p *process) answerDiagnostics(ctx context.Context, m link.Message) {
 			state = append(state, s)
 		}
 	}
-	if m.Order.Kind != link.OrderDiagnoseGuestData {
+	if m.Order.Kind != ipc.OrderDiagnoseGuestData {
 		state = state.WithoutGuestData()
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)

@@ -7,13 +7,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
 // growDisks makes this copy's disks as large as the guest's newest assignment says. A guest that runs here is told.
-func (p *process) growDisks(a pact.Assignment) {
+func (p *process) growDisks(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.plugs.devices()) {
 		return
 	}
@@ -38,10 +38,10 @@ func (p *process) growDisks(a pact.Assignment) {
 
 // sameDisks says that a spec has the disks of a process, of whatever sizes, but for one that comes or has gone. With its stop a guest gets the disks that have waited, and their sizes are not
 // meant for the files that had their numbers until then.
-func sameDisks(a, b pact.Spec) bool {
+func sameDisks(a, b raftstate.Spec) bool {
 	n := min(len(a.Disks), len(b.Disks))
 	return a.FirmwareIndex() == b.FirmwareIndex() &&
-		slices.EqualFunc(a.Disks[:n], b.Disks[:n], func(x, y pact.DiskSpec) bool { return x.Place == y.Place && (x.Plug != 0 || x.Since == y.Since) })
+		slices.EqualFunc(a.Disks[:n], b.Disks[:n], func(x, y raftstate.DiskSpec) bool { return x.Place == y.Place && (x.Plug != 0 || x.Since == y.Since) })
 }
 
 // diskError takes an access to a disk that failed under the guest. While a replica is entitled the guest
@@ -56,12 +56,12 @@ func (p *process) diskError(e vmm.DiskError) (hold bool) {
 	first := !p.diskFailed
 	p.diskFailed = true
 	p.mu.Unlock()
-	hold = engine != nil && applied.Mode == pact.Protected && !errors.Is(e, errNotReplicated)
+	hold = engine != nil && applied.Mode == raftstate.Protected && !errors.Is(e, errNotReplicated)
 	if first {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": e.Error()})
 	}
 	if hold {
-		go engine.Fault(pact.CauseDisk, e.Error()) // it may wait for the disk to drain, whose goroutine this is
+		go engine.Fault(raftstate.CauseDisk, e.Error()) // it may wait for the disk to drain, whose goroutine this is
 	}
 	return hold
 }

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -20,12 +20,12 @@ import (
 // that fails under a guest without a replica is the guest's own trouble.
 func TestDiskFault(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	fault := vmm.DiskError{Op: "write", Offset: 4096, Bytes: 512, Err: fmt.Errorf("disk0.raw: %w", unix.EIO)}
 	if !a.p.diskError(fault) {
 		t.Error("the guest is told, although there is a replica")
 	}
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}
@@ -61,7 +61,7 @@ func TestDiscardIsMirrored(t *testing.T) {
 		t.Fatal("somebody else answered")
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
 	got := make([]byte, written)
 	if _, err := b.p.store.Disks()[0].ReadAt(got, at); err != nil {
 		t.Fatal(err)
@@ -79,10 +79,10 @@ func TestReadOnlyDisk(t *testing.T) {
 	for _, same := range []bool{true, false} {
 		t.Run(fmt.Sprint("same ", same), func(t *testing.T) {
 			certs := certificates(t)
-			r := newRaft(t, func(s *pact.Spec) {
-				s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: size, ReadOnly: true})
+			r := newRaft(t, func(s *raftstate.Spec) {
+				s.Disks = append(s.Disks, raftstate.DiskSpec{SizeBytes: size, ReadOnly: true})
 			})
-			launch := func(p pact.Party, fill byte) *member {
+			launch := func(p raftstate.Party, fill byte) *member {
 				dir := t.TempDir()
 				if err := os.WriteFile(filepath.Join(dir, "disk1.raw"), bytes.Repeat([]byte{fill}, size), 0o600); err != nil {
 					t.Fatal(err)
@@ -94,14 +94,14 @@ func TestReadOnlyDisk(t *testing.T) {
 				fill = 'a'
 			}
 			a, _ := launch(partyA, 'a'), launch(partyB, fill)
-			if v := r.propose(pact.Command{Kind: pact.Start, Guest: "g", By: partyA}); !v.Applied {
+			if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
 				t.Fatal(v.Reason)
 			}
 			if same {
 				r.until("protected", protectedBy(partyA))
 				return
 			}
-			r.until("a says why there is no replica", func(pact.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })
+			r.until("a says why there is no replica", func(raftstate.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })
 		})
 	}
 }

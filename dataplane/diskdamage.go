@@ -7,9 +7,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // errNotReplicated fails a read of sectors that a resync had to leave out. The replica's may be out of date.
@@ -20,7 +20,7 @@ func (p *process) diskNumber(index int) int {
 	if number, own := p.cfg.Spec.DiskNumber(index); own {
 		return number
 	}
-	return link.FirmwareDisk
+	return ipc.FirmwareDisk
 }
 
 // diskDamaged is store.Config.OnDamage. A repair makes the disk suspect.
@@ -43,17 +43,17 @@ func (p *process) diskDamaged(index int, damage cbt.Damage, repaired bool) {
 	for _, d := range disks {
 		if d.index == number {
 			d.mu.Lock()
-			d.health = link.DiskHealth{Disk: number, Errors: d.health.Errors + 1, Healed: d.health.Healed + 1, Reason: reason}
+			d.health = ipc.DiskHealth{Disk: number, Errors: d.health.Errors + 1, Healed: d.health.Healed + 1, Reason: reason}
 			d.mu.Unlock()
 		}
 	}
 }
 
-func (p *process) describeDamage(index int, d cbt.Damage) link.DiskDamage {
-	return link.DiskDamage{Disk: p.diskNumber(index), Offset: d.Offset, Bytes: d.Bytes, Kind: d.Kind.String()}
+func (p *process) describeDamage(index int, d cbt.Damage) ipc.DiskDamage {
+	return ipc.DiskDamage{Disk: p.diskNumber(index), Offset: d.Offset, Bytes: d.Bytes, Kind: d.Kind.String()}
 }
 
-func (p *process) tellDamage(s *link.Status) {
+func (p *process) tellDamage(s *ipc.Status) {
 	for index, disk := range p.store.Disks() {
 		for _, d := range disk.Damage() {
 			s.DiskDamage = append(s.DiskDamage, p.describeDamage(index, d))

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
@@ -27,7 +27,9 @@ func TestRottenBlocksAreRepairedOnBothHosts(t *testing.T) {
 		}
 	}
 	for _, m := range []*member{a, b} {
-		r.until("the block is repaired", func(pact.Assignment) bool { return len(m.status.SuspectDisks) == 1 && len(m.status.DiskDamage) == 0 })
+		r.until("the block is repaired", func(raftstate.Assignment) bool {
+			return len(m.status.SuspectDisks) == 1 && len(m.status.DiskDamage) == 0
+		})
 		got := make([]byte, len(want))
 		if _, err := m.p.store.Disks()[0].ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%v has bad data: %v", m.p.cfg.Party, err)

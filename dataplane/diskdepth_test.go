@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
@@ -39,7 +39,7 @@ func awaitCallers(t *testing.T, method string, n int) {
 func TestQueueDepthReachesEveryDisk(t *testing.T) {
 	dir := t.TempDir()
 	c := store.Config{Guest: "g", Journal: filepath.Join(dir, "journal"), JournalBytes: 16 << 20}
-	for i := range pact.MaxDisks {
+	for i := range raftstate.MaxDisks {
 		c.Disks = append(c.Disks, store.DiskConfig{Path: filepath.Join(dir, fmt.Sprint(i)), Size: 1 << 20})
 	}
 	s, err := store.Open(t.Context(), c)
@@ -50,11 +50,11 @@ func TestQueueDepthReachesEveryDisk(t *testing.T) {
 	p, m := &process{}, platformtest.New(t, 1<<20)
 	for i, d := range s.Disks() {
 		q := diskio.NewQueue(m, diskio.Config{File: p.roles.Overlay.Disk(i, p.watchDisk(i, d))}, diskio.Device{Finish: func([]*diskio.Request) {}, Refill: func() {}})
-		if err := d.Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: 120}); err != nil {
+		if err := d.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: 120}); err != nil {
 			t.Fatal(err)
 		}
 		defer func() {
-			_ = d.Inject(link.DiskFault{Kind: link.DiskFull, Seconds: 1}) // ends the hang
+			_ = d.Inject(ipc.DiskFault{Kind: ipc.DiskFull, Seconds: 1}) // ends the hang
 			q.Drain()
 		}()
 		m.Do(func() {
@@ -70,7 +70,7 @@ func TestQueueDepthReachesEveryDisk(t *testing.T) {
 			q.Resume()
 		})
 	}
-	awaitCallers(t, "store.(*Disk).injected", 32*pact.MaxDisks)
+	awaitCallers(t, "store.(*Disk).injected", 32*raftstate.MaxDisks)
 }
 
 // A replica refuses reads beyond its limit, so they must queue here.

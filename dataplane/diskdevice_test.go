@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
@@ -65,7 +65,7 @@ func TestDeviceOfAConfinedProcess(t *testing.T) {
 	}
 	s := openDevice(t, filepath.Join(dir, "g"))
 	defer s.Close()
-	if m, err := s.Mark(); err != nil || m.State != mark.Current || m.Device == "" {
+	if m, err := s.Mark(); err != nil || m.State != diskstate.Current || m.Device == "" {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if s.Base() != (checkpoint.BaseID{7}) {
@@ -79,9 +79,9 @@ func TestDeviceOfAConfinedProcess(t *testing.T) {
 
 func useDevice(t *testing.T, dir string) {
 	s := openDevice(t, filepath.Join(dir, "g"))
-	cfg := link.ProcessConfig{
+	cfg := ipc.ProcessConfig{
 		Disks:   []string{filepath.Join(dir, "g", "disk0.raw")},
-		Confine: link.Confinement{Mode: link.ConfineAuto, User: 1_900_000_077, Root: filepath.Join(dir, "root"), Strict: true},
+		Confine: ipc.Confinement{Mode: ipc.ConfineAuto, User: 1_900_000_077, Root: filepath.Join(dir, "root"), Strict: true},
 	}
 	if how, _, err := shutIn(cfg, zap.NewNop()); err != nil || how != "full" {
 		t.Skip(how, err)
@@ -118,7 +118,7 @@ func TestDeviceOfAPair(t *testing.T) {
 	if _, err := disk.WriteAt(before, 8<<20); err != nil {
 		t.Fatal(err)
 	}
-	if v := r.propose(pact.Command{Kind: pact.Start, Guest: "g", By: partyA}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	r.until("protected", protectedBy(partyA))
@@ -138,7 +138,7 @@ func TestDeviceOfAPair(t *testing.T) {
 		t.Fatal("somebody else answered")
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
 	for at, want := range map[int64][]byte{8 << 20: before, size - int64(len(later)): later} {
 		got := make([]byte, len(want))
 		if _, err := there.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {

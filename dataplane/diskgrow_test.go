@@ -6,22 +6,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // The disk of a guest that runs grows on both hosts, and the guest stays protected. What is written behind the old end is there after a takeover, and
 // a process that starts later is its replica.
 func TestDiskOfAPairGrows(t *testing.T) {
 	r, a, b, certs := pairUp(t)
-	now := r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	now := r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	for _, m := range []*member{a, b} {
-		if !slices.Contains(m.hello.Follows, link.GrowsDisks) {
+		if !slices.Contains(m.hello.Follows, ipc.GrowsDisks) {
 			t.Errorf("%v does not say that its disks can grow", m.p.cfg.Party)
 		}
 	}
 	const at = diskBytes + 1<<20
-	v := r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: now.Term, Hardware: pact.Hardware{DiskBytes: []uint64{2 * diskBytes}}})
+	v := r.propose(raftstate.Command{Kind: raftstate.SetHardware, Guest: "g", Term: now.Term, Hardware: raftstate.Hardware{DiskBytes: []uint64{2 * diskBytes}}})
 	if !v.Applied {
 		t.Fatal(v.Reason)
 	}
@@ -47,7 +47,7 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	}
 
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}
@@ -55,21 +55,21 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	if _, err := b.p.config.Disks[0].File.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("what was written to the new room is not on b: %v", err)
 	}
-	r.launch(pact.Party{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
+	r.launch(raftstate.Party{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
 	r.until("protected again", protectedBy(partyB))
 }
 
 func TestOnlyTheSameDisksGrow(t *testing.T) {
-	had := pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+	had := raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
 	for name, c := range map[string]struct {
-		disks []pact.DiskSpec
+		disks []raftstate.DiskSpec
 		same  bool
 	}{
-		"larger":                   {[]pact.DiskSpec{{SizeBytes: 2 << 20}}, true},
-		"another one in its place": {[]pact.DiskSpec{{SizeBytes: 2 << 20, Since: 4}}, false},
-		"one more, with the number that the firmware's has": {[]pact.DiskSpec{{SizeBytes: 1 << 20}, {SizeBytes: 1 << 30, Since: 4}}, false},
+		"larger":                   {[]raftstate.DiskSpec{{SizeBytes: 2 << 20}}, true},
+		"another one in its place": {[]raftstate.DiskSpec{{SizeBytes: 2 << 20, Since: 4}}, false},
+		"one more, with the number that the firmware's has": {[]raftstate.DiskSpec{{SizeBytes: 1 << 20}, {SizeBytes: 1 << 30, Since: 4}}, false},
 	} {
-		if sameDisks(pact.Spec{Disks: c.disks}, had) != c.same {
+		if sameDisks(raftstate.Spec{Disks: c.disks}, had) != c.same {
 			t.Errorf("%s: the same is %t", name, !c.same)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
@@ -14,7 +14,7 @@ import (
 // and sent again; a replica whose disk fails leaves the guest where it is.
 func TestDisksOfAPair(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	disk, there := a.p.store.Disks()[0], b.p.store.Disks()[0]
 	const at = 8 << 20
 	want := bytes.Repeat([]byte("mirrored"), 32<<10)
@@ -27,20 +27,20 @@ func TestDisksOfAPair(t *testing.T) {
 		a.p.roles.Outlet.DiskWritten(0, at, bytes.Clone(want))
 		a.p.machine.Unlock()
 	}
-	fail := func(m *member, f link.DiskFault) {
+	fail := func(m *member, f ipc.DiskFault) {
 		t.Helper()
 		f.Seconds = 600
-		if err := m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderDiskFault, DiskFault: &f}}); err != nil {
+		if err := m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderDiskFault, DiskFault: &f}}); err != nil {
 			t.Fatal(err)
 		}
-		for end := time.Now().Add(bound); !m.logged(t, link.OrderDiskFault, "outcome", f.Kind); r.ask(a) {
+		for end := time.Now().Add(bound); !m.logged(t, ipc.OrderDiskFault, "outcome", f.Kind); r.ask(a) {
 			if time.Now().After(end) {
 				t.Fatal("the order is not followed")
 			}
 		}
 	}
 	write()
-	fail(a, link.DiskFault{Kind: link.DiskUnreadable, Offset: at + 4096, Bytes: 64 << 10})
+	fail(a, ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: at + 4096, Bytes: 64 << 10})
 	got := make([]byte, len(want))
 	if _, err := a.p.config.Disks[0].File.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("read: %v", err)
@@ -48,7 +48,7 @@ func TestDisksOfAPair(t *testing.T) {
 	if _, err := disk.ReadAt(got, at); err != nil {
 		t.Errorf("the disk has not got it back: %v", err)
 	}
-	r.until("the disk is suspect", func(pact.Assignment) bool {
+	r.until("the disk is suspect", func(raftstate.Assignment) bool {
 		return len(a.status.SuspectDisks) == 1 && a.status.SuspectDisks[0].Healed > 0
 	})
 
@@ -63,7 +63,7 @@ func TestDisksOfAPair(t *testing.T) {
 		if r.ask(a, b) != a { // a guest that does something ends epochs
 			t.Fatal("b answered while a is the primary")
 		}
-		r.until("any", func(pact.Assignment) bool { found = a.status.DiskDiverged > 0; return true })
+		r.until("any", func(raftstate.Assignment) bool { found = a.status.DiskDiverged > 0; return true })
 	}
 	if !found {
 		t.Fatal("a change of the replica's disk is not found")
@@ -74,14 +74,14 @@ func TestDisksOfAPair(t *testing.T) {
 			t.Fatalf("not sent again (%v)", err)
 		}
 	}
-	if a := r.until("still protected", func(pact.Assignment) bool { return true }); !protectedBy(partyA)(a) {
+	if a := r.until("still protected", func(raftstate.Assignment) bool { return true }); !protectedBy(partyA)(a) {
 		t.Errorf("%+v", a)
 	}
 
-	fail(b, link.DiskFault{Kind: link.DiskUnwritable})
+	fail(b, ipc.DiskFault{Kind: ipc.DiskUnwritable})
 	write()
-	b.exited(t, link.ExitFailed)
-	r.until("a is alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary == partyA })
+	b.exited(t, ipc.ExitFailed)
+	r.until("a is alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == partyA })
 	if r.ask(a) != a {
 		t.Error("the guest is gone")
 	}
@@ -91,23 +91,23 @@ func TestDisksOfAPair(t *testing.T) {
 // disk has answered.
 func TestHangingDiskIsLeft(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	r.until("a knows that it is protected", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	disk := a.p.store.Disks()[0]
 	const at = 8 << 20
 	if _, err := disk.WriteAt([]byte("no hole"), at); err != nil {
 		t.Fatal(err)
 	}
-	if err := disk.Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: 600}); err != nil {
+	if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: 600}); err != nil {
 		t.Fatal(err)
 	}
 	answer := func() {
-		if err := disk.Inject(link.DiskFault{Kind: link.DiskUnreadable, Seconds: 1e-9}); err != nil {
+		if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Seconds: 1e-9}); err != nil {
 			t.Error(err)
 		}
 	}
 	t.Cleanup(answer)
 	a.p.machine.ReadDisk(0, at, 4096, func(int64, int64, []byte) {}, func(error) {})
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}

@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // logTimeout bounds how long a change waits for the event log before it is not made.
@@ -43,7 +43,7 @@ type events struct {
 	scribes *scribes // the same, of a process that is shut in
 	zap     *zap.Logger
 	guest   string
-	term    func() pact.Term
+	term    func() raftstate.Term
 	queue   chan audit.Event
 	ending  chan struct{}
 	done    chan struct{}
@@ -52,7 +52,7 @@ type events struct {
 	closed bool
 }
 
-func newEvents(cfg link.ProcessConfig, log *zap.Logger, term func() pact.Term) (*events, error) {
+func newEvents(cfg ipc.ProcessConfig, log *zap.Logger, term func() raftstate.Term) (*events, error) {
 	e := &events{zap: log, guest: cfg.Guest, term: term, queue: make(chan audit.Event, 1024), ending: make(chan struct{}), done: make(chan struct{})}
 	if err := e.open(cfg); err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func newEvents(cfg link.ProcessConfig, log *zap.Logger, term func() pact.Term) (
 }
 
 // open opens the log, or has it opened by somebody whom the guest can't reach.
-func (e *events) open(cfg link.ProcessConfig) (err error) {
+func (e *events) open(cfg ipc.ProcessConfig) (err error) {
 	if cfg.Confine.Off() {
 		log, err := audit.Open(cfg.EventLog, cfg.Party.Host)
 		e.log = ownLog{log}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
@@ -24,7 +24,7 @@ type exports struct{ last atomic.Pointer[export] }
 // export is a fork of the disks alone.
 type export struct {
 	*fork.Origin
-	told link.Export
+	told ipc.Export
 }
 
 // underWay is the export that lasts; nil: there is none.
@@ -41,7 +41,7 @@ func (e *exports) stop(why string) {
 	}
 }
 
-func (e *exports) tell(s *link.Status) {
+func (e *exports) tell(s *ipc.Status) {
 	if x := e.underWay(); x != nil {
 		now := x.told
 		now.KeptBytes = x.View.KeptBytes()
@@ -51,7 +51,7 @@ func (e *exports) tell(s *link.Status) {
 
 // serveExport keeps this replica's disks as they are now for the reader at the other end of a socket, who hears why if that can't be. The socket is
 // this process's from now on.
-func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
+func (p *process) serveExport(limits *ipc.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()
 		p.roles.Refused("the export request lacks its socket or its limits")
@@ -59,7 +59,7 @@ func (p *process) serveExport(limits *link.ForkLimits, socket *os.File) {
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), limits.Time, errExportTime)
 	now, noMemory := time.Now().UTC(), io.NewSectionReader(nil, 0, 0)
-	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store, limits.RoomBytes), link.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
+	x := &export{fork.NewOrigin(ctx, socket, noMemory, p.store, limits.RoomBytes), ipc.Export{Since: now, Until: now.Add(limits.Time), RoomBytes: limits.RoomBytes}}
 	x.Track()
 	if side := p.roles.Side(); side.Forked() {
 		x.Drop(errForked)

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/fencing"
 )
@@ -17,11 +17,11 @@ import (
 // process without any for those of the version before.
 func TestNoticesPass(t *testing.T) {
 	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1)}
-	p.roles.Open(roles.Config{Timeouts: link.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Changed: p.change, Log: p.log})
+	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Changed: p.change, Log: p.log})
 	defer p.roles.Close()
-	told := func() link.Status {
-		s := link.Status{NoRoom: "disk 0 are waiting for disk space"}
-		p.tellFacts(&s, pact.Assignment{})
+	told := func() ipc.Status {
+		s := ipc.Status{NoRoom: "disk 0 are waiting for disk space"}
+		p.tellFacts(&s, raftstate.Assignment{})
 		return s
 	}
 	if s := told(); s.Facts == nil || len(s.Facts) != 0 || s.Detail != s.NoRoom {

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -22,7 +22,7 @@ func counted(n int) byte { return byte(n&0x3f + 0x20) }
 
 // countingFirmware is a guest that is nothing but firmware: it programs one byte of its flash memory after the other,
 // and says each on the serial port once it has read it back.
-func countingFirmware(t *testing.T, dir string) link.FirmwareImage {
+func countingFirmware(t *testing.T, dir string) ipc.FirmwareImage {
 	t.Helper()
 	le := binary.LittleEndian
 	code, vars := make([]byte, firmware.CodeSize), make([]byte, firmware.VarsSize)
@@ -53,7 +53,7 @@ func countingFirmware(t *testing.T, dir string) link.FirmwareImage {
 		[]byte{0x47, 0x41},                                     // inc edi; inc ecx
 		[]byte{0xbb, 0x88, 0x13, 0x00, 0x00, 0x4b, 0x75, 0xfd}, // ebx = 5000; 2: dec ebx; jnz 2b
 		[]byte{0xeb, 0xd7})                                     // jmp 1b
-	i := link.FirmwareImage{Code: filepath.Join(dir, "code.fd"), Vars: filepath.Join(dir, "vars.fd")}
+	i := ipc.FirmwareImage{Code: filepath.Join(dir, "code.fd"), Vars: filepath.Join(dir, "vars.fd")}
 	for path, b := range map[string][]byte{i.Code: code, i.Vars: vars} {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func (m *member) said(t *testing.T) []byte {
 func TestFirmwareIsMirrored(t *testing.T) {
 	needsKVM(t)
 	certs := certificates(t)
-	r := newRaft(t, func(s *pact.Spec) { s.Firmware, s.Kernel, s.Cmdline = pact.FirmwareUEFI, "", "" })
+	r := newRaft(t, func(s *raftstate.Spec) { s.Firmware, s.Kernel, s.Cmdline = raftstate.FirmwareUEFI, "", "" })
 	dir := t.TempDir()
 	r.firmware = countingFirmware(t, dir)
 	image, err := firmware.ReadImage(r.firmware.Code, r.firmware.Vars)
@@ -91,12 +91,12 @@ func TestFirmwareIsMirrored(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := r.launch(partyB, t.TempDir(), certs["b"])
-	if v := r.propose(pact.Command{Kind: pact.Start, Guest: "g", By: partyA}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	r.until("protected", protectedBy(partyA))
 	at := len(a.said(t))
-	r.until("the guest counts while it is protected", func(pact.Assignment) bool { return len(a.said(t)) >= at+10 })
+	r.until("the guest counts while it is protected", func(raftstate.Assignment) bool { return len(a.said(t)) >= at+10 })
 	r.kill(a)
 	heard := a.said(t)
 	for n, c := range heard {
@@ -104,8 +104,8 @@ func TestFirmwareIsMirrored(t *testing.T) {
 			t.Fatalf("byte %d that the guest says is %#x, want %#x", n, c, counted(n))
 		}
 	}
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
-	r.until("the guest goes on", func(pact.Assignment) bool { return len(b.said(t)) >= 10 })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("the guest goes on", func(raftstate.Assignment) bool { return len(b.said(t)) >= 10 })
 	more := b.said(t)
 
 	flash := make([]byte, platform.FlashSize)
@@ -137,12 +137,12 @@ func TestNoFirmware(t *testing.T) {
 	needsKVM(t)
 	nowhere := filepath.Join(t.TempDir(), "nothing.fd")
 	empty := &memDisk{make([]byte, platform.FlashSize)}
-	if _, err := firmwareConfig(link.FirmwareImage{Code: nowhere, Vars: nowhere}, empty, false); !errors.Is(err, firmware.ErrMissing) {
+	if _, err := firmwareConfig(ipc.FirmwareImage{Code: nowhere, Vars: nowhere}, empty, false); !errors.Is(err, firmware.ErrMissing) {
 		t.Errorf("neither package nor disk: %v", err)
 	}
 	copy(empty.b[0x28:], "_FVH")
 	copy(empty.b[firmware.VarsSize+0x28:], "_FVH")
-	if c, err := firmwareConfig(link.FirmwareImage{Code: nowhere, Vars: nowhere}, empty, false); err != nil || c.Image != nil {
+	if c, err := firmwareConfig(ipc.FirmwareImage{Code: nowhere, Vars: nowhere}, empty, false); err != nil || c.Image != nil {
 		t.Errorf("a disk that holds firmware: %v", err)
 	}
 }

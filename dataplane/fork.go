@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/fencing"
 	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/vmm"
@@ -29,28 +29,28 @@ type brokenError struct{ error }
 
 // forkProcess is a process in which a fork of a replica runs. It frees nothing: its end does.
 type forkProcess struct {
-	cfg   link.ForkConfig
+	cfg   ipc.ForkConfig
 	end   context.CancelCauseFunc
-	state link.ForkState
-	told  chan link.ForkState
+	state ipc.ForkState
+	told  chan ipc.ForkState
 	// replay is the machine's output if its answers are compared, and nil otherwise.
 	replay *replay
 }
 
-// Fork runs a fork of a replica (link.ForkCommand) until the daemon closes in, or the fork can't go on. The process has to end then.
+// Fork runs a fork of a replica (ipc.ForkCommand) until the daemon closes in, or the fork can't go on. The process has to end then.
 func Fork(in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancelCause(context.Background())
 	defer end(nil)
-	p := &forkProcess{end: end, told: make(chan link.ForkState)}
-	if err := json.NewDecoder(io.LimitReader(in, link.MaxMessageBytes)).Decode(&p.cfg); err != nil {
+	p := &forkProcess{end: end, told: make(chan ipc.ForkState)}
+	if err := json.NewDecoder(io.LimitReader(in, ipc.MaxMessageBytes)).Decode(&p.cfg); err != nil {
 		return fmt.Errorf("read what the daemon says of the fork: %w", err)
 	}
 	go func() {
 		_, _ = io.Copy(io.Discard, in)
 		end(errors.New("the daemon has gone"))
 	}()
-	go func() { end(p.run(os.NewFile(link.ForkSocket, "origin"))) }()
-	for say, last := json.NewEncoder(out), (link.ForkState{}); ; {
+	go func() { end(p.run(os.NewFile(ipc.ForkSocket, "origin"))) }()
+	for say, last := json.NewEncoder(out), (ipc.ForkState{}); ; {
 		select {
 		case last = <-p.told:
 			if err := say.Encode(last); err != nil {
@@ -110,7 +110,7 @@ func (p *forkProcess) run(origin *os.File) error {
 	p.state.Runs = err == nil
 	p.told <- p.state
 	if p.replay != nil && p.state.Runs {
-		tell := func(c link.Comparison) {
+		tell := func(c ipc.Comparison) {
 			p.state.Comparison = c
 			p.told <- p.state
 		}

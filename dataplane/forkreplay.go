@@ -5,13 +5,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/flows"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/netcompare"
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
-// replayLimits keep a replay within link.CompareBytes, together with fork.TrafficBytes.
-var replayLimits = flows.Limits{Patience: 10 * time.Second, Bytes: 12 << 20, Repeats: 4 << 20, Flows: 32768}
+// replayLimits keep a replay within ipc.CompareBytes, together with fork.TrafficBytes.
+var replayLimits = netcompare.Limits{Patience: 10 * time.Second, Bytes: 12 << 20, Repeats: 4 << 20, Flows: 32768}
 
 const (
 	// offerEvery is how often a frame is offered to a card that has no room for it, and replayTellEvery how often the daemon hears how far a replay is.
@@ -33,12 +33,12 @@ type replay struct {
 	spoke chan struct{} // capacity 1
 
 	mu       sync.Mutex // after the device lock
-	comparer *flows.Comparer
+	comparer *netcompare.Comparer
 	began    time.Time // when the fork was at the moment
 }
 
 func newReplay() *replay {
-	return &replay{spoke: make(chan struct{}, 1), comparer: flows.New(replayLimits)}
+	return &replay{spoke: make(chan struct{}, 1), comparer: netcompare.New(replayLimits)}
 }
 
 // begin is called just before the fork's processors start.
@@ -49,7 +49,7 @@ func (r *replay) begin() {
 }
 
 func (r *replay) Transmit(nic int, frame []byte) {
-	r.with(func(c *flows.Comparer) { c.Say(flows.Copy, uint8(nic), frame, time.Since(r.began)) })
+	r.with(func(c *netcompare.Comparer) { c.Say(netcompare.Copy, uint8(nic), frame, time.Since(r.began)) })
 	select {
 	case r.spoke <- struct{}{}:
 	default:
@@ -60,7 +60,7 @@ func (r *replay) Transmit(nic int, frame []byte) {
 type standing struct{ owed, unasked, over bool }
 
 // with uses the comparer, and says how it stands afterwards.
-func (r *replay) with(do func(*flows.Comparer)) standing {
+func (r *replay) with(do func(*netcompare.Comparer)) standing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.comparer
@@ -69,13 +69,13 @@ func (r *replay) with(do func(*flows.Comparer)) standing {
 }
 
 // run replays a span of the guest's traffic, or up to the first difference. offer gives the fork a frame if it has room. tell hears how far it is.
-func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offer func(nic int, frame []byte) bool, tell func(link.Comparison)) link.Comparison {
+func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offer func(nic int, frame []byte) bool, tell func(ipc.Comparison)) ipc.Comparison {
 	for told := time.Now(); ; {
 		p, err := next()
 		if err != nil {
 			return r.outcome(err)
 		}
-		if r.with(func(c *flows.Comparer) { c.Pass(min(p.At, span)) }).over || p.At >= span {
+		if r.with(func(c *netcompare.Comparer) { c.Pass(min(p.At, span)) }).over || p.At >= span {
 			return r.outcome(nil)
 		}
 		switch p.Way {
@@ -100,7 +100,7 @@ func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offe
 // give gives the fork a frame when its time has come.
 func (r *replay) give(p fork.Passage, offer func(int, []byte) bool) error {
 	time.Sleep(time.Until(r.began.Add(p.At)))
-	r.with(func(c *flows.Comparer) { c.Receive(p.Card, p.Data) })
+	r.with(func(c *netcompare.Comparer) { c.Receive(p.Card, p.Data) })
 	for first := time.Now(); !offer(int(p.Card), p.Data); time.Sleep(offerEvery) {
 		if time.Since(first) > replayLimits.Patience {
 			return fmt.Errorf("card %d of the fork has not taken a frame for %v", p.Card, replayLimits.Patience)
@@ -111,7 +111,7 @@ func (r *replay) give(p fork.Passage, offer func(int, []byte) bool) error {
 
 // await waits for the fork to say what the guest has said in a frame, and reports whether the comparison is over.
 func (r *replay) await(p fork.Passage, offer func(int, []byte) bool) bool {
-	s := r.with(func(c *flows.Comparer) { c.Say(flows.Guest, p.Card, p.Data, p.At) })
+	s := r.with(func(c *netcompare.Comparer) { c.Say(netcompare.Guest, p.Card, p.Data, p.At) })
 	patience := replayLimits.Patience
 	if !s.owed {
 		patience = askPatience
@@ -122,41 +122,41 @@ func (r *replay) await(p fork.Passage, offer func(int, []byte) bool) bool {
 	for (s.owed || s.unasked) && !s.over {
 		select {
 		case <-r.spoke:
-			s = r.with(func(*flows.Comparer) {})
+			s = r.with(func(*netcompare.Comparer) {})
 		case <-prompt:
-			var frames []flows.Frame
-			s = r.with(func(c *flows.Comparer) { frames = c.Prompt(p.Card, p.Data) })
+			var frames []netcompare.Frame
+			s = r.with(func(c *netcompare.Comparer) { frames = c.Prompt(p.Card, p.Data) })
 			for _, f := range frames {
 				offer(int(f.Card), f.Data)
 			}
 			pause = min(2*pause, promptMost)
 			prompt = time.After(pause)
 		case <-late:
-			return r.with((*flows.Comparer).GiveUp).over
+			return r.with((*netcompare.Comparer).GiveUp).over
 		}
 	}
 	return s.over
 }
 
-func (r *replay) sofar() (link.Comparison, *flows.Verdict) {
+func (r *replay) sofar() (ipc.Comparison, *netcompare.Verdict) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.comparer.Tally()
-	return link.Comparison{Seconds: t.Until.Seconds(), Answers: t.Answers, Bytes: t.Bytes, Connections: t.Connections}, r.comparer.Verdict()
+	return ipc.Comparison{Seconds: t.Until.Seconds(), Answers: t.Answers, Bytes: t.Bytes, Connections: t.Connections}, r.comparer.Verdict()
 }
 
 // outcome is that of a replay which is over. cut is why it could not go on; nil: it could.
-func (r *replay) outcome(cut error) link.Comparison {
+func (r *replay) outcome(cut error) ipc.Comparison {
 	switch c, v := r.sofar(); {
 	case v != nil && v.Differs():
-		return c.Ended(link.Different, v.String())
+		return c.Ended(ipc.Different, v.String())
 	case v != nil:
-		return c.Ended(link.Incomplete, v.String())
+		return c.Ended(ipc.Incomplete, v.String())
 	case cut != nil:
-		return c.Ended(link.Incomplete, cut.Error())
+		return c.Ended(ipc.Incomplete, cut.Error())
 	case c.Bytes == 0:
-		return c.Ended(link.Incomplete, "the guest has sent no responses meanwhile")
+		return c.Ended(ipc.Incomplete, "the guest has sent no responses meanwhile")
 	default:
-		return c.Ended(link.Same, "")
+		return c.Ended(ipc.Same, "")
 	}
 }

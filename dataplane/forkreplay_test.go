@@ -8,15 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
 	"github.com/pollux-ha/pollux/replica/fork"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // A guest gets a request at 1 s and answers it, and gets a second one at 2 s. Each case has another fork.
 func TestReplay(t *testing.T) {
-	answer := talk.Segment(4, talk.Push|talk.Ack, 0, 10)
+	answer := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 10)
 	wrong := slices.Clone(answer)
 	wrong[len(wrong)-1]++
 	arp := slices.Concat(make([]byte, platform.FrameHeaderBytes+12), []byte{8, 6, 0, 1, 8, 0, 6, 4, 0, 1}, make([]byte, 20))
@@ -60,7 +60,7 @@ func TestReplay(t *testing.T) {
 				}
 				return true
 			}
-			o := r.run(c.span, next, offer, func(now link.Comparison) {
+			o := r.run(c.span, next, offer, func(now ipc.Comparison) {
 				if now.Outcome != "" {
 					t.Errorf("%s: an outcome too early: %+v", name, now)
 				}
@@ -75,18 +75,18 @@ func TestReplay(t *testing.T) {
 // A fork whose timer has run out sends one segment, and then waits for an acknowledgement that the guest never needed.
 func TestAForkThatSendsLessAtATimeIsNoDifference(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, traffic := newReplay(), []fork.Passage{{Way: fork.Sent, Data: talk.Segment(4, talk.Push|talk.Ack, 0, 20)}, {Way: fork.Passed, At: time.Second}}
+		r, traffic := newReplay(), []fork.Passage{{Way: fork.Sent, Data: tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 20)}, {Way: fork.Passed, At: time.Second}}
 		r.begin()
-		r.Transmit(0, talk.Segment(4, talk.Ack, 0, 10))
+		r.Transmit(0, tcptest.Segment(4, tcptest.Ack, 0, 10))
 		next := func() (p fork.Passage, _ error) {
 			p, traffic = traffic[0], traffic[1:]
 			return p, nil
 		}
 		offer := func(int, []byte) bool {
-			r.Transmit(0, talk.Segment(4, talk.Ack, 0, 20))
+			r.Transmit(0, tcptest.Segment(4, tcptest.Ack, 0, 20))
 			return true
 		}
-		if o := r.run(time.Second, next, offer, func(link.Comparison) {}); o.Outcome != link.Same || o.Bytes != 20 {
+		if o := r.run(time.Second, next, offer, func(ipc.Comparison) {}); o.Outcome != ipc.Same || o.Bytes != 20 {
 			t.Errorf("%+v", o)
 		}
 	})

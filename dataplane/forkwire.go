@@ -7,7 +7,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -33,9 +33,9 @@ func takeNamespace() error {
 }
 
 // wireFork switches a fork's taps on, and gives one of them the address from which probes come.
-func wireFork(c link.ForkConfig) error {
+func wireFork(c ipc.ForkConfig) error {
 	for i, n := range c.Process.Spec.Nets {
-		tap, err := netlink.LinkByName(link.ForkTap(i))
+		tap, err := netlink.LinkByName(ipc.ForkTap(i))
 		if err == nil {
 			err = errors.Join(netlink.LinkSetHardwareAddr(tap, neighbourMAC), netlink.LinkSetMTU(tap, max(n.MTU, tap.Attrs().MTU)), netlink.LinkSetUp(tap))
 		}

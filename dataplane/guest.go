@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/boot"
 	"github.com/pollux-ha/pollux/vmm/cpu"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/netio"
 	"github.com/pollux-ha/pollux/vmm/smbios"
 	"github.com/pollux-ha/pollux/vmm/tap"
@@ -28,7 +28,7 @@ const builtinLedger = "builtin:ledger"
 const kernelMax = 1 << 30
 
 // machineConfig describes the machine of the configured guest.
-func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap tapOpener) (vmm.Config, error) {
+func machineConfig[D vmm.BlockFile](cfg ipc.ProcessConfig, disks []D, openTap tapOpener) (vmm.Config, error) {
 	m := vmm.Config{
 		MemoryBytes: cfg.Spec.MemoryBytes, CPUs: cfg.Spec.CPUs, Cmdline: cfg.Spec.Cmdline, PinCPUs: cfg.PinCPUs, HugePages: cfg.HugePages,
 		FirstSlot: cfg.Spec.FirstSlot(),
@@ -47,7 +47,7 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 	switch cfg.Spec.Firmware {
 	case "":
 		err = loadKernel(&m, cfg.Spec, cfg.BootFiles)
-	case pact.FirmwareBIOS:
+	case raftstate.FirmwareBIOS:
 		m.Firmware, err = biosConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()])
 	default:
 		m.Firmware, err = firmwareConfig(cfg.Firmware, disks[cfg.Spec.FirmwareIndex()], cfg.Spec.Trust.SecureBoot)
@@ -72,28 +72,28 @@ func machineConfig[D vmm.BlockFile](cfg link.ProcessConfig, disks []D, openTap t
 	return m, nil
 }
 
-func diskConfig(number int, d pact.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
+func diskConfig(number int, d raftstate.DiskSpec, f vmm.BlockFile) vmm.DiskConfig {
 	logical, physical := d.Blocks()
-	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == pact.BusNVMe, SATA: d.Bus == pact.BusSATA, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues,
+	return vmm.DiskConfig{File: f, Slot: d.Slot, NVMe: d.Bus == raftstate.BusNVMe, SATA: d.Bus == raftstate.BusSATA, ReadOnly: d.ReadOnly, Serial: d.Serial, Queues: d.Queues,
 		LogicalBlock: logical, PhysicalBlock: physical, IDOffset: int(d.IDAt(number)) - number}
 }
 
-func netConfig(n pact.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
+func netConfig(n raftstate.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
 	mac, err := net.ParseMAC(n.MAC)
 	return vmm.NetConfig{Tap: t, MAC: mac, Slot: n.Slot, MTU: n.MTU, USO: n.USO, SwitchControl: n.SwitchControl, VLAN: uint16(n.Filter()),
-		E1000: n.Model == pact.NICE1000, SlotNumber: uint32(n.SlotNumber)}, err
+		E1000: n.Model == raftstate.NICE1000, SlotNumber: uint32(n.SlotNumber)}, err
 }
 
 // identity is what the guest's machine says of itself. Both hosts come to the same.
-func identity(cfg link.ProcessConfig) smbios.Identity {
+func identity(cfg ipc.ProcessConfig) smbios.Identity {
 	i := smbios.Identity(cfg.Spec.Identity)
 	if i.UUID == "" {
-		i.UUID = link.MachineUUID(cfg.Cluster, cfg.Guest)
+		i.UUID = ipc.MachineUUID(cfg.Cluster, cfg.Guest)
 	}
 	return i
 }
 
-func loadKernel(m *vmm.Config, s pact.Spec, allowed hostfile.Rules) (err error) {
+func loadKernel(m *vmm.Config, s raftstate.Spec, allowed hostfile.Rules) (err error) {
 	if s.Kernel == builtinLedger {
 		m.Kernel = ledger.Image()
 	} else if m.Kernel, err = allowed.Read(s.Kernel, kernelMax); err != nil {
@@ -114,10 +114,10 @@ func loadKernel(m *vmm.Config, s pact.Spec, allowed hostfile.Rules) (err error) 
 // takeover. A reset of a guest with firmware begins with what lies in its flash memory, which is mirrored.
 func bootDigest(kernel string, m vmm.Config) checkpoint.Digest {
 	if m.Firmware != nil && m.Firmware.BIOS {
-		return checkpoint.BootDigest([]byte(pact.FirmwareBIOS))
+		return checkpoint.BootDigest([]byte(raftstate.FirmwareBIOS))
 	}
 	if m.Firmware != nil {
-		return checkpoint.BootDigest([]byte(pact.FirmwareUEFI))
+		return checkpoint.BootDigest([]byte(raftstate.FirmwareUEFI))
 	}
 	if kernel == builtinLedger {
 		m.Kernel = ledger.Before()

@@ -11,13 +11,13 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/replica/run"
+	"github.com/pollux-ha/pollux/replica/shadow"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 )
 
@@ -37,7 +37,7 @@ const (
 var fetches = make(chan struct{}, 32)
 
 // storage is what a disk is kept in.
-type storage = run.Storage
+type storage = shadow.Storage
 
 // guestDisk is a disk as the guest uses it. What can't be read here comes from the replica's copy, and goes back to the
 // disk, which puts it elsewhere.
@@ -53,7 +53,7 @@ type guestDisk struct {
 	log  *zap.Logger
 
 	mu     sync.Mutex
-	health link.DiskHealth
+	health ipc.DiskHealth
 	recent []time.Duration // when it could not be read
 }
 
@@ -139,7 +139,7 @@ func (d *guestDisk) failed(now time.Duration, cause error) (worn bool) {
 }
 
 // suspect says what is known of a disk that has failed; ok: it has.
-func (d *guestDisk) suspect() (h link.DiskHealth, ok bool) {
+func (d *guestDisk) suspect() (h ipc.DiskHealth, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.health, d.health.Errors > 0
@@ -179,7 +179,7 @@ func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 // without one waits, as any machine does.
 func (p *process) diskHangs(err error) (enough bool) {
 	applied, engine := p.roles.Applied()
-	protected := applied.Mode == pact.Protected
+	protected := applied.Mode == raftstate.Protected
 	p.mu.Lock()
 	first := !p.diskHung
 	p.diskHung = true
@@ -207,19 +207,19 @@ func (p *process) slowDisks(now time.Duration) time.Duration {
 func (p *process) diskWorn(why string) {
 	p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": why})
 	p.change(why)
-	p.roles.Evacuate(pact.CauseDisk, why)
+	p.roles.Evacuate(raftstate.CauseDisk, why)
 }
 
 // injectDisk has a disk of this copy fail, by an operator's order. The event log has the order already.
-func (p *process) injectDisk(f *link.DiskFault) {
+func (p *process) injectDisk(f *ipc.DiskFault) {
 	disks := p.store.Disks()
 	err := errors.New("there is no such disk")
 	if f != nil && f.Disk >= 0 && p.cfg.Spec.DiskIndex(f.Disk) < len(disks) {
 		err = disks[p.cfg.Spec.DiskIndex(f.Disk)].Inject(*f)
 	}
 	if err != nil {
-		p.roles.Refused(link.OrderDiskFault + ": " + err.Error())
+		p.roles.Refused(ipc.OrderDiskFault + ": " + err.Error())
 		return
 	}
-	p.events.Note(audit.Operator, map[string]any{"order": link.OrderDiskFault, "disk": f.Disk, "outcome": f.Kind})
+	p.events.Note(audit.Operator, map[string]any{"order": ipc.OrderDiskFault, "disk": f.Disk, "outcome": f.Kind})
 }

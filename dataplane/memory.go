@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -23,14 +23,14 @@ func (p *process) memoryFault(f vmm.MemoryFault) {
 const injectTries = 1000
 
 // inject has a page of this copy's memory break, by an operator's order. The event log has the order already.
-func (p *process) inject(d *link.Damage) {
+func (p *process) inject(d *ipc.Damage) {
 	if d == nil {
 		p.log.Warn("the fault request names no page")
 		return
 	}
-	how := vmm.Injection{Clean: d.State == link.PageClean, Dirty: d.State == link.PageDirty, Quiet: d.Quiet}
+	how := vmm.Injection{Clean: d.State == ipc.PageClean, Dirty: d.State == ipc.PageDirty, Quiet: d.Quiet}
 	page, err := d.Page, error(nil)
-	if page != link.AnyPage {
+	if page != ipc.AnyPage {
 		err = p.machine.InjectDamage(page, how)
 	} else {
 		for range injectTries {
@@ -43,14 +43,14 @@ func (p *process) inject(d *link.Damage) {
 		}
 	}
 	if err != nil {
-		p.roles.Refused(link.OrderDamage + ": " + err.Error())
+		p.roles.Refused(ipc.OrderDamage + ": " + err.Error())
 		p.mu.Lock()
-		p.noticeCause = link.DamageRefused
+		p.noticeCause = ipc.DamageRefused
 		p.mu.Unlock()
 		p.change("")
 		return
 	}
-	p.events.Note(audit.Operator, map[string]any{"order": link.OrderDamage, "page": page, "outcome": "damaged"})
+	p.events.Note(audit.Operator, map[string]any{"order": ipc.OrderDamage, "page": page, "outcome": "damaged"})
 }
 
 var errNoPage = errors.New("the guest uses no memory yet")

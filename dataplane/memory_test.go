@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -80,7 +80,7 @@ lines:
 // replica's copies, on the same host and in the same term.
 func TestHeal(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	before := r.until("marked", func(x pact.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
+	before := r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
 	pages := codePages(t)
 	contents := map[int][]byte{}
 	for _, p := range pages {
@@ -119,14 +119,14 @@ func TestHeal(t *testing.T) {
 		}
 	}
 	healed := uint64(0)
-	r.until("the last page in use is healed", func(pact.Assignment) bool {
+	r.until("the last page in use is healed", func(raftstate.Assignment) bool {
 		healed = a.status.Heals
 		return healed > 3 && a.status.TimingsUs["heal"].Samples > 3
 	})
 	for range 10 {
 		r.ask(a, b)
 	}
-	if x := r.until("as before", func(x pact.Assignment) bool { return true }); x.Term != before.Term || x.Primary != partyA {
+	if x := r.until("as before", func(x raftstate.Assignment) bool { return true }); x.Term != before.Term || x.Primary != partyA {
 		t.Errorf("healing has moved the guest: %+v, before %+v", x, before)
 	}
 	// The pages that nobody has touched are still bad. The others hold what they held.
@@ -156,13 +156,13 @@ func TestSurrenderOfADirtyPage(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	got := r.until("b runs the guest", func(x pact.Assignment) bool { return x.Primary == partyB })
-	a.exited(t, link.ExitReplaced)
+	got := r.until("b runs the guest", func(x raftstate.Assignment) bool { return x.Primary == partyB })
+	a.exited(t, ipc.ExitReplaced)
 	a.drain()
 	if r.ask(a, b) != b {
 		t.Fatal("somebody else answered")
 	}
-	if got.Mode != pact.Solo {
+	if got.Mode != raftstate.Solo {
 		t.Errorf("%+v", got)
 	}
 	a.awaitLogged(t, `"protect"`, `"replica":"`+partyB.String())
@@ -174,7 +174,7 @@ func TestDamageWithoutReplica(t *testing.T) {
 	needsKVM(t)
 	r := newRaft(t)
 	a := r.launch(partyA, t.TempDir(), certificates(t)["a"])
-	if v := r.propose(pact.Command{Kind: pact.Start, Guest: "g", By: partyA}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	r.ask(a)
@@ -184,7 +184,7 @@ func TestDamageWithoutReplica(t *testing.T) {
 	if _, err := a.wire.Write(whoHas); err != nil {
 		t.Fatal(err)
 	}
-	a.exited(t, link.ExitFailed)
+	a.exited(t, ipc.ExitFailed)
 	if !strings.Contains(a.p.why, "no replica to repair it from") {
 		t.Errorf("it ended because of %q", a.p.why)
 	}
@@ -195,7 +195,7 @@ func TestDamageWithoutReplica(t *testing.T) {
 // finds it.
 func TestReplicaLosesAPage(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	r.until("marked", func(x pact.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
+	r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
 	for i, page := range codePages(t)[:4] {
 		want := bytes.Clone(a.p.machine.RAM().Page(page))
 		if err := b.p.machine.InjectDamage(page, vmm.Injection{}); errors.Is(err, memory.ErrNoPoison) {
@@ -203,7 +203,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		r.until("the page is sent again", func(pact.Assignment) bool { return a.status.Resent == uint64(i+1) })
+		r.until("the page is sent again", func(raftstate.Assignment) bool { return a.status.Resent == uint64(i+1) })
 		if r.ask(a, b) != a {
 			t.Fatal("b answered while a is the primary")
 		}
@@ -220,7 +220,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 	a.awaitLogged(t, `"heal"`, `"replica-memory"`)
 	b.awaitLogged(t, `"fault"`, `"memory"`)
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}
@@ -234,7 +234,7 @@ func TestScrub(t *testing.T) {
 	want := bytes.Clone(a.p.machine.RAM().Page(page))
 	b.p.machine.RAM().Page(page)[77] ^= 8
 	found := func() (yes bool) {
-		r.until("any", func(pact.Assignment) bool { yes = a.status.Diverged > 0; return true })
+		r.until("any", func(raftstate.Assignment) bool { yes = a.status.Diverged > 0; return true })
 		return yes
 	}
 	for end := time.Now().Add(bound); !found(); {
@@ -249,5 +249,5 @@ func TestScrub(t *testing.T) {
 			t.Fatal("never put right")
 		}
 	}
-	r.until("all counted", func(pact.Assignment) bool { return a.status.Resent == 1 && a.status.Diverged == 1 })
+	r.until("all counted", func(raftstate.Assignment) bool { return a.status.Resent == 1 && a.status.Diverged == 1 })
 }

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
@@ -27,11 +27,11 @@ func (noMachine) RAM() *memory.RAM { return nil }
 
 // An order whose event can't be written keeps no assignment waiting.
 func TestOrderWaitsForTheLogAlone(t *testing.T) {
-	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), orders: make(chan link.Message, 1)}
-	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() pact.Term { return 1 }, queue: make(chan audit.Event, 8), ending: make(chan struct{}), done: make(chan struct{})}
-	p.roles.Open(roles.Config{Timeouts: link.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Events: p.events, Changed: p.change, Log: p.log})
+	p := &process{log: zap.NewNop(), changed: make(chan struct{}, 1), orders: make(chan ipc.Message, 1)}
+	p.events = &events{log: hungLog(make(chan struct{})), zap: p.log, term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 8), ending: make(chan struct{}), done: make(chan struct{})}
+	p.roles.Open(roles.Config{Timeouts: ipc.ProcessTimeouts{Silence: time.Hour}, Machine: noMachine{}, Events: p.events, Changed: p.change, Log: p.log})
 	defer p.roles.Close()
-	order := link.Message{Order: &link.Order{Kind: link.OrderSwitchover}}
+	order := ipc.Message{Order: &ipc.Order{Kind: ipc.OrderSwitchover}}
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan struct{})
 	go func() {

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
@@ -16,7 +16,7 @@ var errForkTime = errors.New("the fork timed out")
 
 // serveFork has this replica forked for the process at the other end of a socket, which hears why if that can't be. The socket is this process's from
 // now on.
-func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
+func (p *process) serveFork(limits *ipc.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()
 		p.roles.Refused("the fork request lacks its socket or its limits")
@@ -29,7 +29,7 @@ func (p *process) serveFork(limits *link.ForkLimits, socket *os.File) {
 		o.Follow()
 	}
 	if p.exports.underWay() != nil {
-		o.Drop(link.ErrExported)
+		o.Drop(ipc.ErrExported)
 	} else {
 		p.roles.Side().Fork(o)
 	}

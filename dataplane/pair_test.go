@@ -23,11 +23,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/netio"
@@ -52,10 +52,10 @@ type raft struct {
 	t  *testing.T
 	mu sync.Mutex
 
-	state *pact.State
+	state *raftstate.State
 	index uint64
 	ids   int
-	procs map[pact.Party]*member
+	procs map[raftstate.Party]*member
 	moved *sync.Cond // the assignment or a status has changed
 	mute  bool       // questions get no answer
 	asked uint32     // questions to the guest
@@ -63,15 +63,15 @@ type raft struct {
 	plugs *int
 	held  bool
 
-	firmware link.FirmwareImage // of both hosts
+	firmware ipc.FirmwareImage // of both hosts
 }
 
 // member is a process as its daemon knows it.
 type member struct {
 	p      *process
-	conn   *link.Conn
-	hello  *link.Hello
-	status link.Status
+	conn   *ipc.Conn
+	hello  *ipc.Hello
+	status ipc.Status
 	mute   bool // like raft.mute, for this process only
 	wire   *os.File
 	dir    string
@@ -79,28 +79,28 @@ type member struct {
 	code   int
 }
 
-func newRaft(t *testing.T, change ...func(*pact.Spec)) *raft {
-	r := &raft{t: t, state: pact.NewState(), procs: map[pact.Party]*member{}}
+func newRaft(t *testing.T, change ...func(*raftstate.Spec)) *raft {
+	r := &raft{t: t, state: raftstate.NewState(), procs: map[raftstate.Party]*member{}}
 	r.moved = sync.NewCond(&r.mu)
-	spec := &pact.Spec{
+	spec := &raftstate.Spec{
 		Hosts: []string{"a", "b"}, Kernel: builtinLedger, Cmdline: "ip=10.0.0.2/24", MemoryBytes: guestBytes, CPUs: 1,
-		Disks: []pact.DiskSpec{{SizeBytes: diskBytes}}, Nets: []pact.NetSpec{{MAC: "02:00:00:00:00:01", Bridge: "lan"}},
+		Disks: []raftstate.DiskSpec{{SizeBytes: diskBytes}}, Nets: []raftstate.NetSpec{{MAC: "02:00:00:00:00:01", Bridge: "lan"}},
 	}
 	for _, fn := range change {
 		fn(spec)
 	}
-	r.propose(pact.Command{Kind: pact.Create, Guest: "g", Spec: spec})
+	r.propose(raftstate.Command{Kind: raftstate.Create, Guest: "g", Spec: spec})
 	return r
 }
 
 // propose commits a command and tells every process.
-func (r *raft) propose(c pact.Command) pact.Verdict {
+func (r *raft) propose(c raftstate.Command) raftstate.Verdict {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.commit(c)
 }
 
-func (r *raft) commit(c pact.Command) pact.Verdict {
+func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 	if c.ID == "" {
 		r.ids++
 		c.ID = fmt.Sprint("test", r.ids)
@@ -125,17 +125,17 @@ func (r *raft) tell() {
 		if m.conn == nil {
 			continue
 		}
-		_ = m.conn.Send(link.Message{Assignment: &a})
+		_ = m.conn.Send(ipc.Message{Assignment: &a})
 		for other, o := range r.procs {
 			if other != party && o.hello != nil {
-				_ = m.conn.Send(link.Message{Peer: &link.Peer{Party: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, link.ReadsPatches), Queries: true}})
+				_ = m.conn.Send(ipc.Message{Peer: &ipc.Peer{Party: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, ipc.ReadsPatches), Queries: true}})
 			}
 		}
 	}
 	r.moved.Broadcast()
 }
 
-func (r *raft) serve(m *member, conn *link.Conn) {
+func (r *raft) serve(m *member, conn *ipc.Conn) {
 	for {
 		msg, err := conn.Receive()
 		if err != nil {
@@ -150,19 +150,19 @@ func (r *raft) serve(m *member, conn *link.Conn) {
 			m.status = *msg.Status
 			r.moved.Broadcast()
 		case msg.Proposal != nil && (r.mute || m.mute):
-			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Unknown: "no quorum"}})
-		case msg.Proposal != nil && msg.Proposal.Kind == pact.Plug && !r.takesPlug():
+			_ = conn.Send(ipc.Message{Answer: &ipc.Answer{ID: msg.Proposal.ID, Unknown: "no quorum"}})
+		case msg.Proposal != nil && msg.Proposal.Kind == raftstate.Plug && !r.takesPlug():
 			r.moved.Broadcast()
 		case msg.Proposal != nil:
 			v := r.commit(*msg.Proposal)
-			_ = conn.Send(link.Message{Answer: &link.Answer{ID: msg.Proposal.ID, Verdict: &v}})
+			_ = conn.Send(ipc.Message{Answer: &ipc.Answer{ID: msg.Proposal.ID, Verdict: &v}})
 		}
 		r.mu.Unlock()
 	}
 }
 
 // until waits for something about the assignment or the processes.
-func (r *raft) until(what string, fn func(a pact.Assignment) bool) pact.Assignment {
+func (r *raft) until(what string, fn func(a raftstate.Assignment) bool) raftstate.Assignment {
 	r.t.Helper()
 	late := time.AfterFunc(bound, func() {
 		r.mu.Lock()
@@ -189,8 +189,8 @@ func (r *raft) until(what string, fn func(a pact.Assignment) bool) pact.Assignme
 	}
 }
 
-func protectedBy(p pact.Party) func(pact.Assignment) bool {
-	return func(a pact.Assignment) bool { return a.Mode == pact.Protected && a.Primary == p }
+func protectedBy(p raftstate.Party) func(raftstate.Assignment) bool {
+	return func(a raftstate.Assignment) bool { return a.Mode == raftstate.Protected && a.Primary == p }
 }
 
 // certificates makes a cluster of two hosts and returns their directories.
@@ -237,23 +237,23 @@ func certificates(t *testing.T) map[string]string {
 }
 
 // launch starts a process on a host's directory. As with a real daemon, it replaces the host's previous incarnation.
-func (r *raft) launch(party pact.Party, dir, certs string) *member {
+func (r *raft) launch(party raftstate.Party, dir, certs string) *member {
 	t := r.t
 	t.Helper()
 	nic := taptest.New(t, 1)
 	m := &member{wire: nic.Far[0], gone: make(chan struct{}), dir: dir}
 	r.mu.Lock()
 	a, _ := r.state.Guest("g")
-	maps.DeleteFunc(r.procs, func(p pact.Party, _ *member) bool { return p.Host == party.Host })
+	maps.DeleteFunc(r.procs, func(p raftstate.Party, _ *member) bool { return p.Host == party.Host })
 	r.mu.Unlock()
-	cfg := link.ProcessConfig{
+	cfg := ipc.ProcessConfig{
 		Guest: "g", Party: party, Spec: a.Spec, Disks: []string{filepath.Join(dir, "disk0.raw")}, Journal: filepath.Join(dir, "journal"),
 		Taps: []string{"tap0"}, ControlSocket: filepath.Join(dir, fmt.Sprintf("%d.sock", party.Incarnation)), StreamListen: "127.0.0.1:0",
 		PKI: certs, EventLog: filepath.Join(dir, "events.jsonl"), ConsoleLog: filepath.Join(dir, "console.log"),
 		JournalBytes: 8 << 20,
 		// The machine under test has two cores for both hosts, and shares them: what matters here is
 		// what happens, not how soon.
-		Timeouts: link.ProcessTimeouts{Silence: 2 * time.Second, Heartbeat: 20 * time.Millisecond},
+		Timeouts: ipc.ProcessTimeouts{Silence: 2 * time.Second, Heartbeat: 20 * time.Millisecond},
 	}.WithDefaults()
 	for i := range a.Spec.Disks[1:] {
 		cfg.Disks = append(cfg.Disks, filepath.Join(dir, fmt.Sprintf("disk%d.raw", i+1)))
@@ -280,7 +280,7 @@ func (r *raft) launch(party pact.Party, dir, certs string) *member {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.conn = link.NewConn(conn)
+	m.conn = ipc.NewConn(conn)
 	r.mu.Lock()
 	r.procs[party] = m
 	r.mu.Unlock()
@@ -361,20 +361,20 @@ func needsKVM(t *testing.T) {
 }
 
 // pairUp boots the guest on a and protects it with b.
-func pairUp(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
+func pairUp(t *testing.T, change ...func(*raftstate.Spec)) (r *raft, a, b *member, certs map[string]string) {
 	needsKVM(t)
 	return ledgerPair(t, change...)
 }
 
 // ledgerPair is pairUp for tests that ask no more of KVM than that it runs Pollux' own guest.
-func ledgerPair(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member, certs map[string]string) {
+func ledgerPair(t *testing.T, change ...func(*raftstate.Spec)) (r *raft, a, b *member, certs map[string]string) {
 	if err := kvm.Check(); err != nil {
 		t.Skipf("needs /dev/kvm: %v", err)
 	}
 	certs = certificates(t)
 	r = newRaft(t, change...)
 	a, b = r.launch(partyA, t.TempDir(), certs["a"]), r.launch(partyB, t.TempDir(), certs["b"])
-	if v := r.propose(pact.Command{Kind: pact.Start, Guest: "g", By: partyA}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	if r.ask(a) != a {
@@ -384,7 +384,7 @@ func ledgerPair(t *testing.T, change ...func(*pact.Spec)) (r *raft, a, b *member
 	return r, a, b, certs
 }
 
-var partyA, partyB = pact.Party{Host: "a", Incarnation: 0xa1}, pact.Party{Host: "b", Incarnation: 0xb1}
+var partyA, partyB = raftstate.Party{Host: "a", Incarnation: 0xa1}, raftstate.Party{Host: "b", Incarnation: 0xb1}
 
 // kill ends a process without a word to anybody: its stream and its conversation with the daemon break.
 func (r *raft) kill(m *member) {
@@ -395,8 +395,8 @@ func (r *raft) kill(m *member) {
 	if e := m.p.roles.Engine(); e != nil {
 		e.Close()
 	}
-	m.p.end(link.ExitFailed, "killed by the test")
-	m.exited(r.t, link.ExitFailed)
+	m.p.end(ipc.ExitFailed, "killed by the test")
+	m.exited(r.t, ipc.ExitFailed)
 }
 
 // exited waits for the process's end.
@@ -421,19 +421,19 @@ func TestTakeover(t *testing.T) {
 		}
 	}
 	r.kill(a)
-	got := r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	got := r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}
-	r.until("b has marked its disk", func(x pact.Assignment) bool { return x.CurrentDisk.Host == "b" && x.CurrentDisk.Term >= got.Term })
-	if m, err := mark.Read(filepath.Join(b.dir, "disk0.raw")); err != nil || m.State != mark.Current || m.Term != got.Term || m.Epoch != got.Base {
+	r.until("b has marked its disk", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == "b" && x.CurrentDisk.Term >= got.Term })
+	if m, err := diskstate.Read(filepath.Join(b.dir, "disk0.raw")); err != nil || m.State != diskstate.Current || m.Term != got.Term || m.Epoch != got.Base {
 		t.Errorf("b's disk is marked %+v, %v", m, err)
 	}
 	// A new process on a becomes the next replica.
-	next := pact.Party{Host: "a", Incarnation: 0xa2}
+	next := raftstate.Party{Host: "a", Incarnation: 0xa2}
 	a2 := r.launch(next, a.dir, certs["a"])
-	r.until("protected again", func(x pact.Assignment) bool {
-		return x.Mode == pact.Protected && x.Primary == partyB && x.Replica == next
+	r.until("protected again", func(x raftstate.Assignment) bool {
+		return x.Mode == raftstate.Protected && x.Primary == partyB && x.Replica == next
 	})
 	if r.ask(a2, b) != b {
 		t.Fatal("a2 answered while b is the primary")
@@ -450,12 +450,12 @@ func TestSwitchoverAndBack(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	from, to := a, b
 	ahead := 0
-	for i, want := range []pact.Party{partyB, partyA, partyB} {
-		before := r.until("marked", func(x pact.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
+	for i, want := range []raftstate.Party{partyB, partyA, partyB} {
+		before := r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
 		// An order is refused while the stream of the new roles is not there yet: it is given again.
-		got := r.until(fmt.Sprintf("switchover %d", i), func(x pact.Assignment) bool {
+		got := r.until(fmt.Sprintf("switchover %d", i), func(x raftstate.Assignment) bool {
 			if x.Primary != want {
-				_ = from.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderSwitchover}})
+				_ = from.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderSwitchover}})
 			}
 			return protectedBy(want)(x)
 		})
@@ -463,8 +463,8 @@ func TestSwitchoverAndBack(t *testing.T) {
 			t.Errorf("switchover %d: from term %d to %d: it was not protected all the time", i, before.Term, got.Term)
 		}
 		// What the old primary was entitled to say may still be on its wire.
-		r.until("the old primary has become the replica", func(pact.Assignment) bool {
-			return from.status.Role == link.RoleReplica && from.status.Term == got.Term
+		r.until("the old primary has become the replica", func(raftstate.Assignment) bool {
+			return from.status.Role == ipc.RoleReplica && from.status.Term == got.Term
 		})
 		ahead += to.accepted()
 		from.drain()
@@ -475,8 +475,8 @@ func TestSwitchoverAndBack(t *testing.T) {
 		}
 		from, to = to, from
 	}
-	end := r.until("quiet", func(pact.Assignment) bool { return true })
-	if end.Mode != pact.Protected {
+	end := r.until("quiet", func(raftstate.Assignment) bool { return true })
+	if end.Mode != raftstate.Protected {
 		t.Errorf("%+v", end)
 	}
 	if ahead == 0 { // one may take too long on a busy machine
@@ -507,8 +507,8 @@ func TestLoserExits(t *testing.T) {
 	r.mu.Unlock()
 	conn.Close()
 	b.p.streams.close()
-	b.p.roles.Side().Step(core.Silent{})
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	b.p.roles.Side().Step(replicafsm.Silent{})
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	a.drain() // what a was entitled to say before
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
@@ -519,17 +519,17 @@ func TestLoserExits(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.mu.Lock()
-	again := link.NewConn(c)
+	again := ipc.NewConn(c)
 	a.conn = again
 	r.mu.Unlock()
 	go r.serve(a, again)
-	a.exited(t, link.ExitReplaced)
+	a.exited(t, ipc.ExitReplaced)
 }
 
 // TestRejoin: of a host that comes back only those regions of the disks are compared that either host has written since.
 func TestRejoin(t *testing.T) {
 	r, a, b, certs := pairUp(t)
-	r.until("both disks have a base", func(pact.Assignment) bool {
+	r.until("both disks have a base", func(raftstate.Assignment) bool {
 		id := a.p.store.Base()
 		return !id.IsZero() && id == b.p.store.Base()
 	})
@@ -539,11 +539,11 @@ func TestRejoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
-	next := pact.Party{Host: "a", Incarnation: 0xa2}
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
+	next := raftstate.Party{Host: "a", Incarnation: 0xa2}
 	a2 := r.launch(next, a.dir, certs["a"])
-	r.until("protected again", func(x pact.Assignment) bool { return x.Mode == pact.Protected && x.Replica == next })
-	r.until("b says how", func(pact.Assignment) bool { return b.status.Filled != "" })
+	r.until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected && x.Replica == next })
+	r.until("b says how", func(raftstate.Assignment) bool { return b.status.Filled != "" })
 	if got := b.status.Filled; !strings.HasPrefix(got, "by record") {
 		t.Errorf("a was filled %s", got)
 	}
@@ -563,9 +563,9 @@ func TestRejoin(t *testing.T) {
 func TestStop(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	r.mu.Lock()
-	_ = a.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderKill}})
+	_ = a.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderKill}})
 	r.mu.Unlock()
-	r.until("stopped", func(x pact.Assignment) bool { return x.Mode == pact.Stopped })
-	a.exited(t, link.ExitDone)
-	b.exited(t, link.ExitDiscarded)
+	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
+	a.exited(t, ipc.ExitDone)
+	b.exited(t, ipc.ExitDiscarded)
 }

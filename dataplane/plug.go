@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/dataplane/plug"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/dataplane/hotplug"
+	"github.com/pollux-ha/pollux/storage/volume"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
@@ -27,24 +27,24 @@ const plugEvery = 250 * time.Millisecond
 
 // plugs are the disks and network cards that a process has, and those that come or go. Package plug decides.
 type plugs struct {
-	wake  chan struct{}     // capacity 1: there is another assignment
-	files chan link.Message // of the daemon's
+	wake  chan struct{}    // capacity 1: there is another assignment
+	files chan ipc.Message // of the daemon's
 	// shown has a bit for each slot whose device the guest sees in the newest epoch of this replica, and before has those of the one before that.
 	shown, before atomic.Uint32
 	slots         atomic.Uint32 // of the devices that the machine has
 
 	mu      sync.Mutex
-	has     pact.Spec // with the devices that the machine has
-	applied pact.Assignment
-	told    *link.Plugging // nil: nothing is on its way
+	has     raftstate.Spec // with the devices that the machine has
+	applied raftstate.Assignment
+	told    *ipc.Plugging // nil: nothing is on its way
 
 	// Of followPlugs alone.
 	queues []*os.File        // of a tap, as far as they have come
 	lacks  map[uint32]string // why a device could not be had, by its Plug
 }
 
-func (s *plugs) open(spec pact.Spec) {
-	s.wake, s.files, s.lacks = make(chan struct{}, 1), make(chan link.Message, 2*pact.MaxQueues), map[uint32]string{}
+func (s *plugs) open(spec raftstate.Spec) {
+	s.wake, s.files, s.lacks = make(chan struct{}, 1), make(chan ipc.Message, 2*raftstate.MaxQueues), map[uint32]string{}
 	s.set(spec)
 	s.forgetEpochs()
 }
@@ -56,7 +56,7 @@ func (s *plugs) forgetEpochs() {
 }
 
 // set notes which devices the machine has now.
-func (s *plugs) set(has pact.Spec) {
+func (s *plugs) set(has raftstate.Spec) {
 	var slots uint32
 	for _, d := range has.Placed() {
 		slots |= 1 << d.Place().Slot
@@ -68,14 +68,14 @@ func (s *plugs) set(has pact.Spec) {
 }
 
 // devices is the spec with the devices that the machine has. Nobody may change it.
-func (s *plugs) devices() pact.Spec {
+func (s *plugs) devices() raftstate.Spec {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.has
 }
 
 // take keeps a file until followPlugs comes to it. The daemon sends one again that is dropped.
-func (s *plugs) take(m link.Message) {
+func (s *plugs) take(m ipc.Message) {
 	select {
 	case s.files <- m:
 	default:
@@ -83,19 +83,19 @@ func (s *plugs) take(m link.Message) {
 	}
 }
 
-func (s *plugs) tell(status *link.Status) {
+func (s *plugs) tell(status *ipc.Status) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if status.Plugging = s.told; s.told == nil {
 		return
 	}
 	for _, text := range s.told.Words() {
-		status.Facts = append(status.Facts, link.Fact{Kind: link.FactNotice, Text: text})
+		status.Facts = append(status.Facts, ipc.Fact{Kind: ipc.FactNotice, Text: text})
 	}
 }
 
 // assignPlugs does at once what takes no time, before the roles hear of the assignment: they may have to run the guest, or to save it.
-func (p *process) assignPlugs(a pact.Assignment) {
+func (p *process) assignPlugs(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest {
 		return
 	}
@@ -114,7 +114,7 @@ func (p *process) settlePlugs() {
 	s := &p.plugs
 	s.mu.Lock()
 	if a := s.applied; a.Runs() || a.Suspended.Stands() { // a guest that has stopped may have other disks, which are not this process's
-		p.store.Count(plug.Disks(s.has, a, s.shown.Load()))
+		p.store.Count(hotplug.Disks(s.has, a, s.shown.Load()))
 	}
 	s.mu.Unlock()
 }
@@ -150,10 +150,10 @@ func (p *process) followPlugs(ctx context.Context) {
 	}
 }
 
-func (p *process) plugView() plug.View {
+func (p *process) plugView() hotplug.View {
 	s := &p.plugs
 	s.mu.Lock()
-	v := plug.View{Self: p.cfg.Party, Guest: s.applied, Has: s.has}
+	v := hotplug.View{Self: p.cfg.Party, Guest: s.applied, Has: s.has}
 	s.mu.Unlock()
 	v.Lacks, v.Shown = s.lacks, s.shown.Load()|s.before.Load()
 	return v
@@ -179,11 +179,11 @@ func (p *process) stepPlugs() (busy bool) {
 			seen |= 1 << slot
 		}
 	}
-	if runs && slices.ContainsFunc(v.Guest.Steps(), func(s pact.Step) bool { return s.Remove && s.Begun }) {
+	if runs && slices.ContainsFunc(v.Guest.Steps(), func(s raftstate.Step) bool { return s.Remove && s.Begun }) {
 		e.EndEpoch() // the replica waits for epochs without the device, and a guest that sleeps has none
 	}
 	if v.Guest.Primary == v.Self && len(v.Guest.Steps()) > 0 {
-		var s link.Status
+		var s ipc.Status
 		if runs {
 			e.Status(&s)
 		}
@@ -192,8 +192,8 @@ func (p *process) stepPlugs() (busy bool) {
 	}
 	told, ready := v.Decide()
 	for _, r := range ready {
-		p.control.say(link.Message{Proposal: &pact.Command{
-			Kind: pact.Plug, Guest: p.cfg.Guest, ID: fmt.Sprint("plug-", v.Self, "-", v.Guest.Term, "-", r.Turn, "-", r.Card), Term: v.Guest.Term, By: v.Self, Ready: r,
+		p.control.say(ipc.Message{Proposal: &raftstate.Command{
+			Kind: raftstate.Plug, Guest: p.cfg.Guest, ID: fmt.Sprint("plug-", v.Self, "-", v.Guest.Term, "-", r.Turn, "-", r.Card), Term: v.Guest.Term, By: v.Self, Ready: r,
 		}})
 	}
 	if told == nil {
@@ -210,7 +210,7 @@ func (p *process) stepPlugs() (busy bool) {
 }
 
 // takeDevice takes a file of the daemon's, and makes a device of it if that is still wanted.
-func (p *process) takeDevice(m link.Message) {
+func (p *process) takeDevice(m ipc.Message) {
 	s, o := &p.plugs, m.Order
 	if !o.Again {
 		closeAll(s.queues)
@@ -225,7 +225,7 @@ func (p *process) takeDevice(m link.Message) {
 	files, v := s.queues, p.plugView()
 	s.queues = nil
 	wanted := v.Missing()
-	i := slices.IndexFunc(wanted, func(d pact.Device) bool { return d.Place().Plug == o.Plug })
+	i := slices.IndexFunc(wanted, func(d raftstate.Device) bool { return d.Place().Plug == o.Plug })
 	if i < 0 {
 		closeAll(files)
 		return
@@ -254,8 +254,8 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// addDisk takes the files of a disk, as link.OrderPlug lists them.
-func (p *process) addDisk(d pact.Device, files []*os.File, o *link.Order) error {
+// addDisk takes the files of a disk, as ipc.OrderPlug lists them.
+func (p *process) addDisk(d raftstate.Device, files []*os.File, o *ipc.Order) error {
 	sent, rest := files[0], files[1:]
 	defer func() { closeAll(rest) }()
 	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // a file that has the disk's name
@@ -284,7 +284,7 @@ func (p *process) addDisk(d pact.Device, files []*os.File, o *link.Order) error 
 	return nil
 }
 
-func (p *process) addCard(n pact.NetSpec, queues []*os.File, name string) error {
+func (p *process) addCard(n raftstate.NetSpec, queues []*os.File, name string) error {
 	t, err := tap.Adopt(name, queues, tap.Options{USO: n.USO})
 	if err != nil {
 		return err
@@ -302,7 +302,7 @@ func (p *process) addCard(n pact.NetSpec, queues []*os.File, name string) error 
 }
 
 // dropDevice closes the last disk or the last network card.
-func (p *process) dropDevice(d pact.Device) error {
+func (p *process) dropDevice(d raftstate.Device) error {
 	has := p.plugs.devices().Clone()
 	if d.Disk != nil {
 		has.Disks = has.Disks[:d.Number]

@@ -9,13 +9,13 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
 // supply does what daemons do for processes that want a disk; r.mu is held.
-func (r *raft) supply(a pact.Assignment, sent map[string]bool) {
+func (r *raft) supply(a raftstate.Assignment, sent map[string]bool) {
 	for party, m := range r.procs {
 		for _, s := range a.Steps() {
 			id := fmt.Sprint(party, s.Place())
@@ -26,7 +26,7 @@ func (r *raft) supply(a pact.Assignment, sent map[string]bool) {
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			_ = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderPlug, Plug: s.Place().Plug, Path: f.Name(), Files: 1}, File: f})
+			_ = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderPlug, Plug: s.Place().Plug, Path: f.Name(), Files: 1}, File: f})
 			f.Close()
 			sent[id] = true
 		}
@@ -46,14 +46,14 @@ func (r *raft) takesPlug() bool {
 // A disk comes and goes again and again, and each time a host dies at another step. The change comes about all the same, and both hosts end with
 // the same disks.
 func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
-	r, a, b, certs := ledgerPair(t, func(s *pact.Spec) {
+	r, a, b, certs := ledgerPair(t, func(s *raftstate.Spec) {
 		// Its guest does not listen for ACPI's events. That it has the slots is known after a takeover by a device in one of them.
-		s.Disks = append(s.Disks, pact.DiskSpec{SizeBytes: 1 << 20, Place: pact.Place{Slot: 8}})
+		s.Disks = append(s.Disks, raftstate.DiskSpec{SizeBytes: 1 << 20, Place: raftstate.Place{Slot: 8}})
 	})
-	members, sent, next := map[string]*member{"a": a, "b": b}, map[string]bool{}, pact.Incarnation(0xc0)
-	until := func(what string, is func(pact.Assignment) bool) pact.Assignment {
+	members, sent, next := map[string]*member{"a": a, "b": b}, map[string]bool{}, raftstate.Incarnation(0xc0)
+	until := func(what string, is func(raftstate.Assignment) bool) raftstate.Assignment {
 		t.Helper()
-		return r.until(what, func(x pact.Assignment) bool { r.supply(x, sent); return is(x) })
+		return r.until(what, func(x raftstate.Assignment) bool { r.supply(x, sent); return is(x) })
 	}
 	defer func() {
 		for host, m := range members {
@@ -71,7 +71,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		}
 	}
 	primary := func() *member {
-		return members[until("it runs", pact.Assignment.Runs).Primary.Host]
+		return members[until("it runs", raftstate.Assignment.Runs).Primary.Host]
 	}
 	for i, c := range []struct {
 		remove  bool
@@ -83,26 +83,26 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		if testing.Short() && (c.words != 1 || !c.primary) { // under emulation: between the two words
 			continue
 		}
-		x := until("protected", func(x pact.Assignment) bool { return x.Mode == pact.Protected })
-		h, want, victim := pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}, 3, members[x.Replica.Host]
+		x := until("protected", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected })
+		h, want, victim := raftstate.Hardware{AddDisks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}, 3, members[x.Replica.Host]
 		if c.remove {
-			h, want = pact.Hardware{RemoveDisks: []int{2}}, 2
+			h, want = raftstate.Hardware{RemoveDisks: []int{2}}, 2
 		}
 		if c.primary {
 			victim = members[x.Primary.Host]
 		}
 		// It ejects nothing, but lets go by a reset.
-		letGo := func(x pact.Assignment) {
+		letGo := func(x raftstate.Assignment) {
 			if m := r.procs[x.Primary]; m != nil && m.status.Plugging != nil && len(m.status.Plugging.Held) > 0 && !sent[fmt.Sprint(i, x.Primary)] {
 				sent[fmt.Sprint(i, x.Primary)] = true
-				_ = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderReset}})
+				_ = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderReset}})
 			}
 		}
 		stopAt(c.words)
-		if v := r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: x.Term, Hardware: h}); !v.Applied {
+		if v := r.propose(raftstate.Command{Kind: raftstate.SetHardware, Guest: "g", Term: x.Term, Hardware: h}); !v.Applied {
 			t.Fatal(v.Reason)
 		}
-		until(fmt.Sprintf("%+v: the step is reached", c), func(x pact.Assignment) bool {
+		until(fmt.Sprintf("%+v: the step is reached", c), func(x raftstate.Assignment) bool {
 			if told := r.procs[x.Primary].status.Plugging; c.remove && c.words == 0 {
 				return told != nil && len(told.Held) > 0
 			}
@@ -111,9 +111,9 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		})
 		r.ask(members[x.Primary.Host]) // it has booted: it measures its clocks meanwhile, which a takeover would spoil
 		r.kill(victim)
-		until("the other one runs it alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary != victim.p.cfg.Party })
+		until("the other one runs it alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary != victim.p.cfg.Party })
 		stopAt(-1)
-		x = until(fmt.Sprintf("%+v: the change is done", c), func(x pact.Assignment) bool {
+		x = until(fmt.Sprintf("%+v: the change is done", c), func(x raftstate.Assignment) bool {
 			letGo(x)
 			m := r.procs[x.Primary]
 			return x.Waiting.IsZero() && m.status.Plugging == nil && len(m.p.plugs.devices().Disks) == want && m.p.machine.Runs()
@@ -124,14 +124,14 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		}
 		word := fmt.Append(nil, "alone in round ", i)
 		if !c.remove {
-			until("the guest sees it", func(pact.Assignment) bool { return survivor.p.machine.Want(x.Spec.Disks[2].Slot, vmm.Plugged) })
+			until("the guest sees it", func(raftstate.Assignment) bool { return survivor.p.machine.Want(x.Spec.Disks[2].Slot, vmm.Plugged) })
 			if _, err := survivor.p.store.Disks()[2].WriteAt(word, 0); err != nil {
 				t.Fatal(err)
 			}
 		}
 		next++
-		members[host] = r.launch(pact.Party{Host: host, Incarnation: next}, victim.dir, certs[host])
-		until("protected again", func(x pact.Assignment) bool { return x.Mode == pact.Protected })
+		members[host] = r.launch(raftstate.Party{Host: host, Incarnation: next}, victim.dir, certs[host])
+		until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected })
 		if !c.remove {
 			if got, err := members[host].p.store.Look(2, 0, len(word))(); err != nil || string(got) != string(word) {
 				t.Fatalf("%+v: the new replica's disk holds %q, %v", c, got, err)
@@ -147,8 +147,8 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 func TestAPluggedDiskIsMirrored(t *testing.T) {
 	r, a, b, _ := ledgerPair(t)
 	was, sent := r.until("protected", protectedBy(partyA)), map[string]bool{}
-	r.propose(pact.Command{Kind: pact.SetHardware, Guest: "g", Term: was.Term, Hardware: pact.Hardware{AddDisks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}})
-	r.until("the guest has the disk", func(x pact.Assignment) bool {
+	r.propose(raftstate.Command{Kind: raftstate.SetHardware, Guest: "g", Term: was.Term, Hardware: raftstate.Hardware{AddDisks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}})
+	r.until("the guest has the disk", func(x raftstate.Assignment) bool {
 		r.supply(x, sent)
 		return len(x.Spec.Disks) == 2
 	})
@@ -159,7 +159,10 @@ func TestAPluggedDiskIsMirrored(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.p.machine.CopyDisk(1, 0, 4096) // which reports it as a write of the guest is
-	now := r.until("the replica has it", func(pact.Assignment) bool { got, _ := b.p.store.Look(1, 512, 8)(); return string(got) == "mirrored" })
+	now := r.until("the replica has it", func(raftstate.Assignment) bool {
+		got, _ := b.p.store.Look(1, 512, 8)()
+		return string(got) == "mirrored"
+	})
 	if now.Term != was.Term {
 		t.Errorf("protection was lost: %+v", now)
 	}
@@ -167,5 +170,5 @@ func TestAPluggedDiskIsMirrored(t *testing.T) {
 	// A replica that lacks a device of the guest's must not pass for one.
 	b.p.plugs.slots.Store(0)
 	r.ask(a)
-	r.until("the primary goes on alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo && x.Primary == partyA })
+	r.until("the primary goes on alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == partyA })
 }

@@ -12,11 +12,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -58,7 +58,7 @@ type life struct {
 	kept  platform.PowerEvent // the guest stands still after it, until somebody orders otherwise; 0: it does not
 	pace  resetPace
 	loop  crashLoop
-	dump  *link.Dump
+	dump  *ipc.Dump
 	dumps int    // that were ordered
 	off   string // the guest has stopped for good, and why
 
@@ -99,11 +99,11 @@ func (l *life) resetReason() string {
 	return "the guest asked for it"
 }
 
-func (l *life) poweroffReason() (pact.Cause, string) {
+func (l *life) poweroffReason() (raftstate.Cause, string) {
 	if l.terminated.Load() {
-		return pact.CauseOrdered, "its process got SIGTERM, and shut the guest down"
+		return raftstate.CauseOrdered, "its process got SIGTERM, and shut the guest down"
 	}
-	return pact.CausePoweroff, link.StopPoweroff
+	return raftstate.CausePoweroff, ipc.StopPoweroff
 }
 
 // crashLoaded logs a crash that the guest handles itself. The guest keeps running, to write its dump. The device lock is held.
@@ -121,11 +121,11 @@ func (p *process) crashLoaded() {
 func died(ev platform.PowerEvent) string {
 	switch ev {
 	case platform.Panicked:
-		return link.StopPanic
+		return ipc.StopPanic
 	case platform.WatchdogExpired:
-		return link.StopWatchdog
+		return ipc.StopWatchdog
 	}
-	return link.StopCrash
+	return ipc.StopCrash
 }
 
 // power takes what the guest asked of its platform, or what became of it: one event of the pair's, never a
@@ -142,11 +142,11 @@ func (p *process) power(ev platform.PowerEvent) {
 		return
 	}
 	switch why := died(ev); p.onPanic() {
-	case pact.PanicStop:
+	case raftstate.PanicStop:
 		p.life.begin(0)
 		p.recordCrash(why)
-		p.stopGuest(pact.CauseCrash, why)
-	case pact.PanicKeep:
+		p.stopGuest(raftstate.CauseCrash, why)
+	case raftstate.PanicKeep:
 		p.life.begin(ev)
 		p.events.Note(audit.GuestKept, map[string]any{"event": ev.String(), "reason": why, incident.Key: incident.MarkCrash})
 		p.change("")
@@ -154,12 +154,12 @@ func (p *process) power(ev platform.PowerEvent) {
 	default:
 		turn := p.life.begin(0)
 		p.recordCrash(why)
-		p.reset(turn, pact.CauseCrash, why, p.life.countReset(true))
+		p.reset(turn, raftstate.CauseCrash, why, p.life.countReset(true))
 	}
 }
 
 // onPanic is what the operator wants of a guest that has died, by the newest word.
-func (p *process) onPanic() pact.PanicPolicy {
+func (p *process) onPanic() raftstate.PanicPolicy {
 	a, _ := p.roles.Applied()
 	if a.Guest == "" {
 		return p.cfg.Spec.OnPanic
@@ -168,15 +168,15 @@ func (p *process) onPanic() pact.PanicPolicy {
 }
 
 // powerDetail is the detail of a stop or reset. After a crash it belongs to an incident.
-func powerDetail(cause pact.Cause, why string) map[string]any {
+func powerDetail(cause raftstate.Cause, why string) map[string]any {
 	detail := map[string]any{"reason": why}
-	if cause == pact.CauseCrash {
+	if cause == raftstate.CauseCrash {
 		detail[incident.Key] = incident.MarkCrash
 	}
 	return detail
 }
 
-func (p *process) stopGuest(cause pact.Cause, why string) {
+func (p *process) stopGuest(cause raftstate.Cause, why string) {
 	p.events.Note(audit.GuestStop, powerDetail(cause, why))
 	p.life.mu.Lock()
 	p.life.off = why
@@ -188,7 +188,7 @@ func (p *process) stopGuest(cause pact.Cause, why string) {
 }
 
 // reset has the guest boot again, after a pause.
-func (p *process) reset(turn uint64, cause pact.Cause, why string, pause time.Duration) {
+func (p *process) reset(turn uint64, cause raftstate.Cause, why string, pause time.Duration) {
 	detail := powerDetail(cause, why)
 	if pause > 0 {
 		detail["waits_seconds"] = pause.Seconds()
@@ -214,7 +214,7 @@ func (p *process) reset(turn uint64, cause pact.Cause, why string, pause time.Du
 			p.log.Info("no reset", zap.Error(err))
 		default:
 			p.events.Note(audit.Fault, map[string]any{"what": "reset", "reason": err.Error()})
-			e.Fault(pact.CauseHost, err.Error())
+			e.Fault(raftstate.CauseHost, err.Error())
 		}
 	})
 }
@@ -224,9 +224,9 @@ func (p *process) hostFault(err error) {
 	go p.recordCrash(err.Error()) // the failover does not wait for it
 	p.events.Note(audit.Fault, map[string]any{"what": "kvm", "reason": err.Error()})
 	if e := p.roles.Engine(); e != nil {
-		cause := pact.CauseHost
+		cause := raftstate.CauseHost
 		if errors.Is(err, vmm.ErrMemoryFault) {
-			cause = pact.CauseMemory
+			cause = raftstate.CauseMemory
 		}
 		e.Fault(cause, err.Error())
 	}
@@ -243,19 +243,19 @@ func (p *process) powerButton() {
 		return
 	}
 	p.life.begin(kept)
-	p.stopGuest(pact.CauseOrdered, died(kept)+", and an operator has stopped it")
+	p.stopGuest(raftstate.CauseOrdered, died(kept)+", and an operator has stopped it")
 }
 
 // writesNothing tells why there is no dump or backup that was ordered: the daemon waits for the end of each.
-func (p *process) writesNothing(o link.Order, why string) {
-	if o.Kind == link.OrderBackup {
+func (p *process) writesNothing(o ipc.Order, why string) {
+	if o.Kind == ipc.OrderBackup {
 		p.backups.refuse(o.Path, why)
 	}
 	p.life.mu.Lock()
 	defer p.life.mu.Unlock()
-	if o.Kind == link.OrderDump && (p.life.dump == nil || p.life.dump.Done) {
+	if o.Kind == ipc.OrderDump && (p.life.dump == nil || p.life.dump.Done) {
 		p.life.dumps++
-		p.life.dump = &link.Dump{Path: o.Path, Done: true, Error: why, Turn: p.life.dumps}
+		p.life.dump = &ipc.Dump{Path: o.Path, Done: true, Error: why, Turn: p.life.dumps}
 	}
 }
 
@@ -273,11 +273,11 @@ func (p *process) writeDump(path string, f *os.File, key encryption.PublicKey) {
 	}
 	p.life.dumps++
 	turn := p.life.dumps
-	p.life.dump = &link.Dump{Path: path, Turn: turn}
+	p.life.dump = &ipc.Dump{Path: path, Turn: turn}
 	p.life.mu.Unlock()
 	p.watchers.Go(func() {
 		bytes, err := p.dumpTo(path, f, key)
-		done := &link.Dump{Path: path, Done: true, Bytes: bytes, Turn: turn}
+		done := &ipc.Dump{Path: path, Done: true, Bytes: bytes, Turn: turn}
 		detail := map[string]any{"path": path, "bytes": bytes}
 		if err != nil {
 			done.Error = err.Error()
@@ -325,18 +325,18 @@ func (p *process) dumpTo(path string, f *os.File, key encryption.PublicKey) (byt
 }
 
 // tellLife adds to the status what an operator has to know.
-func (p *process) tellLife(s *link.Status) {
+func (p *process) tellLife(s *ipc.Status) {
 	p.life.mu.Lock()
 	defer p.life.mu.Unlock()
 	s.Dump = p.life.dump
-	if s.Role == link.RolePrimary {
+	if s.Role == ipc.RolePrimary {
 		s.Off = p.life.off
 		now := fencing.Boot()
 		if text, since := p.life.loop.active(now); text != "" {
-			s.Facts = append(slices.Clip(s.Facts), link.Fact{Kind: link.FactCrashLoop, Text: text, Since: link.At(time.Now().Add(since - now))})
+			s.Facts = append(slices.Clip(s.Facts), ipc.Fact{Kind: ipc.FactCrashLoop, Text: text, Since: ipc.At(time.Now().Add(since - now))})
 		}
 	}
-	if p.life.kept != 0 && s.Role == link.RolePrimary {
+	if p.life.kept != 0 && s.Role == ipc.RolePrimary {
 		s.Kept = p.life.kept.String()
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/encryption"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -25,10 +25,10 @@ func (m *member) meets(ev platform.PowerEvent) {
 	m.p.machine.PowerEvent(ev)
 }
 
-func (r *raft) order(m *member, o link.Order) {
+func (r *raft) order(m *member, o ipc.Order) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_ = m.conn.Send(link.Message{Order: &o})
+	_ = m.conn.Send(ipc.Message{Order: &o})
 }
 
 // boots counts what the guest has been let say so far.
@@ -61,25 +61,25 @@ func TestGuestResets(t *testing.T) {
 	for n := 1; n <= 3; n++ {
 		at := a.boots(t)
 		a.meets(platform.Reset)
-		r.until("the guest has booted again", func(pact.Assignment) bool { return a.boots(t) == at+1 })
+		r.until("the guest has booted again", func(raftstate.Assignment) bool { return a.boots(t) == at+1 })
 		if r.ask(a, b) != a {
 			t.Fatal("b answered while a is the primary")
 		}
-		r.until("the event is logged", func(pact.Assignment) bool { return len(a.reasons(t, audit.GuestReset)) == n })
+		r.until("the event is logged", func(raftstate.Assignment) bool { return len(a.reasons(t, audit.GuestReset)) == n })
 	}
 	a.meets(platform.Crashed) // the policy that nobody has set
-	r.until("the guest has booted again", func(pact.Assignment) bool { return a.boots(t) == 5 })
+	r.until("the guest has booted again", func(raftstate.Assignment) bool { return a.boots(t) == 5 })
 	now := r.until("protected", protectedBy(partyA))
 	if now.Term != before.Term {
 		t.Errorf("resets have raised the term from %d to %d", before.Term, now.Term)
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after the takeover")
 	}
-	r.order(b, link.Order{Kind: link.OrderReset})
-	r.until("the guest has booted on b", func(pact.Assignment) bool { return b.boots(t) == 1 })
+	r.order(b, ipc.Order{Kind: ipc.OrderReset})
+	r.until("the guest has booted on b", func(raftstate.Assignment) bool { return b.boots(t) == 1 })
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after a reset on b")
 	}
@@ -95,16 +95,16 @@ func TestGuestResets(t *testing.T) {
 
 // What becomes of a guest that has died is said anew while it runs.
 func TestPanicStops(t *testing.T) {
-	r, a, b, _ := pairUp(t, func(s *pact.Spec) { s.OnPanic = pact.PanicKeep })
+	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.OnPanic = raftstate.PanicKeep })
 	term := r.until("protected", protectedBy(partyA)).Term
-	if v := r.propose(pact.Command{Kind: pact.SetPanic, Guest: "g", Term: term, OnPanic: pact.PanicStop}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.SetPanic, Guest: "g", Term: term, OnPanic: raftstate.PanicStop}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	r.until("its process knows", func(pact.Assignment) bool { return a.p.onPanic() == pact.PanicStop })
+	r.until("its process knows", func(raftstate.Assignment) bool { return a.p.onPanic() == raftstate.PanicStop })
 	a.meets(platform.Panicked)
-	r.until("stopped", func(x pact.Assignment) bool { return x.Mode == pact.Stopped })
-	a.exited(t, link.ExitDone)
-	b.exited(t, link.ExitDiscarded)
+	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
+	a.exited(t, ipc.ExitDone)
+	b.exited(t, ipc.ExitDiscarded)
 	if got := a.reasons(t, audit.GuestStop); len(got) != 1 || !strings.Contains(got[0], "panicked") {
 		t.Errorf("events of the stop: %q", got)
 	}
@@ -113,18 +113,18 @@ func TestPanicStops(t *testing.T) {
 // TestPanicKeeps: a guest that has panicked is kept on whichever host holds it, until an operator has dumped
 // and reset it.
 func TestPanicKeeps(t *testing.T) {
-	r, a, b, _ := pairUp(t, func(s *pact.Spec) { s.OnPanic = pact.PanicKeep })
+	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.OnPanic = raftstate.PanicKeep })
 	a.meets(platform.Panicked)
-	kept := func(m *member) func(pact.Assignment) bool {
-		return func(pact.Assignment) bool { return m.status.Kept == "panic" && m.status.Role == link.RolePrimary }
+	kept := func(m *member) func(raftstate.Assignment) bool {
+		return func(raftstate.Assignment) bool { return m.status.Kept == "panic" && m.status.Role == ipc.RolePrimary }
 	}
 	r.until("kept", kept(a))
 	// A checkpoint of it has to reach the replica before a is lost.
 	a.p.roles.Engine().EndEpoch()
 	captured := a.p.status().EpochCaptured
-	r.until("the replica knows", func(pact.Assignment) bool { return a.status.EpochAcked >= captured })
+	r.until("the replica knows", func(raftstate.Assignment) bool { return a.status.EpochAcked >= captured })
 	r.kill(a)
-	r.until("b has taken over", func(x pact.Assignment) bool { return x.Primary == partyB && x.Mode == pact.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
 	r.until("kept on b", kept(b))
 	for _, m := range []*member{a, b} {
 		if got := m.reasons(t, audit.GuestKept); len(got) != 1 {
@@ -133,13 +133,13 @@ func TestPanicKeeps(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "core")
 	for range 2 { // the second time the file is there already
-		r.order(b, link.Order{Kind: link.OrderDump, Path: path})
-		r.until("dumped", func(pact.Assignment) bool { return b.status.Dump != nil && b.status.Dump.Done })
+		r.order(b, ipc.Order{Kind: ipc.OrderDump, Path: path})
+		r.until("dumped", func(raftstate.Assignment) bool { return b.status.Dump != nil && b.status.Dump.Done })
 		if _, err := os.Stat(path); err != nil {
 			t.Fatal(err)
 		}
 	}
-	r.until("the second dump is refused", func(pact.Assignment) bool { return b.status.Dump.Error != "" })
+	r.until("the second dump is refused", func(raftstate.Assignment) bool { return b.status.Dump.Error != "" })
 	// Into a file that comes along, as for a process that can't open any.
 	file, err := os.Create(filepath.Join(t.TempDir(), "sent"))
 	if err != nil {
@@ -147,12 +147,12 @@ func TestPanicKeeps(t *testing.T) {
 	}
 	defer file.Close()
 	r.mu.Lock()
-	err = b.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderDump, Path: "/nowhere/core"}, File: file})
+	err = b.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderDump, Path: "/nowhere/core"}, File: file})
 	r.mu.Unlock()
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.until("dumped into it", func(pact.Assignment) bool {
+	r.until("dumped into it", func(raftstate.Assignment) bool {
 		d := b.status.Dump
 		return d.Done && d.Path == "/nowhere/core" && d.Error == "" && d.Bytes > guestBytes
 	})
@@ -164,16 +164,16 @@ func TestPanicKeeps(t *testing.T) {
 	if last := core.Progs[len(core.Progs)-1]; last.Filesz != guestBytes {
 		t.Errorf("a dump of %d bytes", last.Filesz)
 	}
-	r.order(b, link.Order{Kind: link.OrderReset})
+	r.order(b, ipc.Order{Kind: ipc.OrderReset})
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after its reset")
 	}
-	r.until("not kept any more", func(pact.Assignment) bool { return b.status.Kept == "" })
+	r.until("not kept any more", func(raftstate.Assignment) bool { return b.status.Kept == "" })
 	b.meets(platform.WatchdogExpired)
-	r.until("kept again", func(pact.Assignment) bool { return b.status.Kept == "watchdog" })
-	r.order(b, link.Order{Kind: link.OrderPowerButton})
-	r.until("stopped", func(x pact.Assignment) bool { return x.Mode == pact.Stopped })
-	b.exited(t, link.ExitDone)
+	r.until("kept again", func(raftstate.Assignment) bool { return b.status.Kept == "watchdog" })
+	r.order(b, ipc.Order{Kind: ipc.OrderPowerButton})
+	r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
+	b.exited(t, ipc.ExitDone)
 }
 
 func TestResetPace(t *testing.T) {
@@ -204,34 +204,36 @@ func TestCrashDumpAndCleanStop(t *testing.T) {
 	a.p.machine.Lock()
 	a.p.machine.Ports().Write(platform.PanicPort, []byte{2})
 	a.p.machine.Unlock()
-	r.until("the crash is logged", func(pact.Assignment) bool { return len(a.reasons(t, audit.GuestCrash)) == 1 })
+	r.until("the crash is logged", func(raftstate.Assignment) bool { return len(a.reasons(t, audit.GuestCrash)) == 1 })
 	for n, want := range []string{"crashed", "asked for it"} {
 		a.meets(platform.Reset)
-		r.until("it has booted again", func(pact.Assignment) bool { return a.boots(t) == n+2 && len(a.reasons(t, audit.GuestReset)) == n+1 })
+		r.until("it has booted again", func(raftstate.Assignment) bool {
+			return a.boots(t) == n+2 && len(a.reasons(t, audit.GuestReset)) == n+1
+		})
 		if got := a.reasons(t, audit.GuestReset)[n]; !strings.Contains(got, want) {
 			t.Errorf("reset %d: %s", n, got)
 		}
 	}
 	r.until("protected", protectedBy(partyA))
 	a.meets(platform.PowerOff)
-	stop := r.until("stopped", func(x pact.Assignment) bool { return x.Mode == pact.Stopped })
-	a.exited(t, link.ExitDone)
-	b.exited(t, link.ExitDiscarded)
+	stop := r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
+	a.exited(t, ipc.ExitDone)
+	b.exited(t, ipc.ExitDiscarded)
 	for _, host := range []*member{a, b} {
-		if m, err := mark.Read(host.p.cfg.Disks[0]); err != nil || m.State != mark.Current || m.Term != stop.Term {
+		if m, err := diskstate.Read(host.p.cfg.Disks[0]); err != nil || m.State != diskstate.Current || m.Term != stop.Term {
 			t.Errorf("%v after the stop in term %d: %+v, %v", host.p.cfg.Party, stop.Term, m, err)
 		}
 	}
 }
 
 func TestEncryptedDump(t *testing.T) {
-	r, a, _, _ := ledgerPair(t, func(s *pact.Spec) { s.OnPanic = pact.PanicKeep })
+	r, a, _, _ := ledgerPair(t, func(s *raftstate.Spec) { s.OnPanic = raftstate.PanicKeep })
 	a.meets(platform.Panicked)
-	r.until("kept", func(pact.Assignment) bool { return a.status.Kept == "panic" })
+	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
 	dump := func(key encryption.PublicKey) []byte {
 		path := filepath.Join(t.TempDir(), "core")
-		r.order(a, link.Order{Kind: link.OrderDump, Path: path, EncryptTo: key})
-		r.until("dumped", func(pact.Assignment) bool { d := a.status.Dump; return d != nil && d.Done && d.Path == path })
+		r.order(a, ipc.Order{Kind: ipc.OrderDump, Path: path, EncryptTo: key})
+		r.until("dumped", func(raftstate.Assignment) bool { d := a.status.Dump; return d != nil && d.Done && d.Path == path })
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

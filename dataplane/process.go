@@ -11,14 +11,14 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/host/agent"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/lockstep"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm"
 )
@@ -32,7 +32,7 @@ const (
 
 // process is a data-plane process.
 type process struct {
-	cfg      link.ProcessConfig
+	cfg      ipc.ProcessConfig
 	log      *zap.Logger
 	identity *pki.Identity // nil: no streams
 	store    *store.Store
@@ -46,7 +46,7 @@ type process struct {
 	console   *consoleLog // nil: none
 	keys      *keys       // that people type there
 	screen    screen
-	agent     *agent.Socket // nil: none
+	agent     *qga.Socket // nil: none
 	events    *events
 	control   *control
 	streams   *streams
@@ -66,7 +66,7 @@ type process struct {
 	why       string // it ends; set before exit
 	// confinement is how the process is shut in, for people.
 	confinement string
-	sandboxGaps []link.SandboxGap
+	sandboxGaps []ipc.SandboxGap
 
 	changed chan struct{} // capacity 1: there is something to tell the daemon
 	whole   chan struct{} // capacity 1: this is a whole replica now
@@ -77,16 +77,16 @@ type process struct {
 	cdrom  cdrom
 	plugs  plugs
 	tpm    guestTPM
-	orders chan link.Message // of operators, that wait for their turn
+	orders chan ipc.Message // of operators, that wait for their turn
 
 	mu    sync.Mutex
 	disks []*guestDisk // by their numbers
 	// notice is what has just happened to an order, a disk or the event log, as people are told until noticed + noticeFor.
 	notice      string
-	noticeCause string // its link.Fact.Cause
+	noticeCause string // its ipc.Fact.Cause
 	noticed     time.Duration
 	booting     booting
-	timeline    link.Timeline // of the facts that the daemon is told
+	timeline    ipc.Timeline // of the facts that the daemon is told
 	// switchFrames is what the guest's network cards have dropped.
 	switchFrames switchFrames
 	runLoad      runLoad
@@ -99,10 +99,10 @@ type process struct {
 }
 
 // start makes the process: disks locked, machine ready, sockets open, no right to anything.
-func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
-	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan link.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
+func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
+	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan ipc.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
 	p.clock = newClockKeeper(p.proposeClock)
-	p.diagnostics.requests = make(chan link.Message, diagnoseQueue)
+	p.diagnostics.requests = make(chan ipc.Message, diagnoseQueue)
 	p.plugs.open(cfg.Spec)
 	var undo []func()
 	defer func() {
@@ -182,7 +182,7 @@ func start(ctx context.Context, cfg link.ProcessConfig, log *zap.Logger, openTap
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
 		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
-		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a pact.Assignment) {
+		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
 			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock goes on from a saved state
 				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
@@ -193,9 +193,9 @@ func (p *process) openRoles() {
 			CachePages: p.cfg.Sizes().Cache, DirtyBudget: p.cfg.Sizes().DirtyBudget, OneProcessor: runtime.NumCPU() == 1,
 			Lanes: lockstep.LanesFor(runtime.NumCPU()),
 		},
-		Propose: func(c pact.Command) { p.control.say(link.Message{Proposal: &c}) }, Changed: p.change,
+		Propose: func(c raftstate.Command) { p.control.say(ipc.Message{Proposal: &c}) }, Changed: p.change,
 		Turned: func() { p.life.begin(0); p.thaw.moved(); p.saved.set(nil); p.plugs.forgetEpochs() }, End: p.end, Log: p.log,
-		Save: p.save, Resumes: p.cfg.Resumes, Replay: func(g link.Gap) { p.control.say(link.Message{Gap: &g}) },
+		Save: p.save, Resumes: p.cfg.Resumes, Replay: func(g ipc.Gap) { p.control.say(ipc.Message{Gap: &g}) },
 	})
 }
 
@@ -289,7 +289,7 @@ func (p *process) wait(ctx context.Context) int {
 	// Nobody ends a data-plane process by SIGTERM as a matter of routine. What still runs here stops (shutDown has seen to a
 	// guest without a replica), its stream closes, and a replica that is entitled takes over.
 	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM", incident.Key: incident.MarkExit, "process": p.cfg.Party.String()})
-	p.roles.Side().Step(core.Failed{Err: "terminated by a signal"})
+	p.roles.Side().Step(replicafsm.Failed{Err: "terminated by a signal"})
 	return <-p.exit
 }
 

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 const (
@@ -47,7 +47,7 @@ func (s *shortage) lately(now time.Duration) bool {
 }
 
 // tellRoom adds to the status what waits for room on this host.
-func (p *process) tellRoom(s *link.Status, now time.Duration) {
+func (p *process) tellRoom(s *ipc.Status, now time.Duration) {
 	why := ""
 	if disk, _, err := p.machine.ShortOfRoom(); err != nil {
 		why = fmt.Sprintf("the guest's writes to disk %d are waiting for disk space: %v", disk, err)

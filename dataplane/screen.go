@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/display"
 )
 
@@ -13,11 +13,11 @@ const screenQuestionsMax = 64
 
 // screen answers the daemon's questions about the guest's screen.
 type screen struct {
-	questions chan link.Message // nil: the guest has none
+	questions chan ipc.Message // nil: the guest has none
 }
 
 // take never waits: what the daemon says next may be a takeover.
-func (s *screen) take(m link.Message) {
+func (s *screen) take(m ipc.Message) {
 	if m.File == nil {
 		return
 	}
@@ -39,7 +39,7 @@ func (p *process) openScreen(ctx context.Context) {
 		}
 		return nil
 	})
-	p.screen.questions = make(chan link.Message, screenQuestionsMax)
+	p.screen.questions = make(chan ipc.Message, screenQuestionsMax)
 	p.watchers.Go(func() { monitor.Run(ctx) })
 	p.watchers.Go(func() {
 		var answers sync.WaitGroup

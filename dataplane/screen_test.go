@@ -9,14 +9,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/display"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
 // askScreen asks as a daemon does.
-func (r *raft) askScreen(m *member, q link.ScreenQuestion) (a link.ScreenAnswer) {
+func (r *raft) askScreen(m *member, q ipc.ScreenQuestion) (a ipc.ScreenAnswer) {
 	r.t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -25,7 +25,7 @@ func (r *raft) askScreen(m *member, q link.ScreenQuestion) (a link.ScreenAnswer)
 	mine, theirs := os.NewFile(uintptr(fds[0]), "mine"), os.NewFile(uintptr(fds[1]), "theirs")
 	defer mine.Close()
 	r.mu.Lock()
-	err = m.conn.Send(link.Message{Order: &link.Order{Kind: link.OrderScreen, Screen: &q}, File: theirs})
+	err = m.conn.Send(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderScreen, Screen: &q}, File: theirs})
 	r.mu.Unlock()
 	if err = errors.Join(err, theirs.Close(), json.NewDecoder(mine).Decode(&a)); err != nil {
 		r.t.Fatal(err)
@@ -35,12 +35,12 @@ func (r *raft) askScreen(m *member, q link.ScreenQuestion) (a link.ScreenAnswer)
 
 // Keys that were confirmed are with the replica, and count once. This guest reads none, so they fill its keyboard.
 func TestKeysOutliveAHost(t *testing.T) {
-	r, a, b, _ := ledgerPair(t, func(s *pact.Spec) { s.Screen = true })
-	keys := link.ScreenQuestion{Input: &display.Input{Viewer: 1, First: 1, Events: slices.Repeat([]display.Event{{Key: 0x1e}}, 8)}}
-	if got := r.askScreen(b, link.ScreenQuestion{}); !got.Away || got.Picture != nil {
+	r, a, b, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen = true })
+	keys := ipc.ScreenQuestion{Input: &display.Input{Viewer: 1, First: 1, Events: slices.Repeat([]display.Event{{Key: 0x1e}}, 8)}}
+	if got := r.askScreen(b, ipc.ScreenQuestion{}); !got.Away || got.Picture != nil {
 		t.Errorf("the replica's screen: %+v", got)
 	}
-	if got := r.askScreen(a, link.ScreenQuestion{}); got.Picture == nil || !got.Picture.Blank {
+	if got := r.askScreen(a, ipc.ScreenQuestion{}); got.Picture == nil || !got.Picture.Blank {
 		t.Errorf("the primary's screen: %+v", got)
 	}
 	if got := r.askScreen(a, keys); got.Error != "" {
@@ -48,7 +48,7 @@ func TestKeysOutliveAHost(t *testing.T) {
 	}
 	r.kill(a)
 	var full error
-	r.until("b runs the guest", func(pact.Assignment) bool {
+	r.until("b runs the guest", func(raftstate.Assignment) bool {
 		full = b.p.machine.GiveEvent(2, 1, display.Event{Key: 0x1f})
 		return !errors.Is(full, display.ErrAway)
 	})
@@ -62,10 +62,10 @@ func TestKeysOutliveAHost(t *testing.T) {
 
 // The last picture of a guest that has crashed waits for a commit, too, though no vCPU runs any more.
 func TestACrashedGuestsScreenCanBeSeen(t *testing.T) {
-	r, a, _, _ := ledgerPair(t, func(s *pact.Spec) { s.Screen, s.OnPanic = true, pact.PanicKeep })
+	r, a, _, _ := ledgerPair(t, func(s *raftstate.Spec) { s.Screen, s.OnPanic = true, raftstate.PanicKeep })
 	a.meets(platform.Panicked)
-	r.until("kept", func(pact.Assignment) bool { return a.status.Kept == "panic" })
-	if got := r.askScreen(a, link.ScreenQuestion{}); got.Picture == nil {
+	r.until("kept", func(raftstate.Assignment) bool { return a.status.Kept == "panic" })
+	if got := r.askScreen(a, ipc.ScreenQuestion{}); got.Picture == nil {
 		t.Error(got.Error)
 	}
 }

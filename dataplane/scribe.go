@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/dataplane/confine"
 )
 
-// A scribe (link.StartScribe) holds the host's event log for one process, takes events over a socket that only the two
+// A scribe (ipc.StartScribe) holds the host's event log for one process, takes events over a socket that only the two
 // have, and writes them in this guest's name. It ends with its process, after the last event.
 
 const (
@@ -141,8 +141,8 @@ type scribe struct {
 }
 
 // startScribe starts one and returns when the log is open.
-func startScribe(cfg link.ProcessConfig) (*scribe, error) {
-	cmd, socket, err := link.StartScribe([]string{"/proc/self/exe"}, cfg, os.Stderr)
+func startScribe(cfg ipc.ProcessConfig) (*scribe, error) {
+	cmd, socket, err := ipc.StartScribe([]string{"/proc/self/exe"}, cfg, os.Stderr)
 	if err != nil {
 		return nil, err
 	}

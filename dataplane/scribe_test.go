@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // newScribe is a scribe of guest "db" on host "a", in this process, and its log. over gets how it ended.
@@ -158,7 +158,7 @@ func TestNextScribeWritesWhatWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := newScribes(first)
-	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), guest: "db", term: func() pact.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), guest: "db", term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, map[string]any{"n": 1})
 	<-dead
@@ -213,7 +213,7 @@ func TestEndWithoutScribe(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := newScribes(first)
-	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), term: func() pact.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, nil)
 	e.Close()

@@ -7,9 +7,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/host/agent"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
 
@@ -20,7 +20,7 @@ func (p *process) listenAgent() (err error) {
 	if p.cfg.AgentSocket == "" {
 		return nil
 	}
-	p.agent, err = agent.Listen(p.cfg.AgentSocket, func(b []byte) (int, error) {
+	p.agent, err = qga.Listen(p.cfg.AgentSocket, func(b []byte) (int, error) {
 		if p.roles.Engine() == nil {
 			return 0, errNotHere
 		}
@@ -47,13 +47,13 @@ func (p *process) setBalloon(keep uint64) {
 
 // balloon is the guest's memory as its balloon tells of it, nil where it has no driver for one and nobody
 // wants it smaller.
-func (p *process) balloon() *link.Balloon {
+func (p *process) balloon() *ipc.Balloon {
 	s := p.machine.Balloon()
 	if !s.Driver && s.Target == 0 {
 		return nil
 	}
 	size := p.cfg.Spec.MemoryBytes
-	return &link.Balloon{
+	return &ipc.Balloon{
 		Driver: s.Driver, Target: size - min(s.Target, size), Current: size - min(s.Actual, size), Discarded: s.Discarded,
 		Total: s.Stats.Total, Free: s.Stats.Free, Available: s.Stats.Available, Caches: s.Stats.Caches,
 	}
@@ -65,7 +65,7 @@ func (p *process) balloon() *link.Balloon {
 // which begins another life of the same guest. All else keeps it: a takeover and a switchover, for it is part
 // of the machine's state; a restart of the guest; a plain cold start, from the disk that went on last. A disk
 // file that is copied behind Pollux's back and put under the same guest is not seen.
-func generation(cluster string, a pact.Assignment) (id legacy.GenerationID) {
+func generation(cluster string, a raftstate.Assignment) (id legacy.GenerationID) {
 	h := sha256.New()
 	for _, s := range []string{"pollux vm generation", cluster, a.Guest} {
 		h.Write(binary.LittleEndian.AppendUint32(nil, uint32(len(s))))

@@ -3,19 +3,19 @@ package dataplane
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
 
 // TestGeneration: what keeps a guest's generation ID, and what changes it.
 func TestGeneration(t *testing.T) {
-	a := pact.Assignment{Guest: "g", Created: 7, Term: 3, Mode: pact.Solo}
+	a := raftstate.Assignment{Guest: "g", Created: 7, Term: 3, Mode: raftstate.Solo}
 	id := generation("cluster", a)
 	if id.IsZero() {
 		t.Fatal("no ID")
 	}
 	later := a
-	later.Term, later.Mode, later.Tenure, later.Primary = 40, pact.Protected, 39, pact.Party{Host: "b", Incarnation: 2}
+	later.Term, later.Mode, later.Tenure, later.Primary = 40, raftstate.Protected, 39, raftstate.Party{Host: "b", Incarnation: 2}
 	if generation("cluster", later) != id {
 		t.Error("a later term is another generation")
 	}

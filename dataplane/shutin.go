@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/dataplane/confine"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // What a process opens later, and how it can:
@@ -23,11 +23,11 @@ import (
 //   - the image of a suspended guest's memory: it makes that there too;
 //   - a certificate that was renewed: the daemon keeps a copy of what a process needs of the host's in a directory of
 //     its own, which is there, for reading;
-//   - the file of a dump: the daemon opens it (link.Message.File);
-//   - the medium in the guest's drive: the daemon opens the file (link.OrderMedium);
-//   - a disk or a tap that is plugged in: the daemon opens it (link.OrderPlug);
-//   - the connection for an answer about its screen: the daemon makes it (link.OrderScreen);
-//   - the event log: the scribe has it, and the daemon starts another after its death (link.OrderScribe);
+//   - the file of a dump: the daemon opens it (ipc.Message.File);
+//   - the medium in the guest's drive: the daemon opens the file (ipc.OrderMedium);
+//   - a disk or a tap that is plugged in: the daemon opens it (ipc.OrderPlug);
+//   - the connection for an answer about its screen: the daemon makes it (ipc.OrderScreen);
+//   - the event log: the scribe has it, and the daemon starts another after its death (ipc.OrderScribe);
 //   - the sockets of another swtpm: its minder starts it, and sends them;
 //   - connections to the twin: TCP sockets are allowed.
 //
@@ -38,10 +38,10 @@ import (
 var errConfine = errors.New("confine the process")
 
 // shutIn confines this process, and says how in words.
-func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, []link.SandboxGap, error) {
+func shutIn(cfg ipc.ProcessConfig, log *zap.Logger) (string, []ipc.SandboxGap, error) {
 	c := cfg.Confine
 	if c.Off() {
-		return link.ConfineOff, nil, nil
+		return ipc.ConfineOff, nil, nil
 	}
 	o := confine.Options{User: c.User, Root: c.Root, Without: c.Why, Kill: c.Strict}
 	if c.Group != 0 {
@@ -65,22 +65,22 @@ func shutIn(cfg link.ProcessConfig, log *zap.Logger) (string, []link.SandboxGap,
 		return "", nil, fmt.Errorf("%w: %w", errConfine, err)
 	}
 	if err := r.Err(); err != nil {
-		if gaps := r.But(c.Without).Gaps(); gaps != "" && c.Mode == link.ConfineRequired {
+		if gaps := r.But(c.Without).Gaps(); gaps != "" && c.Mode == ipc.ConfineRequired {
 			return "", nil, fmt.Errorf("%w: dataplane.confine is \"required\", and this machine can't do it: %s", errConfine, gaps)
 		}
 		log.Warn("the process is confined as far as this machine can", zap.String("missing", r.Gaps()))
-		var gaps []link.SandboxGap
+		var gaps []ipc.SandboxGap
 		for _, l := range r.Missing {
-			gaps = append(gaps, link.SandboxGap{Measure: string(l.Measure), Cgo: l.Cgo})
+			gaps = append(gaps, ipc.SandboxGap{Measure: string(l.Measure), Cgo: l.Cgo})
 		}
-		return link.ConfinedInPart + r.Gaps(), gaps, nil
+		return ipc.ConfinedInPart + r.Gaps(), gaps, nil
 	}
 	log.Info("the process is confined", zap.Uint32("user", c.User))
 	return "full", nil, nil
 }
 
 // diskDirs are the directories in which marks lie, and the image of a suspended guest.
-func diskDirs(cfg link.ProcessConfig) (dirs []string) {
+func diskDirs(cfg ipc.ProcessConfig) (dirs []string) {
 	if cfg.Journal != "" {
 		dirs = append(dirs, guestDir(cfg))
 	}
@@ -93,7 +93,7 @@ func diskDirs(cfg link.ProcessConfig) (dirs []string) {
 
 // handOver lets the process's own user make and replace marks. Disks, journal and console log stay root's: the process
 // has them open, and the directory is such (sticky) that it can't put others in their place.
-func handOver(cfg link.ProcessConfig, user int) error {
+func handOver(cfg ipc.ProcessConfig, user int) error {
 	for _, dir := range diskDirs(cfg) {
 		if err := os.Chown(dir, 0, user); err != nil {
 			return fmt.Errorf("give the guest's directory to its group: %w", err)
@@ -107,7 +107,7 @@ func handOver(cfg link.ProcessConfig, user int) error {
 		}
 		for _, e := range entries {
 			// Also temporary ones that a crash has left behind.
-			if !strings.Contains(e.Name(), mark.Suffix) {
+			if !strings.Contains(e.Name(), diskstate.Suffix) {
 				continue
 			}
 			if err := os.Lchown(filepath.Join(dir, e.Name()), user, user); err != nil {

@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -28,7 +28,7 @@ func (p *process) shutDown(again <-chan os.Signal) {
 	var pressed, off time.Time
 	for {
 		a, e := p.roles.Applied()
-		if e == nil || a.Mode != pact.Solo {
+		if e == nil || a.Mode != raftstate.Solo {
 			return
 		}
 		now := time.Now()

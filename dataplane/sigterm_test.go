@@ -5,8 +5,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -21,15 +21,15 @@ func (m *member) buttonPressed() bool {
 
 // A machine that shuts down without a daemon sends SIGTERM. A guest that a replica could take over does not wait, another one shuts down.
 func TestTermShutsALoneGuestDown(t *testing.T) {
-	r, a, b, _ := pairUp(t, func(s *pact.Spec) { s.Cmdline += " ignore_power_button=1" })
-	r.until("its process knows", func(pact.Assignment) bool { return a.status.Mode == "protected" })
+	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.Cmdline += " ignore_power_button=1" })
+	r.until("its process knows", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	a.p.shutDown(nil)
 	if a.buttonPressed() {
 		t.Error("the power button of a protected guest is pressed")
 	}
 	r.kill(b)
-	r.until("alone", func(x pact.Assignment) bool { return x.Mode == pact.Solo })
-	r.until("its process knows that", func(pact.Assignment) bool { return a.status.Mode == "solo" })
+	r.until("alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo })
+	r.until("its process knows that", func(raftstate.Assignment) bool { return a.status.Mode == "solo" })
 
 	again, done := make(chan os.Signal, 1), make(chan struct{}, 1)
 	shutDown := func() {
@@ -37,7 +37,7 @@ func TestTermShutsALoneGuestDown(t *testing.T) {
 		done <- struct{}{}
 	}
 	go shutDown()
-	r.until("the power button is pressed", func(pact.Assignment) bool { return a.buttonPressed() })
+	r.until("the power button is pressed", func(raftstate.Assignment) bool { return a.buttonPressed() })
 	again <- os.Interrupt // whatever it is, it does not wait any more
 	<-done
 
@@ -47,9 +47,9 @@ func TestTermShutsALoneGuestDown(t *testing.T) {
 	go shutDown()
 	a.meets(platform.PowerOff)
 	<-done
-	r.until("it says that it is off", func(pact.Assignment) bool { return a.status.Off != "" })
+	r.until("it says that it is off", func(raftstate.Assignment) bool { return a.status.Off != "" })
 	r.mu.Lock()
 	r.mute = false
 	r.mu.Unlock()
-	a.exited(t, link.ExitDone)
+	a.exited(t, ipc.ExitDone)
 }

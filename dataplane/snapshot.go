@@ -7,12 +7,12 @@ import (
 	"net"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/replica/memimage"
 	"github.com/pollux-ha/pollux/replica/store"
-	"github.com/pollux-ha/pollux/replica/suspend"
 )
 
 // forkLook is how often a snapshot looks whether the fork of a drill or an export has ended.
@@ -23,13 +23,13 @@ var errSnapshotRoom = errors.New("the guest has overwritten more data meanwhile 
 // snapshot is a backup with the guest's memory. Its moment is that of a fork, which this process reads itself. It is a store.Frozen.
 type snapshot struct {
 	p      *process
-	memory link.MemoryStream
+	memory ipc.MemoryStream
 	room   int64 // for the fork, in bytes
-	alone  bool  // see link.Order
+	alone  bool  // see ipc.Order
 
 	ctx    context.Context
 	tell   func(done, all int64)
-	header suspend.Header
+	header memimage.Header
 
 	copied *fork.Copy // of a guest that runs here
 	origin *fork.Origin
@@ -45,7 +45,7 @@ func (s *snapshot) take(ctx context.Context, to []store.Target, o store.BackupOp
 	if err != nil {
 		return scanned, err
 	}
-	s.header.Moment = suspend.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
+	s.header.Moment = memimage.Moment{Guest: s.p.cfg.Guest, MemoryBytes: s.p.machine.RAM().Size(), Disks: fixed}
 	if date := o.Before; date != nil && !s.alone {
 		o.Before = func() error { // an export can take hours, and the snapshot must be dated after it
 			if err := s.awaitOtherFork(); err != nil {
@@ -108,7 +108,7 @@ func (s *snapshot) serve(memory *io.SectionReader) {
 // Thaw tells the memory, and ends the fork.
 func (s *snapshot) Thaw() error {
 	s.origin.View.Close()
-	err := suspend.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
+	err := memimage.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
 		s.tell(int64(bytes), int64(s.header.MemoryBytes))
 		return nil
 	})

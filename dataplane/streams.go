@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/net/lobby"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
 // handshakeTimeout bounds a TLS handshake.
@@ -37,7 +37,7 @@ type streams struct {
 	config  *tls.Config
 	server  server
 	log     *zap.Logger
-	pending *lobby.Lobby
+	pending *connlimit.Lobby
 
 	complained time.Time // guarded by complaints
 	unsaid     int
@@ -68,7 +68,7 @@ func listenStreams(address string, also []string, id *pki.Identity, s server, w 
 	w.mu.Lock()
 	w.listeners = all
 	w.mu.Unlock()
-	st := &streams{all: all, wires: w, id: id, config: id.ServerConfig(pki.ALPNStream), server: s, log: log, pending: lobby.New(pendingHandshakes)}
+	st := &streams{all: all, wires: w, id: id, config: id.ServerConfig(pki.ALPNStream), server: s, log: log, pending: connlimit.New(pendingHandshakes)}
 	st.ctx, st.cancel = context.WithCancel(context.Background())
 	return st, nil
 }

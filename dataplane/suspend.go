@@ -16,15 +16,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/internal/base/space"
 	"github.com/pollux-ha/pollux/lockstep"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/suspend"
+	"github.com/pollux-ha/pollux/replica/memimage"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // roomLook is how often a process looks whether there is room for an image that has found none.
@@ -35,21 +35,21 @@ var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memor
 
 // savedMemory is what a process does with the image of a suspended guest.
 type savedMemory struct {
-	restored []string     // what link.RestoredFile has; nil: the image is no snapshot's
+	restored []string     // what ipc.RestoredFile has; nil: the image is no snapshot's
 	key      atomic.Value // the encryption.PublicKey for a new image
 
 	mu       sync.Mutex
-	told     *link.Memory // nil: nothing
-	unusable bool         // the image that was to be resumed is
+	told     *ipc.Memory // nil: nothing
+	unusable bool        // the image that was to be resumed is
 }
 
-func (s *savedMemory) set(m *link.Memory) {
+func (s *savedMemory) set(m *ipc.Memory) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.told = m
 }
 
-func (s *savedMemory) tell(status *link.Status) {
+func (s *savedMemory) tell(status *ipc.Status) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status.Memory = s.told
@@ -59,45 +59,45 @@ func (s *savedMemory) tell(status *link.Status) {
 func (s *savedMemory) exitCode(code int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.unusable && code == link.ExitFailed {
-		return link.ExitUnusable
+	if s.unusable && code == ipc.ExitFailed {
+		return ipc.ExitUnusable
 	}
 	return code
 }
 
 // guestDir is where this host keeps the guest, also one without disks.
-func guestDir(cfg link.ProcessConfig) string { return filepath.Dir(cfg.Journal) }
+func guestDir(cfg ipc.ProcessConfig) string { return filepath.Dir(cfg.Journal) }
 
 // moment is what the image of a term has to fit.
-func (p *process) moment(t pact.Term, goOn func() error) (suspend.Moment, suspend.Progress, error) {
+func (p *process) moment(t raftstate.Term, goOn func() error) (memimage.Moment, memimage.Progress, error) {
 	size := p.cfg.Spec.MemoryBytes
-	p.saved.set(&link.Memory{Of: size})
+	p.saved.set(&ipc.Memory{Of: size})
 	disks, err := p.store.Stamps(goOn)
-	return suspend.Moment{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
-		p.saved.set(&link.Memory{Bytes: bytes, Of: size})
+	return memimage.Moment{Guest: p.cfg.Guest, Term: t, MemoryBytes: size, Disks: disks}, func(bytes uint64) error {
+		p.saved.set(&ipc.Memory{Bytes: bytes, Of: size})
 		return goOn()
 	}, err
 }
 
 // save writes the image of a suspended guest. While there is no room for it the process keeps the memory: it may be the only one that has it.
-func (p *process) save(t pact.Term, still lockstep.Standstill) error {
-	began, path := time.Now(), link.MemoryFile(guestDir(p.cfg), t)
+func (p *process) save(t raftstate.Term, still lockstep.Standstill) error {
+	began, path := time.Now(), ipc.MemoryFile(guestDir(p.cfg), t)
 	wanted := func() error {
 		if a, _ := p.roles.Applied(); !a.Suspended.Writes(p.cfg.Party) {
 			return errUnwanted
 		}
 		return nil
 	}
-	h := suspend.Header{Stood: began.Add(still.At - fencing.Boot()), State: still.State}
+	h := memimage.Header{Stood: began.Add(still.At - fencing.Boot()), State: still.State}
 	moment, progress, err := p.moment(t, wanted)
 	h.Moment = moment
 	var bytes int64
 	for err == nil {
 		key, _ := p.saved.key.Load().(encryption.PublicKey)
-		if bytes, err = suspend.WriteFile(path, key, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
+		if bytes, err = memimage.WriteFile(path, key, h, p.machine.RAM(), progress); !durable.NoRoom(err) {
 			break
 		}
-		p.saved.set(&link.Memory{Of: h.MemoryBytes, NoRoom: true})
+		p.saved.set(&ipc.Memory{Of: h.MemoryBytes, NoRoom: true})
 		err = awaitRoom(filepath.Dir(path), h.MemoryBytes, wanted)
 	}
 	if errors.Is(err, errUnwanted) {
@@ -122,22 +122,22 @@ func awaitRoom(dir string, bytes uint64, goOn func() error) error {
 	}
 }
 
-// restoredMax bounds a link.RestoredFile, in bytes.
+// restoredMax bounds a ipc.RestoredFile, in bytes.
 const restoredMax = 64 << 10
 
 // open opens the image that the process is to resume, while it still may: somebody else has made it, as a user of his own.
-func (s *savedMemory) open(cfg link.ProcessConfig) (*os.File, error) {
+func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 	if cfg.Resumes == 0 {
 		return nil, nil
 	}
 	const flags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
-	if f, err := os.OpenFile(link.RestoredFile(guestDir(cfg), cfg.Resumes), flags, 0); err == nil {
+	if f, err := os.OpenFile(ipc.RestoredFile(guestDir(cfg), cfg.Resumes), flags, 0); err == nil {
 		defer f.Close()
 		_ = json.NewDecoder(io.LimitReader(f, restoredMax)).Decode(&s.restored) // without it the image is found not to fit
 	}
-	f, err := os.OpenFile(link.MemoryFile(guestDir(cfg), cfg.Resumes), flags, 0)
+	f, err := os.OpenFile(ipc.MemoryFile(guestDir(cfg), cfg.Resumes), flags, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) {
-		return nil, fmt.Errorf("%w: %w", suspend.ErrUnusable, err)
+		return nil, fmt.Errorf("%w: %w", memimage.ErrUnusable, err)
 	}
 	return f, err
 }
@@ -145,25 +145,25 @@ func (s *savedMemory) open(cfg link.ProcessConfig) (*os.File, error) {
 // load reads an image into the machine and checks it, before anybody asks for the guest: a bad one must leave the other host's of use.
 func (p *process) load(ctx context.Context, f *os.File) {
 	defer f.Close()
-	var h suspend.Header
+	var h memimage.Header
 	moment, progress, err := p.moment(p.cfg.Resumes, ctx.Err)
 	if p.saved.restored != nil {
 		moment = moment.AsSnapshot(p.saved.restored)
 	}
 	if err == nil {
-		h, err = suspend.ReadFile(f, p.cfg.MemoryKey, moment, p.machine.RAM().Bytes(), progress)
+		h, err = memimage.ReadFile(f, p.cfg.MemoryKey, moment, p.machine.RAM().Bytes(), progress)
 	}
 	if err == nil {
 		err = p.machine.LoadState(h.State)
 	}
 	if err != nil {
 		p.saved.mu.Lock()
-		p.saved.unusable = errors.Is(err, suspend.ErrUnusable)
+		p.saved.unusable = errors.Is(err, memimage.ErrUnusable)
 		p.saved.mu.Unlock()
-		p.roles.Side().Step(core.Failed{Err: err.Error()})
+		p.roles.Side().Step(replicafsm.Failed{Err: err.Error()})
 		return
 	}
 	p.roles.Loaded(fencing.Boot() - h.Pause(time.Now()))
-	p.saved.set(&link.Memory{Bytes: h.MemoryBytes, Of: h.MemoryBytes, Read: true})
+	p.saved.set(&ipc.Memory{Bytes: h.MemoryBytes, Of: h.MemoryBytes, Read: true})
 	p.change("")
 }

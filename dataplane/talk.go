@@ -10,41 +10,41 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/logging"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/internal/logging"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // hello is what a new daemon is told first.
-func (p *process) hello() []link.Message {
+func (p *process) hello() []ipc.Message {
 	s := p.status()
-	return []link.Message{
-		{Hello: &link.Hello{Guest: p.cfg.Guest, Party: p.cfg.Party, PID: os.Getpid(), StreamAddress: p.streamAddress(), StreamAlso: p.streamAlso(), TakesFiles: !p.cfg.Confine.Off(), Follows: p.follows(), ConsoleFrom: p.console.begun()}},
+	return []ipc.Message{
+		{Hello: &ipc.Hello{Guest: p.cfg.Guest, Party: p.cfg.Party, PID: os.Getpid(), StreamAddress: p.streamAddress(), StreamAlso: p.streamAlso(), TakesFiles: !p.cfg.Confine.Off(), Follows: p.follows(), ConsoleFrom: p.console.begun()}},
 		{Status: &s},
 	}
 }
 
 // follows are the orders that only this version knows, and later ones.
 func (p *process) follows() []string {
-	all := []string{link.OrderAnnounce, link.OrderFork, link.OrderType, link.OrderBackup, link.BackupStreams, link.OrderBackupStop, link.OrderSuspend}
-	all = append(all, link.BackupMemory, link.BackupReflink, link.BackupTracking, link.OrderPlug, link.AdvancesGenerations, link.ReportsHealth)
+	all := []string{ipc.OrderAnnounce, ipc.OrderFork, ipc.OrderType, ipc.OrderBackup, ipc.BackupStreams, ipc.OrderBackupStop, ipc.OrderSuspend}
+	all = append(all, ipc.BackupMemory, ipc.BackupReflink, ipc.BackupTracking, ipc.OrderPlug, ipc.AdvancesGenerations, ipc.ReportsHealth)
 	if p.agent != nil {
-		all = append(all, link.OrderThaw)
+		all = append(all, ipc.OrderThaw)
 	}
-	all = append(all, link.OrderExport, link.OrderAhead, link.RunsBeside, link.ReadsPatches, link.ReadsBulk, link.AnswersQueries)
+	all = append(all, ipc.OrderExport, ipc.OrderAhead, ipc.RunsBeside, ipc.ReadsPatches, ipc.ReadsBulk, ipc.AnswersQueries)
 	if p.store.Growable() {
-		all = append(all, link.GrowsDisks)
+		all = append(all, ipc.GrowsDisks)
 	}
-	return append(all, link.EncryptsMemory, link.Mirrors, link.OrderBoot, link.OrderMemory, link.OrderVLANs, link.DropsTags, link.OrderDiagnose, link.EmulatesDevices)
+	return append(all, ipc.EncryptsMemory, ipc.Mirrors, ipc.OrderBoot, ipc.OrderMemory, ipc.OrderVLANs, ipc.DropsTags, ipc.OrderDiagnose, ipc.EmulatesDevices)
 }
 
 // take handles a message of the daemon's.
-func (p *process) take(m link.Message) {
+func (p *process) take(m ipc.Message) {
 	if m.Assignment != nil {
 		p.saved.key.Store(m.EncryptTo)
 		p.clock.follow(*m.Assignment)
@@ -55,42 +55,42 @@ func (p *process) take(m link.Message) {
 	}
 	switch {
 	case p.roles.Take(m):
-	case m.Order != nil && m.Order.Kind == link.OrderScribe:
+	case m.Order != nil && m.Order.Kind == ipc.OrderScribe:
 		go p.events.takeScribe(m.File) // which has its log to open first
-	case m.Order != nil && m.Order.Kind == link.OrderMedium:
+	case m.Order != nil && m.Order.Kind == ipc.OrderMedium:
 		if !p.cdrom.take(m) {
 			p.log.Error("a CD-ROM change is dropped: earlier ones are still pending", zap.String("medium", m.Order.Path))
 		}
-	case m.Order != nil && m.Order.Kind == link.OrderPlug:
+	case m.Order != nil && m.Order.Kind == ipc.OrderPlug:
 		p.plugs.take(m)
 	case m.Order != nil && m.Order.Screen != nil:
 		p.screen.take(m)
-	case m.Order != nil && (m.Order.Kind == link.OrderDiagnose || m.Order.Kind == link.OrderDiagnoseGuestData): // the daemon audits the latter
+	case m.Order != nil && (m.Order.Kind == ipc.OrderDiagnose || m.Order.Kind == ipc.OrderDiagnoseGuestData): // the daemon audits the latter
 		p.diagnostics.take(m)
-	case m.Order != nil && m.Order.Kind == link.OrderType:
+	case m.Order != nil && m.Order.Kind == ipc.OrderType:
 		p.typed(m.Order.Input)
-	case m.Order != nil && m.Order.Kind == link.OrderAhead: // the move is in the event log
+	case m.Order != nil && m.Order.Kind == ipc.OrderAhead: // the move is in the event log
 		p.orderAhead(m.Order.Ahead)
-	case m.Order != nil && m.Order.Kind == link.OrderAnnounce:
+	case m.Order != nil && m.Order.Kind == ipc.OrderAnnounce:
 		p.roles.AnnounceAgain()
-	case m.Order != nil && m.Order.Kind == link.OrderVLANs: // the change is in the Raft log
+	case m.Order != nil && m.Order.Kind == ipc.OrderVLANs: // the change is in the Raft log
 		p.setVLANs(m.Order.VLANs)
-	case m.Order != nil && m.Order.Kind == link.OrderBoot: // the failover is in the Raft log
-		p.roles.Side().Step(core.MayBoot{})
-	case m.Order != nil && m.Order.Kind == link.OrderMemory: // the switchover is in the event log
+	case m.Order != nil && m.Order.Kind == ipc.OrderBoot: // the failover is in the Raft log
+		p.roles.Side().Step(replicafsm.MayBoot{})
+	case m.Order != nil && m.Order.Kind == ipc.OrderMemory: // the switchover is in the event log
 		if e := p.roles.Engine(); e != nil {
 			e.RequestMemory(m.Order.Lease)
 		}
-	case m.Order != nil && m.Order.Kind == link.OrderRestart:
+	case m.Order != nil && m.Order.Kind == ipc.OrderRestart:
 		if e := p.roles.Engine(); e != nil {
 			e.PrepareRestart(m.Order.Lease)
 		}
-	case m.Order != nil && m.Order.Kind == link.OrderRefreshTracking:
+	case m.Order != nil && m.Order.Kind == ipc.OrderRefreshTracking:
 		p.refreshTracking()
-	case m.Order != nil && m.Order.Kind == link.OrderThaw: // what it belongs to is in the event log
+	case m.Order != nil && m.Order.Kind == ipc.OrderThaw: // what it belongs to is in the event log
 		p.thaw.limit(time.Duration(m.Order.ThawSeconds * float64(time.Second)))
 		p.change("")
-	case m.Order != nil && (m.Order.Kind == link.OrderKill || m.Order.Kind == link.OrderAcceptInconsistent): // before what the daemon says next
+	case m.Order != nil && (m.Order.Kind == ipc.OrderKill || m.Order.Kind == ipc.OrderAcceptInconsistent): // before what the daemon says next
 		p.follow(*m.Order, m.File)
 	case m.Order != nil:
 		select {
@@ -121,7 +121,7 @@ func (p *process) followOrders(ctx context.Context) {
 }
 
 // follow does what an operator wants, once the event log has it.
-func (p *process) follow(o link.Order, file *os.File) {
+func (p *process) follow(o ipc.Order, file *os.File) {
 	defer func() {
 		if file != nil {
 			file.Close()
@@ -129,12 +129,12 @@ func (p *process) follow(o link.Order, file *os.File) {
 	}()
 	detail := map[string]any{"order": o.Kind}
 	log := p.events.LogOrder
-	if o.Kind == link.OrderAcceptInconsistent {
+	if o.Kind == ipc.OrderAcceptInconsistent {
 		log = p.events.Log // it is followed where the daemon's messages are taken
 	}
 	var err error
 	switch {
-	case o.Kind == link.OrderKill, o.Kind == link.OrderBackupStop, o.Kind == link.OrderExportStop:
+	case o.Kind == ipc.OrderKill, o.Kind == ipc.OrderBackupStop, o.Kind == ipc.OrderExportStop:
 		p.events.Note(audit.Operator, detail) // stopping never waits for the log
 	case !o.Again:
 		err = log(audit.Operator, detail)
@@ -147,54 +147,54 @@ func (p *process) follow(o link.Order, file *os.File) {
 		return
 	}
 	e := p.roles.Engine()
-	if e == nil && (o.Kind == link.OrderSwitchover || o.Kind == link.OrderPowerButton || o.Kind == link.OrderKill || o.Kind == link.OrderBalloon ||
-		o.Kind == link.OrderReset || o.Kind == link.OrderDump || o.Kind == link.OrderRelease || o.Kind == link.OrderSuspend) {
+	if e == nil && (o.Kind == ipc.OrderSwitchover || o.Kind == ipc.OrderPowerButton || o.Kind == ipc.OrderKill || o.Kind == ipc.OrderBalloon ||
+		o.Kind == ipc.OrderReset || o.Kind == ipc.OrderDump || o.Kind == ipc.OrderRelease || o.Kind == ipc.OrderSuspend) {
 		p.roles.Refused(o.Kind + ": the guest is not running here")
 		p.writesNothing(o, errNotHere.Error())
 		return
 	}
 	switch o.Kind {
-	case link.OrderSwitchover:
+	case ipc.OrderSwitchover:
 		p.roles.Switchover()
-	case link.OrderPowerButton:
+	case ipc.OrderPowerButton:
 		p.powerButton()
-	case link.OrderReset:
-		p.reset(p.life.begin(0), pact.CauseOrdered, "an operator requested it", 0)
-	case link.OrderDump:
+	case ipc.OrderReset:
+		p.reset(p.life.begin(0), raftstate.CauseOrdered, "an operator requested it", 0)
+	case ipc.OrderDump:
 		p.writeDump(o.Path, file, o.EncryptTo)
 		file = nil
-	case link.OrderBackup:
+	case ipc.OrderBackup:
 		p.backUp(o, file)
 		file = nil
-	case link.OrderSuspend:
+	case ipc.OrderSuspend:
 		p.events.Note(audit.GuestStop, map[string]any{"reason": "it is suspended", "suspended": true})
 		e.Suspend()
-	case link.OrderBackupStop:
+	case ipc.OrderBackupStop:
 		p.backups.stop()
-	case link.OrderFork:
+	case ipc.OrderFork:
 		p.serveFork(o.Fork, file)
 		file = nil
-	case link.OrderExport:
+	case ipc.OrderExport:
 		p.serveExport(o.Fork, file)
 		file = nil
-	case link.OrderExportStop:
+	case ipc.OrderExportStop:
 		p.exports.stop(o.Why)
-	case link.OrderKill:
+	case ipc.OrderKill:
 		e.Kill("on request")
-	case link.OrderBalloon:
+	case ipc.OrderBalloon:
 		p.setBalloon(o.MemoryBytes)
-	case link.OrderDamage:
+	case ipc.OrderDamage:
 		p.inject(o.Damage)
-	case link.OrderDiskFault:
+	case ipc.OrderDiskFault:
 		p.injectDisk(o.DiskFault)
-	case link.OrderLinkFault:
+	case ipc.OrderLinkFault:
 		p.injectLink(o.LinkFault)
-	case link.OrderRelease:
+	case ipc.OrderRelease:
 		e.Release()
-	case link.OrderAbandon:
-		p.roles.Side().Step(core.Abandon{})
-	case link.OrderAcceptInconsistent:
-		p.roles.Accept(mark.Inconsistent)
+	case ipc.OrderAbandon:
+		p.roles.Side().Step(replicafsm.Abandon{})
+	case ipc.OrderAcceptInconsistent:
+		p.roles.Accept(diskstate.Inconsistent)
 	default:
 		p.log.Warn("a request that this version does not support", zap.String("order", o.Kind))
 	}
@@ -225,9 +225,9 @@ func (p *process) tell(ctx context.Context) {
 	tellChanges(ctx, t, p.changed, func(changed bool) {
 		s := p.status()
 		if last.news(s) || changed {
-			p.control.say(link.Message{Status: &s})
+			p.control.say(ipc.Message{Status: &s})
 		}
-		if (s.Mode == string(pact.Protected) || s.Mode == link.ModeMirrored) && s.Mode != mode {
+		if (s.Mode == string(raftstate.Protected) || s.Mode == ipc.ModeMirrored) && s.Mode != mode {
 			time.AfterFunc(leftoversAfter, debug.FreeOSMemory)
 		}
 		mode = s.Mode
@@ -266,12 +266,12 @@ const leftoversAfter = 2 * time.Second
 
 // told is the status that the daemon has heard last. An idle guest's stays the same, and to send it costs both more than to look at it.
 type told struct {
-	status link.Status
+	status ipc.Status
 	rested int // looks since then
 }
 
 // news reports whether to send a status: it differs from the last one, or that was a while ago.
-func (t *told) news(s link.Status) bool {
+func (t *told) news(s ipc.Status) bool {
 	if t.rested < statusRests && reflect.DeepEqual(s, t.status) {
 		t.rested++
 		return false
@@ -282,46 +282,46 @@ func (t *told) news(s link.Status) bool {
 
 func (p *process) announceStatus() {
 	s := p.status()
-	p.control.say(link.Message{Status: &s})
+	p.control.say(ipc.Message{Status: &s})
 }
 
-func (p *process) status() link.Status {
+func (p *process) status() ipc.Status {
 	a, e := p.roles.Applied()
 	state, acked, _ := p.roles.Side().State()
-	s := link.Status{
-		Guest: p.cfg.Guest, Party: p.cfg.Party, Term: a.Term, Mode: "stopped", Role: link.RoleWaiting,
+	s := ipc.Status{
+		Guest: p.cfg.Guest, Party: p.cfg.Party, Term: a.Term, Mode: "stopped", Role: ipc.RoleWaiting,
 		EpochAcked: acked, EpochDurable: p.store.Durable(),
 		Confinement: p.confinement, SandboxGaps: p.sandboxGaps,
 	}
 	switch state {
-	case core.Syncing:
-		s.Role, s.Mode = link.RoleReplica, "syncing"
-	case core.Replica:
-		s.Role, s.Mode = link.RoleReplica, "protected"
+	case replicafsm.Syncing:
+		s.Role, s.Mode = ipc.RoleReplica, "syncing"
+	case replicafsm.Replica:
+		s.Role, s.Mode = ipc.RoleReplica, "protected"
 		if a.Mirrored {
-			s.Mode = link.ModeMirrored
+			s.Mode = ipc.ModeMirrored
 		}
 		if p.roles.Side().Suspicion() != "" {
 			s.Mode = "deciding"
 		}
-	case core.Promoting:
-		s.Role, s.Mode = link.RoleReplica, "deciding"
-	case core.Activating:
-		s.Role, s.Mode = link.RolePrimary, "deciding"
-	case core.Primary:
-		s.Role = link.RolePrimary
-	case core.Ended:
-		s.Role = link.RoleLoser
+	case replicafsm.Promoting:
+		s.Role, s.Mode = ipc.RoleReplica, "deciding"
+	case replicafsm.Activating:
+		s.Role, s.Mode = ipc.RolePrimary, "deciding"
+	case replicafsm.Primary:
+		s.Role = ipc.RolePrimary
+	case replicafsm.Ended:
+		s.Role = ipc.RoleLoser
 	}
 	if e != nil {
 		s.SwitchFrames = p.droppedFrames()
 		e.Status(&s)
 		s.Balloon = p.balloon()
-		s.Traffic = new(link.Traffic(p.machine.Traffic()))
+		s.Traffic = new(ipc.Traffic(p.machine.Traffic()))
 	}
 	p.mu.Lock()
-	if s.Role == link.RoleReplica && a.Spec.Mode.Runs() {
-		s.SecondCopy = &link.SecondCopy{Processors: p.runLoad.look(fencing.Boot(), p.machine.Ran)}
+	if s.Role == ipc.RoleReplica && a.Spec.Mode.Runs() {
+		s.SecondCopy = &ipc.SecondCopy{Processors: p.runLoad.look(fencing.Boot(), p.machine.Ran)}
 	}
 	disks := p.disks
 	p.mu.Unlock()
@@ -344,7 +344,7 @@ func (p *process) status() link.Status {
 	p.saved.tell(&s)
 	p.plugs.tell(&s)
 	if s.TimingsUs == nil {
-		s.TimingsUs = map[string]link.Summary{}
+		s.TimingsUs = map[string]ipc.Summary{}
 	}
 	p.roles.Timings(s.TimingsUs)
 	p.tellFacts(&s, a)
@@ -352,17 +352,17 @@ func (p *process) status() link.Status {
 }
 
 // tellFacts adds to the status what the process knows of its guest's protection, and the sentence that comes of it. It is the last part.
-func (p *process) tellFacts(s *link.Status, a pact.Assignment) {
-	s.Facts = append(append([]link.Fact{}, s.Facts...), p.roles.Facts()...) // never nil
+func (p *process) tellFacts(s *ipc.Status, a raftstate.Assignment) {
+	s.Facts = append(append([]ipc.Fact{}, s.Facts...), p.roles.Facts()...) // never nil
 	if f, is := p.mediumFact(s.Role); is {
 		s.Facts = append(s.Facts, f)
 	}
 	p.mu.Lock()
 	if p.notice != "" && fencing.Boot()-p.noticed < noticeFor {
-		s.Facts = append(s.Facts, link.Fact{Kind: link.FactNotice, Text: p.notice, Cause: p.noticeCause})
+		s.Facts = append(s.Facts, ipc.Fact{Kind: ipc.FactNotice, Text: p.notice, Cause: p.noticeCause})
 	}
 	p.booting.tell(s, a, fencing.Boot())
-	s.Facts = p.timeline.Date(s.Facts, link.At(time.Now()))
+	s.Facts = p.timeline.Date(s.Facts, ipc.At(time.Now()))
 	p.mu.Unlock()
 	s.Detail = health.Told(s)
 }

@@ -7,15 +7,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
 // The daemon hears of a change at the next look, and of an idle guest a little less often.
 func TestIdleStatusIsToldNowAndThen(t *testing.T) {
 	var last told
-	status := func(epochs uint64) link.Status {
-		return link.Status{Guest: "g", Epochs: epochs, TimingsUs: map[string]link.Summary{"pause": {P50: 100}}}
+	status := func(epochs uint64) ipc.Status {
+		return ipc.Status{Guest: "g", Epochs: epochs, TimingsUs: map[string]ipc.Summary{"pause": {P50: 100}}}
 	}
 	for look, c := range []struct {
 		epochs uint64

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -43,7 +43,7 @@ type thawer struct {
 	why    string
 	known  bool // file systems are frozen, as far as this process knows
 	tries  int
-	freeze link.Freeze
+	freeze ipc.Freeze
 }
 
 func newThawer() thawer { return thawer{wake: make(chan struct{}, 1)} }
@@ -76,7 +76,7 @@ func (t *thawer) hurry() {
 func (t *thawer) begin(set func(now time.Time)) {
 	t.mu.Lock()
 	t.turn++
-	t.due, t.why, t.known, t.tries, t.freeze = time.Time{}, "", false, 0, link.Freeze{}
+	t.due, t.why, t.known, t.tries, t.freeze = time.Time{}, "", false, 0, ipc.Freeze{}
 	set(time.Now())
 	t.mu.Unlock()
 	t.poke()
@@ -90,10 +90,10 @@ func (t *thawer) poke() {
 }
 
 // state is what there is to tell; nil: nothing.
-func (t *thawer) state() *link.Freeze {
+func (t *thawer) state() *ipc.Freeze {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.freeze == (link.Freeze{}) {
+	if t.freeze == (ipc.Freeze{}) {
 		return nil
 	}
 	f := t.freeze
@@ -175,14 +175,14 @@ func (p *process) openThawer() {
 	p.thaw.ask = func(ctx context.Context, command string) (json.RawMessage, error) { return p.agent.Do(ctx, command) }
 	p.thaw.ended = func(why string) {
 		p.log.Warn("the guest's file systems were frozen, and are thawed", zap.String("why", why))
-		p.events.Note(audit.Operator, map[string]any{"order": link.OrderThaw, "outcome": "thawed", "reason": why})
+		p.events.Note(audit.Operator, map[string]any{"order": ipc.OrderThaw, "outcome": "thawed", "reason": why})
 		p.change("")
 	}
 }
 
 // tellFreeze adds to the status that file systems are frozen.
-func (p *process) tellFreeze(s *link.Status) {
-	if s.Role != link.RolePrimary {
+func (p *process) tellFreeze(s *ipc.Status) {
+	if s.Role != ipc.RolePrimary {
 		return
 	}
 	s.Freeze = p.thaw.state()

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/dataplane/confine"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/tpm"
 	"github.com/pollux-ha/pollux/vmm/tpm/swtpm"
@@ -42,11 +42,11 @@ const (
 )
 
 // The pact's disk has room for the machine's TPM.
-const _ = uint(pact.TPMBytes-tpm.StateBytes) + uint(tpm.StateBytes-pact.TPMBytes)
+const _ = uint(raftstate.TPMBytes-tpm.StateBytes) + uint(tpm.StateBytes-raftstate.TPMBytes)
 
 type minderConfig struct {
-	Program string           `json:"program"`
-	Confine link.Confinement `json:"confine"`
+	Program string          `json:"program"`
+	Confine ipc.Confinement `json:"confine"`
 }
 
 // MindTPM is the life of a minder.
@@ -67,7 +67,7 @@ func (m minderConfig) shutIn() error {
 		return nil
 	}
 	r, err := confine.Apply(confine.Options{User: c.User, WithoutUser: "it has none", Root: c.Root, Without: c.Why, Programs: filepath.Dir(m.Program)})
-	if gaps := r.But(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == link.ConfineRequired {
+	if gaps := r.But(c.Without).Gaps(); err == nil && gaps != "" && c.Mode == ipc.ConfineRequired {
 		err = fmt.Errorf("dataplane.confine is \"required\", and this machine can't do it: %s", gaps)
 	}
 	if err != nil {
@@ -77,8 +77,8 @@ func (m minderConfig) shutIn() error {
 }
 
 // startMinder starts one, before this process is confined, and returns the socket that leads to it.
-func startMinder(cfg link.ProcessConfig) (*os.File, error) {
-	program, err := link.FindSWTPM(cfg.Firmware.SWTPM)
+func startMinder(cfg ipc.ProcessConfig) (*os.File, error) {
+	program, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ type guestTPM struct {
 }
 
 // open gives a machine its TPM, if the guest has one. tell hears what has happened to it.
-func (t *guestTPM) open(cfg link.ProcessConfig, m *vmm.Config, tell func(audit.Kind, error)) error {
+func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Kind, error)) error {
 	if !cfg.Spec.Trust.TPM || m.Firmware == nil {
 		return nil
 	}
@@ -187,10 +187,10 @@ func (p *process) watchTPM(ctx context.Context) {
 	for asked := (time.Time{}); ; {
 		switch applied, engine := p.roles.Applied(); {
 		case engine == nil && applied.Primary != p.cfg.Party: // not one that is taking the guest over
-			p.roles.Side().Step(core.Failed{Err: why.Error()})
-		case engine != nil && applied.Mode == pact.Protected && time.Since(asked) >= tpmLeaveEvery:
+			p.roles.Side().Step(replicafsm.Failed{Err: why.Error()})
+		case engine != nil && applied.Mode == raftstate.Protected && time.Since(asked) >= tpmLeaveEvery:
 			asked = time.Now()
-			p.roles.Evacuate(pact.CauseHost, why.Error())
+			p.roles.Evacuate(raftstate.CauseHost, why.Error())
 		}
 		select {
 		case <-ctx.Done():

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/tpm"
 	"github.com/pollux-ha/pollux/vmm/tpm/tpmtest"
@@ -49,9 +49,9 @@ func processWith(t *testing.T, file, pattern string) int {
 
 // swtpm sees nothing of the host but its programs, and ends with the guest's process even if it hangs.
 func TestSWTPMIsConfined(t *testing.T) {
-	cfg := link.ProcessConfig{
-		Guest: fmt.Sprint("tpm-", os.Getpid()), Spec: pact.Spec{Trust: pact.Trust{TPM: true}}, Firmware: link.FirmwareImage{SWTPM: "/nowhere/swtpm"},
-		Confine: link.Confinement{Mode: link.ConfineAuto, User: 1_899_999_998, Root: t.TempDir()},
+	cfg := ipc.ProcessConfig{
+		Guest: fmt.Sprint("tpm-", os.Getpid()), Spec: raftstate.Spec{Trust: raftstate.Trust{TPM: true}}, Firmware: ipc.FirmwareImage{SWTPM: "/nowhere/swtpm"},
+		Confine: ipc.Confinement{Mode: ipc.ConfineAuto, User: 1_899_999_998, Root: t.TempDir()},
 	}
 	var g guestTPM
 	m := vmm.Config{Firmware: &vmm.FirmwareConfig{}}
@@ -60,7 +60,7 @@ func TestSWTPMIsConfined(t *testing.T) {
 		t.Errorf("a host without swtpm: %v", err)
 	}
 	cfg.Firmware.SWTPM = ""
-	if _, err := link.FindSWTPM(""); err != nil {
+	if _, err := ipc.FindSWTPM(""); err != nil {
 		t.Skip("needs swtpm")
 	}
 	if err := open(); errors.Is(err, syscall.EPERM) {

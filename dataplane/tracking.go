@@ -7,8 +7,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // refreshTracking updates the changed block tracking in the background, unless that is in progress.

@@ -1,18 +1,18 @@
 package dataplane
 
 import (
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/netio"
 )
 
 // Filters pass unconverted between the spec and the machine, so this compiles only if both agree.
-var _ = [1]struct{}{}[pact.UntaggedOnly-netio.UntaggedOnly]
+var _ = [1]struct{}{}[raftstate.UntaggedOnly-netio.UntaggedOnly]
 
-// setVLANs follows link.OrderVLANs.
+// setVLANs follows ipc.OrderVLANs.
 func (p *process) setVLANs(ids []int) {
 	for i := range p.machine.NICs() {
-		if id := link.VLANOf(ids, i); id == pact.UntaggedOnly || pact.CheckVLAN(id) == nil {
+		if id := ipc.VLANOf(ids, i); id == raftstate.UntaggedOnly || raftstate.CheckVLAN(id) == nil {
 			p.machine.SetVLAN(i, uint16(id))
 		}
 	}
@@ -20,7 +20,7 @@ func (p *process) setVLANs(ids []int) {
 }
 
 // tellNICs adds the NICs' VLANs to a status, and their IP addresses if the guest runs here.
-func (p *process) tellNICs(s *link.Status) {
+func (p *process) tellNICs(s *ipc.Status) {
 	nics := p.machine.NICs()
 	for i, n := range nics {
 		if n.VLAN != 0 {
@@ -29,9 +29,9 @@ func (p *process) tellNICs(s *link.Status) {
 			}
 			s.VLANs[i] = int(n.VLAN)
 		}
-		if s.Role == link.RolePrimary {
+		if s.Role == ipc.RolePrimary {
 			for _, a := range n.Addresses {
-				s.Addresses = append(s.Addresses, link.Address{Card: i, Address: a.String()})
+				s.Addresses = append(s.Addresses, ipc.Address{Card: i, Address: a.String()})
 			}
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/socket"
 )
 
 // wires are this process's sockets on the links to the twin. All of them are made through here, so that a link can fail by an
@@ -28,7 +28,7 @@ type wires struct {
 
 // wireFault is what links suffer from by an operator's order.
 type wireFault struct {
-	link.LinkFault
+	ipc.LinkFault
 	over chan struct{} // closed when it is
 	// held are duplicates of the cut sockets. The kernel says goodbye to the twin when a socket's last descriptor is
 	// closed: while the cable is cut, that must not be its owner's.
@@ -103,7 +103,7 @@ func (ws *wires) ready(ctx context.Context, at int) error {
 }
 
 // inject has links fail as ordered, and ends what was ordered before.
-func (ws *wires) inject(f link.LinkFault) error {
+func (ws *wires) inject(f ipc.LinkFault) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if err := f.Check(len(ws.listeners)); err != nil {
@@ -196,14 +196,14 @@ func deafen(fd int) error {
 }
 
 // injectLink has links to the twin fail at this end, by an operator's order. The event log has the order already.
-func (p *process) injectLink(f *link.LinkFault) {
+func (p *process) injectLink(f *ipc.LinkFault) {
 	err := errors.New("it does not say how")
 	if f != nil {
 		err = p.wires.inject(*f)
 	}
 	if err != nil {
-		p.roles.Refused(link.OrderLinkFault + ": " + err.Error())
+		p.roles.Refused(ipc.OrderLinkFault + ": " + err.Error())
 		return
 	}
-	p.events.Note(audit.Operator, map[string]any{"order": link.OrderLinkFault, "link": f.Link, "outcome": f.Kind})
+	p.events.Note(audit.Operator, map[string]any{"order": ipc.OrderLinkFault, "link": f.Link, "outcome": f.Kind})
 }

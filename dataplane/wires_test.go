@@ -12,9 +12,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/socket"
 	"github.com/pollux-ha/pollux/lockstep"
 )
 
@@ -46,7 +46,7 @@ func newLinkedPair(t *testing.T) *linkedPair {
 }
 
 func (l *linkedPair) route(at int) lockstep.Route {
-	return lockstep.Route{Party: pact.Party{Host: "a"}, Link: at, Address: l.far.streams.all[at].Addr().String()}
+	return lockstep.Route{Party: raftstate.Party{Host: "a"}, Link: at, Address: l.far.streams.all[at].Addr().String()}
 }
 
 // call makes a connection over a link.
@@ -97,7 +97,7 @@ func TestLinkFault(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLinkedPair(t)
 			p, mine, others := end(l)
-			if err := p.wires.inject(link.LinkFault{Link: 0, Kind: link.LinkCut, Seconds: 600}); err != nil {
+			if err := p.wires.inject(ipc.LinkFault{Link: 0, Kind: ipc.LinkCut, Seconds: 600}); err != nil {
 				t.Fatal(err)
 			}
 			before := [2]uint64{}
@@ -127,7 +127,7 @@ func TestLinkFault(t *testing.T) {
 			}
 			l.call(1)
 
-			if err := p.wires.inject(link.LinkFault{Link: link.AllLinks, Kind: link.LinkCut, Seconds: 1e-9}); err != nil {
+			if err := p.wires.inject(ipc.LinkFault{Link: ipc.AllLinks, Kind: ipc.LinkCut, Seconds: 1e-9}); err != nil {
 				t.Fatal(err)
 			}
 			for i := range others { // both were cut by one of the two
@@ -147,7 +147,7 @@ func TestLinkFault(t *testing.T) {
 // An order that makes no sense ends nothing and begins nothing.
 func TestLinkFaultRefused(t *testing.T) {
 	l := newLinkedPair(t)
-	if err := l.near.wires.inject(link.LinkFault{Link: 2, Kind: link.LinkCut, Seconds: 1}); err == nil {
+	if err := l.near.wires.inject(ipc.LinkFault{Link: 2, Kind: ipc.LinkCut, Seconds: 1}); err == nil {
 		t.Error("a third link of two has failed")
 	}
 	l.talk(l.here[0], l.there[0])

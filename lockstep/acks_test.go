@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
 )
 
 // Acknowledgements wait for one another, and for a reply, but not for long.
@@ -17,8 +17,8 @@ func TestAcknowledgementsWait(t *testing.T) {
 		b.quiet()
 		// What output waits for its epoch, and how often until looks.
 		const wait, look = 10 * time.Millisecond, 5 * time.Millisecond
-		reply := string(talk.Segment(4, talk.Push|talk.Ack, 0, 100))
-		var c talk.Talk
+		reply := string(tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100))
+		var c tcptest.Talk
 		const begin, end = 1448, 80 // of a message
 		for _, test := range []struct {
 			name  string

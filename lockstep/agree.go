@@ -6,13 +6,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	"github.com/pollux-ha/pollux/lockstep/flows"
-	"github.com/pollux-ha/pollux/lockstep/mode"
+	"github.com/pollux-ha/pollux/lockstep/governor"
+	"github.com/pollux-ha/pollux/lockstep/netcompare"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // aheadBytes is how much the replica's run may have said ahead of the guest.
@@ -24,18 +24,18 @@ const aheadBytes = 8 << 20
 // The Engine's mutex guards its fields, and is held in methods that don't take it.
 type agreement struct {
 	e        *Engine
-	wanted   pact.OutputMode
-	governor mode.Governor
-	state    mode.State    // of the governor, as it was followed last
-	decided  time.Duration // when it has decided last
+	wanted   raftstate.OutputMode
+	governor governor.Governor
+	state    governor.State // of the governor, as it was followed last
+	decided  time.Duration  // when it has decided last
 	answers  answers
 
 	// Of the running epoch.
 	stream  *stream // whose replica was asked to run from the epoch before; nil: none was
-	common  pact.Epoch
+	common  raftstate.Epoch
 	over    bool // nothing more is compared
 	crossed bool // each side has sent something that the other has not, and guestIdle has not examined that
-	words   *flows.Agreement
+	words   *netcompare.Agreement
 	matched int           // held frames that the run has said, in a trial
 	begun   time.Duration // when the replica has acknowledged the common state; 0: it has not yet
 
@@ -44,12 +44,12 @@ type agreement struct {
 }
 
 // assigned takes over what the guest's operator has said last.
-func (a *agreement) assigned(spec pact.Spec) {
+func (a *agreement) assigned(spec raftstate.Spec) {
 	if spec.Mode == a.wanted {
 		return
 	}
 	if a.wanted = spec.Mode; !a.wanted.Runs() {
-		a.governor, a.answers = mode.Governor{}, answers{}
+		a.governor, a.answers = governor.Governor{}, answers{}
 	}
 	a.allow(a.e.cfg.Now())
 }
@@ -58,7 +58,7 @@ func (a *agreement) assigned(spec pact.Spec) {
 func (a *agreement) whyNot() string {
 	s, peer := a.e.twin.live(), a.e.twin.calls.Peer()
 	switch {
-	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != pact.Protected || peer.Party != s.party:
+	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != raftstate.Protected || peer.Party != s.party:
 		return "the guest has no replica just now"
 	case a.e.core.Mirrored():
 		return "the replica holds only the disks"
@@ -77,7 +77,7 @@ func (a *agreement) allow(now time.Duration) {
 		if a.e.twin.calls.Peer().Crowded { // with a rest: it may be the run that has made it so
 			a.governor.Failed(why, now)
 		}
-		a.governor.Allow(why, a.wanted == pact.AlwaysLockstep, now)
+		a.governor.Allow(why, a.wanted == raftstate.AlwaysLockstep, now)
 	}
 	a.follow()
 }
@@ -112,17 +112,17 @@ func (a *agreement) follow() {
 }
 
 // sealed takes an epoch that has been captured for a stream, and reports whether the replica is to run from it.
-func (a *agreement) sealed(number pact.Epoch, s *stream, final bool) (run bool) {
+func (a *agreement) sealed(number raftstate.Epoch, s *stream, final bool) (run bool) {
 	a.stream = nil
 	if !a.wanted.Runs() {
 		return false
 	}
 	a.answers.seal(number)
-	if final || a.state == mode.Checkpoints || a.whyNot() != "" {
+	if final || a.state == governor.Checkpoints || a.whyNot() != "" {
 		return false
 	}
 	if a.words == nil {
-		a.words = flows.NewAgreement(aheadBytes)
+		a.words = netcompare.NewAgreement(aheadBytes)
 	}
 	a.words.Reset()
 	a.stream, a.common, a.over, a.crossed, a.matched, a.begun = s, number, false, false, 0, 0
@@ -137,7 +137,7 @@ func (a *agreement) held(frame []byte, now time.Duration) bool {
 	if !a.wanted.Runs() {
 		return false
 	}
-	a.answers.hold(len(a.e.out.Unsealed()), flows.Answers(frame), now)
+	a.answers.hold(len(a.e.out.Unsealed()), netcompare.Answers(frame), now)
 	if !a.compares() {
 		return false
 	}
@@ -146,7 +146,7 @@ func (a *agreement) held(frame []byte, now time.Duration) bool {
 }
 
 // acked takes the replica's acknowledgement of an epoch. If that is the common state, the run begins about now.
-func (a *agreement) acked(epoch pact.Epoch, now time.Duration) {
+func (a *agreement) acked(epoch raftstate.Epoch, now time.Duration) {
 	if a.compares() && epoch == a.common {
 		a.begun = now
 		a.match(now)
@@ -154,7 +154,7 @@ func (a *agreement) acked(epoch pact.Epoch, now time.Duration) {
 }
 
 // released says that the output of epochs up to one has left.
-func (a *agreement) released(upTo pact.Epoch) {
+func (a *agreement) released(upTo raftstate.Epoch) {
 	if a.wanted.Runs() {
 		now := a.e.cfg.Now()
 		n, waited := a.answers.release(upTo, now)
@@ -179,7 +179,7 @@ func (a *agreement) said(s *stream, m *checkpoint.Said) {
 // halted takes the end of a run.
 func (a *agreement) halted(s *stream, m *checkpoint.Halted) {
 	if m.Failed {
-		a.governor.Failed("the replica can't run: "+plain.Short(m.Why, whyMax), a.e.cfg.Now())
+		a.governor.Failed("the replica can't run: "+textfmt.Short(m.Why, whyMax), a.e.cfg.Now())
 		a.e.epochs.End() // until then the replica may have nothing to take over with
 	}
 	if s == a.stream && m.Common == a.common {
@@ -199,19 +199,19 @@ func (a *agreement) match(now time.Duration) {
 	}
 	defer a.follow()
 	held, n := a.e.out.Unsealed(), a.matched
-	var differs *flows.Verdict
+	var differs *netcompare.Verdict
 	for said := true; said && n < len(held); {
 		if said, differs = a.words.Match(held[n].NIC, held[n].Data); said {
 			n++
 		}
 	}
-	trial, answers := a.state == mode.Trial, a.answers.among(a.matched, n)
+	trial, answers := a.state == governor.Trial, a.answers.among(a.matched, n)
 	switch {
 	case trial:
 		a.matched = n
 	case n > 0:
 		left := len(held) - n
-		a.e.step(core.Agreed{Stream: a.stream.id, Common: a.common, Frames: n})
+		a.e.step(primaryfsm.Agreed{Stream: a.stream.id, Common: a.common, Frames: n})
 		if len(a.e.out.Unsealed()) != left { // refused: they wait for their epoch, as all behind them do
 			a.end()
 			return
@@ -269,7 +269,7 @@ func (a *agreement) lateOver() {
 		a.late.Reset(a.due() - now)
 	default:
 		f := held[a.matched]
-		a.governor.Late(flows.Unsaid(f.NIC, f.Data).String(), now)
+		a.governor.Late(netcompare.Unsaid(f.NIC, f.Data).String(), now)
 		a.end()
 		a.follow()
 	}
@@ -290,13 +290,13 @@ func (a *agreement) end() {
 func (a *agreement) forget() { a.stream, a.answers = nil, answers{} }
 
 // status is nil of a guest that has checkpoints by order.
-func (a *agreement) status() *link.Lockstep {
+func (a *agreement) status() *ipc.Lockstep {
 	if !a.wanted.Runs() {
 		return nil
 	}
 	f := a.governor.Figures()
 	us := func(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e3 }
-	return &link.Lockstep{
+	return &ipc.Lockstep{
 		State: string(f.State), Why: f.Why, Differed: f.Differed, CheckpointUs: us(f.Checkpoint), WaitUs: us(f.Wait), SavedSeconds: f.Saved.Seconds(),
 		Agreed: f.Agreed, Differences: f.Differences, Late: f.Late,
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // callAhead has the twin make a connection over the first link.
@@ -35,7 +35,7 @@ func TestFirstCallAfterASwitchover(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.r.get(func() { b.r.gone = true }) // for other calls
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		b.m.send("waits for the stream")
 		b.until("the frame has left", func() bool { return len(b.m.left()) == 1 })
 		b.close()
@@ -51,7 +51,7 @@ func TestAStreamDoesNotMoveToWhatWasMadeForASwitchover(t *testing.T) {
 		first.set(true, false)
 		b.m.send("someone waits")
 		b.until("released", func() bool { return slices.Contains(b.m.left(), "someone waits") })
-		if b.asked(pact.GoSolo) {
+		if b.asked(raftstate.GoSolo) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		if c, _ := b.ready(partyB); c != nil {
@@ -67,7 +67,7 @@ func TestTheTwinOfASwitchoverIsNotCalled(t *testing.T) {
 		b, _, _ := twoLinks(t)
 		b.h.setSilent(true)
 		b.e.Switchover()
-		b.until("Raft is asked", func() bool { return b.asked(pact.Switchover) })
+		b.until("Raft is asked", func() bool { return b.asked(raftstate.Switchover) })
 		b.r.cut()
 		time.Sleep(20 * time.Millisecond) // less than until the question is repeated
 		synctest.Wait()
@@ -78,7 +78,7 @@ func TestTheTwinOfASwitchoverIsNotCalled(t *testing.T) {
 		})
 		b.h.setSilent(false)
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != core.Exchanged || b.asked(pact.GoSolo) {
+		if o := <-b.h.ended; o != primaryfsm.Exchanged || b.asked(raftstate.GoSolo) {
 			t.Errorf("ended: %v, asked %v", o, b.h.kinds)
 		}
 		b.close()

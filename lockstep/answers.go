@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // answers measures what each of the guest's answers waits in the outbox, for the choice between checkpoints and lockstep. It is told what the outbox is
@@ -16,11 +16,11 @@ type answers struct {
 
 type heldFrame struct {
 	since   time.Duration
-	answers bool // flows.Answers
+	answers bool // netcompare.Answers
 }
 
 type heldEpoch struct {
-	number  pact.Epoch
+	number  raftstate.Epoch
 	answers int
 	since   time.Duration // the sum of theirs
 }
@@ -67,7 +67,7 @@ func (a *answers) agree(frames int, now time.Duration) time.Duration {
 	return waited
 }
 
-func (a *answers) seal(number pact.Epoch) {
+func (a *answers) seal(number raftstate.Epoch) {
 	if e := sumOf(a.running); e.answers > 0 {
 		e.number = number
 		a.sealed = append(a.sealed, e)
@@ -76,7 +76,7 @@ func (a *answers) seal(number pact.Epoch) {
 }
 
 // release ends the waits of epochs up to one, and returns how many answers they had and what these have waited together.
-func (a *answers) release(upTo pact.Epoch, now time.Duration) (answers int, waited time.Duration) {
+func (a *answers) release(upTo raftstate.Epoch, now time.Duration) (answers int, waited time.Duration) {
 	n := 0
 	for ; n < len(a.sealed) && a.sealed[n].number <= upTo; n++ {
 		answers, waited = answers+a.sealed[n].answers, waited+a.sealed[n].waited(now)

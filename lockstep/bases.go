@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // Record remembers which regions of this host's disks were written since a base: a content that both copies have had
-// (see replica/changes).
+// (see replica/writeintent).
 type Record interface {
 	// Since answers a replica whose record has this base.
 	Since(checkpoint.BaseID) *checkpoint.DiskChanges
@@ -46,7 +46,7 @@ type Record interface {
 type bases struct {
 	t      *twin
 	next   checkpoint.BaseID // begun, and not taken up by the replica yet; zero: none
-	epoch  pact.Epoch        // from which on the next one counts
+	epoch  raftstate.Epoch   // from which on the next one counts
 	stream uint64            // on which the replica was told last
 	asked  time.Duration     // when it was
 	taken  time.Duration     // when the last one was agreed on; 0: none in this time as the primary

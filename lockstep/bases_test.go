@@ -13,8 +13,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // fakeRecord is a record of changes with regions of one chunk, of one disk.
@@ -266,7 +266,7 @@ func TestBasesDuringAndAfterASync(t *testing.T) {
 			defer b.close()
 			b.m.slowDisk = make(chan struct{})
 			b.begin()
-			b.e.SetPeer(link.Peer{Party: partyB, Queries: supported, Address: "b:1"})
+			b.e.SetPeer(ipc.Peer{Party: partyB, Queries: supported, Address: "b:1"})
 			time.Sleep(3 * partialAfter)
 			var partial []checkpoint.PartialBase
 			b.r.get(func() { partial = b.r.partial })

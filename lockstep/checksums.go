@@ -41,7 +41,7 @@ func (r *repairs) exchange(m checkpoint.Message) {
 	}
 }
 
-// salvage is fill.Config.Salvage.
+// salvage is initialsync.Config.Salvage.
 func (r *repairs) salvage(disk int, offset, n int64, readErr error) ([]checkpoint.BlockRange, error) {
 	if r.e.cfg.Checksums == nil {
 		return nil, readErr

@@ -10,14 +10,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/lockstep/calls"
-	"github.com/pollux-ha/pollux/lockstep/core"
-	"github.com/pollux-ha/pollux/lockstep/fill"
-	"github.com/pollux-ha/pollux/lockstep/mode"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/lockstep/dialer"
+	"github.com/pollux-ha/pollux/lockstep/governor"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
@@ -59,14 +59,14 @@ type Pause interface {
 // before it has returned.
 type Host interface {
 	// Propose passes a question on to Raft; Answered or Assigned follow.
-	Propose(pact.Command)
+	Propose(raftstate.Command)
 	// WriteMarker makes the disk marker of a term durable, then calls Engine.MarkerDurable.
-	WriteMarker(pact.Term)
+	WriteMarker(raftstate.Term)
 	// Refused says why an operator's order is not followed.
 	Refused(why string)
 	// Ended is the last call: the vCPUs have stopped for good, disk I/O has drained, what was held has
 	// been dropped, the stream is closed.
-	Ended(outcome core.Outcome, a pact.Assignment, why string)
+	Ended(outcome primaryfsm.Outcome, a raftstate.Assignment, why string)
 	// Healed says that a damaged page of guest memory, by its page index, was replaced with the replica's copy.
 	Healed(page int, took time.Duration)
 	// ReplicaLost says that the replica's copies of pages are of no use, and are sent again: they are damaged,
@@ -75,13 +75,13 @@ type Host interface {
 	// ReplicaDiskLost says the same of ranges of a disk.
 	ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool)
 	// LinkChanged says that a link to the twin has failed, or is good again.
-	LinkChanged(link.Link)
+	LinkChanged(ipc.Link)
 	// Changed says that Status would tell something new.
 	Changed()
 }
 
 // Disk is the primary's copy of a disk, to be compared with the replica's.
-type Disk = fill.Disk
+type Disk = initialsync.Disk
 
 func (c *Config) disks() []Disk {
 	if c.Disks == nil {
@@ -91,22 +91,22 @@ func (c *Config) disks() []Disk {
 }
 
 // Route is one way to a twin.
-type Route = calls.Route
+type Route = dialer.Route
 
 // ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
-var ErrMute = calls.ErrMute
+var ErrMute = dialer.ErrMute
 
 // Config is what an Engine is made of. Zero values of tunables mean their defaults.
 type Config struct {
 	Guest   string
-	Self    pact.Party
+	Self    raftstate.Party
 	Machine Machine
 	Host    Host
 	// Dial opens an authenticated connection to a twin.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
 	// Ready returns a connection that the old primary of a switchover has made (see Engine.CallAhead), and its link; nil: there is none. It may be
 	// nil itself.
-	Ready func(pact.Party) (conn net.Conn, link int)
+	Ready func(raftstate.Party) (conn net.Conn, link int)
 	// Disks are the guest's at the moment: one may be plugged in or out. Nil: it has none.
 	Disks func() []Disk
 	// Record says what was written to them since the replica's had the same. Nil: they are always compared as a whole.
@@ -122,7 +122,7 @@ type Config struct {
 	// Account is told once, when nothing can leave any more, what has left. It must not block. It may be nil.
 	Account func(Account)
 	// Vitals returns this host's health, and Degraded logs a slow part. They must not block. Either both are nil or neither.
-	Vitals   func() vitals.Host
+	Vitals   func() degradation.Host
 	Degraded func(why string)
 	// MACs are the addresses that the guest's network cards have now, for announcements. It must not wait
 	// for a pause. Nil announces nothing.
@@ -144,7 +144,7 @@ type Config struct {
 	AskAgain time.Duration
 	// SwitchoverLimit is when a switchover without an outcome is given up.
 	SwitchoverLimit time.Duration
-	// AckLimit is when a replica that lives but acknowledges nothing counts as lost, link.SyncSilences times longer while
+	// AckLimit is when a replica that lives but acknowledges nothing counts as lost, ipc.SyncSilences times longer while
 	// it is being filled.
 	AckLimit time.Duration
 	// DecideEvery is how often it is decided between checkpoints and lockstep, for a guest whose mode allows both.
@@ -181,13 +181,13 @@ func (c *Config) setDefaults() error {
 	if c.Now == nil {
 		c.Now = fencing.Boot
 	}
-	setDuration(&c.Heartbeat, link.DefaultHeartbeat)
-	setDuration(&c.Silence, link.DefaultSilence)
-	setDuration(&c.MaxEpoch, link.DefaultMaxEpoch)
-	setDuration(&c.AskAgain, link.DefaultAskAgain)
+	setDuration(&c.Heartbeat, ipc.DefaultHeartbeat)
+	setDuration(&c.Silence, ipc.DefaultSilence)
+	setDuration(&c.MaxEpoch, ipc.DefaultMaxEpoch)
+	setDuration(&c.AskAgain, ipc.DefaultAskAgain)
 	setDuration(&c.SwitchoverLimit, 2*time.Second)
 	setDuration(&c.AckLimit, 5*time.Second)
-	setDuration(&c.DecideEvery, mode.Every)
+	setDuration(&c.DecideEvery, governor.Every)
 	setInt(&c.InFlight, 3)
 	setInt(&c.DemandInFlight, 1)
 	setInt(&c.DirtyBudget, defaultDirtyBudget)

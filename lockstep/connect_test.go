@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Another host is to have the replica while the first one is still being filled: that one is left at once.
@@ -15,11 +15,11 @@ func TestAnotherHostIsFilled(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.setKeep(true)
 		b.begin()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		b.until("the first one is filled", func() (is bool) { b.r.get(func() { is = b.r.fills == 1 }); return is })
-		c := pact.Party{Host: "c", Incarnation: 0xc1}
+		c := raftstate.Party{Host: "c", Incarnation: 0xc1}
 		b.r.get(func() { b.r.party = c })
-		b.e.SetPeer(link.Peer{Party: c, Address: "c:1"})
+		b.e.SetPeer(ipc.Peer{Party: c, Address: "c:1"})
 		time.Sleep(time.Second) // less than it may take a replica to acknowledge something
 		synctest.Wait()
 		b.r.get(func() {

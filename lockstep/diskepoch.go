@@ -2,8 +2,8 @@ package lockstep
 
 import (
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // sealDisks ends an epoch that carries only disk writes, and pages that a memory copy has read. e.mu is held.
@@ -28,5 +28,5 @@ func (e *Engine) sealDisks(s *stream) {
 		c.load(ep, spoke)
 	}
 	s.sums, e.memory.discard = nil, false
-	e.queueEpoch(ep, s, core.Captured{Epoch: number, Complete: complete, Final: final, NoMemory: true})
+	e.queueEpoch(ep, s, primaryfsm.Captured{Epoch: number, Complete: complete, Final: final, NoMemory: true})
 }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // What a replica has acknowledged leaves in several goes. Where a doubt comes up between two of them the rest waits until
@@ -62,7 +62,7 @@ func TestAStandstillBeforeTheBeginning(t *testing.T) {
 		}
 		b.m.send("first")
 		synctest.Wait()
-		if got := b.m.left(); len(got) != 0 || !slices.Contains(b.h.kinds, pact.Confirm) {
+		if got := b.m.left(); len(got) != 0 || !slices.Contains(b.h.kinds, raftstate.Confirm) {
 			t.Errorf("left: %q, asked: %v", got, b.h.kinds)
 		}
 		b.h.setSilent(false)

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -28,7 +28,7 @@ func TestLeaveAsksNothing(t *testing.T) {
 		b.e.Leave()
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		if a := b.h.now(); a.Mode != pact.Protected || len(b.m.left()) > 0 {
+		if a := b.h.now(); a.Mode != raftstate.Protected || len(b.m.left()) > 0 {
 			t.Errorf("the guest is %s, and %q has left", a.Mode, b.m.left())
 		}
 		b.close()
@@ -51,7 +51,7 @@ func TestLastWordsBehindOthers(t *testing.T) {
 			time.Sleep(10 * time.Microsecond)
 		}
 		b.m.guest(func() { b.m.out.Console([]byte("last words")) })
-		b.e.PowerOff(pact.CausePoweroff, "the guest is off")
+		b.e.PowerOff(raftstate.CausePoweroff, "the guest is off")
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
 		time.Sleep(time.Second)
 		if got := b.m.left(); !slices.Contains(got, "console: last words") {
@@ -122,7 +122,7 @@ func duringCapture(t *testing.T) (b *bench, slow chan struct{}) {
 }
 
 // The replica's process ends during a capture. next is its successor, or nobody.
-func captureOutlivesStream(t *testing.T, next link.Peer) *bench {
+func captureOutlivesStream(t *testing.T, next ipc.Peer) *bench {
 	b, slow := duringCapture(t)
 	b.r.get(func() { b.r.party, b.r.gone = next.Party, next.Party.IsZero() })
 	b.r.cut()
@@ -135,7 +135,7 @@ func captureOutlivesStream(t *testing.T, next link.Peer) *bench {
 
 func TestCaptureOutlivesTheReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := captureOutlivesStream(t, link.Peer{})
+		b := captureOutlivesStream(t, ipc.Peer{})
 		time.Sleep(time.Second)
 		if !b.m.send("two") {
 			t.Errorf("the guest is dead: %s", b.status().Detail)
@@ -147,8 +147,8 @@ func TestCaptureOutlivesTheReplica(t *testing.T) {
 func TestMirrorModeBeginsDuringACapture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, slow := duringCapture(t)
-		b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Mirrors: true, Address: "b:1"})
-		b.h.commit(pact.Command{Kind: pact.SetMode, Guest: "g", ID: "mode", Term: b.h.now().Term, Mode: pact.Mirror})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Mirrors: true, Address: "b:1"})
+		b.h.commit(raftstate.Command{Kind: raftstate.SetMode, Guest: "g", ID: "mode", Term: b.h.now().Term, Mode: raftstate.Mirror})
 		b.until("mirrored", func() bool { return b.h.now().Mirrored })
 		close(slow)
 		time.Sleep(time.Second)
@@ -167,8 +167,8 @@ type protectHost struct {
 	blank int // pages that the last one lacked
 }
 
-func (h *protectHost) Propose(c pact.Command) {
-	if c.Kind == pact.Protect {
+func (h *protectHost) Propose(c raftstate.Command) {
+	if c.Kind == raftstate.Protect {
 		h.r.get(func() {
 			h.blank = 0
 			for i := range testPages {
@@ -183,8 +183,8 @@ func (h *protectHost) Propose(c pact.Command) {
 
 func TestCaptureIsNotTheNextReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := captureOutlivesStream(t, link.Peer{Party: pact.Party{Host: "b", Incarnation: 0xb2}, Address: "b:1"})
-		b.until("protected", func() bool { return b.h.now().Mode == pact.Protected })
+		b := captureOutlivesStream(t, ipc.Peer{Party: raftstate.Party{Host: "b", Incarnation: 0xb2}, Address: "b:1"})
+		b.until("protected", func() bool { return b.h.now().Mode == raftstate.Protected })
 		if n := b.e.cfg.Host.(*protectHost).blank; n > 0 {
 			t.Errorf("a replica was to be entitled that lacked %d of %d pages", n, testPages)
 		}
@@ -200,7 +200,7 @@ func TestAFaultAtTheEnd(t *testing.T) {
 		b.untilMode("solo")
 		go b.e.Close()
 		time.Sleep(time.Second)
-		b.e.Fault(pact.CauseDisk, "disk")
+		b.e.Fault(raftstate.CauseDisk, "disk")
 		<-b.e.Ended()
 		<-b.h.ended
 	})

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -23,7 +23,7 @@ func TestFillWhileTheGuestRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3<<20+4096)
 		b.begin()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		for i := range 400 {
 			b.m.guest(func() { b.m.writePage(i*37%testPages, byte(i)) })
 			if i%5 == 0 {
@@ -101,7 +101,7 @@ func TestOutputWaitsForTheAck(t *testing.T) {
 			t.Fatalf("left: %q", got)
 		}
 		if s := b.status(); s.TimingsUs["ack"].Samples == 0 || s.Epochs == 0 || s.FramesReleased != 3 ||
-			s.Histograms[link.HistogramPause].Total() != s.Epochs || s.Histograms[link.HistogramLatency].Total() != 2 {
+			s.Histograms[ipc.HistogramPause].Total() != s.Epochs || s.Histograms[ipc.HistogramLatency].Total() != 2 {
 			t.Errorf("status %+v", s)
 		}
 		b.close()
@@ -194,7 +194,7 @@ func TestResumeAfterACut(t *testing.T) {
 		if b.r.fills != 1 || b.r.resumes < 1 {
 			t.Errorf("%d fills, %d resumptions", b.r.fills, b.r.resumes)
 		}
-		if a := b.h.now(); a.Mode != pact.Protected || a.Term != term+2 {
+		if a := b.h.now(); a.Mode != raftstate.Protected || a.Term != term+2 {
 			t.Errorf("assignment %+v: the term should have risen by GoSolo and Protect", a)
 		}
 		b.close()
@@ -213,7 +213,7 @@ func TestSwitchover(t *testing.T) {
 		synctest.Wait()
 		b.r.setKeep(false)
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != core.Exchanged {
+		if o := <-b.h.ended; o != primaryfsm.Exchanged {
 			t.Fatalf("ended: %v", o)
 		}
 		if b.m.guest(func() {}) {
@@ -298,7 +298,7 @@ func TestSwitchoverGivenUp(t *testing.T) {
 		time.Sleep(2 * time.Second) // SwitchoverLimit
 		b.h.mu.Lock()
 		// Raft has lost the Switchover and answers from now on.
-		b.h.waiting = slices.DeleteFunc(b.h.waiting, func(c pact.Command) bool { return c.Kind == pact.Switchover })
+		b.h.waiting = slices.DeleteFunc(b.h.waiting, func(c raftstate.Command) bool { return c.Kind == raftstate.Switchover })
 		b.h.mu.Unlock()
 		b.h.setSilent(false)
 		b.untilMode("protected")
@@ -328,8 +328,8 @@ func TestSwitchoverGivenUp(t *testing.T) {
 
 // handOver has the guest protected, with both sides at epoch 41, as a switchover leaves them.
 func (b *bench) handOver() {
-	b.h.apply(pact.Command{Kind: pact.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
-	b.h.apply(pact.Command{Kind: pact.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: partyA, Other: partyB, Epoch: 41})
+	b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
+	b.h.apply(raftstate.Command{Kind: raftstate.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: partyA, Other: partyB, Epoch: 41})
 	copy(b.r.ram.Bytes(), b.m.ram.Bytes())
 	b.r.last, b.r.sum, b.r.whole = 41, checkpoint.Digest{1}, true
 }
@@ -347,7 +347,7 @@ func TestAfterSwitchover(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.e.Announce()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		b.m.send("new")
 		time.Sleep(200 * time.Millisecond)
 		synctest.Wait()
@@ -398,7 +398,7 @@ func TestOwnGap(t *testing.T) {
 			time.Sleep(60 * time.Millisecond)
 		}
 		b.untilMode("protected")
-		if slices.Contains(b.h.kinds, pact.GoSolo) {
+		if slices.Contains(b.h.kinds, raftstate.GoSolo) {
 			t.Error("its own standstill was taken for the replica's silence")
 		}
 		b.close()
@@ -429,13 +429,13 @@ func TestLost(t *testing.T) {
 		b.m.send("lost with it")
 		synctest.Wait()
 		a := b.h.now()
-		v := b.h.apply(pact.Command{Kind: pact.Promote, Guest: "g", ID: "promote", Term: a.Term, By: partyB, Epoch: b.r.last})
+		v := b.h.apply(raftstate.Command{Kind: raftstate.Promote, Guest: "g", ID: "promote", Term: a.Term, By: partyB, Epoch: b.r.last})
 		if !v.Applied {
 			t.Fatal(v.Reason)
 		}
 		b.e.Assigned(v.Assignment)
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != core.Lost {
+		if o := <-b.h.ended; o != primaryfsm.Lost {
 			t.Fatalf("ended: %v", o)
 		}
 		if b.m.guest(func() {}) || len(b.m.left()) != 0 {
@@ -471,14 +471,14 @@ func TestPowerOff(t *testing.T) {
 		b.protect()
 		b.r.setKeep(true)
 		b.m.send("last words")
-		b.e.PowerOff(pact.CausePoweroff, "S5")
+		b.e.PowerOff(raftstate.CausePoweroff, "S5")
 		synctest.Wait()
-		if b.h.now().Mode != pact.Protected {
+		if b.h.now().Mode != raftstate.Protected {
 			t.Fatal("stopped before the last epoch was acknowledged")
 		}
 		b.r.setKeep(false)
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != core.Stopped || b.h.now().Mode != pact.Stopped {
+		if o := <-b.h.ended; o != primaryfsm.Stopped || b.h.now().Mode != raftstate.Stopped {
 			t.Fatalf("ended: %v, %v", o, b.h.now().Mode)
 		}
 		if got := b.m.left(); !slices.Equal(got, []string{"last words"}) {
@@ -504,7 +504,7 @@ func TestFaultySurrenders(t *testing.T) {
 		b.m.fail = fmt.Errorf("KVM_GET_DIRTY_LOG: no such luck")
 		b.m.send("held too")
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != core.Lost || b.h.now().Primary != partyB {
+		if o := <-b.h.ended; o != primaryfsm.Lost || b.h.now().Primary != partyB {
 			t.Fatalf("ended: %v, %+v", o, b.h.now())
 		}
 		b.close()
@@ -604,7 +604,7 @@ func TestNotProtectedBeforeTheDisksAreCopied(t *testing.T) {
 		b := newBench(t, 1<<20)
 		b.m.slowDisk = make(chan struct{})
 		b.begin()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		for range 200 {
 			b.m.send("x")
 			time.Sleep(10 * time.Millisecond)
@@ -651,7 +651,7 @@ func TestRefusedReplicaIsCalledAgain(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.refuse = "not yet"
 		b.begin()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		b.until("the reason shows", func() bool { return b.status().Detail != "" })
 		b.r.get(func() { b.r.refuse = "" })
 		b.untilMode("protected")

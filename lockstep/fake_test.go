@@ -14,18 +14,18 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/vmm"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
 var (
-	partyA = pact.Party{Host: "a", Incarnation: 0xa1}
-	partyB = pact.Party{Host: "b", Incarnation: 0xb1}
+	partyA = raftstate.Party{Host: "a", Incarnation: 0xa1}
+	partyB = raftstate.Party{Host: "b", Incarnation: 0xb1}
 )
 
 // fakeMachine is a guest with one vCPU and one device lock, which the test moves by hand.
@@ -392,41 +392,41 @@ func (m *fakeMachine) left() []string {
 // fakeHost is the process: Raft answers at once, unless it is told not to.
 type fakeHost struct {
 	t     testing.TB
-	state *pact.State
+	state *raftstate.State
 	index uint64
 	e     *Engine
 
 	mu      sync.Mutex
 	silent  bool // no answers
-	waiting []pact.Command
+	waiting []raftstate.Command
 	noMark  bool
-	ended   chan core.Outcome
+	ended   chan primaryfsm.Outcome
 	refused []string
-	kinds   []pact.Kind
-	links   []link.Link // told to have changed
+	kinds   []raftstate.Kind
+	links   []ipc.Link // told to have changed
 }
 
 func newFakeHost(t testing.TB) *fakeHost {
-	h := &fakeHost{t: t, state: pact.NewState(), ended: make(chan core.Outcome, 1)}
-	spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1}
-	h.apply(pact.Command{Kind: pact.Create, Guest: "g", ID: "create", Spec: &spec})
-	h.apply(pact.Command{Kind: pact.Start, Guest: "g", ID: "start", By: partyA})
+	h := &fakeHost{t: t, state: raftstate.NewState(), ended: make(chan primaryfsm.Outcome, 1)}
+	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1}
+	h.apply(raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "create", Spec: &spec})
+	h.apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "start", By: partyA})
 	return h
 }
 
-func (h *fakeHost) apply(c pact.Command) pact.Verdict {
+func (h *fakeHost) apply(c raftstate.Command) raftstate.Verdict {
 	h.index++
 	return h.state.Apply(c, h.index)
 }
 
-func (h *fakeHost) now() pact.Assignment {
+func (h *fakeHost) now() raftstate.Assignment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a, _ := h.state.Guest("g")
 	return a
 }
 
-func (h *fakeHost) Propose(c pact.Command) {
+func (h *fakeHost) Propose(c raftstate.Command) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.kinds = append(h.kinds, c.Kind)
@@ -438,12 +438,12 @@ func (h *fakeHost) Propose(c pact.Command) {
 }
 
 // commit applies a command, then tells the Engine as the daemon would.
-func (h *fakeHost) commit(c pact.Command) {
+func (h *fakeHost) commit(c raftstate.Command) {
 	h.mu.Lock()
 	v := h.apply(c)
 	h.mu.Unlock()
 	h.e.Assigned(v.Assignment)
-	h.e.Answered(link.Answer{ID: c.ID, Verdict: &v})
+	h.e.Answered(ipc.Answer{ID: c.ID, Verdict: &v})
 }
 
 func (h *fakeHost) setSilent(silent bool) {
@@ -459,7 +459,7 @@ func (h *fakeHost) setSilent(silent bool) {
 	}
 }
 
-func (h *fakeHost) WriteMarker(t pact.Term) {
+func (h *fakeHost) WriteMarker(t raftstate.Term) {
 	if !h.noMark {
 		go h.e.MarkerDurable(t)
 	}
@@ -469,12 +469,12 @@ func (h *fakeHost) Refused(why string) {
 	defer h.mu.Unlock()
 	h.refused = append(h.refused, why)
 }
-func (h *fakeHost) Ended(o core.Outcome, _ pact.Assignment, _ string)  { h.ended <- o }
-func (h *fakeHost) Healed(int, time.Duration)                          {}
-func (h *fakeHost) ReplicaLost([]uint32, bool)                         {}
-func (h *fakeHost) ReplicaDiskLost(int, []checkpoint.BlockRange, bool) {}
-func (h *fakeHost) Changed()                                           {}
-func (h *fakeHost) LinkChanged(l link.Link) {
+func (h *fakeHost) Ended(o primaryfsm.Outcome, _ raftstate.Assignment, _ string) { h.ended <- o }
+func (h *fakeHost) Healed(int, time.Duration)                                    {}
+func (h *fakeHost) ReplicaLost([]uint32, bool)                                   {}
+func (h *fakeHost) ReplicaDiskLost(int, []checkpoint.BlockRange, bool)           {}
+func (h *fakeHost) Changed()                                                     {}
+func (h *fakeHost) LinkChanged(l ipc.Link) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.links = append(h.links, l)
@@ -483,7 +483,7 @@ func (h *fakeHost) LinkChanged(l link.Link) {
 // fakeReplica holds an image and acknowledges, as far as the test lets it.
 type fakeReplica struct {
 	t     testing.TB
-	party pact.Party
+	party raftstate.Party
 	ram   *memory.RAM
 	disks []*fakeDisk
 	zeros int64 // bytes of disks that came as zeros
@@ -492,13 +492,13 @@ type fakeReplica struct {
 	held       string // the newest machine state that was acknowledged
 	conn       net.Conn
 	w          *checkpoint.Writer
-	last       pact.Epoch
+	last       raftstate.Epoch
 	sum        checkpoint.Digest
 	whole      bool
 	state      string
 	frames     []checkpoint.Frame
 	recv       []string
-	recvEpochs []pact.Epoch
+	recvEpochs []raftstate.Epoch
 	flags      checkpoint.Flags
 	keep       bool // acknowledge nothing
 	keepWhole  bool // acknowledge no whole epoch
@@ -510,16 +510,16 @@ type fakeReplica struct {
 	resumes    int
 	refuse     string
 	goodbye    string
-	higher     pact.Term
+	higher     raftstate.Term
 	wanted     []uint32
-	wantedOf   pact.Epoch    // they are to be copied as of that epoch, or a later one
-	compared   int           // pages, by their sums
-	differed   []uint32      // those of them that were something else
-	slowCopy   chan struct{} // copies of pages wait for it
-	busy       chan struct{} // an answer to a Hello waits for it; nil: none does
-	unreadable bool          // its disks
-	deaf       bool          // for questions about them
-	scrubbed   int           // bytes of them, by their sums
+	wantedOf   raftstate.Epoch // they are to be copied as of that epoch, or a later one
+	compared   int             // pages, by their sums
+	differed   []uint32        // those of them that were something else
+	slowCopy   chan struct{}   // copies of pages wait for it
+	busy       chan struct{}   // an answer to a Hello waits for it; nil: none does
+	unreadable bool            // its disks
+	deaf       bool            // for questions about them
+	scrubbed   int             // bytes of them, by their sums
 	lost       []checkpoint.BlockRange
 	record     *fakeRecord // of its disks; nil: it says nothing of any
 	answer     chan *checkpoint.DiskChanges
@@ -808,7 +808,7 @@ type bench struct {
 }
 
 // ready is Config's.
-func (b *bench) ready(pact.Party) (net.Conn, int) {
+func (b *bench) ready(raftstate.Party) (net.Conn, int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.ahead
@@ -866,8 +866,8 @@ func (b *bench) begin() {
 	}
 }
 
-func (b *bench) status() link.Status {
-	s := link.Status{Party: partyA}
+func (b *bench) status() ipc.Status {
+	s := ipc.Status{Party: partyA}
 	b.e.Status(&s)
 	s.Detail = health.Told(&s)
 	return s
@@ -895,7 +895,7 @@ func (b *bench) untilMode(mode string) {
 func (b *bench) protect() {
 	b.t.Helper()
 	b.begin()
-	b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
 	b.untilMode("protected")
 }
 
@@ -919,7 +919,7 @@ func (b *bench) sendAll() {
 	b.e.cfg.FillPages = testPages
 	b.r.setKeep(true)
 	b.begin()
-	b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
 	b.until("everything sent", func() bool {
 		var sent bool
 		b.r.get(func() { sent = b.r.pages >= testPages })

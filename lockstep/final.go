@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Final is the epoch after which this side's vCPUs have stood still: what a primary holds, beside its
 // memory and disks, when a switchover makes it the replica.
 type Final struct {
-	Epoch    pact.Epoch
+	Epoch    raftstate.Epoch
 	Digest   checkpoint.Digest  // of the stream's chain, as the replica has acknowledged it
 	State    []byte             // for Machine.LoadState
 	Frames   []checkpoint.Frame // that the new primary sends: if it dies before, the next one does
@@ -19,7 +19,7 @@ type Final struct {
 	acked    bool
 }
 
-// Final returns the final epoch of an Engine that has ended with core.Exchanged.
+// Final returns the final epoch of an Engine that has ended with primaryfsm.Exchanged.
 func (e *Engine) Final() (Final, bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/fill"
-	"github.com/pollux-ha/pollux/lockstep/mend"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
+	"github.com/pollux-ha/pollux/lockstep/repair"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -16,8 +16,8 @@ type epoch struct {
 	checkpoint.Epoch
 	capture   *vmm.Capture           // nil: it carries only disk writes
 	bytes     int                    // of pages and disk writes, before encoding
-	source    *fill.Fill             // of copied
-	copied    fill.Batch             // what a synchronization has copied beside the guest, in Background
+	source    *initialsync.Fill      // of copied
+	copied    initialsync.Batch      // what a synchronization has copied beside the guest, in Background
 	sums      *checkpoint.PageSums   // follow the epoch, for the replica to compare; may be nil
 	looks     []checkpoint.DiskWrite // pieces of disks of which sums follow the epoch
 	unhurried bool                   // output does not wait before the replica has acknowledged this epoch
@@ -39,7 +39,7 @@ func (ep *epoch) size() int {
 
 // brings reports whether the epoch may change a page on the replica.
 func (ep *epoch) brings(page uint32) bool {
-	return len(ep.Background) > 0 || mend.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)
+	return len(ep.Background) > 0 || repair.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)
 }
 
 // flight is the captured epochs that the replica has not acknowledged, and the memory that epochs are captured into. That is used
@@ -81,7 +81,7 @@ func (f *flight) giveBack(c *vmm.Capture) {
 func (f *flight) add(ep *epoch) { f.epochs = append(f.epochs, ep) }
 
 // find returns an epoch by its number, or nil.
-func (f *flight) find(number pact.Epoch) *epoch {
+func (f *flight) find(number raftstate.Epoch) *epoch {
 	for _, ep := range f.epochs {
 		if ep.Number == number {
 			return ep
@@ -91,7 +91,7 @@ func (f *flight) find(number pact.Epoch) *epoch {
 }
 
 // after returns the first epoch after one, or nil.
-func (f *flight) after(number pact.Epoch) *epoch {
+func (f *flight) after(number raftstate.Epoch) *epoch {
 	for _, ep := range f.epochs {
 		if ep.Number > number {
 			return ep
@@ -101,7 +101,7 @@ func (f *flight) after(number pact.Epoch) *epoch {
 }
 
 // land takes epochs up to one off the list.
-func (f *flight) land(upTo pact.Epoch) {
+func (f *flight) land(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(f.epochs) && f.epochs[n].Number <= upTo; n++ {
 		f.giveBack(f.epochs[n].capture)

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -13,7 +13,7 @@ import (
 func TestFlight(t *testing.T) {
 	var f flight
 	var all []*vmm.Capture
-	for n := pact.Epoch(4); n <= 6; n++ {
+	for n := raftstate.Epoch(4); n <= 6; n++ {
 		c := f.capture()
 		all = append(all, c)
 		f.add(&epoch{Epoch: checkpoint.Epoch{Number: n}, capture: c})

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
 )
 
 // held is how many bytes of disk writes wait for the next epoch.
@@ -26,7 +26,7 @@ func TestFillWaitsForTheLink(t *testing.T) {
 		copy(b.m.disks[0].data, bytes.Repeat([]byte{1}, size))
 		b.r.setKeep(true) // as if it had not all of them yet
 		b.begin()
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		most := 0
 		for range 200 { // two seconds of the bubble's time
 			time.Sleep(10 * time.Millisecond)
@@ -36,7 +36,7 @@ func TestFillWaitsForTheLink(t *testing.T) {
 				break
 			}
 		}
-		if limit := b.e.cfg.WriteBytes + fill.CopiedAhead; most > limit {
+		if limit := b.e.cfg.WriteBytes + initialsync.CopiedAhead; most > limit {
 			t.Errorf("%d MiB wait for the next epoch, %d should be the most", most>>20, limit>>20)
 		}
 		b.r.setKeep(false)

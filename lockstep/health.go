@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 const (
@@ -22,30 +22,30 @@ const (
 
 // pairHealth is what the primary knows of both hosts and the links between them. The Engine's mutex guards it.
 type pairHealth struct {
-	host       vitals.Host
-	replica    vitals.Report
+	host       degradation.Host
+	replica    degradation.Report
 	reportedAt time.Duration
-	reporter   pact.Party    // outlasts its stream, unlike reportedAt
-	pulseAt    time.Duration // unlike Engine.lastPulse, only the pulse advances it
+	reporter   raftstate.Party // outlasts its stream, unlike reportedAt
+	pulseAt    time.Duration   // unlike Engine.lastPulse, only the pulse advances it
 
-	peer     pact.Party           // of the latest stream
-	links    map[int]*vitals.Link // by their number
-	link     *vitals.Link         // that of the latest stream
-	sequence uint64               // of the latest probe
-	released uint64               // frames, as of outputAt
+	peer     raftstate.Party           // of the latest stream
+	links    map[int]*degradation.Link // by their number
+	link     *degradation.Link         // that of the latest stream
+	sequence uint64                    // of the latest probe
+	released uint64                    // frames, as of outputAt
 	outputAt time.Duration
 
 	badLink  bool
-	evacuate link.Fact // why the guest should be switched over; zero: it should not
+	evacuate ipc.Fact // why the guest should be switched over; zero: it should not
 }
 
 // connected notes a new stream. A link keeps its history for as long as it leads to the same host.
 func (h *pairHealth) connected(s *stream, now time.Duration) {
 	if h.peer.Host != s.party.Host {
-		h.links = map[int]*vitals.Link{}
+		h.links = map[int]*degradation.Link{}
 	}
 	if h.links[s.link] == nil {
-		h.links[s.link] = &vitals.Link{}
+		h.links[s.link] = &degradation.Link{}
 	}
 	h.link, h.reportedAt = h.links[s.link], 0
 	h.link.Connected(now, s.party != h.peer)
@@ -53,7 +53,7 @@ func (h *pairHealth) connected(s *stream, now time.Duration) {
 }
 
 func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
-	h.replica, h.reportedAt, h.reporter = vitals.Report(m.Report), now, h.peer
+	h.replica, h.reportedAt, h.reporter = degradation.Report(m.Report), now, h.peer
 	if m.Sequence == h.sequence && h.link.Waiting() {
 		h.link.Echoed(now, h.host)
 	}
@@ -62,9 +62,9 @@ func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
 // delaysOutput reports that the replica or the link is to blame for the guest's slowness.
 func (h *pairHealth) delaysOutput() bool { return h.link != nil && h.link.Delayed.Degraded() }
 
-func (h *pairHealth) facts() (all []link.Fact) {
+func (h *pairHealth) facts() (all []ipc.Fact) {
 	if h.badLink {
-		all = append(all, link.Fact{Kind: link.FactDegraded, Host: h.peer.Host, Cause: link.PartLink, Text: h.linkProblem()})
+		all = append(all, ipc.Fact{Kind: ipc.FactDegraded, Host: h.peer.Host, Cause: ipc.PartLink, Text: h.linkProblem()})
 	}
 	if h.evacuate.Kind != "" {
 		all = append(all, h.evacuate)
@@ -82,7 +82,7 @@ func (t *twin) checkHealth(now time.Duration) {
 	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
 		return
 	}
-	h.host, h.evacuate = t.cfg.Vitals(), link.Fact{}
+	h.host, h.evacuate = t.cfg.Vitals(), ipc.Fact{}
 	if n := t.e.stats.framesReleased; n != h.released || t.e.out.Held() > 0 {
 		h.released, h.outputAt = n, now
 	}
@@ -99,15 +99,15 @@ func (t *twin) checkHealth(now time.Duration) {
 	if a := t.e.core.Assignment(); a.Mirrored {
 		restartDelay = a.Spec.RestartDelay()
 	}
-	switch action, why := vitals.Decide(h.host, h.replica, restartDelay); action {
-	case vitals.Surrender:
+	switch action, why := degradation.Decide(h.host, h.replica, restartDelay); action {
+	case degradation.Surrender:
 		t.e.later = append(t.e.later, func() { t.cfg.Degraded(why) })
-		t.e.step(core.Faulty{Why: why, Cause: pact.CauseDisk})
-	case vitals.LeaveSlowCPU:
-		h.evacuate = link.Fact{Kind: link.FactEvacuate, Text: why, Cause: string(pact.CauseStall)}
-	case vitals.LeaveSlowDisk:
-		h.evacuate = link.Fact{Kind: link.FactEvacuate, Text: why, Cause: string(pact.CauseDisk)}
-	case vitals.Stay:
+		t.e.step(primaryfsm.Faulty{Why: why, Cause: raftstate.CauseDisk})
+	case degradation.LeaveSlowCPU:
+		h.evacuate = ipc.Fact{Kind: ipc.FactEvacuate, Text: why, Cause: string(raftstate.CauseStall)}
+	case degradation.LeaveSlowDisk:
+		h.evacuate = ipc.Fact{Kind: ipc.FactEvacuate, Text: why, Cause: string(raftstate.CauseDisk)}
+	case degradation.Stay:
 		if h.link.Slow.Degraded() && s.links == t.calls.Links() && s.links.Faster(now, h.link.RTT) {
 			h.link.Forgive()
 			s.links.Slow(s.link)
@@ -123,7 +123,7 @@ func (e *Engine) DiskHangs(why string) bool {
 	if h := &e.twin.health; e.twin.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
 		return false // see checkHealth
 	}
-	e.step(core.Faulty{Why: why, Cause: pact.CauseDisk})
+	e.step(primaryfsm.Faulty{Why: why, Cause: raftstate.CauseDisk})
 	return true
 }
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // The disk of a replica that has not reported yet may hang too.
@@ -13,7 +13,7 @@ func TestOnlyAnOldReplicaGetsTheGuestUntested(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, readDisk)
 			b.protect()
-			b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Health: reports, Address: "b:1"})
+			b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Health: reports, Address: "b:1"})
 			if surrendered := b.e.DiskHangs("test"); surrendered == reports {
 				t.Errorf("the replica can report: %t, surrendered: %t", reports, surrendered)
 			}

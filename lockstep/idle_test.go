@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
-	"github.com/pollux-ha/pollux/lockstep/flows"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
+	"github.com/pollux-ha/pollux/lockstep/netcompare"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
@@ -27,7 +27,7 @@ func (m *fakeMachine) halt() (watched bool) {
 }
 
 func replyTo(client int) []byte {
-	f := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
+	f := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 	f[platform.FrameHeaderBytes+14+20+3] = byte(client) // its port
 	return f
 }
@@ -106,7 +106,7 @@ func TestLockstepDoesNotWaitForARunThatAnsweredAnotherClient(t *testing.T) {
 				b.quiet()
 				before, a := b.status().Epochs, &b.e.agree
 				b.e.mu.Lock()
-				a.wanted, a.words = pact.AlwaysLockstep, flows.NewAgreement(aheadBytes)
+				a.wanted, a.words = raftstate.AlwaysLockstep, netcompare.NewAgreement(aheadBytes)
 				a.stream, a.common, a.begun = b.e.twin.stream, b.e.core.Captured(), b.e.cfg.Now()
 				b.e.mu.Unlock()
 				for _, client := range test.guest {

@@ -22,10 +22,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 )
@@ -219,8 +219,8 @@ func ask(t testing.TB, wire *os.File) {
 	}
 }
 
-func (g *realGuest) status() link.Status {
-	var s link.Status
+func (g *realGuest) status() ipc.Status {
+	var s ipc.Status
 	g.e.Status(&s)
 	return s
 }
@@ -238,7 +238,7 @@ func protectRealGuest(t *testing.T, rings bool) {
 	g := newRealGuest(t, 16<<20, rings)
 	g.boot(t)
 	ask(t, g.wire)
-	g.e.SetPeer(link.Peer{Party: partyB, Patches: true})
+	g.e.SetPeer(ipc.Peer{Party: partyB, Patches: true})
 	eventually(t, "protected", func() bool {
 		ask(t, g.wire)
 		return g.status().Mode == "protected"
@@ -305,7 +305,7 @@ func BenchmarkAnswer(b *testing.B) {
 			g := newRealGuest(b, 1<<20, false)
 			g.boot(b)
 			if mode == "protected" {
-				g.e.SetPeer(link.Peer{Party: partyB, Patches: true})
+				g.e.SetPeer(ipc.Peer{Party: partyB, Patches: true})
 				eventually(b, "protected", func() bool { return g.status().Mode == "protected" })
 			}
 			took := make([]time.Duration, 0, b.N)

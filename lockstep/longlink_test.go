@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -60,7 +60,7 @@ func TestRepliesOverALongLink(t *testing.T) {
 		b.quiet()
 		const port = platform.FrameHeaderBytes + 14 + 20 + 3
 		reply := func(client int) {
-			f := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
+			f := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 			f[port] = byte(client)
 			b.m.guest(func() { b.m.out.Transmit(0, f) })
 		}

@@ -8,24 +8,24 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
 // memorySync stops and restarts the replication of the guest's memory, as the core decides. The Engine's mutex guards its fields.
 type memorySync struct {
 	e       *Engine
-	wish    core.MirrorWanted // what the core was told last
-	capable pact.Party        // the last peer that supported mirror mode. The daemon may name no peer for a while
-	off     bool              // epochs carry only disk writes
-	copy    *memoryCopy       // nil: none is in progress
-	discard bool              // the replica has lost pages of a copy, and forgets them with the next epoch without memory
-	lease   time.Duration     // when the daemon's request for the memory expires
-	restart time.Duration     // the same for its request to restart the guest
-	mirror  time.Duration     // and to keep it mirrored until then
+	wish    primaryfsm.MirrorWanted // what the core was told last
+	capable raftstate.Party         // the last peer that supported mirror mode. The daemon may name no peer for a while
+	off     bool                    // epochs carry only disk writes
+	copy    *memoryCopy             // nil: none is in progress
+	discard bool                    // the replica has lost pages of a copy, and forgets them with the next epoch without memory
+	lease   time.Duration           // when the daemon's request for the memory expires
+	restart time.Duration           // the same for its request to restart the guest
+	mirror  time.Duration           // and to keep it mirrored until then
 }
 
 // requested reports that the daemon wants the memory on the replica, for a switchover.
@@ -40,7 +40,7 @@ func (m *memorySync) mirrorReason(now time.Duration) string {
 	case now < m.mirror:
 		return "it is about to restart on its mirror"
 	case m.requested(now):
-	case m.e.core.Assignment().Spec.Mode == pact.Mirror:
+	case m.e.core.Assignment().Spec.Mode == raftstate.Mirror:
 		return "its mode is mirror"
 	case now < m.e.twin.slow.mirrorUntil:
 		return tooSlow
@@ -49,7 +49,7 @@ func (m *memorySync) mirrorReason(now time.Duration) string {
 }
 
 // replica is the process that gets the next epoch, as far as is known.
-func (m *memorySync) replica() pact.Party {
+func (m *memorySync) replica() raftstate.Party {
 	if s := m.e.twin.stream; s != nil {
 		return s.party
 	}
@@ -59,7 +59,7 @@ func (m *memorySync) replica() pact.Party {
 // decide tells the core whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
 	peer := m.e.twin.calls.Peer()
-	wish := core.MirrorWanted{Deferred: peer.Silent || peer.Party != m.replica()}
+	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.Party != m.replica()}
 	if peer.Mirrors && peer.Party == m.replica() {
 		m.capable = peer.Party
 	}
@@ -179,7 +179,7 @@ func (m *memorySync) copyFailed(s *stream, err error) {
 	m.stop()
 	m.e.epochs.End()
 	m.e.mu.Unlock()
-	bad := (*fill.UnreadablePage)(nil)
+	bad := (*initialsync.UnreadablePage)(nil)
 	machine, ok := m.e.cfg.Machine.(mender)
 	if !ok || !errors.As(err, &bad) {
 		m.e.twin.fillFailed(s, err)
@@ -223,25 +223,25 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 	return c, nil
 }
 
-func (m *memorySync) facts(now time.Duration) (all []link.Fact) {
+func (m *memorySync) facts(now time.Duration) (all []ipc.Fact) {
 	s, peer := m.e.twin.live(), m.e.twin.calls.Peer()
 	if s == nil {
 		return nil
 	}
 	switch why := m.mirrorReason(now); {
 	case why != "" && s.party == peer.Party && peer.Address != "" && !peer.Mirrors:
-		all = append(all, link.Fact{Kind: link.FactNoMirror, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactNoMirror, Host: s.party.Host})
 	case why == tooSlow:
-		all = append(all, link.Fact{Kind: link.FactFallback, Host: s.party.Host, Text: why, Until: link.At(time.Now().Add(m.e.twin.slow.mirrorUntil - now))})
+		all = append(all, ipc.Fact{Kind: ipc.FactFallback, Host: s.party.Host, Text: why, Until: ipc.At(time.Now().Add(m.e.twin.slow.mirrorUntil - now))})
 	}
 	if m.e.core.Mirrored() && m.e.core.NeedsMemory() {
-		all = append(all, link.Fact{Kind: link.FactMemoryCopy, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactMemoryCopy, Host: s.party.Host})
 	}
 	if now < m.restart {
-		all = append(all, link.Fact{Kind: link.FactRestart, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactRestart, Host: s.party.Host})
 	}
 	if m.e.core.Mirrored() && m.requested(now) && now >= m.mirror {
-		all = append(all, link.Fact{Kind: link.FactSwitchover, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactSwitchover, Host: s.party.Host})
 	}
 	return all
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
 	"github.com/pollux-ha/pollux/lockstep/precopy"
 	"github.com/pollux-ha/pollux/vmm"
 )
@@ -19,7 +19,7 @@ import (
 // The Engine's mutex guards its fields.
 type memoryCopy struct {
 	e       *Engine
-	fill    *fill.Fill
+	fill    *initialsync.Fill
 	rounds  precopy.Rounds
 	batches precopy.Batches
 	rest    *time.Timer
@@ -36,7 +36,7 @@ type memoryCopy struct {
 // newMemoryCopy with dirtyOnly is for a replica that lacks only the pages in the dirty log.
 func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
 	ram := e.cfg.Machine.RAM()
-	c := &memoryCopy{e: e, fill: fill.New(fill.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
+	c := &memoryCopy{e: e, fill: initialsync.New(initialsync.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
 	if c.fill.SetBatch(c.batches.Pages()); !dirtyOnly {
 		c.used = ram.UsedPages()
 	}

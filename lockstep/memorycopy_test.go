@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // narrowConn carries so many pages a second.
@@ -55,7 +55,7 @@ type stagedBench struct {
 	next  int
 }
 
-var stagedPeer = link.Peer{Party: partyB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
+var stagedPeer = ipc.Peer{Party: partyB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
 
 // whileCopying runs a test from the moment at which the guest is mirrored, and then compares the copies.
 func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *stagedBench)) {
@@ -81,7 +81,7 @@ func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *sta
 		defer b.close()
 		b.begin()
 		b.e.SetPeer(stagedPeer)
-		b.untilMode(link.ModeMirrored)
+		b.untilMode(ipc.ModeMirrored)
 		test(t, b)
 		b.rate.Store(1 << 20)
 		b.untilMode("protected")
@@ -164,7 +164,7 @@ func TestMemoryCopyResumes(t *testing.T) {
 		b.untilMode("solo")
 		b.dirty(testPages / 2)
 		b.r.get(func() { b.r.gone = false })
-		b.untilMode(link.ModeMirrored)
+		b.untilMode(ipc.ModeMirrored)
 		if b.untilMode("protected"); b.traffic()-before > 0.6 {
 			t.Errorf("%.1f times the memory was sent after an outage in which half was written", b.traffic()-before)
 		}
@@ -185,7 +185,7 @@ func TestMemoryCopyTakesTurnsAndForecastsItsEnd(t *testing.T) {
 		time.Sleep(8 * time.Second)
 		said, start := *b.status().Sync, time.Now()
 		b.untilMode("protected")
-		if took := int64(time.Since(start).Seconds()); said.Stage != link.StageMemory || max(took-said.SecondsLeft, said.SecondsLeft-took) > 3 {
+		if took := int64(time.Since(start).Seconds()); said.Stage != ipc.StageMemory || max(took-said.SecondsLeft, said.SecondsLeft-took) > 3 {
 			t.Errorf("it took %d s after %+v", took, said)
 		}
 	})
@@ -257,11 +257,11 @@ func TestThrottleEndsWithTheLoad(t *testing.T) {
 
 func TestThrottledCopyDoesNotCostTheMirror(t *testing.T) {
 	whileCopying(t, 250, func(t *testing.T, b *stagedBench) {
-		b.h.commit(pact.Command{Kind: pact.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
+		b.h.commit(raftstate.Command{Kind: raftstate.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
 		b.outrun(t, b.throttled)
 		b.outrun(t, func() bool { return !b.throttled() })
 		time.Sleep(time.Second)
-		if s := b.status(); s.Mode != link.ModeMirrored || s.Fact(link.FactFallback) == nil {
+		if s := b.status(); s.Mode != ipc.ModeMirrored || s.Fact(ipc.FactFallback) == nil {
 			t.Errorf("%s: %s", s.Mode, s.Detail)
 		}
 		time.Sleep(restMin)
@@ -281,10 +281,10 @@ func TestAbandonedRestartRestoresProtection(t *testing.T) {
 	whileCopying(t, 10000, func(t *testing.T, b *stagedBench) {
 		b.untilMode("protected")
 		b.e.PrepareRestart(time.Hour)
-		b.untilMode(link.ModeMirrored)
+		b.untilMode(ipc.ModeMirrored)
 		time.Sleep(mirrorLease)
 		b.untilMode("protected")
-		if s := b.status(); s.Fact(link.FactRestart) == nil {
+		if s := b.status(); s.Fact(ipc.FactRestart) == nil {
 			t.Error("the next daemon would leave the guest off")
 		}
 	})

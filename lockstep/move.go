@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // backLimit bounds the call with which a stream goes back to a better link.
@@ -30,7 +30,7 @@ type move struct {
 
 // goBack has a stream move to a better link, once the replica has answered there: who had left the other link would have none
 // if that one failed just then. It also replaces a stream that has lost its lanes.
-func (t *twin) goBack(s *stream, p link.Peer) {
+func (t *twin) goBack(s *stream, p ipc.Peer) {
 	ctx, cancel := context.WithTimeout(t.e.ctx, backLimit)
 	defer cancel()
 	c, err := t.calls.Call(ctx, p)
@@ -126,7 +126,7 @@ func (t *twin) moveFailed(why string) {
 	if m.why != "" {
 		why = m.why + "; " + why
 	}
-	t.e.step(core.StreamDown{Stream: m.stream, Why: why})
+	t.e.step(primaryfsm.StreamDown{Stream: m.stream, Why: why})
 }
 
 // nextLink reports that a stream has just left its link, and that the next one is to be called at once. A call that has

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -83,7 +83,7 @@ func twoLinks(t *testing.T) (b *bench, first, second *fakeLink) {
 	first, second = &fakeLink{}, &fakeLink{}
 	b.r.links = map[string]*fakeLink{"b:1": first, "b:2": second}
 	b.begin()
-	b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Address: "b:1", Also: []string{"b:2"}})
+	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1", Also: []string{"b:2"}})
 	b.untilMode("protected")
 	b.until("both links are good", func() bool {
 		s := b.status().Links
@@ -92,7 +92,7 @@ func twoLinks(t *testing.T) (b *bench, first, second *fakeLink) {
 	return b, first, second
 }
 
-func (b *bench) asked(k pact.Kind) bool {
+func (b *bench) asked(k raftstate.Kind) bool {
 	b.h.mu.Lock()
 	defer b.h.mu.Unlock()
 	return slices.Contains(b.h.kinds, k)
@@ -120,7 +120,7 @@ func TestStreamMovesToAnotherLink(t *testing.T) {
 		cut := time.Now()
 		b.m.send("someone waits")
 		b.until("released over the other link", func() bool { return slices.Contains(b.m.left(), "someone waits") })
-		if took := time.Since(cut); took > 2*link.DefaultSilence {
+		if took := time.Since(cut); took > 2*ipc.DefaultSilence {
 			t.Errorf("output has waited for %v", took)
 		}
 		s := b.status()
@@ -136,7 +136,7 @@ func TestStreamMovesToAnotherLink(t *testing.T) {
 		b.until("back on the first link", func() bool { return b.status().Links[0].Used })
 		b.m.send("another")
 		b.until("released", func() bool { return slices.Contains(b.m.left(), "another") })
-		if b.asked(pact.GoSolo) || b.r.fills != 1 {
+		if b.asked(raftstate.GoSolo) || b.r.fills != 1 {
 			t.Errorf("asked %v, filled %d times", b.h.kinds, b.r.fills)
 		}
 		b.until("nothing in flight", func() bool {
@@ -163,13 +163,13 @@ func TestLinkFailsAtTheReturn(t *testing.T) {
 		b.until("the first link is down again", func() bool { return b.status().Links[0].State == "down" })
 		b.m.send("someone waits")
 		b.until("released", func() bool { return slices.Contains(b.m.left(), "someone waits") })
-		if b.asked(pact.GoSolo) || !b.status().Links[1].Used {
+		if b.asked(raftstate.GoSolo) || !b.status().Links[1].Used {
 			t.Errorf("asked %v, %+v", b.h.kinds, b.status().Links)
 		}
 		first.set(false, false)
 		time.Sleep(time.Minute) // it is trusted later than the first time
 		b.until("back on the first link", func() bool { return b.status().Links[0].Used })
-		if b.asked(pact.GoSolo) {
+		if b.asked(raftstate.GoSolo) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		b.close()
@@ -183,8 +183,8 @@ func TestAllLinksCut(t *testing.T) {
 		first.set(true, false)
 		second.set(true, false)
 		cut := time.Now()
-		b.until("Raft is asked", func() bool { return b.asked(pact.GoSolo) })
-		if took := time.Since(cut); took > 3*link.DefaultSilence {
+		b.until("Raft is asked", func() bool { return b.asked(raftstate.GoSolo) })
+		if took := time.Since(cut); took > 3*ipc.DefaultSilence {
 			t.Errorf("asked after %v", took)
 		}
 		b.untilMode("solo")
@@ -199,8 +199,8 @@ func TestTwinEnds(t *testing.T) {
 		b.r.get(func() { b.r.gone = true })
 		end := time.Now()
 		b.r.cut()
-		b.until("Raft is asked", func() bool { return b.asked(pact.GoSolo) })
-		if took := time.Since(end); took > link.DefaultSilence/2 {
+		b.until("Raft is asked", func() bool { return b.asked(raftstate.GoSolo) })
+		if took := time.Since(end); took > ipc.DefaultSilence/2 {
 			t.Errorf("asked after %v", took)
 		}
 		b.close()
@@ -229,7 +229,7 @@ func TestFullPacketsVanish(t *testing.T) {
 		from := time.Now()
 		b.m.send("someone waits")
 		b.until("released over the other link", func() bool { return slices.Contains(b.m.left(), "someone waits") })
-		if took := time.Since(from); took > 3*link.DefaultSilence {
+		if took := time.Since(from); took > 3*ipc.DefaultSilence {
 			t.Errorf("output has waited for %v", took)
 		}
 		b.until("the cause is named", func() bool {
@@ -239,7 +239,7 @@ func TestFullPacketsVanish(t *testing.T) {
 		second.set(true, false)
 		b.m.send("another")
 		b.until("released in small packets", func() bool { return slices.Contains(b.m.left(), "another") && b.status().Links[0].Used })
-		if b.asked(pact.GoSolo) {
+		if b.asked(raftstate.GoSolo) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		b.close()
@@ -274,7 +274,7 @@ func TestFullPacketsVanishOnTheOnlyLink(t *testing.T) {
 // The whole process stood still, and the replica took over. Nothing is wrong with the link, and nobody is told so.
 func TestAStandstillSaysNothingOfTheLink(t *testing.T) {
 	for name, wakes := range map[string]func(*bench){
-		"the pulse wakes first":    func(*bench) { time.Sleep(link.DefaultHeartbeat) },
+		"the pulse wakes first":    func(*bench) { time.Sleep(ipc.DefaultHeartbeat) },
 		"the receiver wakes first": func(*bench) {},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -319,7 +319,7 @@ func TestLatePulseIsNoMTUProblem(t *testing.T) {
 					synctest.Wait()
 					b.e.tick()
 				}
-				b.jump(link.DefaultSilence * 3 / 4) // too short to count as a stall
+				b.jump(ipc.DefaultSilence * 3 / 4) // too short to count as a stall
 				pulse(b, l)
 				if err := b.r.w.Write(&checkpoint.Heartbeat{}); err != nil {
 					t.Fatal(err)
@@ -340,10 +340,10 @@ func TestAStandstillSaysNothingOfProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, second := twoLinks(t)
 		second.set(true, false)
-		time.Sleep(2 * link.DefaultHeartbeat)
+		time.Sleep(2 * ipc.DefaultHeartbeat)
 		second.set(false, false)
 		b.jump(8 * time.Second)
-		time.Sleep(4 * link.DefaultHeartbeat)
+		time.Sleep(4 * ipc.DefaultHeartbeat)
 		if l := b.status().Links[1]; l.Detail != "" && l.Detail != "silent" {
 			t.Errorf("%+v", l)
 		}

@@ -5,52 +5,54 @@ import (
 	"net"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // feed is step for everybody outside.
-func (e *Engine) feed(ev core.Event) {
+func (e *Engine) feed(ev primaryfsm.Event) {
 	e.mu.Lock()
 	e.step(ev)
 	e.unlock()
 }
 
 // Assigned brings an assignment that the host's own Raft log has applied.
-func (e *Engine) Assigned(a pact.Assignment) {
+func (e *Engine) Assigned(a raftstate.Assignment) {
 	e.mu.Lock()
 	defer e.unlock()
 	if a.Term >= e.core.Term() {
 		e.twin.slow.bear(a.Spec)
 		e.agree.assigned(a.Spec)
 	}
-	e.step(core.Assigned{Assignment: a})
+	e.step(primaryfsm.Assigned{Assignment: a})
 	e.memory.decide(e.cfg.Now())
 }
 
 // Answered brings what became of a proposal.
-func (e *Engine) Answered(a link.Answer) { e.feed(core.Answered{ID: a.ID, Verdict: a.Verdict}) }
+func (e *Engine) Answered(a ipc.Answer) { e.feed(primaryfsm.Answered{ID: a.ID, Verdict: a.Verdict}) }
 
 // LinkUp says that the daemon can be reached again: open questions are put again at once.
-func (e *Engine) LinkUp() { e.feed(core.Retry{}) }
+func (e *Engine) LinkUp() { e.feed(primaryfsm.Retry{}) }
 
 // Word is an authenticated word of a term, from wherever.
-func (e *Engine) Word(t pact.Term) { e.feed(core.Word{Term: t}) }
+func (e *Engine) Word(t raftstate.Term) { e.feed(primaryfsm.Word{Term: t}) }
 
 // MarkerDurable says that the disk marker of the term survives a power cut.
-func (e *Engine) MarkerDurable(t pact.Term) {
-	e.feed(core.MarkerDurable{Term: t})
+func (e *Engine) MarkerDurable(t raftstate.Term) {
+	e.feed(primaryfsm.MarkerDurable{Term: t})
 	e.announce() // nothing might leave before
 }
 
 // Fault says that this host can't run the guest correctly any more.
-func (e *Engine) Fault(cause pact.Cause, why string) { e.feed(core.Faulty{Why: why, Cause: cause}) }
+func (e *Engine) Fault(cause raftstate.Cause, why string) {
+	e.feed(primaryfsm.Faulty{Why: why, Cause: cause})
+}
 
 // PowerOff says that the guest has switched itself off, or is to run no more for another reason.
-func (e *Engine) PowerOff(cause pact.Cause, why string) {
-	e.feed(core.PoweredOff{Why: why, Cause: cause})
+func (e *Engine) PowerOff(cause raftstate.Cause, why string) {
+	e.feed(primaryfsm.PoweredOff{Why: why, Cause: cause})
 }
 
 // EndEpoch ends the running epoch and returns once it has been captured. Where no replica follows the guest,
@@ -79,16 +81,16 @@ func (e *Engine) EndEpoch() {
 }
 
 // Kill stops the guest at once, as if its plug were pulled.
-func (e *Engine) Kill(why string) { e.feed(core.Killed{Why: why}) }
+func (e *Engine) Kill(why string) { e.feed(primaryfsm.Killed{Why: why}) }
 
 // CallAhead makes a connection to the replica over which its new primary can call this host after a switchover. A handshake takes a while, and
 // the guest's output would wait for it. Without a stream there is nothing to switch to, and it returns nil.
-func (e *Engine) CallAhead(ctx context.Context) (net.Conn, pact.Party, error) {
+func (e *Engine) CallAhead(ctx context.Context) (net.Conn, raftstate.Party, error) {
 	e.mu.Lock()
 	s := e.twin.live()
 	e.mu.Unlock()
 	if s == nil {
-		return nil, pact.Party{}, nil
+		return nil, raftstate.Party{}, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -123,12 +125,12 @@ func (e *Engine) Switchover() {
 	e.mu.Lock()
 	defer e.unlock()
 	if !e.core.Mirrored() || !e.memory.requested(e.cfg.Now()) { // otherwise the daemon repeats it after the copy
-		e.step(core.SwitchoverOrdered{})
+		e.step(primaryfsm.SwitchoverOrdered{})
 	}
 }
 
 // SetPeer says where the would-be replica listens; a zero Party: there is none.
-func (e *Engine) SetPeer(p link.Peer) {
+func (e *Engine) SetPeer(p ipc.Peer) {
 	e.mu.Lock()
 	defer e.unlock()
 	if e.twin.setPeer(p) {

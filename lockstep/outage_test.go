@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/logging"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/logging"
 )
 
 type counted struct{ lines, bytes int }
@@ -33,10 +33,10 @@ func TestLogOfALongOutage(t *testing.T) {
 			attempts++
 			return nil, fmt.Errorf("dial tcp 10.78.2.1:41881: connect: network is unreachable (after %v)", time.Duration(attempts))
 		}
-		b.h.apply(pact.Command{Kind: pact.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
+		b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
 		b.begin()
 		b.e.MarkerDurable(b.h.now().Term)
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "10.78.2.1:41881"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "10.78.2.1:41881"})
 		time.Sleep(20 * time.Minute)
 		synctest.Wait()
 		b.close()

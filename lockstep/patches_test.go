@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -30,7 +30,7 @@ func TestOnlyAReplicaThatReadsPatchesGetsThem(t *testing.T) {
 			b := newBench(t, 0)
 			b.protect()
 			b.changeAndReply(40)
-			b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1", Patches: reads})
+			b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1", Patches: reads})
 			b.e.mu.Lock()
 			b.e.twin.flight.spare = nil
 			b.e.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 
 // progress follows the running stage of a synchronization. The Engine's mutex guards it.
 type progress struct {
-	source  *fill.Fill // nil: there is none
+	source  *initialsync.Fill // nil: there is none
 	began   time.Duration
 	waiting bool // for another guest's turn to end
 	samples []progressSample
@@ -64,7 +64,7 @@ func (t *twin) trackProgress(s *stream, now time.Duration) {
 	}
 }
 
-func (t *twin) progressStatus(status *link.Status) {
+func (t *twin) progressStatus(status *ipc.Status) {
 	p, s, now := &t.progress, t.live(), t.cfg.Now()
 	if s == nil {
 		return
@@ -73,10 +73,10 @@ func (t *twin) progressStatus(status *link.Status) {
 		return
 	}
 	last := t.sampleProgress(now)
-	sync := &link.Sync{Stage: link.StageDisks, To: s.party.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
+	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.party.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
 	status.Sync, status.SyncTotal, status.SyncDone = sync, last.total, last.total-last.left
 	if c := t.e.memory.copy; c != nil {
-		sync.Stage, sync.Round, sync.TakesTurn = link.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()
+		sync.Stage, sync.Round, sync.TakesTurn = ipc.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()
 		if c.throttles() {
 			sync.ThrottlePercent = int(math.Round(100 * c.rounds.Throttle))
 		}

@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // pulse is the Engine's clock.
@@ -42,7 +42,7 @@ func (e *Engine) gapAt(now time.Duration) bool {
 	e.log.Warn("this process was stalled", zap.Duration("for", now-e.lastPulse))
 	e.lastPulse = now
 	e.twin.stoodStill(now)
-	e.step(core.OwnGap{})
+	e.step(primaryfsm.OwnGap{})
 	return true
 }
 
@@ -58,7 +58,7 @@ func (e *Engine) tick() {
 	e.kick()
 	if e.core.Asking() && now-e.lastAsked >= e.cfg.AskAgain {
 		e.lastAsked = now
-		e.step(core.Retry{})
+		e.step(primaryfsm.Retry{})
 	}
 	if e.switchedAt != 0 {
 		switch {
@@ -66,7 +66,7 @@ func (e *Engine) tick() {
 			e.switchedAt = 0
 		case now-e.switchedAt > e.cfg.SwitchoverLimit:
 			e.switchedAt = 0
-			e.step(core.SwitchoverExpired{})
+			e.step(primaryfsm.SwitchoverExpired{})
 		}
 	}
 	e.twin.tick(now)

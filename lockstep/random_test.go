@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "run this one schedule")
@@ -49,12 +49,12 @@ func randomSchedule(t *testing.T, seed uint64) {
 		held := ""
 		b.r.get(func() { held = b.r.held })
 		// The assignment is looked at after the frame: had it been solo before, it would still be.
-		if a := b.h.now(); a.Mode == pact.Protected && held < since {
+		if a := b.h.now(); a.Mode == raftstate.Protected && held < since {
 			t.Errorf("%q leaves in term %d (%s), the replica has not acknowledged it", frame, a.Term, a.Mode)
 		}
 	}
 	b.begin()
-	b.e.SetPeer(link.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
 	sent := 0
 	for range 150 + rng.IntN(250) {
 		switch rng.IntN(24) {

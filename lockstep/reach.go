@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // errUnwanted says that the replica's process answers, and does not take the stream.
@@ -17,45 +17,45 @@ var errUnwanted = errors.New("the replica refuses")
 // reach is whether there is a stream to the replica, and why the last attempt has failed. What is over is forgotten: a failure once a stream is
 // there, or once the replica is another one or none.
 type reach struct {
-	named  pact.Party // the replica's process, as the daemon says; nobody: there is none
-	joined pact.Party // to which there is a stream
-	cause  string     // of the last failure; empty: none since the process was named, or since the last stream
+	named  raftstate.Party // the replica's process, as the daemon says; nobody: there is none
+	joined raftstate.Party // to which there is a stream
+	cause  string          // of the last failure; empty: none since the process was named, or since the last stream
 	why    string
 }
 
-func (r *reach) meet(p pact.Party) {
+func (r *reach) meet(p raftstate.Party) {
 	if r.named != p {
 		r.named, r.cause, r.why = p, "", ""
 	}
 }
 
-func (r *reach) up(p pact.Party) { r.joined, r.cause, r.why = p, "", "" }
+func (r *reach) up(p raftstate.Party) { r.joined, r.cause, r.why = p, "", "" }
 
 // failed takes the end of a stream, or of an attempt to make one.
-func (r *reach) failed(p pact.Party, wasUp bool, err error) {
-	r.joined = pact.Party{}
+func (r *reach) failed(p raftstate.Party, wasUp bool, err error) {
+	r.joined = raftstate.Party{}
 	if p != r.named {
 		return
 	}
 	r.why = brief(err)
 	switch {
 	case wasUp:
-		r.cause = link.CauseEnded
+		r.cause = ipc.CauseEnded
 	case errors.Is(err, errUnwanted):
-		r.cause = link.CauseRefused
+		r.cause = ipc.CauseRefused
 	case errors.As(err, new(net.Error)), errors.Is(err, context.DeadlineExceeded):
-		r.cause = link.CauseUnreachable
+		r.cause = ipc.CauseUnreachable
 	default:
 		r.cause = ""
 	}
 }
 
-func (r *reach) facts() []link.Fact {
+func (r *reach) facts() []ipc.Fact {
 	switch {
 	case !r.joined.IsZero():
-		return []link.Fact{{Kind: link.FactStream, Host: r.joined.Host}}
+		return []ipc.Fact{{Kind: ipc.FactStream, Host: r.joined.Host}}
 	case !r.named.IsZero():
-		return []link.Fact{{Kind: link.FactNoStream, Host: r.named.Host, Cause: r.cause, Text: r.why}}
+		return []ipc.Fact{{Kind: ipc.FactNoStream, Host: r.named.Host, Cause: r.cause, Text: r.why}}
 	}
 	return nil
 }
@@ -72,14 +72,14 @@ func brief(err error) string {
 }
 
 // facts are what the engine knows of why its guest is as it is. e.mu is held.
-func (e *Engine) facts() []link.Fact {
+func (e *Engine) facts() []ipc.Fact {
 	all := append(e.core.Facts(), e.twin.reach.facts()...)
 	now := e.cfg.Now()
 	if why := e.twin.slow.resting(now); why != "" && !e.over && e.core.Mode() == "solo" {
-		all = append(all, link.Fact{Kind: link.FactReplicaOff, Host: e.twin.slow.host, Text: why, Until: link.At(time.Now().Add(e.twin.slow.until - now))})
+		all = append(all, ipc.Fact{Kind: ipc.FactReplicaOff, Host: e.twin.slow.host, Text: why, Until: ipc.At(time.Now().Add(e.twin.slow.until - now))})
 	}
 	if e.waits() {
-		all = append(all, link.Fact{Kind: link.FactCatchUp, Host: e.twin.reach.joined.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactCatchUp, Host: e.twin.reach.joined.Host})
 	}
 	all = append(all, e.twin.health.facts()...)
 	return append(all, e.memory.facts(now)...)

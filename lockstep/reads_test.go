@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 const readDisk = 1 << 20
@@ -61,7 +61,7 @@ func TestFetchBlocksWithoutAReplica(t *testing.T) {
 		if _, done := b.read(0, 4096); <-done == nil {
 			t.Error("read from nowhere")
 		}
-		b.e.SetPeer(link.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
 		b.untilMode("protected")
 		b.h.setSilent(true)
 		b.r.get(func() { b.r.deaf, b.r.gone = true, true })
@@ -109,7 +109,7 @@ func TestFetchBlocksFails(t *testing.T) {
 		if err := <-done; !errors.Is(err, ErrOver) {
 			t.Errorf("read by nobody: %v", err)
 		}
-		if o := <-b.h.ended; o != core.Exchanged {
+		if o := <-b.h.ended; o != primaryfsm.Exchanged {
 			t.Errorf("ended: %v", o)
 		}
 		b.close()

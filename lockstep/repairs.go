@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
-	"github.com/pollux-ha/pollux/lockstep/mend"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/lockstep/repair"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -35,9 +35,9 @@ type mender interface {
 // arrived; the core says what is asked for and what is done with it. The Engine's mutex guards its fields.
 type repairs struct {
 	e     *Engine
-	pages mend.Pages
-	reads mend.Reads
-	looks mend.Looks
+	pages repair.Pages
+	reads repair.Reads
+	looks repair.Looks
 
 	connected uint64 // the stream that Config.Checksums has
 }
@@ -90,7 +90,7 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 			continue // the answer is of another epoch than the question
 		}
 		r.pages.Found(page, now)
-		e.step(core.Damaged{Page: page, Dirty: dirty, Held: !e.twin.brings(page), Needed: !f.Optional})
+		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.twin.brings(page), Needed: !f.Optional})
 		return
 	}
 }
@@ -110,8 +110,8 @@ func (r *repairs) look(page int) (damaged, dirty bool) {
 	return m.StillDamaged(page), dirty || err != nil
 }
 
-// fetch is core.Fetch.
-func (r *repairs) fetch(a core.Fetch) {
+// fetch is primaryfsm.Fetch.
+func (r *repairs) fetch(a primaryfsm.Fetch) {
 	e, s := r.e, r.e.twin.stream
 	switch {
 	case s == nil || s.id != a.Stream:
@@ -123,7 +123,7 @@ func (r *repairs) fetch(a core.Fetch) {
 	}
 }
 
-// mend is core.Mend.
+// mend is primaryfsm.Mend.
 func (r *repairs) mend(page uint32) {
 	e := r.e
 	m, ok := e.cfg.Machine.(mender)
@@ -141,7 +141,7 @@ func (r *repairs) mend(page uint32) {
 		r.pages.Mended(page, d)
 		e.mu.Unlock()
 		if err != nil {
-			e.Fault(pact.CauseMemory, err.Error())
+			e.Fault(raftstate.CauseMemory, err.Error())
 			return
 		}
 		took := e.cfg.Now() - d.Since
@@ -156,7 +156,7 @@ func (r *repairs) mend(page uint32) {
 	})
 }
 
-// giveUp is core.GiveUp.
+// giveUp is primaryfsm.GiveUp.
 func (r *repairs) giveUp() {
 	r.pages.GiveUp()
 	if m, ok := r.e.cfg.Machine.(mender); ok {
@@ -174,8 +174,8 @@ func (r *repairs) read(disk int, p []byte, offset int64) error {
 	}
 	read := r.reads.Add(disk, offset, len(p))
 	// Whatever is written there has been reported before this read began.
-	written := mend.Written(e.mirror.writes, &checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: p})
-	e.step(core.Unread{Read: read.ID, Written: written})
+	written := repair.Written(e.mirror.writes, &checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: p})
+	e.step(primaryfsm.Unread{Read: read.ID, Written: written})
 	e.unlock()
 	err := <-read.Done
 	if err == nil {
@@ -184,8 +184,8 @@ func (r *repairs) read(disk int, p []byte, offset int64) error {
 	return err
 }
 
-// fetchBlocks is core.FetchBlocks.
-func (r *repairs) fetchBlocks(a core.FetchBlocks) {
+// fetchBlocks is primaryfsm.FetchBlocks.
+func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
 	s := r.e.twin.stream
 	if s == nil || s.id != a.Stream {
 		return
@@ -200,7 +200,7 @@ func (r *repairs) fetchBlocks(a core.FetchBlocks) {
 func (r *repairs) hurry(s *stream, now time.Duration) {
 	for _, q := range r.reads.Overdue(now) {
 		r.e.log.Warn("the replica does not say what its disk holds", zap.Int64("offset", q.Offset), zap.Uint64("epoch", uint64(q.Epoch)))
-		r.e.step(core.BlocksCopied{Stream: s.id, Read: q.Read})
+		r.e.step(primaryfsm.BlocksCopied{Stream: s.id, Read: q.Read})
 	}
 }
 
@@ -221,7 +221,7 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	}
 	e.memory.pagesLost()
 	e.epochs.Resend()
-	e.step(core.PagesLost{})
+	e.step(primaryfsm.PagesLost{})
 	e.kick()
 	e.log.Error("resending pages that are unusable on the replica", zap.Uint32s("pages", m.Pages), zap.Bool("differs", m.Differs))
 	e.later = append(e.later, func() { e.cfg.Host.ReplicaLost(m.Pages, m.Differs) })

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -76,7 +76,7 @@ func TestDirtyPageSurrenders(t *testing.T) {
 		b.protect()
 		b.m.guest(func() { b.m.writePage(20, 0x33) })
 		b.m.damage(b.e, 20)
-		if o := <-b.h.ended; o != core.Lost {
+		if o := <-b.h.ended; o != primaryfsm.Lost {
 			t.Errorf("ended: %v", o)
 		}
 		if a := b.h.now(); a.Primary != partyB {

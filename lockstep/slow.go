@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 const (
@@ -47,7 +47,7 @@ func (s *slowness) meet(host string) {
 }
 
 // bear takes over what the guest's operator has said of a slow replica last.
-func (s *slowness) bear(spec pact.Spec) {
+func (s *slowness) bear(spec raftstate.Spec) {
 	s.limit = time.Duration(spec.DropReplicaMS) * time.Millisecond
 	if s.mirrorAfter = time.Duration(spec.MirrorAfterMS) * time.Millisecond; s.mirrorAfter == 0 && s.limit == 0 {
 		s.mirrorUntil = 0
@@ -127,7 +127,7 @@ func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 		return false
 	}
 	t.slow.drop(now)
-	t.e.step(core.Shed{Why: why})
+	t.e.step(primaryfsm.Shed{Why: why})
 	return false
 }
 
@@ -149,5 +149,5 @@ func (e *Engine) Release() {
 		return
 	}
 	e.twin.slow.until, e.twin.slow.why = e.cfg.Now()+releaseRest, "the replica was released"
-	e.step(core.Shed{Why: "another host is to have the replica"})
+	e.step(primaryfsm.Shed{Why: "another host is to have the replica"})
 }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A guest whose replica can't keep up goes on without it after its time, over Raft, and is protected again later.
@@ -16,7 +16,7 @@ func TestSlowReplicaIsDropped(t *testing.T) {
 		b := newBench(t, 0)
 		b.protect()
 		// Said while it runs, and good at once.
-		b.h.commit(pact.Command{Kind: pact.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
+		b.h.commit(raftstate.Command{Kind: raftstate.SetSlow, Guest: "g", ID: "slow", Term: b.h.now().Term, DropReplicaMS: 1000})
 		b.r.setKeep(true)
 		from := time.Now()
 		b.m.send("someone waits")
@@ -24,7 +24,7 @@ func TestSlowReplicaIsDropped(t *testing.T) {
 		if took := time.Since(from); took < time.Second || took > 2*time.Second {
 			t.Errorf("after %v", took)
 		}
-		if !b.asked(pact.GoSolo) || b.h.now().Mode != pact.Solo {
+		if !b.asked(raftstate.GoSolo) || b.h.now().Mode != raftstate.Solo {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		b.r.setKeep(false)
@@ -54,7 +54,7 @@ func TestSlowReplicaThrottles(t *testing.T) {
 			b.r.setKeep(false)
 		}
 		b.until("all has left", func() bool { return len(b.m.left()) >= 10 })
-		if b.asked(pact.GoSolo) {
+		if b.asked(raftstate.GoSolo) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
 		b.close()
@@ -115,7 +115,7 @@ func TestReplicaIsReleased(t *testing.T) {
 		b.protect()
 		from := time.Now()
 		b.e.Release()
-		b.until("the guest goes on alone", func() bool { return b.h.now().Mode == pact.Solo })
+		b.until("the guest goes on alone", func() bool { return b.h.now().Mode == raftstate.Solo })
 		b.m.send("nobody holds this")
 		b.until("it leaves", func() bool { return slices.Contains(b.m.left(), "nobody holds this") })
 		if s := b.status(); !strings.Contains(s.Detail, "was released") {

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// The phases of an epoch, in the names of link.Status.
+// The phases of an epoch, in the names of ipc.Status.
 const (
 	phaseStop = iota
 	phaseHarvest
@@ -35,8 +35,8 @@ type rolling struct {
 	ring []time.Duration
 	at   int
 
-	summed link.Summary // of the ring as it was
-	since  int          // samples that have come after that
+	summed ipc.Summary // of the ring as it was
+	since  int         // samples that have come after that
 }
 
 // resumPart is which part of the samples may be newer than their summary.
@@ -53,7 +53,7 @@ func (r *rolling) add(d time.Duration) {
 }
 
 // summary changes the order of s. It does not sort it: for all phases of a busy guest that would take as long as several checkpoints, with each status.
-func summary(s []time.Duration) link.Summary {
+func summary(s []time.Duration) ipc.Summary {
 	from := 0
 	at := func(q float64) float64 { // with ascending q
 		i := int(q * float64(len(s)-1))
@@ -61,7 +61,7 @@ func summary(s []time.Duration) link.Summary {
 		from = i
 		return float64(s[i].Nanoseconds()) / 1e3
 	}
-	return link.Summary{P50: at(0.5), P90: at(0.9), P99: at(0.99), Max: at(1), Samples: len(s)}
+	return ipc.Summary{P50: at(0.5), P90: at(0.9), P99: at(0.99), Max: at(1), Samples: len(s)}
 }
 
 // quickselect puts at s[k] what sorting would, with nothing larger before it and nothing smaller behind it.
@@ -93,10 +93,10 @@ func quickselect(s []time.Duration, k int) {
 type counters struct {
 	epochs, dirtyPages, wireBytes, framesReleased, heals, resent, scrubbed, diverged uint64
 	diskResent, diskScrubbed, diskDiverged                                           uint64 // bytes
-	sent                                                                             link.Sent
+	sent                                                                             ipc.Sent
 	phase                                                                            [phases]rolling
 
-	pause link.Histogram // of all epochs
+	pause ipc.Histogram // of all epochs
 	waits waits
 }
 
@@ -128,8 +128,8 @@ func (c *counters) stale() (s [phases][]time.Duration) {
 }
 
 // timings takes new summaries, and returns all that there are.
-func (c *counters) timings(fresh *[phases]link.Summary) map[string]link.Summary {
-	m := make(map[string]link.Summary, phases)
+func (c *counters) timings(fresh *[phases]ipc.Summary) map[string]ipc.Summary {
+	m := make(map[string]ipc.Summary, phases)
 	for i := range c.phase {
 		r := &c.phase[i]
 		if fresh[i].Samples > 0 {
@@ -143,11 +143,11 @@ func (c *counters) timings(fresh *[phases]link.Summary) map[string]link.Summary 
 }
 
 // Status fills in what the primary's side knows.
-func (e *Engine) Status(s *link.Status) {
+func (e *Engine) Status(s *ipc.Status) {
 	e.mu.Lock()
 	stale := e.stats.stale()
 	e.mu.Unlock()
-	var fresh [phases]link.Summary
+	var fresh [phases]ipc.Summary
 	for i, samples := range stale {
 		if len(samples) > 0 {
 			fresh[i] = summary(samples)
@@ -165,5 +165,5 @@ func (e *Engine) Status(s *link.Status) {
 	s.FramesHeld, s.Lockstep = e.out.Held(), e.agree.status()
 	e.twin.status(s)
 	s.TimingsUs = e.stats.timings(&fresh)
-	s.Histograms = map[string]link.Histogram{link.HistogramPause: e.stats.pause, link.HistogramLatency: e.stats.waits.measured}
+	s.Histograms = map[string]ipc.Histogram{ipc.HistogramPause: e.stats.pause, ipc.HistogramLatency: e.stats.waits.measured}
 }

@@ -3,9 +3,9 @@ package lockstep
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // Standstill is the machine of a guest that is suspended, beside its memory and disks.
@@ -20,7 +20,7 @@ func (e *Engine) Suspend() {
 	e.mu.Lock()
 	defer e.unlock()
 	e.suspends = true
-	e.step(core.PoweredOff{Why: "an operator has suspended the guest", Suspend: true})
+	e.step(primaryfsm.PoweredOff{Why: "an operator has suspended the guest", Suspend: true})
 	if e.begun && !e.over {
 		e.cfg.Machine.RequestPause() // also where the vCPUs stand still already
 	}
@@ -41,7 +41,7 @@ func (e *Engine) keepStandstill(p Pause) {
 	}
 	state, err := p.State()
 	if err != nil {
-		e.step(core.Faulty{Why: "the guest can't be suspended: " + err.Error(), Cause: pact.CauseHost})
+		e.step(primaryfsm.Faulty{Why: "the guest can't be suspended: " + err.Error(), Cause: raftstate.CauseHost})
 		return
 	}
 	e.standstill = Standstill{State: state, At: e.cfg.Now()}

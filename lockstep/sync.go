@@ -5,11 +5,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
 )
 
 // synchronize is the goroutine that copies the guest to a replica, until everything has been sent or the stream ends.
-func (t *twin) synchronize(s *stream, f *fill.Fill) {
+func (t *twin) synchronize(s *stream, f *initialsync.Fill) {
 	go f.Settle()
 	var buf []byte
 	var pauses bool // the replica supports DigestFlow
@@ -67,7 +67,7 @@ func (t *twin) synchronize(s *stream, f *fill.Fill) {
 }
 
 func (t *twin) fillFailed(s *stream, err error) {
-	bad := (*fill.UnreadablePage)(nil)
+	bad := (*initialsync.UnreadablePage)(nil)
 	if m, ok := t.cfg.Machine.(mender); ok && errors.As(err, &bad) {
 		m.FoundDamaged(bad.Page)
 	}
@@ -77,7 +77,7 @@ func (t *twin) fillFailed(s *stream, err error) {
 }
 
 // filled notes how the replica's disks were filled.
-func (t *twin) filled(f *fill.Fill) {
+func (t *twin) filled(f *initialsync.Fill) {
 	if t.howFilled = f.Summary(); t.howFilled != "" {
 		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.howFilled))
 	}

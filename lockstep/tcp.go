@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/internal/socket"
 	"github.com/pollux-ha/pollux/lockstep/pace"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/socket"
-	"github.com/pollux-ha/pollux/lockstep/fill"
+	"github.com/pollux-ha/pollux/internal/socket"
+	"github.com/pollux-ha/pollux/lockstep/initialsync"
 	"github.com/pollux-ha/pollux/lockstep/pace"
 )
 
@@ -36,7 +36,7 @@ func TestFillMakesRoom(t *testing.T) {
 		}
 		return i.Max_pacing_rate != ^uint64(0)
 	}
-	s, now := &stream{conn: c, fill: &fill.Fill{}}, time.Hour
+	s, now := &stream{conn: c, fill: &initialsync.Fill{}}, time.Hour
 	for _, step := range []struct {
 		what          string
 		shared, whole bool

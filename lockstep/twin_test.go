@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A stream goes on after the very epoch that the replica holds, or not at all.
@@ -18,8 +18,8 @@ func TestWhereAStreamGoesOn(t *testing.T) {
 	for _, c := range []struct {
 		what  string
 		image image
-		party pact.Party
-		last  pact.Epoch
+		party raftstate.Party
+		last  raftstate.Epoch
 		sum   checkpoint.Digest
 		want  bool
 	}{

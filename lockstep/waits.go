@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // waits measures what protection adds to the guest's answers: for each epoch, how long the first frame waited that the outbox held. It
@@ -13,11 +13,11 @@ import (
 type waits struct {
 	running  time.Duration // when the running epoch's first frame was held; 0: none was
 	sealed   []wait        // ascending
-	measured link.Histogram
+	measured ipc.Histogram
 }
 
 type wait struct {
-	epoch pact.Epoch
+	epoch raftstate.Epoch
 	since time.Duration
 }
 
@@ -27,7 +27,7 @@ func (w *waits) hold(now time.Duration) {
 	}
 }
 
-func (w *waits) seal(number pact.Epoch) {
+func (w *waits) seal(number raftstate.Epoch) {
 	if w.running != 0 {
 		w.sealed = append(w.sealed, wait{number, w.running})
 		w.running = 0
@@ -35,7 +35,7 @@ func (w *waits) seal(number pact.Epoch) {
 }
 
 // release ends the waits of epochs up to one. The clock is asked only where there is one.
-func (w *waits) release(upTo pact.Epoch, clock func() time.Duration) {
+func (w *waits) release(upTo raftstate.Epoch, clock func() time.Duration) {
 	n := 0
 	for n < len(w.sealed) && w.sealed[n].epoch <= upTo {
 		n++
@@ -58,8 +58,8 @@ func (w *waits) agree(since, next, now time.Duration) {
 
 // open ends all waits.
 func (w *waits) open(clock func() time.Duration) {
-	w.seal(^pact.Epoch(0))
-	w.release(^pact.Epoch(0), clock)
+	w.seal(^raftstate.Epoch(0))
+	w.release(^raftstate.Epoch(0), clock)
 }
 
 // drop forgets what will never leave.

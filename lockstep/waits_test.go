@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestWaits(t *testing.T) {
@@ -17,7 +17,7 @@ func TestWaits(t *testing.T) {
 	if asked != 0 {
 		t.Error("the clock was asked for nothing")
 	}
-	for epoch := pact.Epoch(2); epoch <= 5; epoch++ {
+	for epoch := raftstate.Epoch(2); epoch <= 5; epoch++ {
 		now += 10 * time.Millisecond
 		w.hold(now)
 		w.hold(now + time.Millisecond) // the first counts

@@ -16,11 +16,11 @@ MAINTAINER=${MAINTAINER:-$(git log -1 --format='%cn <%ce>')}
 export SOURCE_DATE_EPOCH MAINTAINER
 date=$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y-%m-%dT%H:%M:%SZ)
 
-# VERSION is a release number or comes from internal/base/release/version.sh. The forms of git describe work too: v1.2.0-5-gHASH is 1.2.0+5.gHASH.
+# VERSION is a release number or comes from internal/release/version.sh. The forms of git describe work too: v1.2.0-5-gHASH is 1.2.0+5.gHASH.
 # Any other name marks a build after the latest release.
 case "${VERSION#v}" in
 [0-9]*.*) PACKAGE_VERSION=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/') ;;
-*) PACKAGE_VERSION="$(sh internal/base/release/version.sh).$(echo "$VERSION" | tr - .)" ;;
+*) PACKAGE_VERSION="$(sh internal/release/version.sh).$(echo "$VERSION" | tr - .)" ;;
 esac
 export PACKAGE_VERSION
 
@@ -47,13 +47,13 @@ cp -r docs/*.md docs/images contrib "$doc"
 sed 's|](docs/|](|g' CHANGELOG.md >"$doc/CHANGELOG.md"
 sed -i 's|](\.\./CHANGELOG\.md|](CHANGELOG.md|g' "$doc"/*.md
 gzip -9n <"$doc/CHANGELOG.md" >"$doc/changelog.gz" # the name that Debian's tools look for
-install -m 644 cluster/seal/archive/verify.py "$doc"
+install -m 644 audit/archive/verify.py "$doc"
 printf 'pollux (%s) stable; urgency=medium\n\n  * %s\n\n -- %s  %s\n' "$PACKAGE_VERSION-1" "Version $VERSION. See CHANGELOG.md and upgrade.md." \
 	"$MAINTAINER" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$stage/changelog.Debian.gz"
 
 # The modules that are in the program: their licences, and the list that scanners for vulnerabilities read (CycloneDX).
 $GO list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/pollux | sort -u >"$stage/modules"
-novnc=$(cat internal/server/web/assets/novnc/VERSION)
+novnc=$(cat server/web/assets/novnc/VERSION)
 cp LICENSE "$stage"
 printf 'Copyright (C) %s the authors of Pollux\n\nPollux is distributed under the Apache License, Version 2.0: /usr/share/common-licenses/Apache-2.0\n%s\n' \
 	"$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y)" 'The modules that are part of the program have licences of their own: /usr/share/doc/pollux/modules.txt.gz' >"$stage/copyright"
@@ -70,7 +70,7 @@ printf 'Copyright (C) %s the authors of Pollux\n\nPollux is distributed under th
 	printf '\n%s\n%s\n\n' ------------------------------------------------------------------------ "github.com/microsoft/secureboot_objects (certificates)"
 	cat vmm/firmware/microsoft/LICENSE
 	printf '\n%s\nnoVNC %s, in part. Its source is what members serve below /assets/novnc/.\n\n' ------------------------------------------------------------------------ "$novnc"
-	cat internal/server/web/assets/novnc/LICENSE.txt internal/server/web/assets/novnc/AUTHORS internal/server/web/assets/novnc/LICENSE.MPL-2.0
+	cat server/web/assets/novnc/LICENSE.txt server/web/assets/novnc/AUTHORS server/web/assets/novnc/LICENSE.MPL-2.0
 } | gzip -9n >"$doc/modules.txt.gz"
 
 rm -rf "$DIST"

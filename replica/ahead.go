@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/ahead"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/preseed"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -19,27 +19,27 @@ func (x *session) takeAhead(m *checkpoint.Ahead) error {
 	no := x.otherDisks()
 	if no == "" {
 		s.mu.Lock()
-		no = s.core.RefusesAhead(core.Opened{Host: x.host, Term: m.Term, Primary: m.Primary, Replica: m.Replica})
+		no = s.core.RefusesAhead(replicafsm.Opened{Host: x.host, Term: m.Term, Primary: m.Primary, Replica: m.Replica})
 		s.mu.Unlock()
 	}
 	if no == "" && disks == nil {
 		no = "this process takes no disks ahead"
 	}
 	if no != "" {
-		return x.refuse(core.Refuse{Why: no})
+		return x.refuse(replicafsm.Refuse{Why: no})
 	}
 	_ = x.conn.SetDeadline(time.Time{})
 	if err := s.cfg.Handler.Log("copy ahead", fmt.Sprintf("the disks are about to be overwritten from %v in term %d", m.Primary, m.Term)); err != nil {
-		return x.refuse(core.Refuse{Why: "the event log can't be written: " + err.Error()})
+		return x.refuse(replicafsm.Refuse{Why: "the event log can't be written: " + err.Error()})
 	}
 	to, err := disks.BeginAhead(m.Term)
 	if err != nil {
-		return x.refuse(core.Refuse{Why: "prepare the disks: " + err.Error()})
+		return x.refuse(replicafsm.Refuse{Why: "prepare the disks: " + err.Error()})
 	}
 	if err := x.writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, Party: s.cfg.Self}); err != nil {
 		return err
 	}
-	if err = ahead.Receive(disks, to, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoRoom) {
+	if err = preseed.Receive(disks, to, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoRoom) {
 		s.full.Store(&err)
 	}
 	if err == io.EOF {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // TestRejoinByRecord: a replica takes a base up with the epoch that it is for; when its host comes back it sends digests only
@@ -19,7 +19,7 @@ func TestRejoinByRecord(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			dir := t.TempDir()
 			r := newRigIn(t, dir, 0)
-			r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+			r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 			p := r.dial(checkpoint.Hello{Term: 1})
 			if b := expect[*checkpoint.DiskBase](p); !b.Base.IsZero() {
 				t.Errorf("new disks have a base: %+v", b)
@@ -51,12 +51,12 @@ func TestRejoinByRecord(t *testing.T) {
 			}
 
 			r = newRigIn(t, dir, 0)
-			r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+			r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 			p = r.dial(checkpoint.Hello{Term: 1})
 			if b := expect[*checkpoint.DiskBase](p); b.Base != id {
 				t.Fatalf("the host comes back with %+v", b)
 			}
-			m := &checkpoint.DiskChanges{Base: id, RegionBytes: changes.RegionBytes, Disks: [][]uint64{{0}}}
+			m := &checkpoint.DiskChanges{Base: id, RegionBytes: writeintent.RegionBytes, Disks: [][]uint64{{0}}}
 			if tc.there {
 				m.Disks[0][0] = 1
 			}
@@ -73,14 +73,14 @@ func TestRejoinByRecord(t *testing.T) {
 
 func TestPartialBaseWaitsForItsEpoch(t *testing.T) {
 	id, r := checkpoint.BaseID{7}, newRigIn(t, t.TempDir(), 0)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	expect[*checkpoint.DiskBase](p)
 	expect[*checkpoint.DiskDigests](p)
 	if err := p.w.Write(&checkpoint.PartialBase{DiskBase: checkpoint.DiskBase{Base: id, Epoch: 3}, Synced: []int64{512}}); err != nil {
 		t.Fatal(err)
 	}
-	for e := pact.Epoch(1); e < 3; e++ {
+	for e := raftstate.Epoch(1); e < 3; e++ {
 		p.send(e, 1, checkpoint.FlagSyncing, nil)
 		p.acked(e)
 	}
@@ -98,7 +98,7 @@ func TestDigestsPause(t *testing.T) {
 	if !r.store.TakeBase(checkpoint.BaseID{7}) { // so that the digests wait for DiskChanges
 		t.Fatal("no base")
 	}
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	send := func(m checkpoint.Message) {
 		if err := p.w.Write(m); err != nil {

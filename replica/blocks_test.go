@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store/storetest"
 )
 
 // A primary whose disk can't be read gets the range as of the newest epoch, though its writes may still be in the journal.
 func TestBlocksCopy(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
-	ask := func(epoch pact.Epoch, offset int64) *checkpoint.BlocksCopy {
+	ask := func(epoch raftstate.Epoch, offset int64) *checkpoint.BlocksCopy {
 		t.Helper()
 		if err := p.w.Write(&checkpoint.BlocksWanted{Read: uint64(epoch), Epoch: epoch, Offset: offset, Bytes: 512}); err != nil {
 			t.Fatal(err)
@@ -32,7 +32,7 @@ func TestBlocksCopy(t *testing.T) {
 	if c := ask(1, 512); c.Data != nil {
 		t.Error("a copy from a disk that is being filled")
 	}
-	for e := pact.Epoch(2); e <= 9; e++ {
+	for e := raftstate.Epoch(2); e <= 9; e++ {
 		p.send(e, 1, 0, func(ep *checkpoint.Epoch) { ep.Writes[0].Offset = 4096 })
 		if c := ask(e, 4096); c.Epoch != e || !strings.HasPrefix(string(c.Data), "write "+string(rune('0'+e))) || len(c.Data) != 512 {
 			t.Errorf("epoch %d, %d bytes: %.10q, want epoch %d", c.Epoch, len(c.Data), c.Data, e)
@@ -52,15 +52,15 @@ func TestBlocksCopy(t *testing.T) {
 // is asked for again from a primary that answers no queries.
 func TestDiskScrubFindsAChange(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	disk := make([]byte, diskBytes)
-	write := func(e pact.Epoch) {
+	write := func(e raftstate.Epoch) {
 		data := bytes.Repeat([]byte{byte(e)}, 5000)
 		p.send(e, 1, 0, func(ep *checkpoint.Epoch) { ep.Writes = []checkpoint.DiskWrite{{Offset: 3000, Data: data}} })
 		copy(disk[3000:], data)
 	}
-	sums := func(e pact.Epoch) {
+	sums := func(e raftstate.Epoch) {
 		t.Helper()
 		m := &checkpoint.BlockSums{Epoch: e, Ranges: []checkpoint.BlockSum{
 			checkpoint.SumBlocks(0, disk[:checkpoint.MaxBlockBytes]),
@@ -70,7 +70,7 @@ func TestDiskScrubFindsAChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for e := pact.Epoch(1); e <= 50; e++ {
+	for e := raftstate.Epoch(1); e <= 50; e++ {
 		write(e)
 		sums(e)
 	}

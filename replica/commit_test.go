@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -27,7 +27,7 @@ func (d *heldDisks) Reserve(writes []checkpoint.DiskWrite, syncing bool) (store.
 	return d.Disks.Reserve(writes, syncing)
 }
 
-func (d *heldDisks) Commit(r store.Reservation, t pact.Term, e pact.Epoch, syncing bool) {
+func (d *heldDisks) Commit(r store.Reservation, t raftstate.Term, e raftstate.Epoch, syncing bool) {
 	if d.commit != nil && !syncing {
 		<-d.commit
 	}
@@ -44,12 +44,12 @@ func hold(call *chan struct{}) (release func()) {
 // protect makes the Side the replica of a1, as of epoch 1, which has been applied. It is called in a synctest bubble.
 func (r *rig) protect() *twin {
 	r.t.Helper()
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
 	synctest.Wait()
-	r.applied(2, pact.Protected, a1, b2, 1)
+	r.applied(2, raftstate.Protected, a1, b2, 1)
 	return p
 }
 
@@ -62,7 +62,7 @@ func protectedWithHeldDisks(t *testing.T) (*rig, *twin, *heldDisks) {
 }
 
 // holds looks whether the guest goes on from an epoch with all that belongs to it.
-func (r *rig) holds(p *twin, i *Image, e pact.Epoch, written string) {
+func (r *rig) holds(p *twin, i *Image, e raftstate.Epoch, written string) {
 	r.t.Helper()
 	if i.Epoch != e || string(r.ram) != string(p.ram) {
 		r.t.Errorf("it goes on from epoch %d, want %d with its memory", i.Epoch, e)
@@ -99,10 +99,10 @@ func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 		p := r.protect()
 		c.broken.Store(true)
 		p.send(2, 2, 0, nil)
-		if ask := await(t, r.h.proposals, "proposal"); ask.Kind != pact.Promote || ask.Epoch != 2 {
+		if ask := await(t, r.h.proposals, "proposal"); ask.Kind != raftstate.Promote || ask.Epoch != 2 {
 			t.Fatalf("%+v", ask)
 		}
-		r.applied(3, pact.Solo, b2, pact.Party{}, 2)
+		r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 2)
 		r.holds(p, await(t, r.h.activated, "activation"), 2, "write 2")
 	})
 }
@@ -133,8 +133,8 @@ func TestATakeoverWaitsForTheLastEpoch(t *testing.T) {
 		defer goOn()
 		p.send(2, 2, 0, nil)
 		p.acked(2)
-		r.side.Step(core.Silent{})
-		r.applied(3, pact.Solo, b2, pact.Party{}, 2)
+		r.side.Step(replicafsm.Silent{})
+		r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 2)
 		synctest.Wait()
 		if len(r.h.activated) > 0 {
 			t.Fatal("the guest runs, and its disk lacks writes")
@@ -155,10 +155,10 @@ func TestANewStreamWaitsForTheLastEpoch(t *testing.T) {
 				defer goOn()
 				p.send(2, 2, 0, nil)
 				p.acked(2)
-				term := pact.Term(2)
+				term := raftstate.Term(2)
 				if !resume {
 					term = 3
-					r.applied(term, pact.Solo, a1, pact.Party{}, 0)
+					r.applied(term, raftstate.Solo, a1, raftstate.Party{}, 0)
 				}
 				answered := make(chan *checkpoint.Welcome, 1)
 				go func() { answered <- r.dial(checkpoint.Hello{Term: term, Resume: resume}).welcome }()
@@ -166,7 +166,7 @@ func TestANewStreamWaitsForTheLastEpoch(t *testing.T) {
 				if len(answered) > 0 {
 					t.Fatal("it is welcome, and an epoch of the last stream is still being applied")
 				}
-				if m, err := mark.Read(r.disk); err != nil || m.State == mark.Inconsistent {
+				if m, err := diskstate.Read(r.disk); err != nil || m.State == diskstate.Inconsistent {
 					t.Errorf("the disk is being overwritten: %+v, %v", m, err)
 				}
 				goOn()
@@ -185,12 +185,12 @@ func TestADiskThatIsNotCurrentAnyMoreSaysSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		marked pact.Term // of the current disk
-		want   mark.State
-	}{{1, mark.Current}, {3, mark.Outdated}} { // a has not written its marker yet; then it has
-		r.side.Step(core.Applied{Assignment: pact.Assignment{Guest: "g", Term: 3, Mode: pact.Solo, Primary: a1, CurrentDisk: pact.DiskCopy{Host: "a", Term: c.marked}}})
+		marked raftstate.Term // of the current disk
+		want   diskstate.State
+	}{{1, diskstate.Current}, {3, diskstate.Outdated}} { // a has not written its marker yet; then it has
+		r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Solo, Primary: a1, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: c.marked}}})
 		r.settle()
-		if m, err := mark.Read(r.disk); err != nil || m.State != c.want {
+		if m, err := diskstate.Read(r.disk); err != nil || m.State != c.want {
 			t.Errorf("a's disk bears a marker of term %d, this one of term 2: it is marked %+v, %v", c.marked, m, err)
 		}
 	}

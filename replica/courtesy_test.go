@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // neighbours are the other guests of a host. They count who looks after them.
@@ -26,7 +26,7 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 		c.First = &others
 		c.Clock = func() time.Duration { return time.Duration(now.Add(int64(time.Millisecond))) } // each piece of work takes long
 	})
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, checkpoint.FlagSyncing, func(ep *checkpoint.Epoch) {
 		ep.Pages, ep.Data = nil, p.ram
@@ -42,7 +42,7 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 	if looks < 4 { // while it is read, and applied
 		t.Errorf("while the image is filled it has looked %d times whether others need the processors", looks)
 	}
-	for e := pact.Epoch(3); e < 10; e++ {
+	for e := raftstate.Epoch(3); e < 10; e++ {
 		p.send(e, 1, 0, nil)
 		p.acked(e)
 	}

@@ -1,13 +1,13 @@
 // Package replica is the twin's side of a guest: it receives checkpoints, commits them, keeps memory
 // and disks as of the newest committed epoch, and hands the image over when Raft gives it the guest.
 //
-// What to do is decided by replica/core, a pure state machine. Side drives it: it owns the streams, the
+// What to do is decided by replica/replicafsm, a pure state machine. Side drives it: it owns the streams, the
 // silence detector and the image. The order on the guest's critical path is
 //
 //	receive -> verify -> reserve journal space -> ack -> apply to RAM -> journal -> sync -> disk -> durable
 //
 // all of it up to the RAM on the one goroutine that reads the stream. Disks are replica/store's. In lockstep
-// replica/run has the guest run from each epoch.
+// replica/shadow has the guest run from each epoch.
 //
 // Invariants beyond those of the core:
 //

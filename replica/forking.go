@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/core"
 	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // Why a Side drops a fork.
@@ -23,7 +23,7 @@ var (
 func (s *Side) Fork(o *fork.Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if state := s.core.State(); s.closed || state != core.Replica {
+	if state := s.core.State(); s.closed || state != replicafsm.Replica {
 		o.Drop(fmt.Errorf("this host currently has no complete replica of the guest (%s)", state))
 		return
 	}
@@ -45,11 +45,11 @@ func (s *Side) dropFork(why error) {
 }
 
 // endOfFork is why a fork can't go on with a replica that has come to another state.
-func endOfFork(now core.State) error {
+func endOfFork(now replicafsm.State) error {
 	switch now {
-	case core.Promoting, core.Activating:
+	case replicafsm.Promoting, replicafsm.Activating:
 		return errTakesOver
-	case core.Syncing:
+	case replicafsm.Syncing:
 		return errRefilled
 	}
 	return errNoReplica

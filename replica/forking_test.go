@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	realmemory "github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -25,18 +25,18 @@ type forkRig struct {
 	twin   *twin
 	memory *realmemory.RAM
 	chance *rand.Rand
-	epoch  pact.Epoch
-	disk   []byte                   // as the primary has it
-	was    map[pact.Epoch][2][]byte // memory and disk at the end of each epoch
+	epoch  raftstate.Epoch
+	disk   []byte                        // as the primary has it
+	was    map[raftstate.Epoch][2][]byte // memory and disk at the end of each epoch
 }
 
 func newForkRig(t *testing.T, seed uint64) *forkRig {
-	r := &forkRig{chance: rand.New(rand.NewPCG(seed, 0)), epoch: 4, disk: make([]byte, diskBytes), was: map[pact.Epoch][2][]byte{}}
+	r := &forkRig{chance: rand.New(rand.NewPCG(seed, 0)), epoch: 4, disk: make([]byte, diskBytes), was: map[raftstate.Epoch][2][]byte{}}
 	r.rig, r.twin, r.memory = protectedRig(t)
 	for e := 1; e <= 4; e++ {
 		copy(r.disk[e*512:], fmt.Sprint("write ", e))
 	}
-	waitState(t, r.side, core.Replica)
+	waitState(t, r.side, replicafsm.Replica)
 	return r
 }
 
@@ -120,7 +120,7 @@ func (r *forkRig) takesOver() {
 	r.t.Helper()
 	r.twin.conn.Close()
 	await(r.t, r.h.proposals, "proposal")
-	r.applied(3, pact.Solo, b2, pact.Party{}, r.epoch)
+	r.applied(3, raftstate.Solo, b2, raftstate.Party{}, r.epoch)
 	if i := await(r.t, r.h.activated, "activation"); i.Epoch != r.epoch {
 		r.t.Errorf("the guest goes on from epoch %d, not %d", i.Epoch, r.epoch)
 	}
@@ -351,7 +351,7 @@ func TestAForkEndsWithItsReplica(t *testing.T) {
 			r.epoch++
 			r.twin.send(r.epoch, 2, checkpoint.FlagFinal, nil)
 			r.twin.acked(r.epoch)
-			r.applied(3, pact.Protected, b2, a1, r.epoch)
+			r.applied(3, raftstate.Protected, b2, a1, r.epoch)
 			await(r.t, r.h.activated, "activation")
 		}, errTakesOver},
 		"the end of the process": {func(r *forkRig) { r.side.Close() }, errNoReplica},

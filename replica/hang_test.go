@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -41,7 +41,7 @@ func (r *rig) gone(p *twin) {
 	if err := r.store.Err(); !errors.Is(err, store.ErrHung) {
 		r.t.Fatalf("the store says: %v", err)
 	}
-	r.side.Step(core.Failed{Err: r.store.Err().Error()}) // as the process does
+	r.side.Step(replicafsm.Failed{Err: r.store.Err().Error()}) // as the process does
 	ended := make(chan struct{})
 	go func() {
 		for range p.messages {
@@ -49,7 +49,7 @@ func (r *rig) gone(p *twin) {
 		close(ended)
 	}()
 	await(r.t, ended, "end of the stream")
-	if how := await(r.t, r.h.ended, "end"); how != core.EndFailed {
+	if how := await(r.t, r.h.ended, "end"); how != replicafsm.EndFailed {
 		r.t.Errorf("ended %v", how)
 	}
 	closed := make(chan struct{})
@@ -66,15 +66,15 @@ func (r *rig) gone(p *twin) {
 // A replica whose journal hangs takes what it has room for, and then ends; it does not leave its primary waiting.
 func TestReplicaWithAHangingDisk(t *testing.T) {
 	r, hang := hangingRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
-	r.applied(2, pact.Protected, a1, b2, 1)
+	r.applied(2, raftstate.Protected, a1, b2, 1)
 	hang(shim.Write)
 	go func() {
 		data := make([]byte, 100_000)
-		for e := pact.Epoch(2); e < 100; e++ { // far more than the journal holds; the stream breaks on the way
+		for e := raftstate.Epoch(2); e < 100; e++ { // far more than the journal holds; the stream breaks on the way
 			ep := &checkpoint.Epoch{Number: e, Term: 2, State: []byte("state"), Writes: []checkpoint.DiskWrite{{Data: data}}}
 			if _, err := p.enc.Encode(p.w, ep); err != nil {
 				return
@@ -88,7 +88,7 @@ func TestReplicaWithAHangingDisk(t *testing.T) {
 // Two operations that hang at the same time are no less noticed than one: what is compared and what is written.
 func TestReplicaHangsWhileItIsFilled(t *testing.T) {
 	r, hang := hangingRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	if _, err := r.store.Disks()[0].WriteAt([]byte{1}, 0); err != nil { // no hole
 		t.Fatal(err)
 	}

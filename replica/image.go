@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 
 // Image is the guest as of an epoch, without its memory, which is in the machine's RAM, and its disks.
 type Image struct {
-	Epoch  pact.Epoch
+	Epoch  raftstate.Epoch
 	Digest checkpoint.Digest
 	State  []byte // for Machine.LoadState; nil: the memory is not complete
 	// Arrived is when the epoch arrived, on the clock of Config.Clock.
@@ -26,7 +26,7 @@ type Image struct {
 	// since then for the detection time asks Raft before it lets anything out.
 	Decided time.Duration
 	// Marker is the term of a disk marker that was written before a restart; 0: none was.
-	Marker pact.Term
+	Marker raftstate.Term
 	// Ran says that the image is further than Epoch: it is what a run has made of that.
 	Ran bool
 	// SecondCopy says that a run had started from Epoch, whether or not the image is made of it.
@@ -40,7 +40,7 @@ type Image struct {
 	disksOnly                  bool     // the epoch had only disk writes
 	resendBytes, receivedBytes int
 	// missing is the newest epoch of which Received may lack frames.
-	missing pact.Epoch
+	missing raftstate.Epoch
 }
 
 // advance makes s the epoch of the image.

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/internal/socket"
 )
 
 // A lane is lost after laneChecks in a row without a byte of a frame that is due. That leaves time for two TCP retransmissions, and

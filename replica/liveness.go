@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/internal/socket"
 )
 
 const (
@@ -20,8 +20,8 @@ const (
 // Monitor knows the health of this host.
 type Monitor interface {
 	// Report returns at once. With testDisk it also starts a test write, for later reports.
-	Report(testDisk bool) vitals.Report
-	// Impaired is vitals.Host.Impaired.
+	Report(testDisk bool) degradation.Report
+	// Impaired is degradation.Host.Impaired.
 	Impaired() bool
 }
 
@@ -102,7 +102,9 @@ func (s *Side) losingPackets() bool {
 }
 
 // noteOutage remembers that the stream was interrupted although the primary was alive.
-func (s *Side) noteOutage(now time.Duration) { s.unreliableUntil.Store(int64(now + vitals.RecentFor)) }
+func (s *Side) noteOutage(now time.Duration) {
+	s.unreliableUntil.Store(int64(now + degradation.RecentFor))
+}
 
 // impaired reports that this host or its link is a likelier cause of a lost stream than the primary.
 func (s *Side) impaired() bool {

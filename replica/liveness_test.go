@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // swappedMemory delays the next access to a page.
@@ -26,7 +26,7 @@ func TestSilenceBeginsAfterOwnWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start, ram := time.Now().Add(-time.Hour), &swappedMemory{}
 		r := newRig(t, func(c *Config) {
-			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, link.DefaultSilence, link.DefaultHeartbeat
+			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, ipc.DefaultSilence, ipc.DefaultHeartbeat
 			ram.Base, c.RAM = c.RAM, ram
 		})
 		p := r.protect()
@@ -37,7 +37,7 @@ func TestSilenceBeginsAfterOwnWork(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := <-r.h.proposals
-		if after := time.Since(sent) - work; c.Kind != pact.Promote || after < link.DefaultSilence || after > 2*link.DefaultSilence {
+		if after := time.Since(sent) - work; c.Kind != raftstate.Promote || after < ipc.DefaultSilence || after > 2*ipc.DefaultSilence {
 			t.Errorf("%s %v after the end of its work", c.Kind, after)
 		}
 	})
@@ -49,7 +49,7 @@ type slowHandover struct {
 	took time.Duration
 }
 
-func (h slowHandover) TakeReplica(pact.Assignment) (*Image, error) {
+func (h slowHandover) TakeReplica(raftstate.Assignment) (*Image, error) {
 	time.Sleep(h.took)
 	return &Image{Epoch: 7}, nil
 }
@@ -58,12 +58,12 @@ func TestWaitingToWelcomeIsNoSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now().Add(-time.Hour)
 		r := newRig(t, func(c *Config) {
-			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, link.DefaultSilence, link.DefaultHeartbeat
+			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, ipc.DefaultSilence, ipc.DefaultHeartbeat
 			c.Handler = slowHandover{c.Handler, 3 * time.Second}
 		})
-		r.applied(1, pact.Solo, b2, pact.Party{}, 0)
+		r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
 		r.settle()
-		r.applied(3, pact.Protected, a1, b2, 7)
+		r.applied(3, raftstate.Protected, a1, b2, 7)
 		if p := r.dial(checkpoint.Hello{Term: 3, Stream: 1, Resume: true}); p.welcome.LastEpoch != 7 {
 			t.Errorf("welcome: %+v", p.welcome)
 		}

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 const (
@@ -23,10 +23,10 @@ const (
 )
 
 // startDelay runs with s.mu held. It does not use the silence detector, whose grace a late probe cancels and every stall of this process renews.
-func (s *Side) startDelay(d core.Delay) {
+func (s *Side) startDelay(d replicafsm.Delay) {
 	s.stopDelay()
 	outage := min(max(0, s.cfg.Clock()-s.Heard()-s.cfg.Silence), reconnectTime)
-	s.delay = time.AfterFunc(max(d.AtLeast, s.cfg.Silence+headStart+outage), func() { s.Step(core.DelayOver{ID: d.ID}) })
+	s.delay = time.AfterFunc(max(d.AtLeast, s.cfg.Silence+headStart+outage), func() { s.Step(replicafsm.DelayOver{ID: d.ID}) })
 }
 
 func (s *Side) stopDelay() {
@@ -102,7 +102,7 @@ func (x *session) dropMemory() {
 	}
 	s.disksOnly = true
 	if err := s.runs.Drop(); err != nil {
-		s.Step(core.Failed{Err: err.Error()})
+		s.Step(replicafsm.Failed{Err: err.Error()})
 		return
 	}
 	s.memory.start()
@@ -123,7 +123,7 @@ func (s *Side) clearMemory() error {
 
 // markEarly writes and proposes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
 // here without the lost one.
-func (s *Side) markEarly(tenure pact.Term) {
+func (s *Side) markEarly(tenure raftstate.Term) {
 	s.waitSessions(0)
 	err := s.adoptRunWrites()
 	if err == nil {
@@ -133,15 +133,15 @@ func (s *Side) markEarly(tenure pact.Term) {
 		err = s.cfg.Store.WriteMarker(tenure, s.image.Epoch)
 	}
 	if err != nil {
-		s.Step(core.Failed{Err: "mark the mirror's disks as current: " + err.Error()})
+		s.Step(replicafsm.Failed{Err: "mark the mirror's disks as current: " + err.Error()})
 		return
 	}
 	s.image.Marker = tenure
 	// If this is lost, the primary's side repeats it after the boot.
-	s.cfg.Handler.Propose(pact.Command{Kind: pact.Mark, Guest: s.cfg.Guest, Term: tenure, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", tenure)})
+	s.cfg.Handler.Propose(raftstate.Command{Kind: raftstate.Mark, Guest: s.cfg.Guest, Term: tenure, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", tenure)})
 }
 
-// AwaitsBoot reports that a restart waits for core.MayBoot.
+// AwaitsBoot reports that a restart waits for replicafsm.MayBoot.
 func (s *Side) AwaitsBoot() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // errUnreadable says that a page of the image can't be read.
@@ -63,11 +63,11 @@ func (s *Side) pagesLost() {
 	if s.fork.Load().ReadsMemory() {
 		s.dropFork(errDamagedImage)
 	}
-	s.step(core.PagesLost{})
+	s.step(replicafsm.PagesLost{})
 }
 
 // stepStaged is Step for an epoch. A page that was lost while it was being read counts.
-func (s *Side) stepStaged(e core.Staged) {
+func (s *Side) stepStaged(e replicafsm.Staged) {
 	s.mu.Lock()
 	e.Lost = e.Lost || len(s.losing) > 0
 	s.step(e)
@@ -148,7 +148,7 @@ func (x *session) compare(m *checkpoint.PageSums) error {
 }
 
 // diverged asks for pages that differ from the primary's, as many as fit into one message.
-func (x *session) diverged(pages []uint32, epoch pact.Epoch) error {
+func (x *session) diverged(pages []uint32, epoch raftstate.Epoch) error {
 	if len(pages) == 0 {
 		return nil
 	}

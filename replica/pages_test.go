@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	realmemory "github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -22,13 +22,13 @@ func protectedRig(t *testing.T) (*rig, *twin, *realmemory.RAM) {
 	}
 	t.Cleanup(func() { ram.Close() })
 	r := newRig(t, func(c *Config) { c.RAM = window{ram} })
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
-	for e := pact.Epoch(1); e <= 4; e++ {
+	for e := raftstate.Epoch(1); e <= 4; e++ {
 		p.send(e, 1, 0, nil)
 		p.acked(e)
 	}
-	r.applied(2, pact.Protected, a1, b2, 4)
+	r.applied(2, raftstate.Protected, a1, b2, 4)
 	return r, p, ram
 }
 
@@ -64,7 +64,7 @@ func same(t *testing.T, p *twin, ram *realmemory.RAM) {
 // A primary that has lost a page gets it as of the epoch that it names, or learns that there is none.
 func TestCopies(t *testing.T) {
 	_, p, ram := protectedRig(t)
-	ask := func(epoch pact.Epoch, page uint32) *checkpoint.PageCopy {
+	ask := func(epoch raftstate.Epoch, page uint32) *checkpoint.PageCopy {
 		t.Helper()
 		if err := p.w.Write(&checkpoint.PagesWanted{Epoch: epoch, Pages: []uint32{page}}); err != nil {
 			t.Fatal(err)
@@ -132,11 +132,11 @@ func TestDamagedPageIsAskedForAgain(t *testing.T) {
 	p.send(9, 2, 0, func(ep *checkpoint.Epoch) { clear(p.ram.Page(9)); delta(ep) })
 	p.acked(9) // and none before
 	same(t, p, ram)
-	if s, acked, whole := r.side.State(); s != core.Replica || acked != 9 || !whole {
+	if s, acked, whole := r.side.State(); s != replicafsm.Replica || acked != 9 || !whole {
 		t.Errorf("%s at %d, whole %t", s, acked, whole)
 	}
 	p.conn.Close()
-	if c := await(t, r.h.proposals, "proposal"); c.Kind != pact.Promote || c.Epoch != 9 {
+	if c := await(t, r.h.proposals, "proposal"); c.Kind != raftstate.Promote || c.Epoch != 9 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -178,7 +178,7 @@ func TestLostPage(t *testing.T) {
 	again.acked(7)
 	r.side.LosePage(4)
 	again.conn.Close()
-	if how := await(t, r.h.ended, "end"); how != core.EndDiscarded {
+	if how := await(t, r.h.ended, "end"); how != replicafsm.EndDiscarded {
 		t.Errorf("ended %v", how)
 	}
 }
@@ -186,7 +186,7 @@ func TestLostPage(t *testing.T) {
 // A page that has silently changed is found by its sum, of the image's own epoch only, and asked for again.
 func TestScrubFindsAChangedPage(t *testing.T) {
 	r, p, ram := protectedRig(t)
-	sums := func(epoch pact.Epoch) {
+	sums := func(epoch raftstate.Epoch) {
 		t.Helper()
 		m := &checkpoint.PageSums{Epoch: epoch}
 		for i := range uint32(pages) {
@@ -283,12 +283,12 @@ func (c diverted) Write(p []byte) (int, error) { return c.buffered.Write(p) }
 // The patches that follow a dropped epoch don't match the image, although it is intact.
 func TestPatchesAfterADroppedEpochLoseNoPages(t *testing.T) {
 	r, buffered := newRig(t), &bytes.Buffer{}
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	r.over = func(c net.Conn) net.Conn { return readAhead{c, buffered} }
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(3, 1, 0, nil)
 	p.acked(3)
-	r.applied(2, pact.Protected, a1, b2, 3)
+	r.applied(2, raftstate.Protected, a1, b2, 3)
 	p.cut.Conn = diverted{p.conn, buffered}
 	p.send(4, 2, 0, p.patch)
 	p.send(5, 2, 0, p.patch)
@@ -297,7 +297,7 @@ func TestPatchesAfterADroppedEpochLoseNoPages(t *testing.T) {
 	r.dial(checkpoint.Hello{Term: 2, Resume: true}).conn.Close() // the primary changes links, and dies
 	select {
 	case c := <-r.h.proposals:
-		if c.Kind != pact.Promote || c.Epoch != 3 {
+		if c.Kind != raftstate.Promote || c.Epoch != 3 {
 			t.Errorf("%+v", c)
 		}
 	case how := <-r.h.ended:
@@ -314,10 +314,10 @@ func TestNoTakeoverWithADivergedPage(t *testing.T) {
 				ep.Writes = []checkpoint.DiskWrite{{Data: p.ram.Page(3)}}
 			})
 			synctest.Wait()
-			r.side.Step(core.Silent{})
+			r.side.Step(replicafsm.Silent{})
 		},
 		"the promotion is pending": func(r *rig, p *twin) {
-			r.side.Step(core.Silent{})
+			r.side.Step(replicafsm.Silent{})
 			p.send(5, 2, 0, p.patch)
 		},
 	} {
@@ -329,7 +329,7 @@ func TestNoTakeoverWithADivergedPage(t *testing.T) {
 				p.cut.Conn = ignoreErrors{p.conn}
 				run(r, p)
 				synctest.Wait()
-				r.applied(3, pact.Solo, b2, pact.Party{}, 4)
+				r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 4)
 				select {
 				case <-r.h.activated:
 					t.Error("the guest runs")

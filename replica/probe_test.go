@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // probes is the primary's end of a conversation of probes over another link.
@@ -48,18 +48,18 @@ func protected(t *testing.T) (*rig, *twin) {
 		start := time.Now()
 		c.Clock = func() time.Duration { return time.Hour + time.Since(start) }
 	})
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
-	r.applied(2, pact.Protected, a1, b2, 1)
+	r.applied(2, raftstate.Protected, a1, b2, 1)
 	return r, p
 }
 
 // asks is how long it takes until the guest is asked for.
 func (r *rig) asks() time.Duration {
 	from := time.Now()
-	if c := <-r.h.proposals; c.Kind != pact.Promote {
+	if c := <-r.h.proposals; c.Kind != raftstate.Promote {
 		r.t.Errorf("%+v", c)
 	}
 	return time.Since(from)

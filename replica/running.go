@@ -8,27 +8,27 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/socket"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/run"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/socket"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/replica/shadow"
 )
 
 // runWriteBytes is how much a run may write to its disks: twice what ends the primary's epoch.
 const runWriteBytes = 16 << 20
 
-func (s *Side) newRunner() *run.Runner {
-	return run.New(run.Config{
+func (s *Side) newRunner() *shadow.Runner {
+	return shadow.New(shadow.Config{
 		Machine: s.cfg.Machine, Overlay: s.cfg.Overlay, WriteBytes: runWriteBytes, Clock: s.cfg.Clock,
 		Settled: func() func() error { return s.cfg.Store.Settled() },
 		Say:     s.say, TrySay: s.trySay, Ended: s.runEnded,
-		Broken: func(err error) { s.Step(core.Failed{Err: err.Error()}) },
+		Broken: func(err error) { s.Step(replicafsm.Failed{Err: err.Error()}) },
 	})
 }
 
 // wish is the primary's for a run from its next epoch.
 type wish struct {
-	epoch    pact.Epoch
+	epoch    raftstate.Epoch
 	captured time.Duration // on this host's clock
 }
 
@@ -45,7 +45,7 @@ func (x *session) wished(m *checkpoint.Run) error {
 
 // declineRun makes the primary use checkpoints while a fork follows the guest's traffic, and reports whether it does.
 // In lockstep the guest's replies don't reach this host.
-func (x *session) declineRun(common pact.Epoch) bool {
+func (x *session) declineRun(common raftstate.Epoch) bool {
 	if !x.s.fork.Load().Follows() {
 		return false
 	}
@@ -54,18 +54,18 @@ func (x *session) declineRun(common pact.Epoch) bool {
 }
 
 // runFrom has a run begin from an epoch that has just been applied, or with 0 none.
-func (x *session) runFrom(e *checkpoint.Staged, id core.RunID) {
+func (x *session) runFrom(e *checkpoint.Staged, id replicafsm.RunID) {
 	if id == 0 {
 		x.s.runs.End()
 		return
 	}
-	x.s.runs.Begin(run.Order{
+	x.s.runs.Begin(shadow.Order{
 		ID: id, Common: e.Number, State: e.State, Captured: x.wish.captured, Pages: e.Pages(), Writes: e.Writes, Received: x.s.image.Received,
 	})
 }
 
 // say tells the primary what a run has sent, if the state machine lets it.
-func (s *Side) say(id core.RunID, frames []checkpoint.Frame) {
+func (s *Side) say(id replicafsm.RunID, frames []checkpoint.Frame) {
 	s.mu.Lock()
 	x := s.speaks(id)
 	s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *Side) say(id core.RunID, frames []checkpoint.Frame) {
 }
 
 // trySay is say without waiting, for the mutex or for the stream.
-func (s *Side) trySay(id core.RunID, frames []checkpoint.Frame) bool {
+func (s *Side) trySay(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 	if !s.mu.TryLock() {
 		return false
 	}
@@ -89,9 +89,9 @@ func (s *Side) trySay(id core.RunID, frames []checkpoint.Frame) bool {
 }
 
 // speaks binds this host to a run, and returns the stream on which that may be heard; nil: it may not. s.mu is held.
-func (s *Side) speaks(id core.RunID) *session {
+func (s *Side) speaks(id replicafsm.RunID) *session {
 	s.listener = nil
-	s.step(core.Spoke{Run: id})
+	s.step(replicafsm.Spoke{Run: id})
 	if s.listener != nil {
 		s.progress.heard = id
 	}
@@ -99,11 +99,11 @@ func (s *Side) speaks(id core.RunID) *session {
 }
 
 // runEnded tells the state machine and the primary of a run that does not go on.
-func (s *Side) runEnded(id core.RunID, common pact.Epoch, why string, failed bool) {
+func (s *Side) runEnded(id replicafsm.RunID, common raftstate.Epoch, why string, failed bool) {
 	s.mu.Lock()
 	if failed {
 		s.log.Warn("the replica can't run the guest beside its primary", zap.Uint64("from_epoch", uint64(common)), zap.String("why", why))
-		s.step(core.RunFailed{Run: id})
+		s.step(replicafsm.RunFailed{Run: id})
 	}
 	var streams []*session
 	for _, x := range s.sessions {
@@ -118,7 +118,7 @@ func (s *Side) runEnded(id core.RunID, common pact.Epoch, why string, failed boo
 }
 
 // takeRun makes the image what a run has made of it, for a takeover. With 0 it drops whatever run there is.
-func (s *Side) takeRun(id core.RunID) error {
+func (s *Side) takeRun(id replicafsm.RunID) error {
 	s.image.SecondCopy = s.runs.Started()
 	if id == 0 {
 		return s.runs.Drop()

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // A run's disk writes are in memory only, though clients may have been told that they are durable. Normally the next epoch replaces
@@ -20,7 +20,7 @@ const (
 )
 
 // heardWrites returns the writes of the run whose replies clients may have, and the epoch that they follow.
-func (s *Side) heardWrites() ([]checkpoint.DiskWrite, pact.Term, pact.Epoch) {
+func (s *Side) heardWrites() ([]checkpoint.DiskWrite, raftstate.Term, raftstate.Epoch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.runs.Writes(s.progress.heard), s.core.Term(), s.progress.epoch
@@ -58,7 +58,7 @@ func (s *Side) adoptRunWrites() error {
 func (s *Side) Drain() error {
 	defer time.AfterFunc(drainSpaceWait, s.cfg.Store.StopWaitingForSpace).Stop()
 	s.mu.Lock()
-	if s.draining = s.core.State() != core.Primary; s.draining {
+	if s.draining = s.core.State() != replicafsm.Primary; s.draining {
 		for _, x := range s.sessions {
 			x.abort()
 		}

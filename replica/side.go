@@ -9,26 +9,26 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
-	"github.com/pollux-ha/pollux/internal/base/socket"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/internal/socket"
 	"github.com/pollux-ha/pollux/replica/fork"
-	"github.com/pollux-ha/pollux/replica/run"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/replica/shadow"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
 // Disks is what a Side needs of replica/store.
 type Disks interface {
 	Sizes() []uint64
-	BeginResync(pact.Term) error
-	MarkOutdated(pact.Term) error
+	BeginResync(raftstate.Term) error
+	MarkOutdated(raftstate.Term) error
 	Reserve(writes []checkpoint.DiskWrite, syncing bool) (store.Reservation, error)
 	Cancel(store.Reservation)
-	Commit(r store.Reservation, t pact.Term, e pact.Epoch, syncing bool)
-	Durable() pact.Epoch
+	Commit(r store.Reservation, t raftstate.Term, e raftstate.Epoch, syncing bool)
+	Durable() raftstate.Epoch
 	Refuses() error
 	Look(disk int, offset int64, n int) (wait func() ([]byte, error))
 	Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error))
@@ -44,37 +44,37 @@ type Disks interface {
 // one after the other on a goroutine of the Side's, and may take their time.
 type Handler interface {
 	// Propose puts a question to Raft, through the daemon.
-	Propose(pact.Command)
+	Propose(raftstate.Command)
 	// Heard says that somebody spoke of a higher term while this process is the primary.
-	Heard(pact.Term)
+	Heard(raftstate.Term)
 	// Note is something that happened.
 	Note(kind, text string)
 
 	// Log makes a line of the event log durable. What the line announces takes effect only after that.
 	Log(kind, text string) error
 	// ColdStart boots the guest. Afterwards the primary's side decides. decided is as in Image.
-	ColdStart(a pact.Assignment, decided time.Duration) error
+	ColdStart(a raftstate.Assignment, decided time.Duration) error
 	// Activate makes the image run, or boots the guest from the image's disks if the assignment Restarts it. Afterwards the primary's side decides.
-	Activate(pact.Assignment, *Image) error
+	Activate(raftstate.Assignment, *Image) error
 	// TakeReplica stops what is left of the primary that this process was, and returns the image as of
 	// the final epoch.
-	TakeReplica(pact.Assignment) (*Image, error)
+	TakeReplica(raftstate.Assignment) (*Image, error)
 	// Suspended saves the guest's memory and state before End: the image, or what the primary that this process is has stood still with.
-	Suspended(pact.Term, *Image) error
+	Suspended(raftstate.Term, *Image) error
 	// End stops everything that still runs, drops what is held, and drains the disks.
-	End(how core.Ending, why string)
+	End(how replicafsm.Ending, why string)
 }
 
 // Config makes a Side.
 type Config struct {
 	Guest string
-	Self  pact.Party
+	Self  raftstate.Party
 	RAM   checkpoint.Base
 	Disks Disks
 	Store *store.Store // the same, for a copy ahead and for runs; nil: no copy ahead is taken
 	// Machine runs the guest in lockstep, on disks under Overlay, and RAM is its image; nil: no primary may ask for that.
-	Machine run.Machine
-	Overlay *run.Overlay
+	Machine shadow.Machine
+	Overlay *shadow.Overlay
 	Handler Handler
 	Monitor Monitor // may be nil
 	Limits  checkpoint.Limits
@@ -99,7 +99,7 @@ type Config struct {
 
 	// First are the threads that come first on this host's processors while the image is being filled. Nil: all threads
 	// that need the processor on which this work runs.
-	First courtesy.Others
+	First cpuyield.Others
 
 	Clock fencing.Clock // nil: fencing.Boot
 	Log   *zap.Logger   // nil: none
@@ -114,7 +114,7 @@ type Side struct {
 	streamHeard atomic.Int64
 	fork        atomic.Pointer[fork.Origin] // nil: there is none
 	full        atomic.Pointer[error]       // see Full
-	runs        *run.Runner
+	runs        *shadow.Runner
 	memory      reclaimer
 	disksOnly   bool          // the memory has been given up; used like image
 	stash       *time.Timer   // calls stashRunWrites
@@ -124,15 +124,15 @@ type Side struct {
 	unreliableUntil atomic.Int64            // see noteOutage
 
 	mu       sync.Mutex
-	core     *core.Core
-	sessions map[core.Conn]*session
-	conns    core.Conn
+	core     *replicafsm.Core
+	sessions map[replicafsm.Conn]*session
+	conns    replicafsm.Conn
 	again    *time.Timer     // runs while there is a question to repeat
-	delay    *time.Timer     // of core.Delay; nil: there was none
+	delay    *time.Timer     // of replicafsm.Delay; nil: there was none
 	losing   map[uint32]bool // pages of the image that were lost, and that the session does not know of yet
 	image    *Image          // used by the one session that owns it, or by work
-	unsaved  error           // why core.Save has failed; used by work
-	listener *session        // that core.Say has named last
+	unsaved  error           // why replicafsm.Save has failed; used by work
+	listener *session        // that replicafsm.Say has named last
 	closed   bool
 	draining bool // see Drain
 	progress progress
@@ -155,8 +155,8 @@ func New(cfg Config) *Side {
 	s := &Side{
 		cfg: cfg, log: cfg.Log,
 		silence:  fencing.NewSilence(),
-		core:     core.New(cfg.Guest, cfg.Self),
-		sessions: map[core.Conn]*session{},
+		core:     replicafsm.New(cfg.Guest, cfg.Self),
+		sessions: map[replicafsm.Conn]*session{},
 		image:    &Image{},
 		saving:   make(chan struct{}, 1),
 		work:     make(chan func(), 64),
@@ -164,7 +164,7 @@ func New(cfg Config) *Side {
 	}
 	s.idle = sync.NewCond(&s.mu)
 	s.runs, s.memory.ram = s.newRunner(), cfg.RAM
-	s.again = time.AfterFunc(time.Hour, func() { s.Step(core.Again{}) })
+	s.again = time.AfterFunc(time.Hour, func() { s.Step(replicafsm.Again{}) })
 	s.again.Stop()
 	s.stash = time.AfterFunc(time.Hour, s.stashRunWrites)
 	s.stash.Stop()
@@ -197,7 +197,7 @@ func (s *Side) Close() {
 }
 
 // State is where the state machine is, for status and tests.
-func (s *Side) State() (state core.State, acked pact.Epoch, complete bool) {
+func (s *Side) State() (state replicafsm.State, acked raftstate.Epoch, complete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	acked, complete = s.core.Acked()
@@ -205,33 +205,33 @@ func (s *Side) State() (state core.State, acked pact.Epoch, complete bool) {
 }
 
 // Asking is the open question to Raft, if there is one.
-func (s *Side) Asking() (pact.Command, bool) {
+func (s *Side) Asking() (raftstate.Command, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.core.Asking()
 }
 
 // Step gives the state machine an event and does what it says.
-func (s *Side) Step(e core.Event) {
+func (s *Side) Step(e replicafsm.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.step(e)
 }
 
 // step is Step with s.mu held.
-func (s *Side) step(e core.Event) {
+func (s *Side) step(e replicafsm.Event) {
 	if s.closed || s.draining {
 		return
 	}
 	switch e.(type) {
-	case core.Lost, core.Silent, core.Applied, core.Again: // each may lead to a failover
+	case replicafsm.Lost, replicafsm.Silent, replicafsm.Applied, replicafsm.Again: // each may lead to a failover
 		s.core.SetImpaired(s.impaired())
 	}
 	before := s.core.State()
 	for _, a := range s.core.Step(e) {
 		s.do(a)
 	}
-	if _, ok := e.(core.Applied); ok {
+	if _, ok := e.(replicafsm.Applied); ok {
 		s.idle.Broadcast() // a stream may wait for it
 	}
 	if after := s.core.State(); after != before {
@@ -245,30 +245,30 @@ func (s *Side) step(e core.Event) {
 }
 
 // do performs an action, or starts it. s.mu is held, so nothing here may wait.
-func (s *Side) do(a core.Action) {
+func (s *Side) do(a replicafsm.Action) {
 	switch a := a.(type) {
-	case core.Prepare:
+	case replicafsm.Prepare:
 		s.progress.heard = 0 // the disks are about to be overwritten
 		s.own(a.Conn)
 		s.tell(a.Conn, a)
-	case core.Welcome:
+	case replicafsm.Welcome:
 		s.own(a.Conn)
 		s.tell(a.Conn, a)
-	case core.Refuse:
+	case replicafsm.Refuse:
 		s.tell(a.Conn, a)
-	case core.Ack:
+	case replicafsm.Ack:
 		s.tell(a.Conn, a)
-	case core.Take:
+	case replicafsm.Take:
 		s.tell(a.Conn, a)
-	case core.Say:
+	case replicafsm.Say:
 		s.listener = s.sessions[a.Conn]
-	case core.Halt:
+	case replicafsm.Halt:
 		s.runs.Halt(a.Run)
 		s.stash.Reset(stashAfter)
-	case core.Keep: // the session waits for the Ack, Take or Drop that follows
-	case core.Drop:
+	case replicafsm.Keep: // the session waits for the Ack, Take or Drop that follows
+	case replicafsm.Drop:
 		s.tell(a.Conn, a)
-	case core.Close:
+	case replicafsm.Close:
 		if x := s.sessions[a.Conn]; x != nil {
 			s.log.Info("stream closed", zap.Uint64("conn", uint64(a.Conn)), zap.String("why", a.Why))
 			if a.Reset {
@@ -276,36 +276,36 @@ func (s *Side) do(a core.Action) {
 			}
 			x.abort()
 		}
-	case core.Propose:
+	case replicafsm.Propose:
 		s.cfg.Handler.Propose(a.Command)
-	case core.AskLater:
+	case replicafsm.AskLater:
 		s.again.Reset(s.cfg.AskAgain)
-	case core.Arm:
+	case replicafsm.Arm:
 		limit, grace := s.cfg.Silence, time.Duration(0)
 		if a.FirstContact {
 			grace = s.cfg.FirstContact
 		}
-		if s.core.State() == core.Syncing {
+		if s.core.State() == replicafsm.Syncing {
 			// Nobody's output waits and nothing could be taken over yet: giving up a busy primary would
 			// only have everything copied again.
-			limit *= link.SyncSilences
+			limit *= ipc.SyncSilences
 		}
 		s.silence.Arm(s.cfg.Clock(), limit, grace)
-	case core.Delay:
+	case replicafsm.Delay:
 		s.startDelay(a)
-	case core.Disarm:
+	case replicafsm.Disarm:
 		s.silence.Disarm()
-	case core.Heard:
+	case replicafsm.Heard:
 		s.cfg.Handler.Heard(a.Term)
-	case core.Note:
+	case replicafsm.Note:
 		s.cfg.Handler.Note(a.Kind, a.Text)
-	case core.Outdated:
+	case replicafsm.Outdated:
 		s.later(func() {
 			if err := s.cfg.Disks.MarkOutdated(a.Term); err != nil {
 				s.cfg.Handler.Note("disk-mark-failed", err.Error())
 			}
 		})
-	case core.ColdStart:
+	case replicafsm.ColdStart:
 		decided := s.cfg.Clock()
 		s.later(func() {
 			if s.activating() {
@@ -313,7 +313,7 @@ func (s *Side) do(a core.Action) {
 				s.started(s.cfg.Handler.ColdStart(a.Assignment, decided))
 			}
 		})
-	case core.Activate:
+	case replicafsm.Activate:
 		decided := s.cfg.Clock()
 		s.later(func() {
 			s.waitSessions(0)
@@ -322,7 +322,7 @@ func (s *Side) do(a core.Action) {
 			}
 			s.image.Decided = decided
 			if s.image.Epoch != a.From {
-				s.Step(core.Failed{Err: fmt.Sprintf("the image is at epoch %d, %d was acknowledged", s.image.Epoch, a.From)})
+				s.Step(replicafsm.Failed{Err: fmt.Sprintf("the image is at epoch %d, %d was acknowledged", s.image.Epoch, a.From)})
 				return
 			}
 			err := s.takeRun(a.Run)
@@ -335,7 +335,7 @@ func (s *Side) do(a core.Action) {
 			}
 			s.started(err)
 		})
-	case core.TakeReplica:
+	case replicafsm.TakeReplica:
 		s.streamHeard.Store(0) // the time as the primary was no outage
 		s.later(func() {
 			image, err := s.cfg.Handler.TakeReplica(a.Assignment)
@@ -343,12 +343,12 @@ func (s *Side) do(a core.Action) {
 				err = fmt.Errorf("the final epoch here is %d, the switchover names %d", image.Epoch, a.Base)
 			}
 			if err != nil {
-				s.Step(core.Failed{Err: "become the replica after a switchover: " + err.Error()})
+				s.Step(replicafsm.Failed{Err: "become the replica after a switchover: " + err.Error()})
 				return
 			}
 			s.image = image
 		})
-	case core.Save:
+	case replicafsm.Save:
 		s.progress.heard = 0 // the disks must match the saved memory
 		s.later(func() {
 			s.waitSessions(0)
@@ -356,11 +356,11 @@ func (s *Side) do(a core.Action) {
 				s.unsaved = s.cfg.Handler.Suspended(a.Term, s.image)
 			}
 		})
-	case core.End:
+	case replicafsm.End:
 		s.later(func() {
 			s.waitSessions(0)
 			if s.unsaved != nil {
-				a.How, a.Why = core.EndFailed, "save the guest's memory: "+s.unsaved.Error()
+				a.How, a.Why = replicafsm.EndFailed, "save the guest's memory: "+s.unsaved.Error()
 			}
 			s.cfg.Handler.End(a.How, a.Why)
 		})
@@ -371,19 +371,19 @@ func (s *Side) do(a core.Action) {
 func (s *Side) activating() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.core.State() == core.Activating
+	return s.core.State() == replicafsm.Activating
 }
 
 func (s *Side) started(err error) {
 	if err != nil {
-		s.Step(core.Failed{Err: err.Error()})
+		s.Step(replicafsm.Failed{Err: err.Error()})
 		return
 	}
-	s.Step(core.Activated{})
+	s.Step(replicafsm.Activated{})
 }
 
 // own notes that the session may use the image from now on; s.mu is held.
-func (s *Side) own(c core.Conn) {
+func (s *Side) own(c replicafsm.Conn) {
 	if x := s.sessions[c]; x != nil {
 		x.owns = true
 	}
@@ -391,7 +391,7 @@ func (s *Side) own(c core.Conn) {
 
 // tell gives a decision to the session that waits for it; s.mu is held. A session has at most one question open, so the
 // channel has room; a session that is ending does not read it any more.
-func (s *Side) tell(c core.Conn, a core.Action) {
+func (s *Side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		select {
 		case x.decision <- a:
@@ -433,8 +433,8 @@ func (s *Side) worker() {
 
 // awaitTerm gives this host's log a moment to arrive at the term of a stream. The knowledge that the term exists takes
 // effect at once.
-func (s *Side) awaitTerm(x *session, t pact.Term) {
-	s.Step(core.HeardTerm{Term: t})
+func (s *Side) awaitTerm(x *session, t raftstate.Term) {
+	s.Step(replicafsm.HeardTerm{Term: t})
 	end := time.Now().Add(behindLimit)
 	defer time.AfterFunc(behindLimit, s.idle.Broadcast).Stop()
 	s.mu.Lock()
@@ -459,7 +459,7 @@ func (s *Side) waitIdle(x *session) bool {
 
 // waitSessions waits for the end of all streams that came before the given one and may use the image;
 // 0 means all.
-func (s *Side) waitSessions(before core.Conn) {
+func (s *Side) waitSessions(before replicafsm.Conn) {
 	s.mu.Lock()
 	var wait []*session
 	for c, x := range s.sessions {
@@ -510,7 +510,7 @@ func (s *Side) watch() {
 			if lossy {
 				s.noteOutage(now)
 			}
-			s.Step(core.Silent{})
+			s.Step(replicafsm.Silent{})
 		}
 		if left := s.silence.Left(now); left > 0 && left < interval {
 			over.Reset(left + overLimit)

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -27,7 +27,7 @@ const (
 	bound = 20 * time.Second
 )
 
-var a1, b2 = pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+var a1, b2 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
 
 type memory []byte
 
@@ -37,36 +37,36 @@ func (m memory) Page(i int) []byte { return m[i*checkpoint.PageSize : (i+1)*chec
 
 // fakeHandler is the process around the Side.
 type fakeHandler struct {
-	proposals chan pact.Command
+	proposals chan raftstate.Command
 	activated chan *Image
-	ended     chan core.Ending
+	ended     chan replicafsm.Ending
 	notes     chan string
 	take      *Image
 	logErr    error
 }
 
-func (h *fakeHandler) Propose(c pact.Command) {
+func (h *fakeHandler) Propose(c raftstate.Command) {
 	select {
 	case h.proposals <- c:
 	default: // it is asked again and again
 	}
 }
-func (h *fakeHandler) Heard(pact.Term) {}
+func (h *fakeHandler) Heard(raftstate.Term) {}
 func (h *fakeHandler) Note(kind, text string) {
 	select {
 	case h.notes <- kind + ": " + text:
 	default:
 	}
 }
-func (h *fakeHandler) ColdStart(pact.Assignment, time.Duration) error {
+func (h *fakeHandler) ColdStart(raftstate.Assignment, time.Duration) error {
 	h.Note("cold-started", "")
 	return nil
 }
-func (h *fakeHandler) Log(string, string) error                    { return h.logErr }
-func (h *fakeHandler) Suspended(pact.Term, *Image) error           { return nil }
-func (h *fakeHandler) End(how core.Ending, why string)             { h.ended <- how }
-func (h *fakeHandler) TakeReplica(pact.Assignment) (*Image, error) { return h.take, nil }
-func (h *fakeHandler) Activate(_ pact.Assignment, i *Image) error {
+func (h *fakeHandler) Log(string, string) error                         { return h.logErr }
+func (h *fakeHandler) Suspended(raftstate.Term, *Image) error           { return nil }
+func (h *fakeHandler) End(how replicafsm.Ending, why string)            { h.ended <- how }
+func (h *fakeHandler) TakeReplica(raftstate.Assignment) (*Image, error) { return h.take, nil }
+func (h *fakeHandler) Activate(_ raftstate.Assignment, i *Image) error {
 	h.activated <- i
 	return nil
 }
@@ -92,8 +92,8 @@ func newRigIn(t *testing.T, dir string, hang time.Duration, change ...func(*Conf
 	r := &rig{
 		t: t, ram: newMemory(), disk: filepath.Join(dir, "disk0.raw"),
 		h: &fakeHandler{
-			proposals: make(chan pact.Command, 100), activated: make(chan *Image, 1),
-			ended: make(chan core.Ending, 1), notes: make(chan string, 100),
+			proposals: make(chan raftstate.Command, 100), activated: make(chan *Image, 1),
+			ended: make(chan replicafsm.Ending, 1), notes: make(chan string, 100),
 		},
 	}
 	var err error
@@ -119,10 +119,10 @@ func newRigIn(t *testing.T, dir string, hang time.Duration, change ...func(*Conf
 	return r
 }
 
-func (r *rig) applied(term pact.Term, mode pact.Mode, primary, replica pact.Party, base pact.Epoch) {
-	r.side.Step(core.Applied{Assignment: pact.Assignment{
+func (r *rig) applied(term raftstate.Term, mode raftstate.Mode, primary, replica raftstate.Party, base raftstate.Epoch) {
+	r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{
 		Guest: "g", Term: term, Mode: mode, Primary: primary, Replica: replica, Base: base, BaseTerm: term - 1,
-		CurrentDisk: pact.DiskCopy{Host: "a", Term: 1},
+		CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
 	}})
 }
 
@@ -203,7 +203,7 @@ func expect[M checkpoint.Message](p *twin) M {
 	}
 }
 
-func (p *twin) send(e pact.Epoch, term pact.Term, flags checkpoint.Flags, change func(ep *checkpoint.Epoch)) {
+func (p *twin) send(e raftstate.Epoch, term raftstate.Term, flags checkpoint.Flags, change func(ep *checkpoint.Epoch)) {
 	p.t.Helper()
 	page := int(e) % pages
 	for i := range p.ram.Page(page) {
@@ -222,7 +222,7 @@ func (p *twin) send(e pact.Epoch, term pact.Term, flags checkpoint.Flags, change
 	}
 }
 
-func (p *twin) acked(e pact.Epoch) {
+func (p *twin) acked(e raftstate.Epoch) {
 	p.t.Helper()
 	if got := expect[*checkpoint.Ack](p); got.Epoch != e {
 		p.t.Fatalf("epoch %d acknowledged, want %d", got.Epoch, e)
@@ -242,7 +242,7 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 
 func TestProtectAndTakeOver(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	if p.welcome.Refused != "" || p.welcome.LastEpoch != 0 {
 		t.Fatalf("%+v", p.welcome)
@@ -250,17 +250,17 @@ func TestProtectAndTakeOver(t *testing.T) {
 	if d := expect[*checkpoint.DiskDigests](p); !d.Last || len(d.Digests) != diskBytes/store.ChunkBytes {
 		t.Errorf("digests: %+v", d)
 	}
-	if m, _ := mark.Read(r.disk); m.State != mark.Inconsistent {
+	if m, _ := diskstate.Read(r.disk); m.State != diskstate.Inconsistent {
 		t.Errorf("during a synchronization: %+v", m)
 	}
-	for e := pact.Epoch(1); e <= 3; e++ {
+	for e := raftstate.Epoch(1); e <= 3; e++ {
 		p.send(e, 1, checkpoint.FlagSyncing, nil)
 		p.acked(e)
 	}
 	p.send(4, 1, 0, nil)
 	p.acked(4)
-	r.applied(2, pact.Protected, a1, b2, 4)
-	for e := pact.Epoch(5); e <= 20; e++ {
+	r.applied(2, raftstate.Protected, a1, b2, 4)
+	for e := raftstate.Epoch(5); e <= 20; e++ {
 		p.send(e, 2, 0, nil)
 		p.acked(e)
 	}
@@ -272,14 +272,14 @@ func TestProtectAndTakeOver(t *testing.T) {
 	p.conn.Close()
 
 	c := await(t, r.h.proposals, "proposal")
-	if c.Kind != pact.Promote || c.Term != 2 || c.By != b2 || c.Epoch != 20 {
+	if c.Kind != raftstate.Promote || c.Term != 2 || c.By != b2 || c.Epoch != 20 {
 		t.Fatalf("%+v", c)
 	}
 	again := await(t, r.h.proposals, "repeated proposal")
 	if again.ID != c.ID {
 		t.Fatalf("repeated as %+v", again)
 	}
-	r.applied(3, pact.Solo, b2, pact.Party{}, 20)
+	r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 20)
 	img := await(t, r.h.activated, "activation")
 	if img.Epoch != 20 || string(img.State) != "state 20" {
 		t.Errorf("goes on from %+v", img)
@@ -308,21 +308,21 @@ func TestProtectAndTakeOver(t *testing.T) {
 func TestSilenceAsks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Silence = 50 * time.Millisecond })
-		r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+		r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 		p := r.dial(checkpoint.Hello{Term: 1})
 		p.send(1, 1, 0, nil)
 		p.acked(1)
-		r.applied(2, pact.Protected, a1, b2, 1)
+		r.applied(2, raftstate.Protected, a1, b2, 1)
 		c := await(t, r.h.proposals, "proposal")
-		if c.Kind != pact.Promote {
+		if c.Kind != raftstate.Promote {
 			t.Fatalf("%+v", c)
 		}
 		// It acknowledges nothing while it asks; a refusal under an unchanged assignment lets it go on.
 		p.send(2, 2, 0, nil)
-		if s, acked, _ := r.side.State(); s != core.Promoting || acked != 1 {
+		if s, acked, _ := r.side.State(); s != replicafsm.Promoting || acked != 1 {
 			t.Fatalf("%v at %d", s, acked)
 		}
-		r.side.Step(core.Answered{ID: c.ID, Verdict: pact.Verdict{Reason: "no", Assignment: pact.Assignment{Term: 2}}})
+		r.side.Step(replicafsm.Answered{ID: c.ID, Verdict: raftstate.Verdict{Reason: "no", Assignment: raftstate.Assignment{Term: 2}}})
 		p.acked(2)
 	})
 }
@@ -349,7 +349,7 @@ func TestSlowDisksAreNoSilence(t *testing.T) {
 			c.Silence = 50 * time.Millisecond
 			c.Disks = slowDisks{c.Disks, 5 * time.Second}
 		})
-		r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+		r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 		p := r.dial(checkpoint.Hello{Term: 1})
 		p.send(1, 1, checkpoint.FlagSyncing, nil)
 		p.acked(1)
@@ -358,11 +358,11 @@ func TestSlowDisksAreNoSilence(t *testing.T) {
 
 func TestAPartialEpochIsDiscarded(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
-	r.applied(2, pact.Protected, a1, b2, 1)
+	r.applied(2, raftstate.Protected, a1, b2, 1)
 	// An epoch's beginning, then the end of the primary.
 	p.cut.after(200)
 	if _, err := p.enc.Encode(p.w, &checkpoint.Epoch{Number: 2, Term: 2, State: []byte("x"), Pages: []uint32{3}, Data: noise()}); err == nil {
@@ -420,16 +420,16 @@ func TestResume(t *testing.T) {
 	r := newRig(t)
 	r.h.take = &Image{Epoch: 9, Digest: checkpoint.Digest{1}, State: []byte("final")}
 	// This process is the primary and hands over.
-	r.applied(1, pact.Solo, b2, pact.Party{}, 0)
-	waitState(t, r.side, core.Primary)
-	r.side.Step(core.Applied{Assignment: pact.Assignment{Guest: "g", Term: 3, Mode: pact.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: pact.DiskCopy{Host: "b", Term: 1}}})
+	r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+	waitState(t, r.side, replicafsm.Primary)
+	r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: raftstate.DiskCopy{Host: "b", Term: 1}}})
 	p := r.dial(checkpoint.Hello{Term: 3, Resume: true})
 	if p.welcome.Refused != "" || p.welcome.LastEpoch != 9 || p.welcome.LastDigest != (checkpoint.Digest{1}) {
 		t.Fatalf("%+v", p.welcome)
 	}
 	p.send(10, 3, 0, nil)
 	p.acked(10)
-	if m, _ := mark.Read(r.disk); m.State == mark.Inconsistent {
+	if m, _ := diskstate.Read(r.disk); m.State == diskstate.Inconsistent {
 		t.Errorf("a resumed stream marks the disk %+v", m)
 	}
 	// A second stream of the same primary takes the first one's place, and nobody promotes.
@@ -452,13 +452,13 @@ func TestStreamBeforeItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.h.take = &Image{Epoch: 9, Digest: checkpoint.Digest{1}, State: []byte("final")}
-		r.applied(1, pact.Solo, b2, pact.Party{}, 0)
-		waitState(t, r.side, core.Primary)
+		r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+		waitState(t, r.side, replicafsm.Primary)
 		if p := r.dial(checkpoint.Hello{Term: 3, Resume: true}); p.welcome.Refused == "" {
 			t.Fatal("a stream of a term that never came was accepted")
 		}
 		time.AfterFunc(behindLimit/10, func() {
-			r.side.Step(core.Applied{Assignment: pact.Assignment{Guest: "g", Term: 3, Mode: pact.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: pact.DiskCopy{Host: "b", Term: 1}}})
+			r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: raftstate.DiskCopy{Host: "b", Term: 1}}})
 		})
 		if p := r.dial(checkpoint.Hello{Term: 3, Resume: true}); p.welcome.Refused != "" || p.welcome.LastEpoch != 9 {
 			t.Fatalf("%+v", p.welcome)
@@ -466,7 +466,7 @@ func TestStreamBeforeItsTerm(t *testing.T) {
 	})
 }
 
-func waitState(t *testing.T, s *Side, want core.State) {
+func waitState(t *testing.T, s *Side, want replicafsm.State) {
 	t.Helper()
 	for end := time.Now().Add(bound); ; time.Sleep(time.Millisecond) {
 		got, _, _ := s.State()
@@ -481,7 +481,7 @@ func waitState(t *testing.T, s *Side, want core.State) {
 
 func TestRefusals(t *testing.T) {
 	r := newRig(t)
-	r.applied(5, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(5, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 4})
 	if p.welcome.Refused == "" {
 		t.Error("an older term was accepted")
@@ -499,7 +499,7 @@ func TestRefusals(t *testing.T) {
 
 func TestHigherTermIsTold(t *testing.T) {
 	r := newRig(t)
-	r.applied(5, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(5, raftstate.Solo, a1, raftstate.Party{}, 0)
 	here, there := net.Pipe()
 	go r.side.Serve(there, "a")
 	go func() {
@@ -514,12 +514,12 @@ func TestHigherTermIsTold(t *testing.T) {
 func TestNothingUnloggedIsOverwritten(t *testing.T) {
 	r := newRig(t)
 	r.h.logErr = errors.New("disk full")
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	if p := r.dial(checkpoint.Hello{Term: 1}); p.welcome.Refused == "" {
 		t.Error("accepted")
 	}
 	r.settle()
-	if m, _ := mark.Read(r.disk); m.State != mark.Outdated {
+	if m, _ := diskstate.Read(r.disk); m.State != diskstate.Outdated {
 		t.Errorf("%+v", m)
 	}
 }
@@ -528,7 +528,7 @@ func TestAStateThatCannotBeLoadedIsNotAcknowledged(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Check = func([]byte) error { return errors.New("no such CPU feature") }
 	})
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, checkpoint.FlagSyncing, nil)
 	p.acked(1)
@@ -559,11 +559,11 @@ func FuzzServe(f *testing.F) {
 			t.Fatal(err)
 		}
 		defer st.Close()
-		h := &fakeHandler{proposals: make(chan pact.Command, 1000), activated: make(chan *Image, 1), ended: make(chan core.Ending, 1), notes: make(chan string, 1)}
+		h := &fakeHandler{proposals: make(chan raftstate.Command, 1000), activated: make(chan *Image, 1), ended: make(chan replicafsm.Ending, 1), notes: make(chan string, 1)}
 		s := New(Config{Guest: "g", Self: b2, RAM: newMemory(), Disks: st, Handler: h, Limits: checkpoint.DefaultLimits(),
 			Silence: time.Hour, Heartbeat: time.Hour, AskAgain: time.Hour})
 		defer s.Close()
-		s.Step(core.Applied{Assignment: pact.Assignment{Guest: "g", Term: 1, Mode: pact.Solo, Primary: a1}})
+		s.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 1, Mode: raftstate.Solo, Primary: a1}})
 		here, there := net.Pipe()
 		go func() {
 			for buf := make([]byte, 4096); ; {
@@ -591,12 +591,12 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 	r.side.mu.Lock()
 	r.side.later(func() { <-busy })
 	r.side.mu.Unlock()
-	r.applied(1, pact.Solo, b2, pact.Party{}, 0)
-	r.applied(2, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+	r.applied(2, raftstate.Solo, a1, raftstate.Party{}, 0)
 	close(busy)
 	select {
 	case how := <-r.h.ended:
-		if how != core.EndReplaced {
+		if how != replicafsm.EndReplaced {
 			t.Errorf("it ended as %s", how)
 		}
 	case <-time.After(bound):
@@ -613,14 +613,14 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 func TestAnotherKernelIsRefused(t *testing.T) {
 	same := checkpoint.BootDigest([]byte("kernel"), []byte("initrd"))
 	r := newRig(t, func(c *Config) { c.Boot = same })
-	r.applied(1, pact.Solo, a1, pact.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
 	r.settle() // the new primary's disk is the current one from now on, and this one is marked so
-	before, _ := mark.Read(r.disk)
+	before, _ := diskstate.Read(r.disk)
 	if p := r.dial(checkpoint.Hello{Term: 1, Boot: checkpoint.BootDigest([]byte("kernelinitrd"), nil)}); !strings.Contains(p.welcome.Refused, "kernel") {
 		t.Errorf("refused: %q", p.welcome.Refused)
 	}
 	r.settle()
-	if m, _ := mark.Read(r.disk); m != before {
+	if m, _ := diskstate.Read(r.disk); m != before {
 		t.Errorf("a refused stream has changed the disk's mark: %+v", m)
 	}
 	if p := r.dial(checkpoint.Hello{Term: 1, Boot: same}); p.welcome.Refused != "" {

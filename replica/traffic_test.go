@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/fork"
 )
 
@@ -48,13 +48,13 @@ func (r *forkRig) speaks(frames ...[]byte) {
 }
 
 // hears forwards frames that the guest gets so many epochs after the acknowledged one.
-func (r *forkRig) hears(ahead pact.Epoch, frames ...[]byte) {
+func (r *forkRig) hears(ahead raftstate.Epoch, frames ...[]byte) {
 	if err := r.twin.w.Write(&checkpoint.Received{Frames: framesOf(r.epoch+ahead, frames)}); err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func framesOf(e pact.Epoch, data [][]byte) (frames []checkpoint.Frame) {
+func framesOf(e raftstate.Epoch, data [][]byte) (frames []checkpoint.Frame) {
 	for _, d := range data {
 		frames = append(frames, checkpoint.Frame{Epoch: e, NIC: 1, Data: d})
 	}

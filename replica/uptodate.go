@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // progress tracks whether the store has every write that the guest has acknowledged to a client. It lacks some while an
@@ -15,13 +15,13 @@ import (
 // Every reader of the replica goes by it. Backups and forks wait until nothing is lacking. If no epoch will follow, as in a
 // takeover or a shutdown, the run's writes are added (runwrites.go).
 type progress struct {
-	epoch    pact.Epoch // the last one passed to the store
-	heard    core.RunID // the run from that epoch, if clients may have its replies; else 0
-	upToDate uint64     // counts the moments at which nothing was lacking
+	epoch    raftstate.Epoch  // the last one passed to the store
+	heard    replicafsm.RunID // the run from that epoch, if clients may have its replies; else 0
+	upToDate uint64           // counts the moments at which nothing was lacking
 }
 
 // noteEpoch is called when an epoch has been passed to the store.
-func (s *Side) noteEpoch(e pact.Epoch) {
+func (s *Side) noteEpoch(e raftstate.Epoch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.progress = progress{epoch: e, upToDate: s.progress.upToDate + 1}
@@ -39,8 +39,8 @@ func (s *Side) noteHeartbeat() bool {
 
 // AwaitUpToDate waits until the store has been given every write that was acknowledged before the call, and returns
 // the epoch that holds them. On the primary it returns 0 at once.
-func (s *Side) AwaitUpToDate(ctx context.Context) (pact.Epoch, error) {
-	look := func() (core.State, progress) {
+func (s *Side) AwaitUpToDate(ctx context.Context) (raftstate.Epoch, error) {
+	look := func() (replicafsm.State, progress) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.core.State(), s.progress
@@ -48,11 +48,11 @@ func (s *Side) AwaitUpToDate(ctx context.Context) (pact.Epoch, error) {
 	_, before := look()
 	for {
 		switch state, now := look(); {
-		case state == core.Primary:
+		case state == replicafsm.Primary:
 			return 0, nil
-		case state == core.Replica && now.upToDate > before.upToDate:
+		case state == replicafsm.Replica && now.upToDate > before.upToDate:
 			return now.epoch, nil
-		case state != core.Replica || ctx.Err() != nil:
+		case state != replicafsm.Replica || ctx.Err() != nil:
 			return 0, fmt.Errorf("the replica on this host does not receive checkpoints (%s) and may be out of date: use the host that runs the guest", state)
 		}
 		time.Sleep(2 * time.Millisecond)

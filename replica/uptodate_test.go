@@ -3,14 +3,14 @@ package replica
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // In lockstep, replies leave before their writes are in a checkpoint. A heartbeat then proves nothing.
 func TestUpToDateAfterARunNeedsAnEpoch(t *testing.T) {
 	r := newForkRig(t, 1)
-	done := make(chan pact.Epoch, 1)
+	done := make(chan raftstate.Epoch, 1)
 	go func() {
 		epoch, _ := r.side.AwaitUpToDate(t.Context()) // 0 after an error
 		done <- epoch
@@ -22,7 +22,7 @@ func TestUpToDateAfterARunNeedsAnEpoch(t *testing.T) {
 		t.Errorf("up to date at epoch %d of %d", epoch, r.epoch)
 	}
 	r.twin.conn.Close()
-	waitState(t, r.side, core.Promoting)
+	waitState(t, r.side, replicafsm.Promoting)
 	if _, err := r.side.AwaitUpToDate(t.Context()); err == nil {
 		t.Error("up to date without a stream")
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
-	"github.com/pollux-ha/pollux/internal/base/memfault"
+	"github.com/pollux-ha/pollux/internal/bulkcopy"
+	"github.com/pollux-ha/pollux/internal/memfault"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 

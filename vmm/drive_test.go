@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/firmware"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
 // NVMe disks and SATA drives take the slots that virtio's would, serve replication, and are part of the machine's state.

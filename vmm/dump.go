@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/pollux-ha/pollux/internal/base/memfault"
+	"github.com/pollux-ha/pollux/internal/memfault"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )

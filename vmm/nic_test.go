@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/firmware"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/tap/taptest"
 )
 

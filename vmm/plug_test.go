@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 

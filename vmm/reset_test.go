@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 	"github.com/pollux-ha/pollux/vmm/memory"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )

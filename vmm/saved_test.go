@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/guests/selftest"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/guests/selftest"
 )
 
 // A vCPU's state is saved in parts, by several threads, and some of it before the others have stopped: in the pause it is the one that

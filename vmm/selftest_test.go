@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/guests/selftest"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
 	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/guests/selftest"
 )
 
 // selftestRounds is where the guest of package selftest counts the rounds of its first vCPU.

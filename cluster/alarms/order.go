@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // place is where an alarm stands: with the cause from which it follows.
@@ -132,7 +132,7 @@ func asOne(same []Alarm) Alarm {
 	}
 	names := guestsOf(same)
 	if a.Text = fmt.Sprintf(words, len(same)); len(names) > 0 {
-		a.Text += ": " + plain.Some(names, namesMax)
+		a.Text += ": " + textfmt.Some(names, namesMax)
 	}
 	return a
 }

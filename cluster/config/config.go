@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
 // Config is what a host or a witness is told. Host, port and path names are those of this machine.
@@ -180,9 +180,9 @@ type Timeouts struct {
 func (t Timeouts) fit() Timeouts {
 	const beats = 4 // that a silence is longer than the interval of heartbeats, as by default
 	switch {
-	case t.StreamHeartbeat == 0 && t.Silence > 0 && t.Silence.D() < 2*link.DefaultHeartbeat:
+	case t.StreamHeartbeat == 0 && t.Silence > 0 && t.Silence.D() < 2*ipc.DefaultHeartbeat:
 		t.StreamHeartbeat = max(t.Silence/beats, 1)
-	case t.Silence == 0 && 2*t.StreamHeartbeat.D() > link.DefaultSilence:
+	case t.Silence == 0 && 2*t.StreamHeartbeat.D() > ipc.DefaultSilence:
 		t.Silence = beats * t.StreamHeartbeat
 	}
 	return t
@@ -332,7 +332,7 @@ func (c Config) Validate() error {
 	}
 	need(slices.Contains([]string{"auto", "required", "off"}, c.DataPlane.Confine), "dataplane.confine = %q: auto, required or off", c.DataPlane.Confine)
 	for _, m := range c.DataPlane.Without {
-		all := []string{link.OwnFiles, link.Limits, link.OwnUser, link.NoCapabilities, link.SystemCalls}
+		all := []string{ipc.OwnFiles, ipc.Limits, ipc.OwnUser, ipc.NoCapabilities, ipc.SystemCalls}
 		need(slices.Contains(all, m), "dataplane.without: %q is not one of %s", m, strings.Join(all, ", "))
 	}
 	need(c.DataPlane.FirstUser >= 1000 && c.DataPlane.FirstUser <= 1<<32-1<<17,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/url"
 
-	"github.com/pollux-ha/pollux/cluster/seal"
+	"github.com/pollux-ha/pollux/audit/seal"
 )
 
 // Events bounds this host's event log.

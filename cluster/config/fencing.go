@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/fencing/agent"
+	"github.com/pollux-ha/pollux/fencing/fenceagent"
 )
 
 // Fencing is how hosts that have lost a guest are kept from doing harm, on top of the cluster's decision: it frees
@@ -117,10 +117,10 @@ func (f Fencing) withDefaults() Fencing {
 			d.Action = FenceActionOff
 		}
 		if d.Timeout == 0 {
-			d.Timeout = Duration(agent.DefaultTimeout)
+			d.Timeout = Duration(fenceagent.DefaultTimeout)
 		}
 		if d.Retries == nil {
-			n := agent.DefaultRetries
+			n := fenceagent.DefaultRetries
 			d.Retries = &n
 		}
 		f.Hosts[name] = d
@@ -234,14 +234,14 @@ func (f Fencing) Parts() (all []FencePart) {
 }
 
 // Open is the agents' side of it. secrets reads a SecretsFile. Levels whose secrets can't be read are left out, and the error says why.
-func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) (agent.Levels, error) {
-	var levels agent.Levels
+func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) (fenceagent.Levels, error) {
+	var levels fenceagent.Levels
 	var errs []error
 	for _, level := range d.levels() {
-		var bank agent.Bank
+		var bank fenceagent.Bank
 		var unread error
 		for _, p := range level.Devices {
-			v := agent.Device{Path: p.Agent, Parameters: p.Parameters, Timeout: d.Timeout.D(), Poll: agent.DefaultPoll}
+			v := fenceagent.Device{Path: p.Agent, Parameters: p.Parameters, Timeout: d.Timeout.D(), Poll: fenceagent.DefaultPoll}
 			if d.Retries != nil {
 				v.Retries = *d.Retries
 			}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/internal/base/fsproxy"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
 // Files says which of this machine's files those may name who make guests and look after them.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
 // Login says where users come from whom the cluster does not know by itself.
@@ -31,7 +31,7 @@ type LDAP struct {
 	// GroupFilter finds the groups of a user, where {dn} is the user's entry. Left out: the user's attribute memberOf names them.
 	GroupFilter string `toml:"group_filter"`
 	// Roles are those of groups, by the groups' DN.
-	Roles map[string]access.Role `toml:"roles"`
+	Roles map[string]auth.Role `toml:"roles"`
 }
 
 // OIDC is a provider of single sign-on that speaks OpenID Connect.
@@ -39,13 +39,13 @@ type OIDC struct {
 	Issuer   string `toml:"issuer"` // https://…; left out: there is no provider
 	ClientID string `toml:"client_id"`
 	// SecretsFile has client_secret=….
-	SecretsFile string                 `toml:"secrets_file"`
-	CAFile      string                 `toml:"ca_file"`
-	Button      string                 `toml:"button"` // what the login page says
-	NameClaim   string                 `toml:"name_claim"`
-	RolesClaim  string                 `toml:"roles_claim"`
-	Scopes      []string               `toml:"scopes"` // beside openid and profile
-	Roles       map[string]access.Role `toml:"roles"`  // by the values of RolesClaim
+	SecretsFile string               `toml:"secrets_file"`
+	CAFile      string               `toml:"ca_file"`
+	Button      string               `toml:"button"` // what the login page says
+	NameClaim   string               `toml:"name_claim"`
+	RolesClaim  string               `toml:"roles_claim"`
+	Scopes      []string             `toml:"scopes"` // beside openid and profile
+	Roles       map[string]auth.Role `toml:"roles"`  // by the values of RolesClaim
 }
 
 // What a name and a user's entry are called in filters.
@@ -84,11 +84,11 @@ func (l Login) validate() error {
 	file := func(key, path string) {
 		need(path == "" || filepath.IsAbs(path), "login.%s = %q: specify an absolute path", key, path)
 	}
-	roles := func(table string, roles map[string]access.Role) {
+	roles := func(table string, roles map[string]auth.Role) {
 		need(len(roles) > 0, "login.%s.roles: map at least one group to a role, like \"GROUP\" = \"operator\", or no user can log in", table)
 		need(len(roles) <= rolesMax, "login.%s.roles: %d groups, at most %d", table, len(roles), rolesMax)
 		for _, group := range slices.Sorted(maps.Keys(roles)) {
-			need(roles[group].Valid(), "login.%s.roles: %q = %q: the roles are %v", table, group, roles[group], access.Roles)
+			need(roles[group].Valid(), "login.%s.roles: %q = %q: the roles are %v", table, group, roles[group], auth.Roles)
 		}
 	}
 	if d := l.LDAP; len(d.URLs) > 0 {

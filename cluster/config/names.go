@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/names"
 )
 
 // uselessBridges warns of bridges that can't exist. A host with such a line starts all the same: it may have guests that don't need it.

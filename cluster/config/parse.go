@@ -9,7 +9,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
 // Parse reads a configuration. Its errors name the line.

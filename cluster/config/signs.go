@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Network says how a host watches the networks of its guests: the bridges that they use.
@@ -55,15 +55,15 @@ func (n Network) validate() error {
 		errs = append(errs, fmt.Errorf("network.patience = %q is negative", n.Patience))
 	}
 	for _, name := range n.SkipPeerTest {
-		var nic pact.NetSpec
+		var nic raftstate.NetSpec
 		if err := nic.MoveTo(name); err != nil || name == "" || nic.Network() != name {
 			errs = append(errs, fmt.Errorf("network.skip_peer_test: %q is not a network such as \"lan\" or \"lan/20\"", name))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Probe)) {
-		var nic pact.NetSpec
+		var nic raftstate.NetSpec
 		if err := nic.MoveTo(name); err != nil || nic.Network() != name {
-			errs = append(errs, fmt.Errorf("network.probe.%q: write a VLAN as \"BRIDGE/ID\", such as \"lan/20\", with an ID from 1 to %d", name, pact.MaxVLAN))
+			errs = append(errs, fmt.Errorf("network.probe.%q: write a VLAN as \"BRIDGE/ID\", such as \"lan/20\", with an ID from 1 to %d", name, raftstate.MaxVLAN))
 		}
 		if a := n.Probe[name]; !a.Is4() || a.IsUnspecified() || a.IsMulticast() {
 			errs = append(errs, fmt.Errorf("network.probe.%s = %q: specify an IPv4 address in that network that always responds, such as its router's", name, a))

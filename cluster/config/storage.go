@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 const maxStorage = 32
@@ -28,7 +28,7 @@ func (c Config) validateStorage() error {
 		switch err := names.Storage(name); {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("storage: %w", err))
-		case name == pact.DefaultStorage:
+		case name == raftstate.DefaultStorage:
 			errs = append(errs, fmt.Errorf("storage.%s: this name stands for state_dir; choose another one", name))
 		case !filepath.IsAbs(dir) || names.File(dir) != nil:
 			errs = append(errs, fmt.Errorf("storage.%s = %q: specify an absolute path", name, c.Storage[name]))
@@ -44,17 +44,17 @@ func (c Config) validateStorage() error {
 
 // StorageNames lists this host's storage, the default first.
 func (c Config) StorageNames() []string {
-	return append([]string{pact.DefaultStorage}, slices.Sorted(maps.Keys(c.Storage))...)
+	return append([]string{raftstate.DefaultStorage}, slices.Sorted(maps.Keys(c.Storage))...)
 }
 
 // StorageDir returns the directory of a storage, or an error if it is not configured, not mounted, or another storage's.
 func (c Config) StorageDir(name string) (string, error) {
-	if name == "" || name == pact.DefaultStorage {
+	if name == "" || name == raftstate.DefaultStorage {
 		return c.GuestsDir(), nil
 	}
 	dir, exists := c.Storage[name]
 	if !exists {
-		return "", fmt.Errorf("storage %s is not configured: add it under [storage] in the host's configuration, or use one of: %s", plain.Shell(name), strings.Join(c.StorageNames(), ", "))
+		return "", fmt.Errorf("storage %s is not configured: add it under [storage] in the host's configuration, or use one of: %s", textfmt.Shell(name), strings.Join(c.StorageNames(), ", "))
 	}
 	if _, err := c.StorageRegistry().Check(name); err != nil {
 		return "", fmt.Errorf("storage %s: %w", name, err)
@@ -79,7 +79,7 @@ func (c Config) StorageRoots() []string { return slices.Sorted(maps.Values(c.Sto
 func (c Config) StorageOf(path string) (found string) {
 	target, err := os.Readlink(path)
 	if err != nil {
-		return pact.DefaultStorage
+		return raftstate.DefaultStorage
 	}
 	for name, dir := range c.Storage {
 		if within(target, dir) && len(dir) > len(c.Storage[found]) {

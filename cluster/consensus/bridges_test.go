@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Where a snapshot can't be read Raft's library takes the one before. An earlier program would start from that, and apply half of what
@@ -34,7 +34,7 @@ func TestNoWayBackBehindALevel(t *testing.T) {
 		}
 		return len(list) == 1 && isOfLevel(t, a.node.snaps, list[0], 2)
 	}
-	a.must(pact.Command{Kind: pact.SetPanic, ID: "p1", OnPanic: pact.PanicKeep})
+	a.must(raftstate.Command{Kind: raftstate.SetPanic, ID: "p1", OnPanic: raftstate.PanicKeep})
 	eventually(t, "the only snapshot is of level 2", only)
 	a.stop()
 	if err := os.CopyFS(dir, os.DirFS(backup)); err != nil {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // catalog has copies of the assignments for those who read them all the time. An entry replaces the copy of its guest and no other, and nobody
@@ -17,12 +17,12 @@ type catalog struct {
 
 // shelf has assignments by name.
 type shelf struct {
-	guests []*pact.Assignment
+	guests []*raftstate.Assignment
 	// lent is the same for readers, who share it and go through it without the lock; nil: it has to be made anew.
-	lent atomic.Pointer[[]*pact.Assignment]
+	lent atomic.Pointer[[]*raftstate.Assignment]
 }
 
-func newCatalog(guests []pact.Assignment) *catalog {
+func newCatalog(guests []raftstate.Assignment) *catalog {
 	c := &catalog{byHost: map[string]*shelf{}}
 	for _, a := range guests {
 		c.set(a.Guest, &a)
@@ -31,7 +31,7 @@ func newCatalog(guests []pact.Assignment) *catalog {
 }
 
 // set replaces a guest's assignment; nil: the guest is gone.
-func (c *catalog) set(guest string, a *pact.Assignment) {
+func (c *catalog) set(guest string, a *raftstate.Assignment) {
 	if was := c.all.set(guest, a); was != nil {
 		for _, host := range was.Spec.Hosts {
 			c.byHost[host].set(guest, nil)
@@ -48,9 +48,9 @@ func (c *catalog) set(guest string, a *pact.Assignment) {
 	}
 }
 
-func (s *shelf) set(guest string, a *pact.Assignment) (was *pact.Assignment) {
+func (s *shelf) set(guest string, a *raftstate.Assignment) (was *raftstate.Assignment) {
 	s.lent.Store(nil)
-	i, there := slices.BinarySearchFunc(s.guests, guest, func(o *pact.Assignment, name string) int { return strings.Compare(o.Guest, name) })
+	i, there := slices.BinarySearchFunc(s.guests, guest, func(o *raftstate.Assignment, name string) int { return strings.Compare(o.Guest, name) })
 	switch {
 	case there && a != nil:
 		was, s.guests[i] = s.guests[i], a
@@ -64,7 +64,7 @@ func (s *shelf) set(guest string, a *pact.Assignment) (was *pact.Assignment) {
 }
 
 // lend may be called by several readers at once, and of a shelf that there is not.
-func (s *shelf) lend() []*pact.Assignment {
+func (s *shelf) lend() []*raftstate.Assignment {
 	if s == nil {
 		return nil
 	}

@@ -11,18 +11,20 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func encodedCommand(t testing.TB, c pact.Command) []byte { return mustEncode(t, entry{Command: &c}) }
-
-func specOn(hosts ...string) *pact.Spec {
-	return &pact.Spec{Hosts: hosts, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1}
+func encodedCommand(t testing.TB, c raftstate.Command) []byte {
+	return mustEncode(t, entry{Command: &c})
 }
 
-func values(shared []*pact.Assignment) []pact.Assignment {
-	all := []pact.Assignment{}
+func specOn(hosts ...string) *raftstate.Spec {
+	return &raftstate.Spec{Hosts: hosts, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1}
+}
+
+func values(shared []*raftstate.Assignment) []raftstate.Assignment {
+	all := []raftstate.Assignment{}
 	for _, a := range shared {
 		all = append(all, a.Clone())
 	}
@@ -33,18 +35,18 @@ func values(shared []*pact.Assignment) []pact.Assignment {
 func TestTheCatalogFollowsThePact(t *testing.T) {
 	r, f, hosts := rand.New(rand.NewPCG(32, 5)), newFSM(), []string{"a", "b", "c", "d"}
 	f.roster.Members["a"] = Member{Name: "a", Version: withLevel("dev", Level)}
-	applied := map[pact.Kind]int{}
+	applied := map[raftstate.Kind]int{}
 	for i := range 2000 {
-		c := pact.Command{Guest: fmt.Sprint("g", r.IntN(12)), ID: fmt.Sprint(i)}
+		c := raftstate.Command{Guest: fmt.Sprint("g", r.IntN(12)), ID: fmt.Sprint(i)}
 		a, _ := f.guest(c.Guest)
 		r.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-		switch c.Kind = []pact.Kind{pact.Create, pact.Delete, pact.SetHosts, pact.SetDesired}[r.IntN(4)]; c.Kind {
-		case pact.Create:
+		switch c.Kind = []raftstate.Kind{raftstate.Create, raftstate.Delete, raftstate.SetHosts, raftstate.SetDesired}[r.IntN(4)]; c.Kind {
+		case raftstate.Create:
 			c.Spec = specOn(hosts[:2]...)
-		case pact.SetHosts:
+		case raftstate.SetHosts:
 			c.Term, c.Hosts = a.Term, hosts[:3]
-		case pact.SetDesired:
-			c.Desired = []pact.Desired{pact.DesiredRunning, pact.DesiredStopped}[r.IntN(2)]
+		case raftstate.SetDesired:
+			c.Desired = []raftstate.Desired{raftstate.DesiredRunning, raftstate.DesiredStopped}[r.IntN(2)]
 		}
 		lent := f.guests()
 		was := values(lent)
@@ -58,7 +60,7 @@ func TestTheCatalogFollowsThePact(t *testing.T) {
 		if got := values(f.guests()); !reflect.DeepEqual(got, want) {
 			t.Fatalf("after %+v: %+v, want %+v", c, got, want)
 		}
-		want = slices.DeleteFunc(want, func(a pact.Assignment) bool { return !slices.Contains(a.Spec.Hosts, "a") })
+		want = slices.DeleteFunc(want, func(a raftstate.Assignment) bool { return !slices.Contains(a.Spec.Hosts, "a") })
 		if got := values(f.guestsOf("a")); !reflect.DeepEqual(got, want) {
 			t.Fatalf("after %+v the guests of a are %+v, want %+v", c, got, want)
 		}
@@ -79,9 +81,9 @@ func entriesAmong(t testing.TB, guests int) func() {
 		}
 	}
 	for i := range guests {
-		next(encodedCommand(t, pact.Command{Kind: pact.Create, Guest: fmt.Sprint("g", i), Spec: specOn(fmt.Sprint("a", i/40), fmt.Sprint("b", i/40))}))
+		next(encodedCommand(t, raftstate.Command{Kind: raftstate.Create, Guest: fmt.Sprint("g", i), Spec: specOn(fmt.Sprint("a", i/40), fmt.Sprint("b", i/40))}))
 	}
-	entry := encodedCommand(t, pact.Command{Kind: pact.SetDesired, Guest: "g7", Desired: pact.DesiredRunning})
+	entry := encodedCommand(t, raftstate.Command{Kind: raftstate.SetDesired, Guest: "g7", Desired: raftstate.DesiredRunning})
 	return func() {
 		if next(entry); len(f.guestsOf("a0")) != 40 {
 			t.Fatal("a0 has lost guests")

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // What operators order is a command too. To them a verdict is no answer: the order is done, or there is an error that says why not.
@@ -21,8 +21,8 @@ func NewID() string {
 }
 
 // Commit proposes a command and waits until this member has applied it, so that the next order given to it finds it done. A command that is
-// refused is an error, which wraps refusal.ErrRefused.
-func (n *Node) Commit(ctx context.Context, c pact.Command) (pact.Verdict, error) {
+// refused is an error, which wraps errdefs.ErrRefused.
+func (n *Node) Commit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 	if c.ID == "" {
 		c.ID = NewID()
 	}
@@ -37,11 +37,11 @@ func (n *Node) Commit(ctx context.Context, c pact.Command) (pact.Verdict, error)
 }
 
 // CommitSetting is Commit for what is as good in one term of the guest as in another: there may have been a takeover since the order was given.
-func (n *Node) CommitSetting(ctx context.Context, c pact.Command) error {
+func (n *Node) CommitSetting(ctx context.Context, c raftstate.Command) error {
 	for {
 		_, err := n.Commit(ctx, c)
 		now, exists := n.Guest(c.Guest)
-		if !errors.Is(err, refusal.ErrRefused) || !exists || now.Term == c.Term {
+		if !errors.Is(err, errdefs.ErrRefused) || !exists || now.Term == c.Term {
 			return err
 		}
 		c.Term = now.Term
@@ -49,7 +49,7 @@ func (n *Node) CommitSetting(ctx context.Context, c pact.Command) error {
 }
 
 // Settle makes an error of a verdict that refuses, and otherwise waits until this member has applied the change.
-func (n *Node) Settle(ctx context.Context, v pact.Verdict) error {
+func (n *Node) Settle(ctx context.Context, v raftstate.Verdict) error {
 	if err := refused(v); err != nil {
 		return err
 	}
@@ -59,19 +59,19 @@ func (n *Node) Settle(ctx context.Context, v pact.Verdict) error {
 	return nil
 }
 
-func refused(v pact.Verdict) error {
+func refused(v raftstate.Verdict) error {
 	if v.Applied {
 		return nil
 	}
-	return fmt.Errorf("%w: %s", refusal.ErrRefused, v.Reason)
+	return fmt.Errorf("%w: %s", errdefs.ErrRefused, v.Reason)
 }
 
 func notAppliedYet(err error) error {
-	return fmt.Errorf("%w: it is committed, and not applied here yet: %w", refusal.ErrTimeout, err)
+	return fmt.Errorf("%w: it is committed, and not applied here yet: %w", errdefs.ErrTimeout, err)
 }
 
 // Find returns a guest's assignment. Its error says whether there is no such guest, or whether this member can't know.
-func (n *Node) Find(guest string) (pact.Assignment, error) {
+func (n *Node) Find(guest string) (raftstate.Assignment, error) {
 	a, ok := n.Guest(guest)
 	switch {
 	case ok:
@@ -79,30 +79,30 @@ func (n *Node) Find(guest string) (pact.Assignment, error) {
 	case !n.Current():
 		return a, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", ErrNoQuorum, guest)
 	}
-	return a, refusal.NoGuest(guest)
+	return a, errdefs.NoGuest(guest)
 }
 
 // FindRunning is Find for what can be ordered only of a guest that runs.
-func (n *Node) FindRunning(guest string) (pact.Assignment, error) {
+func (n *Node) FindRunning(guest string) (raftstate.Assignment, error) {
 	a, err := n.Find(guest)
 	if err == nil && (!a.Runs() || a.IsGone(a.Primary)) {
-		err = fmt.Errorf("%w: the guest is not running (%s)", refusal.ErrRefused, a.Mode)
+		err = fmt.Errorf("%w: the guest is not running (%s)", errdefs.ErrRefused, a.Mode)
 	}
 	return a, err
 }
 
 // ReadGuest is a linearizable Find: the assignment was current at some moment during the call. It needs a quorum, and
 // only hosts can use it. It commits a Confirm that names no process, which every version refuses without effect.
-func (n *Node) ReadGuest(ctx context.Context, guest string) (pact.Assignment, error) {
-	v, err := n.Propose(ctx, pact.Command{Kind: pact.Confirm, Guest: guest, ID: NewID(), By: pact.Party{Host: n.o.Self.Name}})
+func (n *Node) ReadGuest(ctx context.Context, guest string) (raftstate.Assignment, error) {
+	v, err := n.Propose(ctx, raftstate.Command{Kind: raftstate.Confirm, Guest: guest, ID: NewID(), By: raftstate.Party{Host: n.o.Self.Name}})
 	if err != nil {
-		return pact.Assignment{}, err
+		return raftstate.Assignment{}, err
 	}
 	if v.Assignment.Guest != guest {
-		return pact.Assignment{}, refused(v)
+		return raftstate.Assignment{}, refused(v)
 	}
 	if err := n.WaitApplied(ctx, v.Index); err != nil {
-		return pact.Assignment{}, notAppliedYet(err)
+		return raftstate.Assignment{}, notAppliedYet(err)
 	}
 	return n.Find(guest)
 }

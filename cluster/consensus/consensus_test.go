@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -27,12 +27,12 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	pa = pact.Party{Host: "a", Incarnation: 1}
-	pb = pact.Party{Host: "b", Incarnation: 1}
+	pa = raftstate.Party{Host: "a", Incarnation: 1}
+	pb = raftstate.Party{Host: "b", Incarnation: 1}
 )
 
-func create(id string) pact.Command {
-	return pact.Command{Kind: pact.Create, ID: id, Spec: &pact.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}}
+func create(id string) raftstate.Command {
+	return raftstate.Command{Kind: raftstate.Create, ID: id, Spec: &raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}}
 }
 
 func TestThreeVoters(t *testing.T) {
@@ -41,80 +41,80 @@ func TestThreeVoters(t *testing.T) {
 
 	// A proposal goes through from everywhere, and everybody applies it.
 	b.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
-	v := a.must(pact.Command{Kind: pact.Protect, ID: "p1", Term: 1, By: pa, Other: pb, Epoch: 3})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
+	v := a.must(raftstate.Command{Kind: raftstate.Protect, ID: "p1", Term: 1, By: pa, Other: pb, Epoch: 3})
 	for _, m := range []*machine{a, b, wit} {
-		m.sees("the protected guest", func(g pact.Assignment) bool { return g.Term == 2 && g.Replica == pb })
+		m.sees("the protected guest", func(g raftstate.Assignment) bool { return g.Term == 2 && g.Replica == pb })
 	}
 	// Sent once more, it is the same.
-	again, err := a.propose(pact.Command{Kind: pact.Protect, ID: "p1", Term: 1, By: pa, Other: pb, Epoch: 3})
+	again, err := a.propose(raftstate.Command{Kind: raftstate.Protect, ID: "p1", Term: 1, By: pa, Other: pb, Epoch: 3})
 	if err != nil || !again.Applied || again.Index != v.Index {
 		t.Errorf("duplicate: %+v %v", again, err)
 	}
 	// A refusal is a verdict, not an error.
-	if v, err := b.propose(pact.Command{Kind: pact.Promote, ID: "x1", Term: 1, By: pb}); err != nil || v.Applied || v.Reason == "" {
+	if v, err := b.propose(raftstate.Command{Kind: raftstate.Promote, ID: "x1", Term: 1, By: pb}); err != nil || v.Applied || v.Reason == "" {
 		t.Errorf("stale promote: %+v %v", v, err)
 	}
 	// To an operator it is one. A setting is as good in the guest's next term, and a guest that is known here is known at once.
-	if _, err := b.node.Commit(t.Context(), pact.Command{Kind: pact.SetSlow, Guest: "g", Term: 1, DropReplicaMS: 2000}); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := b.node.Commit(t.Context(), raftstate.Command{Kind: raftstate.SetSlow, Guest: "g", Term: 1, DropReplicaMS: 2000}); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a setting for an earlier term: %v", err)
 	}
-	if err := b.node.CommitSetting(t.Context(), pact.Command{Kind: pact.SetSlow, Guest: "g", Term: 1, DropReplicaMS: 2000}); err != nil {
+	if err := b.node.CommitSetting(t.Context(), raftstate.Command{Kind: raftstate.SetSlow, Guest: "g", Term: 1, DropReplicaMS: 2000}); err != nil {
 		t.Errorf("a setting that a change of the term has overtaken: %v", err)
 	}
 	if g, err := b.node.FindRunning("g"); err != nil || g.Spec.DropReplicaMS != 2000 {
 		t.Errorf("after the setting: %+v %v", g, err)
 	}
-	if _, err := b.node.Find("h"); !errors.Is(err, refusal.ErrNoGuest) {
+	if _, err := b.node.Find("h"); !errors.Is(err, errdefs.ErrNoGuest) {
 		t.Errorf("a guest that does not exist: %v", err)
 	}
 	// A host speaks for its own processes only; the witness for none.
 	for _, m := range []*machine{b, wit} {
-		if _, err := m.propose(pact.Command{Kind: pact.GoSolo, ID: "x2", Term: 2, By: pa}); !errors.Is(err, ErrForbidden) {
+		if _, err := m.propose(raftstate.Command{Kind: raftstate.GoSolo, ID: "x2", Term: 2, By: pa}); !errors.Is(err, ErrForbidden) {
 			t.Errorf("%s spoke for a: %v", m.name, err)
 		}
 	}
-	if _, err := a.propose(pact.Command{Kind: pact.NoOp, ID: "x3"}); !errors.Is(err, ErrForbidden) {
+	if _, err := a.propose(raftstate.Command{Kind: raftstate.NoOp, ID: "x3"}); !errors.Is(err, ErrForbidden) {
 		t.Errorf("an empty entry from outside: %v", err)
 	}
 
 	// b reaches only a, not the leader: its proposal goes through a.
 	w.set("b", "w", true)
-	b.must(pact.Command{Kind: pact.Disclaim, ID: "d1", Term: 2, By: pb})
-	a.sees("b's word", func(g pact.Assignment) bool { return len(g.Gone) == 1 })
+	b.must(raftstate.Command{Kind: raftstate.Disclaim, ID: "d1", Term: 2, By: pb})
+	a.sees("b's word", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
 	w.set("b", "w", false)
-	b.sees("its own word", func(g pact.Assignment) bool { return len(g.Gone) == 1 })
+	b.sees("its own word", func(g raftstate.Assignment) bool { return len(g.Gone) == 1 })
 
 	// The leader is lost: the hosts elect, and go on; back again, it becomes the leader again.
 	wit.stop()
-	a.must(pact.Command{Kind: pact.GoSolo, ID: "g1", Term: 2, By: pa})
-	b.sees("solo", func(g pact.Assignment) bool { return g.Term == 3 })
+	a.must(raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 2, By: pa})
+	b.sees("solo", func(g raftstate.Assignment) bool { return g.Term == 3 })
 	wit.start()
 	ready(t, wit, a, b, wit)
-	wit.sees("solo", func(g pact.Assignment) bool { return g.Term == 3 })
+	wit.sees("solo", func(g raftstate.Assignment) bool { return g.Term == 3 })
 
 	// A host is lost: no election, since it did not lead.
 	term := wit.node.Status().Term
 	b.stop()
-	a.must(pact.Command{Kind: pact.Mark, ID: "m1", Term: 3, By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Mark, ID: "m1", Term: 3, By: pa})
 	if now := wit.node.Status(); now.Term != term || now.Leader != "w" {
 		t.Errorf("the loss of a host cost an election: term %d, was %d", now.Term, term)
 	}
 	b.start()
-	b.sees("the mark", func(g pact.Assignment) bool { return g.CurrentDisk == pact.DiskCopy{Host: "a", Term: 1} })
+	b.sees("the mark", func(g raftstate.Assignment) bool { return g.CurrentDisk == raftstate.DiskCopy{Host: "a", Term: 1} })
 }
 
 func TestAMinorityDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	w, a, b, wit := trio(t)
 	a.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
-	a.must(pact.Command{Kind: pact.Protect, ID: "p1", Term: 1, By: pa, Other: pb})
-	a.sees("the protected guest", func(g pact.Assignment) bool { return g.Mode == pact.Protected })
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Protect, ID: "p1", Term: 1, By: pa, Other: pb})
+	a.sees("the protected guest", func(g raftstate.Assignment) bool { return g.Mode == raftstate.Protected })
 
 	// The leader itself is alone: what it takes it cannot commit, and what becomes of that nobody knows.
 	w.isolate("w", true)
-	s, err := wit.id.Sign(purposePropose, mustEncode(t, entry{Command: &pact.Command{Kind: pact.SetDesired, Guest: "g", ID: "lost", Desired: pact.DesiredRunning}}))
+	s, err := wit.id.Sign(purposePropose, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.SetDesired, Guest: "g", ID: "lost", Desired: raftstate.DesiredRunning}}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,23 +128,23 @@ func TestAMinorityDoesNotKnow(t *testing.T) {
 	// A host alone: no leader can be reached, so it is certain that nothing was submitted.
 	w.isolate("a", true)
 	eventually(t, "a has no leader", func() bool { return a.node.Status().Leader == "" })
-	_, err = a.propose(pact.Command{Kind: pact.GoSolo, ID: "g1", Term: 2, By: pa})
+	_, err = a.propose(raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 2, By: pa})
 	if !errors.Is(err, ErrNoQuorum) || errors.Is(err, ErrUnknown) {
 		t.Errorf("a alone: %v", err)
 	}
-	if g, _ := a.node.Guest("g"); g.Mode != pact.Protected {
+	if g, _ := a.node.Guest("g"); g.Mode != raftstate.Protected {
 		t.Errorf("a alone changed its mind: %+v", g)
 	}
 
 	// b and the witness are a majority.
 	w.set("b", "w", false)
-	b.must(pact.Command{Kind: pact.Promote, ID: "t1", Term: 2, By: pb, Epoch: 9})
+	b.must(raftstate.Command{Kind: raftstate.Promote, ID: "t1", Term: 2, By: pb, Epoch: 9})
 	// a comes back, learns it, and its late question is refused.
 	w.isolate("a", false)
-	a.sees("the takeover", func(g pact.Assignment) bool { return g.Primary == pb && g.Term == 3 })
-	var v pact.Verdict
+	a.sees("the takeover", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 3 })
+	var v raftstate.Verdict
 	eventually(t, "an answer for a", func() bool {
-		v, err = a.propose(pact.Command{Kind: pact.GoSolo, ID: "g1", Term: 2, By: pa})
+		v, err = a.propose(raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 2, By: pa})
 		return err == nil
 	})
 	if v.Applied {
@@ -166,20 +166,20 @@ func TestALostAnswerIsUnknown(t *testing.T) {
 	t.Parallel()
 	w, a, b, wit := trio(t)
 	a.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	var once sync.Once
 	wit.mu.Lock()
-	wit.onApply = func(g pact.Assignment) {
+	wit.onApply = func(g raftstate.Assignment) {
 		if g.Term == 2 {
 			once.Do(func() { w.isolate("a", true) }) // after the commit, before the answer
 		}
 	}
 	wit.mu.Unlock()
-	c := pact.Command{Kind: pact.GoSolo, ID: "g1", Term: 1, By: pa}
+	c := raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 1, By: pa}
 	if _, err := a.propose(c); !errors.Is(err, ErrUnknown) {
 		t.Fatalf("the answer was lost: %v", err)
 	}
-	b.sees("the new term", func(g pact.Assignment) bool { return g.Term == 2 })
+	b.sees("the new term", func(g raftstate.Assignment) bool { return g.Term == 2 })
 	w.isolate("a", false)
 	a.must(c)
 }
@@ -198,7 +198,7 @@ func TestALostLogComesBackAsAnother(t *testing.T) {
 		t.Fatal("b came back under its old id without its log")
 	}
 	ready(t, wit, a, b, wit)
-	b.sees("the guest", func(g pact.Assignment) bool { return g.Guest == "g" })
+	b.sees("the guest", func(g raftstate.Assignment) bool { return g.Guest == "g" })
 	eventually(t, "the old id is gone", func() bool {
 		for _, v := range a.node.Status().Voters {
 			if v.RaftID == old {
@@ -219,7 +219,7 @@ func TestARemovedMemberIsTurnedAway(t *testing.T) {
 	eventually(t, "b is out of Raft's configuration", func() bool { return len(wit.node.Status().Voters) == 2 && len(a.node.Status().Voters) == 2 })
 	a.must(create("c1"))
 	var s Status
-	err = b.client.Call(t.Context(), wire.At("w", wit.address), "raft", struct{}{}, &s)
+	err = b.client.Call(t.Context(), rpc.At("w", wit.address), "raft", struct{}{}, &s)
 	if err == nil {
 		t.Error("a removed member's call was answered")
 	}
@@ -243,14 +243,14 @@ func TestRestartFromASnapshot(t *testing.T) {
 	a := founder(t, w, "a")
 	eventually(t, "a is registered", func() bool { _, is := a.node.Member("a"); return is })
 	a.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	if err := a.node.raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
-	a.must(pact.Command{Kind: pact.GoSolo, ID: "g1", Term: 1, By: pa})
+	a.must(raftstate.Command{Kind: raftstate.GoSolo, ID: "g1", Term: 1, By: pa})
 	a.stop()
 	a.start()
-	a.sees("the guest", func(g pact.Assignment) bool { return g.Term == 2 && g.Primary == pa })
+	a.sees("the guest", func(g raftstate.Assignment) bool { return g.Term == 2 && g.Primary == pa })
 	eventually(t, "a is current", a.node.Current)
 	if m, ok := a.node.Member("a"); !ok || m.Role != pki.RoleHost {
 		t.Errorf("the roster: %+v", a.node.Members())
@@ -262,13 +262,13 @@ func TestFollowersApplyAtOnce(t *testing.T) {
 	t.Parallel()
 	_, a, b, _ := trio(t)
 	a.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	var worst, sum time.Duration
 	const rounds = 20
-	for i := range pact.Term(rounds) {
+	for i := range raftstate.Term(rounds) {
 		begun := time.Now()
-		a.must(pact.Command{Kind: pact.GoSolo, ID: "g" + string(rune('a'+i)), Term: i + 1, By: pa})
-		b.sees("the new term", func(g pact.Assignment) bool { return g.Term == i+2 })
+		a.must(raftstate.Command{Kind: raftstate.GoSolo, ID: "g" + string(rune('a'+i)), Term: i + 1, By: pa})
+		b.sees("the new term", func(g raftstate.Assignment) bool { return g.Term == i+2 })
 		d := time.Since(begun)
 		t.Log(d)
 		sum, worst = sum+d, max(worst, d)
@@ -290,7 +290,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 	wit.start()
 	ready(t, wit, a, b, wit)
 	old := wit.node.Self().RaftID
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	decided := wit.node.Status().Commit
 	eventually(t, "a knows how far the witness has got", func() bool {
 		_, err := a.node.ask(t.Context(), "raft", string(wit.node.Self().at()), time.Second)
@@ -319,7 +319,7 @@ func TestAVoterThatGoesBackInTime(t *testing.T) {
 		t.Fatal("the witness takes part with a log that has forgotten a decision")
 	}
 	ready(t, wit, a, b, wit)
-	wit.sees("the start", func(g pact.Assignment) bool { return g.Primary == pa })
+	wit.sees("the start", func(g raftstate.Assignment) bool { return g.Primary == pa })
 	if kept, err := filepath.Glob(dir + asideSuffix + "*"); err != nil || len(kept) != 1 {
 		t.Errorf("the old log: %v, %v", kept, err)
 	}
@@ -345,9 +345,9 @@ func TestALostLogGivesNoVote(t *testing.T) {
 	t.Parallel()
 	w, a, b, wit := trio(t)
 	a.must(create("c1"))
-	b.sees("the guest", func(g pact.Assignment) bool { return g.Guest == "g" })
+	b.sees("the guest", func(g raftstate.Assignment) bool { return g.Guest == "g" })
 	w.isolate("b", true)
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	a.stop()
 	wit.stop()
 	if err := os.RemoveAll(filepath.Join(wit.dir, "raft")); err != nil {
@@ -362,5 +362,5 @@ func TestALostLogGivesNoVote(t *testing.T) {
 	}
 	a.start()
 	ready(t, wit, a, b, wit)
-	b.sees("the start", func(g pact.Assignment) bool { return g.Primary == pa && g.Term == 1 })
+	b.sees("the start", func(g raftstate.Assignment) bool { return g.Primary == pa && g.Term == 1 })
 }

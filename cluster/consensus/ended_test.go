@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // A session can be ended whenever it began, and stays so, also once nothing in the list tells of it any more.
@@ -41,7 +41,7 @@ func TestEndedSessionsStayEnded(t *testing.T) {
 	good("ended and forgotten", listed, false)
 	good("another one, once that is forgotten", late, true)
 	good("never listed, and something was ended since", lost, false)
-	if err := n.ListLate(ctx, lost.Grant); !errors.Is(err, refusal.ErrRefused) {
+	if err := n.ListLate(ctx, lost.Grant); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("it is listed after all: %v", err)
 	}
 	unknown := consensustest.Session(t, n, id, "ada")

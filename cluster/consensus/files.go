@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // files are what a voter keeps: its id, the log with the votes, the snapshots.

@@ -12,28 +12,28 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/logins"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/passwd"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 // entry is one log entry. Exactly one field beside Level is set.
 type entry struct {
 	// Level is what a voter has to understand to apply the entry; missing: 1. It keeps voters of level 1 from an entry whose fields they
 	// know and whose meaning they don't.
-	Level   int           `json:"level,omitempty"`
-	Command *pact.Command `json:"command,omitempty"`
-	Enter   *Member       `json:"enter,omitempty"`
-	Leave   *leave        `json:"leave,omitempty"`
+	Level   int                `json:"level,omitempty"`
+	Command *raftstate.Command `json:"command,omitempty"`
+	Enter   *Member            `json:"enter,omitempty"`
+	Leave   *leave             `json:"leave,omitempty"`
 	// Issue says that a member is about to be given a new certificate.
 	Issue *certificate `json:"issue,omitempty"`
 	// Access changes who may use the API.
-	Access *access.Change `json:"access,omitempty"`
+	Access *auth.Change `json:"access,omitempty"`
 	// Gossip is a new key for the members' gossip.
 	Gossip *gossipKey `json:"gossip,omitempty" level:"2"`
 	// Post changes a document of the board.
-	Post *board.Change `json:"post,omitempty" level:"2"`
+	Post *docstore.Change `json:"post,omitempty" level:"2"`
 }
 
 type leave struct {
@@ -43,7 +43,7 @@ type leave struct {
 	ChangeKey bool `json:"change_key,omitempty" level:"2"`
 }
 
-const maxEntryBytes = pact.MaxCommandBytes + 4096
+const maxEntryBytes = raftstate.MaxCommandBytes + 4096
 
 var errEntry = errors.New("log entry")
 
@@ -76,7 +76,7 @@ func decodeEntry(b []byte) (entry, error) {
 type fsm struct {
 	// changed is told of every assignment that was touched; exists is false when the guest is gone. It is
 	// called in the log's order and must not block.
-	changed func(a pact.Assignment, exists bool)
+	changed func(a raftstate.Assignment, exists bool)
 	// decided, which may be nil, is told of those that change who may run the guest. It must not block.
 	decided func(Decision)
 	// joined is told of every change of the roster. It must not block.
@@ -87,11 +87,11 @@ type fsm struct {
 	rose func()
 
 	mu     sync.RWMutex
-	pact   *pact.State
+	pact   *raftstate.State
 	list   *catalog // of the guests in pact
 	roster roster
-	access access.Table
-	board  board.Table
+	access auth.Table
+	board  docstore.Table
 	// postedAt is when this process last changed each kind of document, and restoredAt all. They are not replicated.
 	postedAt   map[string]time.Time
 	restoredAt time.Time
@@ -109,7 +109,7 @@ type fsm struct {
 }
 
 func newFSM() *fsm {
-	return &fsm{sure: true, pact: pact.NewState(), list: newCatalog(nil), roster: newRoster(), changed: func(pact.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
+	return &fsm{sure: true, pact: raftstate.NewState(), list: newCatalog(nil), roster: newRoster(), changed: func(raftstate.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
 }
 
 // has says whether an entry, and all before it, is in the state.
@@ -128,7 +128,7 @@ func (f *fsm) tellFewer() {
 }
 
 // knows says whether a guest has come to this term, and whoever follows it here was told so. Of a guest that there is not nothing more is to come.
-func (f *fsm) knows(guest string, term pact.Term) bool {
+func (f *fsm) knows(guest string, term raftstate.Term) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	a, exists := f.pact.Guest(guest)
@@ -141,7 +141,7 @@ func (f *fsm) lastApplied() uint64 {
 	return f.applied
 }
 
-// Apply carries out a committed entry. Its result is a pact.Verdict.
+// Apply carries out a committed entry. Its result is a raftstate.Verdict.
 func (f *fsm) Apply(l *raft.Log) any {
 	v := f.apply(l)
 	f.mu.Lock()
@@ -152,17 +152,17 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return v
 }
 
-func (f *fsm) apply(l *raft.Log) pact.Verdict {
+func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 	e, err := decodeEntry(l.Data)
 	if refused := f.admit(e, err, l); refused != "" {
-		return pact.Verdict{Reason: refused, Index: l.Index}
+		return raftstate.Verdict{Reason: refused, Index: l.Index}
 	}
 	if e.Access != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		refused := f.access.Apply(*e.Access)
 		f.tellFewer()
-		return pact.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
+		return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
 	}
 	if e.Post != nil {
 		f.mu.Lock()
@@ -174,10 +174,10 @@ func (f *fsm) apply(l *raft.Log) pact.Verdict {
 			}
 			f.postedAt[e.Post.Kind] = time.Now()
 		}
-		if e.Post.Kind == logins.Kind || e.Post.Kind == sessionKind {
+		if e.Post.Kind == passwd.Kind || e.Post.Kind == sessionKind {
 			f.tellFewer()
 		}
-		return pact.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
+		return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
 	}
 	if e.Command == nil {
 		return f.applyRoster(e, l.Index)
@@ -195,7 +195,7 @@ func (f *fsm) apply(l *raft.Log) pact.Verdict {
 	tell := f.telling
 	f.mu.Unlock()
 	if tell {
-		f.changed(v.Assignment, e.Command.Kind != pact.Delete)
+		f.changed(v.Assignment, e.Command.Kind != raftstate.Delete)
 		f.decide(Decision{Index: l.Index, At: l.AppendedAt, Command: *e.Command, Was: was, Is: is})
 		f.mu.Lock()
 		f.telling = false
@@ -236,7 +236,7 @@ func (f *fsm) admit(e entry, err error, l *raft.Log) string {
 	return ""
 }
 
-func (f *fsm) applyRoster(e entry, index uint64) pact.Verdict {
+func (f *fsm) applyRoster(e entry, index uint64) raftstate.Verdict {
 	f.mu.Lock()
 	var refused string
 	switch {
@@ -253,15 +253,15 @@ func (f *fsm) applyRoster(e entry, index uint64) pact.Verdict {
 	if refused == "" {
 		f.joined()
 	}
-	return pact.Verdict{Applied: refused == "", Reason: refused, Index: index}
+	return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: index}
 }
 
 type image struct {
 	Version int             `json:"version"`
 	Pact    json.RawMessage `json:"pact"`
 	Roster  roster          `json:"roster"`
-	Access  access.Table    `json:"access,omitzero"`
-	Board   board.Table     `json:"board,omitzero"`
+	Access  auth.Table      `json:"access,omitzero"`
+	Board   docstore.Table  `json:"board,omitzero"`
 	Index   uint64          `json:"index,omitempty"` // of the last entry that is in it. Stored before level 2: 0
 }
 
@@ -321,7 +321,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if i.Version != imageVersion {
 		return fmt.Errorf("the snapshot has version %d, this program reads %d", i.Version, imageVersion)
 	}
-	p, err := pact.Restore(i.Pact)
+	p, err := raftstate.Restore(i.Pact)
 	if err != nil {
 		return err
 	}
@@ -376,21 +376,21 @@ func (f *fsm) why() error {
 	return f.stuck
 }
 
-func (f *fsm) guest(name string) (pact.Assignment, bool) {
+func (f *fsm) guest(name string) (raftstate.Assignment, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.pact.Guest(name)
 }
 
 // guests are asked for all the time, and change seldom. Callers only read them, and share the list.
-func (f *fsm) guests() []*pact.Assignment {
+func (f *fsm) guests() []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.list.all.lend()
 }
 
 // guestsOf are those of them that list a host.
-func (f *fsm) guestsOf(host string) []*pact.Assignment {
+func (f *fsm) guestsOf(host string) []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.list.byHost[host].lend()

@@ -12,10 +12,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 func member(name, nonce, serial string) Member {
@@ -144,14 +144,14 @@ func TestRosterOfIssues(t *testing.T) {
 	}
 }
 
-func apply(f *fsm, index uint64, b []byte) pact.Verdict {
-	return f.Apply(&raft.Log{Index: index, Data: b}).(pact.Verdict)
+func apply(f *fsm, index uint64, b []byte) raftstate.Verdict {
+	return f.Apply(&raft.Log{Index: index, Data: b}).(raftstate.Verdict)
 }
 
 // Who waits for a guest's term gives its process an order next: that process has to know its role by then.
 func TestATermIsKnownOnceItWasTold(t *testing.T) {
 	f, told := newFSM(), false
-	f.changed = func(a pact.Assignment, _ bool) {
+	f.changed = func(a raftstate.Assignment, _ bool) {
 		if told = true; f.knows("g", a.Term) {
 			t.Error("it is known before the guest's process can know of it")
 		}
@@ -159,7 +159,7 @@ func TestATermIsKnownOnceItWasTold(t *testing.T) {
 	if !f.knows("g", 1) {
 		t.Error("a guest that there is not is waited for")
 	}
-	v := apply(f, 1, mustEncode(t, entry{Command: &pact.Command{Kind: pact.Create, Guest: "g", ID: "c", Spec: &pact.Spec{Hosts: []string{"a"}}}}))
+	v := apply(f, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}}))
 	if term := v.Assignment.Term; !v.Applied || !told || !f.knows("g", term) || f.knows("g", term+1) {
 		t.Errorf("%+v, told: %t", v, told)
 	}
@@ -168,9 +168,9 @@ func TestATermIsKnownOnceItWasTold(t *testing.T) {
 func TestSnapshotOfAll(t *testing.T) {
 	f := newFSM()
 	m := member("a", "1", "s1")
-	token, user := access.NewToken(strings.Repeat("ab", 32), "jane", access.Operator, 7)
+	token, user := auth.NewToken(strings.Repeat("ab", 32), "jane", auth.Operator, 7)
 	user.Key = "" // of level 2
-	for i, e := range []entry{{Enter: &m}, {Access: &access.Change{Add: &user}}, {Command: &pact.Command{Kind: pact.Create, Guest: "g", ID: "c", Spec: &pact.Spec{Hosts: []string{"a"}}}}} {
+	for i, e := range []entry{{Enter: &m}, {Access: &auth.Change{Add: &user}}, {Command: &raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}}} {
 		if v := apply(f, uint64(i+1), mustEncode(t, e)); !v.Applied {
 			t.Fatal(v.Reason)
 		}
@@ -181,8 +181,8 @@ func TestSnapshotOfAll(t *testing.T) {
 	}
 	o := newFSM()
 	var told []string
-	o.changed = func(a pact.Assignment, exists bool) { told = append(told, a.Guest) }
-	if v := apply(o, 1, mustEncode(t, entry{Command: &pact.Command{Kind: pact.Create, Guest: "old", ID: "c", Spec: &pact.Spec{Hosts: []string{"a"}}}})); !v.Applied {
+	o.changed = func(a raftstate.Assignment, exists bool) { told = append(told, a.Guest) }
+	if v := apply(o, 1, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Create, Guest: "old", ID: "c", Spec: &raftstate.Spec{Hosts: []string{"a"}}}})); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	if !o.has(1) || o.has(2) {
@@ -219,8 +219,8 @@ func TestSnapshotOfAll(t *testing.T) {
 // FuzzEntry: whatever is in the log is applied alike everywhere, and survives a snapshot.
 func FuzzEntry(f *testing.F) {
 	m := member("a", "1", "s1")
-	_, user := access.NewToken(strings.Repeat("ab", 32), "jane", access.Viewer, 7)
-	for _, e := range []entry{{Enter: &m}, {Leave: &leave{Name: "a"}}, {Leave: &leave{Name: "a", ChangeKey: true}}, {Gossip: &gossipKey{Key: make([]byte, gossipKeyBytes)}}, {Access: &access.Change{Add: &user}}, {Access: &access.Change{Remove: &user}}, {Issue: &certificate{"a", "s2"}}, {Post: &board.Change{Kind: "note", Name: "n", Body: []byte(`{"a": "<"}`)}}, {Post: &board.Change{Kind: "note", Name: "n"}}, {Command: &pact.Command{Kind: pact.NoOp}}} {
+	_, user := auth.NewToken(strings.Repeat("ab", 32), "jane", auth.Viewer, 7)
+	for _, e := range []entry{{Enter: &m}, {Leave: &leave{Name: "a"}}, {Leave: &leave{Name: "a", ChangeKey: true}}, {Gossip: &gossipKey{Key: make([]byte, gossipKeyBytes)}}, {Access: &auth.Change{Add: &user}}, {Access: &auth.Change{Remove: &user}}, {Issue: &certificate{"a", "s2"}}, {Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte(`{"a": "<"}`)}}, {Post: &docstore.Change{Kind: "note", Name: "n"}}, {Command: &raftstate.Command{Kind: raftstate.NoOp}}} {
 		b, err := encodeEntry(e)
 		if err != nil {
 			f.Fatal(err)

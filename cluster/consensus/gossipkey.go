@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Who was revoked still has the key of gossip. So the leader draws another one whenever more certificates count no more than when the last
@@ -80,7 +80,7 @@ func (n *Node) GossipKey() []byte {
 }
 
 // Remove takes a member out of the cluster for good: its vote, its certificates, and the key of gossip.
-func (n *Node) Remove(ctx context.Context, name, operator string) (pact.Verdict, error) {
+func (n *Node) Remove(ctx context.Context, name, operator string) (raftstate.Verdict, error) {
 	level, _ := n.Level() // until level 2
 	return n.submit(ctx, entry{Leave: &leave{Name: name, Operator: operator, ChangeKey: level >= gossipKeyLevel}})
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // snapshotOf takes a snapshot of what a machine has.
@@ -57,11 +57,11 @@ func TestAnOldSnapshotIsNotInstalled(t *testing.T) {
 	a := founder(t, w, "a")
 	a.must(create("c1"))
 	meta, content := snapshotOf(a)
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	b := a.joins("b", pki.RoleHost)
 	wit := a.joins("w", pki.RoleWitness)
 	ready(t, wit, a, b, wit)
-	b.sees("the start", func(g pact.Assignment) bool { return g.Term == 1 })
+	b.sees("the start", func(g raftstate.Assignment) bool { return g.Term == 1 })
 	installs(wit, b, wit, meta, content)
 	if g, _ := b.node.Guest("g"); g.Term != 1 {
 		t.Errorf("b has gone back to %+v", g)
@@ -81,7 +81,7 @@ func TestACandidateForgetsWhoSentASnapshot(t *testing.T) {
 	meta, content := snapshotOf(wit)
 	w.set("a", "b", false) // a does not vote for it either: it has a leader
 	installs(a, b, wit, meta, content)
-	b.sees("the guest", func(g pact.Assignment) bool { return g.Guest == "g" })
+	b.sees("the guest", func(g raftstate.Assignment) bool { return g.Guest == "g" })
 	eventually(t, "b is without a leader", func() bool { return b.node.Status().Leader == "" })
 }
 
@@ -92,7 +92,7 @@ func TestEntriesAfterASnapshotComeTwice(t *testing.T) {
 	w.isolate("b", true)
 	a.must(create("c1"))
 	meta, content := snapshotOf(wit)
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	w.set("a", "b", false)
 	installs(a, b, wit, meta, content)
 	var next raft.Log

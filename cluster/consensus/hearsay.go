@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // A voter on a virtual machine can be taken back to a snapshot, and a state directory be restored from a backup. Such a voter has

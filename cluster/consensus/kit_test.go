@@ -16,10 +16,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // limit bounds every wait for something that must come about; its length decides no verdict.
@@ -45,7 +45,7 @@ func link(a, b string) [2]string {
 	return [2]string{a, b}
 }
 
-func (w *network) dialer(from string) wire.DialFunc {
+func (w *network) dialer(from string) rpc.DialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		w.mu.Lock()
 		l := link(from, w.names[address])
@@ -128,18 +128,18 @@ type machine struct {
 	issuer  *pki.Issuer
 	cluster *pki.Cluster
 	address string
-	port    *wire.Port
-	server  *wire.Server
-	client  *wire.Client
+	port    *rpc.Port
+	server  *rpc.Server
+	client  *rpc.Client
 	node    *Node
 	outcast chan error // it was told that it was given up
 	stalled chan error
 	disk    sync.RWMutex // held: its log can't be written
 
 	mu      sync.Mutex
-	applied map[string]pact.Assignment
+	applied map[string]raftstate.Assignment
 	signal  chan struct{}
-	onApply func(pact.Assignment)
+	onApply func(raftstate.Assignment)
 }
 
 func timeouts() config.Timeouts {
@@ -217,7 +217,7 @@ func (m *machine) start() {
 	var node atomic.Pointer[Node] // callers come before it is open
 	// A child of another test holds a copy of a closed listener until its exec is complete. A leaked one stays in use.
 	eventually(m.t, m.address+" is free", func() bool {
-		m.port, err = wire.Listen(m.address, m.id, m.issuer, func(p pki.Peer) error {
+		m.port, err = rpc.Listen(m.address, m.id, m.issuer, func(p pki.Peer) error {
 			if n := node.Load(); n != nil {
 				return n.Allowed(p)
 			}
@@ -227,12 +227,12 @@ func (m *machine) start() {
 	})
 	check()
 	m.port.DialVia = m.net.dialer(m.name)
-	m.client = wire.NewClient(m.id)
+	m.client = rpc.NewClient(m.id)
 	m.client.DialVia = m.net.dialer(m.name)
 	if m.issuer != nil {
 		m.issuer.Seeds = func() []pki.Seed { return []pki.Seed{{Name: m.name, ClusterAddress: m.address}} }
 	}
-	m.applied, m.signal = map[string]pact.Assignment{}, make(chan struct{}, 1)
+	m.applied, m.signal = map[string]raftstate.Assignment{}, make(chan struct{}, 1)
 	m.outcast, m.stalled = make(chan error, 1), make(chan error, 1)
 	m.node, err = Open(Options{
 		Outcast:  func(err error) { m.outcast <- err },
@@ -242,7 +242,7 @@ func (m *machine) start() {
 		Found: m.cluster.Founder, Seeds: m.cluster.Seeds, Log: log,
 		Founded: func() error { m.cluster.Founder = false; return m.cluster.Store(m.pki()) },
 		Pace:    &durable.Pace{Hold: func(string) { m.disk.RLock(); defer m.disk.RUnlock() }},
-		Changed: func(a pact.Assignment, exists bool) {
+		Changed: func(a raftstate.Assignment, exists bool) {
 			m.mu.Lock()
 			if exists {
 				m.applied[a.Guest] = a
@@ -299,7 +299,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 }
 
 // waits until this machine has applied an assignment of the guest g that is so.
-func (m *machine) sees(what string, ok func(pact.Assignment) bool) {
+func (m *machine) sees(what string, ok func(raftstate.Assignment) bool) {
 	m.t.Helper()
 	deadline := time.After(limit)
 	for {
@@ -345,14 +345,14 @@ func ready(t testing.TB, leader *machine, all ...*machine) {
 	}
 }
 
-func (m *machine) propose(c pact.Command) (pact.Verdict, error) {
+func (m *machine) propose(c raftstate.Command) (raftstate.Verdict, error) {
 	c.Guest = "g"
 	return m.node.Propose(m.t.Context(), c)
 }
 
-func (m *machine) must(c pact.Command) pact.Verdict {
+func (m *machine) must(c raftstate.Command) raftstate.Verdict {
 	m.t.Helper()
-	var v pact.Verdict
+	var v raftstate.Verdict
 	var err error
 	eventually(m.t, string(c.Kind)+" through "+m.name, func() bool {
 		v, err = m.propose(c)

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // Members of different versions share one log, and must come to the same state by it. A released voter refuses an entry with a field that
@@ -26,7 +26,7 @@ import (
 // they can't read it, by later ones because the roster names somebody who can't.
 //
 // Who adds something to an entry, wherever it lies, raises Level and tags the field with the new one: `level:"3"`. Such a field is left out where it is zero. A new value of an old
-// field has a method Level (see pact.Kind), and a change of what an entry does has to depend on roster.level in the same way.
+// field has a method Level (see raftstate.Kind), and a change of what an entry does has to depend on roster.level in the same way.
 //
 // The log does not forget. Once it has an entry of a level, nobody below that can follow it any more: see roster.Floor. Members below it are
 // not registered, and a program below it does not start on the log of one that was: see burnBridges.
@@ -153,13 +153,15 @@ func (n *Node) CheckLevel(need int) error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	if why := n.fsm.roster.tooNew(need); why != "" && len(n.fsm.roster.Members) > 0 {
-		return fmt.Errorf("%w: %s", refusal.ErrRefused, why)
+		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	return nil
 }
 
 // CheckCommand is CheckLevel for the level that a command's kind and fields need.
-func (n *Node) CheckCommand(c pact.Command) error { return n.CheckLevel(entry{Command: &c}.need()) }
+func (n *Node) CheckCommand(c raftstate.Command) error {
+	return n.CheckLevel(entry{Command: &c}.need())
+}
 
 // awaitFirst waits until a cluster that has only just begun has a member. Before that voters refuse every entry that needs a level.
 func (n *Node) awaitFirst(ctx context.Context, e entry) {

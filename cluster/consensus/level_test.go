@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 // forms lists the fields of an entry, wherever they lie, by their names in the log, with their levels.
@@ -90,7 +90,7 @@ type book struct {
 	index uint64
 }
 
-func (b *book) say(e entry) pact.Verdict {
+func (b *book) say(e entry) raftstate.Verdict {
 	b.t.Helper()
 	text, err := encodeEntry(e)
 	if err != nil {
@@ -99,13 +99,13 @@ func (b *book) say(e entry) pact.Verdict {
 	return b.write(text)
 }
 
-func (b *book) write(text []byte) pact.Verdict {
+func (b *book) write(text []byte) raftstate.Verdict {
 	b.index++
-	v, _ := b.Apply(&raft.Log{Index: b.index, Data: text}).(pact.Verdict)
+	v, _ := b.Apply(&raft.Log{Index: b.index, Data: text}).(raftstate.Verdict)
 	return v
 }
 
-func (b *book) enter(name string, level int) pact.Verdict {
+func (b *book) enter(name string, level int) raftstate.Verdict {
 	m := member(name, "1", "s-"+name)
 	if m.Version = "v1"; level > 1 {
 		m.Version = withLevel("v2", level)
@@ -122,13 +122,13 @@ func (b *book) bytes() string {
 	return string(s.(snapshotBytes))
 }
 
-func command(kind pact.Kind, id string) entry {
-	c := pact.Command{Kind: kind, Guest: "g", ID: id}
+func command(kind raftstate.Kind, id string) entry {
+	c := raftstate.Command{Kind: kind, Guest: "g", ID: id}
 	switch kind {
-	case pact.Create:
-		c.Spec = &pact.Spec{Hosts: []string{"a", "b"}}
-	case pact.SetPanic:
-		c.OnPanic = pact.PanicKeep
+	case raftstate.Create:
+		c.Spec = &raftstate.Spec{Hosts: []string{"a", "b"}}
+	case raftstate.SetPanic:
+		c.OnPanic = raftstate.PanicKeep
 	}
 	return entry{Command: &c}
 }
@@ -138,9 +138,9 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	b := &book{t: t, fsm: newFSM()}
 	b.enter("a", 2)
 	b.enter("b", 1)
-	b.say(command(pact.Create, "1"))
+	b.say(command(raftstate.Create, "1"))
 	before := b.bytes()
-	v := b.say(command(pact.SetPanic, "2"))
+	v := b.say(command(raftstate.SetPanic, "2"))
 	if v.Applied || !strings.Contains(v.Reason, "upgrade b (version v1)") || strings.Contains(v.Reason, "a (") {
 		t.Errorf("%+v", v)
 	}
@@ -152,7 +152,7 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	// Released voters refuse what they can't read: so it must have something that they don't know.
-	text, _ := encodeEntry(command(pact.SetPanic, "2"))
+	text, _ := encodeEntry(command(raftstate.SetPanic, "2"))
 	if !bytes.Contains(text, []byte(`"level":2`)) {
 		t.Errorf("%s", text)
 	}
@@ -160,7 +160,7 @@ func TestNothingBeyondTheLowestLevel(t *testing.T) {
 	if v := b.enter("b", 2); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	if v := b.say(command(pact.SetPanic, "3")); !v.Applied || v.Assignment.Spec.OnPanic != pact.PanicKeep {
+	if v := b.say(command(raftstate.SetPanic, "3")); !v.Applied || v.Assignment.Spec.OnPanic != raftstate.PanicKeep {
 		t.Errorf("%+v", v)
 	}
 	// From now on nobody can follow who does not understand it.
@@ -186,7 +186,7 @@ func TestAProgramThatIsTooOld(t *testing.T) {
 			b := &book{t: t, fsm: newFSM()}
 			b.outdated = func(err error) { told = err }
 			b.enter("a", 2)
-			b.say(command(pact.Create, "1"))
+			b.say(command(raftstate.Create, "1"))
 			if v := b.write([]byte(later)); v.Applied || told != nil {
 				t.Fatalf("said while the cluster was of level 2: %+v, %v", v, told)
 			}
@@ -195,7 +195,7 @@ func TestAProgramThatIsTooOld(t *testing.T) {
 			if v := b.write([]byte(later)); v.Applied || !errors.Is(told, ErrOutdated) {
 				t.Errorf("%+v, %v", v, told)
 			}
-			if v := b.say(command(pact.Delete, "2")); v.Applied || len(b.guests()) != 1 || b.lastApplied() != applied {
+			if v := b.say(command(raftstate.Delete, "2")); v.Applied || len(b.guests()) != 1 || b.lastApplied() != applied {
 				t.Errorf("it went on: %+v", v)
 			}
 			if _, err := b.Snapshot(); !errors.Is(err, ErrOutdated) {
@@ -219,8 +219,8 @@ func TestSnapshotOfALaterLevel(t *testing.T) {
 	}
 	b := &book{t: t, fsm: newFSM()}
 	b.enter("a", 2)
-	b.say(command(pact.Create, "1"))
-	b.say(command(pact.SetPanic, "2"))
+	b.say(command(raftstate.Create, "1"))
+	b.say(command(raftstate.SetPanic, "2"))
 	f := newFSM()
 	if err := f.Restore(io.NopCloser(strings.NewReader(b.bytes()))); err != nil || f.roster.Floor != 2 {
 		t.Errorf("%v: %+v", err, f.roster)
@@ -257,7 +257,7 @@ func TestTheFirstOrdersWaitForAMember(t *testing.T) {
 	if level, behind := n.Level(); level != Level || len(behind) > 0 {
 		t.Errorf("level %d, behind are %v", level, behind)
 	}
-	order := entry{Post: &board.Change{Kind: "note", Name: "n", Body: []byte("1")}}
+	order := entry{Post: &docstore.Change{Kind: "note", Name: "n", Body: []byte("1")}}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	n.awaitFirst(ended, order) // comes back

@@ -19,18 +19,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/cached"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/cached"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // Options is what a node needs.
 type Options struct {
 	Identity *pki.Identity
-	Port     *wire.Port
-	Client   *wire.Client
+	Port     *rpc.Port
+	Client   *rpc.Client
 	// Self is this member. RaftID and Serial are filled in by Open.
 	Self     Member
 	Dir      string // of Raft's log
@@ -42,7 +42,7 @@ type Options struct {
 	Seeds []pki.Seed
 	// Changed is told of every assignment that an applied entry has touched, in the log's order; exists
 	// is false when the guest is gone. It must not block.
-	Changed func(a pact.Assignment, exists bool)
+	Changed func(a raftstate.Assignment, exists bool)
 	// Decided, which may be nil, is told of each change of who may run a guest, in the log's order. It must not block.
 	Decided func(Decision)
 	// Joined is told that the roster has changed. It must not block.
@@ -122,7 +122,7 @@ const (
 // Open starts the node.
 func Open(o Options) (*Node, error) {
 	if o.Changed == nil {
-		o.Changed = func(pact.Assignment, bool) {}
+		o.Changed = func(raftstate.Assignment, bool) {}
 	}
 	if o.Joined == nil {
 		o.Joined = func() {}
@@ -283,7 +283,7 @@ func (n *Node) config(id string) *raft.Config {
 
 // at is the member's address as Raft's configuration has it: whoever dials it accepts no other name.
 func (m Member) at() raft.ServerAddress {
-	return raft.ServerAddress(wire.At(m.Name, m.ClusterAddress))
+	return raft.ServerAddress(rpc.At(m.Name, m.ClusterAddress))
 }
 
 // Close ends the node. A leader hands its leadership on first, so that nobody has to wait for an election.
@@ -333,12 +333,12 @@ func (n *Node) servers() []raft.Server {
 }
 
 // Guest returns the assignment that this member's own log has led to.
-func (n *Node) Guest(name string) (pact.Assignment, bool) { return n.fsm.guest(name) }
+func (n *Node) Guest(name string) (raftstate.Assignment, bool) { return n.fsm.guest(name) }
 
 // Guests returns all assignments, by name.
-func (n *Node) Guests() []pact.Assignment {
+func (n *Node) Guests() []raftstate.Assignment {
 	shared := n.fsm.guests()
-	all := make([]pact.Assignment, len(shared))
+	all := make([]raftstate.Assignment, len(shared))
 	for i, a := range shared {
 		all[i] = *a
 	}
@@ -347,26 +347,26 @@ func (n *Node) Guests() []pact.Assignment {
 
 // EachGuest yields all assignments, by name. It is for those who look at them all the time: to copy them costs more than the look. All callers
 // get the same ones, and nobody may change them.
-func (n *Node) EachGuest() iter.Seq[*pact.Assignment] { return slices.Values(n.fsm.guests()) }
+func (n *Node) EachGuest() iter.Seq[*raftstate.Assignment] { return slices.Values(n.fsm.guests()) }
 
 // GuestsOf is EachGuest for those that list a host. It costs what that host has, however large the cluster is.
-func (n *Node) GuestsOf(host string) iter.Seq[*pact.Assignment] {
+func (n *Node) GuestsOf(host string) iter.Seq[*raftstate.Assignment] {
 	return slices.Values(n.fsm.guestsOf(host))
 }
 
 // CurrentGuest is Guest for background checks, which must not judge this host by assignments that the log's replay has yet to replace.
 // Until the node is Current there is no guest.
-func (n *Node) CurrentGuest(name string) (pact.Assignment, bool) {
+func (n *Node) CurrentGuest(name string) (raftstate.Assignment, bool) {
 	if !n.Current() {
-		return pact.Assignment{}, false
+		return raftstate.Assignment{}, false
 	}
 	return n.Guest(name)
 }
 
 // CurrentGuestsOf is the same for GuestsOf.
-func (n *Node) CurrentGuestsOf(host string) iter.Seq[*pact.Assignment] {
+func (n *Node) CurrentGuestsOf(host string) iter.Seq[*raftstate.Assignment] {
 	if !n.Current() {
-		return func(func(*pact.Assignment) bool) {}
+		return func(func(*raftstate.Assignment) bool) {}
 	}
 	return n.GuestsOf(host)
 }
@@ -566,7 +566,7 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 
 // WaitTerm waits until this member knows a guest in a term, as another member does, and the guest's process here was told. It does not wait for a
 // guest that it does not know.
-func (n *Node) WaitTerm(ctx context.Context, guest string, term pact.Term) error {
+func (n *Node) WaitTerm(ctx context.Context, guest string, term raftstate.Term) error {
 	return n.wait(ctx, func() bool { return n.fsm.knows(guest, term) })
 }
 

@@ -5,10 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/operations/origin"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/origin"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Order is something that an operator wants, and that another member has had decided through this one.
@@ -26,7 +26,7 @@ type Order struct {
 }
 
 // ordered tells of an entry that another member has proposed here, once it is applied. What hosts propose for their guests' processes is no order.
-func (n *Node) ordered(ctx context.Context, q proposal, v pact.Verdict) {
+func (n *Node) ordered(ctx context.Context, q proposal, v raftstate.Verdict) {
 	if n.o.Ordered == nil || !v.Applied {
 		return
 	}
@@ -64,7 +64,7 @@ type shownKey struct{}
 
 // shows has a proposal carry the word of the user whose request it comes from, where it is one.
 func (n *Node) shows(ctx context.Context, s pki.Signed) context.Context {
-	t, ok := access.Shown(ctx)
+	t, ok := auth.Shown(ctx)
 	if !ok {
 		return ctx
 	}
@@ -72,12 +72,12 @@ func (n *Node) shows(ctx context.Context, s pki.Signed) context.Context {
 	return withShown(ctx, &word)
 }
 
-func withShown(ctx context.Context, word *access.Signed) context.Context {
+func withShown(ctx context.Context, word *auth.Signed) context.Context {
 	return context.WithValue(ctx, shownKey{}, word)
 }
 
-func shown(ctx context.Context) *access.Signed {
-	word, _ := ctx.Value(shownKey{}).(*access.Signed)
+func shown(ctx context.Context) *auth.Signed {
+	word, _ := ctx.Value(shownKey{}).(*auth.Signed)
 	return word
 }
 
@@ -107,9 +107,9 @@ func orderIn(e entry) (o Order, is bool) {
 		switch {
 		case e.Command.Reboot:
 			o.What = "reboot"
-		case e.Command.Kind == pact.SetDesired && e.Command.Desired == pact.DesiredRunning:
+		case e.Command.Kind == raftstate.SetDesired && e.Command.Desired == raftstate.DesiredRunning:
 			o.What = "start"
-		case e.Command.Kind == pact.SetDesired:
+		case e.Command.Kind == raftstate.SetDesired:
 			o.What = "stop"
 		}
 		return o, true
@@ -118,9 +118,9 @@ func orderIn(e entry) (o Order, is bool) {
 }
 
 // operators reports that commands of a kind are operators', who may give them on any member.
-func operators(k pact.Kind) bool {
+func operators(k raftstate.Kind) bool {
 	switch k {
-	case pact.Create, pact.Delete, pact.SetDesired, pact.RestoreDisks, pact.Suspend, pact.Resume, pact.Discard:
+	case raftstate.Create, raftstate.Delete, raftstate.SetDesired, raftstate.RestoreDisks, raftstate.Suspend, raftstate.Resume, raftstate.Discard:
 		return true
 	}
 	return k.IsSetting()

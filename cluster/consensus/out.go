@@ -1,11 +1,11 @@
 package consensus
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // Out lists the hosts that are kept out, as this member's own log has it.
-func (n *Node) Out() []pact.Out { return n.fsm.out() }
+func (n *Node) Out() []raftstate.Out { return n.fsm.out() }
 
-func (f *fsm) out() []pact.Out {
+func (f *fsm) out() []raftstate.Out {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.pact.Out()

@@ -5,27 +5,27 @@ import (
 	"io"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 	a, w := pki.Peer{Name: "a", Role: pki.RoleHost}, pki.Peer{Name: "w", Role: pki.RoleWitness}
-	out := func(kind pact.Kind, by, operator string) pact.Command {
-		return pact.Command{Kind: kind, Out: pact.OutFlapping, By: pact.Party{Host: by}, Other: pact.Party{Host: "b"}, Operator: operator}
+	out := func(kind raftstate.Kind, by, operator string) raftstate.Command {
+		return raftstate.Command{Kind: kind, Out: raftstate.OutFlapping, By: raftstate.Party{Host: by}, Other: raftstate.Party{Host: "b"}, Operator: operator}
 	}
 	for i, c := range []struct {
 		who pki.Peer
-		cmd pact.Command
+		cmd raftstate.Command
 		may bool
 	}{
-		{a, out(pact.KeepOut, "a", ""), true},
-		{w, out(pact.KeepOut, "w", ""), true},
-		{a, out(pact.KeepOut, "c", ""), false},
-		{w, out(pact.KeepOut, "a", "op"), false},
-		{a, out(pact.Readmit, "a", ""), true}, // whether it is its to end, the pact decides
-		{a, out(pact.Readmit, "c", ""), false},
-		{w, out(pact.Readmit, "", "op"), true},
+		{a, out(raftstate.KeepOut, "a", ""), true},
+		{w, out(raftstate.KeepOut, "w", ""), true},
+		{a, out(raftstate.KeepOut, "c", ""), false},
+		{w, out(raftstate.KeepOut, "a", "op"), false},
+		{a, out(raftstate.Readmit, "a", ""), true}, // whether it is its to end, the pact decides
+		{a, out(raftstate.Readmit, "c", ""), false},
+		{w, out(raftstate.Readmit, "", "op"), true},
 	} {
 		if err := mayPropose(c.who, c.cmd); (err == nil) != c.may {
 			t.Errorf("%d: %s by %s for %s: %v", i, c.cmd.Kind, c.who.Name, c.cmd.By.Host, err)
@@ -35,7 +35,7 @@ func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 
 func TestWhoIsKeptOutIsInTheSnapshot(t *testing.T) {
 	f := newFSM()
-	b, err := encodeEntry(entry{Command: &pact.Command{Kind: pact.KeepOut, ID: "1", Out: pact.OutFlapping, By: pact.Party{Host: "a"}, Other: pact.Party{Host: "b"}}})
+	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.KeepOut, ID: "1", Out: raftstate.OutFlapping, By: raftstate.Party{Host: "a"}, Other: raftstate.Party{Host: "b"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/net/wire"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // A member that was removed or revoked, or given up by a recovery, may have been off at the time. Nothing in its own log says so, and
@@ -37,7 +37,7 @@ const (
 
 // fate is what a member is told whose certificate counts no more; nil: it counts.
 func (r *roster) fate(p pki.Peer) error {
-	told := &wire.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
+	told := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
 	_, member := r.Members[p.Name]
 	switch {
 	case r.gaveUp(p.Serial):
@@ -47,7 +47,7 @@ func (r *roster) fate(p pki.Peer) error {
 	case member:
 		// Connections that were made before a renewal may show the old certificate still. Until level 2: a member can't tell that from
 		// its own end, and does not know this code.
-		told.Code = wire.CodeRevoked
+		told.Code = rpc.CodeRevoked
 		told.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
 	default:
 		told.Message = p.Name + " was removed or revoked by an operator"
@@ -100,15 +100,15 @@ func Told(self *pki.Identity, from string, err error) error {
 	if refusedByOld(err) {
 		return fmt.Errorf("%w: %s refuses its certificate as revoked", ErrOutcast, whose(from))
 	}
-	var e *wire.RPCError
-	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != wire.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
+	var e *rpc.RPCError
+	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != rpc.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
 		return nil
 	}
 	return fmt.Errorf("%w: %s reports that %s", ErrOutcast, whose(from), e.Message)
 }
 
 func whose(at string) string {
-	name, address := wire.Split(at)
+	name, address := rpc.Split(at)
 	if name == "" {
 		return "the member at " + address
 	}
@@ -119,7 +119,7 @@ func whose(at string) string {
 // alert that it gives for nothing else. Only after the handshake an alert is that member's: before, any stranger can send one.
 func refusedByOld(err error) bool {
 	var remote *net.OpError
-	return !errors.Is(err, wire.ErrNotSent) && errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: bad certificate"
+	return !errors.Is(err, rpc.ErrNotSent) && errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: bad certificate"
 }
 
 // Until level 2: refusals are those alerts. A certificate that was replaced just now may have been shown last.
@@ -168,7 +168,7 @@ func (n *Node) standing() error {
 	var wg sync.WaitGroup
 	answers := make(chan error, len(n.o.Seeds))
 	for _, s := range n.o.Seeds {
-		at := wire.At(s.Name, s.ClusterAddress)
+		at := rpc.At(s.Name, s.ClusterAddress)
 		wg.Go(func() {
 			var st Status
 			answers <- Told(n.o.Identity, at, n.o.Client.Ask(ctx, at, "raft", struct{}{}, &st))

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/net/wire"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/pki/pkitest"
 )
@@ -37,12 +37,12 @@ func TestFates(t *testing.T) {
 	r.giveUp("burnt")
 	for serial, want := range map[string]string{
 		"member1": "", "renewed1": "", "renewed2": "", "fears2": "", "replaced2": "", "unknown1": "",
-		"fears1": wire.CodeRevoked, "replaced1": wire.CodeRevoked, "removed1": codeGivenUp, "burnt1": codeGivenUp,
+		"fears1": rpc.CodeRevoked, "replaced1": rpc.CodeRevoked, "removed1": codeGivenUp, "burnt1": codeGivenUp,
 	} {
 		err := r.fate(pki.Peer{Name: strings.TrimRight(serial, "12"), Role: pki.RoleHost, Serial: serial})
-		var told *wire.RPCError
+		var told *rpc.RPCError
 		if !errors.As(err, &told) {
-			told = &wire.RPCError{Serial: serial}
+			told = &rpc.RPCError{Serial: serial}
 		}
 		if told.Code != want || told.Serial != serial {
 			t.Errorf("%s: %v, want %q", serial, err, want)
@@ -58,7 +58,7 @@ func TestFates(t *testing.T) {
 // What others answer to a member, and what it makes of that.
 func TestWhatAMemberIsTold(t *testing.T) {
 	b := pkitest.Found(t, "b")
-	port, err := wire.Listen("127.0.0.1:0", b.Identity, b.Issuer, nil, testLog())
+	port, err := rpc.Listen("127.0.0.1:0", b.Identity, b.Issuer, nil, testLog())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,11 +71,11 @@ func TestWhatAMemberIsTold(t *testing.T) {
 	}{
 		{"nothing", nil, false},
 		{"it is silent", io.EOF, false},
-		{"another error", &wire.RPCError{Code: codeForbidden}, false},
-		{"it is out", &wire.RPCError{Code: codeGivenUp, Serial: a.Serial()}, true},
-		{"it is out, by a member of the released version", &wire.RPCError{Code: codeGivenUp}, true},
-		{"its certificate is revoked", &wire.RPCError{Code: wire.CodeRevoked, Serial: a.Serial()}, true},
-		{"a certificate that it had before is revoked", &wire.RPCError{Code: wire.CodeRevoked, Serial: "1"}, false},
+		{"another error", &rpc.RPCError{Code: codeForbidden}, false},
+		{"it is out", &rpc.RPCError{Code: codeGivenUp, Serial: a.Serial()}, true},
+		{"it is out, by a member of the released version", &rpc.RPCError{Code: codeGivenUp}, true},
+		{"its certificate is revoked", &rpc.RPCError{Code: rpc.CodeRevoked, Serial: a.Serial()}, true},
+		{"a certificate that it had before is revoked", &rpc.RPCError{Code: rpc.CodeRevoked, Serial: "1"}, false},
 	} {
 		if got := Told(a, "b@1.1.1.1:1", c.err); (got != nil) != c.out || got != nil && (!errors.Is(got, ErrOutcast) || !strings.Contains(got.Error(), "b reports")) {
 			t.Errorf("%s: %v", c.what, got)
@@ -97,9 +97,9 @@ func TestWhatAMemberIsTold(t *testing.T) {
 			c.Close()
 		}
 	}()
-	client := wire.NewClient(a)
+	client := rpc.NewClient(a)
 	defer client.Close()
-	at := wire.At("b", l.Addr().String())
+	at := rpc.At("b", l.Addr().String())
 	if err := client.Call(t.Context(), at, "raft", nil, &Status{}); !errors.Is(Told(a, at, err), ErrOutcast) {
 		t.Errorf("the released version refuses a certificate: %v", err)
 	}
@@ -116,7 +116,7 @@ func TestWhatAMemberIsTold(t *testing.T) {
 			c.Close()
 		}
 	}()
-	at = wire.At("b", stranger.Addr().String())
+	at = rpc.At("b", stranger.Addr().String())
 	err = client.Call(t.Context(), at, "raft", nil, &Status{})
 	if err == nil || !strings.Contains(err.Error(), "bad certificate") || Told(a, at, err) != nil {
 		t.Errorf("a stranger's alert: %v, taken for %v", err, Told(a, at, err))

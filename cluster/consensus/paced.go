@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // paced is the log with its writes, each of which ends in an fsync, under a Pace's eyes.

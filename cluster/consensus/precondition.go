@@ -4,12 +4,12 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // A precondition makes a read and a later write one atomic step. It travels in the context, and applies to the first entry that changes its
-// document or setting. If that was changed since the read, Raft refuses the entry, and the error is refusal.ErrOutdated.
+// document or setting. If that was changed since the read, Raft refuses the entry, and the error is errdefs.ErrOutdated.
 type precondition struct {
 	version  uint64 // of a document
 	revision string // of a guest's setting
@@ -20,7 +20,7 @@ type precondition struct {
 type (
 	documentKey struct{ kind, name string }
 	settingKey  struct {
-		kind  pact.Kind
+		kind  raftstate.Kind
 		guest string
 	}
 )
@@ -31,12 +31,12 @@ func (n *Node) IfDocumentUnchanged(ctx context.Context, kind, name string) conte
 }
 
 // IfSettingUnchanged returns a context in which a command of a kind is applied only if its setting is still as in a.
-func IfSettingUnchanged(ctx context.Context, a pact.Assignment, kind pact.Kind) context.Context {
+func IfSettingUnchanged(ctx context.Context, a raftstate.Assignment, kind raftstate.Kind) context.Context {
 	return context.WithValue(ctx, settingKey{kind, a.Guest}, &precondition{revision: a.Revision(kind)})
 }
 
 // submit proposes an entry, under the precondition that the context has for it.
-func (n *Node) submit(ctx context.Context, e entry) (pact.Verdict, error) {
+func (n *Node) submit(ctx context.Context, e entry) (raftstate.Verdict, error) {
 	var p *precondition
 	switch {
 	case e.Post != nil:
@@ -48,7 +48,7 @@ func (n *Node) submit(ctx context.Context, e entry) (pact.Verdict, error) {
 		return n.deliver(ctx, e)
 	}
 	if !n.holds(p, e) {
-		return pact.Verdict{}, refusal.ErrOutdated
+		return raftstate.Verdict{}, errdefs.ErrOutdated
 	}
 	if e.Post != nil {
 		e.Post.Replaces = p.version
@@ -57,7 +57,7 @@ func (n *Node) submit(ctx context.Context, e entry) (pact.Verdict, error) {
 	}
 	v, err := n.deliver(ctx, e)
 	if err == nil && !v.Applied && n.WaitApplied(ctx, v.Index) == nil && !n.holds(p, e) {
-		return v, refusal.ErrOutdated
+		return v, errdefs.ErrOutdated
 	}
 	p.used.Store(v.Applied)
 	return v, err

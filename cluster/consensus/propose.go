@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 var (
@@ -46,7 +46,7 @@ type proposal struct {
 	// TimeoutMs is what is left of the proposer's patience.
 	TimeoutMs int64 `json:"timeout_ms"`
 	// User is the word of the user who has ordered it; see shown.
-	User *access.Signed `json:"user,omitempty"`
+	User *auth.Signed `json:"user,omitempty"`
 }
 
 func encodeEntry(e entry) ([]byte, error) {
@@ -65,32 +65,32 @@ func encodeEntry(e entry) ([]byte, error) {
 
 // Propose submits a command and waits for its verdict, at most for the configured time. Its errors wrap
 // ErrUnknown, ErrNoQuorum or ErrForbidden. The command may be proposed again with the same ID.
-func (n *Node) Propose(ctx context.Context, cmd pact.Command) (pact.Verdict, error) {
-	cmd.Reason = pact.ShortReason(cmd.Reason)
+func (n *Node) Propose(ctx context.Context, cmd raftstate.Command) (raftstate.Verdict, error) {
+	cmd.Reason = raftstate.ShortReason(cmd.Reason)
 	return n.submit(ctx, entry{Command: &cmd})
 }
 
 // Issue notes that a member is about to be given a certificate: before that, so that there is none that the cluster
 // could not take back.
-func (n *Node) Issue(ctx context.Context, name, serial string) (pact.Verdict, error) {
+func (n *Node) Issue(ctx context.Context, name, serial string) (raftstate.Verdict, error) {
 	return n.submit(ctx, entry{Issue: &certificate{Name: name, Serial: serial}})
 }
 
 // deliver sends an entry to the leader and waits for its verdict.
-func (n *Node) deliver(ctx context.Context, e entry) (pact.Verdict, error) {
+func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Timeouts.Propose.D())
 	defer cancel()
 	n.awaitFirst(ctx, e)
 	if refused := n.tooNew(e); refused != "" {
-		return pact.Verdict{Reason: refused}, nil
+		return raftstate.Verdict{Reason: refused}, nil
 	}
 	b, err := encodeEntry(e)
 	if err != nil {
-		return pact.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
+		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
 	}
 	signed, err := n.o.Identity.Sign(purposePropose, b)
 	if err != nil {
-		return pact.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
+		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
 	}
 	ctx = n.shows(ctx, signed)
 	unknown := false
@@ -106,9 +106,9 @@ func (n *Node) deliver(ctx context.Context, e entry) (pact.Verdict, error) {
 		select {
 		case <-ctx.Done():
 			if unknown {
-				return pact.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
+				return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 			}
-			return pact.Verdict{}, fmt.Errorf("%w: %w", ErrNoQuorum, err)
+			return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrNoQuorum, err)
 		case <-time.After(retry):
 		}
 	}
@@ -116,7 +116,7 @@ func (n *Node) deliver(ctx context.Context, e entry) (pact.Verdict, error) {
 
 // pass submits an entry here, where this member leads, or hands it to members who may reach the leader:
 // the leader first, and after a while others beside it. The first verdict counts.
-func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (pact.Verdict, error) {
+func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	if n.raft.State() == raft.Leader {
 		v, err := n.apply(ctx, s)
 		if !errors.Is(err, errNotLeader) {
@@ -124,11 +124,11 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (pact.Verdi
 		}
 	}
 	if len(via) >= hopsMax {
-		return pact.Verdict{}, errNotLeader
+		return raftstate.Verdict{}, errNotLeader
 	}
 	ways := n.ways(via)
 	if len(ways) == 0 {
-		return pact.Verdict{}, fmt.Errorf("%w, and no other member is known", errNotLeader)
+		return raftstate.Verdict{}, fmt.Errorf("%w, and no other member is known", errNotLeader)
 	}
 	return n.firstVerdict(ctx, ways, s, via)
 }
@@ -137,12 +137,12 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (pact.Verdi
 //
 // A leader that has lost its power neither answers nor fails. So while a way is open and no other is left, whoever leads by then is asked beside it:
 // a takeover waits for the election, and not for the end of ctx.
-func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, via []string) (pact.Verdict, error) {
+func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
 		way string
-		v   pact.Verdict
+		v   raftstate.Verdict
 		err error
 	}
 	outcomes, over := make(chan outcome), make(chan struct{})
@@ -152,7 +152,7 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 		open[way] = true
 		go func() {
 			o := outcome{way: way}
-			if name, _ := wire.Split(way); name == n.o.Self.Name {
+			if name, _ := rpc.Split(way); name == n.o.Self.Name {
 				o.v, o.err = n.apply(ctx, s)
 			} else {
 				o.v, o.err = n.hand(ctx, way, s, via)
@@ -190,7 +190,7 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 			ways = ways[1:]
 		case <-look:
 			leader := n.leaderAt()
-			if name, _ := wire.Split(leader); leader != "" && !open[leader] && !slices.Contains(via, name) {
+			if name, _ := rpc.Split(leader); leader != "" && !open[leader] && !slices.Contains(via, name) {
 				try(leader)
 			}
 		case <-patience:
@@ -199,10 +199,10 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 			patience, ways = nil, nil
 		}
 	}
-	return pact.Verdict{}, failed
+	return raftstate.Verdict{}, failed
 }
 
-// leaderAt is the leader in the form of wire.At; "": none is known.
+// leaderAt is the leader in the form of rpc.At; "": none is known.
 func (n *Node) leaderAt() string {
 	_, leader := n.raft.LeaderWithID()
 	for _, s := range n.servers() {
@@ -213,11 +213,11 @@ func (n *Node) leaderAt() string {
 	return ""
 }
 
-// ways lists the members to try, in the form of wire.At, the leader first.
+// ways lists the members to try, in the form of rpc.At, the leader first.
 func (n *Node) ways(via []string) []string {
 	var ways []string
 	add := func(at string) {
-		name, _ := wire.Split(at)
+		name, _ := rpc.Split(at)
 		if name == n.o.Self.Name || slices.Contains(via, name) || slices.Contains(ways, at) {
 			return
 		}
@@ -233,27 +233,27 @@ func (n *Node) ways(via []string) []string {
 	}
 	if len(ways) == 0 && len(via) == 0 {
 		for _, s := range n.o.Seeds {
-			add(wire.At(s.Name, s.ClusterAddress))
+			add(rpc.At(s.Name, s.ClusterAddress))
 		}
 	}
 	return ways
 }
 
 // hand gives an entry to another member and maps its answer. Whatever is not certain is ErrUnknown.
-func (n *Node) hand(ctx context.Context, at string, s pki.Signed, via []string) (pact.Verdict, error) {
+func (n *Node) hand(ctx context.Context, at string, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	left := n.o.Timeouts.Propose.D()
 	if d, ok := ctx.Deadline(); ok {
 		left = time.Until(d)
 	}
 	q := proposal{Signed: s, Via: append(slices.Clone(via), n.o.Self.Name), TimeoutMs: left.Milliseconds(), User: shown(ctx)}
-	var v pact.Verdict
+	var v raftstate.Verdict
 	err := n.Heard(at, n.o.Client.Call(ctx, at, "propose", q, &v))
 	if err == nil {
 		return v, nil
 	}
-	var e *wire.RPCError
+	var e *rpc.RPCError
 	switch {
-	case errors.Is(err, wire.ErrNotSent):
+	case errors.Is(err, rpc.ErrNotSent):
 		return v, fmt.Errorf("%w: %w", errNotLeader, err)
 	case errors.As(err, &e) && e.Code == codeNotLeader:
 		return v, fmt.Errorf("%s: %w", at, errNotLeader)
@@ -273,7 +273,7 @@ const (
 func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q proposal
 	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > hopsMax {
-		return nil, &wire.RPCError{Status: http.StatusBadRequest, Code: codeForbidden, Message: "invalid proposal"}
+		return nil, &rpc.RPCError{Status: http.StatusBadRequest, Code: codeForbidden, Message: "invalid proposal"}
 	}
 	left := min(time.Duration(q.TimeoutMs)*time.Millisecond, 10*n.o.Timeouts.Propose.D())
 	ctx, cancel := context.WithTimeout(withShown(ctx, q.User), left)
@@ -284,45 +284,45 @@ func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any,
 		n.ordered(ctx, q, v)
 		return v, nil
 	case errors.Is(err, ErrForbidden):
-		return nil, &wire.RPCError{Status: http.StatusForbidden, Code: codeForbidden, Message: err.Error()}
+		return nil, &rpc.RPCError{Status: http.StatusForbidden, Code: codeForbidden, Message: err.Error()}
 	case errors.Is(err, errNotLeader):
-		return nil, &wire.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: err.Error()}
+		return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: err.Error()}
 	}
-	return nil, &wire.RPCError{Status: http.StatusGatewayTimeout, Code: codeUnknown, Message: err.Error()}
+	return nil, &rpc.RPCError{Status: http.StatusGatewayTimeout, Code: codeUnknown, Message: err.Error()}
 }
 
 // apply submits an entry to this node's own log. errNotLeader: it was certainly not taken.
-func (n *Node) apply(ctx context.Context, s pki.Signed) (pact.Verdict, error) {
+func (n *Node) apply(ctx context.Context, s pki.Signed) (raftstate.Verdict, error) {
 	if err := n.authorize(s); err != nil {
-		return pact.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
+		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
 	}
-	return n.decided.decide(ctx, s, func() (pact.Verdict, error) { return n.appendEntry(ctx, s.Body) })
+	return n.decided.decide(ctx, s, func() (raftstate.Verdict, error) { return n.appendEntry(ctx, s.Body) })
 }
 
 // appendEntry gives the library an entry, and waits for the verdict.
-func (n *Node) appendEntry(ctx context.Context, body []byte) (pact.Verdict, error) {
+func (n *Node) appendEntry(ctx context.Context, body []byte) (raftstate.Verdict, error) {
 	left := time.Minute
 	if d, ok := ctx.Deadline(); ok {
 		left = time.Until(d)
 	}
 	if left <= 0 {
-		return pact.Verdict{}, errNotLeader
+		return raftstate.Verdict{}, errNotLeader
 	}
 	f := n.raft.Apply(body, left)
 	err := answer(ctx, f)
 	switch {
 	case err == nil:
 		poke(n.nudge)
-		v, ok := f.Response().(pact.Verdict)
+		v, ok := f.Response().(raftstate.Verdict)
 		if !ok {
 			return v, fmt.Errorf("%w: the state machine answered %T", ErrUnknown, f.Response())
 		}
 		return v, nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		// These are given before the entry is in the log. All others may come after.
-		return pact.Verdict{}, errNotLeader
+		return raftstate.Verdict{}, errNotLeader
 	}
-	return pact.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
+	return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 }
 
 // authorize checks that the signer may say what the entry says.
@@ -355,24 +355,24 @@ func (n *Node) authorize(s pki.Signed) error {
 }
 
 // mayPropose: for a process speaks only the daemon of its own host. An operator may speak on any.
-func mayPropose(who pki.Peer, c pact.Command) error {
+func mayPropose(who pki.Peer, c raftstate.Command) error {
 	if operators(c.Kind) {
 		return nil
 	}
 	switch c.Kind {
-	case pact.Disclaim:
+	case raftstate.Disclaim:
 		if c.Operator != "" {
 			return nil
 		}
-	case pact.KeepOut:
+	case raftstate.KeepOut:
 		if c.By.Host == who.Name {
 			return nil // a witness may see it too
 		}
-	case pact.Readmit:
+	case raftstate.Readmit:
 		if c.Operator != "" || c.By.Host == who.Name {
 			return nil
 		}
-	case pact.NoOp:
+	case raftstate.NoOp:
 		return errors.New("the empty entry is the leader's own")
 	}
 	if who.Role != pki.RoleHost || c.By.Host != who.Name {
@@ -382,8 +382,8 @@ func mayPropose(who pki.Peer, c pact.Command) error {
 }
 
 // Handlers are the calls that the node answers.
-func (n *Node) Handlers() map[string]wire.Handler {
-	return map[string]wire.Handler{
+func (n *Node) Handlers() map[string]rpc.Handler {
+	return map[string]rpc.Handler{
 		"propose": n.answerPropose,
 		"raft":    n.answerStatus,
 		"barrier": n.answerBarrier,
@@ -411,7 +411,7 @@ func (n *Node) answerStatus(ctx context.Context, _ pki.Peer, body []byte) (any, 
 // answerBarrier tells the status as of a moment at which everything decided before is applied here.
 func (n *Node) answerBarrier(ctx context.Context, _ pki.Peer, _ []byte) (any, error) {
 	if n.raft.State() != raft.Leader || answer(ctx, n.raft.Barrier(time.Second)) != nil {
-		return nil, &wire.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
+		return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
 	}
 	poke(n.nudge)
 	return n.Status(), nil

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A leader without power never answers, and never closes its connections. Both survivors propose, so one of them is its successor and the other is not.
@@ -18,7 +18,7 @@ func TestAProposalGoesOnToTheNextLeader(t *testing.T) {
 	defer w.isolate("w", true) // which ends what still waits for it
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	signed, err := a.id.Sign(purposePropose, mustEncode(t, entry{Command: &pact.Command{Kind: pact.Start, ID: "s1", Guest: "g", By: pa}}))
+	signed, err := a.id.Sign(purposePropose, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Start, ID: "s1", Guest: "g", By: pa}}))
 	if err != nil {
 		t.Fatal(err)
 	}

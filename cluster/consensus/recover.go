@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // An operator may order a member to go on without a majority that will not come back. Its log becomes the cluster's:
@@ -34,7 +34,7 @@ type Remains struct {
 	Self     string // its Raft id
 	Servers  []Voter
 	Members  []Member
-	Guests   []pact.Assignment
+	Guests   []raftstate.Assignment
 	Last     uint64 // the newest entry
 	LastTerm uint64
 	// Outcast says that the log itself takes this member out of the cluster. It wraps ErrOutcast.

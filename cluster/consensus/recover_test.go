@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -42,22 +42,22 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 	s := a.joins("s", pki.RoleWitness)
 	a.must(create("c1"))
 	for _, m := range []*machine{b, s} { // a and w decide without them, so either may be behind
-		m.sees("the guest", func(g pact.Assignment) bool { return g.Guest == "g" })
+		m.sees("the guest", func(g raftstate.Assignment) bool { return g.Guest == "g" })
 		eventually(t, m.name+" has four servers in its log", func() bool { return len(m.node.servers()) == 4 })
 	}
 	for _, pair := range [][2]string{{"a", "b"}, {"a", "s"}, {"w", "b"}, {"w", "s"}} {
 		w.set(pair[0], pair[1], true)
 	}
-	a.must(pact.Command{Kind: pact.Start, ID: "lost", By: pa})
-	a.must(pact.Command{Kind: pact.GoSolo, ID: "lost too", Term: 1, By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "lost", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.GoSolo, ID: "lost too", Term: 1, By: pa})
 
 	b.stop()
 	if r := b.recovers("a", "w"); len(r.Members) != 4 || len(r.Guests) != 1 || len(r.Servers) != 4 || r.Last == 0 {
 		t.Errorf("what b had: %+v", r)
 	}
 	b.start()
-	b.must(pact.Command{Kind: pact.Start, ID: "s1", By: pb})
-	s.sees("what was decided without a and w", func(g pact.Assignment) bool { return g.Primary == pb && g.Term == 1 })
+	b.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pb})
+	s.sees("what was decided without a and w", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 1 })
 
 	for _, pair := range [][2]string{{"a", "b"}, {"a", "s"}, {"w", "b"}, {"w", "s"}} {
 		w.set(pair[0], pair[1], false)
@@ -92,8 +92,8 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 	if a.node != nil || wit.node != nil {
 		t.Error("a member that was given up takes part again")
 	}
-	b.must(pact.Command{Kind: pact.GoSolo, ID: "s2", Term: 1, By: pb})
-	s.sees("the next term", func(g pact.Assignment) bool { return g.Primary == pb && g.Term == 2 })
+	b.must(raftstate.Command{Kind: raftstate.GoSolo, ID: "s2", Term: 1, By: pb})
+	s.sees("the next term", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 2 })
 	for _, m := range []*machine{b, s} {
 		if members := m.node.Members(); len(members) != 2 || len(m.node.Status().Voters) != 2 {
 			t.Errorf("%s knows %+v", m.name, members)
@@ -102,7 +102,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 
 	b.stop()
 	b.start()
-	b.sees("all of it after a restart", func(g pact.Assignment) bool { return g.Primary == pb && g.Term == 2 })
+	b.sees("all of it after a restart", func(g raftstate.Assignment) bool { return g.Primary == pb && g.Term == 2 })
 }
 
 // endure is the life of a voter that goes on alone after the loss of two others.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/logins"
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/passwd"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // sessionKind are the documents of sessions, by their ids. A session whose document is gone has ended, and nobody has to remember it: see gone.
@@ -39,14 +39,14 @@ type listed struct {
 func (n *Node) Applied() uint64 { return n.fsm.lastApplied() }
 
 // Session opens the session that a user shows. The errors are sessions.ErrSession and sessions.ErrEnded.
-func (n *Node) Session(shown string) (*sessions.Session, access.User, error) {
+func (n *Node) Session(shown string) (*sessions.Session, auth.User, error) {
 	return n.judge().Parse(shown, time.Now())
 }
 
 func (n *Node) judge() sessions.Judge {
 	return sessions.Judge{Open: n.o.Identity.Open, Own: n.owns, Ended: func(id string) bool {
 		d := n.Document(sessionKind, id)
-		l, err := board.Read[listed](d)
+		l, err := docstore.Read[listed](d)
 		return d.Version != 0 && (err != nil || l.Ended)
 	}}
 }
@@ -59,16 +59,16 @@ func (f *fsm) gone(g sessions.Grant) bool {
 }
 
 // requiresCode reports whether a user must give a one-time code to get a session. The lock of the fsm is held.
-func (f *fsm) requiresCode(u access.User) bool {
-	d, _ := f.board.Get(logins.Kind, u.Name)
-	l, err := board.Read[logins.Login](d)
+func (f *fsm) requiresCode(u auth.User) bool {
+	d, _ := f.board.Get(passwd.Kind, u.Name)
+	l, err := docstore.Read[passwd.Login](d)
 	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
 }
 
 // owns finds the user whose session has a grant. Where he has a key, he has signed it.
-func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (access.User, error) {
-	refuse := func(why string) (access.User, error) {
-		return access.User{}, fmt.Errorf("%w: %s", access.ErrToken, why)
+func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
+	refuse := func(why string) (auth.User, error) {
+		return auth.User{}, fmt.Errorf("%w: %s", auth.ErrToken, why)
 	}
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -83,12 +83,12 @@ func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (acces
 		}
 		return n.fsm.access.Open(purpose, word, time.Now())
 	case sessions.ByPassword:
-		d, _ := n.fsm.board.Get(logins.Kind, g.User)
-		l, err := board.Read[logins.Login](d)
+		d, _ := n.fsm.board.Get(passwd.Kind, g.User)
+		l, err := docstore.Read[passwd.Login](d)
 		switch {
 		case !known || err != nil || l.Of != u.Origin():
 			return refuse("the user was removed, or no longer has a password")
-		case !access.Signs(l.Key, purpose, word.Body, word.Signature):
+		case !auth.Signs(l.Key, purpose, word.Body, word.Signature):
 			return refuse("the password was changed")
 		}
 		return u, nil
@@ -96,10 +96,10 @@ func (n *Node) owns(g sessions.Grant, purpose string, word access.Signed) (acces
 		if known {
 			return refuse("a local user of that name now exists")
 		}
-		if !access.ValidName(g.User) || !g.Role.Valid() {
+		if !auth.ValidName(g.User) || !g.Role.Valid() {
 			return refuse("it has no role")
 		}
-		return access.User{Name: g.User, Role: g.Role, CreatedUnix: g.Begun}, nil
+		return auth.User{Name: g.User, Role: g.Role, CreatedUnix: g.Begun}, nil
 	}
 	return refuse("this member does not support its login method")
 }
@@ -109,7 +109,7 @@ func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
 	means, _ := n.means(g)
 	l := listed{Grant: g, Means: means}
 	err := n.postSession(ctx, l, "")
-	if err != nil && !errors.Is(err, refusal.ErrRefused) {
+	if err != nil && !errors.Is(err, errdefs.ErrRefused) {
 		return err
 	}
 	n.forgetSessions(ctx)
@@ -128,7 +128,7 @@ func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 		}
 	}
 	for _, d := range forgotten {
-		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, refusal.ErrRefused) { // refused: another login has forgotten it
+		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, errdefs.ErrRefused) { // refused: another login has forgotten it
 			return fmt.Errorf("delete an ended session: %w", err)
 		}
 	}
@@ -138,12 +138,12 @@ func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 // Listed reports that all members know of a session, or will.
 func (n *Node) Listed(id string) bool { return n.Document(sessionKind, id).Version != 0 }
 
-// ListLate has all members know of a session that began while there was no majority. refusal.ErrRefused says that it was ended since, or that
+// ListLate has all members know of a session that began while there was no majority. errdefs.ErrRefused says that it was ended since, or that
 // this can't be ruled out: it is over then.
 func (n *Node) ListLate(ctx context.Context, g sessions.Grant) error {
 	means, has := n.means(g)
 	if !has {
-		return fmt.Errorf("%w: user %q was removed since the session began", refusal.ErrRefused, g.User)
+		return fmt.Errorf("%w: user %q was removed since the session began", errdefs.ErrRefused, g.User)
 	}
 	d := n.Document(sessionKind, g.ID)
 	if d.Version != 0 {
@@ -166,7 +166,7 @@ func (n *Node) EndUnlisted(ctx context.Context, by string) error {
 // nothing while there is that user, and must not be again once he is removed.
 func (n *Node) EndHidden(ctx context.Context, user, by string) error {
 	for _, d := range n.Documents(sessionKind) {
-		l, err := board.Read[listed](d)
+		l, err := docstore.Read[listed](d)
 		if err != nil || l.Ended || l.User != user || l.Way != sessions.ByDirectory && l.Way != sessions.ByProvider {
 			continue
 		}
@@ -182,11 +182,11 @@ func (n *Node) EndHidden(ctx context.Context, user, by string) error {
 func (n *Node) postSession(ctx context.Context, l listed, by string) error {
 	for tries := postTries; ; tries-- {
 		d := n.Document(sessionKind, l.ID)
-		if was, err := board.Read[listed](d); d.Version != 0 && err == nil && was.Ended {
+		if was, err := docstore.Read[listed](d); d.Version != 0 && err == nil && was.Ended {
 			return nil
 		}
 		err := n.Post(ctx, d, l, by)
-		if tries <= 1 || !errors.Is(err, refusal.ErrRefused) {
+		if tries <= 1 || !errors.Is(err, errdefs.ErrRefused) {
 			return err
 		}
 	}
@@ -196,7 +196,7 @@ func (n *Node) postSession(ctx context.Context, l listed, by string) error {
 func (n *Node) Sessions() (all []sessions.Grant) {
 	now := time.Now()
 	for _, d := range n.Documents(sessionKind) {
-		l, err := board.Read[listed](d)
+		l, err := docstore.Read[listed](d)
 		if err != nil || l.Ended || l.Ends <= now.Unix() {
 			continue
 		}
@@ -216,8 +216,8 @@ func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 	case sessions.ByToken:
 		return u.Origin(), known && !n.fsm.requiresCode(u)
 	case sessions.ByPassword:
-		d, _ := n.fsm.board.Get(logins.Kind, g.User)
-		l, err := board.Read[logins.Login](d)
+		d, _ := n.fsm.board.Get(passwd.Kind, g.User)
+		l, err := docstore.Read[passwd.Login](d)
 		return hex.EncodeToString(l.Key), known && err == nil && l.Of == u.Origin()
 	}
 	return "", !known
@@ -245,14 +245,14 @@ const (
 
 // crowd finds which sessions of a user are too many, and which documents only say that one of his was ended, and are. The log's order says which
 // are the oldest ones. So nobody fills the list but his own part of it.
-func crowd(all []board.Document, user string, most int) (oldest []sessions.Grant, forgotten []board.Document) {
+func crowd(all []docstore.Document, user string, most int) (oldest []sessions.Grant, forgotten []docstore.Document) {
 	kept := endedKept
 	if len(all) > crowded {
 		most, kept = min(most, crowdedKept), crowdedKept
 	}
-	slices.SortFunc(all, func(a, b board.Document) int { return cmp.Compare(a.Version, b.Version) })
+	slices.SortFunc(all, func(a, b docstore.Document) int { return cmp.Compare(a.Version, b.Version) })
 	for _, d := range all {
-		l, err := board.Read[listed](d)
+		l, err := docstore.Read[listed](d)
 		switch {
 		case err != nil || l.User != user:
 		case l.Ended:
@@ -273,8 +273,8 @@ func (n *Node) forgetSessions(ctx context.Context) {
 	for _, m := range n.Members() {
 		others[m.Name] = m.Name != n.o.Identity.Name()
 	}
-	own := slices.DeleteFunc(n.Documents(sessionKind), func(d board.Document) bool {
-		l, err := board.Read[listed](d)
+	own := slices.DeleteFunc(n.Documents(sessionKind), func(d docstore.Document) bool {
+		l, err := docstore.Read[listed](d)
 		return err == nil && others[l.At]
 	})
 	for _, d := range overSessions(own, time.Now()) {
@@ -286,10 +286,10 @@ func (n *Node) forgetSessions(ctx context.Context) {
 }
 
 // overSessions finds the documents that can go, and that need to.
-func overSessions(all []board.Document, now time.Time) []board.Document {
-	var over, late, ended []board.Document
+func overSessions(all []docstore.Document, now time.Time) []docstore.Document {
+	var over, late, ended []docstore.Document
 	for _, d := range all {
-		l, err := board.Read[listed](d)
+		l, err := docstore.Read[listed](d)
 		switch {
 		case err != nil || !l.Ended && l.Ends < now.Unix():
 			over = append(over, d)
@@ -299,8 +299,8 @@ func overSessions(all []board.Document, now time.Time) []board.Document {
 			ended = append(ended, d)
 		}
 	}
-	oldest := func(some []board.Document, most int) []board.Document {
-		slices.SortFunc(some, func(a, b board.Document) int { return cmp.Compare(a.AtUnix, b.AtUnix) })
+	oldest := func(some []docstore.Document, most int) []docstore.Document {
+		slices.SortFunc(some, func(a, b docstore.Document) int { return cmp.Compare(a.AtUnix, b.AtUnix) })
 		return some[:min(max(most, 0), len(some))]
 	}
 	over = append(over, oldest(late, len(late)-lateKept)...)

@@ -6,27 +6,27 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 // The list of sessions keeps room for new ones, however long those before them were granted for. Whatever goes on stays listed, and what was ended
 // a moment ago stays ended.
 func TestTheListOfSessionsHasRoom(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	list := func(n int, ended bool, since, left time.Duration) (all []board.Document) {
+	list := func(n int, ended bool, since, left time.Duration) (all []docstore.Document) {
 		body, err := json.Marshal(listed{Grant: sessions.Grant{Ends: now.Add(left).Unix()}, Ended: ended})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range n {
 			at := now.Add(-since).Unix() - int64(i)
-			all = append(all, board.Document{Kind: sessionKind, Name: fmt.Sprint(at), Body: body, AtUnix: at})
+			all = append(all, docstore.Document{Kind: sessionKind, Name: fmt.Sprint(at), Body: body, AtUnix: at})
 		}
 		return all
 	}
 	for name, tc := range map[string]struct {
-		all  []board.Document
+		all  []docstore.Document
 		over int
 	}{
 		"over by themselves":                 {list(3, false, time.Hour, -time.Minute), 3},

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // snapshots are the library's, made to survive a loss of power on every file system: the library makes a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A leader wants to hand its leadership to a voter that lags behind, and loses it meanwhile. When it leads again it refuses every
@@ -57,14 +57,14 @@ func TestTransferThatHangs(t *testing.T) {
 	}
 	w.stop()
 	w.start()
-	a.must(pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning})
+	a.must(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 }
 
 // creates makes the guest that the tests of a standstill decide about.
 func (m *machine) creates() {
 	m.t.Helper()
-	spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1}
-	m.must(pact.Command{Kind: pact.Create, Spec: &spec, Desired: pact.DesiredStopped})
+	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1}
+	m.must(raftstate.Command{Kind: raftstate.Create, Spec: &spec, Desired: raftstate.DesiredStopped})
 }
 
 // The leader's disk hangs: the others elect somebody else and go on. It leads again once its disk answers.
@@ -75,15 +75,15 @@ func TestALeaderWhoseDiskHangs(t *testing.T) {
 	w.disk.Lock()
 	free := sync.OnceFunc(w.disk.Unlock)
 	t.Cleanup(free) // before the machines are stopped
-	a.must(pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning})
+	a.must(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 	for _, m := range []*machine{a, b} {
-		m.sees("what was decided", func(g pact.Assignment) bool { return g.Desired == pact.DesiredRunning })
+		m.sees("what was decided", func(g raftstate.Assignment) bool { return g.Desired == raftstate.DesiredRunning })
 		if s := m.node.Status(); s.Leader == "w" {
 			t.Errorf("%s still takes w for the leader", m.name)
 		}
 	}
 	free()
-	w.sees("what was decided without it", func(g pact.Assignment) bool { return g.Desired == pact.DesiredRunning })
+	w.sees("what was decided without it", func(g raftstate.Assignment) bool { return g.Desired == raftstate.DesiredRunning })
 	ready(t, w, a, b, w)
 }
 
@@ -96,12 +96,12 @@ func TestFollowersWhoseDisksHang(t *testing.T) {
 	b.disk.Lock()
 	free := sync.OnceFunc(func() { a.disk.Unlock(); b.disk.Unlock() })
 	t.Cleanup(free) // before the machines are stopped
-	if _, err := w.propose(pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning}); err == nil {
+	if _, err := w.propose(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning}); err == nil {
 		t.Error("w has decided something alone")
 	}
 	eventually(t, "w says that nothing is decided", w.node.Stalled)
 	free()
-	a.must(pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning})
+	a.must(raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 	eventually(t, "that is over", func() bool { return !w.node.Stalled() })
 }
 

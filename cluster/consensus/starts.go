@@ -20,9 +20,9 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/net/wire"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // A voter has one vote. Where its machine is copied, or its platform starts it again in another room while it still runs in the first,
@@ -143,10 +143,10 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	if moved {
 		limit = settleTime
 		self := Status{RaftID: id}
-		defer n.o.Port.Meanwhile(map[string]wire.Handler{ // the others may be in the same position
+		defer n.o.Port.Meanwhile(map[string]rpc.Handler{ // the others may be in the same position
 			"raft": func(context.Context, pki.Peer, []byte) (any, error) { return self, nil },
 			"propose": func(context.Context, pki.Peer, []byte) (any, error) {
-				return nil, &wire.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
+				return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
 			},
 		})()
 	}
@@ -184,7 +184,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	}
 	if moved { // the others may have been, too, and to other addresses. Where the originals are is asked all the same
 		for _, address := range n.o.Peers {
-			if _, own := wire.Split(string(n.o.Self.at())); address != own {
+			if _, own := rpc.Split(string(n.o.Self.at())); address != own {
 				wg.Go(func() { ask("", address) })
 			}
 		}
@@ -320,8 +320,8 @@ func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string,
 	if n.o.Client.Ask(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" { // the last is the asker itself
 		return "", true
 	}
-	_, address = wire.Split(string(servers[i].Address))
-	_, copied := wire.Split(q.At)
+	_, address = rpc.Split(string(servers[i].Address))
+	_, copied := rpc.Split(q.At)
 	n.log.Warn("a clone of a member was rejected", zap.String("member", name), zap.String("runs_at", address), zap.String("copy_at", copied))
 	n.o.Copied(name, fmt.Sprintf("%s runs at %s, and a clone of it was started at %s: the clone is rejected. Switch it off", name, address, copied))
 	return address, false

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A follower learns that an entry is committed only with the leader's next message, and a guest that moves to the follower's host waits for
@@ -76,7 +76,7 @@ func (n *Node) tellByEntry(ctx context.Context, untold <-chan struct{}) {
 
 // commitNothing commits an empty entry, and with it what the library holds back until another one follows.
 func (n *Node) commitNothing(ctx context.Context) {
-	b, err := encodeEntry(entry{Command: &pact.Command{Kind: pact.NoOp, ID: "noop"}})
+	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.NoOp, ID: "noop"}})
 	if err != nil {
 		n.log.Error("encode the empty entry", zap.Error(err))
 		return

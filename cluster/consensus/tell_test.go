@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A guest that moves waits until its next host knows of the decision. That costs no second entry, which two disks would have to write first.
@@ -12,14 +12,14 @@ func TestFollowersHearOfDecisionsWithoutAnotherEntry(t *testing.T) {
 	t.Parallel()
 	_, a, b, wit := trio(t)
 	a.must(create("c1"))
-	a.must(pact.Command{Kind: pact.Start, ID: "s1", By: pa})
+	a.must(raftstate.Command{Kind: raftstate.Start, ID: "s1", By: pa})
 	const decisions = 20
 	before := wit.node.raft.LastIndex()
 	for i := range decisions {
 		want := uint32(i+1) * 1000
-		a.must(pact.Command{Kind: pact.SetSlow, ID: fmt.Sprint("slow", i), Guest: "g", Term: 1, DropReplicaMS: want})
+		a.must(raftstate.Command{Kind: raftstate.SetSlow, ID: fmt.Sprint("slow", i), Guest: "g", Term: 1, DropReplicaMS: want})
 		for _, m := range []*machine{a, b} {
-			m.sees("the setting", func(g pact.Assignment) bool { return g.Spec.DropReplicaMS == want })
+			m.sees("the setting", func(g raftstate.Assignment) bool { return g.Spec.DropReplicaMS == want })
 		}
 	}
 	// On a busy machine a message may overtake the entry that it is about.

@@ -4,17 +4,17 @@ import (
 	"context"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // ChangeAccess makes or removes a user of the API. Its errors are those of Propose.
-func (n *Node) ChangeAccess(ctx context.Context, c access.Change) (pact.Verdict, error) {
+func (n *Node) ChangeAccess(ctx context.Context, c auth.Change) (raftstate.Verdict, error) {
 	return n.submit(ctx, entry{Access: &c})
 }
 
 // Users returns the users of the API that this member's own log has led to, by name.
-func (n *Node) Users() []access.User {
+func (n *Node) Users() []auth.User {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.access.List()
@@ -37,15 +37,15 @@ func (n *Node) TellFewer() {
 	n.fsm.tellFewer()
 }
 
-// Who finds the user that a token belongs to. Its errors are those of access.Table.Who.
-func (n *Node) Who(t access.Token) (access.User, error) {
+// Who finds the user that a token belongs to. Its errors are those of auth.Table.Who.
+func (n *Node) Who(t auth.Token) (auth.User, error) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.access.Who(t, time.Now())
 }
 
 // SignedBy tells which user has signed something.
-func (n *Node) SignedBy(purpose string, s access.Signed) (access.User, error) {
+func (n *Node) SignedBy(purpose string, s auth.Signed) (auth.User, error) {
 	if len(s.Session) > 0 {
 		return n.judge().Signer(purpose, s, time.Now())
 	}

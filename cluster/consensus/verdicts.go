@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // verdictStays is how long a leader remembers a verdict for copies that are late. Still later ones become entries, which the pact knows for duplicates.
@@ -22,13 +22,13 @@ type verdicts struct{ bySignature sync.Map }
 // submission is what becomes of one proposal.
 type submission struct {
 	done    chan struct{}
-	verdict pact.Verdict
+	verdict raftstate.Verdict
 	err     error
 }
 
 // decide submits a proposal whose signature has been checked, or returns the verdict on a copy of it: to the proposer that is an answer that
 // took longer. The signature tells copies from equal proposals, of which only one may be applied.
-func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (pact.Verdict, error)) (pact.Verdict, error) {
+func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (raftstate.Verdict, error)) (raftstate.Verdict, error) {
 	for key := string(s.Signature) + string(s.Body); ; {
 		found, isCopy := all.bySignature.LoadOrStore(key, &submission{done: make(chan struct{})})
 		first, _ := found.(*submission)
@@ -43,7 +43,7 @@ func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (pa
 		}
 		select {
 		case <-ctx.Done():
-			return pact.Verdict{}, fmt.Errorf("%w: no response from Raft: %w", ErrUnknown, ctx.Err())
+			return raftstate.Verdict{}, fmt.Errorf("%w: no response from Raft: %w", ErrUnknown, ctx.Err())
 		case <-first.done:
 			if first.err == nil { // else the way of that copy may have broken, and not this one
 				return first.verdict, nil

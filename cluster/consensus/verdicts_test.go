@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestCopiesShareAVerdict(t *testing.T) {
@@ -31,10 +31,10 @@ func TestCopiesShareAVerdict(t *testing.T) {
 				var all verdicts
 				var entries atomic.Uint64
 				propose := func(signature string, decided <-chan struct{}, end error, want uint64) {
-					v, err := all.decide(t.Context(), pki.Signed{Body: []byte("entry"), Signature: []byte(signature)}, func() (pact.Verdict, error) {
+					v, err := all.decide(t.Context(), pki.Signed{Body: []byte("entry"), Signature: []byte(signature)}, func() (raftstate.Verdict, error) {
 						index := entries.Add(1)
 						<-decided
-						return pact.Verdict{Index: index}, end
+						return raftstate.Verdict{Index: index}, end
 					})
 					if v.Index != want || !errors.Is(err, end) {
 						t.Errorf("the verdict on entry %d, want %d: %v", v.Index, want, err)
@@ -64,13 +64,13 @@ func TestASlowLeaderLogsAProposalOnce(t *testing.T) {
 	a := founder(t, newNetwork(), "a")
 	a.must(create("c1"))
 	eventually(t, "a has caught up", a.node.Current)
-	s, err := a.id.Sign(purposePropose, mustEncode(t, entry{Command: &pact.Command{Kind: pact.Start, Guest: "g", ID: "s1", By: pa}}))
+	s, err := a.id.Sign(purposePropose, mustEncode(t, entry{Command: &raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "s1", By: pa}}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var once sync.Once
 	a.mu.Lock()
-	a.onApply = func(g pact.Assignment) { // the entry is in the log, and has no verdict yet
+	a.onApply = func(g raftstate.Assignment) { // the entry is in the log, and has no verdict yet
 		if !g.Runs() {
 			return
 		}
@@ -87,7 +87,7 @@ func TestASlowLeaderLogsAProposalOnce(t *testing.T) {
 	if err != nil || !v.Applied {
 		t.Fatalf("%+v %v", v, err)
 	}
-	last := a.must(pact.Command{Kind: pact.SetDesired, ID: "d1", Desired: pact.DesiredRunning}).Index
+	last := a.must(raftstate.Command{Kind: raftstate.SetDesired, ID: "d1", Desired: raftstate.DesiredRunning}).Index
 	for i := v.Index + 1; i < last; i++ {
 		var l raft.Log
 		if err := a.node.store.GetLog(i, &l); err != nil || bytes.Equal(l.Data, s.Body) {

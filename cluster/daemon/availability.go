@@ -3,17 +3,17 @@ package daemon
 import (
 	"time"
 
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
-	"github.com/pollux-ha/pollux/cluster/seal"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
 // newAvailability makes the record of what this member sees of guests.
-func (d *Daemon) newAvailability() *availability.Availability {
-	return availability.New(availability.Parts{
+func (d *Daemon) newAvailability() *observer.Availability {
+	return observer.New(observer.Parts{
 		Host: d.name, Dir: d.cfg.ChronicleDir(), Log: d.log.Named("chronicle"), Events: d.events, Every: d.cfg.Timeouts.Standby.D() / 4,
 		Logs: d.history, Copies: func() []seal.Copy { return d.notary.Copies(seal.Reports) },
 		Guests: d.node.EachGuest, Followed: d.reports.Followed, Hear: d.reports.Refresh, Judge: d.reports.Judge,
@@ -27,8 +27,8 @@ func (d *Daemon) newAvailability() *availability.Availability {
 			_, is := d.quarantine.Maintenance(host)
 			return is
 		},
-		Objectives: func() map[string]coverage.Objective {
-			return coverage.Objectives(d.node.Documents(coverage.ObjectiveKind))
+		Objectives: func() map[string]availability.Objective {
+			return availability.Objectives(d.node.Documents(availability.ObjectiveKind))
 		},
 		Others: func() []string { return present(d.name, d.node.Members(), d.gossip.State) },
 		Ask:    d.reports.Ask, AskOverseer: d.reports.AskOverseer, Now: time.Now, Boot: fencing.Boot,
@@ -46,4 +46,4 @@ func present(self string, members []consensus.Member, state func(name string) go
 }
 
 // Availability knows for how long guests were protected.
-func (d *Daemon) Availability() *availability.Availability { return d.availability }
+func (d *Daemon) Availability() *observer.Availability { return d.availability }

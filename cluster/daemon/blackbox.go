@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/monitor/blackbox"
+	"github.com/pollux-ha/pollux/cluster/incident/blackbox"
 )
 
 func (d *Daemon) newBlackBox() *blackbox.Recorder {

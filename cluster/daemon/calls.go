@@ -6,31 +6,31 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
+	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
+	"github.com/pollux-ha/pollux/cluster/events/cosign"
+	"github.com/pollux-ha/pollux/cluster/events/history"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
-	"github.com/pollux-ha/pollux/cluster/guests/library"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
 	"github.com/pollux-ha/pollux/cluster/guests/volumes"
-	"github.com/pollux-ha/pollux/cluster/host/storage"
+	"github.com/pollux-ha/pollux/cluster/health/monitor"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
+	"github.com/pollux-ha/pollux/cluster/host/inventory"
 	"github.com/pollux-ha/pollux/cluster/host/support"
-	"github.com/pollux-ha/pollux/cluster/monitor"
-	"github.com/pollux-ha/pollux/cluster/net/survey"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
+	"github.com/pollux-ha/pollux/cluster/images/library"
+	"github.com/pollux-ha/pollux/cluster/metrics/collector"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
-	"github.com/pollux-ha/pollux/cluster/peers/history"
-	"github.com/pollux-ha/pollux/cluster/peers/keyring"
-	"github.com/pollux-ha/pollux/cluster/peers/recorder"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/cluster/seal/notary"
 )
 
 // call is something that members ask of each other.
 type call struct {
 	name string
 	from []pki.Role // who may ask it
-	wire.Handler
+	rpc.Handler
 }
 
 var (
@@ -57,42 +57,42 @@ func (d *Daemon) calls() []call {
 		{support.Call, everyMember, d.answerSupport},
 		{support.GuestDataCall, everyMember, d.answerGuestData},
 		{"contacts", everyMember, d.discovery.Answer},
-		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return survey.Read() }},
+		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return inventory.Read() }},
 		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
 		{monitor.FramesCall, hostsOnly, d.monitor.AnswerFrames},
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
-		{storage.Call, everyMember, d.answerStorage},
+		{diskusage.Call, everyMember, d.answerStorage},
 		{volumes.Call, everyMember, d.guests.Volumes.Answer},
 		{"images", everyMember, d.guests.Hosts.AnswerImages},
 		{exports.OpenCall, everyMember, d.guests.Points.AnswerOpen},
 		{exports.ReadCall, everyMember, d.guests.Points.AnswerRead},
 		{library.ReadCall, hostsOnly, d.guests.Library.AnswerRead},
 		{library.ProgressCall, everyMember, d.guests.Library.AnswerProgress},
-		{restores.Call, everyMember, d.guests.DiskJobs.Answer},
-		{restores.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
-		{notary.HeadsCall, everyMember, d.notary.AnswerHeads},
-		{notary.RecordsCall, everyMember, d.notary.AnswerRecords},
-		{notary.ConfirmCall, everyMember, d.notary.AnswerConfirm},
-		{notary.AcceptCall, everyMember, d.notary.AnswerAccept},
+		{diskjobs.Call, everyMember, d.guests.DiskJobs.Answer},
+		{diskjobs.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
+		{cosign.HeadsCall, everyMember, d.notary.AnswerHeads},
+		{cosign.RecordsCall, everyMember, d.notary.AnswerRecords},
+		{cosign.ConfirmCall, everyMember, d.notary.AnswerConfirm},
+		{cosign.AcceptCall, everyMember, d.notary.AnswerAccept},
 		{loadCall, everyMember, d.answerLoad},
-		{recorder.Call, everyMember, d.series.Answer},
+		{collector.Call, everyMember, d.series.Answer},
 		{history.Call, everyMember, d.history.Answer},
 		{"renew", everyMember, d.certificates.Asked},
-		{availability.EvidenceCall, everyMember, d.availability.AnswerEvidence},
-		{availability.Call, everyMember, d.availability.Answer},
-		{availability.ComparedCall, everyMember, d.availability.AnswerCompared},
-		{availability.EventsCall, everyMember, d.availability.AnswerEvents},
+		{observer.EvidenceCall, everyMember, d.availability.AnswerEvidence},
+		{observer.Call, everyMember, d.availability.Answer},
+		{observer.ComparedCall, everyMember, d.availability.AnswerCompared},
+		{observer.EventsCall, everyMember, d.availability.AnswerEvents},
 	}
 }
 
 // handlers answer the calls, each to the members that may ask it.
-func handlers(calls []call) map[string]wire.Handler {
-	all := map[string]wire.Handler{}
+func handlers(calls []call) map[string]rpc.Handler {
+	all := map[string]rpc.Handler{}
 	for _, c := range calls {
 		all[c.name] = func(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 			if !slices.Contains(c.from, from.Role) {
-				return nil, &wire.RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: fmt.Sprintf("%s is a %s, and %q is for: %v", from.Name, from.Role, c.name, c.from)}
+				return nil, &rpc.RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: fmt.Sprintf("%s is a %s, and %q is for: %v", from.Name, from.Role, c.name, c.from)}
 			}
 			return c.Handler(ctx, from, body)
 		}

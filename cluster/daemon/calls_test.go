@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/cluster/pki/pkitest"
 )
@@ -78,7 +78,7 @@ var asked = map[string]string{
 // Every call between members, asked by every kind of caller: also by a member that was revoked, one of another cluster, and nobody.
 func TestWhoMayCall(t *testing.T) {
 	a := pkitest.Found(t, "a")
-	port, err := wire.Listen("127.0.0.1:0", a.Identity, a.Issuer, func(p pki.Peer) error {
+	port, err := rpc.Listen("127.0.0.1:0", a.Identity, a.Issuer, func(p pki.Peer) error {
 		if p.Name == "revoked" {
 			return errors.New("it was revoked")
 		}
@@ -108,9 +108,9 @@ func TestWhoMayCall(t *testing.T) {
 			t.Errorf("there is no call %q any more", name)
 		}
 		for caller, id := range callers {
-			client := wire.NewClient(id)
+			client := rpc.NewClient(id)
 			var got string
-			err := client.Call(t.Context(), wire.At("a", address), name, struct{}{}, &got)
+			err := client.Call(t.Context(), rpc.At("a", address), name, struct{}{}, &got)
 			client.Close()
 			if may := slices.Contains(strings.Fields(want), caller); may != (err == nil) || may && got != name+" by "+caller {
 				t.Errorf("%q by a %s: %q, %v", name, caller, got, err)

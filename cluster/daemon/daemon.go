@@ -18,47 +18,47 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/auth/users"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/guests/processors"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
+	"github.com/pollux-ha/pollux/cluster/events/cosign"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/events/history"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/failover/stonith"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/health/monitor"
+	"github.com/pollux-ha/pollux/cluster/health/preflight"
+	"github.com/pollux-ha/pollux/cluster/health/selfcheck"
 	"github.com/pollux-ha/pollux/cluster/host/memguard"
-	"github.com/pollux-ha/pollux/cluster/host/power"
-	"github.com/pollux-ha/pollux/cluster/host/watch"
-	"github.com/pollux-ha/pollux/cluster/members"
-	"github.com/pollux-ha/pollux/cluster/members/credentials"
-	"github.com/pollux-ha/pollux/cluster/monitor"
-	"github.com/pollux-ha/pollux/cluster/monitor/blackbox"
-	"github.com/pollux-ha/pollux/cluster/monitor/preflight"
-	"github.com/pollux-ha/pollux/cluster/monitor/selfcheck"
-	"github.com/pollux-ha/pollux/cluster/net/contacts"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/incident/blackbox"
+	"github.com/pollux-ha/pollux/cluster/membership"
+	"github.com/pollux-ha/pollux/cluster/membership/rotation"
+	"github.com/pollux-ha/pollux/cluster/metrics/collector"
+	"github.com/pollux-ha/pollux/cluster/net/addressbook"
+	"github.com/pollux-ha/pollux/cluster/net/discovery"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/operators/records"
-	"github.com/pollux-ha/pollux/cluster/operators/users"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/net/pathmtu"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
-	"github.com/pollux-ha/pollux/cluster/peers/discovery"
-	"github.com/pollux-ha/pollux/cluster/peers/history"
-	"github.com/pollux-ha/pollux/cluster/peers/keyring"
-	"github.com/pollux-ha/pollux/cluster/peers/pathmtu"
-	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
-	"github.com/pollux-ha/pollux/cluster/peers/recorder"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/cluster/placer"
-	"github.com/pollux-ha/pollux/cluster/seal/notary"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/internal/base/logging"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/scheduler"
-	"github.com/pollux-ha/pollux/internal/base/tasks"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
+	"github.com/pollux-ha/pollux/cluster/placement/scheduler"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/logging"
+	"github.com/pollux-ha/pollux/internal/periodic"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
 // Daemon is a running one.
@@ -76,63 +76,63 @@ type Daemon struct {
 	site      *pki.Site // the API's certificate for browsers; nil: the member's own
 	cluster   *pki.Cluster
 	issuer    *pki.Issuer
-	port      *wire.Port
-	server    *wire.Server
-	client    *wire.Client
+	port      *rpc.Port
+	server    *rpc.Server
+	client    *rpc.Client
 	node      *consensus.Node
 	gossip    *gossip.List
-	book      *contacts.Book // where the others are
+	book      *addressbook.Book // where the others are
 	discovery *discovery.Discovery
 	peers     *peers.Client // asks the other members, and gives them orders
 	reports   *peers.Reports
 	twins     *peers.Twins
 	ways      *pathmtu.Paths
-	series    *recorder.Recorder // what guests and hosts did lately
-	load      *watch.Load        // of this host
+	series    *collector.Recorder // what guests and hosts did lately
+	load      *sensors.Load       // of this host
 	// availability is the record of how guests were.
-	availability *availability.Availability
+	availability *observer.Availability
 	// notary seals this member's logs, and keeps copies of the others'.
-	notary *notary.Notary
+	notary *cosign.Notary
 
 	ctx    context.Context
 	cancel context.CancelFunc
-	tasks  *tasks.Group
+	tasks  *taskgroup.Group
 	up     atomic.Bool // all the parts are there
 
-	cpu    processors.Own // this host's
-	guests Guests         // what operators order about them
+	cpu    cpumodel.Own // this host's
+	guests Guests       // what operators order about them
 
 	roster chan struct{} // the members, or their certificates, have changed
 
-	records   *records.Recorder
+	records   *eventqueue.Recorder
 	blackBox  *blackbox.Recorder
 	events    *audit.History
 	history   *history.History // of all members
-	operators *operators.Log   // what operators have ordered
+	operators *operations.Log  // what operators have ordered
 	// signatures are those of users under orders that members pass on.
-	signatures *operators.Signatures
+	signatures *operations.Signatures
 	users      *users.Users
 	// certificates are this machine's, and those that it signs.
-	certificates *credentials.Certificates
-	gossipKey    *credentials.GossipKey
+	certificates *rotation.Certificates
+	gossipKey    *rotation.GossipKey
 	keyring      *keyring.Keyring
 	// condition is what is wrong with the event log, if anything.
-	condition *records.Condition
+	condition *eventqueue.Condition
 
-	keepers    *keeper.Host // of this host's guests
+	keepers    *supervisor.Host // of this host's guests
 	quarantine *quarantine.Quarantine
-	fencer     *power.Fencer
-	dog        *power.Watchdog // nil: none
+	fencer     *stonith.Fencer
+	dog        *stonith.Watchdog // nil: none
 	monitor    *monitor.Monitor
-	memory     watch.Memory
+	memory     sensors.Memory
 	pace       durable.Pace // of the event log and Raft's
 	selfcheck  *selfcheck.Check
 	alarms     alarms.Book
 	preflight  *preflight.Preflight
 	evacuation *evacuation.Evacuation
-	members    *members.Members
-	placer     *placer.Placer
-	offers     *hosting.Offers
+	members    *membership.Members
+	placer     *scheduler.Placer
+	offers     *admission.Offers
 	givenUp    chan error  // the cluster goes on without this machine
 	stalled    chan error  // the daemon has to be opened anew
 	outcast    atomic.Bool // the same
@@ -140,7 +140,7 @@ type Daemon struct {
 
 // Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
 // guests can run here.
-func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, log *zap.Logger) (*Daemon, error) {
+func Open(cfg *config.Config, role pki.Role, version string, cpu cpumodel.Probe, log *zap.Logger) (*Daemon, error) {
 	var guard *memguard.Guard
 	if role == pki.RoleHost {
 		guard = memguard.New("/")
@@ -149,12 +149,12 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu processors.Prob
 }
 
 // OpenWithGuard is Open with another guard for guest memory. With nil, the host's settings are neither changed nor checked.
-func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu processors.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
+func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumodel.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
 	log, recentLog := logging.Remember(log)
 	d := &Daemon{
 		cfg: cfg, name: cfg.Name, role: role, version: version, log: log, recentLog: recentLog,
-		roster: make(chan struct{}, 1), records: records.New(log),
-		givenUp: make(chan error, 2), stalled: make(chan error, 1), load: watch.NewLoad("/proc", "/sys"),
+		roster: make(chan struct{}, 1), records: eventqueue.New(log),
+		givenUp: make(chan error, 2), stalled: make(chan error, 1), load: sensors.NewLoad("/proc", "/sys"),
 	}
 	d.series = d.newRecorder()
 	d.events = audit.OpenHistory(cfg.EventLog())
@@ -165,20 +165,22 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu proces
 	}
 	d.memory.Look() // what was before does not count
 	if d.isHost() {
-		d.dog = power.NewWatchdog(cfg, log, d.records)
+		d.dog = stonith.NewWatchdog(cfg, log, d.records)
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
-	d.tasks = tasks.New(d.ctx)
-	propose := func(ctx context.Context, c pact.Command) (pact.Verdict, error) { return d.node.Propose(ctx, c) } // there is no node yet
+	d.tasks = taskgroup.New(d.ctx)
+	propose := func(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
+		return d.node.Propose(ctx, c)
+	} // there is no node yet
 	d.quarantine = quarantine.New(quarantine.Parts{
 		Host: d.name, Flapping: cfg.Flapping, Log: log, Records: d.records, Tasks: d.tasks, Propose: propose,
-		Out:      func() []pact.Out { return d.node.Out() },
-		Document: func(kind, name string) board.Document { return d.node.Document(kind, name) },
-		Unfit:    func(a pact.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // there are none yet
+		Out:      func() []raftstate.Out { return d.node.Out() },
+		Document: func(kind, name string) docstore.Document { return d.node.Document(kind, name) },
+		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // there are none yet
 	})
-	d.keepers = keeper.New(keeper.Parts{
+	d.keepers = supervisor.New(supervisor.Parts{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
-		IsUp:      func(a pact.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		IsUp:      func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
 		Keys:      func() encryption.Keys { return d.keyring.Keys() },
 		BootHold:  d.bootHold,
 		LinkWorks: func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
@@ -191,7 +193,7 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu proces
 	return d, nil
 }
 
-func (d *Daemon) open(cpu processors.Probe) error {
+func (d *Daemon) open(cpu cpumodel.Probe) error {
 	// First of all: an earlier daemon may have left it armed, and what follows can take longer than it waits. Nobody waits for its end: its device may hang.
 	go d.dog.Run(d.ctx)
 	if err := d.identify(); err != nil {
@@ -200,7 +202,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	// A host without its event log is worth more than none: guests stay as they are, and orders are refused.
 	d.audit = audit.OpenPatient(d.cfg.EventLog(), d.name, audit.Limits{SegmentBytes: d.cfg.Events.SegmentBytes, KeepSegments: d.cfg.Events.KeepSegments})
 	d.audit.Watch(d.pace.Do)
-	d.operators = operators.NewLog(d.name, d.audit, d.records, d.log)
+	d.operators = operations.NewLog(d.name, d.audit, d.records, d.log)
 	started := audit.Event{Time: time.Now(), Kind: audit.DaemonStart, Actor: "daemon", Detail: map[string]any{"version": d.version, "role": string(d.role)}}
 	var late []audit.Event
 	if err := d.audit.Record(d.ctx, started); err != nil {
@@ -208,10 +210,10 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		late = append(late, started)
 	}
 	d.tasks.Begin(func() { d.records.Run(d.ctx, d.audit, late) })
-	d.condition = records.NewCondition(d.cfg.EventLog(), d.audit, d.records)
+	d.condition = eventqueue.NewCondition(d.cfg.EventLog(), d.audit, d.records)
 	d.tasks.Begin(func() { d.condition.Tend(d.ctx, d.events) })
 	if d.isHost() {
-		d.cpu = processors.Look(cpu, d.log, d.records)
+		d.cpu = cpumodel.Look(cpu, d.log, d.records)
 	}
 
 	var err error
@@ -222,13 +224,13 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		}
 		return nil
 	}
-	if d.book, err = contacts.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
+	if d.book, err = addressbook.Open(d.cfg.Contacts(), d.id, d.cfg.ClusterAddress, d.cfg.GossipAddress); err != nil {
 		return err
 	}
-	d.client = wire.NewClient(d.id)
+	d.client = rpc.NewClient(d.id)
 	d.discovery = discovery.New(discovery.Parts{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.book, Client: d.client, Log: d.log, Tasks: d.tasks})
 	d.issuer.Seeds = d.discovery.Seeds
-	if d.port, err = wire.Listen(d.cfg.ClusterAddress, d.id, d.issuer, allowed, d.log.Named("port")); err != nil {
+	if d.port, err = rpc.Listen(d.cfg.ClusterAddress, d.id, d.issuer, allowed, d.log.Named("port")); err != nil {
 		return err
 	}
 	d.client.Find, d.port.Find = d.book.At, d.book.At
@@ -284,8 +286,8 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		return err
 	}
 	node.Store(d.node)
-	d.fencer = power.New(power.Parts{
-		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.dog, Grace: keeper.Grace,
+	d.fencer = stonith.New(stonith.Parts{
+		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.dog, Grace: supervisor.Grace,
 		Guests: d.node.Guests, Out: d.node.Out, Propose: d.node.Propose, Acting: d.acting, Fenced: d.fenced,
 	})
 	d.peers = peers.New(d.node, d.client)
@@ -309,19 +311,19 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.preflight = preflight.New(preflight.Parts{
 		Config: d.cfg, Role: d.role, Version: d.version, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Peers: d.peers, CPU: d.cpu,
 	})
-	d.certificates = credentials.NewCertificates(credentials.Parts{
+	d.certificates = rotation.NewCertificates(rotation.Parts{
 		Dir: d.cfg.PKIDir(), Identity: d.id, Issuer: d.issuer, Log: d.log, Events: d.audit, Operators: d.operators,
 		Node: d.node, Peers: d.peers, Reports: d.reports, Roster: d.roster,
 	})
-	d.gossipKey = credentials.NewGossipKey(d.node, d.gossip, d.reports, d.log, d.discovery.Others, func(key []byte) error {
+	d.gossipKey = rotation.NewGossipKey(d.node, d.gossip, d.reports, d.log, d.discovery.Others, func(key []byte) error {
 		return d.discovery.Keep(func(c *pki.Cluster) { c.GossipKey = key })
 	})
 	d.users = users.New(d.node, d.id.CAFingerprint(), d.operators)
-	d.signatures = operators.NewSignatures(d.name, d.node.SignedBy, d.records, d.log)
+	d.signatures = operations.NewSignatures(d.name, d.node.SignedBy, d.records, d.log)
 	d.keyring = keyring.Open(keyring.Parts{Config: d.cfg, Role: d.role, Node: d.node, Peers: d.peers, Keepers: d.keepers})
 	d.guests = d.newGuests()
-	d.placer, d.offers = d.newPlacer(), hosting.NewOffers(d.guests.Hosts)
-	d.members = members.New(members.Parts{
+	d.placer, d.offers = d.newPlacer(), admission.NewOffers(d.guests.Hosts)
+	d.members = membership.New(membership.Parts{
 		Host: d.name, Address: d.cfg.ClusterAddress, Issuer: d.issuer, Events: d.audit, Operators: d.operators, Node: d.node, Gossip: d.gossip,
 		Client: d.client, Reports: d.reports, Quarantine: d.quarantine,
 		Hosting: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, Others: d.discovery.Others,
@@ -357,8 +359,8 @@ func (d *Daemon) open(cpu processors.Probe) error {
 	d.beginLoad()
 	d.beginBlackBox()
 	d.tasks.Begin(d.endFencings)
-	planned := []scheduler.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
-	planned = append(planned, scheduler.Job{Name: "retention clock", Every: 5 * time.Second, StartDue: d.guests.Catalog.AdvanceClock})
+	planned := []periodic.Job{{Name: "maintenance", StartDue: d.members.AdvanceWindows}, {Name: "backup policies", Every: time.Second / 2, StartDue: d.guests.Backups.ApplyPolicies}}
+	planned = append(planned, periodic.Job{Name: "retention clock", Every: 5 * time.Second, StartDue: d.guests.Catalog.AdvanceClock})
 	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
 	d.monitor.Begin()
 	if d.isHost() {
@@ -368,10 +370,10 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
 		planned = append(planned,
-			scheduler.Job{Name: "backups", Every: time.Second / 2, StartDue: d.guests.Backups.StartDue},
-			scheduler.Job{Name: "snapshots", Every: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
-			scheduler.Job{Name: "restore points in use", Every: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
-			scheduler.Job{Name: "drills", Every: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
+			periodic.Job{Name: "backups", Every: time.Second / 2, StartDue: d.guests.Backups.StartDue},
+			periodic.Job{Name: "snapshots", Every: time.Second / 2, StartDue: d.guests.Snapshots.StartDue},
+			periodic.Job{Name: "restore points in use", Every: time.Second / 2, StartDue: d.guests.Catalog.PublishUse},
+			periodic.Job{Name: "drills", Every: 2 * time.Second, StartDue: d.guests.Drills.StartDue})
 		d.tasks.Begin(func() { d.keyring.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
@@ -382,7 +384,7 @@ func (d *Daemon) open(cpu processors.Probe) error {
 		d.tasks.Begin(func() { d.guests.Places.MoveOn(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Places.CarryOutMoves(d.ctx) })
 	}
-	d.tasks.Begin(func() { scheduler.Run(d.ctx, d.log, d.node.Current, planned...) })
+	d.tasks.Begin(func() { periodic.Run(d.ctx, d.log, d.node.Current, planned...) })
 	d.log.Info("daemon is up", zap.String("name", d.name), zap.String("role", string(d.role)), zap.String("cluster_address", d.cfg.ClusterAddress))
 	return nil
 }
@@ -468,13 +470,13 @@ func (d *Daemon) Preflight() *preflight.Preflight { return d.preflight }
 func (d *Daemon) Discovery() *discovery.Discovery { return d.discovery }
 func (d *Daemon) ClusterID() string               { return d.cluster.ID }
 func (d *Daemon) Config() *config.Config          { return d.cfg }
-func (d *Daemon) Operators() *operators.Log       { return d.operators }
+func (d *Daemon) Operators() *operations.Log      { return d.operators }
 func (d *Daemon) Users() *users.Users             { return d.users }
-func (d *Daemon) Records() *records.Recorder      { return d.records }
+func (d *Daemon) Records() *eventqueue.Recorder   { return d.records }
 func (d *Daemon) Done() <-chan struct{}           { return d.ctx.Done() }
 
 // Certificates are this machine's certificate, and those that it signs for others.
-func (d *Daemon) Certificates() *credentials.Certificates { return d.certificates }
+func (d *Daemon) Certificates() *rotation.Certificates { return d.certificates }
 
 // Keyring has the keys for backups and memory files.
 func (d *Daemon) Keyring() *keyring.Keyring { return d.keyring }
@@ -483,24 +485,24 @@ func (d *Daemon) Keyring() *keyring.Keyring { return d.keyring }
 func (d *Daemon) Events() *audit.History { return d.events }
 
 // Series are what the guests and hosts of the cluster did lately.
-func (d *Daemon) Series() *recorder.Recorder { return d.series }
+func (d *Daemon) Series() *collector.Recorder { return d.series }
 
 // Fencer switches other hosts off.
-func (d *Daemon) Fencer() *power.Fencer { return d.fencer }
+func (d *Daemon) Fencer() *stonith.Fencer { return d.fencer }
 
 // Monitor watches this host for signs of trouble.
 func (d *Daemon) Monitor() *monitor.Monitor { return d.monitor }
 
 // Members changes who belongs to the cluster.
-func (d *Daemon) Members() *members.Members { return d.members }
+func (d *Daemon) Members() *membership.Members { return d.members }
 
 // admit is asked about a machine that joins. It may come as soon as the port is open, when the daemon has not all its parts yet.
 func (d *Daemon) admit(name string, role pki.Role) error {
-	ctx, cancel := context.WithTimeout(d.ctx, members.PlaceWait)
+	ctx, cancel := context.WithTimeout(d.ctx, membership.PlaceWait)
 	defer cancel()
 	for !d.up.Load() {
 		if !throttle.Sleep(ctx, catchUpEvery) {
-			return fmt.Errorf("%w: this daemon is still starting", refusal.ErrUnreachable)
+			return fmt.Errorf("%w: this daemon is still starting", errdefs.ErrUnreachable)
 		}
 	}
 	return d.members.Admit(d.ctx, name, role)
@@ -516,7 +518,7 @@ func (d *Daemon) Guests() *Guests { return &d.guests }
 const catchUpEvery = 250 * time.Millisecond
 
 // changed is told of every assignment that an applied entry has touched.
-func (d *Daemon) changed(a pact.Assignment, exists bool) {
+func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
 	if !d.up.Load() {
 		return
 	}

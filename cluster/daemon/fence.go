@@ -4,19 +4,19 @@ import (
 	"context"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // acting asks a host's daemon which processes there may still run their guests.
-func (d *Daemon) acting(ctx context.Context, host string) (all []pact.Party, err error) {
+func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.Party, err error) {
 	info, err := d.reports.Of(ctx, host, pollTimeout)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range info.Processes {
-		if p.Status == nil || p.Status.Role == link.RolePrimary {
+		if p.Status == nil || p.Status.Role == ipc.RolePrimary {
 			all = append(all, p.Party)
 		}
 	}

@@ -3,63 +3,63 @@ package daemon
 import (
 	"context"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/drill/drillrunner"
 	"github.com/pollux-ha/pollux/cluster/guests"
-	"github.com/pollux-ha/pollux/cluster/guests/agents"
-	"github.com/pollux-ha/pollux/cluster/guests/backupjobs"
-	"github.com/pollux-ha/pollux/cluster/guests/catalog"
 	"github.com/pollux-ha/pollux/cluster/guests/consoles"
-	"github.com/pollux-ha/pollux/cluster/guests/drills"
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/guests/library"
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/guests/processors"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
-	"github.com/pollux-ha/pollux/cluster/guests/sites"
-	"github.com/pollux-ha/pollux/cluster/guests/trials"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/guests/faultinject"
+	"github.com/pollux-ha/pollux/cluster/guests/guestagent"
 	"github.com/pollux-ha/pollux/cluster/guests/volumes"
-	"github.com/pollux-ha/pollux/cluster/host/storage"
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
+	"github.com/pollux-ha/pollux/cluster/images/library"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/site/sitesync"
 )
 
 // Guests are the parts that carry out what operators order about guests.
 type Guests struct {
-	Register   *guests.Register   // makes and deletes guests, and changes their settings
-	Control    *guests.Control    // starts, stops and moves them
-	Places     *guests.Places     // gives them other hosts
-	Agents     *agents.Agents     // asks the agents in them
-	Consoles   *consoles.Consoles // reads what they have written to their consoles
-	Backups    *backupjobs.Jobs   // carries out their plans for backups
-	Exports    *exports.Exports   // gives backup programs a moment of their disks
-	Faults     *trials.Faults     // has faults happen to them
-	Trials     *trials.Trials     // keeps those that are made to be taken over
-	Drills     *drills.Drills     // runs forks of their replicas
-	Hosts      *hosting.Hosts     // knows which hosts can have them
-	Restores   *guests.Restores   // plans their restores, clones and snapshots
-	DiskJobs   *restores.Desk     // carries those out
-	Sites      *sites.Sites       // sends their backups to other clusters, and takes those of others
-	Processors *processors.Processors
-	Orders     *orders.Desk // brings orders to the hosts that carry them out
+	Register   *guests.Register    // makes and deletes guests, and changes their settings
+	Control    *guests.Control     // starts, stops and moves them
+	Places     *guests.Places      // gives them other hosts
+	Agents     *guestagent.Agents  // asks the agents in them
+	Consoles   *consoles.Consoles  // reads what they have written to their consoles
+	Backups    *backupjobs.Jobs    // carries out their plans for backups
+	Exports    *exports.Exports    // gives backup programs a moment of their disks
+	Faults     *faultinject.Faults // has faults happen to them
+	Trials     *faultinject.Trials // keeps those that are made to be taken over
+	Drills     *drillrunner.Drills // runs forks of their replicas
+	Hosts      *admission.Hosts    // knows which hosts can have them
+	Restores   *guests.Restores    // plans their restores, clones and snapshots
+	DiskJobs   *diskjobs.Desk      // carries those out
+	Sites      *sitesync.Sites     // sends their backups to other clusters, and takes those of others
+	Processors *cpumodel.Processors
+	Orders     *dispatch.Desk // brings orders to the hosts that carry them out
 
 	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
 	Catalog   *catalog.Catalog      // lists and verifies their restore points
 	Points    *exports.Points       // opens those without restoring them
 	Library   *library.Library      // has their ISO images
-	Storage   *storage.Watch        // measures the directories of their disks
+	Storage   *diskusage.Watch      // measures the directories of their disks
 	Volumes   *volumes.Service      // purges and gives up those directories
 }
 
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
-	g.Processors = processors.New(d.name, d.cpu, d.node)
+	g.Processors = cpumodel.New(d.name, d.cpu, d.node)
 	g.Catalog = catalog.New(catalog.Parts{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
-	g.Agents = agents.New(agents.Parts{
+	g.Agents = guestagent.New(guestagent.Parts{
 		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
 		Signatures: d.signatures,
 	})
 	g.Storage = d.newStorage()
-	g.DiskJobs = restores.New(restores.Parts{
+	g.DiskJobs = diskjobs.New(diskjobs.Parts{
 		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
 		Storage: g.Storage, Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
@@ -69,12 +69,12 @@ func (d *Daemon) newGuests() (g Guests) {
 	}
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
-	g.Drills = drills.New(drills.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
-	g.Orders = orders.New(orders.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Drills = drillrunner.New(drillrunner.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
+	g.Orders = dispatch.New(dispatch.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Library = library.New(library.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, Changed: d.keepers.ImageChanged,
 	})
-	g.Hosts = hosting.New(hosting.Parts{
+	g.Hosts = admission.New(admission.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
 	})
@@ -91,7 +91,7 @@ func (d *Daemon) newGuests() (g Guests) {
 	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Snapshots = backupjobs.NewSnapshots(plans)
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)
-	g.Sites = sites.New(sites.Parts{
+	g.Sites = sitesync.New(sitesync.Parts{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
 		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog, Keyring: d.keyring,
 	})
@@ -100,15 +100,15 @@ func (d *Daemon) newGuests() (g Guests) {
 		g.Sites.OnDamage(p)
 		g.Backups.OnDamage(ctx, p)
 	}
-	g.Faults = trials.NewFaults(d.node, d.operators, g.Orders)
-	g.Trials = trials.New(trials.Parts{
+	g.Faults = faultinject.NewFaults(d.node, d.operators, g.Orders)
+	g.Trials = faultinject.New(faultinject.Parts{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,
 	})
 	return g
 }
 
 // bootHold returns why a guest must not boot here yet, or "".
-func (d *Daemon) bootHold(a pact.Assignment) string {
+func (d *Daemon) bootHold(a raftstate.Assignment) string {
 	if why := d.guests.Library.BootHold(a); why != "" {
 		return why
 	}

@@ -1,9 +1,9 @@
 package daemon
 
 import (
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/events/history"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/peers/history"
-	"github.com/pollux-ha/pollux/cluster/seal"
 )
 
 // newHistory makes what reads the event logs of all members.

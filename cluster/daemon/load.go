@@ -10,13 +10,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/series"
+	"github.com/pollux-ha/pollux/cluster/metrics/collector"
+	"github.com/pollux-ha/pollux/cluster/metrics/timeseries"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/peers/recorder"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -31,11 +31,11 @@ const (
 // loadPace is the time between two readings of a host: members ask each other twice as often, and hosts look at themselves so.
 func (d *Daemon) loadPace() time.Duration { return min(d.cfg.Timeouts.Standby.D()/2, 5*time.Second) }
 
-func (d *Daemon) newRecorder() *recorder.Recorder {
-	return recorder.New(recorder.Parts{
+func (d *Daemon) newRecorder() *collector.Recorder {
+	return collector.New(collector.Parts{
 		Name: d.name, Dir: d.cfg.LoadDir(), Log: d.log.Named("load"), Pace: d.loadPace(), Hear: d.askForLoad, Others: d.loadHelpers,
 		// The daemon has neither yet.
-		Guest: func(name string) (pact.Assignment, bool) { return d.node.Guest(name) },
+		Guest: func(name string) (raftstate.Assignment, bool) { return d.node.Guest(name) },
 		Ask: func(ctx context.Context, member, what string, in, out any) error {
 			return d.reports.Ask(ctx, member, what, in, out)
 		},
@@ -53,7 +53,7 @@ func (d *Daemon) beginLoad() {
 // watchLoad looks at this host and its guests' processes until the daemon ends.
 func (d *Daemon) watchLoad() {
 	for failed := false; d.ctx.Err() == nil; throttle.Sleep(d.ctx, d.loadPace()/2) {
-		processes := map[pact.Party]hostinfo.Usage{}
+		processes := map[raftstate.Party]hostinfo.Usage{}
 		for _, p := range d.keepers.Processes() {
 			if u, err := p.Usage(); err == nil { // else it has just ended
 				processes[p.Party] = u
@@ -84,7 +84,7 @@ func (d *Daemon) loadHelpers() []string {
 
 // Load returns the means of a host, or of all with "", and of the guests there over the last time. With 0 it is the load of this moment, and
 // nothing is known of a host that does not answer.
-func (d *Daemon) Load(ctx context.Context, host string, last time.Duration) (load series.Load) {
+func (d *Daemon) Load(ctx context.Context, host string, last time.Duration) (load timeseries.Load) {
 	if q := (loadQuestion{host, last}); !d.reports.AskOverseer(ctx, loadCall, q, &load) {
 		load = d.ownLoad(ctx, q)
 	}
@@ -105,7 +105,7 @@ func (d *Daemon) answerLoad(ctx context.Context, _ pki.Peer, body []byte) (any, 
 	return d.ownLoad(ctx, q), nil
 }
 
-func (d *Daemon) ownLoad(ctx context.Context, q loadQuestion) series.Load {
+func (d *Daemon) ownLoad(ctx context.Context, q loadQuestion) timeseries.Load {
 	var hosts []string
 	for _, m := range d.node.Members() {
 		if m.Role == pki.RoleHost && (q.Host == "" || q.Host == m.Name) {
@@ -119,7 +119,7 @@ func (d *Daemon) ownLoad(ctx context.Context, q loadQuestion) series.Load {
 	load := d.series.Load(slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { _, ok := answers[h]; return !ok }), 0)
 	for _, h := range hosts {
 		if _, ok := answers[h]; !ok {
-			load.Hosts = append(load.Hosts, series.Figures{Name: h, Values: map[string]float64{}})
+			load.Hosts = append(load.Hosts, timeseries.Figures{Name: h, Values: map[string]float64{}})
 		}
 	}
 	return load

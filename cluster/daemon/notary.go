@@ -3,42 +3,42 @@ package daemon
 import (
 	"net/http"
 
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/cosign"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/cluster/seal"
-	"github.com/pollux-ha/pollux/cluster/seal/notary"
 )
 
 // sealLevel is that of the first version that seals logs. Until level 3: an older member counts as away.
 const sealLevel = 3
 
-func (d *Daemon) newNotary() *notary.Notary {
-	p := notary.Parts{
-		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Pace: notary.Usual,
-		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.ChronicleDir(), Months: availability.MonthsKept,
+func (d *Daemon) newNotary() *cosign.Notary {
+	p := cosign.Parts{
+		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Pace: cosign.Usual,
+		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.ChronicleDir(), Months: observer.MonthsKept,
 		Ask: d.peers.Ask, Keepers: d.node.Overseers,
-		Others: func() []notary.Other { return sealers(d.name, d.node.Members(), d.gossip.State) },
+		Others: func() []cosign.Other { return sealers(d.name, d.node.Members(), d.gossip.State) },
 	}
 	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // else there is none: the configuration was checked
-		p.Outside = &notary.Outside{URL: d.cfg.Events.WitnessURL, Key: key, Client: &http.Client{
+		p.Outside = &cosign.Outside{URL: d.cfg.Events.WitnessURL, Key: key, Client: &http.Client{
 			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(nil, ""), DisableKeepAlives: true},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}}
 	}
-	return notary.New(p)
+	return cosign.New(p)
 }
 
 // sealers are the other members that seal logs.
-func sealers(self string, members []consensus.Member, state func(name string) gossip.State) (all []notary.Other) {
+func sealers(self string, members []consensus.Member, state func(name string) gossip.State) (all []cosign.Other) {
 	for _, m := range members {
 		if m.Name != self && m.Level >= sealLevel {
-			all = append(all, notary.Other{Name: m.Name, Alive: state(m.Name) == gossip.Alive})
+			all = append(all, cosign.Other{Name: m.Name, Alive: state(m.Name) == gossip.Alive})
 		}
 	}
 	return all
 }
 
 // Notary holds the sealed logs of all members.
-func (d *Daemon) Notary() *notary.Notary { return d.notary }
+func (d *Daemon) Notary() *cosign.Notary { return d.notary }

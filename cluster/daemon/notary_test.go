@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/cosign"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/seal/notary"
 )
 
 // A member of the released version is not asked for heads, so it is never blamed for showing none.
@@ -15,7 +15,7 @@ func TestWhoSeals(t *testing.T) {
 	got := sealers("a", members, func(name string) gossip.State {
 		return map[bool]gossip.State{true: gossip.Unknown, false: gossip.Alive}[name == "gone"]
 	})
-	if !slices.Equal(got, []notary.Other{{Name: "b", Alive: true}, {Name: "gone"}}) {
+	if !slices.Equal(got, []cosign.Other{{Name: "b", Alive: true}, {Name: "gone"}}) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -3,19 +3,19 @@ package daemon
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/power"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/failover/stonith"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // follow looks for faults in an assignment that Raft has applied. It does not block.
-func (d *Daemon) follow(a pact.Assignment, exists bool) {
+func (d *Daemon) follow(a raftstate.Assignment, exists bool) {
 	if a.IsTrial() {
 		return // its faults are part of the trial
 	}
 	was, lost := d.quarantine.Follow(a, exists, d.node.Current())
 	if lost != "" && a.Primary.Host == d.name && !was.IsGone(was.Primary) {
-		d.fencer.Lost(power.Loser{Guest: a.Guest, Term: a.Term, Party: was.Primary})
+		d.fencer.Lost(stonith.Loser{Guest: a.Guest, Term: a.Term, Party: was.Primary})
 	}
 }
 

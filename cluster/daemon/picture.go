@@ -4,31 +4,31 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/drills"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
-	"github.com/pollux-ha/pollux/cluster/judge/maintenanceplan"
-	"github.com/pollux-ha/pollux/cluster/judge/move"
-	"github.com/pollux-ha/pollux/cluster/judge/review"
+	"github.com/pollux-ha/pollux/cluster/drill/drillrunner"
+	"github.com/pollux-ha/pollux/cluster/events/review"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/maintenance/maintenanceplan"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/picture"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 // Picture is what this member knows of the cluster now. hosts are what the members say.
-func (d *Daemon) Picture(hosts map[string]peers.HostInfo) *picture.Picture {
+func (d *Daemon) Picture(hosts map[string]peers.HostInfo) *clusterview.Picture {
 	p := d.present(hosts)
 	p.Forecast = d.placer.Forecast(p)
 	return p
 }
 
 // present is a picture without its forecast.
-func (d *Daemon) present(hosts map[string]peers.HostInfo) *picture.Picture {
+func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.Picture {
 	st := d.node.Status()
-	p := &picture.Picture{
+	p := &clusterview.Picture{
 		Self: d.name, Now: time.Now(), Hosts: hosts, Leader: st.Leader, Term: st.Term, Index: st.Applied,
 		KeptOut: d.node.Out(), Certificate: d.certificates.Own(), Users: d.users.List(), Coverage: d.availability.Compared(),
 	}
@@ -59,7 +59,7 @@ func (d *Daemon) present(hosts map[string]peers.HostInfo) *picture.Picture {
 	return p
 }
 
-func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []picture.Member) {
+func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []clusterview.Member) {
 	seen := map[string]gossip.State{d.name: gossip.Alive}
 	for _, m := range d.gossip.Members() {
 		seen[m.Name] = m.State
@@ -70,7 +70,7 @@ func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []picture.Member)
 	}
 	silent := d.reports.Silent()
 	for _, m := range members {
-		o := picture.Member{
+		o := clusterview.Member{
 			Name: m.Name, Role: m.Role, Address: m.ClusterAddress, Version: m.Version, RaftID: m.RaftID, State: gossip.Unknown, Silent: silent[m.Name].Time,
 		}
 		if state, ok := seen[m.Name]; ok {
@@ -85,16 +85,16 @@ func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []picture.Member)
 }
 
 // PictureGuests are all guests of a picture, but for the hosts that can't run them.
-func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []picture.Guest {
+func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []clusterview.Guest {
 	guests := slices.Collect(d.node.EachGuest()) // a picture is shared, and nobody changes it
-	all := make([]picture.Guest, 0, len(guests))
-	judge, told := d.reports.Judge(), picture.Sort(hosts)
-	objectives := coverage.Objectives(d.node.Documents(coverage.ObjectiveKind))
+	all := make([]clusterview.Guest, 0, len(guests))
+	judge, told := d.reports.Judge(), clusterview.Sort(hosts)
+	objectives := availability.Objectives(d.node.Documents(availability.ObjectiveKind))
 	for _, a := range guests {
 		g := told.Guest(*a, judge(*a))
 		g.KnowBackups(d.guests.Backups.State(a), time.Now())
-		g.KnowMove(d.node.Document(move.Kind, a.Guest))
-		g.Drill = drills.Status(d.node, a)
+		g.KnowMove(d.node.Document(replicamove.Kind, a.Guest))
+		g.Drill = drillrunner.Status(d.node, a)
 		g.Rule = d.placer.Rule(a)
 		g.Labels = d.guests.Register.Labels(a)
 		g.SnapshotSchedule = d.guests.Snapshots.Status(a)
@@ -107,26 +107,26 @@ func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []picture.Guest 
 }
 
 // PictureGuest is one guest of a picture. It need not exist yet, or any more.
-func (d *Daemon) PictureGuest(a pact.Assignment, hosts map[string]peers.HostInfo) picture.Guest {
-	told := picture.Sort(hosts)
+func (d *Daemon) PictureGuest(a raftstate.Assignment, hosts map[string]peers.HostInfo) clusterview.Guest {
+	told := clusterview.Sort(hosts)
 	g := told.Guest(a, d.reports.Health(a))
 	if _, exists := d.node.Guest(a.Guest); !exists {
 		return g
 	}
 	g.KnowBackups(d.guests.Backups.State(&a), time.Now())
-	g.KnowMove(d.node.Document(move.Kind, a.Guest))
-	g.Drill = drills.Status(d.node, &a)
+	g.KnowMove(d.node.Document(replicamove.Kind, a.Guest))
+	g.Drill = drillrunner.Status(d.node, &a)
 	g.Rule = d.placer.Rule(&a)
 	g.Labels = d.guests.Register.Labels(&a)
 	g.SnapshotSchedule = d.guests.Snapshots.Status(&a)
-	if o, has := coverage.Objectives([]board.Document{d.node.Document(coverage.ObjectiveKind, a.Guest)})[a.Guest]; has {
+	if o, has := availability.Objectives([]docstore.Document{d.node.Document(availability.ObjectiveKind, a.Guest)})[a.Guest]; has {
 		g.Objective = &o
 	}
 	return g
 }
 
 // unfit says of hosts of a guest why their processors can't run it.
-func (d *Daemon) unfit(a *pact.Assignment) (all map[string]string) {
+func (d *Daemon) unfit(a *raftstate.Assignment) (all map[string]string) {
 	for _, h := range a.Spec.Hosts {
 		if why := d.guests.Processors.Unfit(*a, h); why != "" {
 			if all == nil {

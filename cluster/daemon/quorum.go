@@ -8,7 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
@@ -29,7 +29,7 @@ func (d *Daemon) recordAssignments() func(consensus.Decision) {
 	if d.isHost() {
 		return d.blackBox.Decided
 	}
-	r := records.NewAssignments(d.cluster.ID, d.log)
+	r := eventqueue.NewAssignments(d.cluster.ID, d.log)
 	d.tasks.Begin(func() { r.Run(d.ctx, d.audit, d.events) })
 	return func(decision consensus.Decision) {
 		r.Take(decision)

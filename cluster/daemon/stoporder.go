@@ -3,8 +3,8 @@ package daemon
 import (
 	"context"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
@@ -17,13 +17,13 @@ type stopOrder struct {
 	Operator string `json:"operator,omitempty"`
 }
 
-func (d *Daemon) stopTaskCall() operators.Call[stopOrder] {
-	return operators.Call[stopOrder]{Name: stopCall, Roles: func(o stopOrder) []access.Role { return d.operators.StopRoles(o.Task) }}
+func (d *Daemon) stopTaskCall() operations.Call[stopOrder] {
+	return operations.Call[stopOrder]{Name: stopCall, Roles: func(o stopOrder) []auth.Role { return d.operators.StopRoles(o.Task) }}
 }
 
 // StopOrder has a member leave out the remaining steps of an order that it has taken.
 func (d *Daemon) StopOrder(ctx context.Context, member, id, operator string) error {
-	o := stopOrder{Task: id, Operator: operators.Name(operator)}
+	o := stopOrder{Task: id, Operator: operations.Name(operator)}
 	d.operators.RecordAnyway(ctx, operator, "", stopCall, map[string]any{"task": id})
 	if member == d.name {
 		return d.operators.Stop(ctx, id, o.Operator)

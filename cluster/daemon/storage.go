@@ -5,18 +5,18 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/host/snapshots"
-	"github.com/pollux-ha/pollux/cluster/host/storage"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-func (d *Daemon) newStorage() *storage.Watch {
+func (d *Daemon) newStorage() *diskusage.Watch {
 	if err := d.cfg.StorageRegistry().Configure(); err != nil { // the first measurement reports it as the storage's problem
 		d.log.Error("record the configured storage", zap.Error(err))
 	}
-	return storage.New(storage.Parts{
+	return diskusage.New(diskusage.Parts{
 		Config: d.cfg, Guest: d.node.CurrentGuest, GuestsOf: d.node.CurrentGuestsOf,
-		Snapshots: func() []*snapshots.Entry { return d.guests.DiskJobs.Shelved() },
+		Snapshots: func() []*snapshotstore.Entry { return d.guests.DiskJobs.Shelved() },
 		Changed: func() {
 			d.guests.DiskJobs.StorageChanged()
 			for _, k := range d.keepers.Keepers() {

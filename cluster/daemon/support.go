@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/host/support"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Support returns a member's part of a support bundle. It needs no quorum.
@@ -33,13 +33,13 @@ type guestDataRequest struct {
 	Operator string `json:"operator"`
 }
 
-var guestDataCall = operators.Call[guestDataRequest]{
-	Name: support.GuestDataCall, Roles: func(guestDataRequest) []access.Role { return []access.Role{access.Administrator} },
+var guestDataCall = operations.Call[guestDataRequest]{
+	Name: support.GuestDataCall, Roles: func(guestDataRequest) []auth.Role { return []auth.Role{auth.Administrator} },
 }
 
 // SupportGuestData collects a guest's data for a support bundle from all its hosts, since it may have crashed on another than its primary.
 // The caller has logged the operation.
-func (d *Daemon) SupportGuestData(ctx context.Context, a pact.Assignment, operator string) hostinfo.Support {
+func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, operator string) hostinfo.Support {
 	ctx, cancel := context.WithTimeout(ctx, support.Time+10*time.Second)
 	defer cancel()
 	parts := make([]hostinfo.Support, len(a.Spec.Hosts))
@@ -67,7 +67,7 @@ func (d *Daemon) SupportGuestData(ctx context.Context, a pact.Assignment, operat
 	return all
 }
 
-func (d *Daemon) guestData(ctx context.Context, a pact.Assignment) hostinfo.Support {
+func (d *Daemon) guestData(ctx context.Context, a raftstate.Assignment) hostinfo.Support {
 	return support.GuestData(ctx, d.cfg, a.Guest, a.Spec.Screen, d.keepers.Processes())
 }
 

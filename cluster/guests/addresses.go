@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pollux-ha/pollux/cluster/judge/netmap"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/net/netmap"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // bridges asks the hosts for their bridge devices.
@@ -21,7 +21,7 @@ func (r *Register) bridges() netmap.Bridges {
 // checkAddresses refuses a guest that would have the MAC address of another one on the same bridge, in any VLAN: switches send frames to whichever of the
 // two has spoken last, so that a copy of a machine takes the connections of the original away. Guests that exist stay as they are.
 // It calls bridges only if an address occurs twice.
-func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment, bridges func() netmap.Bridges) error {
+func checkAddresses(name string, nets []raftstate.NetSpec, guests []raftstate.Assignment, bridges func() netmap.Bridges) error {
 	bridges = sync.OnceValue(bridges)
 	for _, a := range guests {
 		if a.Guest == name || a.IsTrial() {
@@ -30,7 +30,7 @@ func checkAddresses(name string, nets []pact.NetSpec, guests []pact.Assignment, 
 		for i, n := range nets {
 			for _, o := range slices.Concat(a.Spec.Nets, a.Next().Nets) {
 				if strings.EqualFold(n.MAC, o.MAC) && bridges().SameBridge(n, o) {
-					return refusal.At(pact.NetField(i, "mac"), fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", refusal.ErrRefused, i, a.Guest, o.MAC, o.Bridge))
+					return errdefs.At(raftstate.NetField(i, "mac"), fmt.Errorf("%w: NIC %d: the guest %s already has the MAC address %s on %q: choose another", errdefs.ErrRefused, i, a.Guest, o.MAC, o.Bridge))
 				}
 			}
 		}

@@ -5,19 +5,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/netmap"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/net/netmap"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 func TestAddressesAreUsedOnce(t *testing.T) {
-	card := func(mac, bridge string) []pact.NetSpec {
-		return []pact.NetSpec{{MAC: "52:54:00:00:00:09", Bridge: "lan"}, {MAC: mac, Bridge: bridge}}
+	card := func(mac, bridge string) []raftstate.NetSpec {
+		return []raftstate.NetSpec{{MAC: "52:54:00:00:00:09", Bridge: "lan"}, {MAC: mac, Bridge: bridge}}
 	}
-	there := []pact.Assignment{{Guest: "records", Spec: pact.Spec{Nets: []pact.NetSpec{{MAC: "52:54:00:aa:bb:01", Bridge: "lan"}}}}}
+	there := []raftstate.Assignment{{Guest: "records", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{MAC: "52:54:00:aa:bb:01", Bridge: "lan"}}}}}
 	for name, c := range map[string]struct {
 		guest string
-		nets  []pact.NetSpec
+		nets  []raftstate.NetSpec
 		free  bool
 	}{
 		"another address":   {"copy", card("52:54:00:aa:bb:02", "lan"), true},
@@ -27,7 +27,7 @@ func TestAddressesAreUsedOnce(t *testing.T) {
 		"its own":           {"records", card("52:54:00:aa:bb:01", "lan"), true}, // that there is such a guest is said elsewhere
 	} {
 		err := checkAddresses(c.guest, c.nets, there, func() netmap.Bridges { return netmap.Bridges{{"lan": "br0"}} })
-		if c.free != (err == nil) || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "NIC 1: the guest records already has the MAC address 52:54:00:aa:bb:01")) {
+		if c.free != (err == nil) || err != nil && (!errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "NIC 1: the guest records already has the MAC address 52:54:00:aa:bb:01")) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/drills"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/drill/drillrunner"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
-	"github.com/pollux-ha/pollux/cluster/judge/move"
-	"github.com/pollux-ha/pollux/cluster/judge/overlap"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/operations/conflicts"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -28,18 +28,18 @@ const (
 
 // Admit checks a request against the operations running on a guest, which need not exist yet. It changes nothing. Operations on unreachable hosts
 // are ignored.
-func (c *Control) Admit(ctx context.Context, guest string, q overlap.Request) (warnings []string, err error) {
+func (c *Control) Admit(ctx context.Context, guest string, q conflicts.Request) (warnings []string, err error) {
 	a, _ := c.p.Node.Guest(guest)
 	a.Guest = guest
 	hosts, timeout := a.Spec.Hosts, warnTimeout
-	if !a.Runs() || a.IsGone(a.Primary) || a.Desired == pact.DesiredStopped { // a restore can run on any host
+	if !a.Runs() || a.IsGone(a.Primary) || a.Desired == raftstate.DesiredStopped { // a restore can run on any host
 		hosts = NewRegister(c.p).hosts()
 	}
 	if q.Operation.Refusable() {
 		timeout = admitTimeout
 	}
 	warnings, err = q.Admit(c.p.operations(ctx, a, hosts, timeout))
-	if err != nil && q.Operation == overlap.Export && throttle.Sleep(ctx, exportLag) {
+	if err != nil && q.Operation == conflicts.Export && throttle.Sleep(ctx, exportLag) {
 		warnings, err = q.Admit(c.p.operations(ctx, a, hosts, timeout))
 	}
 	if err != nil {
@@ -58,30 +58,30 @@ func (s *Places) Admit(ctx context.Context, guest string, hosts []string) (warni
 	if err != nil || slices.Equal(hosts, current) {
 		return nil, err
 	}
-	return NewControl(s.p).Admit(ctx, guest, overlap.ForHosts(a, hosts))
+	return NewControl(s.p).Admit(ctx, guest, conflicts.ForHosts(a, hosts))
 }
 
 // Admit is Control.Admit for a disk job. Until its host is chosen, host is "" and only conflicts that hold on every host are found.
-func (r *Restores) Admit(ctx context.Context, o restores.Order, host string) (warnings []string, err error) {
-	guest, q := o.Guest, overlap.Request{Operation: overlap.Restore, Host: host}
+func (r *Restores) Admit(ctx context.Context, o diskjobs.Order, host string) (warnings []string, err error) {
+	guest, q := o.Guest, conflicts.Request{Operation: conflicts.Restore, Host: host}
 	switch {
 	case o.Kind == hostinfo.JobSnapshot && o.Memory:
-		q.Operation = overlap.MemorySnapshot
+		q.Operation = conflicts.MemorySnapshot
 	case o.Kind == hostinfo.JobSnapshot:
-		q.Operation = overlap.Snapshot
+		q.Operation = conflicts.Snapshot
 	case o.Kind == hostinfo.JobClone && o.From.Snapshot == "" && host != "": // for the new guest, a clone is a restore
-		guest, q.Operation = o.From.Guest, overlap.Clone
+		guest, q.Operation = o.From.Guest, conflicts.Clone
 	}
 	return NewControl(r.p).Admit(ctx, guest, q)
 }
 
 // operations lists a guest's replica move, and what is running for it on those of hosts that answer in time.
-func (p *Parts) operations(ctx context.Context, a pact.Assignment, hosts []string, timeout time.Duration) (all []overlap.Running) {
+func (p *Parts) operations(ctx context.Context, a raftstate.Assignment, hosts []string, timeout time.Duration) (all []conflicts.Running) {
 	reports := p.Reports.Poll(ctx, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !p.tells(h) }), a.Guest, timeout)
 	claim := backupplan.Read(&a, p.Node.Document(backupplan.PlanKind, a.Guest), p.Node.Document(backupplan.RecordKind, a.Guest)).Claim
-	drill := drills.Status(p.Node, &a).Running()
+	drill := drillrunner.Status(p.Node, &a).Running()
 	for _, host := range slices.Sorted(maps.Keys(reports)) {
-		f := overlap.Facts{
+		f := conflicts.Facts{
 			Guest: a.Guest, Host: host, GuestRuns: a.Runs(), Jobs: reports[host].DiskJobs,
 			Planned: claim != nil && claim.Host == host, Drill: drill != nil && drill.Host == host,
 		}
@@ -92,14 +92,14 @@ func (p *Parts) operations(ctx context.Context, a pact.Assignment, hosts []strin
 		}
 		all = append(all, f.Running()...)
 	}
-	if m, ok := move.Of(p.Node.Document(move.Kind, a.Guest), &a); ok && m.GivenUp == "" {
-		all = append(all, overlap.Running{Operation: overlap.Move, Guest: a.Guest, Host: m.To})
+	if m, ok := replicamove.Of(p.Node.Document(replicamove.Kind, a.Guest), &a); ok && m.GivenUp == "" {
+		all = append(all, conflicts.Running{Operation: conflicts.Move, Guest: a.Guest, Host: m.To})
 	}
 	return all
 }
 
 // replicaBusy reports whether a move has to wait before it releases the replica on a host.
-func (p *Parts) replicaBusy(ctx context.Context, a pact.Assignment, host string) bool {
-	q := overlap.Request{Operation: overlap.Move, Host: host}
-	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.AnswerTime), func(r overlap.Running) bool { return q.During(r) == overlap.Waits })
+func (p *Parts) replicaBusy(ctx context.Context, a raftstate.Assignment, host string) bool {
+	q := conflicts.Request{Operation: conflicts.Move, Host: host}
+	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.AnswerTime), func(r conflicts.Running) bool { return q.During(r) == conflicts.Waits })
 }

@@ -3,10 +3,10 @@ package guests
 import (
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // CheckBackup says which host would back a guest up into a directory, or why none can. host is the wanted one; "": that of the replica,
@@ -17,19 +17,19 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 		return "", err
 	}
 	if len(backupplan.Sources(&a)) == 0 {
-		return "", fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", refusal.ErrRefused)
+		return "", fmt.Errorf("%w: the guest is about to start: wait until it runs, or stop it", errdefs.ErrRefused)
 	}
 	if err := backupplan.CheckDirectory(dir); err != nil {
-		return "", fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		return "", fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	if !a.Spec.KeepsState() {
-		return "", fmt.Errorf("%w: the guest has no writable disk", refusal.ErrRefused)
+		return "", fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
 	}
 	return copyOn(a, host, c.p.tells)
 }
 
 // copyOn is the host whose copy of a guest is read: the wanted one, or the best.
-func copyOn(a pact.Assignment, host string, alive func(host string) bool) (string, error) {
+func copyOn(a raftstate.Assignment, host string, alive func(host string) bool) (string, error) {
 	if host == "" && a.SecondDisk() != "" {
 		return a.Booter(alive), nil
 	}
@@ -38,5 +38,5 @@ func copyOn(a pact.Assignment, host string, alive func(host string) bool) (strin
 			return h, nil
 		}
 	}
-	return "", fmt.Errorf("%w: %s currently has no complete disk copy of the guest", refusal.ErrRefused, plain.Shell(host))
+	return "", fmt.Errorf("%w: %s currently has no complete disk copy of the guest", errdefs.ErrRefused, textfmt.Shell(host))
 }

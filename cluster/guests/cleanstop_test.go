@@ -3,7 +3,7 @@ package guests
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestCopyOnAfterCleanStop(t *testing.T) {
@@ -17,8 +17,8 @@ func TestCopyOnAfterCleanStop(t *testing.T) {
 		{false, "", "a", "a"},
 		{false, "b", "", ""},
 	} {
-		a := pact.Assignment{Mode: pact.Stopped, Desired: pact.DesiredStopped, Term: 3, CurrentDisk: pact.DiskCopy{Host: "a", Term: 1}}
-		a.CleanStop = pact.CleanStop{Term: 3, Replica: pact.Party{Host: "b"}, Synced: c.synced}
+		a := raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Term: 3, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}}
+		a.CleanStop = raftstate.CleanStop{Term: 3, Replica: raftstate.Party{Host: "b"}, Synced: c.synced}
 		if got, err := copyOn(a, c.wanted, func(host string) bool { return host != c.down }); got != c.want {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}

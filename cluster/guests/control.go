@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/judge"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // minBalloon is what a guest is left with at least, in bytes: any stock kernel lives in it.
@@ -50,7 +50,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		return err
 	}
 	if o.Loss == "" && (o.Host != "" || len(o.HostsOff) > 0) {
-		return fmt.Errorf("%w: a host can only be chosen when accepting data loss; otherwise the guest starts where its current disk is (%s)", refusal.ErrRefused, a.CurrentDisk.Host)
+		return fmt.Errorf("%w: a host can only be chosen when accepting data loss; otherwise the guest starts where its current disk is (%s)", errdefs.ErrRefused, a.CurrentDisk.Host)
 	}
 	if o.Loss == "" {
 		if a.Runs() || a.Suspended.Stands() {
@@ -60,17 +60,17 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 	}
 	if a.Suspended.Stands() {
 		return fmt.Errorf("%w: the guest is suspended, and any host with its memory resumes it without a loss. It boots only after `pollux guest discard-memory %s`",
-			refusal.ErrRefused, plain.Shell(name))
+			errdefs.ErrRefused, textfmt.Shell(name))
 	}
 	if !slices.Contains(a.Spec.Hosts, o.Host) {
-		return fmt.Errorf("%w: specify the host whose disk copy to use, one of %v", refusal.ErrRefused, a.Spec.Hosts)
+		return fmt.Errorf("%w: specify the host whose disk copy to use, one of %v", errdefs.ErrRefused, a.Spec.Hosts)
 	}
 	if slices.Contains(o.HostsOff, o.Host) {
-		return fmt.Errorf("%w: %s can't be off and start the guest", refusal.ErrRefused, o.Host)
+		return fmt.Errorf("%w: %s can't be off and start the guest", errdefs.ErrRefused, o.Host)
 	}
-	for _, p := range []pact.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
 		if a.Runs() && !p.IsZero() && !a.IsGone(p) && p.Host != o.Host && !slices.Contains(o.HostsOff, p.Host) {
-			return fmt.Errorf("%w: %v may still have the guest in its memory; confirm that %s is off, but only if it is", refusal.ErrRefused, p, p.Host)
+			return fmt.Errorf("%w: %v may still have the guest in its memory; confirm that %s is off, but only if it is", errdefs.ErrRefused, p, p.Host)
 		}
 	}
 	return nil
@@ -79,7 +79,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 // worked refuses to start a guest on a host that is in maintenance, and may be switched off at any moment.
 func (p *Parts) worked(host string) error {
 	if m, is := p.Quarantine.Maintenance(host); is {
-		return fmt.Errorf("%w: the guest would start on %s, and %s", refusal.ErrRefused, host, m.Text())
+		return fmt.Errorf("%w: the guest would start on %s, and %s", errdefs.ErrRefused, host, m.Text())
 	}
 	return nil
 }
@@ -102,17 +102,17 @@ func (c *Control) Start(ctx context.Context, name string, o StartOptions) error 
 		}
 	}
 	before, _ := c.p.Node.Guest(name)
-	v, err := c.p.Node.Commit(ctx, pact.Command{Kind: pact.SetDesired, Guest: name, Desired: pact.DesiredRunning, Operator: o.Operator})
+	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: name, Desired: raftstate.DesiredRunning, Operator: o.Operator})
 	if err != nil {
 		return err
 	}
 	if o.Loss == "" {
 		if !o.InTurn || len(before.Spec.StartAfter) == 0 {
-			c.p.startNow(ctx, name, v.Index, before.Desired == pact.DesiredRunning && !before.Runs())
+			c.p.startNow(ctx, name, v.Index, before.Desired == raftstate.DesiredRunning && !before.Runs())
 		}
 		return nil
 	}
-	return c.p.give(ctx, o.Host, orders.Order{Kind: orders.Start, Guest: name, Loss: o.Loss, Inconsistent: o.Inconsistent, Operator: o.Operator, Index: v.Index})
+	return c.p.give(ctx, o.Host, dispatch.Order{Kind: dispatch.Start, Guest: name, Loss: o.Loss, Inconsistent: o.Inconsistent, Operator: o.Operator, Index: v.Index})
 }
 
 // declareOff records the operator's word that hosts are off.
@@ -121,7 +121,7 @@ func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) e
 	if err != nil {
 		return err
 	}
-	for _, p := range []pact.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
 		if !a.Runs() || p.IsZero() || a.IsGone(p) || !slices.Contains(o.HostsOff, p.Host) {
 			continue
 		}
@@ -129,7 +129,7 @@ func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) e
 		if err != nil {
 			return err
 		}
-		_, err = c.p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: name, Term: a.Term, By: p, Operator: operators.Name(o.Operator), Reason: reason})
+		_, err = c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Disclaim, Guest: name, Term: a.Term, By: p, Operator: operations.Name(o.Operator), Reason: reason})
 		if err != nil {
 			return fmt.Errorf("record that %s is off: %w", p.Host, err)
 		}
@@ -143,7 +143,7 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 		return err
 	}
 	c.p.Log.RecordAnyway(ctx, operator, name, "stop", map[string]any{"force": force})
-	v, err := c.p.Node.Commit(ctx, pact.Command{Kind: pact.SetDesired, Guest: name, Desired: pact.DesiredStopped, Operator: operator})
+	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: name, Desired: raftstate.DesiredStopped, Operator: operator})
 	if err != nil {
 		return err
 	}
@@ -151,10 +151,10 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 	if !a.Runs() || !force && after == 0 {
 		return nil
 	}
-	o := orders.Order{Kind: orders.Stop, Guest: name, Force: force, AfterSeconds: after.Seconds(), Operator: operators.Name(operator), Index: v.Index}
+	o := dispatch.Order{Kind: dispatch.Stop, Guest: name, Force: force, AfterSeconds: after.Seconds(), Operator: operations.Name(operator), Index: v.Index}
 	var replica sync.WaitGroup
 	defer replica.Wait()
-	if a.Mode == pact.Protected && c.p.tells(a.Replica.Host) { // a switchover or takeover may be under way
+	if a.Mode == raftstate.Protected && c.p.tells(a.Replica.Host) { // a switchover or takeover may be under way
 		replica.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, replicaOrderTime)
 			defer cancel()
@@ -162,53 +162,53 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 		})
 	}
 	if err := c.p.Orders.Give(ctx, a.Primary.Host, o); err != nil {
-		return fmt.Errorf("%w: the stop is recorded, but its options could not be sent to host %s: %w", refusal.ErrUnreachable, a.Primary.Host, err)
+		return fmt.Errorf("%w: the stop is recorded, but its options could not be sent to host %s: %w", errdefs.ErrUnreachable, a.Primary.Host, err)
 	}
 	return nil
 }
 
 // StopBlocked returns an error if the host that has to stop a guest is unreachable.
-func (c *Control) StopBlocked(a pact.Assignment) error {
+func (c *Control) StopBlocked(a raftstate.Assignment) error {
 	host := a.Primary.Host
 	if !a.Runs() || c.p.tells(host) || c.p.Reports.Hears(host) {
 		return nil
 	}
-	return fmt.Errorf("%w: the guest's host %s is not responding. The stop is recorded, and completes when %s is back", refusal.ErrUnreachable, host, host)
+	return fmt.Errorf("%w: the guest's host %s is not responding. The stop is recorded, and completes when %s is back", errdefs.ErrUnreachable, host, host)
 }
 
 // CheckSwitchover says why the roles can't be exchanged.
-func (c *Control) CheckSwitchover(ctx context.Context, name string) (pact.Assignment, error) {
+func (c *Control) CheckSwitchover(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
-	if err == nil && a.Mode != pact.Protected {
-		err = fmt.Errorf("%w: it is %s", refusal.ErrUnprotected, a.Mode)
+	if err == nil && a.Mode != raftstate.Protected {
+		err = fmt.Errorf("%w: it is %s", errdefs.ErrUnprotected, a.Mode)
 	}
 	if err != nil {
 		return a, err
 	}
-	if why := c.p.Quarantine.Bars(a, a.Replica.Host, judge.Switchover); why != "" {
-		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, why)
+	if why := c.p.Quarantine.Bars(a, a.Replica.Host, eligibility.Switchover); why != "" {
+		return a, fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	p := c.p.Evacuation.Place(ctx, a, a.Replica.Host)
-	why := p.Bars(judge.Switchover)
+	why := p.Bars(eligibility.Switchover)
 	switch {
 	case why == "":
 		return a, nil
 	case p.Silent != "" || p.Ends:
-		return a, fmt.Errorf("%w: the guest stays where it is: %s", refusal.ErrUnreachable, why)
+		return a, fmt.Errorf("%w: the guest stays where it is: %s", errdefs.ErrUnreachable, why)
 	}
-	return a, fmt.Errorf("%w: the guest stays where it is: %s", refusal.ErrRefused, why)
+	return a, fmt.Errorf("%w: the guest stays where it is: %s", errdefs.ErrRefused, why)
 }
 
 // CheckProtect says why a guest can't get a replica.
-func (c *Control) CheckProtect(ctx context.Context, name string) (pact.Assignment, error) {
+func (c *Control) CheckProtect(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	switch {
 	case err != nil:
-	case !a.Runs() && a.Desired == pact.DesiredRunning:
-		err = fmt.Errorf("%w: the guest is not running yet, and gets its replica automatically once it is", refusal.ErrRefused)
+	case !a.Runs() && a.Desired == raftstate.DesiredRunning:
+		err = fmt.Errorf("%w: the guest is not running yet, and gets its replica automatically once it is", errdefs.ErrRefused)
 	case !a.Runs():
-		err = fmt.Errorf("%w: the guest is %s; start it first", refusal.ErrRefused, a.Mode)
-	case a.Mode == pact.Solo:
+		err = fmt.Errorf("%w: the guest is %s; start it first", errdefs.ErrRefused, a.Mode)
+	case a.Mode == raftstate.Solo:
 		err = c.p.Hosts.CheckReplica(ctx, a)
 	}
 	return a, err
@@ -225,14 +225,14 @@ func (c *Control) Protect(ctx context.Context, name, operator string) error {
 	}
 	for _, h := range a.Spec.Hosts {
 		if h != a.Primary.Host && c.p.tells(h) {
-			_ = c.p.Orders.Give(ctx, h, orders.Order{Kind: orders.Protect, Guest: name}) // who can't be told tries it by itself
+			_ = c.p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.Protect, Guest: name}) // who can't be told tries it by itself
 		}
 	}
 	return nil
 }
 
-// Await waits until a guest's assignment is so. refusal.ErrTimeout: it is not, and says what it waits for.
-func (c *Control) Await(ctx context.Context, name string, ok func(pact.Assignment) bool) error {
+// Await waits until a guest's assignment is so. errdefs.ErrTimeout: it is not, and says what it waits for.
+func (c *Control) Await(ctx context.Context, name string, ok func(raftstate.Assignment) bool) error {
 	for {
 		a, err := c.p.Node.Find(name)
 		if err != nil {
@@ -243,14 +243,14 @@ func (c *Control) Await(ctx context.Context, name string, ok func(pact.Assignmen
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", refusal.ErrTimeout, a.ReportedMode(), a.Term, a.Desired, c.why(a))
+			return fmt.Errorf("%w: the guest is %s (term %d, wanted %s)%s", errdefs.ErrTimeout, a.ReportedMode(), a.Term, a.Desired, c.why(a))
 		case <-time.After(waitEvery):
 		}
 	}
 }
 
 // why says, in the words of the status, what keeps a guest from being where it should be.
-func (c *Control) why(a pact.Assignment) string {
+func (c *Control) why(a raftstate.Assignment) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	c.p.Reports.Around(ctx, a, time.Second)
@@ -262,33 +262,33 @@ func (c *Control) why(a pact.Assignment) string {
 }
 
 // CheckDump says why a guest's memory can't be written to a file.
-func (c *Control) CheckDump(name, path string) (pact.Assignment, error) {
+func (c *Control) CheckDump(name, path string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.FindRunning(name)
 	if err == nil && (!filepath.IsAbs(path) || filepath.Clean(path) != path) {
-		err = fmt.Errorf("%w: %q is not a normalized absolute path; the file is written on the primary's host", refusal.ErrRefused, path)
+		err = fmt.Errorf("%w: %q is not a normalized absolute path; the file is written on the primary's host", errdefs.ErrRefused, path)
 	}
 	if bad := names.File(path); err == nil && bad != nil {
-		err = fmt.Errorf("%w: %w", refusal.ErrRefused, bad)
+		err = fmt.Errorf("%w: %w", errdefs.ErrRefused, bad)
 	}
 	return a, err
 }
 
 // CheckBalloon says why a guest can't be asked to keep only so many bytes of its memory.
-func (c *Control) CheckBalloon(name string, keep uint64) (pact.Assignment, error) {
+func (c *Control) CheckBalloon(name string, keep uint64) (raftstate.Assignment, error) {
 	a, err := c.p.Node.FindRunning(name)
 	if err != nil {
 		return a, err
 	}
 	if size := a.Spec.MemoryBytes; keep > size || keep < min(minBalloon, size) {
-		return a, fmt.Errorf("%w: the guest must keep between %d and %d bytes of its memory", refusal.ErrRefused, min(minBalloon, size), size)
+		return a, fmt.Errorf("%w: the guest must keep between %d and %d bytes of its memory", errdefs.ErrRefused, min(minBalloon, size), size)
 	}
 	return a, nil
 }
 
 // CheckBooted refuses an operation on a guest whose restart is waiting for its start order.
-func (c *Control) CheckBooted(ctx context.Context, a pact.Assignment) error {
-	if a.Restarts() && a.Mode == pact.Solo && len(a.Spec.StartAfter) > 0 && c.hasFact(ctx, a.Primary.Host, a.Guest, link.FactAwaitsBoot) {
-		return fmt.Errorf("%w: the guest is waiting for others before it restarts: `pollux guest start %s` boots it now", refusal.ErrRefused, plain.Shell(a.Guest))
+func (c *Control) CheckBooted(ctx context.Context, a raftstate.Assignment) error {
+	if a.Restarts() && a.Mode == raftstate.Solo && len(a.Spec.StartAfter) > 0 && c.hasFact(ctx, a.Primary.Host, a.Guest, ipc.FactAwaitsBoot) {
+		return fmt.Errorf("%w: the guest is waiting for others before it restarts: `pollux guest start %s` boots it now", errdefs.ErrRefused, textfmt.Shell(a.Guest))
 	}
 	return nil
 }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/schedule"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
 // CheckDrillPlan completes a plan for a guest's drills, or says what is wrong with it. One without a schedule stands for none, and comes back as nil.
@@ -21,7 +21,7 @@ func (c *Control) CheckDrillPlan(name string, p drill.Plan) (*drill.Plan, error)
 		_, err = p.Request.For(a.Spec)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	p.Created, p.Since = a.Created, time.Now()
 	return &p, nil
@@ -40,5 +40,5 @@ func (c *Control) PlanDrills(ctx context.Context, name string, plan *drill.Plan,
 	if err := c.p.Log.Record(ctx, operator, name, "plan-drills", detail); err != nil {
 		return err
 	}
-	return c.p.Node.Post(ctx, old, body, operators.Name(operator))
+	return c.p.Node.Post(ctx, old, body, operations.Name(operator))
 }

@@ -17,18 +17,18 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/guests/processors"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/host/power"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/failover/stonith"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/operators/records"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
 )
 
 // waitEvery is how often this member's log is looked at by whoever waits for a change.
@@ -41,16 +41,16 @@ type Parts struct {
 	Node       *consensus.Node
 	Gossip     *gossip.List
 	Reports    *peers.Reports
-	Log        *operators.Log
+	Log        *operations.Log
 	Logger     *zap.Logger // of the daemon
-	Orders     *orders.Desk
-	Hosts      *hosting.Hosts
-	Processors *processors.Processors
+	Orders     *dispatch.Desk
+	Hosts      *admission.Hosts
+	Processors *cpumodel.Processors
 	Quarantine *quarantine.Quarantine
 	Evacuation *evacuation.Evacuation
-	Fencer     *power.Fencer
-	Keepers    *keeper.Host
-	Records    *records.Recorder
+	Fencer     *stonith.Fencer
+	Keepers    *supervisor.Host
+	Records    *eventqueue.Recorder
 }
 
 // tells says whether it makes sense to tell a host something now.
@@ -59,8 +59,8 @@ func (p *Parts) tells(host string) bool {
 }
 
 // give brings an operator's order to the host that has to carry it out.
-func (p *Parts) give(ctx context.Context, host string, o orders.Order) error {
-	o.Operator = operators.Name(o.Operator)
+func (p *Parts) give(ctx context.Context, host string, o dispatch.Order) error {
+	o.Operator = operations.Name(o.Operator)
 	if err := p.Orders.Give(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}

@@ -15,23 +15,23 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
-	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/guests/processors"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/operators/records"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/peers/quarantine"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/tasks"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -45,20 +45,20 @@ func alone(t *testing.T) Parts {
 	t.Helper()
 	dir, log := t.TempDir(), zap.NewNop()
 	ctx, cancel := context.WithCancel(t.Context())
-	group, noted := tasks.New(ctx), records.New(log)
+	group, noted := taskgroup.New(ctx), eventqueue.New(log)
 	p := Parts{Config: &config.Config{Name: "a", StateDir: dir, RunDir: dir}, Role: pki.RoleHost, Node: consensustest.Alone(t, "a")}
 	events := audit.OpenPatient(p.Config.EventLog(), "a", audit.Limits{})
 	t.Cleanup(func() { cancel(); group.Wait(); events.Close() })
-	p.Log = operators.NewLog("a", events, noted, log)
+	p.Log = operations.NewLog("a", events, noted, log)
 	p.Quarantine = quarantine.New(quarantine.Parts{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Out, Document: p.Node.Document})
-	p.Processors = processors.New("a", processors.Own{}, p.Node)
-	keepers := keeper.New(keeper.Parts{Config: p.Config, Log: log, Tasks: group, Records: noted})
-	p.Hosts = hosting.New(hosting.Parts{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Keepers: keepers, Processors: p.Processors, Quarantine: p.Quarantine})
+	p.Processors = cpumodel.New("a", cpumodel.Own{}, p.Node)
+	keepers := supervisor.New(supervisor.Parts{Config: p.Config, Log: log, Tasks: group, Records: noted})
+	p.Hosts = admission.New(admission.Parts{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Keepers: keepers, Processors: p.Processors, Quarantine: p.Quarantine})
 	p.Evacuation = evacuation.New(evacuation.Parts{
 		Config: p.Config, Role: p.Role, Log: log, Records: noted, Tasks: group, Node: p.Node, Keepers: keepers, Quarantine: p.Quarantine,
 		Ask: func(_ context.Context, host string) (peers.HostInfo, error) { return peers.HostInfo{Name: host}, nil },
 	})
-	p.Orders = orders.New(orders.Parts{Config: p.Config, Role: p.Role, Node: p.Node, Keepers: keepers, Log: p.Log})
+	p.Orders = dispatch.New(dispatch.Parts{Config: p.Config, Role: p.Role, Node: p.Node, Keepers: keepers, Log: p.Log})
 	return p
 }
 
@@ -66,24 +66,24 @@ func alone(t *testing.T) Parts {
 func TestRegister(t *testing.T) {
 	p := alone(t)
 	r, ctx := NewRegister(p), t.Context()
-	spec := pact.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1, Nets: []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
+	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
 	if err := r.Create(ctx, "g", spec, true, "ada"); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Create(ctx, "g", spec, true, "ada"); !errors.Is(err, refusal.ErrExists) {
+	if err := r.Create(ctx, "g", spec, true, "ada"); !errors.Is(err, errdefs.ErrExists) {
 		t.Errorf("the same guest once more: %v", err)
 	}
 	spec.Hosts = []string{"z"}
-	if err := r.Create(ctx, "h", spec, true, "ada"); !errors.Is(err, refusal.ErrRefused) {
+	if err := r.Create(ctx, "h", spec, true, "ada"); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a guest on a host that does not exist: %v", err)
 	}
-	before := func(pact.Spec) any { return nil }
+	before := func(raftstate.Spec) any { return nil }
 	settings := []Setting{
-		{"set-panic", "on_panic", pact.PanicKeep, before, pact.Command{Kind: pact.SetPanic, OnPanic: pact.PanicKeep}},
-		{"set-slow", "drop_replica_ms", 3000, before, pact.Command{Kind: pact.SetSlow, DropReplicaMS: 3000}},
-		{"set-stop", "stop_ms", 90_000, before, pact.Command{Kind: pact.SetStop, StopMS: 90_000}},
-		{"set-start-after", "start_after", nil, before, pact.Command{Kind: pact.SetAfter}},
-		{"set-switch-control", "switch_control", true, before, pact.Command{Kind: pact.SetSwitch, SwitchControl: true}},
+		{"set-panic", "on_panic", raftstate.PanicKeep, before, raftstate.Command{Kind: raftstate.SetPanic, OnPanic: raftstate.PanicKeep}},
+		{"set-slow", "drop_replica_ms", 3000, before, raftstate.Command{Kind: raftstate.SetSlow, DropReplicaMS: 3000}},
+		{"set-stop", "stop_ms", 90_000, before, raftstate.Command{Kind: raftstate.SetStop, StopMS: 90_000}},
+		{"set-start-after", "start_after", nil, before, raftstate.Command{Kind: raftstate.SetAfter}},
+		{"set-switch-control", "switch_control", true, before, raftstate.Command{Kind: raftstate.SetSwitch, SwitchControl: true}},
 	}
 	for _, s := range settings {
 		if err := r.Set(ctx, "g", s, "ada"); err != nil {
@@ -91,16 +91,16 @@ func TestRegister(t *testing.T) {
 		}
 	}
 	a, err := p.Node.Find("g")
-	if s := a.Spec; err != nil || s.OnPanic != pact.PanicKeep || s.DropReplicaMS != 3000 || s.StopMS != 90_000 || !s.Nets[0].SwitchControl {
+	if s := a.Spec; err != nil || s.OnPanic != raftstate.PanicKeep || s.DropReplicaMS != 3000 || s.StopMS != 90_000 || !s.Nets[0].SwitchControl {
 		t.Errorf("%+v %v", s, err)
 	}
-	if err := r.CheckStartAfter("g", []string{"g"}); !errors.Is(err, refusal.ErrRefused) {
+	if err := r.CheckStartAfter("g", []string{"g"}); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a guest starts after itself: %v", err)
 	}
 	if err := r.Delete(ctx, "g", "ada"); err != nil {
 		t.Error(err)
 	}
-	if err := r.Set(ctx, "g", settings[1], "ada"); !errors.Is(err, refusal.ErrNoGuest) {
+	if err := r.Set(ctx, "g", settings[1], "ada"); !errors.Is(err, errdefs.ErrNoGuest) {
 		t.Errorf("a setting of a guest that is deleted: %v", err)
 	}
 	text, err := os.ReadFile(filepath.Clean(p.Config.EventLog()))
@@ -118,7 +118,7 @@ func TestRegister(t *testing.T) {
 func TestNoGuestStartsInMaintenance(t *testing.T) {
 	p, ctx := alone(t), t.Context()
 	r, c := NewRegister(p), NewControl(p)
-	spec := pact.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1}
+	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "builtin:trial", MemoryBytes: 64 << 20, CPUs: 1}
 	if err := r.Create(ctx, "g", spec, false, "ada"); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestNoGuestStartsInMaintenance(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, err := range map[string]error{"start": c.Start(ctx, "g", StartOptions{}), "create and start": r.Create(ctx, "h", spec, true, "ada")} {
-		if !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), "new fans") {
+		if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "new fans") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -141,9 +141,9 @@ func TestNoGuestStartsInMaintenance(t *testing.T) {
 // An old copy starts only where nobody can still have the guest in memory, as far as the operator says.
 func TestCheckStart(t *testing.T) {
 	p := alone(t)
-	a1, b1 := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 1}
-	consensustest.Guest(t, p.Node, "g", pact.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
-		pact.Command{Kind: pact.Start, By: a1}, pact.Command{Kind: pact.Protect, By: a1, Other: b1, Epoch: 1})
+	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
+		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	c := NewControl(p)
 	for name, o := range map[string]struct {
 		StartOptions
@@ -157,17 +157,17 @@ func TestCheckStart(t *testing.T) {
 		"the other one is off":           {StartOptions{Loss: "today", Host: "a", HostsOff: []string{"b"}}, ""},
 	} {
 		err := c.CheckStart("g", o.StartOptions)
-		if (err == nil) != (o.want == "") || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), o.want)) {
+		if (err == nil) != (o.want == "") || err != nil && (!errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), o.want)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	if _, err := c.CheckSwitchover(t.Context(), "g"); err != nil {
 		t.Errorf("a protected guest can't be switched over: %v", err)
 	}
-	if _, err := c.CheckBalloon("g", 1); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := c.CheckBalloon("g", 1); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a guest keeps one byte: %v", err)
 	}
-	if _, err := c.CheckDump("g", "dump"); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := c.CheckDump("g", "dump"); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a dump to a relative path: %v", err)
 	}
 }
@@ -175,17 +175,17 @@ func TestCheckStart(t *testing.T) {
 // What would be refused is refused when it is only tried, too.
 func TestWhatIsOnlyTried(t *testing.T) {
 	p := alone(t)
-	a1 := pact.Party{Host: "a", Incarnation: 1}
-	spec := pact.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
-	consensustest.Guest(t, p.Node, "runs", spec, pact.Command{Kind: pact.Start, By: a1})
-	consensustest.Guest(t, p.Node, "waits", spec, pact.Command{Kind: pact.SetDesired, Desired: pact.DesiredRunning})
+	a1 := raftstate.Party{Host: "a", Incarnation: 1}
+	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
+	consensustest.Guest(t, p.Node, "runs", spec, raftstate.Command{Kind: raftstate.Start, By: a1})
+	consensustest.Guest(t, p.Node, "waits", spec, raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
 	c := NewControl(p)
 	for name, want := range map[string]string{"runs": "only one host", "waits": "is not running yet"} {
-		if _, err := c.CheckProtect(t.Context(), name); !errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), want) {
+		if _, err := c.CheckProtect(t.Context(), name); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := c.CheckBackup("runs", "/srv/backup", ""); !errors.Is(err, refusal.ErrRefused) {
+	if _, err := c.CheckBackup("runs", "/srv/backup", ""); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a backup of a guest without a disk: %v", err)
 	}
 }
@@ -193,18 +193,18 @@ func TestWhatIsOnlyTried(t *testing.T) {
 // A switchover is refused where it can be known to fail, or would be undone at once, also when it is only tried.
 func TestCheckSwitchover(t *testing.T) {
 	p := alone(t)
-	a1, b1 := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 1}
-	consensustest.Guest(t, p.Node, "g", pact.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1, Nets: []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}},
-		pact.Command{Kind: pact.Start, By: a1}, pact.Command{Kind: pact.Protect, By: a1, Other: b1, Epoch: 1})
+	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}},
+		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	for name, c := range map[string]struct {
 		says   peers.HostInfo
 		silent error
 		want   error
 	}{
 		"all is well":         {},
-		"b is ending":         {says: peers.HostInfo{Leaving: true}, want: refusal.ErrUnreachable},
-		"b is not responding": {silent: errors.New("no route"), want: refusal.ErrUnreachable},
-		"b has no network":    {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: refusal.ErrRefused},
+		"b is ending":         {says: peers.HostInfo{Leaving: true}, want: errdefs.ErrUnreachable},
+		"b is not responding": {silent: errors.New("no route"), want: errdefs.ErrUnreachable},
+		"b has no network":    {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: errdefs.ErrRefused},
 		"nor another one's":   {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
 	} {
 		p.Evacuation = evacuation.New(evacuation.Parts{
@@ -219,9 +219,9 @@ func TestCheckSwitchover(t *testing.T) {
 // A replica's host may leave at once. A host with what nobody else has stays, and the operator reads what to do first.
 func TestPlaces(t *testing.T) {
 	p := alone(t)
-	a1, b1 := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 1}
-	consensustest.Guest(t, p.Node, "g", pact.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
-		pact.Command{Kind: pact.Start, By: a1}, pact.Command{Kind: pact.Mark, By: a1}, pact.Command{Kind: pact.Protect, By: a1, Other: b1, Epoch: 1})
+	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
+		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Mark, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	s := NewPlaces(p)
 	for _, c := range []struct {
 		hosts []string
@@ -234,7 +234,7 @@ func TestPlaces(t *testing.T) {
 		{nil, "refused"},
 	} {
 		a, err := s.Check(t.Context(), "g", c.hosts)
-		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, refusal.ErrRefused) || !strings.Contains(err.Error(), c.want)) {
+		if (err == nil) != (c.want == "") || err != nil && (!errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%v: %v", c.hosts, err)
 		}
 		if err == nil && !slices.Equal(a.Spec.Hosts, c.hosts) {
@@ -245,7 +245,7 @@ func TestPlaces(t *testing.T) {
 
 // A primary that has taken the order to let go of its replica is waited for, whatever else answers meanwhile.
 func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
-	a1, b1 := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 1}
+	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
 	for name, c := range map[string]struct {
 		silent  int   // so many questions find the primary's host too busy to answer
 		refusal error // of the replica's host, when it is to end its process
@@ -260,8 +260,8 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := alone(t)
-			consensustest.Guest(t, p.Node, "g", pact.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
-				pact.Command{Kind: pact.Start, By: a1}, pact.Command{Kind: pact.Mark, By: a1}, pact.Command{Kind: pact.Protect, By: a1, Other: b1, Epoch: 1})
+			consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
+				raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Mark, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 			protected, err := p.Node.Find("g")
 			if err != nil {
 				t.Fatal(err)
@@ -271,7 +271,7 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 				if calls++; calls != c.after {
 					return
 				}
-				v, err := p.Node.Propose(t.Context(), pact.Command{Kind: pact.GoSolo, Guest: "g", Term: protected.Term, ID: "late", By: a1})
+				v, err := p.Node.Propose(t.Context(), raftstate.Command{Kind: raftstate.GoSolo, Guest: "g", Term: protected.Term, ID: "late", By: a1})
 				if err == nil {
 					err = p.Node.WaitApplied(t.Context(), v.Index)
 				}
@@ -283,9 +283,9 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 			if s.release, s.limit = time.Millisecond, time.Hour; c.after == 0 {
 				s.limit = 20 * time.Millisecond
 			}
-			s.mirrors = func(context.Context, pact.Assignment) bool { called(); return calls > c.silent }
-			s.give = func(_ context.Context, host string, o orders.Order) error {
-				if o.Kind == link.OrderRelease {
+			s.mirrors = func(context.Context, raftstate.Assignment) bool { called(); return calls > c.silent }
+			s.give = func(_ context.Context, host string, o dispatch.Order) error {
+				if o.Kind == ipc.OrderRelease {
 					return nil
 				}
 				if ends++; host != "b" {
@@ -297,7 +297,7 @@ func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
 			switch err := s.letGo(t.Context(), protected); {
 			case c.after > 0 && (err != nil || ends != c.ends):
 				t.Errorf("%v after %d orders to end the replica, want %d", err, ends, c.ends)
-			case c.after == 0 && (!errors.Is(err, refusal.ErrTimeout) || strings.Contains(err.Error(), "revoke") || ends > 1):
+			case c.after == 0 && (!errors.Is(err, errdefs.ErrTimeout) || strings.Contains(err.Error(), "revoke") || ends > 1):
 				t.Errorf("%v after %d orders to end the replica; both hosts answer, and none is to be given up", err, ends)
 			}
 		})

@@ -7,51 +7,51 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // CheckHardware says why a guest can't have other hardware. The answer is the guest as it would be. Warnings are those of hosting.CheckFit, and what
 // would wait.
-func (r *Register) CheckHardware(ctx context.Context, guest string, h pact.Hardware) (with pact.Assignment, warnings []string, err error) {
+func (r *Register) CheckHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
 	if with, warnings, err = r.checkHardware(ctx, guest, h); err != nil {
 		return with, nil, err
 	}
-	return with, append(warnings, hosting.Waits(with)...), nil
+	return with, append(warnings, admission.Waits(with)...), nil
 }
 
-func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardware) (with pact.Assignment, warnings []string, err error) {
+func (r *Register) checkHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return with, nil, err
 	}
 	for i, bus := range h.DiskBuses {
 		if err := bus.CheckDisk(); err != nil {
-			return with, nil, refusal.At(pact.DiskField(i, "bus"), fmt.Errorf("%w: disk %d: %w", refusal.ErrRefused, i, err))
+			return with, nil, errdefs.At(raftstate.DiskField(i, "bus"), fmt.Errorf("%w: disk %d: %w", errdefs.ErrRefused, i, err))
 		}
 	}
 	if err := r.checkUntagged(h.AddCards, h.Cards); err != nil {
 		return with, nil, err
 	}
-	if err := r.p.Node.CheckCommand(pact.Command{Hardware: h}); err != nil {
+	if err := r.p.Node.CheckCommand(raftstate.Command{Hardware: h}); err != nil {
 		return with, nil, err
 	}
 	with, refused := a.With(h)
 	if refused != "" {
-		return with, nil, refusal.At(refusedField(a, h), fmt.Errorf("%w: %s", refusal.ErrRefused, refused))
+		return with, nil, errdefs.At(refusedField(a, h), fmt.Errorf("%w: %s", errdefs.ErrRefused, refused))
 	}
 	next := with.Numbered()
 	if err = errors.Join(with.Spec.Validate(), r.checkBridges(with.Spec)); err == nil {
 		err = errors.Join(cmp.Or(next.Validate(), with.Next().Validate()), r.checkBridges(next))
 	}
 	if err != nil {
-		return with, nil, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		return with, nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	atOnce, later := a, a
 	atOnce.Spec, later.Spec = more(a.Spec, with.Spec), more(a.Numbered(), next)
-	for _, nets := range [][]pact.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
+	for _, nets := range [][]raftstate.NetSpec{atOnce.Spec.Nets, later.Spec.Nets} {
 		if err := checkAddresses(guest, nets, r.p.Node.Guests(), r.bridges); err != nil {
 			return with, nil, err
 		}
@@ -61,26 +61,26 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 			return with, nil, err
 		}
 	}
-	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n pact.NetSpec) bool { return !n.IsTrunk() }) {
+	if a.Runs() && slices.ContainsFunc(h.AddCards, func(n raftstate.NetSpec) bool { return !n.IsTrunk() }) {
 		tagged := a
-		tagged.Spec = pact.Spec{Hosts: a.Spec.Hosts, Nets: h.AddCards}
+		tagged.Spec = raftstate.Spec{Hosts: a.Spec.Hosts, Nets: h.AddCards}
 		if err := r.p.Hosts.CheckWarm(ctx, tagged); err != nil { // an old process would plug the NIC in without its VLAN
 			return with, nil, err
 		}
 	}
-	if a.Runs() && (pact.Spec{Disks: h.AddDisks, Nets: h.AddCards}).HasEmulatedDevices() {
+	if a.Runs() && (raftstate.Spec{Disks: h.AddDisks, Nets: h.AddCards}).HasEmulatedDevices() {
 		if err := r.p.Hosts.CheckEmulation(ctx, a); err != nil {
 			return with, nil, err
 		}
 	}
 	if next.Firmware != a.Next().Firmware { // its flash memory holds the other kind, so it is like a new guest
-		if err := r.p.Hosts.CheckFirmware(ctx, pact.Assignment{Guest: guest, Spec: next, CurrentDisk: a.CurrentDisk}); err != nil {
+		if err := r.p.Hosts.CheckFirmware(ctx, raftstate.Assignment{Guest: guest, Spec: next, CurrentDisk: a.CurrentDisk}); err != nil {
 			return with, nil, err
 		}
 	}
 	warnings, err = r.p.Hosts.CheckFit(ctx, later, false)
 	for i, d := range a.Spec.Disks {
-		if a.Runs() && d.Bus == pact.BusSATA && with.Spec.Disks[i].SizeBytes > d.SizeBytes {
+		if a.Runs() && d.Bus == raftstate.BusSATA && with.Spec.Disks[i].SizeBytes > d.SizeBytes {
 			warnings = append(warnings, fmt.Sprintf("disk %d is a SATA disk, so the guest sees its new size only after a reboot", i))
 		}
 	}
@@ -92,13 +92,13 @@ func (r *Register) checkHardware(ctx context.Context, guest string, h pact.Hardw
 }
 
 // diskWarnings describes the side effects of adding and removing disks.
-func diskWarnings(before, after pact.Spec) (warnings []string) {
+func diskWarnings(before, after raftstate.Spec) (warnings []string) {
 	for n, id := range after.DiskIDs() {
 		switch was := slices.Index(before.DiskIDs(), id); {
 		case was < 0 && int(id) != n:
-			warnings = append(warnings, fmt.Sprintf("the new disk %d has the file %s.raw and the serial number %s", n, id.Name(), plain.Text(after.DiskSerial(n))))
+			warnings = append(warnings, fmt.Sprintf("the new disk %d has the file %s.raw and the serial number %s", n, id.Name(), textfmt.Text(after.DiskSerial(n))))
 		case was > n:
-			warnings = append(warnings, fmt.Sprintf("disk %d becomes disk %d, and keeps its file %s.raw and its serial number %s", was, n, id.Name(), plain.Text(after.DiskSerial(n))))
+			warnings = append(warnings, fmt.Sprintf("disk %d becomes disk %d, and keeps its file %s.raw and its serial number %s", was, n, id.Name(), textfmt.Text(after.DiskSerial(n))))
 		}
 	}
 	if after.FirmwareIndex() < before.FirmwareIndex() { // which counts the disks that the guest was created with
@@ -109,32 +109,32 @@ func diskWarnings(before, after pact.Spec) (warnings []string) {
 }
 
 // refusedField finds the part of a change that the state machine refuses by itself; "": there is none.
-func refusedField(a pact.Assignment, h pact.Hardware) (field string) {
-	try := func(name string, part pact.Hardware) {
+func refusedField(a raftstate.Assignment, h raftstate.Hardware) (field string) {
+	try := func(name string, part raftstate.Hardware) {
 		part.TakeBack = h.TakeBack
 		if _, refused := a.With(part); refused != "" && field == "" {
 			field = name
 		}
 	}
-	for i := range min(len(h.DiskBytes), pact.MaxDisks) {
-		try(pact.DiskField(i, "size_bytes"), pact.Hardware{DiskBytes: h.DiskBytes[:i+1]})
+	for i := range min(len(h.DiskBytes), raftstate.MaxDisks) {
+		try(raftstate.DiskField(i, "size_bytes"), raftstate.Hardware{DiskBytes: h.DiskBytes[:i+1]})
 	}
 	for _, c := range h.Cards {
-		try("cards", pact.Hardware{Cards: []pact.CardChange{{Card: c.Card, Cable: c.Cable}}})
-		try(pact.NetField(c.Card, "vlan"), pact.Hardware{Cards: []pact.CardChange{{Card: c.Card, VLAN: c.VLAN}}})
+		try("cards", raftstate.Hardware{Cards: []raftstate.CardChange{{Card: c.Card, Cable: c.Cable}}})
+		try(raftstate.NetField(c.Card, "vlan"), raftstate.Hardware{Cards: []raftstate.CardChange{{Card: c.Card, VLAN: c.VLAN}}})
 	}
-	try("trust", pact.Hardware{Trust: h.Trust})
-	try("firmware", pact.Hardware{Firmware: h.Firmware})
-	try("boot_disk", pact.Hardware{BootDisk: h.BootDisk})
-	try("remove_disks", pact.Hardware{RemoveDisks: h.RemoveDisks, DropDisks: h.DropDisks, BootDisk: h.BootDisk})
-	try("remove_cards", pact.Hardware{RemoveCards: h.RemoveCards, DropCards: h.DropCards})
+	try("trust", raftstate.Hardware{Trust: h.Trust})
+	try("firmware", raftstate.Hardware{Firmware: h.Firmware})
+	try("boot_disk", raftstate.Hardware{BootDisk: h.BootDisk})
+	try("remove_disks", raftstate.Hardware{RemoveDisks: h.RemoveDisks, DropDisks: h.DropDisks, BootDisk: h.BootDisk})
+	try("remove_cards", raftstate.Hardware{RemoveCards: h.RemoveCards, DropCards: h.DropCards})
 	return field
 }
 
 // more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that
 // already.
-func more(before, s pact.Spec) pact.Spec {
-	m := pact.Spec{Hosts: s.Hosts}
+func more(before, s raftstate.Spec) raftstate.Spec {
+	m := raftstate.Spec{Hosts: s.Hosts}
 	if s.MemoryBytes > before.MemoryBytes {
 		m.MemoryBytes = s.MemoryBytes
 	}
@@ -160,7 +160,7 @@ func more(before, s pact.Spec) pact.Spec {
 
 // SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts, and it waits a while
 // for disks and cards to come or go. The rest waits until it has stopped.
-func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardware, operator string) (warnings []string, err error) {
+func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) (warnings []string, err error) {
 	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 	if err := r.p.Log.Record(ctx, operator, guest, "set-hardware", detail); err != nil {
 		return nil, err
 	}
-	if _, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
+	if _, err := r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHardware, Guest: guest, Term: was.Term, Hardware: h, Operator: operator}); err != nil {
 		return nil, err
 	}
 	if h.Devices() {
@@ -186,11 +186,11 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h pact.Hardwar
 		}
 		warnings = append(warnings, why...)
 	}
-	return append(warnings, hosting.Waits(with)...), nil
+	return append(warnings, admission.Waits(with)...), nil
 }
 
 // hardware is what the event log has of a guest's: all that a change can have concerned.
-func hardware(s pact.Spec, change pact.Hardware) map[string]any {
+func hardware(s raftstate.Spec, change raftstate.Hardware) map[string]any {
 	sizes := make([]uint64, len(s.Disks))
 	for i, d := range s.Disks {
 		sizes[i] = d.SizeBytes

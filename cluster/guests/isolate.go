@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/judge/netmap"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/net/netmap"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // isolateCopy disconnects a new guest whose original runs or is meant to. A copy has the original's static IP addresses, so it would take that
@@ -33,8 +33,8 @@ func (r *Restores) isolateCopy(p *Plan, w Wish, bridges netmap.Bridges) {
 func (r *Restores) liveOriginal(p *Plan, bridges netmap.Bridges) string {
 	for a := range r.p.Node.EachGuest() {
 		original := a.Guest == p.From.Guest || p.Found.Description != nil && p.Found.Description.UUID == r.catalog.Owner(*a).UUID
-		if original && (a.Runs() || a.Desired != pact.DesiredStopped || a.Suspended.Stands()) && sharesNetwork(bridges, p.Spec.Nets, a) {
-			return fmt.Sprintf("%s is in service there", plain.Text(a.Guest))
+		if original && (a.Runs() || a.Desired != raftstate.DesiredStopped || a.Suspended.Stands()) && sharesNetwork(bridges, p.Spec.Nets, a) {
+			return fmt.Sprintf("%s is in service there", textfmt.Text(a.Guest))
 		}
 	}
 	for _, t := range r.catalog.Sites() {
@@ -42,15 +42,15 @@ func (r *Restores) liveOriginal(p *Plan, bridges netmap.Bridges) string {
 			continue
 		}
 		if rel, err := filepath.Rel(filepath.Join(t.From.Directory, t.Name), p.From.Directory); err == nil && filepath.IsLocal(rel) {
-			return "the original belongs to the site " + plain.Text(t.Name)
+			return "the original belongs to the site " + textfmt.Text(t.Name)
 		}
 	}
 	return ""
 }
 
-func sharesNetwork(bridges netmap.Bridges, nics []pact.NetSpec, a *pact.Assignment) bool {
+func sharesNetwork(bridges netmap.Bridges, nics []raftstate.NetSpec, a *raftstate.Assignment) bool {
 	theirs := slices.Concat(a.Spec.Nets, a.Next().Nets)
-	return slices.ContainsFunc(nics, func(n pact.NetSpec) bool {
-		return !n.Pulled && slices.ContainsFunc(theirs, func(o pact.NetSpec) bool { return bridges.Overlap(n, o) })
+	return slices.ContainsFunc(nics, func(n raftstate.NetSpec) bool {
+		return !n.Pulled && slices.ContainsFunc(theirs, func(o raftstate.NetSpec) bool { return bridges.Overlap(n, o) })
 	})
 }

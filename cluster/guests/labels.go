@@ -4,19 +4,19 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/pollux-ha/pollux/cluster/judge/labels"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/guests/labels"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
 // Labels are a guest's tags and its note.
-func (r *Register) Labels(a *pact.Assignment) labels.Labels {
+func (r *Register) Labels(a *raftstate.Assignment) labels.Labels {
 	return labels.Of(r.p.Node.Document(labels.Kind, a.Guest), a.Created)
 }
 
 // CheckLabels says why the cluster has no room for a guest's labels.
-func (r *Register) CheckLabels(a *pact.Assignment, next labels.Labels) error {
+func (r *Register) CheckLabels(a *raftstate.Assignment, next labels.Labels) error {
 	body, err := json.Marshal(labels.Body{Created: a.Created, Labels: next})
 	if err == nil {
 		err = labels.Room(r.p.Node.Documents(labels.Kind), a.Guest, len(body))
@@ -28,7 +28,7 @@ func (r *Register) CheckLabels(a *pact.Assignment, next labels.Labels) error {
 }
 
 // SetLabels replaces the labels that a guest has in a document. It is refused if somebody else has changed them since that was read.
-func (r *Register) SetLabels(ctx context.Context, a *pact.Assignment, old board.Document, next labels.Labels, operator string) error {
+func (r *Register) SetLabels(ctx context.Context, a *raftstate.Assignment, old docstore.Document, next labels.Labels, operator string) error {
 	was := labels.Of(old, a.Created)
 	if was.Equal(next) {
 		return nil
@@ -40,7 +40,7 @@ func (r *Register) SetLabels(ctx context.Context, a *pact.Assignment, old board.
 	if !next.Equal(labels.Labels{}) {
 		body = labels.Body{Created: a.Created, Labels: next}
 	}
-	return r.p.Node.Post(ctx, old, body, operators.Name(operator))
+	return r.p.Node.Post(ctx, old, body, operations.Name(operator))
 }
 
 // ForgetLabels removes those of a guest that was deleted.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
 )
 
 // planMove asks each host of a stopped guest whether it can move its copy of a disk.
-func (r *Restores) planMove(ctx context.Context, o restores.Order) (p Plan, err error) {
+func (r *Restores) planMove(ctx context.Context, o diskjobs.Order) (p Plan, err error) {
 	a, err := r.p.Node.Find(o.Guest)
 	if err != nil {
 		return p, err
@@ -21,7 +21,7 @@ func (r *Restores) planMove(ctx context.Context, o restores.Order) (p Plan, err 
 	if _, err := r.Admit(ctx, o, ""); err != nil {
 		return p, err
 	}
-	p.Order, o.Kind = o, restores.CheckMove
+	p.Order, o.Kind = o, diskjobs.CheckMove
 	for _, answer := range r.ask(ctx, o, a.Spec.Hosts...) {
 		switch {
 		case answer.err == nil:

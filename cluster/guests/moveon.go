@@ -6,9 +6,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/judge/move"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -34,10 +34,10 @@ func (s *Places) MoveOn(ctx context.Context) {
 	}
 }
 
-func (s *Places) moveOn(ctx context.Context, a pact.Assignment) error {
+func (s *Places) moveOn(ctx context.Context, a raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, hostsTime)
 	defer cancel()
-	d := s.p.Node.Document(move.Kind, a.Guest)
+	d := s.p.Node.Document(replicamove.Kind, a.Guest)
 	m, ok := s.ahead(ctx, a, a.Spec.Hosts, a.Spec.Hosts)
 	switch {
 	case ok:
@@ -49,14 +49,14 @@ func (s *Places) moveOn(ctx context.Context, a pact.Assignment) error {
 }
 
 // hasThirdHost says that a guest runs here whose replica could move on.
-func (s *Places) hasThirdHost(a *pact.Assignment) bool {
-	return a.Runs() && a.Primary.Host == s.p.Config.Name && a.Desired == pact.DesiredRunning && !a.IsTrial() && len(a.Spec.Hosts) >= 3
+func (s *Places) hasThirdHost(a *raftstate.Assignment) bool {
+	return a.Runs() && a.Primary.Host == s.p.Config.Name && a.Desired == raftstate.DesiredRunning && !a.IsTrial() && len(a.Spec.Hosts) >= 3
 }
 
 // lacksReplica says that the replica of such a guest is being filled, or that nobody can hold one: no other guest gives up its own meanwhile.
 func (s *Places) lacksReplica() bool {
 	for a := range s.p.Node.GuestsOf(s.p.Config.Name) {
-		if s.hasThirdHost(a) && a.Mode != pact.Protected {
+		if s.hasThirdHost(a) && a.Mode != raftstate.Protected {
 			return true
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Places) lacksReplica() bool {
 }
 
 // nextOn finds the next guest whose replica should move on.
-func (s *Places) nextOn(ctx context.Context, tried map[string]time.Time) (next pact.Assignment, ok bool) {
+func (s *Places) nextOn(ctx context.Context, tried map[string]time.Time) (next raftstate.Assignment, ok bool) {
 	if !s.p.Node.Current() {
 		return next, false
 	}
@@ -72,8 +72,8 @@ func (s *Places) nextOn(ctx context.Context, tried map[string]time.Time) (next p
 		if !s.hasThirdHost(a) {
 			continue
 		}
-		m, known := move.Of(s.p.Node.Document(move.Kind, a.Guest), a)
-		if a.Mode != pact.Protected || known && m.GivenUp == "" && m.ForMaintenance() {
+		m, known := replicamove.Of(s.p.Node.Document(replicamove.Kind, a.Guest), a)
+		if a.Mode != raftstate.Protected || known && m.GivenUp == "" && m.ForMaintenance() {
 			return next, false // that one has its turn
 		}
 		if _, is := s.p.Quarantine.Maintenance(a.Replica.Host); !is || ok || known || time.Since(tried[a.Guest]) < moveOnAgain {

@@ -10,13 +10,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/move"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/board"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -32,16 +32,16 @@ const (
 )
 
 // Move is the move of a guest's replica to another host.
-type Move = move.Move
+type Move = replicamove.Move
 
 // Moving is the move of a guest's replica that is under way.
 func (s *Places) Moving(name string) (Move, bool) {
-	d := s.p.Node.Document(move.Kind, name)
+	d := s.p.Node.Document(replicamove.Kind, name)
 	if d.Version == 0 {
 		return Move{}, false
 	}
 	a, exists := s.p.Node.Guest(name)
-	m, ok := move.Of(d, &a)
+	m, ok := replicamove.Of(d, &a)
 	return m, exists && ok && m.GivenUp == ""
 }
 
@@ -49,29 +49,29 @@ func (s *Places) Moving(name string) (Move, bool) {
 func (s *Places) AwaitHosts(ctx context.Context, name string, hosts []string) error {
 	for {
 		// The document first: it is removed after the hosts are set.
-		d := s.p.Node.Document(move.Kind, name)
+		d := s.p.Node.Document(replicamove.Kind, name)
 		a, err := s.p.Node.Find(name)
 		if err != nil {
 			return err
 		}
-		m, ok := move.Of(d, &a)
+		m, ok := replicamove.Of(d, &a)
 		switch {
 		case slices.Equal(slices.Sorted(slices.Values(a.Spec.Hosts)), slices.Sorted(slices.Values(hosts))): // Set may have put the host of an image first
 			return nil
 		case !ok || !slices.Equal(m.Hosts, hosts):
-			return fmt.Errorf("%w: the guest's hosts changed before its replica had moved", refusal.ErrRefused)
+			return fmt.Errorf("%w: the guest's hosts changed before its replica had moved", errdefs.ErrRefused)
 		case m.GivenUp != "":
-			return fmt.Errorf("%w: the move of the replica to %s was abandoned: %s. Fix the cause, and run the command again", refusal.ErrRefused, m.To, m.GivenUp)
+			return fmt.Errorf("%w: the move of the replica to %s was abandoned: %s. Fix the cause, and run the command again", errdefs.ErrRefused, m.To, m.GivenUp)
 		case !throttle.Sleep(ctx, 5*waitEvery):
-			return fmt.Errorf("%w: the disks are still being copied to %s while %s protects the guest; the move continues, and `pollux status` shows its progress", refusal.ErrTimeout, m.To, m.From)
+			return fmt.Errorf("%w: the disks are still being copied to %s while %s protects the guest; the move continues, and `pollux status` shows its progress", errdefs.ErrTimeout, m.To, m.From)
 		}
 	}
 }
 
 // ahead is the move by which a guest's replica gets to one of some hosts with its disks copied ahead. False: it has to be let go at once.
-func (s *Places) ahead(ctx context.Context, a pact.Assignment, hosts, before []string) (m Move, ok bool) {
+func (s *Places) ahead(ctx context.Context, a raftstate.Assignment, hosts, before []string) (m Move, ok bool) {
 	m = Move{Created: a.Created, From: a.Replica.Host, Hosts: hosts, Before: before}
-	if a.Mode != pact.Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || pact.CheckHosts(m.During()) != nil {
+	if a.Mode != raftstate.Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || raftstate.CheckHosts(m.During()) != nil {
 		return m, false
 	}
 	if m.To = s.successor(ctx, a, hosts); m.To == "" {
@@ -88,7 +88,7 @@ func (s *Places) ahead(ctx context.Context, a pact.Assignment, hosts, before []s
 }
 
 // successor is the host that gets a guest's next replica; "": none can.
-func (s *Places) successor(ctx context.Context, a pact.Assignment, hosts []string) string {
+func (s *Places) successor(ctx context.Context, a raftstate.Assignment, hosts []string) string {
 	for _, h := range hosts {
 		if h != a.Primary.Host && h != a.Replica.Host && s.p.Hosts.Bars(ctx, a, h) == "" {
 			return h
@@ -98,7 +98,7 @@ func (s *Places) successor(ctx context.Context, a pact.Assignment, hosts []strin
 }
 
 // post changes the document of a guest's move; nil removes it. The event log has the order, so the entry names nobody.
-func (s *Places) post(ctx context.Context, d board.Document, m *Move) error {
+func (s *Places) post(ctx context.Context, d docstore.Document, m *Move) error {
 	if m != nil {
 		return s.p.Node.Post(ctx, d, m, "")
 	}
@@ -116,12 +116,12 @@ func (s *Places) post(ctx context.Context, d board.Document, m *Move) error {
 type headway struct {
 	version uint64 // of its document
 	at      time.Time
-	copy    link.Ahead // as it was then
-	barred  time.Time  // since when the new host is unfit for the rest; zero: it is not
+	copy    ipc.Ahead // as it was then
+	barred  time.Time // since when the new host is unfit for the rest; zero: it is not
 }
 
 // stuck takes what the primary says now, and returns for how long there has been no headway.
-func (h *headway) stuck(now time.Time, version uint64, c *link.Ahead) time.Duration {
+func (h *headway) stuck(now time.Time, version uint64, c *ipc.Ahead) time.Duration {
 	if h.version != version {
 		*h = headway{version: version, at: now}
 	}
@@ -140,7 +140,7 @@ func (s *Places) CarryOutMoves(ctx context.Context) {
 		}
 		before := known
 		known = map[string]*headway{}
-		for _, d := range s.p.Node.Documents(move.Kind) {
+		for _, d := range s.p.Node.Documents(replicamove.Kind) {
 			known[d.Name] = cmp.Or(before[d.Name], &headway{})
 			if err := s.step(ctx, d, known[d.Name]); err != nil && ctx.Err() == nil {
 				s.p.Logger.Warn("move a guest's replica", zap.String("guest", d.Name), zap.Error(err))
@@ -150,7 +150,7 @@ func (s *Places) CarryOutMoves(ctx context.Context) {
 		for _, p := range s.p.Keepers.Processes() {
 			if _, status, _ := p.Said(); status.Ahead != nil {
 				if _, moves := s.Moving(p.Guest); !moves {
-					p.Order(link.OrderAhead)
+					p.Order(ipc.OrderAhead)
 				}
 			}
 		}
@@ -158,10 +158,10 @@ func (s *Places) CarryOutMoves(ctx context.Context) {
 }
 
 // step takes the next step of one move.
-func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
+func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) error {
 	self := s.p.Config.Name
 	a, exists := s.p.Node.Guest(d.Name)
-	m, ok := move.Of(d, &a)
+	m, ok := replicamove.Of(d, &a)
 	if ok && m.To == self && m.GivenUp == "" {
 		s.p.Keepers.Keeper(d.Name).Nudge() // it rests while others protect the guest, and no document wakes it
 	}
@@ -173,8 +173,8 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 	if !exists || !ok {
 		return s.post(ctx, d, nil)
 	}
-	var f move.Facts
-	var taker link.Peer
+	var f replicamove.Facts
+	var taker ipc.Peer
 	trouble := ""
 	if m.GivenUp == "" && a.Runs() {
 		f, taker, trouble = s.facts(ctx, a, m)
@@ -186,13 +186,13 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 	if late {
 		f.Stuck = fmt.Sprintf("it has made no progress for %v: %s", s.patience, trouble)
 	}
-	step, why := move.Next(a, m, f)
-	if step == move.Finish && a.Runs() && a.Replica.Host != m.To {
+	step, why := replicamove.Next(a, m, f)
+	if step == replicamove.Finish && a.Runs() && a.Replica.Host != m.To {
 		// Hours may have passed since the new host was asked.
 		if why = s.p.Hosts.Bars(ctx, a, m.To); why != "" {
-			step, h.barred = move.Wait, cmp.Or(h.barred, time.Now())
+			step, h.barred = replicamove.Wait, cmp.Or(h.barred, time.Now())
 			if time.Since(h.barred) > s.patience {
-				step = move.GiveUp
+				step = replicamove.GiveUp
 			}
 		}
 	}
@@ -200,24 +200,24 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 		h.barred = time.Time{}
 	}
 	switch step {
-	case move.Copy:
+	case replicamove.Copy:
 		if p := s.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil {
-			p.Give(link.Order{Kind: link.OrderAhead, Ahead: &taker})
+			p.Give(ipc.Order{Kind: ipc.OrderAhead, Ahead: &taker})
 		}
-	case move.Finish:
+	case replicamove.Finish:
 		return s.finish(ctx, a, d, m)
-	case move.GiveUp:
+	case replicamove.GiveUp:
 		m.GivenUp = fmt.Sprintf("%.*s", givenUpMax, why)
 		if err := s.post(ctx, d, &m); err != nil {
 			return err
 		}
 		s.p.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": "the move of the replica is given up", "member": m.To, "reason": m.GivenUp})
-	case move.Restore:
-		_, err := s.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: m.Before, Operator: mover})
+	case replicamove.Restore:
+		_, err := s.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: m.Before, Operator: mover})
 		return err
-	case move.Forget:
+	case replicamove.Forget:
 		return s.post(ctx, d, nil)
-	case move.Wait:
+	case replicamove.Wait:
 		if m.GivenUp != "" && late {
 			return s.post(ctx, d, nil)
 		}
@@ -229,7 +229,7 @@ func (s *Places) step(ctx context.Context, d board.Document, h *headway) error {
 const mover = "move"
 
 // finish lets the old replica go, and gives the guest its hosts.
-func (s *Places) finish(ctx context.Context, a pact.Assignment, d board.Document, m Move) (err error) {
+func (s *Places) finish(ctx context.Context, a raftstate.Assignment, d docstore.Document, m Move) (err error) {
 	if s.p.Node.Document(d.Kind, d.Name).Version != d.Version {
 		return nil // it was called off while the new host was asked
 	}
@@ -245,12 +245,12 @@ func (s *Places) finish(ctx context.Context, a pact.Assignment, d board.Document
 }
 
 // facts asks the guest's process here and the new host. trouble is what would be to blame if the move got nowhere.
-func (s *Places) facts(ctx context.Context, a pact.Assignment, m Move) (f move.Facts, taker link.Peer, trouble string) {
+func (s *Places) facts(ctx context.Context, a raftstate.Assignment, m Move) (f replicamove.Facts, taker ipc.Peer, trouble string) {
 	_, f.Maintenance = s.p.Quarantine.Maintenance(m.From)
 	f.Others = m.ForMaintenance() && s.lacksReplica()
 	if p := s.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil && p.Ready() {
 		_, status, _ := p.Said()
-		f.Old, f.Copy = !p.Follows(link.OrderAhead), status.Ahead
+		f.Old, f.Copy = !p.Follows(ipc.OrderAhead), status.Ahead
 	}
 	info, err := s.p.Reports.Of(ctx, m.To, peers.AnswerTime)
 	if err != nil {
@@ -258,8 +258,8 @@ func (s *Places) facts(ctx context.Context, a pact.Assignment, m Move) (f move.F
 	}
 	trouble = cmp.Or(info.Notes[a.Guest], m.To+" is not accepting the disks")
 	for _, p := range info.Processes {
-		if p.Guest == a.Guest && p.Address != "" && p.Status != nil && p.Status.Role != link.RoleLoser {
-			taker = link.Peer{Party: p.Party, Address: p.Address, Also: p.Also}
+		if p.Guest == a.Guest && p.Address != "" && p.Status != nil && p.Status.Role != ipc.RoleLoser {
+			taker = ipc.Peer{Party: p.Party, Address: p.Address, Also: p.Also}
 			f.Taker, f.Full, f.Old = p.Party, p.Status.AheadFull, f.Old || !p.CopiesAhead
 		}
 	}

@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/judge"
-	"github.com/pollux-ha/pollux/cluster/judge/move"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -31,8 +31,8 @@ const (
 // Places gives guests other hosts, also while they run.
 type Places struct {
 	p        Parts
-	give     func(ctx context.Context, host string, o orders.Order) error
-	mirrors  func(context.Context, pact.Assignment) bool
+	give     func(ctx context.Context, host string, o dispatch.Order) error
+	mirrors  func(context.Context, raftstate.Assignment) bool
 	release  time.Duration // releaseTime
 	limit    time.Duration // hostsTime
 	patience time.Duration // movePatience
@@ -44,23 +44,23 @@ func NewPlaces(p Parts) *Places {
 }
 
 // Check says why a guest can't have these hosts, or how it would be with them.
-func (s *Places) Check(ctx context.Context, name string, hosts []string) (pact.Assignment, error) {
+func (s *Places) Check(ctx context.Context, name string, hosts []string) (raftstate.Assignment, error) {
 	a, err := s.marked(ctx, name)
 	if err != nil {
 		return a, err
 	}
-	if err := pact.CheckHosts(hosts); err != nil {
-		return a, fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+	if err := raftstate.CheckHosts(hosts); err != nil {
+		return a, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	if slices.Equal(hosts, a.Spec.Hosts) {
 		return a, nil
 	}
 	leaves := func(h string) bool { return !slices.Contains(hosts, h) }
-	if why := pact.Holds(Released(a), leaves); why != "" {
-		return a, fmt.Errorf("%w: %s. %s", refusal.ErrRefused, why, s.p.Hosts.WayOut(a, leaves))
+	if why := raftstate.Holds(Released(a), leaves); why != "" {
+		return a, fmt.Errorf("%w: %s. %s", errdefs.ErrRefused, why, s.p.Hosts.WayOut(a, leaves))
 	}
 	if host := s.p.Hosts.OnlyImage(ctx, a, leaves); host != "" {
-		return a, fmt.Errorf("%w: the guest was never started, and its initial image may exist only on %s. Copy it to another of its hosts, or delete the guest and create it again", refusal.ErrRefused, host)
+		return a, fmt.Errorf("%w: the guest was never started, and its initial image may exist only on %s. Copy it to another of its hosts, or delete the guest and create it again", errdefs.ErrRefused, host)
 	}
 	var why []string
 	for _, h := range hosts {
@@ -71,7 +71,7 @@ func (s *Places) Check(ctx context.Context, name string, hosts []string) (pact.A
 		}
 	}
 	if len(why) > 0 {
-		return a, fmt.Errorf("%w: %s", refusal.ErrRefused, strings.Join(why, "; "))
+		return a, fmt.Errorf("%w: %s", errdefs.ErrRefused, strings.Join(why, "; "))
 	}
 	a.Spec.Hosts = hosts
 	return a, nil
@@ -79,7 +79,7 @@ func (s *Places) Check(ctx context.Context, name string, hosts []string) (pact.A
 
 // marked is a guest's assignment once its primary has marked its disk as the current one, which it does within moments of a takeover or
 // a switchover.
-func (s *Places) marked(ctx context.Context, name string) (pact.Assignment, error) {
+func (s *Places) marked(ctx context.Context, name string) (raftstate.Assignment, error) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
 	for {
@@ -91,9 +91,9 @@ func (s *Places) marked(ctx context.Context, name string) (pact.Assignment, erro
 }
 
 // Released is the assignment as it is once the primary has let go of its replica.
-func Released(a pact.Assignment) pact.Assignment {
-	if a.Mode == pact.Protected && !a.IsGone(a.Primary) {
-		a.Mode, a.Replica = pact.Solo, pact.Party{}
+func Released(a raftstate.Assignment) raftstate.Assignment {
+	if a.Mode == raftstate.Protected && !a.IsGone(a.Primary) {
+		a.Mode, a.Replica = raftstate.Solo, raftstate.Party{}
 	}
 	return a
 }
@@ -106,7 +106,7 @@ func (s *Places) Set(ctx context.Context, name string, hosts []string, operator 
 		return err
 	}
 	had := before.Spec.Hosts
-	last, known := move.Of(s.p.Node.Document(move.Kind, name), &before)
+	last, known := replicamove.Of(s.p.Node.Document(replicamove.Kind, name), &before)
 	if known {
 		had = last.Before
 	}
@@ -127,7 +127,7 @@ func (s *Places) Set(ctx context.Context, name string, hosts []string, operator 
 	}
 	ctx, cancel := context.WithTimeout(ctx, hostsTime)
 	defer cancel()
-	if err := s.post(ctx, s.p.Node.Document(move.Kind, name), nil); err != nil {
+	if err := s.post(ctx, s.p.Node.Document(replicamove.Kind, name), nil); err != nil {
 		return err
 	}
 	a, err := s.p.Node.Find(name)
@@ -144,7 +144,7 @@ func (s *Places) Set(ctx context.Context, name string, hosts []string, operator 
 	if err := s.change(ctx, name, m.During(), operator); err != nil {
 		return err
 	}
-	if err := s.post(ctx, s.p.Node.Document(move.Kind, name), &m); err != nil {
+	if err := s.post(ctx, s.p.Node.Document(replicamove.Kind, name), &m); err != nil {
 		return fmt.Errorf("the guest's hosts are now %s, but the move of its replica has not started; run the command again: %w", strings.Join(m.During(), ","), err)
 	}
 	return nil
@@ -157,36 +157,36 @@ func (s *Places) change(ctx context.Context, name string, hosts []string, operat
 		if err != nil {
 			return err
 		}
-		if a.Mode == pact.Protected && !slices.Contains(hosts, a.Replica.Host) {
+		if a.Mode == raftstate.Protected && !slices.Contains(hosts, a.Replica.Host) {
 			if err := s.letGo(ctx, a); err != nil {
 				return err
 			}
 			continue
 		}
-		_, err = s.p.Node.Commit(ctx, pact.Command{Kind: pact.SetHosts, Guest: name, Term: a.Term, Hosts: hosts, Operator: operator})
-		if !errors.Is(err, refusal.ErrRefused) {
+		_, err = s.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: name, Term: a.Term, Hosts: hosts, Operator: operator})
+		if !errors.Is(err, errdefs.ErrRefused) {
 			return err
 		}
 		// It may have been protected again, or taken over, or its new primary's disk is about to be marked.
 		now, exists := s.p.Node.Guest(name)
-		if exists && now.Term == a.Term && len(now.Unproven) == 0 && now.Mode != pact.Protected || !throttle.Sleep(ctx, waitEvery) {
+		if exists && now.Term == a.Term && len(now.Unproven) == 0 && now.Mode != raftstate.Protected || !throttle.Sleep(ctx, waitEvery) {
 			return err
 		}
 	}
 }
 
 // CheckRenew says why a guest can't get a new process for its replica, which runs the program that is installed now.
-func (s *Places) CheckRenew(ctx context.Context, name string) (pact.Assignment, error) {
+func (s *Places) CheckRenew(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := s.p.Node.FindRunning(name)
 	switch {
 	case err != nil:
-	case a.Mode != pact.Protected || len(a.Gone) > 0:
-		err = fmt.Errorf("%w: it is %s. A new replica uses the installed version automatically", refusal.ErrUnprotected, a.ReportedMode())
-	case a.Desired != pact.DesiredRunning:
-		err = fmt.Errorf("%w: the guest is meant to stop", refusal.ErrRefused)
+	case a.Mode != raftstate.Protected || len(a.Gone) > 0:
+		err = fmt.Errorf("%w: it is %s. A new replica uses the installed version automatically", errdefs.ErrUnprotected, a.ReportedMode())
+	case a.Desired != raftstate.DesiredRunning:
+		err = fmt.Errorf("%w: the guest is meant to stop", errdefs.ErrRefused)
 	default:
-		if why := cmp.Or(s.p.Quarantine.Bars(a, a.Replica.Host, judge.NewReplica), s.p.Hosts.Bars(ctx, a, a.Replica.Host)); why != "" {
-			err = fmt.Errorf("%w: it would have no replica afterwards: %s", refusal.ErrRefused, why)
+		if why := cmp.Or(s.p.Quarantine.Bars(a, a.Replica.Host, eligibility.NewReplica), s.p.Hosts.Bars(ctx, a, a.Replica.Host)); why != "" {
+			err = fmt.Errorf("%w: it would have no replica afterwards: %s", errdefs.ErrRefused, why)
 		}
 	}
 	return a, err
@@ -194,7 +194,7 @@ func (s *Places) CheckRenew(ctx context.Context, name string) (pact.Assignment, 
 
 // Renew has a guest's replica replaced by one of the installed version. The guest is without protection until that has been filled, for which
 // Renew does not wait. The process of the version before ends because it is outdated (package plan).
-func (s *Places) Renew(ctx context.Context, name, operator string) (was pact.Assignment, err error) {
+func (s *Places) Renew(ctx context.Context, name, operator string) (was raftstate.Assignment, err error) {
 	if was, err = s.CheckRenew(ctx, name); err != nil {
 		return was, err
 	}
@@ -207,41 +207,41 @@ func (s *Places) Renew(ctx context.Context, name, operator string) (was pact.Ass
 // letGo has the primary go on without its replica. It asks for that itself: until it is committed the replica may take over.
 //
 // A host refuses an order when it knows already that the guest has moved on. This member may learn of that a moment later.
-func (s *Places) letGo(ctx context.Context, a pact.Assignment) error {
+func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
-	if err := s.give(ctx, a.Primary.Host, orders.Order{Kind: link.OrderRelease, Guest: a.Guest}); err != nil {
+	if err := s.give(ctx, a.Primary.Host, dispatch.Order{Kind: ipc.OrderRelease, Guest: a.Guest}); err != nil {
 		if s.moves(ctx, a) {
 			return nil
 		}
 		return fmt.Errorf("%w: the guest still has its replica on %s, which can't be released (%w); if that machine is permanently lost, run `pollux member revoke %s`",
-			refusal.ErrUnreachable, a.Replica.Host, err, plain.Shell(a.Replica.Host))
+			errdefs.ErrUnreachable, a.Replica.Host, err, textfmt.Shell(a.Replica.Host))
 	}
 	for ended := false; !s.moves(ctx, a); {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %s accepted the request to continue without %s, and may still complete it: check `pollux guest status %s`, and run the command again",
-				refusal.ErrTimeout, a.Primary.Host, a.Replica.Host, plain.Shell(a.Guest))
+				errdefs.ErrTimeout, a.Primary.Host, a.Replica.Host, textfmt.Shell(a.Guest))
 		}
 		// Until level 2: a primary may not know the order. It goes on alone as well when its replica's process ends; but who is not sure that the
 		// primary lives must not end what may have to take over.
 		if !ended && s.mirrors(ctx, a) {
-			kill := link.ProcessFault{Kind: link.ProcessKilled}
-			ended = s.give(ctx, a.Replica.Host, orders.Order{Kind: link.OrderProcessFault, Guest: a.Guest, ProcessFault: &kill}) == nil
+			kill := ipc.ProcessFault{Kind: ipc.ProcessKilled}
+			ended = s.give(ctx, a.Replica.Host, dispatch.Order{Kind: ipc.OrderProcessFault, Guest: a.Guest, ProcessFault: &kill}) == nil
 		}
 	}
 	return nil
 }
 
 // mirrors says whether a guest's primary lives, and mirrors it in this very term.
-func (p *Parts) mirrors(ctx context.Context, a pact.Assignment) bool {
+func (p *Parts) mirrors(ctx context.Context, a raftstate.Assignment) bool {
 	info, err := p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
 	return err == nil && slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool {
-		return p.Party == a.Primary && p.Status != nil && p.Status.Term == a.Term && p.Status.Mode == string(pact.Protected)
+		return p.Party == a.Primary && p.Status != nil && p.Status.Term == a.Term && p.Status.Mode == string(raftstate.Protected)
 	})
 }
 
 // moves waits until a guest is in another term, other than by a mode change.
-func (s *Places) moves(ctx context.Context, a pact.Assignment) bool {
+func (s *Places) moves(ctx context.Context, a raftstate.Assignment) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.release)
 	defer cancel()
 	for {

@@ -5,24 +5,24 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // CheckReboot refuses a reboot, also if the guest is known not to start again with its pending hardware changes.
-func (c *Control) CheckReboot(ctx context.Context, a pact.Assignment) error {
+func (c *Control) CheckReboot(ctx context.Context, a raftstate.Assignment) error {
 	if why := a.CanReboot(); why != "" {
-		return fmt.Errorf("%w: %s", refusal.ErrRefused, why)
+		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	if c.StopBlocked(a) != nil {
-		return fmt.Errorf("%w: the guest's host %s is not responding", refusal.ErrUnreachable, a.Primary.Host)
+		return fmt.Errorf("%w: the guest's host %s is not responding", errdefs.ErrUnreachable, a.Primary.Host)
 	}
 	if err := cmp.Or(c.CheckBooted(ctx, a), c.p.worked(a.Primary.Host)); err != nil {
 		return err
 	}
 	a.Spec = a.Next()
 	if why := c.p.Hosts.Hinders(ctx, a, a.Primary.Host); why != "" {
-		return fmt.Errorf("%w: the guest would not start again: %s", refusal.ErrRefused, why)
+		return fmt.Errorf("%w: the guest would not start again: %s", errdefs.ErrRefused, why)
 	}
 	return nil
 }
@@ -32,6 +32,6 @@ func (c *Control) Reboot(ctx context.Context, name, operator string) error {
 	if err := c.p.Log.Record(ctx, operator, name, "reboot", nil); err != nil {
 		return err
 	}
-	_, err := c.p.Node.Commit(ctx, pact.Command{Kind: pact.SetDesired, Guest: name, Desired: pact.DesiredRunning, Reboot: true, Operator: operator})
+	_, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: name, Desired: raftstate.DesiredRunning, Reboot: true, Operator: operator})
 	return err
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // Register makes and deletes guests, and changes their settings.
@@ -24,21 +24,21 @@ type Register struct{ p Parts }
 func NewRegister(p Parts) *Register { return &Register{p} }
 
 // CheckCreate says why a guest can't be made.
-func (r *Register) CheckCreate(name string, spec pact.Spec) error {
-	if err := errors.Join(refusal.At("name", names.Guest(name)), spec.Validate(), r.checkBridges(spec)); err != nil {
-		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+func (r *Register) CheckCreate(name string, spec raftstate.Spec) error {
+	if err := errors.Join(errdefs.At("name", names.Guest(name)), spec.Validate(), r.checkBridges(spec)); err != nil {
+		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	for _, h := range spec.Hosts {
 		if m, ok := r.p.Node.Member(h); !ok && !r.p.Node.Current() {
 			return fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know %q", consensus.ErrNoQuorum, h)
 		} else if !ok {
-			return refusal.At("hosts", fmt.Errorf("%w: %q is not a host of this cluster: its hosts are %s", refusal.ErrRefused, h, strings.Join(r.hosts(), " and ")))
+			return errdefs.At("hosts", fmt.Errorf("%w: %q is not a host of this cluster: its hosts are %s", errdefs.ErrRefused, h, strings.Join(r.hosts(), " and ")))
 		} else if m.Role != pki.RoleHost {
-			return refusal.At("hosts", fmt.Errorf("%w: %q is a witness, not a host, and runs no guests", refusal.ErrRefused, h))
+			return errdefs.At("hosts", fmt.Errorf("%w: %q is a witness, not a host, and runs no guests", errdefs.ErrRefused, h))
 		}
 	}
 	if _, ok := r.p.Node.Guest(name); ok {
-		return refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, name))
+		return errdefs.At("name", fmt.Errorf("%w: %q", errdefs.ErrExists, name))
 	}
 	if err := checkAddresses(name, spec.Nets, r.p.Node.Guests(), r.bridges); err != nil {
 		return err
@@ -46,16 +46,16 @@ func (r *Register) CheckCreate(name string, spec pact.Spec) error {
 	if err := r.checkUntagged(spec.Nets, nil); err != nil {
 		return err
 	}
-	return refusal.At("start_after", r.CheckStartAfter(name, spec.StartAfter))
+	return errdefs.At("start_after", r.CheckStartAfter(name, spec.StartAfter))
 }
 
 // checkUntagged refuses untagged NICs until level 6, because older hosts would make them trunks.
-func (r *Register) checkUntagged(nics []pact.NetSpec, changes []pact.CardChange) error {
-	if !slices.ContainsFunc(nics, func(n pact.NetSpec) bool { return n.Untagged }) && !slices.ContainsFunc(changes, func(c pact.CardChange) bool { return c.Untagged }) {
+func (r *Register) checkUntagged(nics []raftstate.NetSpec, changes []raftstate.CardChange) error {
+	if !slices.ContainsFunc(nics, func(n raftstate.NetSpec) bool { return n.Untagged }) && !slices.ContainsFunc(changes, func(c raftstate.CardChange) bool { return c.Untagged }) {
 		return nil
 	}
 	if err := r.p.Node.CheckLevel(6); err != nil {
-		return fmt.Errorf("%w. Until then a NIC cannot be limited to untagged frames: give it a VLAN ID, or the VLAN %q to pass all frames", err, pact.TrunkVLAN)
+		return fmt.Errorf("%w. Until then a NIC cannot be limited to untagged frames: give it a VLAN ID, or the VLAN %q to pass all frames", err, raftstate.TrunkVLAN)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (r *Register) hosts() (all []string) {
 
 // checkBridges says which network cards of a new guest ask for what can't be a bridge here. A witness can't tell: only hosts map names to
 // bridges.
-func (r *Register) checkBridges(spec pact.Spec) error {
+func (r *Register) checkBridges(spec raftstate.Spec) error {
 	if r.p.Role != pki.RoleHost {
 		return nil
 	}
@@ -83,15 +83,15 @@ func (r *Register) checkBridges(spec pact.Spec) error {
 			continue // Spec.Validate says so
 		}
 		if err := names.Interface(r.p.Config.Bridge(n.Bridge)); err != nil {
-			errs = append(errs, refusal.At(pact.NetField(i, "bridge"), fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err)))
+			errs = append(errs, errdefs.At(raftstate.NetField(i, "bridge"), fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err)))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // CheckCommit completes CheckCreate once the spec is final: the cluster has to support it, and the guest can't start on a host in maintenance.
-func (r *Register) CheckCommit(ctx context.Context, name string, spec pact.Spec, start bool) error {
-	if err := r.p.Node.CheckCommand(pact.Command{Spec: &spec}); err != nil || !start {
+func (r *Register) CheckCommit(ctx context.Context, name string, spec raftstate.Spec, start bool) error {
+	if err := r.p.Node.CheckCommand(raftstate.Command{Spec: &spec}); err != nil || !start {
 		return err
 	}
 	spec = spec.Clone()
@@ -100,7 +100,7 @@ func (r *Register) CheckCommit(ctx context.Context, name string, spec pact.Spec,
 }
 
 // Create makes a guest.
-func (r *Register) Create(ctx context.Context, name string, spec pact.Spec, start bool, operator string) error {
+func (r *Register) Create(ctx context.Context, name string, spec raftstate.Spec, start bool, operator string) error {
 	if err := r.CheckCreate(name, spec); err != nil {
 		return err
 	}
@@ -113,13 +113,13 @@ func (r *Register) Create(ctx context.Context, name string, spec pact.Spec, star
 	if err := r.p.Log.Record(ctx, operator, name, "create", detail); err != nil {
 		return err
 	}
-	desired := pact.DesiredStopped
+	desired := raftstate.DesiredStopped
 	if start {
-		desired = pact.DesiredRunning
+		desired = raftstate.DesiredRunning
 	}
-	v, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.Create, Guest: name, Spec: &spec, Desired: desired, Operator: operator})
-	if errors.Is(err, refusal.ErrRefused) && v.Assignment.Guest != "" {
-		return refusal.At("name", fmt.Errorf("%w: %q", refusal.ErrExists, name))
+	v, err := r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Create, Guest: name, Spec: &spec, Desired: desired, Operator: operator})
+	if errors.Is(err, errdefs.ErrRefused) && v.Assignment.Guest != "" {
+		return errdefs.At("name", fmt.Errorf("%w: %q", errdefs.ErrExists, name))
 	}
 	if err == nil && start {
 		r.p.startNow(ctx, name, v.Index, false)
@@ -136,22 +136,22 @@ func (p *Parts) startNow(ctx context.Context, guest string, index uint64, again 
 	}
 	for _, h := range a.Spec.Hosts {
 		if p.tells(h) {
-			_ = p.Orders.Give(ctx, h, orders.Order{Kind: orders.StartNow, Guest: guest, Index: index}) // there it waits, as after a power cut
+			_ = p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.StartNow, Guest: guest, Index: index}) // there it waits, as after a power cut
 		}
 	}
 }
 
 // CheckDelete says why a guest can't be deleted.
-func (r *Register) CheckDelete(name string) (pact.Assignment, error) {
+func (r *Register) CheckDelete(name string) (raftstate.Assignment, error) {
 	a, err := r.p.Node.Find(name)
 	switch {
 	case err != nil || !a.Runs():
-	case a.Desired != pact.DesiredStopped:
-		err = fmt.Errorf("%w: the guest is %s; stop it first", refusal.ErrRefused, a.ReportedMode())
+	case a.Desired != raftstate.DesiredStopped:
+		err = fmt.Errorf("%w: the guest is %s; stop it first", errdefs.ErrRefused, a.ReportedMode())
 	default:
 		for _, p := range a.Parties() {
 			if _, member := r.p.Node.Member(p.Host); !a.IsGone(p) && member {
-				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", refusal.ErrRefused, a.ReportedMode(), p.Host, plain.Shell(p.Host))
+				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", errdefs.ErrRefused, a.ReportedMode(), p.Host, textfmt.Shell(p.Host))
 				break
 			}
 		}
@@ -171,17 +171,17 @@ func (r *Register) Delete(ctx context.Context, name, operator string) error {
 	if err := r.p.disclaimLost(ctx, a, operator); err != nil {
 		return err
 	}
-	_, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.Delete, Guest: name, Term: a.Term, Operator: operator})
+	_, err = r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Delete, Guest: name, Term: a.Term, Operator: operator})
 	return err
 }
 
 // disclaimLost records that a guest's processes on hosts that have left the cluster are gone.
-func (p *Parts) disclaimLost(ctx context.Context, a pact.Assignment, operator string) error {
+func (p *Parts) disclaimLost(ctx context.Context, a raftstate.Assignment, operator string) error {
 	for _, party := range a.Parties() {
 		if _, member := p.Node.Member(party.Host); member || a.IsGone(party) {
 			continue
 		}
-		_, err := p.Node.Commit(ctx, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operators.Name(operator), Reason: party.Host + " is no longer a member"})
+		_, err := p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operations.Name(operator), Reason: party.Host + " is no longer a member"})
 		if err != nil {
 			return fmt.Errorf("record that %s is lost: %w", party.Host, err)
 		}

@@ -10,17 +10,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/catalog"
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // lookTime is how long a host has to say what a backup holds. It reads all of its tables.
@@ -29,18 +29,18 @@ const lookTime = 25 * time.Second
 // Restores plans restores, clones and snapshots, and gives them to the hosts that carry them out.
 type Restores struct {
 	p       Parts
-	desk    *restores.Desk
+	desk    *diskjobs.Desk
 	catalog *catalog.Catalog
 }
 
 // NewRestores makes Restores.
-func NewRestores(p Parts, desk *restores.Desk, c *catalog.Catalog) *Restores {
+func NewRestores(p Parts, desk *diskjobs.Desk, c *catalog.Catalog) *Restores {
 	return &Restores{p, desk, c}
 }
 
 // Wish is a job as an operator asks for it.
 type Wish struct {
-	restores.Order        // without ID, Created, Term and Spec
+	diskjobs.Order        // without ID, Created, Term and Spec
 	Host           string // that is to do it; "": whichever can
 	// Hosts and Bridge are those of a new guest; empty: those of the original.
 	Hosts  []string
@@ -57,9 +57,9 @@ type Wish struct {
 
 // Plan is a job that nothing speaks against. The Spec of a new guest has yet to be checked like any other.
 type Plan struct {
-	restores.Order
+	diskjobs.Order
 	Host  string
-	Found restores.Found
+	Found diskjobs.Found
 	// Pauses says that the guest stands still for a moment.
 	Pauses bool
 	// GivenUp is what is lost by it, for people.
@@ -69,10 +69,10 @@ type Plan struct {
 	// Warnings and Notes are what else the operator should know before confirming.
 	Warnings, Notes []string
 	// lost is the guest, if it last ran on hosts that have left the cluster.
-	lost *pact.Assignment
+	lost *raftstate.Assignment
 }
 
-func refuse(err error) error { return fmt.Errorf("%w: %w", refusal.ErrRefused, err) }
+func refuse(err error) error { return fmt.Errorf("%w: %w", errdefs.ErrRefused, err) }
 
 // Plan finds the host for a job and what it would do there. Nothing changes.
 func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
@@ -88,12 +88,12 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		}
 	}
 	a, err := r.p.Node.Find(w.Guest)
-	isNew := errors.Is(err, refusal.ErrNoGuest) && (w.Kind == hostinfo.JobRestore || w.Kind == hostinfo.JobClone)
+	isNew := errors.Is(err, errdefs.ErrNoGuest) && (w.Kind == hostinfo.JobRestore || w.Kind == hostinfo.JobClone)
 	switch {
 	case err != nil && !isNew:
 		return p, err
 	case !isNew && (w.Guest != w.From.Guest || w.Kind == hostinfo.JobClone):
-		return p, fmt.Errorf("%w: %q", refusal.ErrExists, w.Guest)
+		return p, fmt.Errorf("%w: %q", errdefs.ErrExists, w.Guest)
 	case !isNew && (len(w.Hosts) > 0 || w.Bridge != ""):
 		return p, refuse(errors.New("an existing guest keeps its hosts and bridges: `pollux guest hosts` and `pollux guest set` change them"))
 	case !isNew && w.Storage != "":
@@ -117,7 +117,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	if err != nil {
 		return p, err
 	}
-	if w.Kind == hostinfo.JobSnapshot && w.Host == "" && !w.Memory && a.Mode == pact.Protected {
+	if w.Kind == hostinfo.JobSnapshot && w.Host == "" && !w.Memory && a.Mode == raftstate.Protected {
 		if _, err := r.Admit(ctx, w.Order, hosts[0]); err != nil { // a backup there can take hours, or hang
 			hosts = []string{a.Primary.Host}
 		}
@@ -130,9 +130,9 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 	p.Warnings = append(p.Warnings, p.Found.Warnings...)
 	switch {
 	case w.Kind == hostinfo.JobSnapshot:
-		p.Needs, err = p.Found.SnapshotNeeds(p.Order, a.Spec), restores.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
+		p.Needs, err = p.Found.SnapshotNeeds(p.Order, a.Spec), diskjobs.MayAdd(snapshotsOf(reports, a), p.Host, w.Snapshot, false)
 		if p.Memory && err == nil {
-			p.Pauses, err = a.Mode != pact.Protected, restores.MayKeepMemory(a, p.Host)
+			p.Pauses, err = a.Mode != raftstate.Protected, diskjobs.MayKeepMemory(a, p.Host)
 		}
 	case isNew:
 		if err = r.planNew(&p, w); err == nil {
@@ -181,7 +181,7 @@ func (r *Restores) planNew(p *Plan, w Wish) error {
 	} else if len(hosts) > 0 && !slices.Contains(hosts, p.Host) {
 		return fmt.Errorf("the disks are on %s, which must be among the new guest's hosts; `pollux guest hosts` moves it afterwards", p.Host)
 	}
-	n := restores.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
+	n := diskjobs.Newcomer{Same: w.Guest == w.From.Guest, Bridge: w.Bridge, Hosts: append([]string{p.Host}, without(hosts, p.Host)...)}
 	s, err := p.Found.Spec(n, func(guest string) bool { return NewRegister(r.p).CheckStartAfter(p.Guest, []string{guest}) == nil })
 	if err == nil && n.Same {
 		r.planStartOrder(p, s)
@@ -191,13 +191,13 @@ func (r *Restores) planNew(p *Plan, w Wish) error {
 }
 
 // planStartOrder keeps the start order of a recreated guest, also where it names guests that are restored later.
-func (r *Restores) planStartOrder(p *Plan, s pact.Spec) {
+func (r *Restores) planStartOrder(p *Plan, s raftstate.Spec) {
 	for _, guest := range p.Found.Description.Spec.StartAfter {
 		if _, exists := r.p.Node.Guest(guest); exists && !slices.Contains(s.StartAfter, guest) || guest == p.Guest {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("it no longer starts after %s, which now starts after it", plain.Shell(guest)))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("it no longer starts after %s, which now starts after it", textfmt.Shell(guest)))
 			continue
-		} else if err := r.p.Node.CheckLevel(pact.AnyOrderLevel); err != nil && !exists { // until level 6
-			p.Warnings = append(p.Warnings, fmt.Sprintf("it starts after %s only if that is restored first: %v", plain.Shell(guest), err))
+		} else if err := r.p.Node.CheckLevel(raftstate.AnyOrderLevel); err != nil && !exists { // until level 6
+			p.Warnings = append(p.Warnings, fmt.Sprintf("it starts after %s only if that is restored first: %v", textfmt.Shell(guest), err))
 		}
 		p.StartAfter = append(p.StartAfter, guest)
 	}
@@ -239,7 +239,7 @@ func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]stri
 // look chooses the first of the hosts that can read the origin.
 func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
 	o := p.Order
-	o.Kind = restores.Look
+	o.Kind = diskjobs.Look
 	var failures hostFailures
 	for _, host := range hosts {
 		answer := r.ask(ctx, o, host)[0]
@@ -265,29 +265,29 @@ func (f hostFailures) Error() string {
 
 // Is reveals only damage, so that one host's cause does not decide the API's error code.
 func (f hostFailures) Is(target error) bool {
-	return target == backups.ErrDamaged && slices.ContainsFunc(f, func(a hostAnswer) bool { return backups.IsDamage(a.err) })
+	return target == backupstore.ErrDamaged && slices.ContainsFunc(f, func(a hostAnswer) bool { return backupstore.IsDamage(a.err) })
 }
 
 // hostAnswer is one host's answer to an order.
 type hostAnswer struct {
-	restores.Found
+	diskjobs.Found
 	host string
 	err  error
 }
 
 func (a hostAnswer) failure() string {
-	return a.host + ": " + strings.TrimPrefix(a.err.Error(), refusal.ErrRefused.Error()+": ")
+	return a.host + ": " + strings.TrimPrefix(a.err.Error(), errdefs.ErrRefused.Error()+": ")
 }
 
 // ask gives an order to hosts in parallel.
-func (r *Restores) ask(ctx context.Context, o restores.Order, hosts ...string) []hostAnswer {
+func (r *Restores) ask(ctx context.Context, o diskjobs.Order, hosts ...string) []hostAnswer {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
 	answers := make([]hostAnswer, len(hosts))
 	var wg sync.WaitGroup
 	for i, h := range hosts {
 		wg.Go(func() {
-			if answers[i] = (hostAnswer{host: h, err: refusal.ErrUnreachable}); r.p.tells(h) {
+			if answers[i] = (hostAnswer{host: h, err: errdefs.ErrUnreachable}); r.p.tells(h) {
 				answers[i].Found, answers[i].err = r.desk.Give(ctx, h, o)
 			}
 		})
@@ -313,8 +313,8 @@ func (r *Restores) Begin(ctx context.Context, p Plan) error {
 	return r.give(ctx, p.Host, p.Order)
 }
 
-func (r *Restores) give(ctx context.Context, host string, o restores.Order) error {
-	o.Operator = operators.Name(o.Operator)
+func (r *Restores) give(ctx context.Context, host string, o diskjobs.Order) error {
+	o.Operator = operations.Name(o.Operator)
 	if _, err := r.desk.Give(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
@@ -337,7 +337,7 @@ func running(reports map[string]peers.HostInfo, guest string) (hostinfo.DiskJob,
 func (r *Restores) CheckCancel(ctx context.Context, guest string) (hostinfo.DiskJob, error) {
 	j, busy := running(r.p.Reports.All(ctx, peers.AnswerTime), guest)
 	if !busy {
-		return j, refuse(fmt.Errorf("no host reports a restore, clone or snapshot in progress for %s", plain.Shell(guest)))
+		return j, refuse(fmt.Errorf("no host reports a restore, clone or snapshot in progress for %s", textfmt.Shell(guest)))
 	}
 	if j.Final {
 		return j, refuse(fmt.Errorf("the disks are complete, and the %s can no longer be cancelled", j.Kind))
@@ -347,12 +347,12 @@ func (r *Restores) CheckCancel(ctx context.Context, guest string) (hostinfo.Disk
 
 // Cancel stops that job.
 func (r *Restores) Cancel(ctx context.Context, guest string, j hostinfo.DiskJob, operator string) error {
-	r.p.Log.RecordAnyway(ctx, operator, guest, restores.Cancel, map[string]any{"job": j.Kind, "host": j.Host})
-	return r.give(ctx, j.Host, restores.Order{Kind: restores.Cancel, Guest: guest, From: restores.Origin{Guest: guest}, Operator: operator})
+	r.p.Log.RecordAnyway(ctx, operator, guest, diskjobs.Cancel, map[string]any{"job": j.Kind, "host": j.Host})
+	return r.give(ctx, j.Host, diskjobs.Order{Kind: diskjobs.Cancel, Guest: guest, From: diskjobs.Origin{Guest: guest}, Operator: operator})
 }
 
 // snapshotsOf are a guest's snapshots on the hosts that answer.
-func snapshotsOf(reports map[string]peers.HostInfo, a pact.Assignment) (all []hostinfo.Snapshot) {
+func snapshotsOf(reports map[string]peers.HostInfo, a raftstate.Assignment) (all []hostinfo.Snapshot) {
 	for _, info := range reports {
 		all = append(all, hostinfo.SnapshotsOf(info.Snapshots, a.Guest, a.Created)...)
 	}
@@ -360,17 +360,17 @@ func snapshotsOf(reports map[string]peers.HostInfo, a pact.Assignment) (all []ho
 }
 
 // holder is the host that has a guest's snapshot. host is the one that an operator has named, if any.
-func (r *Restores) holder(reports map[string]peers.HostInfo, a pact.Assignment, name, host string) (string, error) {
+func (r *Restores) holder(reports map[string]peers.HostInfo, a raftstate.Assignment, name, host string) (string, error) {
 	found := slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return n.Name != name || host != "" && n.Host != host })
 	switch {
 	case len(found) == 1:
 		return found[0].Host, nil
 	case len(found) > 1:
-		return "", refuse(fmt.Errorf("both %s and %s have a snapshot %s: name the host", found[0].Host, found[1].Host, plain.Shell(name)))
+		return "", refuse(fmt.Errorf("both %s and %s have a snapshot %s: name the host", found[0].Host, found[1].Host, textfmt.Shell(name)))
 	}
-	why := fmt.Sprintf("the guest has no snapshot %s", plain.Shell(name))
+	why := fmt.Sprintf("the guest has no snapshot %s", textfmt.Shell(name))
 	if host != "" {
-		why += " on " + plain.Shell(host)
+		why += " on " + textfmt.Shell(host)
 	}
 	hosts := a.Spec.Hosts
 	for _, p := range r.catalog.List(a.Guest) {
@@ -387,14 +387,14 @@ func (r *Restores) holder(reports map[string]peers.HostInfo, a pact.Assignment, 
 }
 
 // SnapshotHost finds the host that has a snapshot. host may name it.
-func (r *Restores) SnapshotHost(ctx context.Context, a pact.Assignment, name, host string) (string, error) {
+func (r *Restores) SnapshotHost(ctx context.Context, a raftstate.Assignment, name, host string) (string, error) {
 	return r.holder(r.p.Reports.WithSnapshots(ctx, r.p.Reports.All(ctx, peers.AnswerTime), a.Guest), a, name, host)
 }
 
 // DeleteSnapshot deletes a snapshot on that host.
 func (r *Restores) DeleteSnapshot(ctx context.Context, guest, name, host, operator string) error {
-	if err := r.p.Log.Record(ctx, operator, guest, restores.Forget, map[string]any{"snapshot": name, "host": host}); err != nil {
+	if err := r.p.Log.Record(ctx, operator, guest, diskjobs.Forget, map[string]any{"snapshot": name, "host": host}); err != nil {
 		return err
 	}
-	return r.give(ctx, host, restores.Order{Kind: restores.Forget, Guest: guest, From: restores.Origin{Guest: guest, Snapshot: name}, Operator: operator})
+	return r.give(ctx, host, diskjobs.Order{Kind: diskjobs.Forget, Guest: guest, From: diskjobs.Origin{Guest: guest, Snapshot: name}, Operator: operator})
 }

@@ -9,30 +9,30 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
-	"github.com/pollux-ha/pollux/cluster/host/snapshots"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // Planning a restore or revert that replaces the disks of an existing guest.
 
 // checkStopped says why a guest's disks can't be replaced now. A guest whose processes were all on hosts that have
 // left the cluster counts as stopped, and is returned as it will be after stopLost.
-func (r *Restores) checkStopped(p *Plan, a pact.Assignment) (pact.Assignment, error) {
+func (r *Restores) checkStopped(p *Plan, a raftstate.Assignment) (raftstate.Assignment, error) {
 	isMember := func(host string) bool { _, is := r.p.Node.Member(host); return is }
-	mayRun := slices.ContainsFunc(a.Parties(), func(party pact.Party) bool { return !a.IsGone(party) && isMember(party.Host) })
+	mayRun := slices.ContainsFunc(a.Parties(), func(party raftstate.Party) bool { return !a.IsGone(party) && isMember(party.Host) })
 	if a.Runs() && !mayRun && !isMember(a.Primary.Host) {
 		p.lost = new(a.Clone())
-		a.Gone, a.Desired = a.Parties(), pact.DesiredStopped
+		a.Gone, a.Desired = a.Parties(), raftstate.DesiredStopped
 	}
-	if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == pact.DesiredStopped {
+	if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == raftstate.DesiredStopped {
 		return a, err // it names the host that has not stopped the guest
 	}
 	if why := a.MayRestore(a.Spec.Hosts[0]); why != "" {
@@ -42,14 +42,14 @@ func (r *Restores) checkStopped(p *Plan, a pact.Assignment) (pact.Assignment, er
 }
 
 // stopLost stops a guest whose hosts can't do that any more.
-func (r *Restores) stopLost(ctx context.Context, a pact.Assignment, operator string) error {
-	if _, err := r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetDesired, Guest: a.Guest, Term: a.Term, Desired: pact.DesiredStopped, Operator: operator}); err != nil {
+func (r *Restores) stopLost(ctx context.Context, a raftstate.Assignment, operator string) error {
+	if _, err := r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetDesired, Guest: a.Guest, Term: a.Term, Desired: raftstate.DesiredStopped, Operator: operator}); err != nil {
 		return err
 	}
 	return r.p.disclaimLost(ctx, a, operator)
 }
 
-func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assignment) error {
+func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment) error {
 	p.Memory = p.Found.Memory && !w.DisksOnly
 	fits := planOver(p, a)
 	if err := cmp.Or(checkOwner(p, w, a, r.catalog.Owner(a)), fits); err != nil {
@@ -62,7 +62,7 @@ func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a pact.Assi
 }
 
 // planOver is about a guest that gets other disks.
-func planOver(p *Plan, a pact.Assignment) error {
+func planOver(p *Plan, a raftstate.Assignment) error {
 	notes, err := p.Found.Fits(a.Spec)
 	lost := fmt.Sprintf("everything that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))
 	p.GivenUp = append([]string{lost}, notes...)
@@ -80,11 +80,11 @@ func planOver(p *Plan, a pact.Assignment) error {
 }
 
 // checkOwner refuses the backup of another guest with the same name, unless the operator has asked for it.
-func checkOwner(p *Plan, w Wish, a pact.Assignment, owner restorepoint.Owner) error {
+func checkOwner(p *Plan, w Wish, a raftstate.Assignment, owner restorepoint.Owner) error {
 	switch d := p.Found.Description; {
 	case d == nil || p.From.Snapshot != "":
 	case !owner.Owns(d.UUID, d.Capture):
-		other := fmt.Sprintf("the backup is of another guest named %s (UUID %s, this one has %s)", a.Guest, plain.Text(d.UUID), owner.UUID)
+		other := fmt.Sprintf("the backup is of another guest named %s (UUID %s, this one has %s)", a.Guest, textfmt.Text(d.UUID), owner.UUID)
 		if !w.OtherGuest {
 			return errors.New(other + ": restore it as a new guest with --as, or over this one with --other-guest")
 		}
@@ -97,7 +97,7 @@ func checkOwner(p *Plan, w Wish, a pact.Assignment, owner restorepoint.Owner) er
 
 // planHosts makes the host that stores the point one of the guest's. The host with the current disks stays if it can,
 // because it needs only the differences to become the replica.
-func (r *Restores) planHosts(ctx context.Context, p *Plan, a pact.Assignment) error {
+func (r *Restores) planHosts(ctx context.Context, p *Plan, a raftstate.Assignment) error {
 	why := r.p.Hosts.Bars(ctx, a, p.Host)
 	if !p.Found.KnowsPoints {
 		why = "it runs an older version; upgrade it first"
@@ -113,7 +113,7 @@ func (r *Restores) planHosts(ctx context.Context, p *Plan, a pact.Assignment) er
 }
 
 // planUndo chooses the host that keeps the replaced disks. Only --no-undo goes without one, and never under a hold.
-func (r *Restores) planUndo(ctx context.Context, p *Plan, w Wish, a pact.Assignment, reports map[string]peers.HostInfo) error {
+func (r *Restores) planUndo(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment, reports map[string]peers.HostInfo) error {
 	if w.NoUndo {
 		return r.catalog.CheckDiscard(a.Guest)
 	}
@@ -135,24 +135,24 @@ func (r *Restores) planUndo(ctx context.Context, p *Plan, w Wish, a pact.Assignm
 	if hold := r.catalog.HoldOn(a.Guest); hold != nil {
 		remedy = "Fix that, or restore to a new guest with --as. They can't be discarded: " + hold.Text()
 	}
-	return refusal.Errorf("the current disks can't be kept as an undo point (%s). %s", strings.Join(failures, "; "), remedy)
+	return errdefs.Errorf("the current disks can't be kept as an undo point (%s). %s", strings.Join(failures, "; "), remedy)
 }
 
 // planUndoOn returns an error unless the host has a current copy of the disks, and space for the undo point.
-func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a pact.Assignment, host string, reports map[string]peers.HostInfo) error {
+func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a raftstate.Assignment, host string, reports map[string]peers.HostInfo) error {
 	if _, answered := reports[host]; !answered { // probably down, though not known to be: don't wait long
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, 2*peers.AnswerTime)
 		defer cancel()
 	}
-	current := r.ask(ctx, restores.Order{Kind: restores.Look, Guest: a.Guest, From: restores.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
+	current := r.ask(ctx, diskjobs.Order{Kind: diskjobs.Look, Guest: a.Guest, From: diskjobs.Origin{Guest: a.Guest}, Operator: p.Operator}, host)[0]
 	switch {
 	case current.err != nil:
 		return errors.New(current.failure())
 	case !current.KnowsPoints || !p.Found.KnowsPoints:
 		return errors.New("a host runs an older version")
-	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshots.Most:
-		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshots.Most)
+	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshotstore.Most:
+		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshotstore.Most)
 	}
 	own := current.Needs(current.Snapshots, 0)
 	needs := slices.Clone(own)
@@ -168,6 +168,6 @@ func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a pact.Assignment, h
 		return fmt.Errorf("%s: %w", host, err)
 	}
 	p.UndoHost, p.UndoNeeds = host, own
-	p.Notes = append(p.Notes, fmt.Sprintf("the current disks are kept on %s for %.0f hours as an undo point, unless guests need the disk space", host, restores.UndoRetention.Hours()))
+	p.Notes = append(p.Notes, fmt.Sprintf("the current disks are kept on %s for %.0f hours as an undo point, unless guests need the disk space", host, diskjobs.UndoRetention.Hours()))
 	return nil
 }

@@ -8,18 +8,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // selectPoint sets the origin of a restore to the point that the operator means, and returns the hosts that can read
 // it, the best first. a is the guest that gets the disks; zero if it is new.
-func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a pact.Assignment) ([]string, error) {
+func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment) ([]string, error) {
 	points := r.catalog.List(w.From.Guest)
 	if w.From.Directory != "" {
 		var err error
@@ -47,7 +47,7 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a pact.Assi
 	if p.Warnings = append(p.Warnings, warnings...); w.From.Salvage {
 		p.Warnings = append(p.Warnings, "damaged blocks are replaced with zeros: check the guest's file systems and databases before you use them")
 	}
-	if p.From = (restores.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name, Salvage: w.From.Salvage}); point.Name == "" {
+	if p.From = (diskjobs.Origin{Guest: w.From.Guest, Point: point.ID, Snapshot: point.Name, Salvage: w.From.Salvage}); point.Name == "" {
 		p.From.Directory, p.From.Backup = point.Directory, point.Number
 	}
 	if w.Host != "" {
@@ -63,9 +63,9 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a pact.Assi
 }
 
 // pointsIn asks the hosts for the points in a directory. For hosts that don't answer, the listed points stand in.
-func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a pact.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
+func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
 	o, hosts := w.Order, NewRegister(r.p).hosts()
-	if o.Kind, o.List = restores.Look, true; w.Host != "" {
+	if o.Kind, o.List = diskjobs.Look, true; w.Host != "" {
 		hosts = []string{w.Host}
 	}
 	points := slices.DeleteFunc(listed, func(p restorepoint.Point) bool { return !p.In(w.From.Directory) || p.Name != "" })
@@ -87,7 +87,7 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a pact.Assignm
 		}
 	}
 	if points = append(points, unlisted...); len(points) == 0 {
-		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, plain.Shell(w.From.Directory))
+		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, textfmt.Shell(w.From.Directory))
 		return nil, refuse(errors.New(strings.Join(append([]string{none}, failures...), "; ")))
 	}
 	return r.catalog.Judge(w.From.Guest, points), nil
@@ -96,7 +96,7 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a pact.Assignm
 // Import has all hosts add the backups in a directory to the restore points of a guest, which need not exist.
 // The warnings name hosts that can't read the directory.
 func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryRun bool) (warnings []string, err error) {
-	o := restores.Order{Kind: restores.Import, Guest: guest, From: restores.Origin{Guest: guest, Directory: dir}, Operator: operators.Name(operator)}
+	o := diskjobs.Order{Kind: diskjobs.Import, Guest: guest, From: diskjobs.Origin{Guest: guest, Directory: dir}, Operator: operations.Name(operator)}
 	if err := backupplan.CheckDirectory(dir); err != nil {
 		return nil, refuse(err)
 	}
@@ -104,7 +104,7 @@ func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryR
 		return nil, err
 	}
 	if dryRun {
-		o.Kind, o.List = restores.Look, true
+		o.Kind, o.List = diskjobs.Look, true
 	} else if err := r.p.Log.Record(ctx, operator, guest, o.Kind, map[string]any{"path": dir}); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (r *Restores) Import(ctx context.Context, guest, dir, operator string, dryR
 		if answer.err != nil {
 			warnings = append(warnings, answer.failure())
 		} else if err := r.p.Node.WaitApplied(ctx, answer.Index); err != nil {
-			return nil, refusal.Behind(err)
+			return nil, errdefs.Behind(err)
 		}
 	}
 	if len(warnings) == len(answers) {

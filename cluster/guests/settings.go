@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/processors"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 // Setting is a change of a guest's settings. It holds at once, also for a guest that runs: its process hears of it with the assignment.
@@ -16,21 +16,21 @@ type Setting struct {
 	What    string // in the event log
 	Key     string // of the new value there
 	Value   any
-	Before  func(pact.Spec) any // the old value
-	Command pact.Command
+	Before  func(raftstate.Spec) any // the old value
+	Command raftstate.Command
 }
 
 // CDROM says what is in one of a guest's drives. CheckCDROM comes before it.
-func CDROM(order pact.CDROM, drive int) Setting {
-	what, before := "set-cdrom", func(s pact.Spec) any { return s.CDROM.Medium }
+func CDROM(order raftstate.CDROM, drive int) Setting {
+	what, before := "set-cdrom", func(s raftstate.Spec) any { return s.CDROM.Medium }
 	if drive > 0 {
-		what, before = "set-second-cdrom", func(s pact.Spec) any { return s.CDROM.Second.Medium }
+		what, before = "set-second-cdrom", func(s raftstate.Spec) any { return s.CDROM.Second.Medium }
 	}
-	return Setting{what, "medium", order.Medium, before, pact.Command{Kind: pact.SetCDROM, CDROM: order, Drive: drive}}
+	return Setting{what, "medium", order.Medium, before, raftstate.Command{Kind: raftstate.SetCDROM, CDROM: order, Drive: drive}}
 }
 
 // CheckCDROM says why a guest's drive can't get a medium. It completes the order for a guest that gets its drives by it.
-func (r *Register) CheckCDROM(ctx context.Context, guest string, order *pact.CDROM, drive int) error {
+func (r *Register) CheckCDROM(ctx context.Context, guest string, order *raftstate.CDROM, drive int) error {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return err
@@ -39,9 +39,9 @@ func (r *Register) CheckCDROM(ctx context.Context, guest string, order *pact.CDR
 		*order = order.For(a.Spec.NeedsSATA() || drive > 0)
 	}
 	if _, why := a.WithCDROM(*order, drive); why != "" {
-		return fmt.Errorf("%w: %s", refusal.ErrRefused, why)
+		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
-	a.Spec.CDROM = pact.CDROM{Drive: true, Medium: order.Medium, UserFile: order.UserFile} // what the other drive lacks is no objection
+	a.Spec.CDROM = raftstate.CDROM{Drive: true, Medium: order.Medium, UserFile: order.UserFile} // what the other drive lacks is no objection
 	return r.p.Hosts.CheckMedium(ctx, guest, a.Spec)
 }
 
@@ -62,21 +62,23 @@ func (r *Register) Set(ctx context.Context, guest string, s Setting, operator st
 
 // CheckStartAfter says why a guest can't start after these.
 func (r *Register) CheckStartAfter(guest string, others []string) error {
-	err := pact.CheckStartAfter(guest, others, func(name string) ([]string, bool) {
+	err := raftstate.CheckStartAfter(guest, others, func(name string) ([]string, bool) {
 		a, ok := r.p.Node.Guest(name)
 		return a.Spec.StartAfter, ok
 	})
 	if err != nil {
-		return fmt.Errorf("%w: %w", refusal.ErrRefused, err)
+		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
 	}
 	return nil
 }
 
 // StopTime is how long a guest may take to shut down, where an operator has ordered it to stop and has not said how long.
-func (r *Register) StopTime(a pact.Assignment) time.Duration { return keeper.StopTime(r.p.Config, a) }
+func (r *Register) StopTime(a raftstate.Assignment) time.Duration {
+	return supervisor.StopTime(r.p.Config, a)
+}
 
 // CheckSetCPU says what CPU a guest would get, or why it can't get another one.
-func (r *Register) CheckSetCPU(guest string, c processors.Change) (pact.Assignment, error) {
+func (r *Register) CheckSetCPU(guest string, c cpumodel.Change) (raftstate.Assignment, error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
 		return a, err
@@ -85,7 +87,7 @@ func (r *Register) CheckSetCPU(guest string, c processors.Change) (pact.Assignme
 }
 
 // SetCPU chooses a stopped guest's CPU anew, from what its hosts have by now.
-func (r *Register) SetCPU(ctx context.Context, guest string, c processors.Change, operator string) error {
+func (r *Register) SetCPU(ctx context.Context, guest string, c cpumodel.Change, operator string) error {
 	a, err := r.CheckSetCPU(guest, c)
 	if err != nil {
 		return err
@@ -95,6 +97,6 @@ func (r *Register) SetCPU(ctx context.Context, guest string, c processors.Change
 	if err := r.p.Log.Record(ctx, operator, guest, "set-cpu", detail); err != nil {
 		return err
 	}
-	_, err = r.p.Node.Commit(ctx, pact.Command{Kind: pact.SetCPU, Guest: guest, Term: a.Term, CPU: &a.Spec.CPU, Operator: operator})
+	_, err = r.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetCPU, Guest: guest, Term: a.Term, CPU: &a.Spec.CPU, Operator: operator})
 	return err
 }

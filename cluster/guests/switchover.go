@@ -8,17 +8,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/guests/evacuation"
-	"github.com/pollux-ha/pollux/cluster/guests/orders"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/guests/dispatch"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/origin"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/internal/base/origin"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -41,7 +41,7 @@ type SwitchoverOptions struct {
 
 // Switching is a switchover that has been ordered.
 type Switching struct {
-	Before pact.Assignment
+	Before raftstate.Assignment
 	Task   string // on the primary's host; empty: it runs none
 }
 
@@ -51,9 +51,9 @@ func (c *Control) runsTasks(host string) bool {
 }
 
 // CheckRestart says why a switchover can't restart the guest.
-func (c *Control) CheckRestart(a pact.Assignment) error {
+func (c *Control) CheckRestart(a raftstate.Assignment) error {
 	if !c.runsTasks(a.Primary.Host) { // until level 5
-		return fmt.Errorf("%w: %s runs an earlier version, which only moves guests live: upgrade it first", refusal.ErrRefused, a.Primary.Host)
+		return fmt.Errorf("%w: %s runs an earlier version, which only moves guests live: upgrade it first", errdefs.ErrRefused, a.Primary.Host)
 	}
 	return nil
 }
@@ -75,17 +75,17 @@ func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptio
 	if (o.Restart || a.MayMirror()) && c.runsTasks(a.Primary.Host) {
 		s.Task = cmp.Or(o.Task, origin.NewOrder())
 	}
-	return s, c.p.give(ctx, a.Primary.Host, orders.Order{Kind: orders.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
+	return s, c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: dispatch.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
 }
 
 // Switched compares a guest with its assignment before a switchover. An error says that the switchover has failed.
-func Switched(before, a pact.Assignment) (bool, error) {
+func Switched(before, a raftstate.Assignment) (bool, error) {
 	switch {
 	case a.Restarted > before.Tenure:
 		return false, evacuation.ErrRestarted
 	case a.Tenure > before.Tenure:
 		return true, nil
-	case a.Desired == pact.DesiredRunning && a.RoleChanges() > before.RoleChanges():
+	case a.Desired == raftstate.DesiredRunning && a.RoleChanges() > before.RoleChanges():
 		return false, evacuation.ErrReplicaLost
 	}
 	return false, nil
@@ -93,7 +93,7 @@ func Switched(before, a pact.Assignment) (bool, error) {
 
 // CopiesMemory asks a host whether a switchover is waiting for a memory copy there: of one guest, or of any for "".
 func (c *Control) CopiesMemory(ctx context.Context, host, guest string) bool {
-	return c.hasFact(ctx, host, guest, link.FactSwitchover)
+	return c.hasFact(ctx, host, guest, ipc.FactSwitchover)
 }
 
 func (c *Control) hasFact(ctx context.Context, host, guest, kind string) bool {
@@ -129,8 +129,8 @@ func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit 
 	ctx, cancel := context.WithTimeout(ctx, remirrorTime)
 	defer cancel()
 	// The guest has moved even if this times out.
-	_ = c.Await(ctx, s.Before.Guest, func(a pact.Assignment) bool {
-		return a.Tenure > s.Before.Tenure && (!a.FaultTolerant() || a.Spec.Mode != pact.Mirror)
+	_ = c.Await(ctx, s.Before.Guest, func(a raftstate.Assignment) bool {
+		return a.Tenure > s.Before.Tenure && (!a.FaultTolerant() || a.Spec.Mode != raftstate.Mirror)
 	})
 	return nil
 }
@@ -145,12 +145,12 @@ func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duratio
 			case "":
 				heard, step = time.Now(), t.Detail
 				continue
-			case operators.Done:
+			case operations.Done:
 				return nil
-			case operators.Stopped:
+			case operations.Stopped:
 				return fmt.Errorf("the switchover was stopped (%s)", t.Detail)
-			case operators.Unknown:
-				return fmt.Errorf("%w: the guest still runs on %s", refusal.ErrTimeout, host)
+			case operations.Unknown:
+				return fmt.Errorf("%w: the guest still runs on %s", errdefs.ErrTimeout, host)
 			default:
 				return errors.New(t.Detail)
 			}
@@ -167,7 +167,7 @@ func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duratio
 			step = host + " is not responding"
 		}
 	}
-	return fmt.Errorf("%w: the switchover is not complete: %s", refusal.ErrTimeout, step)
+	return fmt.Errorf("%w: the switchover is not complete: %s", errdefs.ErrTimeout, step)
 }
 
 // awaitProcess follows a switchover that the guest's process runs by itself.
@@ -176,7 +176,7 @@ func (c *Control) awaitProcess(ctx context.Context, s Switching, limit time.Dura
 	ctx, timeOut := context.WithCancel(ctx)
 	defer timeOut()
 	elapsed := c.SwitchoverClock(ctx, before.Primary.Host, before.Guest)
-	err := c.Await(ctx, before.Guest, func(a pact.Assignment) (done bool) {
+	err := c.Await(ctx, before.Guest, func(a raftstate.Assignment) (done bool) {
 		switch done, failed = Switched(before, a); {
 		case done || failed != nil:
 		case !a.Runs():

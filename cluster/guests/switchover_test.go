@@ -5,14 +5,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/peers"
 )
 
 // A memory copy may take any time (PegaProx issue 284), but a switchover that was given up must time out (Harvester issue 10698).
 func TestAMemoryCopyDoesNotCountTowardsTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		status := &link.Status{Facts: []link.Fact{{Kind: link.FactSwitchover}}}
+		status := &ipc.Status{Facts: []ipc.Fact{{Kind: ipc.FactSwitchover}}}
 		c := NewControl(Parts{Reports: peers.NewReports(nil, peers.Parts{Name: "a", Own: func() peers.HostInfo {
 			return peers.HostInfo{Processes: []peers.ProcessInfo{{Guest: "g", Status: status}}}
 		}})})

@@ -64,7 +64,7 @@ func (j DiskJob) Percent() int { return int(100 * float64(j.Bytes) / float64(max
 type Snapshot struct {
 	Name    string    `json:"name"`
 	Guest   string    `json:"guest"`
-	Created uint64    `json:"created"` // tells the guest from others of its name: pact.Assignment.Created
+	Created uint64    `json:"created"` // tells the guest from others of its name: raftstate.Assignment.Created
 	Host    string    `json:"host"`
 	Note    string    `json:"note,omitempty"`
 	Time    time.Time `json:"time"`

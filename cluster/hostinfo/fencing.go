@@ -3,7 +3,7 @@ package hostinfo
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // FenceStage is the progress of a fencing. Its values are part of the API.
@@ -47,11 +47,11 @@ type FenceDevice struct {
 
 // Fencing describes a host's fencing.
 type Fencing struct {
-	When     string        `json:"when"`
-	Devices  []FenceDevice `json:"devices"`
-	Reports  []FenceReport `json:"reports"`
-	KeptOut  []pact.Out    `json:"kept_out"` // in the whole cluster
-	Watchdog Watchdog      `json:"watchdog"`
+	When     string          `json:"when"`
+	Devices  []FenceDevice   `json:"devices"`
+	Reports  []FenceReport   `json:"reports"`
+	KeptOut  []raftstate.Out `json:"kept_out"` // in the whole cluster
+	Watchdog Watchdog        `json:"watchdog"`
 }
 
 // Watchdog describes a host's kernel watchdog.

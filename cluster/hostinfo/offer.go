@@ -10,7 +10,7 @@ type Offer struct {
 	Copies map[string]uint64 `json:"copies,omitempty"`
 	// NamedCopies is the same by guest and named storage. Copies does not include it.
 	NamedCopies map[string]map[string]uint64 `json:"named_copies,omitempty"`
-	// Lacks are the needs of guests that it does not meet, as hosting.Needs names them.
+	// Lacks are the needs of guests that it does not meet, as admission.Needs names them.
 	Lacks []string `json:"lacks,omitempty"`
 }
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // Storage is a directory for guests' disks on one host. Capacity, free space and reserve are those of its file system.
@@ -85,7 +85,7 @@ func (s Storage) Warnings() []string {
 		return []string{s.Host + ": " + s.Problem}
 	case s.Overcommitted():
 		return []string{fmt.Sprintf("%s: the thin disks on storage %s can grow by %s, but %s are free: guests pause when it is full",
-			s.Host, s.Name, plain.Size(s.ProvisionedBytes-s.DiskBytes), plain.Size(s.FreeBytes))}
+			s.Host, s.Name, textfmt.Size(s.ProvisionedBytes-s.DiskBytes), textfmt.Size(s.FreeBytes))}
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ type Task struct {
 	Done int64  `json:"done,omitempty"`
 	Of   int64  `json:"of,omitempty"`
 
-	Lane    string    `json:"lane,omitempty"` // an activity.Lane; empty: an API request
+	Lane    string    `json:"lane,omitempty"` // an tasks.Lane; empty: an API request
 	Order   string    `json:"order,omitempty"`
 	What    string    `json:"what,omitempty"`
 	Guest   string    `json:"guest,omitempty"`

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/judge/netmap"
+	"github.com/pollux-ha/pollux/cluster/net/netmap"
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 

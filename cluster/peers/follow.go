@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -22,8 +22,8 @@ const (
 // interest is what a host wants to hear of another member.
 type interest struct {
 	guests []string
-	terms  []pact.Term // of the guests: what was said in an earlier one is of little use
-	urgent bool        // one of them runs here without a replica
+	terms  []raftstate.Term // of the guests: what was said in an earlier one is of little use
+	urgent bool             // one of them runs here without a replica
 }
 
 func (i interest) equal(o interest) bool {
@@ -32,21 +32,21 @@ func (i interest) equal(o interest) bool {
 
 // interests are those of a host in the others, by the guests that list it. The two hosts of a protected guest follow each other. Until it is protected,
 // all of its hosts do: any of them may become its replica, or be passed over.
-func interests(self string, guests iter.Seq[*pact.Assignment]) map[string]interest {
+func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]interest {
 	all := map[string]interest{}
 	for a := range guests {
 		hosts := a.Spec.Hosts
 		switch {
-		case !a.Runs() && a.Desired != pact.DesiredRunning:
+		case !a.Runs() && a.Desired != raftstate.DesiredRunning:
 			continue
-		case a.Mode == pact.Protected && !a.IsGone(a.Primary) && !a.IsGone(a.Replica):
+		case a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && !a.IsGone(a.Replica):
 			if hosts = []string{a.Primary.Host, a.Replica.Host}; !slices.Contains(hosts, self) {
 				continue
 			}
 		}
 		for _, host := range hosts {
 			if i := all[host]; host != self {
-				all[host] = interest{append(i.guests, a.Guest), append(i.terms, a.Term), i.urgent || a.Mode == pact.Solo && a.Primary.Host == self}
+				all[host] = interest{append(i.guests, a.Guest), append(i.terms, a.Term), i.urgent || a.Mode == raftstate.Solo && a.Primary.Host == self}
 			}
 		}
 	}

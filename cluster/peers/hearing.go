@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
@@ -54,7 +54,7 @@ func sorted(all []ProcessInfo) map[string][]health.Process {
 
 // change is the last change of a guest's term, as this member has heard of it.
 type change struct {
-	term pact.Term
+	term raftstate.Term
 	at   time.Time
 	runs bool
 }
@@ -157,7 +157,7 @@ func (h *hearing) lost(member string, since time.Time) bool {
 	return h.fails(member, since) && !h.since(member, since)
 }
 
-func (h *hearing) changed(a pact.Assignment, exists bool, now time.Time) {
+func (h *hearing) changed(a raftstate.Assignment, exists bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c, known := h.changes[a.Guest]
@@ -183,7 +183,7 @@ func (h *hearing) anyRuns() bool {
 }
 
 // hosts are those of a guest and the voters, as far as they have answered since a time, with what they said of the guest.
-func (h *hearing) hosts(a pact.Assignment, voters []string, since time.Time) map[string]health.Host {
+func (h *hearing) hosts(a raftstate.Assignment, voters []string, since time.Time) map[string]health.Host {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[string]health.Host{}
@@ -207,7 +207,7 @@ func (h *hearing) hosts(a pact.Assignment, voters []string, since time.Time) map
 }
 
 // concerned are the hosts whose words decide how a guest is.
-func concerned(a *pact.Assignment) []string {
+func concerned(a *raftstate.Assignment) []string {
 	hosts := slices.Clip(a.Spec.Hosts)
 	for _, name := range append(a.Suspended.Keepers(), a.Primary.Host, a.Replica.Host, a.CurrentDisk.Host) {
 		if name != "" && !slices.Contains(hosts, name) {
@@ -219,7 +219,7 @@ func concerned(a *pact.Assignment) []string {
 
 // unable says why a host can't hold a copy of a guest, where that has been so for some time; "": it can, or is about to try again. Either the host says
 // so itself, or the guest's primary does not reach it.
-func (h *hearing) unable(a pact.Assignment, host string, patience time.Duration, now time.Time) string {
+func (h *hearing) unable(a raftstate.Assignment, host string, patience time.Duration, now time.Time) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if why := h.of(a.Guest, host).lacks(a.Guest, patience); why != "" {
@@ -253,13 +253,13 @@ func (w word) lacks(guest string, patience time.Duration) string {
 }
 
 // misses is why a guest's primary has no stream to a host that it calls.
-func (w word) misses(a pact.Assignment, host string, patience time.Duration) string {
+func (w word) misses(a raftstate.Assignment, host string, patience time.Duration) string {
 	for _, p := range w.processes[a.Guest] {
 		if p.Party != a.Primary || p.Status == nil {
 			continue
 		}
 		for _, f := range p.Status.Facts {
-			if f.Kind == link.FactNoStream && f.Host == host && f.Text != "" && w.lasts(f.Since, patience) {
+			if f.Kind == ipc.FactNoStream && f.Host == host && f.Text != "" && w.lasts(f.Since, patience) {
 				return f.Text
 			}
 		}
@@ -268,18 +268,18 @@ func (w word) misses(a pact.Assignment, host string, patience time.Duration) str
 }
 
 // lasts says of something that the member has told that it had held for so long, by the member's own clock.
-func (w word) lasts(since link.Moment, long time.Duration) bool {
+func (w word) lasts(since ipc.Moment, long time.Duration) bool {
 	return !since.IsZero() && time.Unix(0, w.info.Wall).Sub(since.Time) >= long
 }
 
 // silent are the members that have not answered since a time, with when they answered last.
-func (h *hearing) silent(since time.Time) map[string]link.Moment {
+func (h *hearing) silent(since time.Time) map[string]ipc.Moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := map[string]link.Moment{}
+	all := map[string]ipc.Moment{}
 	for name, at := range h.last {
 		if at.Before(since) {
-			all[name] = link.At(at)
+			all[name] = ipc.At(at)
 		}
 	}
 	return all
@@ -287,7 +287,7 @@ func (h *hearing) silent(since time.Time) map[string]link.Moment {
 
 // hindrances are reasons for which a guest could not go on, or would be of no use, on a host that says this of itself. They count against
 // "protected" where that is its replica's host.
-func hindrances(a pact.Assignment, host HostInfo) (all []health.Reason) {
+func hindrances(a raftstate.Assignment, host HostInfo) (all []health.Reason) {
 	if host.Ending {
 		all = append(all, health.Reason{Code: health.HostEnds, Host: host.Name, Text: host.Name + " is shutting down", Remedy: "switch it on again"})
 	}
@@ -295,7 +295,7 @@ func hindrances(a pact.Assignment, host HostInfo) (all []health.Reason) {
 }
 
 // SeenFrom adds the failed tests of a guest's networks that only its primary's host knows of, as after a restart of this host's daemon.
-func (host HostInfo) SeenFrom(primary HostInfo, a pact.Assignment) HostInfo {
+func (host HostInfo) SeenFrom(primary HostInfo, a raftstate.Assignment) HostInfo {
 	for _, nic := range a.Spec.Connected() {
 		name := nic.Network()
 		if n, r := host.Networks[name], primary.Networks[name].Peers[host.Name]; r.Fails() && n.Peers[primary.Name] == "" {
@@ -308,7 +308,7 @@ func (host HostInfo) SeenFrom(primary HostInfo, a pact.Assignment) HostInfo {
 }
 
 // CutOff says by which of its networks a guest would reach nobody on the host.
-func (host HostInfo) CutOff(a pact.Assignment) (all []health.Reason) {
+func (host HostInfo) CutOff(a raftstate.Assignment) (all []health.Reason) {
 	for _, n := range a.Spec.Connected() {
 		if i := host.Networks[n.Network()]; i.State == fencing.Lost {
 			all = append(all, health.Reason{

@@ -4,19 +4,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
 // A member that restarts, or answers late, is no loss; one that stays away is.
 func TestAShortSilenceIsNoLoss(t *testing.T) {
-	onA, onB := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
-	g := pact.Assignment{
-		Guest: "g", Term: 3, Mode: pact.Protected, Primary: onA, Replica: onB, Desired: pact.DesiredRunning,
-		Spec: pact.Spec{Hosts: []string{"a", "b"}, Nets: []pact.NetSpec{{Bridge: "lan"}}},
+	onA, onB := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	g := raftstate.Assignment{
+		Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: onA, Replica: onB, Desired: raftstate.DesiredRunning,
+		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Nets: []raftstate.NetSpec{{Bridge: "lan"}}},
 	}
 	h, now, patience := newHearing(), time.Now(), 10*time.Second
 	says := func(after time.Duration, host string, ps ...ProcessInfo) {
@@ -82,17 +82,17 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 // since its last answer.
 func TestSinceWhen(t *testing.T) {
 	now := time.Now()
-	began := link.At(now.Add(-time.Hour))
-	onA := pact.Party{Host: "a", Incarnation: 1}
-	g := pact.Assignment{Guest: "g", Term: 3, Mode: pact.Solo, Primary: onA, Desired: pact.DesiredRunning, Spec: pact.Spec{Hosts: []string{"a", "b", "c", "d"}}}
+	began := ipc.At(now.Add(-time.Hour))
+	onA := raftstate.Party{Host: "a", Incarnation: 1}
+	g := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Solo, Primary: onA, Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
 	h := newHearing()
 	h.heard(HostInfo{Name: "a", Processes: []ProcessInfo{{Guest: "g", Party: onA}}}, now)
-	h.heard(HostInfo{Name: "b", Notes: map[string]string{"g": "no kernel"}, NotesSince: map[string]link.Moment{"g": began}}, now)
+	h.heard(HostInfo{Name: "b", Notes: map[string]string{"g": "no kernel"}, NotesSince: map[string]ipc.Moment{"g": began}}, now)
 	h.heard(HostInfo{Name: "c", Notes: map[string]string{"g": "no bridge"}}, now)
 	h.heard(HostInfo{Name: "d"}, now.Add(-time.Minute))
 	since := now.Add(-time.Second)
 	got := health.Judge(health.Facts{Guest: g, Hosts: h.hosts(g, nil, since), Silent: h.silent(since), Voters: []string{"a", "b", "c"}})
-	want := []link.Moment{began, {}, link.At(now.Add(-time.Minute))}
+	want := []ipc.Moment{began, {}, ipc.At(now.Add(-time.Minute))}
 	if len(got.Reasons) != len(want) {
 		t.Fatalf("%+v", got)
 	}
@@ -111,19 +111,19 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		want string
 	}{
 		"it says nothing":                  {HostInfo{}, ""},
-		"it has no bridge":                 {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]link.Moment{"g": link.At(now.Add(-time.Minute))}}, "no bridge"},
-		"since a moment ago":               {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]link.Moment{"g": link.At(now.Add(-time.Second))}}, ""},
+		"it has no bridge":                 {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Moment{"g": ipc.At(now.Add(-time.Minute))}}, "no bridge"},
+		"since a moment ago":               {HostInfo{Notes: map[string]string{"g": "no bridge"}, NotesSince: map[string]ipc.Moment{"g": ipc.At(now.Add(-time.Second))}}, ""},
 		"an earlier version tells no time": {HostInfo{Notes: map[string]string{"g": "no bridge"}}, ""},
-		"that is about another guest":      {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]link.Moment{"h": link.At(now.Add(-time.Minute))}}, ""},
-		"its process waits for room":       {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &link.Status{NoRoom: "full"}}}}, "full"},
+		"that is about another guest":      {HostInfo{Notes: map[string]string{"h": "no bridge"}, NotesSince: map[string]ipc.Moment{"h": ipc.At(now.Add(-time.Minute))}}, ""},
+		"its process waits for room":       {HostInfo{Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{NoRoom: "full"}}}}, "full"},
 		"its process is well": {HostInfo{
-			Processes: []ProcessInfo{{Guest: "g", Status: &link.Status{}}}, Notes: map[string]string{"g": "old"}, NotesSince: map[string]link.Moment{"g": link.At(now.Add(-time.Minute))},
+			Processes: []ProcessInfo{{Guest: "g", Status: &ipc.Status{}}}, Notes: map[string]string{"g": "old"}, NotesSince: map[string]ipc.Moment{"g": ipc.At(now.Add(-time.Minute))},
 		}, ""},
 	} {
 		c.info.Name, c.info.Wall = "b", now.UnixNano()
 		h := newHearing()
 		h.heard(c.info, now.Add(24*time.Hour)) // the clocks differ
-		g := pact.Assignment{Guest: "g", Primary: pact.Party{Host: "a", Incarnation: 1}}
+		g := raftstate.Assignment{Guest: "g", Primary: raftstate.Party{Host: "a", Incarnation: 1}}
 		if got := h.unable(g, "b", patience, now); got != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -136,19 +136,19 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 // A host that a guest's primary does not reach is passed over for long enough that another one can take the stream.
 func TestAHostThatIsNotReached(t *testing.T) {
 	now, patience := time.Now(), 10*time.Second
-	a1 := pact.Party{Host: "a", Incarnation: 1}
-	g, h := pact.Assignment{Guest: "g", Primary: a1}, newHearing()
-	after := func(d time.Duration, by pact.Party, to, want string) {
+	a1 := raftstate.Party{Host: "a", Incarnation: 1}
+	g, h := raftstate.Assignment{Guest: "g", Primary: a1}, newHearing()
+	after := func(d time.Duration, by raftstate.Party, to, want string) {
 		t.Helper()
 		at := now.Add(d)
-		fact := link.Fact{Kind: link.FactNoStream, Host: to, Text: "no route", Since: link.At(now)}
-		h.heard(HostInfo{Name: "a", Wall: at.UnixNano(), Processes: []ProcessInfo{{Guest: "g", Party: by, Status: &link.Status{Facts: []link.Fact{fact}}}}}, at)
+		fact := ipc.Fact{Kind: ipc.FactNoStream, Host: to, Text: "no route", Since: ipc.At(now)}
+		h.heard(HostInfo{Name: "a", Wall: at.UnixNano(), Processes: []ProcessInfo{{Guest: "g", Party: by, Status: &ipc.Status{Facts: []ipc.Fact{fact}}}}}, at)
 		if got := h.unable(g, "b", patience, at); got != want {
 			t.Errorf("after %v: %q", d, got)
 		}
 	}
 	after(time.Second, a1, "b", "")
-	after(11*time.Second, pact.Party{Host: "a", Incarnation: 9}, "b", "") // an earlier primary
+	after(11*time.Second, raftstate.Party{Host: "a", Incarnation: 9}, "b", "") // an earlier primary
 	after(12*time.Second, a1, "b", "no route")
 	after(13*time.Second, a1, "c", "no route") // it calls another one
 	after(70*time.Second, a1, "c", "no route")

@@ -4,38 +4,38 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/failover/switchover"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/judge/switchover"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // ProcessInfo is a data-plane process of some host.
 type ProcessInfo struct {
-	Guest   string       `json:"guest"`
-	Party   pact.Party   `json:"party"`
-	PID     int          `json:"pid"`
-	Address string       `json:"address"`        // of its checkpoint stream
-	Also    []string     `json:"also,omitempty"` // the same over further links
-	Status  *link.Status `json:"status,omitempty"`
+	Guest   string          `json:"guest"`
+	Party   raftstate.Party `json:"party"`
+	PID     int             `json:"pid"`
+	Address string          `json:"address"`        // of its checkpoint stream
+	Also    []string        `json:"also,omitempty"` // the same over further links
+	Status  *ipc.Status     `json:"status,omitempty"`
 	// Outdated says that its program has been replaced since it was started.
 	Outdated bool `json:"outdated,omitempty"`
-	// CopiesAhead says that it follows link.OrderAhead. Until level 3: it may not.
+	// CopiesAhead says that it follows ipc.OrderAhead. Until level 3: it may not.
 	CopiesAhead bool `json:"copies_ahead,omitempty"`
-	// Runs says that it follows link.RunsBeside. Until level 3: it may not. Crowded says that its guest's mode would let it, and that the host has no
+	// Runs says that it follows ipc.RunsBeside. Until level 3: it may not. Crowded says that its guest's mode would let it, and that the host has no
 	// processors to spare.
 	Runs    bool `json:"runs,omitempty"`
 	Crowded bool `json:"crowded,omitempty"`
-	// Health says that it follows link.ReportsHealth. Until level 5: it may not.
+	// Health says that it follows ipc.ReportsHealth. Until level 5: it may not.
 	Health bool `json:"reports_health,omitempty"`
-	// Patches says that it follows link.ReadsPatches. Until level 4: it may not.
+	// Patches says that it follows ipc.ReadsPatches. Until level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
-	// Bulk says that it follows link.ReadsBulk. Until level 5: it may not.
+	// Bulk says that it follows ipc.ReadsBulk. Until level 5: it may not.
 	Bulk bool `json:"bulk,omitempty"`
-	// Queries says that it follows link.AnswersQueries. Until level 5: it may not.
+	// Queries says that it follows ipc.AnswersQueries. Until level 5: it may not.
 	Queries bool `json:"queries,omitempty"`
 	// Mirrors says that it supports mirror mode. Until level 4: it may not.
 	Mirrors bool `json:"mirrors,omitempty"`
@@ -57,9 +57,9 @@ type HostInfo struct {
 	// Missing says, by guest, why a disk file here is not the recorded copy.
 	Missing map[string]string `json:"missing,omitempty"`
 	// NotesSince is when each note began. Until level 2: a member may not tell.
-	NotesSince map[string]link.Moment `json:"notes_since,omitempty"`
-	Forced     map[string]string      `json:"forced,omitempty"`  // by guest: why it was stopped by force, until it starts again
-	Leaving    bool                   `json:"leaving,omitempty"` // it gives its guests away, and ends
+	NotesSince map[string]ipc.Moment `json:"notes_since,omitempty"`
+	Forced     map[string]string     `json:"forced,omitempty"`  // by guest: why it was stopped by force, until it starts again
+	Leaving    bool                  `json:"leaving,omitempty"` // it gives its guests away, and ends
 	// Ending says that the machine shuts down, and that guests which can't go elsewhere end with it.
 	Ending bool `json:"ending,omitempty"`
 	// AtShutdown is what a shutdown would do with the mirrored guests that run there.

@@ -6,22 +6,22 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // Health decides how a guest is, by what the members have said so far. All has them say it anew.
-func (r *Reports) Health(a pact.Assignment) health.Health { return r.Judge()(a) }
+func (r *Reports) Health(a raftstate.Assignment) health.Health { return r.Judge()(a) }
 
 // Judge is Health for many guests at one moment.
-func (r *Reports) Judge() func(pact.Assignment) health.Health {
+func (r *Reports) Judge() func(raftstate.Assignment) health.Health {
 	voters, since := r.client.node.VoterNames(), time.Now().Add(-r.Standby)
 	silent, fenced := r.Silent(), fencedHosts(r.client.node.Out())
-	return func(a pact.Assignment) health.Health {
+	return func(a raftstate.Assignment) health.Health {
 		hosts := r.heard.hosts(a, voters, since)
 		for name, why := range fenced {
 			if h, answers := hosts[name]; answers {
@@ -34,12 +34,12 @@ func (r *Reports) Judge() func(pact.Assignment) health.Health {
 }
 
 // fencedHosts are those that take no guest even where that is the last resort, and why. They may answer until their power is gone.
-func fencedHosts(out []pact.Out) map[string]health.Reason {
+func fencedHosts(out []raftstate.Out) map[string]health.Reason {
 	all := map[string]health.Reason{}
 	for _, o := range out {
-		p := judge.Place{Host: o.Host, Out: []pact.Out{o}}
-		if p.Bars(judge.LastResort) != "" {
-			text, remedy := judge.KeptOutWords(o)
+		p := eligibility.Place{Host: o.Host, Out: []raftstate.Out{o}}
+		if p.Bars(eligibility.LastResort) != "" {
+			text, remedy := eligibility.KeptOutWords(o)
 			all[o.Host] = health.Reason{Code: health.HostFenced, Host: o.Host, Text: text, Remedy: remedy}
 		}
 	}
@@ -47,11 +47,11 @@ func fencedHosts(out []pact.Out) map[string]health.Reason {
 }
 
 // Silent are the members that have not answered for so long that they count as lost, with when they answered last.
-func (r *Reports) Silent() map[string]link.Moment {
+func (r *Reports) Silent() map[string]ipc.Moment {
 	since := time.Now().Add(-r.Standby)
 	all := r.heard.silent(since)
 	if !r.Oversees() { // of those that it has not asked it knows nothing
-		maps.DeleteFunc(all, func(member string, _ link.Moment) bool { return !r.heard.lost(member, since) })
+		maps.DeleteFunc(all, func(member string, _ ipc.Moment) bool { return !r.heard.lost(member, since) })
 	}
 	return all
 }
@@ -67,7 +67,7 @@ func (r *Reports) Hears(member string) bool { return r.heard.since(member, time.
 
 // Unable says why a host can't hold a copy of a guest: by its own words, or because the guest's primary does not reach it. That has to have been so for
 // as long as a silent host is waited for; before that, and for a host that can, the answer is "".
-func (r *Reports) Unable(a pact.Assignment, host string) string {
+func (r *Reports) Unable(a raftstate.Assignment, host string) string {
 	return r.heard.unable(a, host, r.Standby, time.Now())
 }
 
@@ -90,7 +90,7 @@ func (r *Reports) Listen(ctx context.Context) {
 func (r *Reports) record(known map[string]*health.Record) map[string]*health.Record {
 	judge, all := r.Judge(), map[string]*health.Record{}
 	for a := range r.client.node.GuestsOf(r.Name) {
-		if !a.Runs() || a.Primary.Host != r.Name || a.Desired != pact.DesiredRunning || len(a.Spec.Hosts) < 2 || a.IsTrial() {
+		if !a.Runs() || a.Primary.Host != r.Name || a.Desired != raftstate.DesiredRunning || len(a.Spec.Hosts) < 2 || a.IsTrial() {
 			continue
 		}
 		one := known[a.Guest]

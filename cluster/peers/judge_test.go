@@ -4,10 +4,10 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge"
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
@@ -15,17 +15,17 @@ import (
 // what the cluster has decided about it are judged in two places, which must not differ.
 func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 	r := rand.New(rand.NewPCG(25, 1))
-	kinds := []pact.OutKind{pact.OutFencing, pact.OutFailing, pact.OutFlapping, "haunted"}
-	guest := pact.Assignment{Guest: "g", Spec: pact.Spec{Nets: []pact.NetSpec{{Bridge: "lan"}}}}
+	kinds := []raftstate.OutKind{raftstate.OutFencing, raftstate.OutFailing, raftstate.OutFlapping, "haunted"}
+	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan"}}}}
 	counts := 0
 	for range 2000 {
 		says := HostInfo{Name: "b", Networks: map[string]diagnosis.Network{"lan": {State: []fencing.Standing{fencing.Works, fencing.Lost}[r.IntN(2)]}}}
 		says.Ending = r.IntN(3) == 0
 		says.Leaving = says.Ending // where the daemon alone ends, the other host waits for the next one
-		place := judge.Place{Host: "b", Ends: says.Leaving}
+		place := eligibility.Place{Host: "b", Ends: says.Leaving}
 		for _, k := range kinds {
 			if r.IntN(4) == 0 {
-				place.Out = append(place.Out, pact.Out{Host: "b", Kind: k, By: "a"})
+				place.Out = append(place.Out, raftstate.Out{Host: "b", Kind: k, By: "a"})
 			}
 		}
 		if r.IntN(3) == 0 {
@@ -36,7 +36,7 @@ func TestWhoCountsAsAReplicasHostTakesTheGuest(t *testing.T) {
 			continue
 		}
 		counts++
-		if why := place.Bars(judge.LastResort); why != "" {
+		if why := place.Bars(eligibility.LastResort); why != "" {
 			t.Fatalf("a replica on %+v counts, and its host does not take the guest: %s", place, why)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Oversees says whether this member follows all hosts and guests: it is one of consensus.Node.Overseers, or none of those answers it. Any other
@@ -24,11 +24,11 @@ func (r *Reports) Oversees() bool {
 }
 
 // Followed are the guests of which this member knows at any time how they are.
-func (r *Reports) Followed() iter.Seq[*pact.Assignment] {
+func (r *Reports) Followed() iter.Seq[*raftstate.Assignment] {
 	if r.Oversees() {
 		return r.client.node.EachGuest()
 	}
-	return func(yield func(*pact.Assignment) bool) {
+	return func(yield func(*raftstate.Assignment) bool) {
 		for a := range r.client.node.GuestsOf(r.Name) {
 			if (a.Primary.Host == r.Name || a.Replica.Host == r.Name || !a.Runs() && a.CurrentDisk.Host == r.Name) && !yield(a) {
 				return

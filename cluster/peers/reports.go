@@ -10,12 +10,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/operators/records"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/peers/pathmtu"
+	"github.com/pollux-ha/pollux/cluster/net/pathmtu"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // AnswerTime is how long a member may usually take to say what runs there.
@@ -26,7 +26,7 @@ type Parts struct {
 	Name     string // of this member
 	Identity *pki.Identity
 	Log      *zap.Logger
-	Records  *records.Recorder
+	Records  *eventqueue.Recorder
 	Paths    *pathmtu.Paths
 	// Standby is how long a member may be silent before it counts as lost. A voter loses its vote after the same time.
 	Standby time.Duration
@@ -92,7 +92,7 @@ func (r *Reports) put(ctx context.Context, member string, q Question, timeout ti
 		return info.understood(), asked, nil
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		r.Paths.Silent(wire.Split(at))
+		r.Paths.Silent(rpc.Split(at))
 	}
 	// Whoever keeps asking goes by his own ears.
 	if !errors.Is(err, context.Canceled) && asked.Sub(r.heard.unheard(member, asked)) > r.Standby/2 && q.Wait == 0 {
@@ -124,7 +124,7 @@ func (r *Reports) About(ctx context.Context, guest string, timeout time.Duration
 }
 
 // Around is About for the members that decide how the guest is: its hosts and the voters. Others may still have old copies and snapshots of it.
-func (r *Reports) Around(ctx context.Context, a pact.Assignment, timeout time.Duration) map[string]HostInfo {
+func (r *Reports) Around(ctx context.Context, a raftstate.Assignment, timeout time.Duration) map[string]HostInfo {
 	members := slices.Concat(concerned(&a), r.client.node.VoterNames())
 	slices.Sort(members)
 	return r.each(ctx, slices.Compact(members), func(string) Question { return Question{Part: true, Guests: []string{a.Guest}} }, timeout)
@@ -195,7 +195,7 @@ func (r *Reports) round(ctx context.Context) {
 }
 
 // Changed notes a guest's assignment that Raft has applied. What a member said before counts less from then on.
-func (r *Reports) Changed(a pact.Assignment, exists bool) {
+func (r *Reports) Changed(a raftstate.Assignment, exists bool) {
 	r.heard.changed(a, exists, time.Now())
 	r.latest.mu.Lock()
 	defer r.latest.mu.Unlock()

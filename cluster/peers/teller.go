@@ -12,7 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
@@ -34,10 +34,10 @@ func newBusyHost() *busyHost {
 		h.looks++
 		info := HostInfo{Name: "b", Wall: time.Now().UnixNano(), FreeBytes: new(h.looks), Notes: map[string]string{"other": "slow"}}
 		for _, guest := range []string{"g", "other"} {
-			info.Processes = append(info.Processes, ProcessInfo{Guest: guest, Address: "there", AgeSeconds: float64(h.looks), Status: &link.Status{
-				Role:   link.RoleReplica,
-				Epochs: h.looks, WireBytes: h.looks, Links: []link.Link{{RTTUs: float64(h.looks)}},
-				TimingsUs: map[string]link.Summary{"ack": {Max: float64(h.looks)}},
+			info.Processes = append(info.Processes, ProcessInfo{Guest: guest, Address: "there", AgeSeconds: float64(h.looks), Status: &ipc.Status{
+				Role:   ipc.RoleReplica,
+				Epochs: h.looks, WireBytes: h.looks, Links: []ipc.Link{{RTTUs: float64(h.looks)}},
+				TimingsUs: map[string]ipc.Summary{"ack": {Max: float64(h.looks)}},
 			}})
 		}
 		h.change(&info)
@@ -80,7 +80,7 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 		"its process ends":             {func(h *HostInfo) { h.Processes = h.Processes[1:] }, true},
 		"it listens elsewhere":         {func(h *HostInfo) { h.Processes[0].Address = "here" }, true},
 		"it has no room":               {func(h *HostInfo) { h.Processes[0].Status.NoRoom = "full" }, true},
-		"it knows something":           {func(h *HostInfo) { h.Processes[0].Status.Facts = []link.Fact{{Kind: link.FactMedium}} }, true},
+		"it knows something":           {func(h *HostInfo) { h.Processes[0].Status.Facts = []ipc.Fact{{Kind: ipc.FactMedium}} }, true},
 		"there is a note":              {func(h *HostInfo) { h.Notes["g"] = "no bridge" }, true},
 		"it was forced off on request": {func(h *HostInfo) { h.Forced = map[string]string{"g": "deaf"} }, true},
 		"its card is silent":           {func(h *HostInfo) { h.Cards = map[string][]diagnosis.Card{"g": {{Reason: "off"}}} }, true},
@@ -127,21 +127,21 @@ func TestAHostLooksOnceForAllWhoWait(t *testing.T) {
 }
 
 func TestInterests(t *testing.T) {
-	on := func(host string) pact.Party { return pact.Party{Host: host, Incarnation: 1} }
+	on := func(host string) raftstate.Party { return raftstate.Party{Host: host, Incarnation: 1} }
 	for what, c := range map[string]struct {
-		pact.Assignment
+		raftstate.Assignment
 		want string // by host: whom it follows, and ! where that is urgent
 	}{
-		"protected":           {pact.Assignment{Mode: pact.Protected, Primary: on("a"), Replica: on("b")}, "a:[b] b:[a] c:[] "},
-		"its replica is gone": {pact.Assignment{Mode: pact.Protected, Primary: on("a"), Replica: on("b"), Gone: []pact.Party{on("b")}}, "a:[b c] b:[a c] c:[a b] "},
-		"solo":                {pact.Assignment{Mode: pact.Solo, Primary: on("a")}, "a:[b! c!] b:[a c] c:[a b] "},
-		"about to start":      {pact.Assignment{Mode: pact.Stopped, Desired: pact.DesiredRunning}, "a:[b c] b:[a c] c:[a b] "},
-		"stopped":             {pact.Assignment{Mode: pact.Stopped, Desired: pact.DesiredStopped}, "a:[] b:[] c:[] "},
+		"protected":           {raftstate.Assignment{Mode: raftstate.Protected, Primary: on("a"), Replica: on("b")}, "a:[b] b:[a] c:[] "},
+		"its replica is gone": {raftstate.Assignment{Mode: raftstate.Protected, Primary: on("a"), Replica: on("b"), Gone: []raftstate.Party{on("b")}}, "a:[b c] b:[a c] c:[a b] "},
+		"solo":                {raftstate.Assignment{Mode: raftstate.Solo, Primary: on("a")}, "a:[b! c!] b:[a c] c:[a b] "},
+		"about to start":      {raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredRunning}, "a:[b c] b:[a c] c:[a b] "},
+		"stopped":             {raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped}, "a:[] b:[] c:[] "},
 	} {
 		c.Spec.Hosts = []string{"a", "b", "c"}
 		got := ""
 		for _, self := range c.Spec.Hosts {
-			all := interests(self, slices.Values([]*pact.Assignment{&c.Assignment}))
+			all := interests(self, slices.Values([]*raftstate.Assignment{&c.Assignment}))
 			names := slices.Sorted(maps.Keys(all))
 			for i, name := range names {
 				if all[name].urgent {
@@ -158,17 +158,17 @@ func TestInterests(t *testing.T) {
 
 // That a host tells nothing of a guest for which it was not asked does not say that the guest's process has ended.
 func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
-	onA, onB := pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 2}
+	onA, onB := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
 	h, now := newHearing(), time.Now()
 	is := func(guest, want string) {
 		t.Helper()
-		a := pact.Assignment{Guest: guest, Mode: pact.Protected, Primary: onA, Replica: onB, Desired: pact.DesiredRunning, Spec: pact.Spec{Hosts: []string{"a", "b"}}}
+		a := raftstate.Assignment{Guest: guest, Mode: raftstate.Protected, Primary: onA, Replica: onB, Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 		voters := []string{"a", "b", "w"}
 		if got := health.Judge(health.Facts{Guest: a, Hosts: h.hosts(a, voters, now), Voters: voters}); got.State != want {
 			t.Errorf("%s is %s (%s), want %s", guest, got.State, got.Detail, want)
 		}
 	}
-	both := func(p pact.Party) HostInfo {
+	both := func(p raftstate.Party) HostInfo {
 		return HostInfo{Name: p.Host, Processes: []ProcessInfo{{Guest: "g", Party: p}, {Guest: "other", Party: p}}}
 	}
 	h.heard(both(onA), now)

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // votersEvery is how often it is looked who votes. Of guests' changes Nudge tells.
@@ -21,7 +21,7 @@ const votersEvery = 2 * time.Second
 // Twins know the processes of other hosts, as far as this host's primaries need them, and those that may become primaries.
 type Twins struct {
 	reports *Reports
-	keepers *keeper.Host // of this host's guests
+	keepers *supervisor.Host // of this host's guests
 	wake    chan struct{}
 
 	mu     sync.Mutex
@@ -30,7 +30,7 @@ type Twins struct {
 }
 
 // NewTwins makes Twins. They tell the keepers when there is news.
-func NewTwins(r *Reports, keepers *keeper.Host) *Twins {
+func NewTwins(r *Reports, keepers *supervisor.Host) *Twins {
 	return &Twins{reports: r, keepers: keepers, wake: make(chan struct{}, 1), hosts: map[string]HostInfo{}, silent: map[string]bool{}}
 }
 
@@ -43,7 +43,7 @@ func (t *Twins) Nudge() {
 }
 
 // Twin is where the would-be or the named replica of a guest listens; zero: nowhere. barred says which hosts may not have one now.
-func (t *Twins) Twin(a pact.Assignment, barred func(host string) bool) link.Peer {
+func (t *Twins) Twin(a raftstate.Assignment, barred func(host string) bool) ipc.Peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := twin(a, t.hosts, func(host string) bool { return t.silent[host] || t.reports.Unable(a, host) != "" }, barred)
@@ -56,7 +56,7 @@ func (t *Twins) Twin(a pact.Assignment, barred func(host string) bool) link.Peer
 
 // twin chooses among the processes that could be the replica. One that is being filled goes on. A host that has fallen silent or is not reached comes
 // last: what it said of its processes may be long past. Among equals the order of the guest's hosts decides.
-func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host string) bool) (best link.Peer) {
+func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(host string) bool) (best ipc.Peer) {
 	const (
 		none = iota
 		last
@@ -65,7 +65,7 @@ func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host s
 	)
 	rank := none
 	for _, host := range a.Spec.Hosts {
-		if host == a.Primary.Host || a.Mode == pact.Solo && barred(host) {
+		if host == a.Primary.Host || a.Mode == raftstate.Solo && barred(host) {
 			continue
 		}
 		for _, o := range hosts[host].Processes {
@@ -73,9 +73,9 @@ func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host s
 			switch {
 			case o.Guest != a.Guest || o.Address == "":
 				continue
-			case a.Mode == pact.Protected && o.Party != a.Replica:
+			case a.Mode == raftstate.Protected && o.Party != a.Replica:
 				continue
-			case a.Mode == pact.Solo && o.Status != nil && (o.Status.Role != link.RoleWaiting && o.Status.Role != link.RoleReplica || o.Status.NoRoom != ""):
+			case a.Mode == raftstate.Solo && o.Status != nil && (o.Status.Role != ipc.RoleWaiting && o.Status.Role != ipc.RoleReplica || o.Status.NoRoom != ""):
 				continue
 			case away(host):
 				is = last
@@ -83,7 +83,7 @@ func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host s
 				is = filled
 			}
 			if is > rank {
-				rank, best = is, link.Peer{Party: o.Party, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
+				rank, best = is, ipc.Peer{Party: o.Party, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
 			}
 		}
 	}
@@ -91,10 +91,10 @@ func twin(a pact.Assignment, hosts map[string]HostInfo, away, barred func(host s
 }
 
 // IsFilled says of a process that it gets the guest's memory and disks just now, to become its replica.
-func IsFilled(s link.Status) bool { return s.Role == link.RoleReplica && s.Mode == health.Syncing }
+func IsFilled(s ipc.Status) bool { return s.Role == ipc.RoleReplica && s.Mode == health.Syncing }
 
 // sharesLinks reports whether checkpoints of another guest than that one leave or reach the host.
-func sharesLinks(guests iter.Seq[*pact.Assignment], guest, host string) bool {
+func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) bool {
 	for o := range guests {
 		if o.Guest != guest && o.Runs() && len(o.Spec.Hosts) > 1 && slices.Contains(o.Spec.Hosts, host) {
 			return true
@@ -178,7 +178,7 @@ func (t *Twins) forgetOthers(wanted map[string]interest) {
 
 // Crowd is for the processes of a host whose processors are all busy. If guests run there, it marks the replicas that would take processors from them.
 func Crowd(all []ProcessInfo) {
-	if !slices.ContainsFunc(all, func(p ProcessInfo) bool { return p.Status != nil && p.Status.Role == link.RolePrimary }) {
+	if !slices.ContainsFunc(all, func(p ProcessInfo) bool { return p.Status != nil && p.Status.Role == ipc.RolePrimary }) {
 		return
 	}
 	for i, p := range all {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/google/renameio/v2"
 
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
 // Role is what a certificate lets a machine be.

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // leastRSA is the length of an RSA key that browsers still take, in bits.
@@ -82,7 +82,7 @@ func parseChain(path string, b []byte) (certs []*x509.Certificate, err error) {
 		return certs, nil
 	}
 	if _, err := x509.ParseCertificate(b); err == nil {
-		return nil, fmt.Errorf("%s is in DER form, PEM is needed: `openssl x509 -inform der -in %s -out chain.pem`", path, plain.Shell(path))
+		return nil, fmt.Errorf("%s is in DER form, PEM is needed: `openssl x509 -inform der -in %s -out chain.pem`", path, textfmt.Shell(path))
 	}
 	return nil, fmt.Errorf("%s holds no certificate in PEM form (text with the line BEGIN CERTIFICATE). From a .pfx file: `openssl pkcs12 -in FILE -nokeys -out chain.pem`", path)
 }
@@ -97,7 +97,7 @@ func parseSiteKey(path string, b []byte) (crypto.Signer, error) {
 			continue
 		}
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return nil, fmt.Errorf("%s is protected by a passphrase, which the daemon can't prompt for: `openssl pkey -in %s -out key.pem` removes it", path, plain.Shell(path))
+			return nil, fmt.Errorf("%s is protected by a passphrase, which the daemon can't prompt for: `openssl pkey -in %s -out key.pem` removes it", path, textfmt.Shell(path))
 		}
 		key, err := parseAnyKey(block.Bytes)
 		if err != nil {
@@ -149,7 +149,7 @@ func inOrder(f SiteFiles, certs []*x509.Certificate, public crypto.PublicKey) er
 	for i, c := range certs[1:] {
 		if !bytes.Equal(certs[i].RawIssuer, c.RawSubject) {
 			return fmt.Errorf("the certificates in %s are in the wrong order, or one is missing: number %d was issued by %s, and number %d is that of %s; put %s",
-				f.Chain, i+1, plain.Text(certs[i].Issuer.String()), i+2, plain.Text(c.Subject.String()), order)
+				f.Chain, i+1, textfmt.Text(certs[i].Issuer.String()), i+2, textfmt.Text(c.Subject.String()), order)
 		}
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/cached"
+	"github.com/pollux-ha/pollux/internal/cached"
 )
 
 // Names of the protocols on the cluster's TCP port, on checkpoint streams, and where links are measured.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/internal/base/cached"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/cached"
+	"github.com/pollux-ha/pollux/internal/textfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // SiteFiles say where a certificate lies that the site has for this machine's API. Browsers trust it, unlike one of the cluster's own CA.
@@ -118,7 +118,7 @@ func (s *Site) look() (found [2]stamp, err error) {
 		}
 		found[i] = stamp{int64(st.Dev), int64(st.Ino), st.Ctim.Nano()}
 		if i == 1 && othersRead(path, info) {
-			return found, fmt.Errorf("the key in %s is world-readable and may be compromised: run `chmod 600 %s`, or get a certificate with a new key", path, plain.Shell(path))
+			return found, fmt.Errorf("the key in %s is world-readable and may be compromised: run `chmod 600 %s`, or get a certificate with a new key", path, textfmt.Shell(path))
 		}
 	}
 	return found, nil
@@ -175,7 +175,7 @@ func (s *Site) covers(c *tls.Certificate) error {
 	}
 	has := "it has no subject alternative name, and browsers ignore the common name"
 	if len(all) > 0 {
-		has = "it is for " + plain.Text(strings.Join(all, ", "))
+		has = "it is for " + textfmt.Text(strings.Join(all, ", "))
 	}
 	return fmt.Errorf("the certificate for api_address, %s, is not for %s, and browsers warn: %s; set api_name to the name that they use", s.files.Chain, s.files.Name, has)
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // What an address may try at once, and in the long run, before it has to wait for its answer; how long it waits at

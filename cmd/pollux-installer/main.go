@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/appliance"
-	"github.com/pollux-ha/pollux/internal/tools/appliance/plan"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/appliance"
+	"github.com/pollux-ha/pollux/tools/appliance/installplan"
 )
 
 func main() {
-	if _, err := os.Stat(plan.Source); err != nil || len(os.Args) > 1 {
+	if _, err := os.Stat(installplan.Source); err != nil || len(os.Args) > 1 {
 		fmt.Fprintln(os.Stderr, "pollux-installer takes no arguments and runs only from the installation image built by `make appliance`")
 		os.Exit(2)
 	}
@@ -27,7 +27,7 @@ func main() {
 		return string(b), err
 	}}
 	if err := in.Run(context.Background()); err != nil {
-		fmt.Fprintf(os.Stderr, "\nNot installed: %s\n", plain.Lines(err.Error()))
+		fmt.Fprintf(os.Stderr, "\nNot installed: %s\n", textfmt.Lines(err.Error()))
 		os.Exit(1)
 	}
 }

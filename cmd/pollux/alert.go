@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) alertCommand() *cobra.Command {
@@ -78,7 +78,7 @@ func (p *program) adds(kind alert.Kind, o *alertOptions, cmd *cobra.Command, com
 				fmt.Fprintf(w, "dry run: %s %s %s%s\n", added.Kind, added.Name, gets, at)
 				return
 			}
-			fmt.Fprintf(w, "%s %s now %s%s; check delivery with `pollux alert test %s`\n", added.Kind, added.Name, gets, at, plain.Shell(added.Name))
+			fmt.Fprintf(w, "%s %s now %s%s; check delivery with `pollux alert test %s`\n", added.Kind, added.Name, gets, at, textfmt.Shell(added.Name))
 			warnOfReaders(w, added)
 		})
 	}
@@ -392,7 +392,7 @@ func listReceivers(w io.Writer, all []console.Receiver) {
 		if !r.FailingSince.IsZero() {
 			state = "unreachable since " + r.FailingSince.Local().Format(time.DateTime)
 		}
-		rows = append(rows, []string{r.Name, string(r.Kind), plain.Short(to, 50), fmt.Sprint(r.Open), last, r.By, state})
+		rows = append(rows, []string{r.Name, string(r.Kind), textfmt.Short(to, 50), fmt.Sprint(r.Open), last, r.By, state})
 	}
 	table(w, rows)
 	rows = [][]string{{"NAME", "MEMBER", "LAST ATTEMPT", "ERROR"}}

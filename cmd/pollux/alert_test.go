@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/alert"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 	"github.com/pollux-ha/pollux/console"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/alert"
-	"github.com/pollux-ha/pollux/cluster/judge/backupplan"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/schedule"
+	"github.com/pollux-ha/pollux/internal/schedule"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) backupCommand() *cobra.Command {
@@ -66,7 +66,7 @@ for what --keep-hourly to --keep-yearly retain. The plan takes precedence over b
 			b, err := p.client().SetBackupPlan(cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintf(w, "guest %s is backed up to %s %s; next backup: %s\n", plain.Text(args[0]), plain.Text(r.Directory), plain.Text(planText(&r.BackupPlan)), minuteText(b.Next))
+				fmt.Fprintf(w, "guest %s is backed up to %s %s; next backup: %s\n", textfmt.Text(args[0]), textfmt.Text(r.Directory), textfmt.Text(planText(&r.BackupPlan)), minuteText(b.Next))
 				if b.Change != nil {
 					showRetentionEffect(cmd, w, *b.Change)
 				}
@@ -143,7 +143,7 @@ func (p *program) backupOrderCommand(use, short string, give func(*console.Clien
 			b, err := give(p.client(), cmd.Context(), args[0], r)
 			return p.respond(cmd, b, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintln(w, done(plain.Text(args[0]), b))
+				fmt.Fprintln(w, done(textfmt.Text(args[0]), b))
 			})
 		},
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) backupPolicyCommand() *cobra.Command {
@@ -60,7 +60,7 @@ For an existing policy, omitted settings stay.`,
 		c, err := p.client().SetBackupPolicy(cmd.Context(), r)
 		return p.respond(cmd, c, err, func(w io.Writer) {
 			markDryRun(w, r.DryRun)
-			fmt.Fprintf(w, "policy %s backs up %s to %s %s\nguests: %s\n", r.Name, r.Scope(), plain.Text(r.Plan.Directory), plain.Text(planText(&r.Plan)), cmp.Or(plain.Some(c.Guests, 8), "none yet"))
+			fmt.Fprintf(w, "policy %s backs up %s to %s %s\nguests: %s\n", r.Name, r.Scope(), textfmt.Text(r.Plan.Directory), textfmt.Text(planText(&r.Plan)), cmp.Or(textfmt.Some(c.Guests, 8), "none yet"))
 			showRetentionEffect(cmd, w, c.RetentionEffect)
 		})
 	}
@@ -75,7 +75,7 @@ func (p *program) backupPolicyListCommand() *cobra.Command {
 			return p.respond(cmd, &all, err, func(w io.Writer) {
 				rows := [][]string{{"POLICY", "SELECTS", "PRIORITY", "PLAN", "DIRECTORY", "GUESTS"}}
 				for _, o := range all {
-					rows = append(rows, []string{o.Name, o.Scope(), fmt.Sprint(o.Priority), planText(&o.Plan), o.Plan.Directory, plain.Some(o.Guests, 8)})
+					rows = append(rows, []string{o.Name, o.Scope(), fmt.Sprint(o.Priority), planText(&o.Plan), o.Plan.Directory, textfmt.Some(o.Guests, 8)})
 				}
 				table(w, rows)
 			})
@@ -90,7 +90,7 @@ func (p *program) backupPolicyRemoveCommand() *cobra.Command {
 			c, err := p.client().RemoveBackupPolicy(cmd.Context(), args[0], console.BackupOrder{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, c, err, func(w io.Writer) {
 				markDryRun(w, isDryRun(cmd))
-				fmt.Fprintf(w, "backup policy %s removed\n", plain.Text(args[0]))
+				fmt.Fprintf(w, "backup policy %s removed\n", textfmt.Text(args[0]))
 				showRetentionEffect(cmd, w, c.RetentionEffect)
 			})
 		},
@@ -106,7 +106,7 @@ directory that it does not keep, after the next backup. --dry-run lists them.`,
 			e, err := p.client().AdoptBackups(cmd.Context(), args[0], console.BackupOrder{Operator: operator(), DryRun: isDryRun(cmd)})
 			return p.respond(cmd, e, err, func(w io.Writer) {
 				markDryRun(w, isDryRun(cmd))
-				fmt.Fprintf(w, "guest %s: retention applies to the backups of earlier plans\n", plain.Text(args[0]))
+				fmt.Fprintf(w, "guest %s: retention applies to the backups of earlier plans\n", textfmt.Text(args[0]))
 				showRetentionEffect(cmd, w, *e)
 			})
 		},

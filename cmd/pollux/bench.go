@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/bench"
+	"github.com/pollux-ha/pollux/tools/bench"
 )
 
 func (p *program) benchCommand() *cobra.Command {

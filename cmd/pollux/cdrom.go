@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -34,9 +34,9 @@ Windows and BIOS guests, has two drives.`, &o, false,
 	return cmd
 }
 
-// cdromOption is pact.Spec.CDROM as an option: a medium, or "none" for an empty drive. Given again, it is about the second drive.
+// cdromOption is raftstate.Spec.CDROM as an option: a medium, or "none" for an empty drive. Given again, it is about the second drive.
 type cdromOption struct {
-	to    *pact.CDROM
+	to    *raftstate.CDROM
 	given int
 }
 
@@ -45,7 +45,7 @@ func (c *cdromOption) Type() string { return "file" }
 func (c *cdromOption) String() string { return c.to.Medium }
 
 func (c *cdromOption) Set(v string) error {
-	if c.given++; c.given > pact.MaxDrives {
+	if c.given++; c.given > raftstate.MaxDrives {
 		return errTooManyDrives
 	}
 	if c.to.Drive = true; v == "none" {
@@ -56,37 +56,37 @@ func (c *cdromOption) Set(v string) error {
 	} else {
 		c.to.Second.Medium = v
 	}
-	return pact.CheckMedium(v)
+	return raftstate.CheckMedium(v)
 }
 
 var errTooManyDrives = errors.New("a guest can have at most two CD-ROM drives")
 
 const driveBusHelp = "CD-ROM bus: virtio (a read-only disk) or sata (two drives, no driver required); --os windows, a BIOS or a second --cdrom selects sata"
 
-// driveBus is pact.CDROM.Bus as an option.
-type driveBus pact.Bus
+// driveBus is raftstate.CDROM.Bus as an option.
+type driveBus raftstate.Bus
 
 func (b *driveBus) Type() string { return "bus" }
 
 func (b *driveBus) String() string { return string(*b) }
 
 func (b *driveBus) Set(v string) error {
-	if v == "" || pact.Bus(v).CheckDrives() != nil {
+	if v == "" || raftstate.Bus(v).CheckDrives() != nil {
 		return errors.New("expected virtio or sata")
 	}
 	*b = driveBus(v)
 	return nil
 }
 
-// diskBus is pact.DiskSpec.Bus as an option.
-type diskBus pact.Bus
+// diskBus is raftstate.DiskSpec.Bus as an option.
+type diskBus raftstate.Bus
 
 func (b *diskBus) Type() string { return "bus" }
 
 func (b *diskBus) String() string { return string(*b) }
 
 func (b *diskBus) Set(v string) error {
-	if v == "" || pact.Bus(v).CheckDisk() != nil {
+	if v == "" || raftstate.Bus(v).CheckDisk() != nil {
 		return errors.New("expected virtio, sata or nvme")
 	}
 	*b = diskBus(v)

@@ -9,21 +9,21 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestDriveOptions(t *testing.T) {
 	for line, want := range map[string]any{
-		"--os windows":            pact.CDROM{},
-		"--cdrom /a":              pact.CDROM{Drive: true, Medium: "/a"},
-		"--cdrom /a --os windows": pact.CDROM{Drive: true, Medium: "/a", Bus: "sata"},
-		"--cdrom-bus virtio --cdrom /a --os windows": pact.CDROM{Drive: true, Medium: "/a", Bus: "virtio"},
-		"--cdrom none --cdrom /b":                    pact.CDROM{Drive: true, Bus: "sata", Second: pact.Disc{Medium: "/b"}},
+		"--os windows":            raftstate.CDROM{},
+		"--cdrom /a":              raftstate.CDROM{Drive: true, Medium: "/a"},
+		"--cdrom /a --os windows": raftstate.CDROM{Drive: true, Medium: "/a", Bus: "sata"},
+		"--cdrom-bus virtio --cdrom /a --os windows": raftstate.CDROM{Drive: true, Medium: "/a", Bus: "virtio"},
+		"--cdrom none --cdrom /b":                    raftstate.CDROM{Drive: true, Bus: "sata", Second: raftstate.Disc{Medium: "/b"}},
 		"--cdrom /a --cdrom /b --cdrom /c":           "at most two",
 		"--cdrom /a --cdrom-bus nvme":                "expected virtio or sata",
 	} {
 		var s guestSettings
-		var spec pact.Spec
+		var spec raftstate.Spec
 		f := pflag.NewFlagSet("", pflag.ContinueOnError)
 		f.SetOutput(io.Discard)
 		s.flags(f)
@@ -35,10 +35,10 @@ func TestDriveOptions(t *testing.T) {
 			t.Errorf("%s: %+v, %v", line, spec.CDROM, err)
 		}
 	}
-	if d, err := parseDisk("size=1G,bus=nvme"); err != nil || d.Bus != pact.BusNVMe {
+	if d, err := parseDisk("size=1G,bus=nvme"); err != nil || d.Bus != raftstate.BusNVMe {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if r, err := (&hardwareFlags{buses: []string{"1=nvme"}}).request(); err != nil || !slices.Equal(r.DiskBuses, []pact.Bus{"", "nvme"}) {
+	if r, err := (&hardwareFlags{buses: []string{"1=nvme"}}).request(); err != nil || !slices.Equal(r.DiskBuses, []raftstate.Bus{"", "nvme"}) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	for _, bad := range []string{"bus=scsi", "bus"} {

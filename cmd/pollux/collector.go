@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/alert"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
 func (p *program) alertCollectorCommand() *cobra.Command {

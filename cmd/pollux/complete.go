@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // completeTime bounds what a shell waits for names after the tab key.
@@ -98,7 +98,7 @@ func (p *program) completeAlarms(cmd *cobra.Command, _ []string, _ string) ([]co
 	return p.names(cmd, nil, func(ctx context.Context, c *console.Client) (all []cobra.Completion, err error) {
 		alarms, err := c.Alarms(ctx)
 		for _, a := range alarms {
-			all = append(all, cobra.CompletionWithDesc(a.ID, plain.Text(a.Text)))
+			all = append(all, cobra.CompletionWithDesc(a.ID, textfmt.Text(a.Text)))
 		}
 		return all, err
 	})

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // confirm has the operator type the object's name again before something dangerous is done. Where
@@ -31,7 +31,7 @@ func confirmBy(cmd *cobra.Command, yes bool, what, word, danger string) error {
 	if !canAsk(cmd) {
 		return console.Errorf(console.CodeNeedsConfirmation, "%s; confirm with --yes", danger)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s.\nType %s (%s) to continue: ", plain.Text(danger), what, plain.Text(word))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s.\nType %s (%s) to continue: ", textfmt.Text(danger), what, textfmt.Text(word))
 	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
 	noticeOf(cmd.ErrOrStderr()).answered()
 	if err != nil && err != io.EOF {

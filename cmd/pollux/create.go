@@ -12,17 +12,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/mac"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/mac"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) guestCreateCommand() *cobra.Command {
 	var o order
 	var hosts, disks, nets []string
-	settings := guestSettings{spec: pact.Spec{OnPanic: pact.PanicRestart}}
+	settings := guestSettings{spec: raftstate.Spec{OnPanic: raftstate.PanicRestart}}
 	var rule ruleOptions
 	var start, pool bool
 	cmd := p.mutation("create", "Create a guest", `Defines a new virtual machine. With --firmware it boots from its own disk; each host needs the ovmf package (uefi) or
@@ -72,7 +72,7 @@ Names for --smbios:
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
 			var err error
 			spec := settings.spec
-			spec.Clock = pact.ClockFor(spec.Clock, spec.CPU.HyperV)
+			spec.Clock = raftstate.ClockFor(spec.Clock, spec.CPU.HyperV)
 			spec.Screen = settings.screenOf(spec, cmd.Flags().Changed)
 			spec.CDROM = spec.CDROM.For(spec.NeedsSATA())
 			if spec.MemoryBytes, err = parseMemory(settings.memory); err != nil {
@@ -125,15 +125,15 @@ Names for --smbios:
 	return cmd
 }
 
-// clockOption is pact.Spec.Clock as an option.
+// clockOption is raftstate.Spec.Clock as an option.
 type clockOption string
 
 func (c *clockOption) Type() string { return "clock" }
 
-func (c *clockOption) String() string { return cmp.Or(string(*c), pact.ClockUTC) }
+func (c *clockOption) String() string { return cmp.Or(string(*c), raftstate.ClockUTC) }
 
 func (c *clockOption) Set(v string) error {
-	if err := pact.CheckClock(v); err != nil {
+	if err := raftstate.CheckClock(v); err != nil {
 		return errors.New("expected utc or localtime")
 	}
 	*c = clockOption(v)
@@ -165,7 +165,7 @@ func hostNames(ctx context.Context, c *console.Client) ([]string, error) {
 
 func checkPair(hosts []string) error {
 	if len(hosts) == 1 {
-		return usagef("%s is the cluster's only host, so the guest could not fail over: add another host first, or specify --hosts %s", plain.Text(hosts[0]), plain.Shell(hosts[0]))
+		return usagef("%s is the cluster's only host, so the guest could not fail over: add another host first, or specify --hosts %s", textfmt.Text(hosts[0]), textfmt.Shell(hosts[0]))
 	}
 	if len(hosts) != 2 {
 		return usagef("the cluster has %d hosts: select this guest's hosts with --hosts", len(hosts))
@@ -193,7 +193,7 @@ func parseBytes(s string) (uint64, error) {
 // parseMemory reads the size of a machine's memory. virt-install, qm and VirtualBox take a bare number for MiB, and here it is one of bytes.
 func parseMemory(s string) (uint64, error) {
 	n, err := parseBytes(s)
-	if err == nil && n > 0 && n < pact.LeastMemoryBytes {
+	if err == nil && n > 0 && n < raftstate.LeastMemoryBytes {
 		err = fmt.Errorf("%d bytes is too little memory: did you mean %sM?", n, strings.TrimRight(s, "KMGTkmgtiBb"))
 	}
 	return n, err
@@ -219,37 +219,37 @@ func options(s string, known ...string) (map[string]string, error) {
 	return found, nil
 }
 
-func parseDisk(s string) (pact.DiskSpec, error) {
+func parseDisk(s string) (raftstate.DiskSpec, error) {
 	if s != "" && s[0] >= '0' && s[0] <= '9' {
 		s = "size=" + s
 	}
 	o, err := options(s, "size", "bus", "readonly", "serial", "queues", "logical-block", "physical-block", "storage")
 	if err != nil {
-		return pact.DiskSpec{}, err
+		return raftstate.DiskSpec{}, err
 	}
 	size, err := parseBytes(o["size"])
 	if err != nil {
-		return pact.DiskSpec{}, fmt.Errorf("size: %w", err)
+		return raftstate.DiskSpec{}, fmt.Errorf("size: %w", err)
 	}
-	if size > pact.MaxDiskBytes {
-		return pact.DiskSpec{}, fmt.Errorf("size: the maximum disk size is %s", bytesText(pact.MaxDiskBytes))
+	if size > raftstate.MaxDiskBytes {
+		return raftstate.DiskSpec{}, fmt.Errorf("size: the maximum disk size is %s", bytesText(raftstate.MaxDiskBytes))
 	}
-	if size == 0 || size%pact.SectorBytes != 0 {
-		err := fmt.Errorf("size: must be a positive multiple of %d bytes", pact.SectorBytes)
+	if size == 0 || size%raftstate.SectorBytes != 0 {
+		err := fmt.Errorf("size: must be a positive multiple of %d bytes", raftstate.SectorBytes)
 		if size > 0 && size < 1<<20 {
 			err = fmt.Errorf("%w: did you mean %sG?", err, strings.TrimRight(o["size"], "KMGTkmgtiBb"))
 		}
-		return pact.DiskSpec{}, err
+		return raftstate.DiskSpec{}, err
 	}
 	return diskTraits(o, size)
 }
 
 // diskTraits reads what a disk says of itself to the guest.
-func diskTraits(o map[string]string, size uint64) (d pact.DiskSpec, err error) {
+func diskTraits(o map[string]string, size uint64) (d raftstate.DiskSpec, err error) {
 	d.SizeBytes = size
 	_, d.ReadOnly = o["readonly"]
 	serial, given := o["serial"]
-	if !pact.ValidSerial(serial) || given && serial == "" {
+	if !raftstate.ValidSerial(serial) || given && serial == "" {
 		return d, fmt.Errorf("serial=%s: expected 1 to 20 printable ASCII characters without spaces", serial)
 	}
 	d.Serial = serial
@@ -279,22 +279,22 @@ func diskTraits(o map[string]string, size uint64) (d pact.DiskSpec, err error) {
 	return d, d.CheckBlocks()
 }
 
-func parseNet(s string) (pact.NetSpec, error) {
+func parseNet(s string) (raftstate.NetSpec, error) {
 	if first, _, _ := strings.Cut(s, ","); !strings.Contains(first, "=") && !strings.Contains(s, "bridge=") && first != "uso" && first != "switch-control" {
 		s = "bridge=" + s
 	}
 	o, err := options(s, "bridge", "vlan", "mac", "model", "slot-number", "queues", "mtu", "uso", "switch-control")
 	if err != nil {
-		return pact.NetSpec{}, err
+		return raftstate.NetSpec{}, err
 	}
 	if o["bridge"] == "" {
-		return pact.NetSpec{}, errors.New("bridge=NAME is required")
+		return raftstate.NetSpec{}, errors.New("bridge=NAME is required")
 	}
 	n, err := makeNet(o["bridge"], o["mac"])
 	if err != nil {
 		return n, err
 	}
-	bridge, vlan, err := pact.ParseNetwork(n.Bridge) // BRIDGE/VLAN, as the status shows it
+	bridge, vlan, err := raftstate.ParseNetwork(n.Bridge) // BRIDGE/VLAN, as the status shows it
 	if err != nil {
 		return n, err
 	}
@@ -302,7 +302,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 		n.VLAN = *vlan
 	}
 	if vlan, given := o["vlan"]; given {
-		if n.VLAN, err = pact.ParseVLAN(vlan); err != nil {
+		if n.VLAN, err = raftstate.ParseVLAN(vlan); err != nil {
 			return n, fmt.Errorf("vlan=%s: %w", vlan, err)
 		}
 	}
@@ -310,8 +310,8 @@ func parseNet(s string) (pact.NetSpec, error) {
 		return n, err
 	}
 	if mtu, given := o["mtu"]; given {
-		if n.MTU, err = strconv.Atoi(mtu); err != nil || n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU {
-			return n, fmt.Errorf("mtu=%s: must be between %d and %d", mtu, pact.MinMTU, pact.MaxMTU)
+		if n.MTU, err = strconv.Atoi(mtu); err != nil || n.MTU < raftstate.MinMTU || n.MTU > raftstate.MaxMTU {
+			return n, fmt.Errorf("mtu=%s: must be between %d and %d", mtu, raftstate.MinMTU, raftstate.MaxMTU)
 		}
 	}
 	if n.Model, err = parseModel(o); err != nil {
@@ -319,7 +319,7 @@ func parseNet(s string) (pact.NetSpec, error) {
 	}
 	if slot, given := o["slot-number"]; given {
 		if n.SlotNumber, err = strconv.Atoi(slot); err != nil {
-			return n, fmt.Errorf("slot-number=%s: must be between %d and %d", slot, pact.MinSlotNumber, pact.MaxSlotNumber)
+			return n, fmt.Errorf("slot-number=%s: must be between %d and %d", slot, raftstate.MinSlotNumber, raftstate.MaxSlotNumber)
 		}
 	}
 	_, n.USO = o["uso"]
@@ -334,21 +334,21 @@ func parseQueues(o map[string]string) (int, error) {
 		return 0, nil
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > pact.MaxQueues {
-		return 0, fmt.Errorf("queues=%s: must be between 1 and %d", text, pact.MaxQueues)
+	if err != nil || n < 1 || n > raftstate.MaxQueues {
+		return 0, fmt.Errorf("queues=%s: must be between 1 and %d", text, raftstate.MaxQueues)
 	}
 	return n, nil
 }
 
 // makeNet is a network card on a bridge; without a MAC address it gets one.
-func makeNet(bridge, address string) (pact.NetSpec, error) {
-	n := pact.NetSpec{Bridge: bridge, MAC: address}
+func makeNet(bridge, address string) (raftstate.NetSpec, error) {
+	n := raftstate.NetSpec{Bridge: bridge, MAC: address}
 	if n.MAC == "" {
 		n.MAC = mac.New().String()
 	}
 	mac, err := net.ParseMAC(n.MAC)
 	if err != nil || len(mac) != 6 || mac[0]&1 != 0 {
-		return pact.NetSpec{}, fmt.Errorf("mac=%s: expected a unicast address such as 02:00:00:12:34:56", n.MAC)
+		return raftstate.NetSpec{}, fmt.Errorf("mac=%s: expected a unicast address such as 02:00:00:12:34:56", n.MAC)
 	}
 	n.MAC = mac.String()
 	return n, nil

@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/dataplane"
-	"github.com/pollux-ha/pollux/internal/base/logging"
+	"github.com/pollux-ha/pollux/internal/logging"
 )
 
 // newDataplaneCommand is what the daemon starts for each copy of a guest. It ends the program by itself, with one of link's exit codes.
@@ -22,7 +22,7 @@ func newDataplaneCommand() *cobra.Command {
 		Run: func(*cobra.Command, []string) {
 			code, err := dataplane.Main(path)
 			if err != nil {
-				fmt.Fprintln(logging.Stderr(), link.LastWords+err.Error())
+				fmt.Fprintln(logging.Stderr(), ipc.LastWords+err.Error())
 				_ = logging.Stderr().Sync()
 			}
 			os.Exit(code)
@@ -36,7 +36,7 @@ func newDataplaneCommand() *cobra.Command {
 // newForkCommand is what the daemon starts for a drill.
 func newForkCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    link.ForkCommand,
+		Use:    ipc.ForkCommand,
 		Short:  "Run a fork of a guest's replica (started by the host daemon)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
@@ -50,7 +50,7 @@ func newForkCommand() *cobra.Command {
 func newScribeCommand() *cobra.Command {
 	var s dataplane.Scribe
 	cmd := &cobra.Command{
-		Use:    link.ScribeCommand + " --log FILE --host NAME --guest NAME",
+		Use:    ipc.ScribeCommand + " --log FILE --host NAME --guest NAME",
 		Short:  "Write a guest's events (started by its data-plane process)",
 		Hidden: true,
 		Args:   cobra.NoArgs,

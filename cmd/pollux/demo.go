@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 func (p *program) demoCommand() *cobra.Command {
@@ -44,7 +44,7 @@ figures are those of one slow core and the run takes several times longer than r
 				o.Rounds, o.Load = 1, true
 			}
 			o.Mode = o.Mode.Stored()
-			if err := errors.Join(pact.CheckOutputMode(o.Mode), o.Validate()); err != nil {
+			if err := errors.Join(raftstate.CheckOutputMode(o.Mode), o.Validate()); err != nil {
 				return &exitError{code: exitUsage, err: err}
 			}
 			if !testbed.InSession() {
@@ -90,7 +90,7 @@ figures are those of one slow core and the run takes several times longer than r
 	f := cmd.Flags()
 	f.StringVar((*string)(&o.Fault), "fault", "", "run unattended with this fault: "+demo.FaultNames())
 	f.IntVar(&o.Rounds, "rounds", 1, "with --fault: number of rounds")
-	f.StringVar((*string)(&o.Mode), "mode", string(pact.Checkpoints), "replication mode: checkpoints, lockstep or always-lockstep")
+	f.StringVar((*string)(&o.Mode), "mode", string(raftstate.Checkpoints), "replication mode: checkpoints, lockstep or always-lockstep")
 	f.StringVar((*string)(&o.During), "during", string(demo.DuringNothing), "with --fault: operation in progress during the fault: none, resync or switchover")
 	f.StringVar((*string)(&o.Victim), "victim", string(demo.VictimPrimary), "with --fault: target of the fault: primary, replica or witness")
 	f.DurationVar(&o.Silence, "silence", 0, "failure detection timeout (default: the daemon's)")

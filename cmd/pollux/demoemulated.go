@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/agent"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/emulated"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/emulated/hostinit"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
@@ -71,6 +71,6 @@ func agentCommand() *cobra.Command {
 		Use:    "agent",
 		Hidden: true,
 		Args:   cobra.NoArgs,
-		Run:    func(*cobra.Command, []string) { agent.Main() },
+		Run:    func(*cobra.Command, []string) { hostinit.Main() },
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
 // diskCommand is "pollux disk": disks in files, without a cluster.

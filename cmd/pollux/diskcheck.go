@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/host/snapshots"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
 // diskChecked is the answer to a check of backups.
 type diskChecked struct {
-	Images []backups.Checked `json:"images"`
+	Images []backupstore.Checked `json:"images"`
 }
 
 func (p *program) diskCheckCommand() *cobra.Command {
@@ -33,9 +33,9 @@ image cannot be restored.`,
 			if isTerminal(os.Stderr) {
 				tell = progress.tell
 			}
-			images, err := snapshots.CheckReflink(cmd.Context(), args[0], tell)
+			images, err := snapshotstore.CheckReflink(cmd.Context(), args[0], tell)
 			if images == nil && err == nil {
-				images, err = backups.Check(cmd.Context(), args[0], tell, keys)
+				images, err = backupstore.Check(cmd.Context(), args[0], tell, keys)
 			}
 			progress.end()
 			if err != nil {

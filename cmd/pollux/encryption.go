@@ -15,9 +15,9 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
 func (p *program) encryptionCommand() *cobra.Command {
@@ -62,7 +62,7 @@ func (p *program) newKeyCommand() *cobra.Command {
 			}
 			made := newKey{keys.Public()[0].ID(), args[0]}
 			return p.write(cmd.OutOrStdout(), &made, func(w io.Writer) {
-				fmt.Fprintf(w, "recovery key %s is in %s: store a copy outside the cluster before you use it\n", made.ID, plain.Text(args[0]))
+				fmt.Fprintf(w, "recovery key %s is in %s: store a copy outside the cluster before you use it\n", made.ID, textfmt.Text(args[0]))
 			})
 		},
 	})

@@ -20,8 +20,8 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // An export that is not one whole log has gaps in its numbers, as a log has that somebody took lines from. Its description tells the two apart:
@@ -66,7 +66,7 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		return errors.Join(write(line), progress.report("events exported", int64(n), 0))
 	}, func(what string) {
 		damages++
-		fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Text(what))
+		fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(what))
 	})
 	if errors.Is(err, &console.Error{Code: console.CodeInvalid}) { // nothing was begun
 		return errors.Join(err, f.Close(), os.Remove(part))
@@ -88,9 +88,9 @@ func (p *program) exportEvents(cmd *cobra.Command, o *eventsOptions) (err error)
 		return fmt.Errorf("the export is incomplete, %s contains only the first %d events: %w", part, n, err)
 	}
 	warn(cmd, append(end.Warnings, end.Gaps()...))
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s contains %d events from %s\n", plain.Text(o.to), n, logsOf(end))
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s contains %d events from %s\n", textfmt.Text(o.to), n, logsOf(end))
 	if end.Selection != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "The export is filtered: %s. The filter is recorded in %s; keep the two files together\n", plain.Text(end.Selection), plain.Text(o.to+aboutSuffix))
+		fmt.Fprintf(cmd.ErrOrStderr(), "The export is filtered: %s. The filter is recorded in %s; keep the two files together\n", textfmt.Text(end.Selection), textfmt.Text(o.to+aboutSuffix))
 	}
 	if damages > 0 {
 		return fmt.Errorf("the log is damaged in %d places, and those events are missing from %s: %w", damages, o.to, errDamaged)
@@ -123,7 +123,7 @@ func logsOf(end *console.HistoryEnd) string {
 			said = append(said, text)
 		}
 	}
-	return plain.Text(strings.Join(said, "; "))
+	return textfmt.Text(strings.Join(said, "; "))
 }
 
 func describe(export string, end *console.HistoryEnd) error {
@@ -268,7 +268,7 @@ func (p *program) verifyExport(cmd *cobra.Command, path string) (bool, error) {
 			fmt.Fprintf(w, "%s is intact: %s, from %s\n", path, x.span(), logsOf(about))
 			return
 		}
-		fmt.Fprintf(w, "%s is a filtered export (%s): %s. Each line is intact, and none was added or removed since the export.\n", path, plain.Text(x.Selection), x.span())
+		fmt.Fprintf(w, "%s is a filtered export (%s): %s. Each line is intact, and none was added or removed since the export.\n", path, textfmt.Text(x.Selection), x.span())
 		fmt.Fprintln(w, "Only the complete logs can prove that no matching event was omitted.")
 	})
 }

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/audit/words"
+	"github.com/pollux-ha/pollux/audit/eventtext"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // eventFormat is the flag -o of `pollux events`, which has one form more than others.
@@ -64,7 +64,7 @@ func (f *eventFormat) writer(w io.Writer) func(line []byte) error {
 		shown := isFile && isTerminal(file)
 		return func(line []byte) error {
 			if shown { // else whoever keeps the line can check its hash
-				line = []byte(plain.JSON(string(line)))
+				line = []byte(textfmt.JSON(string(line)))
 			}
 			_, err := w.Write(line)
 			return err
@@ -92,22 +92,22 @@ func (f *eventFormat) writer(w io.Writer) func(line []byte) error {
 // row is an event as a line for people.
 func (f *eventFormat) row(e *console.Event) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s  %-8s %-15s %s", e.Time.Local().Format("2006-01-02 15:04:05.000"), words.Word(e.Host), words.Word(e.Kind), e.Sentence())
+	fmt.Fprintf(&b, "%s  %-8s %-15s %s", e.Time.Local().Format("2006-01-02 15:04:05.000"), eventtext.Word(e.Host), eventtext.Word(e.Kind), e.Sentence())
 	if !f.details {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "\n    event %d", e.Seq)
 	if e.Guest != "" {
-		fmt.Fprintf(&b, " of %s", words.Word(e.Guest))
+		fmt.Fprintf(&b, " of %s", eventtext.Word(e.Guest))
 	}
 	if e.Term != 0 {
 		fmt.Fprintf(&b, " term %d", e.Term)
 	}
 	if e.Actor != "" {
-		fmt.Fprintf(&b, " by %s", words.Word(e.Actor))
+		fmt.Fprintf(&b, " by %s", eventtext.Word(e.Actor))
 	}
 	for _, k := range slices.Sorted(maps.Keys(e.Detail)) {
-		fmt.Fprintf(&b, " %s=%s", words.Word(k), words.Word(plain.Value(e.Detail[k])))
+		fmt.Fprintf(&b, " %s=%s", eventtext.Word(k), eventtext.Word(textfmt.Value(e.Detail[k])))
 	}
 	return b.String()
 }

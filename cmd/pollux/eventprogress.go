@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const logProgressEvery = 2 * time.Second
@@ -38,7 +38,7 @@ func (p *logProgress) report(step string, done, total int64) error {
 		if p.next = now.Add(logProgressEvery); total > 0 {
 			done, unit = 100*done/total, "%"
 		}
-		fmt.Fprintf(p.to, "%s: %d%s\n", plain.Text(step), done, unit)
+		fmt.Fprintf(p.to, "%s: %d%s\n", textfmt.Text(step), done, unit)
 	}
 	return nil
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/audit/words"
-	"github.com/pollux-ha/pollux/cluster/judge/review"
+	"github.com/pollux-ha/pollux/audit/eventtext"
+	"github.com/pollux-ha/pollux/cluster/events/review"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const reviewTime = "2006-01-02 15:04"
@@ -27,7 +27,7 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 		end, err := source(cmd.Context(), q, out, func(what string) {
 			if !damages[what] {
 				damages[what] = true
-				fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Text(what))
+				fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(what))
 			}
 		})
 		if err == nil && end.Events == 0 && o.format.isTable() {
@@ -35,7 +35,7 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 		}
 		return end, err
 	}
-	first, err := part(words.Exceptions, "Exceptions:")
+	first, err := part(eventtext.Exceptions, "Exceptions:")
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	for _, l := range first.Logs {
 		q.Before[l.Name] = l.Through + 1 // so nothing is shown of a log whose exceptions are missing
 	}
-	rest, err := part(words.Routine, "\nOther events:")
+	rest, err := part(eventtext.Routine, "\nOther events:")
 	if err != nil {
 		return err
 	}
@@ -60,11 +60,11 @@ func (p *program) showReview(cmd *cobra.Command, o *eventsOptions) error {
 	warn(cmd, append(rest.Warnings, gaps...))
 	since := "so far: there has been no review yet"
 	if r := first.Review; r != nil {
-		since = fmt.Sprintf("since the review by %s on %s", plain.Text(r.By), r.At.Local().Format(reviewTime))
+		since = fmt.Sprintf("since the review by %s on %s", textfmt.Text(r.By), r.At.Local().Format(reviewTime))
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "\n%d exceptions and %d other events %s.\n", first.Events, rest.Events, since)
 	if o.query.SinceReview = false; o.query.Selection() == "" && len(seen) > 0 { // a selection is no review of all that it has passed over
-		fmt.Fprintf(cmd.ErrOrStderr(), "After reading them, run `pollux events reviewed %s`\n", plain.Shell(seen.String()))
+		fmt.Fprintf(cmd.ErrOrStderr(), "After reading them, run `pollux events reviewed %s`\n", textfmt.Shell(seen.String()))
 	}
 	if len(damages) > 0 {
 		return errDamaged
@@ -117,7 +117,7 @@ func describeReview(w io.Writer, r *console.Review, dryRun bool) {
 	if dryRun {
 		are = "would be"
 	}
-	fmt.Fprintf(w, "the events %s reviewed through %s; ", are, plain.Text(through.String()))
+	fmt.Fprintf(w, "the events %s reviewed through %s; ", are, textfmt.Text(through.String()))
 	if due := r.Due(); !due.IsZero() {
 		fmt.Fprintf(w, "the next review is due on %s\n", due.Local().Format(reviewTime))
 	} else {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/audit/words"
+	"github.com/pollux-ha/pollux/audit/eventtext"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -87,7 +87,7 @@ gives exit code 2. An unknown guest or actor is only a warning, because old even
 		return p.completeMembers(cmd, nil, begin)
 	}))
 	var topics []cobra.Completion
-	for _, t := range words.Topics() {
+	for _, t := range eventtext.Topics() {
 		topics = append(topics, cobra.CompletionWithDesc(t.Name, t.About))
 	}
 	must(cmd.RegisterFlagCompletionFunc("about", cobra.FixedCompletions(topics, cobra.ShellCompDirectiveNoFileComp)))
@@ -97,7 +97,7 @@ gives exit code 2. An unknown guest or actor is only a warning, because old even
 }
 
 func topicList() (text string) {
-	for _, t := range words.Topics() {
+	for _, t := range eventtext.Topics() {
 		text += fmt.Sprintf("  %-11s %s\n", t.Name, t.About)
 	}
 	return text
@@ -170,7 +170,7 @@ func (p *program) showEvents(cmd *cobra.Command, o *eventsOptions) error {
 	damaged := func(what string) {
 		if !damages[what] {
 			damages[what] = true
-			fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Text(what))
+			fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(what))
 		}
 	}
 	seen, missing := console.Places{}, ""

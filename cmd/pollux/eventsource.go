@@ -12,7 +12,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // historySource hands on the lines of event logs, as console.Client.History does. A question with After takes a while if nothing has happened.

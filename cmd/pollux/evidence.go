@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // evidenceOptions are those of `pollux evidence`.
@@ -61,7 +61,7 @@ func (p *program) showEvidence(cmd *cobra.Command, guest string, o *evidenceOpti
 		return err
 	}
 	if o.term != 0 && r.Of(o.term) == nil {
-		return fmt.Errorf("no failover or switchover of guest %s started term %d: `pollux evidence %s` lists the recorded ones", guest, o.term, plain.Shell(guest))
+		return fmt.Errorf("no failover or switchover of guest %s started term %d: `pollux evidence %s` lists the recorded ones", guest, o.term, textfmt.Shell(guest))
 	}
 	if o.format == "html" {
 		err = evidence.Page{Report: r, Shown: r.Of(o.term)}.HTML(cmd.OutOrStdout())

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/cluster/seal"
-	"github.com/pollux-ha/pollux/cluster/seal/archive"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
 	"github.com/pollux-ha/pollux/console"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -98,7 +98,7 @@ func (p *program) inject(ctx context.Context, cmd *cobra.Command, name string, q
 func (p *program) faultDiskCommand() *cobra.Command {
 	var o order
 	var yes bool
-	var f link.DiskFault
+	var f ipc.DiskFault
 	var lasts time.Duration
 	var offset, length, whose string
 	cmd := p.mutation("disk", "Inject a disk failure", `Simulates bad sectors, write errors, a full disk or a hung disk on one of the guest's hosts. A new fault replaces the
@@ -114,7 +114,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 				flag, text string
 				into       *int64
 			}{{"offset", offset, &f.Offset}, {"bytes", length, &f.Bytes}} {
-				if f.Kind != link.DiskUnreadable && !cmd.Flags().Changed(n.flag) {
+				if f.Kind != ipc.DiskUnreadable && !cmd.Flags().Changed(n.flag) {
 					continue
 				}
 				v, err := parseBytes(n.text)
@@ -128,7 +128,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 		})
 	fl := cmd.Flags()
 	fl.IntVar(&f.Disk, "disk", 0, "disk number, from 0")
-	fl.StringVar(&f.Kind, "kind", link.DiskUnreadable, "fault type: read (a range is unreadable until rewritten), write (writes and flushes fail), full or hang")
+	fl.StringVar(&f.Kind, "kind", ipc.DiskUnreadable, "fault type: read (a range is unreadable until rewritten), write (writes and flushes fail), full or hang")
 	fl.StringVar(&offset, "offset", "0", "start of the unreadable range, in bytes")
 	fl.StringVar(&length, "bytes", "64K", "length of the unreadable range (0: to the end of the disk)")
 	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
@@ -140,7 +140,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 func (p *program) faultLinkCommand() *cobra.Command {
 	var o order
 	var yes bool
-	var f link.LinkFault
+	var f ipc.LinkFault
 	var lasts time.Duration
 	var which, whose string
 	cmd := p.mutation("link", "Inject a replication link failure", `Silently drops all traffic between a guest's primary and replica, like a cut cable. Other guests are not affected. A new
@@ -151,7 +151,7 @@ connections are established. A fault on the primary is over early if the guest f
 
 Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			f.Link = link.AllLinks
+			f.Link = ipc.AllLinks
 			if which != "all" {
 				n, err := strconv.ParseUint(which, 10, 16)
 				if err != nil {
@@ -164,7 +164,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 		})
 	fl := cmd.Flags()
 	fl.StringVar(&which, "link", "all", "link number, from 0 in the order of replication_addresses, or all")
-	fl.StringVar(&f.Kind, "kind", link.LinkCut, "fault type; only cut is supported")
+	fl.StringVar(&f.Kind, "kind", ipc.LinkCut, "fault type; only cut is supported")
 	fl.DurationVar(&lasts, "for", time.Minute, "duration of the fault, at most 1h")
 	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
 	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its replica")
@@ -174,7 +174,7 @@ Confirmation is required unless the guest was created with --test.`, &o, false,
 func (p *program) faultProcessCommand() *cobra.Command {
 	var o order
 	var yes bool
-	f := link.ProcessFault{}
+	f := ipc.ProcessFault{}
 	var lasts time.Duration
 	var whose string
 	cmd := p.mutation("process", "Inject a crash or hang of a guest's process", `Kills or stalls the primary or replica process. Other guests are not affected.
@@ -185,13 +185,13 @@ duration of the hang.
 
 Confirmation is required unless the guest was created with --test.`, &o, false,
 		func(ctx context.Context, cmd *cobra.Command, name string) (*console.Guest, error) {
-			if f.Kind != link.ProcessKilled || cmd.Flags().Changed("for") {
+			if f.Kind != ipc.ProcessKilled || cmd.Flags().Changed("for") {
 				f.Seconds = lasts.Seconds()
 			}
 			return p.inject(ctx, cmd, name, console.FaultRequest{Fault: "process", Process: &f, Copy: whose, DryRun: o.dryRun}, yes, "loses its memory if it has no replica")
 		})
 	fl := cmd.Flags()
-	fl.StringVar(&f.Kind, "kind", link.ProcessKilled, "fault type: kill or hang")
+	fl.StringVar(&f.Kind, "kind", ipc.ProcessKilled, "fault type: kill or hang")
 	fl.DurationVar(&lasts, "for", 5*time.Second, "with --kind hang: duration of the hang, at most 1m")
 	fl.StringVar(&whose, "host", "primary", "side to affect: primary or replica")
 	fl.BoolVar(&yes, "yes", false, "do not prompt for confirmation; the guest may lose its memory")

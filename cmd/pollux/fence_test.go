@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -16,7 +16,7 @@ func TestFenceText(t *testing.T) {
 		When:    "after-decision",
 		Devices: []console.FenceDevice{{Host: "b", Agent: "/usr/sbin/fence_ipmilan", Action: "off"}, {Host: "c", Agent: "/usr/sbin/fence_apc", Action: "reboot"}},
 		Reports: []hostinfo.FenceReport{{Host: "c", Stage: "failed", Time: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Detail: "no answer"}},
-		KeptOut: []pact.Out{{Host: "c", Kind: pact.OutFlapping, By: "a", Reason: "5 faults"}},
+		KeptOut: []raftstate.Out{{Host: "c", Kind: raftstate.OutFlapping, By: "a", Reason: "5 faults"}},
 	}
 	var w bytes.Buffer
 	fenceText(&w, f)

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/server/api"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/api"
 )
 
 func (p *program) guestCommand() *cobra.Command {
@@ -93,7 +93,7 @@ func (p *program) mutation(use, short, long string, o *order, waits bool, do fun
 // warn says what an order that was carried out will not bring.
 func warn(cmd *cobra.Command, warnings []string) {
 	for _, w := range warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "pollux: warning:", plain.Text(w))
+		fmt.Fprintln(cmd.ErrOrStderr(), "pollux: warning:", textfmt.Text(w))
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/activity"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // The outcome of a backup is asked for every backupEvery. That may take hours, and its host may be silent for backupSilence meanwhile: its daemon is
@@ -72,7 +72,7 @@ files (NAME-disk0.raw and so on).`,
 			} else if !r.DryRun {
 				switch b, err := p.backedUp(ctx, name, begun, r.Directory); {
 				case ctx.Err() != nil:
-					return &exitError{exitTimeout, fmt.Errorf("the backup is still running: see `pollux guest status %s -o json`", plain.Shell(name))}
+					return &exitError{exitTimeout, fmt.Errorf("the backup is still running: see `pollux guest status %s -o json`", textfmt.Shell(name))}
 				case err != nil:
 					return err
 				case b.Error != "":
@@ -100,7 +100,7 @@ files (NAME-disk0.raw and so on).`,
 }
 
 // backedUp waits for the end of a backup that a host's process was ordered to make.
-func (p *program) backedUp(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*link.Backup, error) {
+func (p *program) backedUp(ctx context.Context, guest string, begun *console.BackupBegun, dir string) (*ipc.Backup, error) {
 	host := begun.Host
 	for heard := time.Now(); ; {
 		select {
@@ -115,7 +115,7 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 				b := g.Processes[i].Status.BackupInto(dir)
 				switch {
 				case b == nil && p.taskSucceeded(ctx, guest, begun.Task):
-					return &link.Backup{Done: true}, nil
+					return &ipc.Backup{Done: true}, nil
 				case b == nil:
 					return nil, fmt.Errorf("the guest's process on %s exited before the backup completed: run the command again", host)
 				case b.Done:
@@ -129,7 +129,7 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 			return nil, err
 		}
 		if p.taskSucceeded(ctx, guest, begun.Task) { // a replica move that waited for the backup ends the process at once
-			return &link.Backup{Done: true}, nil
+			return &ipc.Backup{Done: true}, nil
 		}
 		if time.Since(heard) > backupSilence {
 			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupSilence, err)
@@ -142,5 +142,5 @@ func (p *program) taskSucceeded(ctx context.Context, guest, id string) bool {
 		return false
 	}
 	all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest})
-	return err == nil && slices.ContainsFunc(all.Tasks, func(t console.Task) bool { return t.ID == id && t.State == activity.Done })
+	return err == nil && slices.ContainsFunc(all.Tasks, func(t console.Task) bool { return t.ID == id && t.State == tasks.Done })
 }

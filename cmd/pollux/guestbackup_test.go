@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/activity"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -20,13 +20,13 @@ import (
 func TestABackupIsWaitedFor(t *testing.T) {
 	defer func(every, silence time.Duration) { backupEvery, backupSilence = every, silence }(backupEvery, backupSilence)
 	backupEvery = time.Millisecond
-	tells := func(b *link.Backup) *console.Guest {
+	tells := func(b *ipc.Backup) *console.Guest {
 		if b != nil {
 			b.Path = "/backup/today"
 		}
-		return &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}, {Host: "b", Status: &link.Status{Backup: b}}}}
+		return &console.Guest{Processes: []console.Process{{Host: "a", Status: &ipc.Status{}}, {Host: "b", Status: &ipc.Status{Backup: b}}}}
 	}
-	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &link.Status{}}}}
+	silent := &console.Guest{Processes: []console.Process{{Host: "a", Status: &ipc.Status{}}}}
 	for name, c := range map[string]struct {
 		series  bool
 		answers []*console.Guest // one after the other, the last one again and again; nil: the daemon can't say
@@ -34,11 +34,11 @@ func TestABackupIsWaitedFor(t *testing.T) {
 		code    int
 		says    string
 	}{
-		"whole":    {false, []*console.Guest{nil, silent, tells(&link.Backup{}), tells(&link.Backup{Done: true})}, time.Minute, exitDone, "guest ehr: backed up to b:/backup/today"},
-		"series":   {true, []*console.Guest{tells(&link.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
-		"failed":   {false, []*console.Guest{tells(&link.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
+		"whole":    {false, []*console.Guest{nil, silent, tells(&ipc.Backup{}), tells(&ipc.Backup{Done: true})}, time.Minute, exitDone, "guest ehr: backed up to b:/backup/today"},
+		"series":   {true, []*console.Guest{tells(&ipc.Backup{Done: true, Note: "ehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2"})}, time.Minute, exitDone, "b:/backup/today\nehr-disk0.1.qcow2: 5 MiB\nehr-vars.1.qcow2\n"},
+		"failed":   {false, []*console.Guest{tells(&ipc.Backup{Done: true, Error: "no space left"})}, time.Minute, exitFailed, "no space left"},
 		"replaced": {false, []*console.Guest{tells(nil)}, time.Minute, exitFailed, "exited before the backup completed"},
-		"moved":    {false, []*console.Guest{tells(&link.Backup{}), silent}, 0, exitDone, "backed up to b"},
+		"moved":    {false, []*console.Guest{tells(&ipc.Backup{}), silent}, 0, exitDone, "backed up to b"},
 		"gone":     {false, []*console.Guest{silent}, 0, exitFailed, "no backup status from b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestABackupIsWaitedFor(t *testing.T) {
 					return
 				}
 				if strings.HasSuffix(r.URL.Path, "/tasks") {
-					_ = json.NewEncoder(w).Encode(console.Tasks{Tasks: []console.Task{{ID: "moved", State: activity.Done}, {ID: "replaced", State: activity.Failed}}})
+					_ = json.NewEncoder(w).Encode(console.Tasks{Tasks: []console.Task{{ID: "moved", State: tasks.Done}, {ID: "replaced", State: tasks.Failed}}})
 					return
 				}
 				g := c.answers[0]

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
@@ -34,7 +34,7 @@ type guestChanges struct {
 func (c *guestChanges) register(f *pflag.FlagSet) {
 	c.hardware.register(f)
 	c.rule.flags(f)
-	c.settings, c.cdrom.to = newSettingFlags(f, false), &pact.CDROM{}
+	c.settings, c.cdrom.to = newSettingFlags(f, false), &raftstate.CDROM{}
 	f.StringVar(&c.cpu, "cpu", "", cpuHelp)
 	f.VarPF(&c.windows, "os", "", osHelp).DefValue = ""
 	f.Var(&c.cdrom, "cdrom", cdromHelp)

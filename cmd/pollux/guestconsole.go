@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -59,7 +59,7 @@ and the event log records who typed.`,
 			defer in.Close()
 			go passKeys(ctx, in, func(text string) {
 				if err := c.TypeOnConsole(ctx, name, console.TypeRequest{Text: text, Operator: operator()}); err != nil && ctx.Err() == nil {
-					t.print(fmt.Appendf(nil, "\r\npollux: your last input may not have been delivered: %s\r\n", plain.Text(err.Error())))
+					t.print(fmt.Appendf(nil, "\r\npollux: your last input may not have been delivered: %s\r\n", textfmt.Text(err.Error())))
 				}
 			})
 			t.print([]byte(at.Text))
@@ -102,7 +102,7 @@ func passKeys(ctx context.Context, in io.Reader, send func(text string)) {
 			return
 		}
 		rest = append(rest, b[:n]...)
-		whole := plain.WholeRunes(rest)
+		whole := textfmt.WholeRunes(rest)
 		if len(whole) == 0 {
 			continue
 		}

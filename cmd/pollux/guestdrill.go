@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/drill"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/schedule"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/schedule"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // A drill is asked for every drillEvery. Nothing may be heard of it for drillSilence: the asked daemon is restarted, or its log is behind.
@@ -197,7 +197,7 @@ func (p *program) drilled(ctx context.Context, name, id string, progress io.Writ
 				return r, nil
 			}
 			if heard = time.Now(); r.State != told {
-				fmt.Fprintln(progress, plain.Text(r.Words()))
+				fmt.Fprintln(progress, textfmt.Text(r.Words()))
 				told = r.State
 			}
 		case slices.Contains([]int{exitNoSuchGuest, exitForbidden}, exitCode(err)):
@@ -206,7 +206,7 @@ func (p *program) drilled(ctx context.Context, name, id string, progress io.Writ
 			return nil, &exitError{exitUnknown, errors.Join(fmt.Errorf("no drill status for %v: see the event log of its host for the result", drillSilence), err)}
 		}
 	}
-	return nil, &exitError{exitTimeout, fmt.Errorf("the drill is still running: abort it with `pollux guest drill %s --stop`", plain.Shell(name))}
+	return nil, &exitError{exitTimeout, fmt.Errorf("the drill is still running: abort it with `pollux guest drill %s --stop`", textfmt.Shell(name))}
 }
 
 func (p *program) stopDrill(cmd *cobra.Command, name string, o drillOptions) error {

@@ -11,15 +11,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/export"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
 func (p *program) guestExportCommand() *cobra.Command {
-	var o export.Options
+	var o nbdexport.Options
 	var room, timeout string
 	var stop, salvage bool
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ ends the export, unless you pass --salvage.`,
 			case o.Sums != "" && len(o.Program) == 0:
 				return usagef("--sums is written only after a backup program succeeds: specify one after --")
 			case o.Point == "" && (salvage || cmd.Flags().Changed("point")):
-				return usagef("specify --point with an ID from `pollux guest restore-points %s`", plain.Shell(o.Guest))
+				return usagef("specify --point with an ID from `pollux guest restore-points %s`", textfmt.Shell(o.Guest))
 			case o.Point != "" && cmd.Flags().Changed("room"):
 				return usagef("a restore point needs no buffer: omit --room")
 			case p.remote != nil && o.Point == "":
@@ -89,7 +89,7 @@ ends the export, unless you pass --salvage.`,
 	return p.withOutput(withDryRun(cmd))
 }
 
-func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportRequest) (err error) {
+func (p *program) export(cmd *cobra.Command, o nbdexport.Options, r console.ExportRequest) (err error) {
 	ctx := cmd.Context()
 	if _, err := p.client().Guest(ctx, o.Guest); err != nil { // before anything is made beside the daemon's socket
 		return err
@@ -105,7 +105,7 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })() // a replica may hang
-	m, err := export.Open(conn, disks)
+	m, err := nbdexport.Open(conn, disks)
 	if err != nil {
 		return fmt.Errorf("the export did not start: %w", cmp.Or(context.Cause(ctx), err))
 	}
@@ -113,27 +113,27 @@ func (p *program) export(cmd *cobra.Command, o export.Options, r console.ExportR
 }
 
 // prepareExport puts the sockets into dir, beside the daemon's.
-func (p *program) prepareExport(cmd *cobra.Command, o *export.Options, dir string) (_ *export.Export, err error) {
+func (p *program) prepareExport(cmd *cobra.Command, o *nbdexport.Options, dir string) (_ *nbdexport.Export, err error) {
 	o.Stdout, o.Stderr = unwatched(cmd.OutOrStdout()), unwatched(cmd.ErrOrStderr())
 	if o.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(p.socket), dir)); err != nil {
 		return nil, err
 	}
-	return export.Prepare(*o)
+	return nbdexport.Prepare(*o)
 }
 
-func (p *program) serveExport(ctx context.Context, e *export.Export, o export.Options, m export.Moment) error {
-	export.LowerPriority()
+func (p *program) serveExport(ctx context.Context, e *nbdexport.Export, o nbdexport.Options, m nbdexport.Moment) error {
+	nbdexport.LowerPriority()
 	p.notice.stop() // the streams belong to the backup program now
 	tell := o.Stdout
 	if len(o.Program) > 0 {
 		tell = o.Stderr // standard output is the program's
 	}
-	return e.Serve(ctx, m, func(all []export.Served) {
+	return e.Serve(ctx, m, func(all []nbdexport.Served) {
 		_ = p.write(tell, &all, func(w io.Writer) { table(w, exportRows(all)) }) // the disks are served whether or not somebody reads that
 	})
 }
 
-func exportRows(all []export.Served) [][]string {
+func exportRows(all []nbdexport.Served) [][]string {
 	rows := [][]string{{"DISK", "SIZE", "CHANGED", "ADDRESS"}}
 	for _, s := range all {
 		changed := "-"
@@ -151,7 +151,7 @@ func (p *program) stopExport(cmd *cobra.Command, guest string) error {
 		return p.wouldDo(cmd, x, err, "guest "+guest+": stop the export")
 	}
 	return p.write(cmd.OutOrStdout(), x, func(w io.Writer) {
-		fmt.Fprintf(w, "guest %s: stopping the export on %s\n", plain.Text(guest), plain.Text(x.Host))
+		fmt.Fprintf(w, "guest %s: stopping the export on %s\n", textfmt.Text(guest), textfmt.Text(x.Host))
 	})
 }
 
@@ -159,6 +159,6 @@ func (p *program) stopExport(cmd *cobra.Command, guest string) error {
 func exportDetails(w io.Writer, x *console.Export) {
 	if x != nil {
 		fmt.Fprintf(w, "  disks as of %s are exported on %s until %s at the latest; %s overwritten since, at most %s kept in memory\n", x.Since.Local().Format(time.DateTime),
-			plain.Text(x.Host), x.Until.Local().Format(time.DateTime), bytesText(uint64(x.KeptBytes)), bytesText(uint64(x.RoomBytes)))
+			textfmt.Text(x.Host), x.Until.Local().Format(time.DateTime), bytesText(uint64(x.KeptBytes)), bytesText(uint64(x.RoomBytes)))
 	}
 }

@@ -11,13 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/export"
+	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
 // exportPoint reads the images in this process. The daemon logs the export, and keeps the point while the request lasts.
-func (p *program) exportPoint(cmd *cobra.Command, o export.Options, salvage bool, limit time.Duration) error {
+func (p *program) exportPoint(cmd *cobra.Command, o nbdexport.Options, salvage bool, limit time.Duration) error {
 	q := console.ExportPointRequest{Point: o.Point, Operator: operator(), DryRun: isDryRun(cmd)}
 	pin, err := p.client().ExportPoint(cmd.Context(), o.Guest, q)
 	if err != nil {
@@ -39,7 +39,7 @@ func (p *program) exportPoint(cmd *cobra.Command, o export.Options, salvage bool
 		return err
 	}
 	defer e.Close()
-	point, err := export.OpenPoint(source)
+	point, err := nbdexport.OpenPoint(source)
 	if err != nil {
 		return err
 	}

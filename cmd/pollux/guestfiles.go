@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/export"
-	"github.com/pollux-ha/pollux/internal/tools/filerestore"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/filerestore"
+	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
 func (p *program) guestFilesCommand() *cobra.Command {
@@ -73,7 +73,7 @@ which writes a tar archive to standard output.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := p.copyFiles(cmd, args[0], console.ReadFilesRequest{Point: args[1], Path: args[2], Format: string(exports.Tar), Operator: operator(), DryRun: isDryRun(cmd)}, args[3])
 			if errors.Is(err, io.ErrUnexpectedEOF) {
-				return fmt.Errorf("the copy was interrupted (`pollux events --guest %s` has the reason): %w", plain.Shell(args[0]), err)
+				return fmt.Errorf("the copy was interrupted (`pollux events --guest %s` has the reason): %w", textfmt.Shell(args[0]), err)
 			}
 			return err
 		},
@@ -104,7 +104,7 @@ func (p *program) copyFiles(cmd *cobra.Command, guest string, q console.ReadFile
 	c, err := filerestore.Extract(archive, to)
 	warn(cmd, c.Warnings)
 	return p.respond(cmd, &c, err, func(w io.Writer) {
-		fmt.Fprintf(w, "%s: %s, %s\n", c.Path, plain.Count(c.Files, "file"), bytesText(uint64(c.Bytes)))
+		fmt.Fprintf(w, "%s: %s, %s\n", c.Path, textfmt.Count(c.Files, "file"), bytesText(uint64(c.Bytes)))
 	})
 }
 
@@ -112,7 +112,7 @@ func serveFilesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: exports.FilesCommand, Short: "Read the files of a restore point for the daemon", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			export.LowerPriority()
+			nbdexport.LowerPriority()
 			_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // rather than the daemon's, which protects from the OOM killer
 			return filerestore.Serve(cmd.Context(), os.Stdin, os.Stdout)
 		},

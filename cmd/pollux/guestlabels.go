@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/labels"
+	"github.com/pollux-ha/pollux/cluster/guests/labels"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // labelCommand is one that changes a guest's tags or its note, by the words behind the guest's name.
@@ -89,7 +89,7 @@ func showLabels(w io.Writer, tags []string, note string) {
 		fmt.Fprintln(w, "  tags:", strings.Join(tags, ", "))
 	}
 	for line := range strings.Lines(note) {
-		fmt.Fprintln(w, "  note:", plain.Text(strings.TrimSuffix(line, "\n")))
+		fmt.Fprintln(w, "  note:", textfmt.Text(strings.TrimSuffix(line, "\n")))
 	}
 }
 

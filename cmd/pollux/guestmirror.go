@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 // showMemoryCopy reports the progress of a mirrored guest's memory copy until stop is called: as a bar on a terminal, otherwise as often as
@@ -29,12 +29,12 @@ func (p *program) showMemoryCopy(ctx context.Context, to io.Writer, guest string
 				continue // the command itself reports errors
 			}
 			switch s := primaryStatus(g); {
-			case s.Fact(link.FactMemoryCopy) == nil || s.SyncTotal == 0:
+			case s.Fact(ipc.FactMemoryCopy) == nil || s.SyncTotal == 0:
 				bar.end()
 			case terminal:
 				bar.tell(int64(s.SyncDone), int64(s.SyncTotal))
 			default:
-				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s%s\n", plain.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal), s.Sync.Pace())
+				fmt.Fprintf(to, "pollux: copying the memory of %s: %s of %s%s\n", textfmt.Text(guest), bytesText(s.SyncDone), bytesText(s.SyncTotal), s.Sync.Pace())
 				every = noticeRepeat
 			}
 		}

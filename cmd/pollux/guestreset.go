@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) guestRebootCommand() *cobra.Command {
@@ -66,11 +66,11 @@ memory.`,
 			if err != nil {
 				return err
 			}
-			d := &link.Dump{Path: path}
+			d := &ipc.Dump{Path: path}
 			for !isDryRun(cmd) && !d.Done {
 				select {
 				case <-ctx.Done():
-					return fmt.Errorf("the dump is still running after %v: see `pollux guest status %s -o json`", wait, plain.Shell(name))
+					return fmt.Errorf("the dump is still running after %v: see `pollux guest status %s -o json`", wait, textfmt.Shell(name))
 				case <-time.After(dumpEvery):
 				}
 				if g, err = p.client().Guest(ctx, name); err != nil {
@@ -97,9 +97,9 @@ memory.`,
 }
 
 // dumpOf is the last dump that a guest's primary was ordered to make.
-func dumpOf(g *console.Guest) *link.Dump {
+func dumpOf(g *console.Guest) *ipc.Dump {
 	for _, p := range g.Processes {
-		if p.Status != nil && p.Status.Role == link.RolePrimary {
+		if p.Status != nil && p.Status.Role == ipc.RolePrimary {
 			return p.Status.Dump
 		}
 	}

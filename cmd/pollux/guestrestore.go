@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // restoring is what the commands have in common that give a guest disks.
@@ -80,7 +80,7 @@ If guest NAME does not exist, it is recreated from the backup with its original 
 				}
 			}
 			if r.Directory == "" && r.Point == "" && at == "" {
-				return usagef("specify a restore point from `pollux guest restore-points %s`, a time with --at, or a directory with --from", plain.Shell(args[0]))
+				return usagef("specify a restore point from `pollux guest restore-points %s`, a time with --at, or a directory with --from", textfmt.Shell(args[0]))
 			}
 			if cmd.Flags().Changed("backup") && r.Backup < 1 {
 				return usagef("--backup %d: backup numbers start at 1", r.Backup)
@@ -181,7 +181,7 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 		if b.New {
 			verb = "is new and " + verb
 		}
-		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, plain.Text(what))
+		fmt.Fprintf(w, "%sguest %s %s %s\n", wouldBe(r.DryRun), b.Guest, verb, textfmt.Text(what))
 		for _, note := range b.Notes {
 			fmt.Fprintln(w, note)
 		}
@@ -191,15 +191,15 @@ func (p *program) restore(cmd *cobra.Command, name string, r *restoring, give fu
 			return
 		}
 		if b.FullCopyReason != "" {
-			fmt.Fprintln(w, "it is a full copy, because", plain.Text(b.FullCopyReason))
+			fmt.Fprintln(w, "it is a full copy, because", textfmt.Text(b.FullCopyReason))
 		}
 		if b.Isolated {
-			fmt.Fprintf(w, "its NICs are disconnected: connect the first with `pollux guest set %s --cable 0=plugged`\n", plain.Shell(b.Guest))
+			fmt.Fprintf(w, "its NICs are disconnected: connect the first with `pollux guest set %s --cable 0=plugged`\n", textfmt.Shell(b.Guest))
 		}
 		if r.Start {
-			fmt.Fprintf(w, "it is starting on %s: check its protection with `pollux guest show %s`\n", b.Host, plain.Shell(b.Guest))
+			fmt.Fprintf(w, "it is starting on %s: check its protection with `pollux guest show %s`\n", b.Host, textfmt.Shell(b.Guest))
 		} else {
-			fmt.Fprintf(w, "start it with `pollux guest start %s`\n", plain.Shell(b.Guest))
+			fmt.Fprintf(w, "start it with `pollux guest start %s`\n", textfmt.Shell(b.Guest))
 		}
 	})
 }
@@ -218,7 +218,7 @@ func needs(b *console.DiskJobBegun) string {
 		return text + "; the disks are reflinked, and need more space as they are overwritten"
 	}
 	if b.FullCopyReason != "" {
-		text += "; it is a full copy, because " + plain.Text(b.FullCopyReason)
+		text += "; it is a full copy, because " + textfmt.Text(b.FullCopyReason)
 	}
 	return text
 }
@@ -266,11 +266,11 @@ func (p *program) awaitJob(cmd *cobra.Command, w waiting, b *console.DiskJobBegu
 			return err
 		case time.Since(heard) > backupSilence:
 			return errors.Join(fmt.Errorf("no job status from %s for %v. If its daemon exited before copying finished, nothing was changed: run the command again. See `pollux events --guest %s`",
-				b.Host, backupSilence, plain.Shell(b.Guest)), err)
+				b.Host, backupSilence, textfmt.Shell(b.Guest)), err)
 		}
 		select {
 		case <-ctx.Done():
-			return &exitError{exitTimeout, fmt.Errorf("the job is still running%s: check it with `pollux guest show %[2]s`, or stop it with `pollux guest cancel %[2]s`", step, plain.Shell(b.Guest))}
+			return &exitError{exitTimeout, fmt.Errorf("the job is still running%s: check it with `pollux guest show %[2]s`, or stop it with `pollux guest cancel %[2]s`", step, textfmt.Shell(b.Guest))}
 		case <-time.After(backupEvery):
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/display"
 	"github.com/pollux-ha/pollux/display/vnc"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -48,12 +48,12 @@ before the guest starts and stay connected across failovers and switchovers. The
 			}
 			ctx, end := context.WithCancelCause(cmd.Context())
 			defer end(nil)
-			fmt.Fprintf(cmd.OutOrStdout(), "serving the screen of %s on %s\n", name, plain.Text(args[1]))
+			fmt.Fprintf(cmd.OutOrStdout(), "serving the screen of %s on %s\n", name, textfmt.Text(args[1]))
 			var telling sync.Mutex
 			err = vnc.Server{Source: remoteScreen{c, name, end}, Name: name, Tell: func(text string) {
 				telling.Lock()
 				defer telling.Unlock()
-				fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Text(text))
+				fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Text(text))
 			}}.Serve(ctx, l)
 			if err == nil && cmd.Context().Err() == nil {
 				return context.Cause(ctx)

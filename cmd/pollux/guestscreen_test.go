@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/display"
 	"github.com/pollux-ha/pollux/display/displaytest"
@@ -27,13 +27,13 @@ func TestWhoGetsAScreen(t *testing.T) {
 		var s guestSettings
 		f := pflag.NewFlagSet("", pflag.ContinueOnError)
 		s.flags(f)
-		spec := pact.Spec{Firmware: pact.FirmwareUEFI}
+		spec := raftstate.Spec{Firmware: raftstate.FirmwareUEFI}
 		if err := f.Parse(strings.Fields(line)); err != nil || s.over(&spec, f.Changed) != nil || spec.Screen != want {
 			t.Errorf("%q: screen %v: %v", line, spec.Screen, err)
 		}
 	}
-	for firmware, want := range map[string]bool{pact.FirmwareUEFI: true, "": false} { // a description says Windows
-		spec := pact.Spec{Firmware: firmware, CPU: pact.CPUSpec{HyperV: true}}
+	for firmware, want := range map[string]bool{raftstate.FirmwareUEFI: true, "": false} { // a description says Windows
+		spec := raftstate.Spec{Firmware: firmware, CPU: raftstate.CPUSpec{HyperV: true}}
 		if err := new(guestSettings).over(&spec, func(string) bool { return false }); err != nil || spec.Screen != want {
 			t.Errorf("firmware %q: screen %v: %v", firmware, spec.Screen, err)
 		}
@@ -53,7 +53,7 @@ func TestCommandsOfAScreen(t *testing.T) {
 	var given atomic.Int32
 	var deleted atomic.Bool
 	daemon := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any = console.Guest{Spec: pact.Spec{Screen: true}}
+		var answer any = console.Guest{Spec: raftstate.Spec{Screen: true}}
 		var q console.ScreenRequest
 		switch _ = json.NewDecoder(r.Body).Decode(&q); {
 		case deleted.Load():

@@ -11,17 +11,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/host/agent"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // guestAgentCommand is "pollux guest agent".
 func (p *program) guestAgentCommand() *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{
-		Use:   "agent NAME " + strings.Join(agent.Commands(), "|"),
+		Use:   "agent NAME " + strings.Join(qga.Commands(), "|"),
 		Short: "Send a command to the QEMU guest agent",
 		Long: `The agent (package qemu-guest-agent) must be running in the guest. It needs no configuration.
 
@@ -41,12 +41,12 @@ Exit code 9 also means that the agent refused the command, and 10 that it is not
 		Args: cobra.ExactArgs(2),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 1 {
-				return agent.Commands(), cobra.ShellCompDirectiveNoFileComp
+				return qga.Commands(), cobra.ShellCompDirectiveNoFileComp
 			}
 			return p.completeGuests(cmd, args, typed)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := agent.Check(args[1]); err != nil {
+			if err := qga.Check(args[1]); err != nil {
 				return usagef("%w", err)
 			}
 			a, err := p.client().Agent(cmd.Context(), args[0], console.AgentRequest{Command: args[1], LimitSeconds: limit.Seconds(), Operator: operator(), DryRun: isDryRun(cmd)})
@@ -54,7 +54,7 @@ Exit code 9 also means that the agent refused the command, and 10 that it is not
 				return err
 			}
 			if !a.ThawsAt.IsZero() {
-				fmt.Fprintf(cmd.ErrOrStderr(), "frozen until %s at the latest: `pollux guest agent %s thaw`\n", a.ThawsAt.Local().Format(time.TimeOnly), plain.Shell(args[0]))
+				fmt.Fprintf(cmd.ErrOrStderr(), "frozen until %s at the latest: `pollux guest agent %s thaw`\n", a.ThawsAt.Local().Format(time.TimeOnly), textfmt.Shell(args[0]))
 			}
 			return p.write(cmd.OutOrStdout(), a, func(w io.Writer) { writeAnswer(w, a, isDryRun(cmd)) })
 		},
@@ -72,7 +72,7 @@ func writeAnswer(w io.Writer, a *console.AgentAnswer, dryRun bool) {
 	case len(a.Answer) == 0 || string(a.Answer) == "{}" || json.Indent(&text, a.Answer, "", "  ") != nil:
 		fmt.Fprintf(w, "guest %s, agent %s: done\n", a.Guest, a.Command)
 	default:
-		fmt.Fprintln(w, plain.JSON(text.String()))
+		fmt.Fprintln(w, textfmt.JSON(text.String()))
 	}
 }
 
@@ -120,7 +120,7 @@ func (p *program) balloonSize(ctx context.Context, name, size string) (uint64, e
 }
 
 // describeBalloon says what a guest has of its memory, in one line.
-func describeBalloon(b *link.Balloon) string {
+func describeBalloon(b *ipc.Balloon) string {
 	if !b.Driver {
 		return fmt.Sprintf("memory: target %s, but the guest has no balloon driver", bytesText(b.Target))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -27,7 +27,7 @@ type hardwareFlags struct {
 	clock                  clockOption
 	uuid                   uuidOption
 	identity               []string
-	trust                  pact.Trust
+	trust                  raftstate.Trust
 	takeBack               bool
 	screen                 bool
 }
@@ -100,12 +100,12 @@ func (h *hardwareFlags) register(f *pflag.FlagSet) {
 }
 
 // change returns the hardware change. current is called only for flags that modify a part of a value.
-func (h *hardwareFlags) change(given func(string) bool, current func() *console.Guest) (pact.Hardware, error) {
+func (h *hardwareFlags) change(given func(string) bool, current func() *console.Guest) (raftstate.Hardware, error) {
 	r, err := h.request()
 	if err != nil {
 		return r.Hardware, err
 	}
-	base := func() (pact.Identity, pact.Trust) {
+	base := func() (raftstate.Identity, raftstate.Trust) {
 		g := current()
 		if h.takeBack {
 			return g.Spec.Identity, g.Spec.Trust
@@ -139,7 +139,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		}
 	}
 	for _, s := range h.sizes {
-		n, size, err := numbered("--disk-size", s, pact.MaxDisks, "0=200G")
+		n, size, err := numbered("--disk-size", s, raftstate.MaxDisks, "0=200G")
 		if err != nil {
 			return r, err
 		}
@@ -153,7 +153,7 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		r.DiskBytes[n] = bytes
 	}
 	for _, s := range h.buses {
-		n, bus, err := numbered("--disk-bus", s, pact.MaxDisks, "0=nvme")
+		n, bus, err := numbered("--disk-bus", s, raftstate.MaxDisks, "0=nvme")
 		if err != nil {
 			return r, err
 		}
@@ -165,13 +165,13 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		}
 	}
 	for _, s := range h.sectors {
-		n, text, err := numbered("--physical-block", s, pact.MaxDisks, "0=512")
+		n, text, err := numbered("--physical-block", s, raftstate.MaxDisks, "0=512")
 		if err != nil {
 			return r, err
 		}
 		bytes, err := parseBytes(text)
-		if err != nil || bytes < pact.SectorBytes || bytes > pact.MaxPhysicalBlock {
-			return r, usagef("--physical-block %s: expected a power of two from %d to %d", s, pact.SectorBytes, pact.MaxPhysicalBlock)
+		if err != nil || bytes < raftstate.SectorBytes || bytes > raftstate.MaxPhysicalBlock {
+			return r, usagef("--physical-block %s: expected a power of two from %d to %d", s, raftstate.SectorBytes, raftstate.MaxPhysicalBlock)
 		}
 		for len(r.PhysicalBlocks) <= n {
 			r.PhysicalBlocks = append(r.PhysicalBlocks, 0)
@@ -182,33 +182,33 @@ func (h *hardwareFlags) request() (r console.SetHardwareRequest, err error) {
 		return r, err
 	}
 	for _, s := range h.bridges {
-		n, bridge, err := numbered("--bridge", s, pact.MaxNets, "0=dmz")
+		n, bridge, err := numbered("--bridge", s, raftstate.MaxNets, "0=dmz")
 		if err != nil {
 			return r, err
 		}
-		change := pact.CardChange{Card: n}
-		if change.Bridge, change.VLAN, err = pact.ParseNetwork(bridge); err != nil {
+		change := raftstate.CardChange{Card: n}
+		if change.Bridge, change.VLAN, err = raftstate.ParseNetwork(bridge); err != nil {
 			return r, usagef("--bridge %s: %w", s, err)
 		}
 		r.Cards = append(r.Cards, change)
 	}
 	for _, s := range h.vlans {
-		n, text, err := numbered("--vlan", s, pact.MaxNets, "0=20")
+		n, text, err := numbered("--vlan", s, raftstate.MaxNets, "0=20")
 		if err != nil {
 			return r, err
 		}
-		id, err := pact.ParseVLAN(text)
+		id, err := raftstate.ParseVLAN(text)
 		if err != nil {
 			return r, usagef("--vlan %s: %w", s, err)
 		}
-		r.Cards = append(r.Cards, pact.CardChange{Card: n, VLAN: &id})
+		r.Cards = append(r.Cards, raftstate.CardChange{Card: n, VLAN: &id})
 	}
 	for _, s := range h.cables {
-		n, cable, err := numbered("--cable", s, pact.MaxNets, "0=pulled")
+		n, cable, err := numbered("--cable", s, raftstate.MaxNets, "0=pulled")
 		if err != nil {
 			return r, err
 		}
-		r.Cards = append(r.Cards, pact.CardChange{Card: n, Cable: pact.Cable(cable)})
+		r.Cards = append(r.Cards, raftstate.CardChange{Card: n, Cable: raftstate.Cable(cable)})
 	}
 	for _, s := range h.addDisks {
 		d, err := parseDisk(s)
@@ -238,7 +238,7 @@ func numbered(flag, s string, most int, like string) (n int, value string, err e
 }
 
 // identityOf is what a machine says of itself, with the changes.
-func (h *hardwareFlags) identityOf(is pact.Identity) (*pact.Identity, error) {
+func (h *hardwareFlags) identityOf(is raftstate.Identity) (*raftstate.Identity, error) {
 	if h.uuid != "" {
 		is.UUID = string(h.uuid)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/server/api"
+	"github.com/pollux-ha/pollux/server/api"
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
@@ -23,7 +23,7 @@ const (
 
 // guestSettings are the options of a guest that have nothing to do with where it comes from. `guest create` and `guest import` have them.
 type guestSettings struct {
-	spec      pact.Spec
+	spec      raftstate.Spec
 	table     settingFlags
 	memory    string
 	objective objectiveTime
@@ -58,7 +58,7 @@ func (s *guestSettings) importFlags(f *pflag.FlagSet) {
 }
 
 // screenOf says whether a guest whose system and firmware are known gets a screen.
-func (s *guestSettings) screenOf(spec pact.Spec, given func(name string) bool) bool {
+func (s *guestSettings) screenOf(spec raftstate.Spec, given func(name string) bool) bool {
 	if given("screen") {
 		return s.spec.Screen
 	}
@@ -66,7 +66,7 @@ func (s *guestSettings) screenOf(spec pact.Spec, given func(name string) bool) b
 }
 
 // over puts what was given on the command line over what a description says.
-func (s *guestSettings) over(to *pact.Spec, given func(name string) bool) (err error) {
+func (s *guestSettings) over(to *raftstate.Spec, given func(name string) bool) (err error) {
 	for name, set := range map[string]func(){
 		"cpus":      func() { to.CPUs = s.spec.CPUs },
 		"cpu":       func() { to.CPU.Policy = s.spec.CPU.Policy },
@@ -117,7 +117,7 @@ func newSettingFlags(set *pflag.FlagSet, newGuest bool) (flags settingFlags) {
 	for _, s := range api.Settings {
 		f := &settingFlag{setting: s}
 		if newGuest {
-			f.empty = s.Text.Format(pact.Spec{})
+			f.empty = s.Text.Format(raftstate.Spec{})
 		}
 		set.Var(f, s.Flag, s.Help)
 		flags = append(flags, f)
@@ -130,10 +130,10 @@ func (flags settingFlags) given() settingFlags {
 }
 
 // apply puts the given settings into the spec of a new guest, which must have its devices already.
-func (flags settingFlags) apply(spec *pact.Spec) error {
+func (flags settingFlags) apply(spec *raftstate.Spec) error {
 	for _, f := range flags.given() {
 		var refused string
-		if *spec, refused = (pact.Assignment{Spec: *spec}).Preview(f.value.Command); refused != "" {
+		if *spec, refused = (raftstate.Assignment{Spec: *spec}).Preview(f.value.Command); refused != "" {
 			return usagef("--%s: %s", f.setting.Flag, refused)
 		}
 	}

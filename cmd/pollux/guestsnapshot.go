@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/guests/restores"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/schedule"
+	"github.com/pollux-ha/pollux/internal/schedule"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) guestSnapshotCommand() *cobra.Command {
@@ -88,7 +88,7 @@ then not frozen. A guest without a replica is paused while its memory is saved.`
 
 // keepTime reads --keep.
 func keepTime(text string) (time.Duration, error) {
-	d, err := parseTime(text, uint64(restores.MaxKeep/(24*time.Hour)))
+	d, err := parseTime(text, uint64(diskjobs.MaxKeep/(24*time.Hour)))
 	if err != nil || d <= 0 {
 		return 0, usagef("--keep %s: expected a duration such as 7d or 12h, up to ten years", text)
 	}
@@ -138,7 +138,7 @@ while the guest is stopped or too few newer ones exist. A missed snapshot raises
 			r.Operator = operator()
 			now, err := p.client().ScheduleSnapshots(cmd.Context(), args[0], r)
 			return p.respond(cmd, now, err, func(w io.Writer) {
-				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), plain.Text(args[0]), scheduleText(now.Schedule))
+				fmt.Fprintf(w, "%sguest %s: %s\n", wouldBe(r.DryRun), textfmt.Text(args[0]), scheduleText(now.Schedule))
 			})
 		},
 	}
@@ -165,7 +165,7 @@ func scheduleText(s *console.SnapshotSchedule) string {
 	if f := s.Failure; f != nil {
 		text += fmt.Sprintf("; the last one failed on %s: %s", f.Host, f.Error)
 	}
-	return plain.Text(text)
+	return textfmt.Text(text)
 }
 
 func (p *program) snapshotListCommand() *cobra.Command {

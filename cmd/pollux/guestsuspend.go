@@ -8,7 +8,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) guestSuspendCommand() *cobra.Command {
@@ -55,7 +55,7 @@ start is a cold boot. Requires confirmation.`, &o, false,
 func notSuspended(disk string) error {
 	if memory := disks.Suspended(disk); memory != "" {
 		return fmt.Errorf("%s belongs to a suspended guest whose saved memory (%s) depends on its current contents: resume and stop the guest first, or run `pollux guest discard-memory NAME`",
-			plain.Shell(disk), plain.Shell(memory))
+			textfmt.Shell(disk), textfmt.Shell(memory))
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -24,7 +24,7 @@ func TestProtectionIsNotTakenAwayByAccident(t *testing.T) {
 	}
 	ordered := ""
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g := console.Guest{Name: "ehr", State: "protected", Assignment: pact.Assignment{Guest: "ehr", Spec: pact.Spec{Hosts: []string{"a", "b"}}}}
+		g := console.Guest{Name: "ehr", State: "protected", Assignment: raftstate.Assignment{Guest: "ehr", Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}}
 		if strings.Contains(r.URL.Path, "lab") {
 			g.Name, g.Assignment.Spec.Hosts = "lab", []string{"b"}
 		}

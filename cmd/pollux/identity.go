@@ -8,17 +8,17 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
 // identityFlags are the options that say what a machine tells of itself.
-func identityFlags(f *pflag.FlagSet, i *pact.Identity) {
+func identityFlags(f *pflag.FlagSet, i *raftstate.Identity) {
 	f.Var((*uuidOption)(&i.UUID), "uuid", "SMBIOS UUID (default: a stable UUID for this guest)")
 	f.Var((*identityOption)(i), "smbios", "set an SMBIOS field, NAME=TEXT, e.g. serial=ABC123; repeatable")
 }
 
-// uuidOption is pact.Identity.UUID as an option.
+// uuidOption is raftstate.Identity.UUID as an option.
 type uuidOption string
 
 func (u *uuidOption) Type() string   { return "uuid" }
@@ -26,17 +26,17 @@ func (u *uuidOption) String() string { return string(*u) }
 
 func (u *uuidOption) Set(v string) error {
 	*u = uuidOption(strings.ToLower(v))
-	return pact.CheckUUID(v)
+	return raftstate.CheckUUID(v)
 }
 
-// identityOption sets one text of a pact.Identity each time.
-type identityOption pact.Identity
+// identityOption sets one text of a raftstate.Identity each time.
+type identityOption raftstate.Identity
 
 func (i *identityOption) Type() string { return "name=text" }
 
 func (i *identityOption) String() string {
 	var set []string
-	for _, t := range (*pact.Identity)(i).Texts() {
+	for _, t := range (*raftstate.Identity)(i).Texts() {
 		if *t.Text != "" {
 			set = append(set, t.Name+"="+*t.Text)
 		}
@@ -49,7 +49,7 @@ func (i *identityOption) Set(v string) error {
 	if !ok {
 		return fmt.Errorf("expected NAME=TEXT, such as serial=ABC123")
 	}
-	return (*pact.Identity)(i).Set(name, text)
+	return (*raftstate.Identity)(i).Set(name, text)
 }
 
 // identityOf is what the machine of "vm run" says of itself. The same disk or kernel makes the same machine.

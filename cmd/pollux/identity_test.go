@@ -5,15 +5,15 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestIdentityFlags(t *testing.T) {
-	var i pact.Identity
+	var i raftstate.Identity
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	identityFlags(f, &i)
 	err := f.Parse([]string{"--uuid", "5C1D3B0E-52A7-4A8E-9D55-0C1F6F1F7A10", "--smbios", "manufacturer=Siemens, Inc.", "--smbios", "serial=ds=nocloud;s=x"})
-	want := pact.Identity{UUID: "5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10", Manufacturer: "Siemens, Inc.", Serial: "ds=nocloud;s=x"}
+	want := raftstate.Identity{UUID: "5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10", Manufacturer: "Siemens, Inc.", Serial: "ds=nocloud;s=x"}
 	if err != nil || i != want {
 		t.Errorf("%+v, %v", i, err)
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/cluster/images"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) imageCommand() *cobra.Command {
@@ -35,12 +35,12 @@ The upload is refused if it would take disk space that is reserved for guests. A
 			}
 			return p.respond(cmd, image, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintf(w, "image %s uploaded, %s\n", plain.Text(image.Name), bytesText(uint64(image.SizeBytes)))
+				fmt.Fprintf(w, "image %s uploaded, %s\n", textfmt.Text(image.Name), bytesText(uint64(image.SizeBytes)))
 				if image.SHA256 != "" {
-					fmt.Fprintln(w, "SHA-256:", plain.Text(image.SHA256))
+					fmt.Fprintln(w, "SHA-256:", textfmt.Text(image.SHA256))
 				}
 				if image.Kind == images.ISO {
-					fmt.Fprintln(w, "use it with:", plain.Shell("--cdrom", image.Medium()))
+					fmt.Fprintln(w, "use it with:", textfmt.Shell("--cdrom", image.Medium()))
 				}
 			})
 		},
@@ -134,14 +134,14 @@ func (p *program) imageListCommand() *cobra.Command {
 				rows := [][]string{{"IMAGE", "SIZE", "SHA-256", "HOSTS", "GUESTS"}}
 				var notes []string
 				for _, i := range all {
-					rows = append(rows, []string{i.Name, bytesText(uint64(i.SizeBytes)), fmt.Sprintf("%.12s", i.SHA256), cmp.Or(strings.Join(i.Hosts, ","), "none"), plain.Some(i.Guests, 4)})
+					rows = append(rows, []string{i.Name, bytesText(uint64(i.SizeBytes)), fmt.Sprintf("%.12s", i.SHA256), cmp.Or(strings.Join(i.Hosts, ","), "none"), textfmt.Some(i.Guests, 4)})
 					for _, c := range i.Pending {
 						notes = append(notes, i.Name+": "+i.Describe(c))
 					}
 				}
 				table(w, rows)
 				for _, note := range notes {
-					fmt.Fprintln(w, plain.Text(note))
+					fmt.Fprintln(w, textfmt.Text(note))
 				}
 			})
 		},
@@ -163,7 +163,7 @@ func (p *program) imageDeleteCommand() *cobra.Command {
 			}
 			return p.respond(cmd, image, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintf(w, "image %s deleted\n", plain.Text(name))
+				fmt.Fprintf(w, "image %s deleted\n", textfmt.Text(name))
 			})
 		},
 	})

@@ -16,12 +16,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/storage/volume"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // imported is what `guest import` answers with.
@@ -50,7 +50,7 @@ type importer struct {
 	bootDisk string
 	convert  bool
 	// identity is what the options say of it.
-	identity pact.Identity
+	identity raftstate.Identity
 	// settings count where given says that the command line has them.
 	settings guestSettings
 	given    func(name string) bool
@@ -217,7 +217,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 	ctx := cmd.Context()
 	asked := m.spec
 	if o.dryRun { // which bridge is meant may be seen from its result
-		asked.Nets = slices.DeleteFunc(slices.Clone(asked.Nets), func(n pact.NetSpec) bool {
+		asked.Nets = slices.DeleteFunc(slices.Clone(asked.Nets), func(n raftstate.NetSpec) bool {
 			err := o.bridgeHere(n.Bridge)
 			return names.Network(n.Bridge) != nil || err != nil && !errors.Is(err, fs.ErrNotExist)
 		})
@@ -257,7 +257,7 @@ func (o *importer) check(cmd *cobra.Command, c *console.Client, name string, m *
 
 // guest is what would be made, where no daemon says it.
 func (m *move) guest(name string) *console.Guest {
-	return &console.Guest{Name: name, Desired: pact.DesiredStopped, Mode: pact.Stopped, State: "stopped", Spec: m.spec, Processes: []console.Process{}}
+	return &console.Guest{Name: name, Desired: raftstate.DesiredStopped, Mode: raftstate.Stopped, State: "stopped", Spec: m.spec, Processes: []console.Process{}}
 }
 
 // readDomain reads a description; archive is the OVA that it was in, or empty.

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/drivers"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/linux"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/sandbox"
+	"github.com/pollux-ha/pollux/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/tools/v2v/drivers"
+	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
 // adaptation makes the copied disks boot. Its changes stay in memory until the guest can be created.
@@ -68,7 +68,7 @@ func (a *adaptation) add(ctx context.Context, copied *diskimage.Prepared) error 
 	}
 	a.forget(plannedDrivers)
 	change, err := a.medium.Prepare(ctx, a.reader(0))
-	if f := &a.facts; errors.Is(err, drivers.ErrSignature) && f.Bus != pact.BusVirtio && f.Model != pact.NICVirtio && !f.OldCluster {
+	if f := &a.facts; errors.Is(err, drivers.ErrSignature) && f.Bus != raftstate.BusVirtio && f.Model != raftstate.NICVirtio && !f.OldCluster {
 		f.VirtioWin = false
 		a.leave("virtio drivers", "none were installed: %v", errors.Unwrap(errors.Unwrap(err)))
 		a.choose()
@@ -76,7 +76,7 @@ func (a *adaptation) add(ctx context.Context, copied *diskimage.Prepared) error 
 	} else if err != nil {
 		return fmt.Errorf("disk 0: %w", err)
 	}
-	if err = a.apply(0, change); a.spec.Firmware != pact.FirmwareUEFI {
+	if err = a.apply(0, change); a.spec.Firmware != raftstate.FirmwareUEFI {
 		a.forget(drivers.BootLoader)
 	}
 	return err
@@ -89,7 +89,7 @@ func (a *adaptation) reader(disk int) *io.SectionReader {
 func (a *adaptation) apply(disk int, change *drivers.Change) error {
 	a.left = append(a.left, change.Told...)
 	if offset := change.ClockOffset; offset != nil && a.guessedClock {
-		a.spec.Clock, a.spec.ClockOffset = pact.ClockUTC, *offset
+		a.spec.Clock, a.spec.ClockOffset = raftstate.ClockUTC, *offset
 		a.forget(timeZone)
 		a.leave(timeZone, "the hardware clock starts at UTC%s, as Windows expects", time.Time{}.In(time.FixedZone("", int(*offset))).Format("-07:00"))
 	}
@@ -121,7 +121,7 @@ func (a *adaptation) adapt(ctx context.Context) error {
 
 func (a *adaptation) adaptWindows(ctx context.Context) error {
 	f := &a.facts
-	if f.System == domain.Linux || f.VirtioWin || a.choice.Bus == pact.BusVirtio {
+	if f.System == domain.Linux || f.VirtioWin || a.choice.Bus == raftstate.BusVirtio {
 		return nil
 	}
 	var change *drivers.Change
@@ -159,7 +159,7 @@ func (a *adaptation) adaptLinux(ctx context.Context) (err error) {
 		return nil
 	}
 	fmt.Fprintln(a.status, "Converting the system with virt-v2v.")
-	if f.Linux, err = linux.Convert(ctx, a.disks, a.spec.Firmware == pact.FirmwareUEFI); err != nil {
+	if f.Linux, err = linux.Convert(ctx, a.disks, a.spec.Firmware == raftstate.FirmwareUEFI); err != nil {
 		return fmt.Errorf("--convert: %w", err)
 	}
 	f.Converted = true
@@ -168,7 +168,7 @@ func (a *adaptation) adaptLinux(ctx context.Context) (err error) {
 }
 
 func (a *adaptation) addFallbackLoader(ctx context.Context) error {
-	if a.spec.Firmware != pact.FirmwareUEFI {
+	if a.spec.Firmware != raftstate.FirmwareUEFI {
 		return nil
 	}
 	var failure error

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 func moveToFront[T any](list []T, i int) {
@@ -32,13 +32,13 @@ func putFirst(m *move, d *domain.Domain, name string) error {
 			return nil
 		}
 	}
-	return usagef("--boot-disk %s: no such disk; the source VM has %s", name, plain.Text(strings.Join(names, ", ")))
+	return usagef("--boot-disk %s: no such disk; the source VM has %s", name, textfmt.Text(strings.Join(names, ", ")))
 }
 
 // findBootDisk puts another disk first if that can boot and the description's first one cannot. UEFI tries all disks, so there it only
 // matters for Windows, whose drivers go to the first.
 func (m *move) findBootDisk(ctx context.Context, d *domain.Domain, firmware string) {
-	uefi := firmware == pact.FirmwareUEFI || firmware == "" && d.Firmware
+	uefi := firmware == raftstate.FirmwareUEFI || firmware == "" && d.Firmware
 	if m.spec.Kernel != "" || len(m.images) < 2 || uefi && d.System != domain.Windows {
 		return
 	}
@@ -87,17 +87,17 @@ func (m *move) planBoot(ctx context.Context, d *domain.Domain, asked string) {
 		m.spec.Firmware = asked
 	case m.spec.Kernel != "":
 	case d.Firmware:
-		m.spec.Firmware = pact.FirmwareUEFI
+		m.spec.Firmware = raftstate.FirmwareUEFI
 	case m.images[0].boot(ctx) == diskimage.BootsEFI: // as where an exporter has left the firmware out
-		m.spec.Firmware = pact.FirmwareUEFI
+		m.spec.Firmware = raftstate.FirmwareUEFI
 		m.leave(domain.BIOSBoot, "disk %s has an EFI partition and no BIOS boot code, so the guest boots with UEFI", m.images[0].name)
 	default:
-		m.spec.Firmware = pact.FirmwareBIOS
+		m.spec.Firmware = raftstate.FirmwareBIOS
 	}
 	switch m.spec.Firmware {
-	case pact.FirmwareUEFI:
-		m.spec.Trust = pact.Trust{SecureBoot: d.SecureBoot && d.Firmware, TPM: d.TPM}
-	case pact.FirmwareBIOS:
+	case raftstate.FirmwareUEFI:
+		m.spec.Trust = raftstate.Trust{SecureBoot: d.SecureBoot && d.Firmware, TPM: d.TPM}
+	case raftstate.FirmwareBIOS:
 		m.left = slices.Insert(m.left, 0, d.WithBIOS())
 		if i := slices.IndexFunc(m.left, func(l domain.Left) bool { return l.TPM }); i >= 0 {
 			m.left[i].Why = "it is omitted, because only UEFI guests have a TPM: suspend BitLocker before migrating, or have the recovery key ready"
@@ -119,9 +119,9 @@ func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 	var why error
 	switch {
 	case m.spec.Kernel != "" || m.spec.CDROM.Drive: // with a drive, a system is installed or repaired first
-	case m.spec.Firmware == pact.FirmwareBIOS && d.Firmware && m.images[0].boot(ctx) == diskimage.BootsEFI:
+	case m.spec.Firmware == raftstate.FirmwareBIOS && d.Firmware && m.images[0].boot(ctx) == diskimage.BootsEFI:
 		why = fmt.Errorf("disk %s has no BIOS boot code, so the guest would not boot: choose uefi with --firmware", m.images[0].name)
-	case m.spec.Firmware == pact.FirmwareUEFI && !d.Firmware:
+	case m.spec.Firmware == raftstate.FirmwareUEFI && !d.Firmware:
 		for _, from := range m.images {
 			switch boot := from.boot(ctx); {
 			case boot == diskimage.BootsNoEFI && why == nil:
@@ -130,7 +130,7 @@ func (m *move) checkBoot(ctx context.Context, d *domain.Domain) error {
 				return nil
 			}
 		}
-	case m.spec.Firmware == pact.FirmwareBIOS && m.images[0].bootCode(ctx) == diskimage.NoBootCode:
+	case m.spec.Firmware == raftstate.FirmwareBIOS && m.images[0].bootCode(ctx) == diskimage.NoBootCode:
 		m.doubtful = true
 		m.ask("boot disk", "disk %s has no BIOS boot code: choose another with --boot-disk, or install a boot loader", m.images[0].name)
 	}

@@ -5,8 +5,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // relayClaim repeats on the host what a sandboxed import has claimed in an output directory, because neither sees the other's claims.

@@ -5,24 +5,24 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/drivers"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/linux"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/sandbox"
+	"github.com/pollux-ha/pollux/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/tools/v2v/drivers"
+	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
 // planDevices chooses the disk bus and the NIC model by the description. adapt may revise that.
 func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
 	f := &m.facts
 	f.System, f.LegacyVirtio, f.DirectKernel, f.OldCluster = d.System, d.LegacyVirtio, m.spec.Kernel != "", o.oldCluster
-	f.Bus, f.VirtioWin, f.ForeignDisk = pact.Bus(o.diskBus), m.virtioWin != "", len(m.images) > 0 && m.images[0].foreign
+	f.Bus, f.VirtioWin, f.ForeignDisk = raftstate.Bus(o.diskBus), m.virtioWin != "", len(m.images) > 0 && m.images[0].foreign
 	if m.spec.CPU.HyperV {
 		f.System = domain.Windows
 	}
 	if o.netModel != "" {
-		if f.Model, err = pact.ParseNICModel(o.netModel); err != nil {
+		if f.Model, err = raftstate.ParseNICModel(o.netModel); err != nil {
 			return usagef("--net-model %s: %w", o.netModel, err)
 		}
 	}
@@ -35,7 +35,7 @@ func (o *importer) planDevices(m *move, d *domain.Domain) (err error) {
 		f.Unchecked = linux.CheckInspector()
 	}
 	if m.convert {
-		if f.System == domain.Windows || f.DirectKernel || cmp.Or(f.Bus, pact.BusVirtio) != pact.BusVirtio {
+		if f.System == domain.Windows || f.DirectKernel || cmp.Or(f.Bus, raftstate.BusVirtio) != raftstate.BusVirtio {
 			return usagef("--convert is for Linux that is to boot from its own virtio disk; for Windows, use --virtio-win")
 		}
 		if err := linux.CheckConverter(); err != nil {
@@ -55,15 +55,15 @@ func (m *move) inspects() bool {
 func (m *move) choose() {
 	m.choice = devices.Choose(m.facts)
 	for i := range m.spec.Disks {
-		if m.spec.Disks[i].Bus = m.choice.Bus; m.choice.Bus == pact.BusVirtio {
+		if m.spec.Disks[i].Bus = m.choice.Bus; m.choice.Bus == raftstate.BusVirtio {
 			m.spec.Disks[i].Bus = ""
 		}
 	}
 	for i := range m.spec.Nets {
 		n := &m.spec.Nets[i]
-		if n.Model = m.choice.Model.Short(); n.Model == pact.NICE1000 && n.MTU > pact.MaxE1000MTU {
-			m.leave(fmt.Sprintf("NIC %d: MTU of %d", i, n.MTU), "an e1000 NIC supports at most %d", pact.MaxE1000MTU)
-			n.MTU = pact.MaxE1000MTU
+		if n.Model = m.choice.Model.Short(); n.Model == raftstate.NICE1000 && n.MTU > raftstate.MaxE1000MTU {
+			m.leave(fmt.Sprintf("NIC %d: MTU of %d", i, n.MTU), "an e1000 NIC supports at most %d", raftstate.MaxE1000MTU)
+			n.MTU = raftstate.MaxE1000MTU
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // A machine's disks come together or not at all, and what is read of them is not read twice.
@@ -24,7 +24,7 @@ func TestDisksOfAMachineComeTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	possible := func() error { return nil }
-	m := &move{images: []image{{source: first}, {}, {source: second, format: diskimage.QCOW2}}, spec: pact.Spec{Disks: make([]pact.DiskSpec, 3)}}
+	m := &move{images: []image{{source: first}, {}, {source: second, format: diskimage.QCOW2}}, spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
 	if made, err := importDisks(t.Context(), io.Discard, dir, m, possible); err == nil || len(made) != 0 {
 		t.Fatalf("%v were made of a web page: %v", made, err)
 	}

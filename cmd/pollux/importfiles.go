@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
 // describedIn finds the one description in a folder, as exports often are. Any other path stays as it is.
@@ -79,7 +79,7 @@ func (o *importer) diskStep(number int, image, target string) string {
 	if number == 0 && o.virtioWin != "" {
 		words = append(words, "--virtio-win", o.virtioWin)
 	}
-	return plain.Shell(words...)
+	return textfmt.Shell(words...)
 }
 
 // withoutHyperV says how a machine moves in whose description only Hyper-V can read. Its disks lie beside it, or in a folder beside its own.
@@ -105,7 +105,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 				steps = append(steps, o.diskStep(len(steps), d, target))
 				size := "SIZE"
 				if i, err := diskimage.Look(ctx, d, ""); err == nil {
-					size = fmt.Sprint(i.SizeBytes, ",physical-block=", cmp.Or(i.PhysicalBlock, pact.SectorBytes))
+					size = fmt.Sprint(i.SizeBytes, ",physical-block=", cmp.Or(i.PhysicalBlock, raftstate.SectorBytes))
 				}
 				if boot, err := diskimage.FindBoot(ctx, d, diskimage.Options{}); err == nil && boot == diskimage.BootsNoEFI && len(steps) == 1 {
 					bios = d + " has no EFI partition, so it boots with a BIOS"
@@ -119,7 +119,7 @@ func (o *importer) withoutHyperV(ctx context.Context, name, path string) error {
 		steps = []string{o.diskStep(0, "DISK.vhdx", filepath.Join(to.GuestDir(name), "disk0.raw"))}
 		create = append(create, "--disk", "size=SIZE")
 	}
-	steps = append(steps, plain.Shell(append(create, "--net", "bridge=BRIDGE,mac=ADDRESS")...))
+	steps = append(steps, textfmt.Shell(append(create, "--net", "bridge=BRIDGE,mac=ADDRESS")...))
 	return errors.New(path + ": Hyper-V configuration files cannot be imported, but the disks can. " +
 		"In Hyper-V, show the VM's hardware with `Get-VM NAME | Format-List Generation, ProcessorCount, MemoryStartup` and `Get-VMNetworkAdapter NAME`. " + bios + ". Import the boot disk as disk0:\n" + strings.Join(steps, "\n"))
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // An import moves the bootable disk to the front, and which one that is depends on the firmware and the system. A user who edits
@@ -46,7 +46,7 @@ func reviewedFirstDisk(ctx context.Context, job images.ImportJob) (string, error
 }
 
 // namesOfSize returns the names of the source disks that have the size of a disk.
-func (m *move) namesOfSize(disk pact.DiskSpec) (names []string) {
+func (m *move) namesOfSize(disk raftstate.DiskSpec) (names []string) {
 	for i, d := range m.spec.Disks {
 		if d.SizeBytes == disk.SizeBytes {
 			names = append(names, m.images[i].name)

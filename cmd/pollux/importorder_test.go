@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
 // equalDisks is an OVA of a BIOS machine with two disks of 1 MiB: "data", and then the bootable "system".
@@ -55,7 +55,7 @@ func TestDisksOfEqualSizeKeepTheReviewedOrder(t *testing.T) {
 	if err != nil || reviewed.FirstDisk != "system" {
 		t.Fatalf("%+v, %v", reviewed, err)
 	}
-	reviewed.Spec.Firmware, job.Describe = pact.FirmwareUEFI, false
+	reviewed.Spec.Firmware, job.Describe = raftstate.FirmwareUEFI, false
 	for given, want := range map[string]string{"": "system", "system": "system", "data": "data"} {
 		job.Options = images.ImportOptions{Spec: &reviewed.Spec, FirstDisk: given}
 		if plan, err := importImage(t.Context(), job, nil); err != nil || plan.FirstDisk != want {

@@ -13,20 +13,20 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/sandbox"
+	"github.com/pollux-ha/pollux/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // move is what becomes of a machine that moves in.
 type move struct {
 	guessedClock bool // the host's time zone stands in for the guest's
 
-	spec   pact.Spec
+	spec   raftstate.Spec
 	images []image // of the spec's disks
 	// folders has a directory for each disk that is not written to the guest's own.
 	folders []string
@@ -80,12 +80,12 @@ const timeZone = "time zone"
 // plan makes a guest's spec out of a description, and says where its disks come from.
 func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
 	m := &move{left: append([]domain.Left{}, d.Left...)} // none is an empty list in JSON, too
-	m.spec = pact.Spec{MemoryBytes: d.MemoryBytes, CPUs: d.CPUs, Kernel: d.Kernel, Initrd: d.Initrd, Cmdline: d.Cmdline, OnPanic: pact.PanicPolicy(d.OnPanic), CPU: pact.CPUSpec{Policy: d.CPU, HyperV: d.System == domain.Windows}}
-	m.spec.OnPoweroff = pact.PoweroffPolicy(d.OnPoweroff)
+	m.spec = raftstate.Spec{MemoryBytes: d.MemoryBytes, CPUs: d.CPUs, Kernel: d.Kernel, Initrd: d.Initrd, Cmdline: d.Cmdline, OnPanic: raftstate.PanicPolicy(d.OnPanic), CPU: raftstate.CPUSpec{Policy: d.CPU, HyperV: d.System == domain.Windows}}
+	m.spec.OnPoweroff = raftstate.PoweroffPolicy(d.OnPoweroff)
 	o.planIdentity(m, d)
 	o.windows = d.System == domain.Windows
 	if m.spec.ClockOffset = d.ClockOffset; d.LocalTime {
-		m.spec.Clock = pact.ClockLocal
+		m.spec.Clock = raftstate.ClockLocal
 	}
 	if o.kernel != "" {
 		m.spec.Kernel = o.kernel
@@ -103,7 +103,7 @@ func (o *importer) plan(ctx context.Context, d *domain.Domain, archive string) (
 	if err := o.settings.over(&m.spec, o.given); err != nil {
 		return nil, err
 	}
-	if m.guessedClock = m.spec.Clock == pact.ClockLocal && m.spec.ClockOffset == 0 && !o.given("clock"); m.guessedClock && o.windows {
+	if m.guessedClock = m.spec.Clock == raftstate.ClockLocal && m.spec.ClockOffset == 0 && !o.given("clock"); m.guessedClock && o.windows {
 		m.leave(timeZone, "if the import cannot read Windows' time zone, the hardware clock shows the host's local time: give the hosts the guest's zone then")
 	}
 	m.refused = m.checkBoot(ctx, d)
@@ -139,7 +139,7 @@ func (o *importer) planIdentity(m *move, d *domain.Domain) {
 		}
 	}
 	if i.UUID = d.UUID; d.UUID != "" {
-		if err := pact.CheckUUID(d.UUID); err != nil {
+		if err := raftstate.CheckUUID(d.UUID); err != nil {
 			m.leave("identity: "+d.UUID, "%v: the guest gets a new UUID", err)
 			i.UUID = ""
 		}
@@ -173,7 +173,7 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 		case given:
 			from.source = file
 		case k.Source == "" && k.Elsewhere != "":
-			how := fmt.Sprintf("%s. Then specify it: %s", k.Elsewhere, plain.Shell("--image", k.Name+"=FILE"))
+			how := fmt.Sprintf("%s. Then specify it: %s", k.Elsewhere, textfmt.Shell("--image", k.Name+"=FILE"))
 			if i == 0 && m.spec.Kernel == "" {
 				return fmt.Errorf("the source VM boots from disk %s, which cannot be read from this host: %s", k.Name, how)
 			}
@@ -212,10 +212,10 @@ func (o *importer) planDisks(ctx context.Context, m *move, disks []domain.Disk, 
 			m.leave("disk "+k.Name+": serial number "+k.Serial, "a disk serial number is limited to 20 printable ASCII characters without spaces")
 			k.Serial = ""
 		}
-		if len(m.spec.Disks) == pact.MaxDisks { // before thousands are looked at
-			return usagef("the source VM has %d disks, but a guest can have at most %d", len(disks), pact.MaxDisks)
+		if len(m.spec.Disks) == raftstate.MaxDisks { // before thousands are looked at
+			return usagef("the source VM has %d disks, but a guest can have at most %d", len(disks), raftstate.MaxDisks)
 		}
-		disk := pact.DiskSpec{ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: cmp.Or(k.PhysicalBlock, k.LogicalBlock, pact.SectorBytes)}
+		disk := raftstate.DiskSpec{ReadOnly: k.ReadOnly, Serial: k.Serial, LogicalBlock: k.LogicalBlock, PhysicalBlock: cmp.Or(k.PhysicalBlock, k.LogicalBlock, raftstate.SectorBytes)}
 		logical, _ := disk.Blocks()
 		disk.SizeBytes = (size + uint64(logical) - 1) / uint64(logical) * uint64(logical)
 		if err := disk.CheckBlocks(); err != nil {
@@ -235,7 +235,7 @@ func findImage(folder string, k domain.Disk) (string, error) {
 	path, err := diskimage.Find(folder, k.Source)
 	if err == nil && k.Packed && !diskimage.Beside(folder, path) {
 		return "", fmt.Errorf("disk %s: the description refers to %s, outside its own directory, which could expose a host file to the guest. If this is the correct image: %s",
-			k.Name, plain.Text(path), plain.Shell("--image", k.Name+"="+path))
+			k.Name, textfmt.Text(path), textfmt.Shell("--image", k.Name+"="+path))
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return path, err
@@ -244,7 +244,7 @@ func findImage(folder string, k domain.Disk) (string, error) {
 	if how == "" {
 		how = "copy it next to the description"
 	}
-	return "", fmt.Errorf("disk %s: image %s not found at that path or in %s: %s, or specify it: %s", k.Name, plain.Text(k.Source), folder, how, plain.Shell("--image", k.Name+"=FILE"))
+	return "", fmt.Errorf("disk %s: image %s not found at that path or in %s: %s, or specify it: %s", k.Name, textfmt.Text(k.Source), folder, how, textfmt.Shell("--image", k.Name+"=FILE"))
 }
 
 // bridge finds the bridge for a network card. part says that it stands for the very part of the network that the card is in.
@@ -285,7 +285,7 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		m.leave(what, "it is disconnected in the source VM, so it is omitted to avoid network conflicts. Use --bridge %d=BRIDGE to import it connected", number)
 		return nil
 	case n.Apart != "" && !given:
-		m.leave(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.Apart, plain.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.leave(what, "%s. It is omitted; use %s to connect it to a bridge with its MAC address", n.Apart, textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 		return nil
 	}
 	name, vlan, err := o.planVLAN(m, what, n, name, part && !alone)
@@ -294,9 +294,9 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 	}
 	if err := o.bridgeHere(name); err != nil {
 		if !o.dryRun && !errors.Is(err, fs.ErrNotExist) {
-			return usagef("%w. Map it to a bridge: %s", err, plain.Shell("--bridge", n.Network+"=BRIDGE"))
+			return usagef("%w. Map it to a bridge: %s", err, textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 		}
-		m.ask(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", plain.Shell("--bridge", n.Network+"=BRIDGE"))
+		m.ask(what+": bridge "+name, "not found on this host: create it, or map it to another bridge: %s", textfmt.Shell("--bridge", n.Network+"=BRIDGE"))
 	}
 	mac, given := o.macs[strconv.Itoa(number)]
 	if !given {
@@ -310,9 +310,9 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 		m.leave(what+": MAC address", "the description has none, so the NIC gets a new one; licences, DHCP reservations and firewalls may depend on the old one. Keep it with --mac %d=ADDRESS", number)
 	}
 	nic.VLAN = vlan
-	nic.Queues = min(n.Queues, pact.MaxQueues)
-	if nic.MTU = n.MTU; n.MTU != 0 && (n.MTU < pact.MinMTU || n.MTU > pact.MaxMTU) {
-		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", pact.MinMTU, pact.MaxMTU)
+	nic.Queues = min(n.Queues, raftstate.MaxQueues)
+	if nic.MTU = n.MTU; n.MTU != 0 && (n.MTU < raftstate.MinMTU || n.MTU > raftstate.MaxMTU) {
+		m.leave(fmt.Sprintf("%s: MTU of %d", what, n.MTU), "must be between %d and %d: the guest uses the default of 1500", raftstate.MinMTU, raftstate.MaxMTU)
 		nic.MTU = 0
 	}
 	m.facts.ForeignNIC, m.facts.VirtioNIC = m.facts.ForeignNIC || n.Foreign, m.facts.VirtioNIC || !n.Foreign
@@ -331,9 +331,9 @@ func (o *importer) planNet(m *move, number int, n domain.Net) error {
 }
 
 // slotNumber is the one with which a NIC keeps its interface name; 0: there is none.
-func slotNumber(name string, others []pact.NetSpec) int {
+func slotNumber(name string, others []raftstate.NetSpec) int {
 	slot, err := strconv.Atoi(strings.TrimPrefix(name, "ens"))
-	if err != nil || slot < pact.MinSlotNumber || slot > pact.MaxSlotNumber || slices.ContainsFunc(others, func(n pact.NetSpec) bool { return n.SlotNumber == slot }) {
+	if err != nil || slot < raftstate.MinSlotNumber || slot > raftstate.MaxSlotNumber || slices.ContainsFunc(others, func(n raftstate.NetSpec) bool { return n.SlotNumber == slot }) {
 		return 0
 	}
 	return slot

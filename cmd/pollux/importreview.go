@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/devices"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/v2v/devices"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // verdict is the first line of a review.
@@ -65,18 +65,18 @@ func (m *move) showNotes(w io.Writer, notes []domain.Left) {
 }
 
 // diskName is what Linux calls a disk of a guest that has all on one bus.
-func diskName(number int, bus pact.Bus) string {
-	if bus == pact.BusNVMe {
+func diskName(number int, bus raftstate.Bus) string {
+	if bus == raftstate.BusNVMe {
 		return fmt.Sprintf("nvme%dn1", number)
 	}
-	if bus == pact.BusSATA {
+	if bus == raftstate.BusSATA {
 		return "sd" + string(rune('a'+number%26))
 	}
 	return "vd" + string(rune('a'+number%26))
 }
 
 // cardName is what Linux with systemd calls a guest's network card: the cards have the first places on the PCI bus.
-func cardName(number int, n pact.NetSpec) string {
+func cardName(number int, n raftstate.NetSpec) string {
 	if n.SlotNumber != 0 {
 		return fmt.Sprintf("ens%d", n.SlotNumber)
 	}

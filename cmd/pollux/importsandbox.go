@@ -16,10 +16,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/sandbox"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/tools/sandbox"
 )
 
 // sandboxPaths returns the job with the paths that its files have in the sandbox, and a replacer that translates messages back.
@@ -111,7 +111,7 @@ func collectDisks(output, target string) error {
 	if err := os.Mkdir(target, 0o700); err != nil {
 		return err
 	}
-	for i := range pact.MaxDisks {
+	for i := range raftstate.MaxDisks {
 		name := fmt.Sprintf("disk%d.raw", i)
 		err := sandbox.Reclaim(filepath.Join(output, name))
 		if errors.Is(err, fs.ErrNotExist) {

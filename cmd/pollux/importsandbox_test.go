@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/cluster/images"
 )
 
 func TestCollectDisksTakesOnlyPlainDisks(t *testing.T) {

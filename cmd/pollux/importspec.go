@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // planNetworks plans a library image with one network for each NIC. A NIC without one is omitted.
@@ -30,7 +30,7 @@ func (o *importer) planNetworks(ctx context.Context, d *domain.Domain, archive s
 // planSource plans the source VM as it is, for the user to edit. Its NICs have no bridges yet.
 func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive string) (*move, error) {
 	o.host = nil // so that no bridge is looked for
-	m, err := o.planNetworks(ctx, d, archive, slices.Repeat([]string{"any/" + pact.NoVLAN}, len(d.Nets)))
+	m, err := o.planNetworks(ctx, d, archive, slices.Repeat([]string{"any/" + raftstate.NoVLAN}, len(d.Nets)))
 	if err != nil {
 		return nil, err
 	}
@@ -38,18 +38,18 @@ func (o *importer) planSource(ctx context.Context, d *domain.Domain, archive str
 		nic := &m.spec.Nets[i]
 		nic.Bridge, nic.VLAN, nic.Pulled = "", n.VLAN, n.Unplugged
 		if hint := vlanInName.FindStringSubmatch(n.Network + "/" + n.Part); hint != nil && n.VLAN == 0 {
-			nic.VLAN, _ = pact.ParseVLAN(hint[1]) // none, if it is out of range
+			nic.VLAN, _ = raftstate.ParseVLAN(hint[1]) // none, if it is out of range
 		}
 	}
 	return m, nil
 }
 
 // planSpec plans for a guest that the user has specified, so that the advice and the changes to its disks suit that guest.
-func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *pact.Spec, firstDisk string) (*move, error) {
+func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive string, s *raftstate.Spec, firstDisk string) (*move, error) {
 	o.firmware, o.identity, o.macs = s.Firmware, s.Identity, map[string]string{}
 	o.settings.spec, o.given = *s, func(flag string) bool { return slices.Contains([]string{"os", "cdrom", "secure-boot", "tpm"}, flag) }
 	if len(s.Disks) > 0 {
-		o.diskBus = diskBus(cmp.Or(s.Disks[0].Bus, pact.BusVirtio))
+		o.diskBus = diskBus(cmp.Or(s.Disks[0].Bus, raftstate.BusVirtio))
 	}
 	source := d.Nets
 	d.Nets, o.netModel = nil, ""
@@ -64,8 +64,8 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 		if nic.SlotNumber != 0 {
 			n.Device = cardName(i, nic)
 		}
-		o.bridges[strconv.Itoa(i)], o.macs[strconv.Itoa(i)] = nic.Bridge+"/"+pact.FormatVLAN(nic.VLAN), nic.MAC
-		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(pact.NICVirtio))
+		o.bridges[strconv.Itoa(i)], o.macs[strconv.Itoa(i)] = nic.Bridge+"/"+raftstate.FormatVLAN(nic.VLAN), nic.MAC
+		d.Nets, o.netModel = append(d.Nets, n), cmp.Or(o.netModel, string(nic.Model), string(raftstate.NICVirtio))
 	}
 	m, err := o.plan(ctx, d, archive)
 	if err == nil && firstDisk != "" && m.images[0].name != firstDisk { // another firmware or system has put another disk first
@@ -75,7 +75,7 @@ func (o *importer) planSpec(ctx context.Context, d *domain.Domain, archive strin
 	if err != nil {
 		return nil, err
 	}
-	if m.spec.CDROM = (pact.CDROM{}); s.Screen && !o.windows { // a plan names no files
+	if m.spec.CDROM = (raftstate.CDROM{}); s.Screen && !o.windows { // a plan names no files
 		m.forget("screen")
 	}
 	return m, nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/internal/base/names"
+	"github.com/pollux-ha/pollux/internal/names"
 )
 
 // chooseStorage applies --storage. A choice for one disk overrides that for all.

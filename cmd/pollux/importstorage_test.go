@@ -11,15 +11,15 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 func TestImportToNamedStorage(t *testing.T) {
 	t.Parallel()
 	bulk, source, data := t.TempDir(), filepath.Join(t.TempDir(), "disk.raw"), bytes.Repeat([]byte{7}, 1<<20)
 	host := &config.Config{StateDir: t.TempDir(), Storage: map[string]string{"bulk": bulk}}
-	m := &move{spec: pact.Spec{Disks: make([]pact.DiskSpec, 3)}}
+	m := &move{spec: raftstate.Spec{Disks: make([]raftstate.DiskSpec, 3)}}
 	for _, name := range []string{"sda", "sdb", "sdc"} {
 		m.images = append(m.images, image{name: name, source: source, format: "raw"})
 	}

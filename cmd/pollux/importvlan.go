@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing/uplink"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
 )
 
 // vlanInName finds a VLAN ID in the name of a port group, such as "VLAN 20" or "dmz-vlan0020".
@@ -24,14 +24,14 @@ func (o *importer) planVLAN(m *move, what string, n domain.Net, target string, e
 	bridge = target
 	if target != n.Network { // a source network's own name may contain a slash
 		var given *int
-		if bridge, given, err = pact.ParseNetwork(target); err != nil {
+		if bridge, given, err = raftstate.ParseNetwork(target); err != nil {
 			return "", 0, usagef("--bridge: %w", err)
 		}
 		if given != nil {
 			return bridge, *given, nil
 		}
 	}
-	mapping := func(vlan string) string { return plain.Shell("--bridge", source+"="+bridge+"/"+vlan) }
+	mapping := func(vlan string) string { return textfmt.Shell("--bridge", source+"="+bridge+"/"+vlan) }
 	hint := vlanInName.FindStringSubmatch(source)
 	switch {
 	case n.VLAN != 0 && (exact || o.isVLANBridge(bridge, n.VLAN, bridge != n.Network)):

@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/seal/archive"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) incidentCommand() *cobra.Command {
@@ -108,7 +108,7 @@ func statusIncidents(w io.Writer, s *console.ClusterStatus) {
 		describeIncident(w, &s.Incidents[n])
 	}
 	if s.MoreIncidents > 0 {
-		fmt.Fprintf(w, "and %s: see `pollux incident list`\n", plain.Count(s.MoreIncidents, "more incident"))
+		fmt.Fprintf(w, "and %s: see `pollux incident list`\n", textfmt.Count(s.MoreIncidents, "more incident"))
 	}
 	if len(s.Incidents) > 0 {
 		fmt.Fprint(w, "Incidents stay here until `pollux incident acknowledge ID`.\n\n")
@@ -145,7 +145,7 @@ func (p *program) completeIncidents(cmd *cobra.Command, args []string, _ string)
 			return nil, err
 		}
 		for _, i := range all.Incidents {
-			ids = append(ids, cobra.CompletionWithDesc(i.ID, plain.Text(i.Title)))
+			ids = append(ids, cobra.CompletionWithDesc(i.ID, textfmt.Text(i.Title)))
 		}
 		return ids, nil
 	})

@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/series"
+	"github.com/pollux-ha/pollux/cluster/metrics/timeseries"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const (
-	loadDaysMax = series.MonthSeconds / (24 * 60 * 60)
+	loadDaysMax = timeseries.MonthSeconds / (24 * 60 * 60)
 	// loadEvery is how often --watch asks. Figures change half as often.
 	loadEvery = 2500 * time.Millisecond
 	// sparkWidth is how many characters show a line over time.
@@ -83,7 +83,7 @@ func loadMinutes(last string) (int, error) {
 		return 0, nil
 	}
 	d, err := parseTime(last, loadDaysMax)
-	if err != nil || d < time.Minute || d > series.MonthSeconds*time.Second {
+	if err != nil || d < time.Minute || d > timeseries.MonthSeconds*time.Second {
 		return 0, usagef("--last %q: expected a duration from 1m to %dd, such as 24h", last, loadDaysMax)
 	}
 	return int(d / time.Minute), nil
@@ -126,9 +126,9 @@ func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Wr
 		case err != nil && first:
 			return err
 		case err != nil && s.isOpen:
-			fmt.Fprintln(&page, plain.Lines(err.Error()))
+			fmt.Fprintln(&page, textfmt.Lines(err.Error()))
 		case err != nil:
-			fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Lines(err.Error()))
+			fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Lines(err.Error()))
 		case first && p.output == formatTable && rows(s.w) > 0:
 			s.open()
 			defer s.close()
@@ -151,14 +151,14 @@ func (p *program) watchLoad(cmd *cobra.Command, show func(context.Context, io.Wr
 
 func loadTables(w io.Writer, load *console.Load, minutes int) {
 	traffic := func(values map[string]float64) []string {
-		return []string{cell(values, series.DiskRead), cell(values, series.DiskWritten), cell(values, series.NetReceived), cell(values, series.NetSent)}
+		return []string{cell(values, timeseries.DiskRead), cell(values, timeseries.DiskWritten), cell(values, timeseries.NetReceived), cell(values, timeseries.NetSent)}
 	}
 	head := []string{"READ", "WRITTEN", "RECEIVED", "SENT"}
 	rows := [][]string{slices.Concat([]string{"HOST", "CPU", "CPUS", "GUESTS", "OVERHEAD", "MEMORY", "OF"}, head)}
 	for _, h := range load.Hosts {
 		v := h.Values
 		rows = append(rows, slices.Concat([]string{
-			h.Name, cell(v, series.CPU), cell(v, series.CPUs), cell(v, series.GuestCores), cell(v, series.OverheadCores), cell(v, series.Memory), cell(v, series.MemoryTotal),
+			h.Name, cell(v, timeseries.CPU), cell(v, timeseries.CPUs), cell(v, timeseries.GuestCores), cell(v, timeseries.OverheadCores), cell(v, timeseries.Memory), cell(v, timeseries.MemoryTotal),
 		}, traffic(v)))
 	}
 	table(w, rows)
@@ -172,22 +172,22 @@ func loadTables(w io.Writer, load *console.Load, minutes int) {
 	}
 	rows = [][]string{slices.Concat([]string{"GUEST", "ON", "REPLICA", "CORES", "OVERHEAD", "CPU", "MEMORY"}, head)}
 	for _, g := range load.Guests {
-		v, takes, memory := g.Values, "", cell(g.Values, series.Memory)
-		overhead := cell(v, series.OverheadCores, series.ReplicaCores)
+		v, takes, memory := g.Values, "", cell(g.Values, timeseries.Memory)
+		overhead := cell(v, timeseries.OverheadCores, timeseries.ReplicaCores)
 		if overhead != "" {
-			takes = lineText(series.GuestCores, g.Cores)
+			takes = lineText(timeseries.GuestCores, g.Cores)
 		}
 		if memory == "" {
-			memory = cell(v, series.ReplicaMemory)
+			memory = cell(v, timeseries.ReplicaMemory)
 		}
-		rows = append(rows, slices.Concat([]string{g.Name, strings.Join(g.Hosts, ","), strings.Join(g.Replicas, ","), takes, overhead, cell(v, series.CPU), memory}, traffic(v)))
+		rows = append(rows, slices.Concat([]string{g.Name, strings.Join(g.Hosts, ","), strings.Join(g.Replicas, ","), takes, overhead, cell(v, timeseries.CPU), memory}, traffic(v)))
 	}
 	fmt.Fprintln(w)
 	table(w, rows)
 }
 
 // cell is the sum of some lines; "": none is known.
-func cell(values map[string]float64, lines ...series.Line) (text string) {
+func cell(values map[string]float64, lines ...timeseries.Line) (text string) {
 	sum := 0.0
 	for _, l := range lines {
 		if v, known := values[l.String()]; known {
@@ -199,7 +199,7 @@ func cell(values map[string]float64, lines ...series.Line) (text string) {
 }
 
 // lineText writes a value in the unit with which the name of its line ends.
-func lineText(l series.Line, v float64) string {
+func lineText(l timeseries.Line, v float64) string {
 	switch name := l.String(); {
 	case strings.HasSuffix(name, "_ratio"):
 		return fmt.Sprintf("%.0f %%", 100*v)
@@ -217,22 +217,22 @@ func lineText(l series.Line, v float64) string {
 
 // lineWords are the lines that are shown over time, in this order.
 var lineWords = []struct {
-	line  series.Line
+	line  timeseries.Line
 	words string
 }{
-	{series.CPU, "CPU usage"}, {series.CPUPeak, "peak CPU usage"}, {series.CPUWait, "CPU wait"},
-	{series.Memory, "host memory"}, {series.MemoryInGuest, "guest-reported memory"},
-	{series.DiskRead, "disk reads"}, {series.DiskWritten, "disk writes"}, {series.NetReceived, "network received"}, {series.NetSent, "network sent"},
-	{series.GuestCores, "cores for guest code"}, {series.OverheadCores, "cores for overhead"}, {series.ReplicaCores, "cores for the replica"},
-	{series.ReplicaMemory, "memory for replicas"}, {series.Latency, "added latency"}, {series.Pause, "checkpoint pause"},
-	{series.Epochs, "checkpoints per second"}, {series.Dirty, "dirtied memory"}, {series.Stream, "sent to the replica"},
+	{timeseries.CPU, "CPU usage"}, {timeseries.CPUPeak, "peak CPU usage"}, {timeseries.CPUWait, "CPU wait"},
+	{timeseries.Memory, "host memory"}, {timeseries.MemoryInGuest, "guest-reported memory"},
+	{timeseries.DiskRead, "disk reads"}, {timeseries.DiskWritten, "disk writes"}, {timeseries.NetReceived, "network received"}, {timeseries.NetSent, "network sent"},
+	{timeseries.GuestCores, "cores for guest code"}, {timeseries.OverheadCores, "cores for overhead"}, {timeseries.ReplicaCores, "cores for the replica"},
+	{timeseries.ReplicaMemory, "memory for replicas"}, {timeseries.Latency, "added latency"}, {timeseries.Pause, "checkpoint pause"},
+	{timeseries.Epochs, "checkpoints per second"}, {timeseries.Dirty, "dirtied memory"}, {timeseries.Stream, "sent to the replica"},
 }
 
 func seriesTable(w io.Writer, s *console.Series) {
 	rows := [][]string{{"METRIC", "MEAN", "MAX", "SINCE " + s.From.Local().Format("2006-01-02 15:04 MST")}}
 	for _, l := range lineWords {
 		values := s.Values[l.line.String()]
-		if mean, most, known := series.MeanAndMost(values); known {
+		if mean, most, known := timeseries.MeanAndMost(values); known {
 			rows = append(rows, []string{l.words, lineText(l.line, mean), lineText(l.line, most), spark(values, most)})
 		}
 	}
@@ -248,7 +248,7 @@ func spark(values []*float64, top float64) string {
 	bars := []rune("▁▂▃▄▅▆▇█")
 	var line []rune
 	for some := range slices.Chunk(values, (len(values)+sparkWidth-1)/sparkWidth) {
-		switch _, most, known := series.MeanAndMost(some); {
+		switch _, most, known := timeseries.MeanAndMost(some); {
 		case !known:
 			line = append(line, '·')
 		case top == 0:

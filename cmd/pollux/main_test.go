@@ -16,11 +16,11 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/host/agent"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/release"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/release"
 )
 
 func TestMain(m *testing.M) {
@@ -79,12 +79,12 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		json.NewEncoder(w).Encode(v)
 	}
 	guest := console.Guest{
-		Name: "ledger", Desired: pact.DesiredRunning, Mode: pact.Protected, Term: 7, Primary: "a", Replica: "b", State: "protected",
-		Spec: pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1},
+		Name: "ledger", Desired: raftstate.DesiredRunning, Mode: raftstate.Protected, Term: 7, Primary: "a", Replica: "b", State: "protected",
+		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1},
 	}
 	solo := guest
 	guest.Tags, guest.Note = []string{"books"}, "ask Ada\nor Ben"
-	solo.Name, solo.State, solo.Mode, solo.Replica, solo.Detail = "lonely", "solo", pact.Solo, "", "waits for host b"
+	solo.Name, solo.State, solo.Mode, solo.Replica, solo.Detail = "lonely", "solo", raftstate.Solo, "", "waits for host b"
 	find := func(r *http.Request) any {
 		switch name := r.PathValue("name"); name {
 		case "ledger":
@@ -92,7 +92,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		case "lonely":
 			return solo
 		default:
-			return console.Errorf(console.CodeNoSuchGuest, "%v: %q", refusal.ErrNoGuest, name)
+			return console.Errorf(console.CodeNoSuchGuest, "%v: %q", errdefs.ErrNoGuest, name)
 		}
 	}
 	mux.HandleFunc("GET /api/v1/alarms/causes", func(w http.ResponseWriter, _ *http.Request) {
@@ -129,7 +129,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		})
 	})
 	mux.HandleFunc("POST /api/v1/members/nobody/maintenance", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, console.Errorf(console.CodeRefused, "%v", refusal.NoMember("nobody")))
+		answer(w, console.Errorf(console.CodeRefused, "%v", errdefs.NoMember("nobody")))
 	})
 	// As a daemon of the version before; newer ones are asked in ./cluster.
 	for _, newer := range []string{"GET /api/v1/events/log", "GET /api/v1/history"} {
@@ -195,7 +195,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		case r.URL.Path == "/api/v1/tokens":
 			answer(w, console.Token{Token: "secret-token", Name: "b", Role: "host"})
 		case r.PathValue("verb") == "agent" && r.PathValue("name") == "lonely":
-			answer(w, console.Errorf(console.CodeUnavailable, "%v", agent.ErrNone))
+			answer(w, console.Errorf(console.CodeUnavailable, "%v", qga.ErrNone))
 		case r.PathValue("verb") == "agent":
 			said := map[any]string{"info": `{"id":"debian","pretty-name":"Debian GNU/Linux"}`, "freeze": "3"}[body["command"]]
 			answer(w, console.AgentAnswer{Guest: r.PathValue("name"), Command: body["command"].(string), Answer: json.RawMessage(cmp.Or(said, "{}"))})

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) hostMaintenanceCommand() *cobra.Command {
@@ -80,7 +80,7 @@ func maintained(w io.Writer, m *console.HostMaintenance, o order) {
 	case o.noWait:
 		fmt.Fprintf(w, "%s is in maintenance; its guests are being evacuated\n", m.Host)
 	case len(moving) > 0:
-		fmt.Fprintf(w, "%s is in maintenance and runs no guests. Keep it on until its replicas have moved: see `pollux host show %s`\n", m.Host, plain.Shell(m.Host))
+		fmt.Fprintf(w, "%s is in maintenance and runs no guests. Keep it on until its replicas have moved: see `pollux host show %s`\n", m.Host, textfmt.Shell(m.Host))
 	default:
 		fmt.Fprintf(w, "%s is in maintenance and runs no guests: it can be powered off\n", m.Host)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/schedule"
+	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
 // times are the options that say when maintenance begins and ends.

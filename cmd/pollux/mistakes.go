@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // explained is the error of a wrong command line, with what was probably meant.
@@ -70,7 +70,7 @@ func commandHint(cmd *cobra.Command, word string, rest []string) string {
 	case key == "host" && slices.Contains([]string{"shutdown", "poweroff", "reboot"}, word): // host-shutdown would act on the local host
 		return "did you mean `pollux host maintenance on HOST`?"
 	case key == "status":
-		return fmt.Sprintf("did you mean `pollux guest show %s`, or `pollux host show %s`?", plain.Shell(word), plain.Shell(word))
+		return fmt.Sprintf("did you mean `pollux guest show %s`, or `pollux host show %s`?", textfmt.Shell(word), textfmt.Shell(word))
 	case !cmd.HasAvailableSubCommands():
 		return "this command takes no arguments"
 	}
@@ -78,9 +78,9 @@ func commandHint(cmd *cobra.Command, word string, rest []string) string {
 	mayBeName := len(found) == 0 || found[0].Parent() != cmd || mentionedInPassing(found[0], word)
 	switch {
 	case key == "host maintenance" && mayBeName && len(rest) == 0:
-		return fmt.Sprintf("did you mean `pollux host maintenance on %s`, or off?", plain.Shell(word))
+		return fmt.Sprintf("did you mean `pollux host maintenance on %s`, or off?", textfmt.Shell(word))
 	case key == "guest snapshot" && mayBeName:
-		return fmt.Sprintf("did you mean `pollux guest snapshot create %s SNAPSHOT`, or list?", plain.Shell(word))
+		return fmt.Sprintf("did you mean `pollux guest snapshot create %s SNAPSHOT`, or list?", textfmt.Shell(word))
 	case len(found) == 0:
 		return ""
 	}
@@ -159,7 +159,7 @@ func (p *program) withKnownNames(cmd *cobra.Command, err error) error {
 	if near := nearest(name, names); near != "" {
 		return fmt.Errorf("%w: did you mean %s?", err, near)
 	}
-	return fmt.Errorf("%w; known: %s", err, plain.Some(names, namesShown))
+	return fmt.Errorf("%w; known: %s", err, textfmt.Some(names, namesShown))
 }
 
 // offered are the names that the tab key would offer.
@@ -167,7 +167,7 @@ func offered(cmd *cobra.Command, complete cobra.CompletionFunc) []string {
 	names, _ := complete(cmd, nil, "")
 	for i, n := range names {
 		n, _, _ = strings.Cut(n, "\t") // a description follows
-		names[i] = plain.Text(n)
+		names[i] = textfmt.Text(n)
 	}
 	return names
 }
@@ -188,7 +188,7 @@ func which(cmd *cobra.Command) string {
 	if cmd.Parent().Name() == "guest" || !cmd.Parent().HasParent() {
 		what = "guest"
 	}
-	return fmt.Sprintf("which %s? %s", what, plain.Some(names, namesShown))
+	return fmt.Sprintf("which %s? %s", what, textfmt.Some(names, namesShown))
 }
 
 // usage is how a command is typed, without its options.

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // verdict is an exit code as monitoring systems know them: Nagios, Icinga, Centreon, Checkmk and others that run its plugins.
@@ -76,7 +76,7 @@ func weighsMore(a, than *console.Alarm) bool {
 
 // nagiosText is a text in one line, and without the sign that begins the figures.
 func nagiosText(s string) string {
-	return strings.ReplaceAll(plain.Short(s, nagiosLineMax), "|", "/")
+	return strings.ReplaceAll(textfmt.Short(s, nagiosLineMax), "|", "/")
 }
 
 // judgeForNagios says how bad it is, and all that follows: what is worst and the figures in one line, then a line for each alarm.

@@ -4,17 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestParseNet(t *testing.T) {
-	for text, want := range map[string]pact.NetSpec{
+	for text, want := range map[string]raftstate.NetSpec{
 		"bridge=lan,mac=02:00:00:12:34:56":                      {MAC: "02:00:00:12:34:56", Bridge: "lan"},
 		"bridge=lan,mac=02:00:00:12:34:56,queues=2,mtu=9000":    {MAC: "02:00:00:12:34:56", Bridge: "lan", Queues: 2, MTU: 9000},
 		"uso,queues=16,mtu=1280,bridge=b,mac=02:00:00:12:34:56": {MAC: "02:00:00:12:34:56", Bridge: "b", Queues: 16, MTU: 1280, USO: true},
 		"bridge=b,mac=02:00:00:12:34:56,switch-control":         {MAC: "02:00:00:12:34:56", Bridge: "b", SwitchControl: true},
 		"bridge=lan,queues=1,mac=02-00-00-12-34-56":             {MAC: "02:00:00:12:34:56", Bridge: "lan", Queues: 1},
-		"bridge=lan,mac=02:00:00:12:34:56,mtu=65521":            {MAC: "02:00:00:12:34:56", Bridge: "lan", MTU: pact.MaxMTU},
+		"bridge=lan,mac=02:00:00:12:34:56,mtu=65521":            {MAC: "02:00:00:12:34:56", Bridge: "lan", MTU: raftstate.MaxMTU},
 	} {
 		if got, err := parseNet(text); err != nil || got != want {
 			t.Errorf("%s: %+v, %v", text, got, err)

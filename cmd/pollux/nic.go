@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // describeNIC is a NIC's line in the details of a guest.
-func describeNIC(number int, n pact.NetSpec, addresses []string) string {
+func describeNIC(number int, n raftstate.NetSpec, addresses []string) string {
 	text := fmt.Sprintf("NIC %d: %s on %s", number, n.MAC, n.Bridge)
 	if n.VLAN != 0 {
 		text += fmt.Sprintf(", VLAN %d", n.VLAN)
@@ -30,36 +30,36 @@ func describeNIC(number int, n pact.NetSpec, addresses []string) string {
 }
 
 // parseModel reads model=NAME among the options of a NIC.
-func parseModel(o map[string]string) (pact.NICModel, error) {
+func parseModel(o map[string]string) (raftstate.NICModel, error) {
 	text, given := o["model"]
 	if !given {
 		return "", nil
 	}
-	model, err := pact.ParseNICModel(text)
+	model, err := raftstate.ParseNICModel(text)
 	if err != nil {
 		return "", fmt.Errorf("model=%s: %w", text, err)
 	}
-	if _, uso := o["uso"]; model == pact.NICE1000 && (uso || cmp.Or(o["queues"], "1") != "1") {
+	if _, uso := o["uso"]; model == raftstate.NICE1000 && (uso || cmp.Or(o["queues"], "1") != "1") {
 		return "", errors.New("queues and uso need model=virtio")
 	}
 	return model.Short(), nil
 }
 
 // nicChanges reads --net-model and --mac of `guest set`.
-func nicChanges(models, macs []string) (changes []pact.NICChange, err error) {
+func nicChanges(models, macs []string) (changes []raftstate.NICChange, err error) {
 	for _, s := range models {
-		n, text, err := numbered("--net-model", s, pact.MaxNets, "0=e1000")
+		n, text, err := numbered("--net-model", s, raftstate.MaxNets, "0=e1000")
 		if err != nil {
 			return nil, err
 		}
-		model, err := pact.ParseNICModel(text)
+		model, err := raftstate.ParseNICModel(text)
 		if err != nil {
 			return nil, usagef("--net-model %s: %w", s, err)
 		}
-		changes = append(changes, pact.NICChange{Card: n, Model: model})
+		changes = append(changes, raftstate.NICChange{Card: n, Model: model})
 	}
 	for _, s := range macs {
-		n, text, err := numbered("--mac", s, pact.MaxNets, "0=02:00:00:12:34:56")
+		n, text, err := numbered("--mac", s, raftstate.MaxNets, "0=02:00:00:12:34:56")
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +67,7 @@ func nicChanges(models, macs []string) (changes []pact.NICChange, err error) {
 		if err != nil {
 			return nil, usagef("--mac %s: %w", s, err)
 		}
-		changes = append(changes, pact.NICChange{Card: n, MAC: nic.MAC})
+		changes = append(changes, raftstate.NICChange{Card: n, MAC: nic.MAC})
 	}
 	return changes, nil
 }

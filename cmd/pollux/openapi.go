@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/server/api"
+	"github.com/pollux-ha/pollux/server/api"
 )
 
 func openAPICommand() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // format is how results are written.
@@ -68,8 +68,8 @@ func (p *program) write(w io.Writer, v any, table func(io.Writer)) error {
 // writePage has table write what v holds for people, on standard output or before a question.
 func writePage(w io.Writer, v any, table func(io.Writer)) error {
 	var page strings.Builder
-	plain.Show(v, func() { table(&page) })
-	_, err := io.WriteString(w, plain.Page(page.String()))
+	textfmt.Show(v, func() { table(&page) })
+	_, err := io.WriteString(w, textfmt.Page(page.String()))
 	return err
 }
 
@@ -81,7 +81,7 @@ func writeJSON(w io.Writer, v any, indent string) error {
 	if err := e.Encode(v); err != nil {
 		return fmt.Errorf("encode the result: %w", err)
 	}
-	_, err := io.WriteString(w, plain.JSON(document.String()))
+	_, err := io.WriteString(w, textfmt.JSON(document.String()))
 	return err
 }
 
@@ -90,7 +90,7 @@ func table(w io.Writer, rows [][]string) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, r := range rows {
 		for i, cell := range r {
-			r[i] = dash(plain.Text(cell))
+			r[i] = dash(textfmt.Text(cell))
 		}
 		fmt.Fprintln(t, strings.Join(r, "\t"))
 	}
@@ -98,7 +98,7 @@ func table(w io.Writer, rows [][]string) {
 }
 
 // bytesText writes a size as people say it: 1536 is "1.5 KiB".
-func bytesText(n uint64) string { return plain.Size(n) }
+func bytesText(n uint64) string { return textfmt.Size(n) }
 
 func dryRunFlag(f *pflag.FlagSet, to *bool) {
 	f.BoolVar(to, "dry-run", false, "validate and preview the operation without changing anything")
@@ -117,7 +117,7 @@ func isDryRun(cmd *cobra.Command) bool {
 
 // wouldDo ends a command whose request was a dry run or has failed. It returns err, or else prints the action, or the response for -o.
 func (p *program) wouldDo(cmd *cobra.Command, response any, err error, action string) error {
-	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "dry run:", plain.Text(action)) })
+	return p.respond(cmd, response, err, func(w io.Writer) { fmt.Fprintln(w, "dry run:", textfmt.Text(action)) })
 }
 
 // respond ends a command with the result of its request: it returns err, or else writes the response.

@@ -13,7 +13,7 @@ import (
 	"rsc.io/qr"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // passwordOptions say where a new password comes from. It never stands in the command itself, which others can see.
@@ -55,7 +55,7 @@ func askSecret(terminal *os.File, out io.Writer, question string) (string, error
 
 func (o *passwordOptions) type2(cmd *cobra.Command, user string) (string, error) {
 	var typed [2]string
-	for i, question := range []string{"New password for " + plain.Text(user), "Retype password"} {
+	for i, question := range []string{"New password for " + textfmt.Text(user), "Retype password"} {
 		var err error
 		if typed[i], err = askSecret(cmd.InOrStdin().(*os.File), cmd.ErrOrStderr(), question); err != nil {
 			return "", fmt.Errorf("read the password: %w", err)

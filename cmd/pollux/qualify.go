@@ -16,13 +16,13 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/guests/selftest"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/host"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/pair"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/steps"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/hostcheck"
+	"github.com/pollux-ha/pollux/tools/qualify/paircheck"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/cpu/profile"
+	"github.com/pollux-ha/pollux/vmm/guests/selftest"
 )
 
 // qualifying is one run of the command.
@@ -32,7 +32,7 @@ type qualifying struct {
 	accept     []string // ID=REASON
 	profile    bool
 	runFor     time.Duration
-	pair       pair.Options // where With is set, that is qualified, and not this host alone
+	pair       paircheck.Options // where With is set, that is qualified, and not this host alone
 }
 
 const (
@@ -84,7 +84,7 @@ The exit code is 0 if the host is qualified, 12 if it is not, and 13 if an impor
 	f.BoolVar(&q.profile, "profile", false, "only print this host's CPU and KVM profile")
 	f.StringVar(&q.pair.With, "with", "", "qualify the local host and this host as a pair")
 	f.StringVar(&q.pair.Bridge, "bridge", "", "with --with: bridge for the test guest, by the name that guests use (default: one that both hosts have)")
-	f.IntVar(&q.pair.Rounds, "rounds", pair.DefaultRounds, "with --with: number of failovers per fault type")
+	f.IntVar(&q.pair.Rounds, "rounds", paircheck.DefaultRounds, "with --with: number of failovers per fault type")
 	must(cmd.MarkFlagFilename("report", "html", "json"))
 	cmd.AddCommand(qualifyGuestCommand())
 	return p.withOutput(cmd)
@@ -114,8 +114,8 @@ func (q *qualifying) check() error {
 	if q.runFor < 0 || q.runFor > maxRunFor {
 		return usagef("--run-for %v: must be between 0 and %v", q.runFor, maxRunFor)
 	}
-	if q.pair.Rounds < 1 || q.pair.Rounds > pair.MaxRounds {
-		return usagef("--rounds %d: must be between 1 and %d", q.pair.Rounds, pair.MaxRounds)
+	if q.pair.Rounds < 1 || q.pair.Rounds > paircheck.MaxRounds {
+		return usagef("--rounds %d: must be between 1 and %d", q.pair.Rounds, paircheck.MaxRounds)
 	}
 	if ext := filepath.Ext(q.file); q.file != "" && ext != ".html" && ext != ".json" {
 		return usagef("--report %s: the name must end in .html or .json", q.file)
@@ -140,18 +140,18 @@ func writeProfile(cmd *cobra.Command) error {
 }
 
 func (p *program) qualify(cmd *cobra.Command, q qualifying) error {
-	r := report.New(programVersion(), operator(), time.Now())
+	r := qualify.New(programVersion(), operator(), time.Now())
 	run := steps.New(r, onTerminal(cmd.ErrOrStderr()))
 	cfg, about := q.config(cmd.Flags().Changed("config"))
 	var err error
 	if q.pair.With != "" {
 		q.pair.Client, q.pair.Operator = p.client(), operator()
-		err = pair.Qualify(cmd.Context(), q.pair, run, r) // each of its steps has a time of its own
+		err = paircheck.Qualify(cmd.Context(), q.pair, run, r) // each of its steps has a time of its own
 	} else {
 		ctx, cancel := context.WithTimeout(cmd.Context(), wholeTime)
 		defer cancel()
 		r.Add(about)
-		err = host.Qualify(ctx, host.Options{Config: cfg, Witness: isWitness(cfg), Version: programVersion(), RunFor: q.runFor}, run, r)
+		err = hostcheck.Qualify(ctx, hostcheck.Options{Config: cfg, Witness: isWitness(cfg), Version: programVersion(), RunFor: q.runFor}, run, r)
 	}
 	if err != nil {
 		return err
@@ -175,8 +175,8 @@ func isWitness(cfg *config.Config) bool {
 }
 
 // config reads the configuration, and says what is to be said of it. A machine may be qualified before it has one.
-func (q *qualifying) config(named bool) (*config.Config, report.Check) {
-	ask := report.Question{ID: "config.file", Area: "Configuration", Title: "Configuration"}
+func (q *qualifying) config(named bool) (*config.Config, qualify.Check) {
+	ask := qualify.Question{ID: "config.file", Area: "Configuration", Title: "Configuration"}
 	cfg, err := config.Load(q.configPath)
 	switch {
 	case err == nil:

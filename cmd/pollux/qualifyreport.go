@@ -15,15 +15,15 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
 // deliver hands the report out: to the file, to the event log, to standard output. What can't be done of it is told, and
 // keeps the rest from nobody.
-func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, r *report.Report) error {
+func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, r *qualify.Report) error {
 	var printed, kept bytes.Buffer
 	err := p.write(&printed, r, func(w io.Writer) { r.WriteTable(w, columns(cmd.OutOrStdout())) })
 	if err != nil {
@@ -48,14 +48,14 @@ func (p *program) deliver(cmd *cobra.Command, q qualifying, cfg *config.Config, 
 	if _, failed := printed.WriteTo(cmd.OutOrStdout()); failed != nil {
 		err = errors.Join(err, failed)
 	}
-	code := map[report.Verdict]int{report.Unfit: exitUnfit, report.Incomplete: exitIncomplete}[r.Verdict]
+	code := map[qualify.Verdict]int{qualify.Unfit: exitUnfit, qualify.Incomplete: exitIncomplete}[r.Verdict]
 	if code != 0 {
 		return &exitError{code: code, err: err}
 	}
 	return err
 }
 
-func (q *qualifying) render(w io.Writer, r *report.Report) error {
+func (q *qualifying) render(w io.Writer, r *qualify.Report) error {
 	if filepath.Ext(q.file) == ".html" {
 		return r.WritePage(w)
 	}
@@ -70,7 +70,7 @@ func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q 
 	// Until level 2: a daemon may not know the question. Several may write to the log.
 	silent := errors.Is(err, &console.Error{Code: console.CodeUnavailable}) || errors.Is(err, &console.Error{Code: console.CodeInvalid})
 	if silent && p.remote == nil && cfg != nil {
-		err = operators.QualifiedOffline(ctx, cfg, operators.Qualification(q), operator())
+		err = operations.QualifiedOffline(ctx, cfg, operations.Qualification(q), operator())
 	}
 	tell := func(format string, a ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", a...) }
 	switch {

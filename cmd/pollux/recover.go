@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/server/member"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/member"
 )
 
 func (p *program) recoverCommand() *cobra.Command {
@@ -41,7 +41,7 @@ member was not listed, or this machine is no longer a valid member.`,
 			check := o
 			check.DryRun = true
 			r, err := member.Recover(cmd.Context(), cfg, check)
-			if errors.Is(err, refusal.ErrRefused) {
+			if errors.Is(err, errdefs.ErrRefused) {
 				return &exitError{code: exitRefused, err: err}
 			}
 			if err != nil {

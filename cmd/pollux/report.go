@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage/report"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
-	"github.com/pollux-ha/pollux/cluster/seal/archive"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
+	"github.com/pollux-ha/pollux/cluster/availability/slareport"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // reportFormat is the flag -o of `pollux report`.
@@ -55,7 +55,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now := time.Now()
-			if from, _, err := coverage.Month(month, now); err != nil {
+			if from, _, err := availability.Month(month, now); err != nil {
 				return usagef("--month %s: expected a month such as 2026-12", month)
 			} else if from.After(now) {
 				return usagef("--month %s is in the future", month)
@@ -78,7 +78,7 @@ objective (uptime SLA). Use -o html for a printable page.`,
 			if err != nil {
 				return err
 			}
-			r, err := report.New(month, now, guests)
+			r, err := slareport.New(month, now, guests)
 			if err != nil {
 				return err
 			}
@@ -111,17 +111,17 @@ func archivedCoverage(cmd *cobra.Command, r *archive.Report, month string) (all 
 		warn(cmd, []string{"the archive was verified only with its own keys: supply yours with --keys"})
 	}
 	made = r.At.Local()
-	from, to, err := coverage.Month(month, made)
+	from, to, err := availability.Month(month, made)
 	if err != nil || from.After(made) {
 		return nil, made, usagef("--month %s is later than the archive", month)
 	}
-	h, err := availability.OfArchive(r, to)
+	h, err := observer.OfArchive(r, to)
 	if err != nil {
 		return nil, made, err
 	}
 	all = []console.Coverage{}
 	for _, name := range h.Guests() {
-		if c, known := h.In(name, from.Format("2006-01"), from, to, coverage.Objective{}); known {
+		if c, known := h.In(name, from.Format("2006-01"), from, to, availability.Objective{}); known {
 			all = append(all, c)
 		}
 	}
@@ -159,7 +159,7 @@ func (o *objectiveTime) String() string {
 	if *o == 0 {
 		return noObjective
 	}
-	return report.Time(int64(*o)) + "/month"
+	return slareport.Time(int64(*o)) + "/month"
 }
 
 func (o *objectiveTime) Set(text string) error {
@@ -172,7 +172,7 @@ func (o *objectiveTime) Set(text string) error {
 	}
 	d, err := parseTime(text, 1<<16-1)
 	if err == nil {
-		err = coverage.Objective{UnprotectedMaxSeconds: int64(d / time.Second)}.Check()
+		err = availability.Objective{UnprotectedMaxSeconds: int64(d / time.Second)}.Check()
 	}
 	if err != nil {
 		return errors.New("expected up to 31d per month, such as 30m/month, or none")
@@ -218,8 +218,8 @@ remainder.`,
 func writeObjective(w io.Writer, c *console.Coverage, dryRun bool) {
 	markDryRun(w, dryRun)
 	if c.MaxSeconds == 0 {
-		fmt.Fprintf(w, "guest %s has no objective\n", plain.Text(c.Guest))
+		fmt.Fprintf(w, "guest %s has no objective\n", textfmt.Text(c.Guest))
 		return
 	}
-	fmt.Fprintf(w, "guest %s may be unprotected for %s per month; used this month: %s\n", plain.Text(c.Guest), report.Time(c.MaxSeconds), report.Time(c.Counted()))
+	fmt.Fprintf(w, "guest %s may be unprotected for %s per month; used this month: %s\n", textfmt.Text(c.Guest), slareport.Time(c.MaxSeconds), slareport.Time(c.Counted()))
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/logging"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/logging"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // defaultConfig is where a daemon's configuration lies unless it is told otherwise.
@@ -69,7 +69,7 @@ func (p *program) execute(ctx context.Context, root *cobra.Command, args []strin
 	}
 	to := root.ErrOrStderr()
 	if text := err.Error(); text != "" {
-		fmt.Fprintln(to, "pollux:", plain.Lines(text))
+		fmt.Fprintln(to, "pollux:", textfmt.Lines(text))
 	}
 	if code == exitUsage {
 		fmt.Fprintln(to, "Run `pollux help` or `pollux COMMAND --help` for usage.")

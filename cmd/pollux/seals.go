@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/seal"
-	"github.com/pollux-ha/pollux/cluster/seal/archive"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/audit/seal"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // tellSealKey is a part of what founding or joining says.
@@ -76,7 +76,7 @@ avoid trusting a single member, compare the output of two.`,
 				}
 			}
 			if len(keys) == 0 {
-				return console.Errorf(console.CodeUnavailable, "%s has not sealed its log yet: try again, and check `pollux alarm list`", plain.Text(all.Member))
+				return console.Errorf(console.CodeUnavailable, "%s has not sealed its log yet: try again, and check `pollux alarm list`", textfmt.Text(all.Member))
 			}
 			return p.write(cmd.OutOrStdout(), keys, func(w io.Writer) { fmt.Fprintln(w, strings.Join(keys, "\n")) })
 		}),
@@ -144,7 +144,7 @@ events, use "pollux events --to FILE".`,
 			}
 			r, err := archive.VerifyWithProgress(os.DirFS(dir), archive.Trust{For: words}, progress.report)
 			if errors.Is(err, errLogWorkInterrupted) {
-				return fmt.Errorf("%s was written, but its verification was interrupted: run `%s`", dir, plain.Shell("pollux", "events", "verify", dir))
+				return fmt.Errorf("%s was written, but its verification was interrupted: run `%s`", dir, textfmt.Shell("pollux", "events", "verify", dir))
 			}
 			if err != nil {
 				return fmt.Errorf("%s was written, but failed verification: %w", dir, err)
@@ -152,7 +152,7 @@ events, use "pollux events --to FILE".`,
 			return p.write(cmd.OutOrStdout(), r, func(w io.Writer) {
 				tellArchive(w, r)
 				fmt.Fprintf(w, "\n%s was written. The auditor can verify it with the recorded keys: `%s`, or the included verify.py\n",
-					plain.Text(dir), plain.Shell("pollux", "events", "verify", dir, "--keys", "FILE"))
+					textfmt.Text(dir), textfmt.Shell("pollux", "events", "verify", dir, "--keys", "FILE"))
 			})
 		},
 	}

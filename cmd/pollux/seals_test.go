@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/seal"
-	"github.com/pollux-ha/pollux/cluster/seal/archive"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/availability"
 )
 
 // An auditor has an archive and the keys. a had seen its guest unprotected for an hour, and has changed that in its files later.
@@ -36,11 +36,11 @@ func TestAnArchiveAtTheAuditors(t *testing.T) {
 	add(a, b, seal.Events, 1, confirms)
 	add(b, a, seal.Events, 1, confirms)
 	look := func(hour int, state string) string {
-		line, _ := json.Marshal(coverage.Entry{Look: &coverage.Look{At: time.Date(2026, 1, 15, hour, 0, 0, 0, time.UTC), Guest: "ehr", State: state, Primary: "a", Sight: coverage.FromAfar}})
+		line, _ := json.Marshal(availability.Entry{Look: &availability.Look{At: time.Date(2026, 1, 15, hour, 0, 0, 0, time.UTC), Guest: "ehr", State: state, Primary: "a", Sight: availability.FromAfar}})
 		return string(seal.Report("2026-01", line))
 	}
-	add(a, b, seal.Reports, 1, look(8, coverage.Protected), look(9, coverage.Unprotected), look(10, coverage.Protected))
-	add(a, b, seal.Reports, 2, look(8, coverage.Protected))
+	add(a, b, seal.Reports, 1, look(8, availability.Protected), look(9, availability.Unprotected), look(10, availability.Protected))
+	add(a, b, seal.Reports, 2, look(8, availability.Protected))
 	var packed bytes.Buffer
 	dir, keys := t.TempDir(), filepath.Join(t.TempDir(), "keys")
 	if err := errors.Join(contents.Write(&packed), archive.Unpack(&packed, dir), os.WriteFile(keys, fmt.Appendf(nil, "%v\n%v\n", a, b), 0o600)); err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/server/member"
-	"github.com/pollux-ha/pollux/internal/tools/setup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/member"
+	"github.com/pollux-ha/pollux/tools/setup"
 )
 
 // settingUp is one run of `pollux setup`.
@@ -286,7 +286,7 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 		defer cancel()
 		joined, err := member.Join(ctx, cfg, s.token)
 		if err != nil {
-			again := "pollux token " + plain.Shell(cfg.Name)
+			again := "pollux token " + textfmt.Shell(cfg.Name)
 			if cfg.ReplicationAddress == "" {
 				again += " --role witness"
 			}
@@ -300,7 +300,7 @@ func (s *settingUp) enter(ctx context.Context, cfg *config.Config) (*setupResult
 	}
 	for _, a := range s.admit {
 		if name, _, _ := admitted(a); name == cfg.Name {
-			return nil, usagef("--admit %s: that is this machine's own name. %s was written; run `pollux setup` again with a different name for the other member", plain.Shell(a), s.config)
+			return nil, usagef("--admit %s: that is this machine's own name. %s was written; run `pollux setup` again with a different name for the other member", textfmt.Shell(a), s.config)
 		}
 	}
 	founded, err := member.Init(cfg)

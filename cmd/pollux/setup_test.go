@@ -17,8 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/server/member"
-	"github.com/pollux-ha/pollux/internal/tools/setup"
+	"github.com/pollux-ha/pollux/member"
+	"github.com/pollux-ha/pollux/tools/setup"
 )
 
 // bare is a machine without anything, whose operator answers questions.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/setup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/setup"
 )
 
 // fits judges a configuration on this machine, for a daemon that is to start and for --check-config, and tells what has no effect. daemon is the
@@ -23,7 +23,7 @@ func fits(cmd *cobra.Command, path, daemon string, cfg *config.Config, check boo
 	}
 	v := setup.Judge(cfg, role, setup.Look(cmd.Context(), cfg))
 	for _, w := range v.Warnings {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", path, plain.Lines(w))
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", path, textfmt.Lines(w))
 	}
 	var errs []error
 	for _, e := range v.Errors {
@@ -52,7 +52,7 @@ func (s *settingUp) suits(ctx context.Context, cfg *config.Config) error {
 	f.Joined = true // it is for this machine
 	v := setup.Judge(cfg, "", f)
 	for _, w := range v.Warnings {
-		s.ask.tell("%s: %s\n", s.config, plain.Lines(w))
+		s.ask.tell("%s: %s\n", s.config, textfmt.Lines(w))
 	}
 	if len(v.Errors) > 0 {
 		return fmt.Errorf("%w: %s: %s", config.ErrInvalid, s.config, strings.Join(v.Errors, "\n"))

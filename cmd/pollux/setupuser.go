@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/logins"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/passwd"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // firstUser is the administrator that `pollux setup` makes in a new cluster.
@@ -48,21 +48,21 @@ func (s *settingUp) askUser(cmd *cobra.Command) (err error) {
 			return err
 		}
 		if err := names.User(name); err != nil {
-			s.ask.tell("%s\n", plain.Text(err.Error()))
+			s.ask.tell("%s\n", textfmt.Text(err.Error()))
 			continue
 		}
 		u.name = name
 	}
 	for {
 		if u.password, err = u.from.read(cmd, u.name); err == nil {
-			if err = logins.CheckPassword(u.name, u.password); err != nil {
+			if err = passwd.CheckPassword(u.name, u.password); err != nil {
 				err = usagef("%w", err)
 			}
 		}
 		if err == nil || exitCode(err) != exitUsage || u.from.file != "" || !canAsk(cmd) {
 			return err
 		}
-		s.ask.tell("%s\n", plain.Text(err.Error()))
+		s.ask.tell("%s\n", textfmt.Text(err.Error()))
 	}
 }
 
@@ -80,9 +80,9 @@ func (s *settingUp) addUser(ctx context.Context, cfg *config.Config) error {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	r := console.AddUserRequest{Name: s.user.name, Role: access.Administrator, Password: s.user.password, Operator: operator()}
+	r := console.AddUserRequest{Name: s.user.name, Role: auth.Administrator, Password: s.user.password, Operator: operator()}
 	if _, err := client.AddUser(ctx, r); err != nil {
-		return fmt.Errorf("the cluster was created, but the user was not: %w. Run `pollux user add %s --role administrator --password`", err, plain.Shell(r.Name))
+		return fmt.Errorf("the cluster was created, but the user was not: %w. Run `pollux user add %s --role administrator --password`", err, textfmt.Shell(r.Name))
 	}
 	return nil
 }

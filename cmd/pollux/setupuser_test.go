@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
 )
@@ -55,7 +55,7 @@ func TestSetupMakesTheFirstUser(t *testing.T) {
 		t.Fatalf("%v\n%s\n%s", err, said, out)
 	}
 	users, err := service.daemon.Users(t.Context())
-	if err != nil || len(users) != 1 || users[0].Name != "ada" || users[0].Role != access.Administrator || !slices.Equal(users[0].Logins, []string{console.LoginPassword}) {
+	if err != nil || len(users) != 1 || users[0].Name != "ada" || users[0].Role != auth.Administrator || !slices.Equal(users[0].Logins, []string{console.LoginPassword}) {
 		t.Errorf("%+v %v", users, err)
 	}
 }

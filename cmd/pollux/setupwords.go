@@ -13,12 +13,12 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/pki"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/names"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/host"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/steps"
-	"github.com/pollux-ha/pollux/internal/tools/setup"
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/hostcheck"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
+	"github.com/pollux-ha/pollux/tools/setup"
 )
 
 // asker asks somebody at a terminal. Where nobody is there it takes what is proposed.
@@ -40,7 +40,7 @@ func (a *asker) question(what, proposal string) (string, error) {
 		return proposal, nil
 	}
 	if proposal != "" {
-		what += " [" + plain.Text(proposal) + "]"
+		what += " [" + textfmt.Text(proposal) + "]"
 	}
 	a.tell("%s: ", what)
 	line, err := a.in.ReadString('\n')
@@ -82,11 +82,11 @@ func (a *asker) show(p *setup.Proposal, path string, text []byte) {
 	}
 	table(a.out, rows)
 	for _, advice := range p.Advice {
-		a.tell("\n%s\n", plain.Text(advice))
+		a.tell("\n%s\n", textfmt.Text(advice))
 	}
-	a.tell("\n%s:\n\n", plain.Text(path))
+	a.tell("\n%s:\n\n", textfmt.Text(path))
 	for line := range strings.Lines(string(text)) {
-		a.tell("    %s\n", plain.Text(strings.TrimRight(line, "\n")))
+		a.tell("    %s\n", textfmt.Text(strings.TrimRight(line, "\n")))
 	}
 	a.tell("\n")
 }
@@ -105,14 +105,14 @@ func admitted(text string) (name string, role pki.Role, err error) {
 
 // look finds out whether the machine is fit, by what can be seen at once: `pollux qualify` runs guests as well.
 func (s *settingUp) look(cmd *cobra.Command) error {
-	r := report.New(programVersion(), operator(), time.Now())
+	r := qualify.New(programVersion(), operator(), time.Now())
 	s.ask.tell("Checking this machine…\n")
-	if err := host.Qualify(cmd.Context(), host.Options{Witness: s.wish.Witness, Version: programVersion()}, steps.New(r, nil), r); err != nil {
+	if err := hostcheck.Qualify(cmd.Context(), hostcheck.Options{Witness: s.wish.Witness, Version: programVersion()}, steps.New(r, nil), r); err != nil {
 		return err
 	}
 	vital := 0
 	for _, c := range r.Checks {
-		if c.Result != report.Failed || c.ID == "network.bridge" { // of which the proposal tells
+		if c.Result != qualify.Failed || c.ID == "network.bridge" { // of which the proposal tells
 			continue
 		}
 		if strings.HasPrefix(c.ID, "kvm.") {
@@ -169,7 +169,7 @@ func (s *settingUp) next(w io.Writer, r *setupResult) {
 	}
 	others := slices.Sorted(maps.Keys(r.Tokens))
 	for _, name := range others {
-		command := plain.Shell("pollux", "setup", "--name", name)
+		command := textfmt.Shell("pollux", "setup", "--name", name)
 		if slices.Contains(s.admit, name+"="+string(pki.RoleWitness)) {
 			command += " --witness"
 		}

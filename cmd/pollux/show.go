@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // shownGuest is the answer of `pollux guest show`.
@@ -67,10 +67,10 @@ func showGuest(w io.Writer, s *shownGuest) {
 	reasons(w, "preventing protection", s.Readiness.Reasons)
 	reasons(w, "other problems", s.Readiness.Cautions)
 	if plugs := g.Assignment.Plugs(bytesText); len(plugs) > 0 {
-		fmt.Fprintln(w, "pending hot plug:", plain.Text(strings.Join(plugs, ", ")))
+		fmt.Fprintln(w, "pending hot plug:", textfmt.Text(strings.Join(plugs, ", ")))
 	}
 	if waits := g.Assignment.Plugged().Waits(bytesText); len(waits) > 0 {
-		fmt.Fprintln(w, "pending until the next stop and start:", plain.Text(strings.Join(waits, ", ")))
+		fmt.Fprintln(w, "pending until the next stop and start:", textfmt.Text(strings.Join(waits, ", ")))
 	}
 	fmt.Fprintln(w)
 	rows := [][]string{{"HOST", "ROLE", "PROCESS"}}

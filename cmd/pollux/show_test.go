@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/console"
 )
 

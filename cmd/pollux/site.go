@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) siteCommand() *cobra.Command {
@@ -110,7 +110,7 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 				return p.wouldDo(cmd, set, err, "change the settings of site "+args[0])
 			}
 			return p.write(cmd.OutOrStdout(), set, func(w io.Writer) {
-				fmt.Fprintf(w, "site %s: settings changed; only --token-file issues a new token\n", plain.Text(args[0]))
+				fmt.Fprintf(w, "site %s: settings changed; only --token-file issues a new token\n", textfmt.Text(args[0]))
 			})
 		}
 		to, err := newTokenFile(file)
@@ -128,7 +128,7 @@ For an existing site, omitted settings stay, and only --token-file replaces the 
 			return err
 		}
 		return p.write(cmd.OutOrStdout(), &set.SiteSettings, func(w io.Writer) {
-			fmt.Fprintf(w, "this host accepts copies from %s. Transfer %s there securely for `pollux site send`\n", plain.Text(args[0]), plain.Text(file))
+			fmt.Fprintf(w, "this host accepts copies from %s. Transfer %s there securely for `pollux site send`\n", textfmt.Text(args[0]), textfmt.Text(file))
 		})
 	}
 	f := cmd.Flags()
@@ -185,7 +185,7 @@ transfers resume. For an existing site, omitted settings and the token stay.`,
 			return p.wouldDo(cmd, set, err, "send scheduled backups to site "+args[0])
 		}
 		return p.write(cmd.OutOrStdout(), set, func(w io.Writer) {
-			fmt.Fprintf(w, "scheduled backups are now sent to %s: see `pollux site list`\n", plain.Text(args[0]))
+			fmt.Fprintf(w, "scheduled backups are now sent to %s: see `pollux site list`\n", textfmt.Text(args[0]))
 		})
 	}
 	f := cmd.Flags()
@@ -206,7 +206,7 @@ func (p *program) siteOrderCommand(use, short, done string, give func(*console.C
 			if err != nil || isDryRun(cmd) {
 				return p.wouldDo(cmd, all, err, "site "+args[0]+" "+done)
 			}
-			return p.write(cmd.OutOrStdout(), all, func(w io.Writer) { fmt.Fprintf(w, "site %s %s\n", plain.Text(args[0]), done) })
+			return p.write(cmd.OutOrStdout(), all, func(w io.Writer) { fmt.Fprintf(w, "site %s %s\n", textfmt.Text(args[0]), done) })
 		},
 	}))
 }
@@ -319,7 +319,7 @@ func showTakeover(w io.Writer, t *console.SiteTakeover) {
 	}
 	table(w, rows)
 	for _, warning := range t.Warnings {
-		fmt.Fprintln(w, "warning:", plain.Text(warning))
+		fmt.Fprintln(w, "warning:", textfmt.Text(warning))
 	}
 }
 

@@ -19,7 +19,7 @@ func TestStartLeavesLittleBehind(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	// init github.com/pollux-ha/pollux/internal/server/web @12 ms, 8.1 ms clock, 2756320 bytes, 24680 allocs
+	// init github.com/pollux-ha/pollux/server/web @12 ms, 8.1 ms clock, 2756320 bytes, 24680 allocs
 	found := regexp.MustCompile(`(?m)^init (\S+) @.* clock, (\d+) bytes`).FindAllSubmatch(out, -1)
 	ours := 0
 	for _, m := range found {

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) statusCommand() *cobra.Command {
@@ -167,14 +167,14 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	guestTable(w, s.Guests)
 	describePage(w, s)
 	if len(s.WithoutBackupPlan) > 0 {
-		fmt.Fprintln(w, "no backup plan:", plain.Some(s.WithoutBackupPlan, 8))
+		fmt.Fprintln(w, "no backup plan:", textfmt.Some(s.WithoutBackupPlan, 8))
 	}
 	for _, g := range s.Guests {
 		if hosts := outdated(&g); len(hosts) > 0 {
 			fmt.Fprintf(w, "guest %s still runs the previous version on %s\n", g.Name, strings.Join(hosts, " and "))
 		}
 		if g.Move != nil {
-			fmt.Fprintf(w, "guest %s: %s\n", g.Name, plain.Text(g.Move.Text()))
+			fmt.Fprintf(w, "guest %s: %s\n", g.Name, textfmt.Text(g.Move.Text()))
 		}
 	}
 	for _, m := range s.Members {
@@ -240,9 +240,9 @@ func outdated(g *console.Guest) (hosts []string) {
 }
 
 // primaryStatus is what the primary's process last said of itself; nil: nothing.
-func primaryStatus(g *console.Guest) *link.Status {
+func primaryStatus(g *console.Guest) *ipc.Status {
 	for _, p := range g.Processes {
-		if p.Status != nil && p.Status.Role == link.RolePrimary && p.Host == g.Primary {
+		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
 			return p.Status
 		}
 	}
@@ -259,7 +259,7 @@ func guestDetails(w io.Writer, g *console.Guest) {
 		fmt.Fprintf(w, "  in the pool: %s\n", g.Pool)
 	}
 	if g.Move != nil {
-		fmt.Fprintln(w, " ", plain.Text(g.Move.Text()))
+		fmt.Fprintln(w, " ", textfmt.Text(g.Move.Text()))
 	}
 	for _, c := range g.OldCopies {
 		fmt.Fprintf(w, "  old disk copy, safe to delete: %s on %s\n", c.Path, c.Host)
@@ -279,26 +279,26 @@ func guestDetails(w io.Writer, g *console.Guest) {
 	for i, d := range g.Spec.Disks {
 		details := ""
 		if d.OnNamedStorage() {
-			details = ", storage " + plain.Text(d.Storage)
+			details = ", storage " + textfmt.Text(d.Storage)
 		}
 		if id := g.Spec.DiskID(i); int(id) != i {
 			details += ", file " + id.Name() + ".raw"
 		}
 		if details != "" || d.Bus != "" {
-			fmt.Fprintf(w, "  disk %d: %s on %s%s\n", i, bytesText(d.SizeBytes), plain.Text(string(cmp.Or(d.Bus, pact.BusVirtio))), details)
+			fmt.Fprintf(w, "  disk %d: %s on %s%s\n", i, bytesText(d.SizeBytes), textfmt.Text(string(cmp.Or(d.Bus, raftstate.BusVirtio))), details)
 		}
 	}
 	if id := g.Spec.NextDiskID; id != 0 {
 		fmt.Fprintf(w, "  the next new disk gets the file %s.raw\n", id.Name())
 	}
 	for i, n := range g.Spec.Nets {
-		fmt.Fprintln(w, " ", plain.Text(describeNIC(i, n, g.IPs(i))))
+		fmt.Fprintln(w, " ", textfmt.Text(describeNIC(i, n, g.IPs(i))))
 	}
 	if c := g.CPU; c != nil {
 		fmt.Fprintln(w, " ", describeCPU(c))
 	}
 	for _, sentence := range g.Lockstep() {
-		fmt.Fprintln(w, " ", plain.Text(sentence))
+		fmt.Fprintln(w, " ", textfmt.Text(sentence))
 	}
 	drillDetails(w, g.Drill)
 	exportDetails(w, g.Exported())
@@ -369,7 +369,7 @@ func toDo(g *console.Guest) (all []string) {
 	return all
 }
 
-func describeLink(l *link.Link) string {
+func describeLink(l *ipc.Link) string {
 	s := fmt.Sprintf("link to %s: %s", l.Address, l.State)
 	if l.Used {
 		s += ", in use"

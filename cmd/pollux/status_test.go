@@ -5,15 +5,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
 // Monitoring hears of guests without protection, but not of one that is there to be taken over.
 func TestCheckStatus(t *testing.T) {
 	guest := func(name, state string) console.Guest {
-		spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", Test: true}
-		return console.Guest{Name: name, Desired: pact.DesiredRunning, State: state, Spec: spec, Assignment: pact.Assignment{Guest: name, Desired: pact.DesiredRunning, Spec: spec}}
+		spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", Test: true}
+		return console.Guest{Name: name, Desired: raftstate.DesiredRunning, State: state, Spec: spec, Assignment: raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Spec: spec}}
 	}
 	s := &console.ClusterStatus{Quorum: console.Quorum{Healthy: true}, Guests: []console.Guest{guest("ehr", "protected"), guest(console.NewTrialName(), "solo")}}
 	if err := checkStatus(s); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // statusChoice is which guests `pollux status` shows, and from which revision on.
@@ -72,7 +72,7 @@ func describePage(w io.Writer, s *console.ClusterStatus) {
 	}
 	fmt.Fprintf(w, "guests: %d shown, %d matching, %d in the cluster", len(s.Guests), page.Matching, page.Total)
 	if page.Next != "" {
-		fmt.Fprintf(w, "; next page: --after %s", plain.Shell(page.Next))
+		fmt.Fprintf(w, "; next page: --after %s", textfmt.Shell(page.Next))
 	}
 	fmt.Fprintln(w)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -112,7 +112,7 @@ Each host of the guest copies its own file, and deletes the old one once all hav
 func (p *program) warnOfThinDisks(cmd *cobra.Command, hosts []string) {
 	all, _ := p.client().Storage(cmd.Context()) // an older daemon lacks the route
 	for _, s := range all {
-		if s.Name == pact.DefaultStorage && s.Overcommitted() && slices.Contains(hosts, s.Host) {
+		if s.Name == raftstate.DefaultStorage && s.Overcommitted() && slices.Contains(hosts, s.Host) {
 			warn(cmd, s.Warnings())
 		}
 	}

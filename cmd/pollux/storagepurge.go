@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func showUnowned(w io.Writer, all console.StorageList) {
@@ -51,17 +51,17 @@ be the last copy of a guest that is not running.`,
 			host, r := args[0], console.PurgeStorageRequest{Storage: args[1], Files: args[2:], Operator: operator(), DryRun: true}
 			c, err := p.client().PurgeStorage(cmd.Context(), host, r)
 			if r.DryRun = isDryRun(cmd); err == nil && !r.DryRun && c.Count > 0 {
-				danger := fmt.Sprintf("This permanently deletes %s of data of %s", plain.Size(c.Bytes), plain.Text(strings.Join(c.Guests, ", ")))
+				danger := fmt.Sprintf("This permanently deletes %s of data of %s", textfmt.Size(c.Bytes), textfmt.Text(strings.Join(c.Guests, ", ")))
 				if r.Confirm, err = confirm(cmd, yes, "host", host, danger); err == nil {
 					c, err = p.client().PurgeStorage(cmd.Context(), host, r)
 				}
 			}
 			return p.respond(cmd, c, err, func(w io.Writer) {
 				if markDryRun(w, r.DryRun); c.Count == 0 {
-					fmt.Fprintf(w, "storage %s on %s has no unowned volumes\n", plain.Text(c.Storage), plain.Text(c.Host))
+					fmt.Fprintf(w, "storage %s on %s has no unowned volumes\n", textfmt.Text(c.Storage), textfmt.Text(c.Host))
 					return
 				}
-				fmt.Fprintf(w, "%s freed by deleting:\n", plain.Size(c.Bytes))
+				fmt.Fprintf(w, "%s freed by deleting:\n", textfmt.Size(c.Bytes))
 				showVolumes(w, volumeRows(c.Host, c.Storage, c.UnownedVolumes))
 			})
 		},
@@ -81,13 +81,13 @@ The storage is used again as soon as a drive is mounted there.`,
 			host, r := args[0], console.ForgetStorageRequest{Storage: args[1], Operator: operator(), DryRun: true}
 			c, err := p.client().ForgetStorage(cmd.Context(), host, r)
 			if r.DryRun = isDryRun(cmd); err == nil && !r.DryRun {
-				if r.Confirm, err = confirm(cmd, yes, "host", host, "This gives up storage "+plain.Text(c.Storage)+" on "+plain.Text(c.Host)+affected(c)); err == nil {
+				if r.Confirm, err = confirm(cmd, yes, "host", host, "This gives up storage "+textfmt.Text(c.Storage)+" on "+textfmt.Text(c.Host)+affected(c)); err == nil {
 					c, err = p.client().ForgetStorage(cmd.Context(), host, r)
 				}
 			}
 			return p.respond(cmd, c, err, func(w io.Writer) {
 				markDryRun(w, r.DryRun)
-				fmt.Fprintf(w, "storage %s on %s given up%s\n", plain.Text(c.Storage), plain.Text(c.Host), affected(c))
+				fmt.Fprintf(w, "storage %s on %s given up%s\n", textfmt.Text(c.Storage), textfmt.Text(c.Host), affected(c))
 			})
 		},
 	})
@@ -99,5 +99,5 @@ func affected(c *console.StorageChange) string {
 	if len(c.Guests) == 0 {
 		return ""
 	}
-	return ", with disk copies or snapshots of " + plain.Text(strings.Join(c.Guests, ", "))
+	return ", with disk copies or snapshots of " + textfmt.Text(strings.Join(c.Guests, ", "))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pollux-ha/pollux/internal/base/textsearch"
+	"github.com/pollux-ha/pollux/internal/textsearch"
 )
 
 const (

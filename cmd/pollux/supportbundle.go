@@ -13,9 +13,9 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/host/support"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/server/api"
-	"github.com/pollux-ha/pollux/internal/server/bundle"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/api"
+	"github.com/pollux-ha/pollux/server/supportbundle"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/cpu/profile"
 )
@@ -37,21 +37,21 @@ missing is printed and listed in the archive's README.txt; the exit code is stil
 administrator's token.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			root := bundle.Name()
+			root := supportbundle.Name()
 			path := root + ".tar.gz"
 			if len(args) > 0 {
 				path = args[0]
 			}
-			o := bundle.Options{Client: p.client(), Version: programVersion(), Members: members, GuestData: guestData, Operator: operator(), AsViewer: api.AsViewer}
+			o := supportbundle.Options{Client: p.client(), Version: programVersion(), Members: members, GuestData: guestData, Operator: operator(), AsViewer: api.AsViewer}
 			if p.remote == nil {
 				o.Extra = kvmProfile()
 				o.Local = func(ctx context.Context) (string, hostinfo.Support) { return localSupport(ctx, configPath) }
 			}
 			result, err := writeBundle(cmd.Context(), path, root, o)
-			if errors.Is(err, bundle.ErrNoMember) {
+			if errors.Is(err, supportbundle.ErrNoMember) {
 				return usagef("--member: %w; `pollux status` lists the members", err)
 			}
-			if errors.Is(err, bundle.ErrNoGuest) {
+			if errors.Is(err, supportbundle.ErrNoGuest) {
 				return usagef("--guest-data: %w; `pollux status` lists the guests", err)
 			}
 			if err != nil {
@@ -59,13 +59,13 @@ administrator's token.`,
 			}
 			answer := struct {
 				File string `json:"file"`
-				bundle.Result
+				supportbundle.Result
 			}{path, result}
 			return p.write(cmd.OutOrStdout(), answer, func(w io.Writer) {
 				for _, what := range result.Missing {
-					fmt.Fprintln(w, "missing:", plain.Text(what))
+					fmt.Fprintln(w, "missing:", textfmt.Text(what))
 				}
-				fmt.Fprintf(w, "wrote %s (members: %s)\n", plain.Text(path), strings.Join(result.Members, ", "))
+				fmt.Fprintf(w, "wrote %s (members: %s)\n", textfmt.Text(path), strings.Join(result.Members, ", "))
 				if len(result.GuestData) > 0 {
 					fmt.Fprintf(w, "it contains guest data of %s: review guest-data/ before you share it\n", strings.Join(result.GuestData, ", "))
 				}
@@ -79,15 +79,15 @@ administrator's token.`,
 }
 
 // writeBundle creates the file, and removes it if the bundle is not completed.
-func writeBundle(ctx context.Context, path, root string, o bundle.Options) (bundle.Result, error) {
+func writeBundle(ctx context.Context, path, root string, o supportbundle.Options) (supportbundle.Result, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return bundle.Result{}, usagef("%s already exists: choose another file name", path)
+		return supportbundle.Result{}, usagef("%s already exists: choose another file name", path)
 	}
 	if err != nil {
-		return bundle.Result{}, err
+		return supportbundle.Result{}, err
 	}
-	result, err := bundle.Write(ctx, f, root, o)
+	result, err := supportbundle.Write(ctx, f, root, o)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return result, errors.Join(err, os.Remove(path))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) tasksCommand() *cobra.Command {
@@ -105,7 +105,7 @@ func stoppable(ctx context.Context, c *console.Client) (ids []cobra.Completion, 
 	}
 	for _, t := range all.Tasks {
 		if t.Stop != nil {
-			ids = append(ids, cobra.CompletionWithDesc(t.ID, plain.Text(t.Text)))
+			ids = append(ids, cobra.CompletionWithDesc(t.ID, textfmt.Text(t.Text)))
 		}
 	}
 	return ids, nil

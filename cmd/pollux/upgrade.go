@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/readiness"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/release"
+	"github.com/pollux-ha/pollux/internal/release"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // upgradePlan is how far an upgrade is, and what comes next.
@@ -85,8 +85,8 @@ func planUpgrade(s *console.ClusterStatus, version string) *upgradePlan {
 		p.On, p.Command = s.Host, "pollux guest renew --all"
 		p.Next = "`pollux guest renew --all` upgrades the running guests one at a time"
 	case len(p.Guests) > 0:
-		p.On, p.Command = s.Host, "pollux guest renew "+plain.Shell(p.Guests[0].Name)
-		p.Next = fmt.Sprintf("`pollux guest renew %s` upgrades the running guest", plain.Shell(p.Guests[0].Name))
+		p.On, p.Command = s.Host, "pollux guest renew "+textfmt.Shell(p.Guests[0].Name)
+		p.Next = fmt.Sprintf("`pollux guest renew %s` upgrades the running guest", textfmt.Shell(p.Guests[0].Name))
 	}
 	return p
 }
@@ -229,7 +229,7 @@ func renewInTurn(guests []console.Guest, renew func(name string) (*console.Guest
 }
 
 func replicated(g *console.Guest) bool {
-	return g.Mode == pact.Protected || g.Mode == pact.ModeMirrored
+	return g.Mode == raftstate.Protected || g.Mode == raftstate.ModeMirrored
 }
 
 // hearingTries is how often, a second apart, a guest is looked at before its host counts as one that does not answer.
@@ -276,10 +276,10 @@ func (p *program) renewGuest(ctx context.Context, progress io.Writer, name strin
 		hosts := outdated(g)
 		switch {
 		case slices.Contains(hosts, g.Replica) || o.dryRun && len(hosts) > 0:
-			fmt.Fprintf(progress, "%s: creating a new replica on %s\n", plain.Text(name), plain.Text(g.Replica))
+			fmt.Fprintf(progress, "%s: creating a new replica on %s\n", textfmt.Text(name), textfmt.Text(g.Replica))
 			g, err = c.RenewGuest(ctx, name, console.RenewGuestRequest{Operator: operator(), Wait: o.waiting(), DryRun: o.dryRun})
 		case len(hosts) > 0, g.Primary != home && g.Replica == home:
-			fmt.Fprintf(progress, "%s: switching over to %s\n", plain.Text(name), plain.Text(g.Replica))
+			fmt.Fprintf(progress, "%s: switching over to %s\n", textfmt.Text(name), textfmt.Text(g.Replica))
 			stop := p.showMemoryCopy(ctx, progress, name)
 			g, err = c.Switchover(ctx, name, console.SwitchoverRequest{Operator: operator(), Wait: o.waiting()})
 			stop()

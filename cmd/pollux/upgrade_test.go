@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -74,10 +74,10 @@ func TestPlanUpgrade(t *testing.T) {
 }
 
 func TestRenewInTurn(t *testing.T) {
-	guest := func(name string, mode pact.Mode, old bool) console.Guest {
+	guest := func(name string, mode raftstate.Mode, old bool) console.Guest {
 		return console.Guest{Name: name, Mode: mode, State: string(mode), Processes: []console.Process{{Host: "a", Outdated: old}}}
 	}
-	one, two, fresh, alone := guest("one", pact.Protected, true), guest("two", pact.Protected, true), guest("fresh", pact.Protected, false), guest("alone", pact.Solo, true)
+	one, two, fresh, alone := guest("one", raftstate.Protected, true), guest("two", raftstate.Protected, true), guest("fresh", raftstate.Protected, false), guest("alone", raftstate.Solo, true)
 	for name, c := range map[string]struct {
 		guests       []console.Guest
 		fails, loses string // the guest whose renewal does, and the one that has no replica afterwards
@@ -93,12 +93,12 @@ func TestRenewInTurn(t *testing.T) {
 		var asked []string
 		done, err := renewInTurn(c.guests, func(name string) (*console.Guest, error) {
 			asked = append(asked, name)
-			g := guest(name, pact.Protected, false)
+			g := guest(name, raftstate.Protected, false)
 			switch name {
 			case c.fails:
 				return nil, console.Errorf(console.CodeTimeout, "too slow")
 			case c.loses:
-				g = guest(name, pact.Solo, false)
+				g = guest(name, raftstate.Solo, false)
 			}
 			return &g, nil
 		})
@@ -112,8 +112,8 @@ func TestAHostThatDoesNotAnswerIsNotTakenForRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		both := []console.Process{{Host: "a"}, {Host: "b", Outdated: true}}
 		for misses, want := range map[int]string{3: "[b] <nil>", hearingTries: "b is unknown because the daemon is not responding"} {
-			g, err := heardOf(t.Context(), &console.Guest{Name: "g", Mode: pact.Protected, Primary: "a", Replica: "b"}, func(_ context.Context, name string) (*console.Guest, error) {
-				g := &console.Guest{Name: name, Mode: pact.Protected, Primary: "a", Replica: "b", Processes: both}
+			g, err := heardOf(t.Context(), &console.Guest{Name: "g", Mode: raftstate.Protected, Primary: "a", Replica: "b"}, func(_ context.Context, name string) (*console.Guest, error) {
+				g := &console.Guest{Name: name, Mode: raftstate.Protected, Primary: "a", Replica: "b", Processes: both}
 				if misses--; misses >= 0 {
 					g.Processes = both[:1]
 				}

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 func (p *program) userCommand() *cobra.Command {
@@ -32,8 +32,8 @@ The API is available on members that have an api_address configured.`,
 }
 
 func roleNames() string {
-	names := make([]string, len(access.Roles))
-	for i, r := range access.Roles {
+	names := make([]string, len(auth.Roles))
+	for i, r := range auth.Roles {
 		names[i] = string(r)
 	}
 	return strings.Join(names, ", ")
@@ -116,7 +116,7 @@ func (p *program) tell(cmd *cobra.Command, o tokenOptions, order func() (*consol
 		case o.dryRun:
 			fmt.Fprintf(w, "dry run: %s %s %s%s\n", u.Role, u.Name, done, until)
 		case file != nil:
-			fmt.Fprintf(w, "%s %s %s%s; the token is in %s\n", u.Role, u.Name, done, until, plain.Text(o.file))
+			fmt.Fprintf(w, "%s %s %s%s; the token is in %s\n", u.Role, u.Name, done, until, textfmt.Text(o.file))
 		default:
 			fmt.Fprintln(w, u.Token)
 		}
@@ -137,7 +137,7 @@ With --password, the user gets a password instead of a token and logs in at http
 member.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !access.Role(role).Valid() {
+			if !auth.Role(role).Valid() {
 				if role == "" {
 					return usagef("--role is required, one of %s", roleNames())
 				}
@@ -148,12 +148,12 @@ member.`,
 				return err
 			}
 			if w.wanted() {
-				return p.addWithPassword(cmd, o, w, console.AddUserRequest{Name: args[0], Role: access.Role(role), Operator: operator(), DryRun: o.dryRun})
+				return p.addWithPassword(cmd, o, w, console.AddUserRequest{Name: args[0], Role: auth.Role(role), Operator: operator(), DryRun: o.dryRun})
 			}
 			ctx, cancel := ask(cmd)
 			defer cancel()
 			return p.tell(cmd, o, func() (*console.NewUser, error) {
-				return p.client().AddUser(ctx, console.AddUserRequest{Name: args[0], Role: access.Role(role), Expires: expires, Operator: operator(), DryRun: o.dryRun})
+				return p.client().AddUser(ctx, console.AddUserRequest{Name: args[0], Role: auth.Role(role), Expires: expires, Operator: operator(), DryRun: o.dryRun})
 			}, "added")
 		},
 	}

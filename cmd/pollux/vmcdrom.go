@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/vmm"
 )
 
@@ -23,18 +23,18 @@ type cdrom struct {
 // drives opens the media that the options name; nil: the guest has no drive.
 func (o vmOptions) drives(all ...*cdrom) (config *vmm.DriveConfig, err error) {
 	paths := slices.DeleteFunc(slices.Clone(o.cdroms), func(path string) bool { return path == "" })
-	spec := pact.CDROM{Drive: true, Bus: pact.Bus(o.cdromBus)}.For(bool(o.windows) || o.firmware.kind == pact.FirmwareBIOS || len(paths) > 1)
+	spec := raftstate.CDROM{Drive: true, Bus: raftstate.Bus(o.cdromBus)}.For(bool(o.windows) || o.firmware.kind == raftstate.FirmwareBIOS || len(paths) > 1)
 	switch {
 	case len(paths) == 0 && o.cdromBus != "":
 		return nil, usagef("--cdrom-bus requires --cdrom")
 	case len(paths) == 0:
 		return nil, nil
-	case len(paths) > pact.MaxDrives:
+	case len(paths) > raftstate.MaxDrives:
 		return nil, usagef("--cdrom: %w", errTooManyDrives)
 	case len(paths) > len(spec.Discs()):
 		return nil, usagef("--cdrom-bus virtio has one drive, but --cdrom is specified twice")
 	}
-	config = &vmm.DriveConfig{SATA: spec.Bus == pact.BusSATA}
+	config = &vmm.DriveConfig{SATA: spec.Bus == raftstate.BusSATA}
 	for i, path := range paths {
 		all[i].path = path
 		if config.Media[i], err = all[i].insert(); err != nil {
@@ -73,7 +73,7 @@ func (c *cdrom) change(m drive) string {
 			return err.Error()
 		}
 		c.file = nil
-		return "the drive is empty; press the same key to insert " + plain.Text(c.path) + " again"
+		return "the drive is empty; press the same key to insert " + textfmt.Text(c.path) + " again"
 	}
 	medium, err := c.insert()
 	if err == nil {
@@ -82,7 +82,7 @@ func (c *cdrom) change(m drive) string {
 	if err != nil {
 		return err.Error()
 	}
-	return plain.Text(c.path) + " is in the drive"
+	return textfmt.Text(c.path) + " is in the drive"
 }
 
 // Close closes the medium's file.

@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/diskimage"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+	"github.com/pollux-ha/pollux/tools/v2v/diskimage"
 )
 
 const sectorBytes = 512
@@ -23,7 +23,7 @@ const sectorBytes = 512
 type rawDisk struct {
 	*os.File
 	size int64
-	spec pact.DiskSpec // what the guest is told of it
+	spec raftstate.DiskSpec // what the guest is told of it
 }
 
 // Size is in bytes. It shadows nothing of os.File.

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 	"github.com/pollux-ha/pollux/vmm/platform"
@@ -21,7 +21,7 @@ import (
 // firmwareOptions are those of "vm run" about firmware.
 type firmwareOptions struct {
 	kind, vars, image string
-	trust             pact.Trust
+	trust             raftstate.Trust
 }
 
 // flashFile is the file that holds a guest's flash memory, locked as long as it is open.
@@ -45,7 +45,7 @@ func (f *flashFile) Close() error {
 
 // addTPM gives the machine a TPM, whose state lies in the file.
 func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
-	program, err := link.FindSWTPM("")
+	program, err := ipc.FindSWTPM("")
 	if err != nil {
 		return err
 	}
@@ -72,14 +72,14 @@ func (f *flashFile) addTPM(c *vmm.FirmwareConfig, follow bool) error {
 
 // openFirmware reads the firmware and opens the file of its variables.
 func (o vmOptions) openFirmware(config *vmm.Config) (*flashFile, error) {
-	bios, read, files := o.firmware.kind == pact.FirmwareBIOS, firmware.ReadImage, "CODE.fd,VARS.fd"
+	bios, read, files := o.firmware.kind == raftstate.FirmwareBIOS, firmware.ReadImage, "CODE.fd,VARS.fd"
 	if bios {
 		read, files = firmware.ReadBIOS, "BIOS.bin,VGABIOS.bin"
 	}
 	switch {
-	case o.firmware.kind != pact.FirmwareUEFI && !bios:
+	case o.firmware.kind != raftstate.FirmwareUEFI && !bios:
 		return nil, usagef("--firmware %s: expected uefi or bios", o.firmware.kind)
-	case bios && o.firmware.trust != pact.Trust{}:
+	case bios && o.firmware.trust != raftstate.Trust{}:
 		return nil, usagef("--secure-boot and --tpm require --firmware uefi")
 	case o.kernel != "" || o.initrd != "" || o.cmdline != "":
 		return nil, usagef("--kernel, --initrd and --cmdline cannot be combined with --firmware, which boots from the disk")

@@ -1,6 +1,6 @@
 package main
 
-import "github.com/pollux-ha/pollux/internal/guests/ledger"
+import "github.com/pollux-ha/pollux/vmm/guests/ledger"
 
 // builtinLedger names our own guest, whose image is part of this program.
 const builtinLedger = "builtin:ledger"

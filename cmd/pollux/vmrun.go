@@ -17,11 +17,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/host/agent"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/logging"
-	"github.com/pollux-ha/pollux/internal/base/mac"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/logging"
+	"github.com/pollux-ha/pollux/internal/mac"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/boot"
 	"github.com/pollux-ha/pollux/vmm/cpu"
@@ -52,7 +52,7 @@ type vmOptions struct {
 	services                vmServices
 	clock                   string
 	windows                 osOption
-	identity                pact.Identity
+	identity                raftstate.Identity
 	debug                   bool
 }
 
@@ -100,7 +100,7 @@ The exit code is 0 if the guest powers off or you stop it from the terminal. It 
 	f.StringVar(&o.services.agentSocket, "agent", "", "path of a Unix socket to create for the guest agent (qemu-guest-agent)")
 	f.StringVar(&o.services.vncSocket, "vnc", "", "add a screen, keyboard and mouse, and serve VNC on this Unix socket; requires --firmware")
 	f.StringVar(&o.services.keep, "balloon", "", "balloon target: how much memory the guest should keep")
-	f.StringVar(&o.onPanic, "on-panic", string(pact.PanicStop), "action after a crash, panic or watchdog timeout: restart, stop or keep (paused)")
+	f.StringVar(&o.onPanic, "on-panic", string(raftstate.PanicStop), "action after a crash, panic or watchdog timeout: restart, stop or keep (paused)")
 	identityFlags(f, &o.identity)
 	f.Var(&o.windows, "os", osHelp)
 	f.Var((*clockOption)(&o.clock), "clock", "hardware clock (RTC): utc, or localtime, the default with --os windows")
@@ -147,7 +147,7 @@ func (o vmOptions) outcome(e platform.PowerEvent) (reset, end bool) {
 	case e == platform.Reset:
 		return !o.noReboot, o.noReboot
 	case e.Died():
-		return o.onPanic == string(pact.PanicRestart), o.onPanic == string(pact.PanicStop)
+		return o.onPanic == string(raftstate.PanicRestart), o.onPanic == string(raftstate.PanicStop)
 	}
 	return false, true
 }
@@ -193,7 +193,7 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 	}
 	defer func() { err = errors.Join(err, stop()) }()
 	if services.vncSocket != "" {
-		end, err := showMachine(ctx, m, services.vncSocket, func(text string) { t.print([]byte("\r\npollux: " + plain.Text(text) + "\r\n")) })
+		end, err := showMachine(ctx, m, services.vncSocket, func(text string) { t.print([]byte("\r\npollux: " + textfmt.Text(text) + "\r\n")) })
 		if err != nil {
 			return 0, err
 		}
@@ -244,9 +244,9 @@ func runMachine(ctx context.Context, config vmm.Config, o vmOptions, t *terminal
 // vmOutput lets all that the guest says out at once.
 type vmOutput struct {
 	console *terminal
-	spoke   atomic.Bool   // the guest has written to its console
-	machine *vmm.Machine  // set before the guest runs
-	agent   *agent.Socket // the same; nil: none
+	spoke   atomic.Bool  // the guest has written to its console
+	machine *vmm.Machine // set before the guest runs
+	agent   *qga.Socket  // the same; nil: none
 }
 
 func (o *vmOutput) Transmit(nic int, frame []byte) {
@@ -308,8 +308,8 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 	if config.CPU, err = o.model(); err != nil {
 		return config, release, err
 	}
-	switch pact.PanicPolicy(o.onPanic) {
-	case pact.PanicRestart, pact.PanicStop, pact.PanicKeep:
+	switch raftstate.PanicPolicy(o.onPanic) {
+	case raftstate.PanicRestart, raftstate.PanicStop, raftstate.PanicKeep:
 	default:
 		return config, release, usagef("--on-panic %s: expected restart, stop or keep", o.onPanic)
 	}
@@ -323,7 +323,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 			return config, release, err
 		}
 		opened = append(opened, flash)
-	case o.firmware.trust != pact.Trust{}:
+	case o.firmware.trust != raftstate.Trust{}:
 		return config, release, usagef("--secure-boot and --tpm require --firmware uefi")
 	case o.kernel == "":
 		return config, release, usagef("--kernel is required (a file, or %s) unless --firmware uefi is set", builtinLedger)
@@ -336,7 +336,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		return config, release, usagef("--vnc requires --firmware uefi or bios, which initializes the screen")
 	}
 	config.Identity = o.identityOf()
-	if pact.ClockFor(o.clock, bool(o.windows)) == pact.ClockLocal {
+	if raftstate.ClockFor(o.clock, bool(o.windows)) == raftstate.ClockLocal {
 		_, east := time.Now().Zone()
 		config.ClockOffset = time.Duration(east) * time.Second
 	}
@@ -355,7 +355,7 @@ func (o vmOptions) machine(cd *cdrom) (config vmm.Config, release func() error, 
 		}
 		opened = append(opened, d)
 		logical, physical := d.spec.Blocks()
-		config.Disks = append(config.Disks, vmm.DiskConfig{File: d, NVMe: d.spec.Bus == pact.BusNVMe, SATA: d.spec.Bus == pact.BusSATA, ReadOnly: d.spec.ReadOnly, Serial: d.spec.Serial, Queues: d.spec.Queues, LogicalBlock: logical, PhysicalBlock: physical})
+		config.Disks = append(config.Disks, vmm.DiskConfig{File: d, NVMe: d.spec.Bus == raftstate.BusNVMe, SATA: d.spec.Bus == raftstate.BusSATA, ReadOnly: d.spec.ReadOnly, Serial: d.spec.Serial, Queues: d.spec.Queues, LogicalBlock: logical, PhysicalBlock: physical})
 	}
 	second := &cdrom{}
 	opened = append(opened, cd, second)
@@ -420,10 +420,10 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	}
 	flags, err := interfaceNumber(name, "tun_flags")
 	if err != nil {
-		return vmm.NetConfig{}, nil, fmt.Errorf("tap %q not found on this host: create it with `ip tuntap add %s mode tap && ip link set %s up`", name, plain.Shell(name), plain.Shell(name))
+		return vmm.NetConfig{}, nil, fmt.Errorf("tap %q not found on this host: create it with `ip tuntap add %s mode tap && ip link set %s up`", name, textfmt.Shell(name), textfmt.Shell(name))
 	}
 	multi := flags&unix.IFF_MULTI_QUEUE != 0
-	n := pact.NetSpec{}
+	n := raftstate.NetSpec{}
 	if n.Queues, err = parseQueues(o); err != nil {
 		return vmm.NetConfig{}, nil, usagef("--net %s: %w", s, err)
 	}
@@ -432,7 +432,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	}
 	queues := n.QueuePairs(cpus)
 	if n.Queues > 1 && !multi {
-		return vmm.NetConfig{}, nil, fmt.Errorf("--net %s: the tap has one queue: create it with `ip tuntap add %s mode tap multi_queue`", s, plain.Shell(name))
+		return vmm.NetConfig{}, nil, fmt.Errorf("--net %s: the tap has one queue: create it with `ip tuntap add %s mode tap multi_queue`", s, textfmt.Shell(name))
 	}
 	if !multi {
 		queues = 1
@@ -447,7 +447,7 @@ func openNet(s string, cpus int) (vmm.NetConfig, *tap.Tap, error) {
 	if err != nil {
 		return vmm.NetConfig{}, nil, err
 	}
-	return vmm.NetConfig{Tap: t, MAC: mac, MTU: int(mtu), USO: uso, SwitchControl: switchControl, E1000: n.Model == pact.NICE1000}, t, nil
+	return vmm.NetConfig{Tap: t, MAC: mac, MTU: int(mtu), USO: uso, SwitchControl: switchControl, E1000: n.Model == raftstate.NICE1000}, t, nil
 }
 
 // interfaceNumber is a number that the kernel tells of a network interface.

@@ -4,7 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/cluster/host/agent"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/legacy"
 )
@@ -30,7 +30,7 @@ func (s vmServices) start(m *vmm.Machine, out *vmOutput) (stop func() error, err
 	if s.agentSocket == "" {
 		return func() error { return nil }, nil
 	}
-	if out.agent, err = agent.Listen(s.agentSocket, m.AgentInput); err != nil {
+	if out.agent, err = qga.Listen(s.agentSocket, m.AgentInput); err != nil {
 		return nil, err
 	}
 	return out.agent.Close, nil

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // A command says what it is waiting for after noticeDelay without output, and again after each noticeRepeat.
@@ -99,7 +99,7 @@ func (n *waitNotice) print() {
 	if n.subject == "" || n.stdout.midLine || n.stderr.midLine || time.Now().Before(n.due) {
 		return
 	}
-	fmt.Fprintf(n.stderr.to, "pollux: waiting for %s (%v)\n", plain.Text(n.subject), time.Since(n.began).Round(time.Second))
+	fmt.Fprintf(n.stderr.to, "pollux: waiting for %s (%v)\n", textfmt.Text(n.subject), time.Since(n.began).Round(time.Second))
 	n.delay = noticeRepeat
 	n.postpone()
 }

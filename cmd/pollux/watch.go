@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/health"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // watch shows the status until it is interrupted. A daemon that doesn't answer for a while is part
@@ -46,7 +46,7 @@ func (p *program) once(cmd *cobra.Command, s *screen, st *console.ClusterStatus,
 	w := cmd.OutOrStdout()
 	switch {
 	case p.output != formatTable && err != nil:
-		fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", plain.Lines(err.Error()))
+		fmt.Fprintln(cmd.ErrOrStderr(), "pollux:", textfmt.Lines(err.Error()))
 		return nil
 	case p.output != formatTable:
 		if p.output == formatYAML {
@@ -58,7 +58,7 @@ func (p *program) once(cmd *cobra.Command, s *screen, st *console.ClusterStatus,
 	var page strings.Builder
 	switch {
 	case err != nil:
-		fmt.Fprintf(&page, "%s\n\n%s\n", now, plain.Lines(err.Error()))
+		fmt.Fprintf(&page, "%s\n\n%s\n", now, textfmt.Lines(err.Error()))
 	case s.isOpen:
 		if err := writePage(&page, st, func(w io.Writer) { watchPage(w, st, now, s.rows(s.w)) }); err != nil {
 			return err

@@ -22,7 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // forged stands at the begin of a line only where a text has broken out of its own.
@@ -240,7 +240,7 @@ func TestAnswersStayTexts(t *testing.T) {
 				d.turn(uint64(round), round == 3) // the last one of a table: errors
 				out, errs := d.command(t, args)
 				if path == "events" && format == "json" { // lines of the log as they are, unless it is a terminal that gets them
-					out = plain.JSON(out)
+					out = textfmt.JSON(out)
 				}
 				checkOutput(t, strings.Join(args, " "), format, out)
 				checkPage(t, strings.Join(args, " ")+" (errors)", errs, false)
@@ -346,7 +346,7 @@ func checkPage(t *testing.T, what, page string, strict bool) {
 		if strict {
 			begin = strings.TrimSpace(l)
 		}
-		if plain.Text(l) != l || strings.HasPrefix(begin, forged) {
+		if textfmt.Text(l) != l || strings.HasPrefix(begin, forged) {
 			t.Errorf("%s shows the line %.300q", what, l)
 			return
 		}

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // writeYAML writes v as the YAML form of its JSON encoding, with the same keys in the same order, so
@@ -24,7 +24,7 @@ func writeYAML(w io.Writer, v any) error {
 	if err := yamlValue(&out, d, 0, true); err != nil {
 		return fmt.Errorf("encode the result as YAML: %w", err)
 	}
-	_, err = io.WriteString(w, plain.YAML(out.String()))
+	_, err = io.WriteString(w, textfmt.YAML(out.String()))
 	return err
 }
 

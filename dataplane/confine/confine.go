@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // Measure is one part of the confinement.
@@ -15,11 +15,11 @@ type Measure string
 
 // The measures.
 const (
-	OwnFiles       Measure = link.OwnFiles
-	Limits         Measure = link.Limits
-	OwnUser        Measure = link.OwnUser
-	NoCapabilities Measure = link.NoCapabilities
-	SystemCalls    Measure = link.SystemCalls
+	OwnFiles       Measure = ipc.OwnFiles
+	Limits         Measure = ipc.Limits
+	OwnUser        Measure = ipc.OwnUser
+	NoCapabilities Measure = ipc.NoCapabilities
+	SystemCalls    Measure = ipc.SystemCalls
 )
 
 // Options say what a process keeps.

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // The tests run this program again, as a process that confines itself and then tries what one in a guest's hands would.
@@ -484,7 +484,7 @@ func TestWhatIsMissingIsNamed(t *testing.T) {
 	if got, want := r.Report.Gaps(), "own-files (no mounts), own-user (no user)"; got != want {
 		t.Errorf("missing %q, want %q", got, want)
 	}
-	if got := r.Report.But([]string{link.OwnUser}).Gaps(); got != "own-files (no mounts)" {
+	if got := r.Report.But([]string{ipc.OwnUser}).Gaps(); got != "own-files (no mounts)" {
 		t.Errorf("without own-user %q is missing", got)
 	}
 	if r.Report.Err() == nil || r.Failed["an unexpected call"] == "" {

@@ -2,10 +2,10 @@ package roles
 
 import (
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
-// markCleanStop flushes the disks and writes the marker of a pact.CleanStop, if this process has all of the guest's writes.
+// markCleanStop flushes the disks and writes the marker of a raftstate.CleanStop, if this process has all of the guest's writes.
 // The replica's marker lets its host start the guest. Both markers date the disks' last legitimate change.
 func (r *Roles) markCleanStop() error {
 	a, e := r.Applied()
@@ -17,7 +17,7 @@ func (r *Roles) markCleanStop() error {
 	if err := r.cfg.Store.Flush(); err != nil {
 		return err
 	}
-	if m, err := r.cfg.Store.Mark(); err != nil || m.State == mark.Inconsistent {
+	if m, err := r.cfg.Store.Mark(); err != nil || m.State == diskstate.Inconsistent {
 		return err
 	}
 	if err := r.cfg.Store.WriteMarker(c.Term, c.Epoch); err != nil {

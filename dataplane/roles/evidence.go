@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 	"github.com/pollux-ha/pollux/replica"
 )
 
@@ -25,7 +25,7 @@ type testimony struct {
 }
 
 // survived prepares the record of the takeover or switchover by which the guest runs here now.
-func (r *Roles) survived(a pact.Assignment, i *replica.Image) {
+func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
 	_, acked, _ := r.side.State()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,7 +35,7 @@ func (r *Roles) survived(a pact.Assignment, i *replica.Image) {
 		Acked: acked, Epoch: i.Epoch, Digest: fmt.Sprintf("%x", i.Digest), Resent: len(i.Resend), Injected: len(i.Received), Ran: i.Ran,
 		Restarted: a.Restarts(),
 	}}
-	if a.Mode == pact.Protected { // nobody has asked: the guest has stood still since its final epoch
+	if a.Mode == raftstate.Protected { // nobody has asked: the guest has stood still since its final epoch
 		t.took.heard, t.took.asked = 0, i.Arrived
 	}
 	r.owed = t
@@ -70,13 +70,13 @@ func (r *Roles) testify(now bool) {
 // account writes what this process has let out as the primary, unless the guest has merely stopped.
 func (r *Roles) account(a lockstep.Account) {
 	r.testify(true)
-	if a.Outcome == primary.Stopped {
+	if a.Outcome == primaryfsm.Stopped {
 		return
 	}
 	record := evidence.Loser{
 		Process: r.cfg.Self.String(), Tenure: a.Tenure, Reason: a.Why, Captured: a.Captured, Acked: a.Acked, Released: a.Released, Agreed: a.Agreed, Dropped: a.Dropped,
 	}
-	if a.Outcome == primary.Lost {
+	if a.Outcome == primaryfsm.Lost {
 		stall, ago := r.monitor.snapshot().LastStall(r.cfg.Clock())
 		if record.StallMS = new(stall.Milliseconds()); stall > 0 {
 			record.StallEnded = time.Now().Add(-ago).UTC()

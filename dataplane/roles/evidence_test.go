@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/evidence"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // records keeps the events of the kind audit.Evidence.
@@ -66,10 +66,10 @@ func TestRecordsOfATakeover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b, r := newBench(t, mark.Mark{}), &records{}
+				b, r := newBench(t, diskstate.Mark{}), &records{}
 				b.cfg.Events = r
 				b.before = gives(4, b1)
-				b.takeover.question(pact.Command{ID: "q", Term: 4, Reason: "silence"}, time.Hour-time.Second, time.Hour-time.Millisecond)
+				b.takeover.question(raftstate.Command{ID: "q", Term: 4, Reason: "silence"}, time.Hour-time.Second, time.Hour-time.Millisecond)
 				if err := (*replicaSide)(&b.Roles).Activate(gives(5, a1), &replica.Image{Epoch: 7}); err != nil {
 					t.Fatal(err)
 				}
@@ -80,7 +80,7 @@ func TestRecordsOfATakeover(t *testing.T) {
 					{"role": "loser", "process": a1, "tenure": 5, "captured": 7, "released": c.released},
 				}
 				r.are(t, want[:c.written]...)
-				b.Take(link.Message{Assignment: new(gives(6, b1))})
+				b.Take(ipc.Message{Assignment: new(gives(6, b1))})
 				r.are(t, want...)
 				b.Stop()
 				r.are(t, want...)

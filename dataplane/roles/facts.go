@@ -4,29 +4,29 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Facts are what the replica's side knows of the guest's protection now. The primary's side has its own (lockstep.Engine.Status).
-func (r *Roles) Facts() (all []link.Fact) {
+func (r *Roles) Facts() (all []ipc.Fact) {
 	r.mu.Lock()
 	unfit := r.unfit
 	r.mu.Unlock()
 	if unfit != "" {
-		all = append(all, link.Fact{Kind: link.FactUnfit, Text: unfit})
+		all = append(all, ipc.Fact{Kind: ipc.FactUnfit, Text: unfit})
 	}
-	if c, asks := r.side.Asking(); asks && c.Kind == pact.Promote {
-		all = append(all, link.Fact{Kind: link.FactAsks, Text: c.Reason})
+	if c, asks := r.side.Asking(); asks && c.Kind == raftstate.Promote {
+		all = append(all, ipc.Fact{Kind: ipc.FactAsks, Text: c.Reason})
 	}
 	if why := r.side.Suspicion(); why != "" {
-		all = append(all, link.Fact{Kind: link.FactSuspects, Text: why})
+		all = append(all, ipc.Fact{Kind: ipc.FactSuspects, Text: why})
 	}
 	if r.side.AwaitsBoot() {
-		all = append(all, link.Fact{Kind: link.FactAwaitsBoot})
+		all = append(all, ipc.Fact{Kind: ipc.FactAwaitsBoot})
 	}
 	if r.lags() {
-		all = append(all, link.Fact{Kind: link.FactLag, Text: fmt.Sprintf("its disks take more than %v to respond or to store acknowledged writes", lagLimit)})
+		all = append(all, ipc.Fact{Kind: ipc.FactLag, Text: fmt.Sprintf("its disks take more than %v to respond or to store acknowledged writes", lagLimit)})
 	}
 	return append(all, r.monitor.facts()...)
 }

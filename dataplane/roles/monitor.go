@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/fencing/degradation"
 )
 
 // A test write is repeated after testEvery while the primary asks for it, and its result is valid for testValid.
@@ -29,13 +29,13 @@ type monitor struct {
 	probing atomic.Bool
 
 	mu        sync.Mutex
-	host      vitals.Host
+	host      degradation.Host
 	testBegan time.Duration // 0: no test write is in progress
 	testEnded time.Duration
 	testTook  [4]time.Duration // newest first. The slowest counts, so that the end of a fault of both hosts moves nothing
 }
 
-func (m *monitor) snapshot() vitals.Host {
+func (m *monitor) snapshot() degradation.Host {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.host
@@ -45,7 +45,7 @@ func (m *monitor) snapshot() vitals.Host {
 func (m *monitor) Impaired() bool { return m.snapshot().Impaired(m.cfg.Clock()) }
 
 // Report implements replica.Monitor.
-func (m *monitor) Report(testDisk bool) vitals.Report {
+func (m *monitor) Report(testDisk bool) degradation.Report {
 	now := m.cfg.Clock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -83,7 +83,7 @@ func (m *monitor) probeStorage() {
 	}
 }
 
-func (m *monitor) sampleStorage(period time.Duration) vitals.StorageSample {
+func (m *monitor) sampleStorage(period time.Duration) degradation.StorageSample {
 	tolerance := m.snapshot().Tolerance()
 	own := m.cfg.Store.Sample(period, tolerance)
 	if m.cfg.GuestIO != nil {
@@ -94,16 +94,16 @@ func (m *monitor) sampleStorage(period time.Duration) vitals.StorageSample {
 	return own
 }
 
-func (m *monitor) facts() (all []link.Fact) {
+func (m *monitor) facts() (all []ipc.Fact) {
 	h := m.snapshot()
-	add := func(l vitals.Level, part, problem string) {
+	add := func(l degradation.Level, part, problem string) {
 		if l.Degraded() {
-			all = append(all, link.Fact{Kind: link.FactDegraded, Host: m.cfg.Self.Host, Cause: part, Text: "the " + part + " of " + m.cfg.Self.Host + " " + problem})
+			all = append(all, ipc.Fact{Kind: ipc.FactDegraded, Host: m.cfg.Self.Host, Cause: part, Text: "the " + part + " of " + m.cfg.Self.Host + " " + problem})
 		}
 	}
-	add(h.CPU, link.PartCPU, "stalls repeatedly")
-	add(h.Disk, link.PartDisk, "hangs or is much slower than usual")
-	add(h.Journal, link.PartJournal, "hangs or is much slower than usual")
+	add(h.CPU, ipc.PartCPU, "stalls repeatedly")
+	add(h.Disk, ipc.PartDisk, "hangs or is much slower than usual")
+	add(h.Journal, ipc.PartJournal, "hangs or is much slower than usual")
 	return all
 }
 
@@ -113,7 +113,7 @@ func (r *Roles) watchVitals(ctx context.Context) {
 	t := fencing.NewTicker(r.cfg.Clock, period, r.cfg.Self.String())
 	defer t.Stop()
 	var last, used time.Duration
-	var logged []link.Fact
+	var logged []ipc.Fact
 	for ; ; t.Next() {
 		select {
 		case <-ctx.Done():
@@ -124,7 +124,7 @@ func (r *Roles) watchVitals(ctx context.Context) {
 		if now == last {
 			continue
 		}
-		s := vitals.Sample{Now: now, Period: period, Delay: max(0, now-t.Due()), CPUTime: cpu - used, Storage: m.sampleStorage(period), Busy: r.side.Busy()}
+		s := degradation.Sample{Now: now, Period: period, Delay: max(0, now-t.Due()), CPUTime: cpu - used, Storage: m.sampleStorage(period), Busy: r.side.Busy()}
 		if now/probeEvery != last/probeEvery {
 			m.probeStorage()
 		}

@@ -3,18 +3,18 @@ package roles
 import (
 	"sync"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // peerBox keeps the newest word on who the twin is, for whoever follows it: an engine that comes and goes. Its mutex is held while the
 // follower is told, so that a newer word is never overtaken by an older one.
 type peerBox struct {
 	mu     sync.Mutex
-	peer   link.Peer
-	follow func(link.Peer) // nil: nobody does
+	peer   ipc.Peer
+	follow func(ipc.Peer) // nil: nobody does
 }
 
-func (b *peerBox) set(p link.Peer) {
+func (b *peerBox) set(p ipc.Peer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.peer = p
@@ -24,7 +24,7 @@ func (b *peerBox) set(p link.Peer) {
 }
 
 // attach tells follow of the newest peer, and of each that comes after; nil ends that.
-func (b *peerBox) attach(follow func(link.Peer)) {
+func (b *peerBox) attach(follow func(ipc.Peer)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.follow = follow; follow != nil {

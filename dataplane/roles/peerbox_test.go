@@ -3,17 +3,17 @@ package roles
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // A process becomes the primary, and is told of its twin, just when the daemon names another twin.
 func TestNewerPeerIsNotOvertaken(t *testing.T) {
-	peer := func(address string) link.Peer { return link.Peer{Address: address} }
+	peer := func(address string) ipc.Peer { return ipc.Peer{Address: address} }
 	var b peerBox
 	b.set(peer("old"))
 	said := make(chan struct{})
 	var told []string
-	b.attach(func(p link.Peer) {
+	b.attach(func(p ipc.Peer) {
 		if len(told) == 0 {
 			go func() {
 				b.set(peer("new"))
@@ -31,7 +31,7 @@ func TestNewerPeerIsNotOvertaken(t *testing.T) {
 	if len(told) != 2 {
 		t.Errorf("told of %q after the end", told)
 	}
-	b.attach(func(p link.Peer) { told = append(told, p.Address) })
+	b.attach(func(p ipc.Peer) { told = append(told, p.Address) })
 	if told[2] != "newest" {
 		t.Errorf("told of %q", told)
 	}

@@ -7,13 +7,13 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	"github.com/pollux-ha/pollux/lockstep/links"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/lockstep/multipath"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // primarySide is the process as its primary's side sees it.
@@ -21,11 +21,11 @@ type primarySide Roles
 
 var _ lockstep.Host = (*primarySide)(nil)
 
-func (h *primarySide) Propose(c pact.Command) {
+func (h *primarySide) Propose(c raftstate.Command) {
 	r := (*Roles)(h)
-	if c.Kind != pact.Confirm && c.Kind != pact.Mark { // which change nothing for anybody
+	if c.Kind != raftstate.Confirm && c.Kind != raftstate.Mark { // which change nothing for anybody
 		r.mu.Lock()
-		if e := r.evacuation.Load(); e != nil && e.tenure == r.applied.Tenure && c.Kind == pact.Switchover {
+		if e := r.evacuation.Load(); e != nil && e.tenure == r.applied.Tenure && c.Kind == raftstate.Switchover {
 			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
 		r.asked = c
@@ -34,7 +34,7 @@ func (h *primarySide) Propose(c pact.Command) {
 	r.cfg.Propose(c)
 }
 
-func (h *primarySide) WriteMarker(t pact.Term) {
+func (h *primarySide) WriteMarker(t raftstate.Term) {
 	r := (*Roles)(h)
 	r.mu.Lock()
 	e, epoch := r.engine, r.last
@@ -51,19 +51,19 @@ func (h *primarySide) WriteMarker(t pact.Term) {
 
 func (h *primarySide) Refused(why string) { (*Roles)(h).Refused(why) }
 
-func (h *primarySide) Ended(o primary.Outcome, a pact.Assignment, why string) {
+func (h *primarySide) Ended(o primaryfsm.Outcome, a raftstate.Assignment, why string) {
 	r := (*Roles)(h)
 	r.log.Info("the primary's side has ended", zap.Stringer("outcome", o), zap.Uint64("term", uint64(a.Term)), zap.String("why", why))
 	r.cfg.Changed("")
-	if o == primary.Failed || o == primary.Lost && a.Primary == r.cfg.Self {
+	if o == primaryfsm.Failed || o == primaryfsm.Lost && a.Primary == r.cfg.Self {
 		// The replica's side knows of no other primary that would end this process.
-		go r.side.Step(core.Failed{Err: why})
+		go r.side.Step(replicafsm.Failed{Err: why})
 	}
 }
 
-func (h *primarySide) LinkChanged(l link.Link) {
+func (h *primarySide) LinkChanged(l ipc.Link) {
 	kind := audit.Fault
-	if l.State == string(links.Good) {
+	if l.State == string(multipath.Good) {
 		kind = audit.Heal
 	}
 	h.cfg.Events.Note(kind, map[string]any{"what": "link", "address": l.Address, "state": l.State, "reason": l.Detail})
@@ -88,7 +88,7 @@ func (h *primarySide) ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, 
 }
 
 func (h *primarySide) replicaRepaired(mark incident.Mark, detail map[string]any) {
-	if a, _ := (*Roles)(h).Applied(); a.Mode == pact.Protected { // otherwise it is a part of the resync
+	if a, _ := (*Roles)(h).Applied(); a.Mode == raftstate.Protected { // otherwise it is a part of the resync
 		detail[incident.Key], detail["target"] = mark, a.Replica.Host
 	}
 	h.cfg.Events.Note(audit.Heal, detail)

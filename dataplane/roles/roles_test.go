@@ -14,12 +14,12 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/memory"
@@ -27,7 +27,7 @@ import (
 
 const diskBytes = 64 << 10
 
-var a1, b1 = pact.Party{Host: "a", Incarnation: 1}, pact.Party{Host: "b", Incarnation: 1}
+var a1, b1 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
 
 // fakeMachine is a guest that does nothing by itself. Hooks may be nil.
 type fakeMachine struct {
@@ -81,16 +81,16 @@ type bench struct {
 	store *store.Store
 	disk  string
 	ended chan int
-	asked chan pact.Command // of Raft
+	asked chan raftstate.Command // of Raft
 
 	guestIO store.Watch
 }
 
 // newBench makes one. With a mark its disk was there before.
-func newBench(t *testing.T, before mark.Mark) *bench {
+func newBench(t *testing.T, before diskstate.Mark) *bench {
 	t.Helper()
 	dir := t.TempDir()
-	b := &bench{t: t, disk: filepath.Join(dir, "disk0.raw"), ended: make(chan int, 1), asked: make(chan pact.Command, 100)}
+	b := &bench{t: t, disk: filepath.Join(dir, "disk0.raw"), ended: make(chan int, 1), asked: make(chan raftstate.Command, 100)}
 	cfg := store.Config{Guest: "g", Journal: filepath.Join(dir, "journal"), Disks: []store.DiskConfig{{Path: b.disk, Size: diskBytes}}}
 	open := func() {
 		t.Helper()
@@ -100,8 +100,8 @@ func newBench(t *testing.T, before mark.Mark) *bench {
 		}
 	}
 	open()
-	if before.State != mark.None {
-		if err := errors.Join(b.store.Close(), mark.Write(b.disk, before)); err != nil {
+	if before.State != diskstate.None {
+		if err := errors.Join(b.store.Close(), diskstate.Write(b.disk, before)); err != nil {
 			t.Fatal(err)
 		}
 		open()
@@ -114,9 +114,9 @@ func newBench(t *testing.T, before mark.Mark) *bench {
 	began := time.Now()
 	b.Open(Config{
 		Guest: "g", Self: a1, Machine: b.m, Store: b.store, GuestIO: &b.guestIO, Events: noEvents{}, Log: zap.NewNop(),
-		Timeouts: link.ProcessConfig{}.WithDefaults().Timeouts,
+		Timeouts: ipc.ProcessConfig{}.WithDefaults().Timeouts,
 		Engine:   lockstep.Config{Dial: func(context.Context, lockstep.Route) (net.Conn, error) { return nil, errors.New("nobody is there") }},
-		Propose:  func(c pact.Command) { b.asked <- c },
+		Propose:  func(c raftstate.Command) { b.asked <- c },
 		Changed:  func(string) {},
 		Turned:   func() {},
 		End:      func(code int, _ string) { b.ended <- code },
@@ -145,10 +145,10 @@ func (b *bench) endsWith(want int) {
 }
 
 // gives is an assignment by which a party runs the guest alone.
-func gives(term pact.Term, to pact.Party) pact.Assignment {
-	return pact.Assignment{
-		Guest: "g", Term: term, Tenure: term, Mode: pact.Solo, Primary: to, CurrentDisk: pact.DiskCopy{Host: "a", Term: 1},
-		Spec: pact.Spec{Hosts: []string{"a", "b"}, Disks: []pact.DiskSpec{{SizeBytes: diskBytes}}},
+func gives(term raftstate.Term, to raftstate.Party) raftstate.Assignment {
+	return raftstate.Assignment{
+		Guest: "g", Term: term, Tenure: term, Mode: raftstate.Solo, Primary: to, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
+		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Disks: []raftstate.DiskSpec{{SizeBytes: diskBytes}}},
 	}
 }
 
@@ -156,11 +156,11 @@ func gives(term pact.Term, to pact.Party) pact.Assignment {
 // would be after a loss of power.
 func TestOutputFollowsTheMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, mark.Mark{})
+		b := newBench(t, diskstate.Mark{})
 		var left []string
 		b.m.emitted = func(frame string) {
 			left = append(left, frame)
-			if m, err := mark.Read(b.disk); err != nil || m.State != mark.Current || m.Term != 5 || m.Epoch != 7 {
+			if m, err := diskstate.Read(b.disk); err != nil || m.State != diskstate.Current || m.Term != 5 || m.Epoch != 7 {
 				t.Errorf("output leaves, and the disk is marked %+v, %v", m, err)
 			}
 		}
@@ -185,9 +185,9 @@ func TestOutputFollowsTheMarker(t *testing.T) {
 // The last epochs are in the journal when a replica takes over. Its guest runs once they are on the disk from which it reads.
 func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, mark.Mark{})
+		b := newBench(t, diskstate.Mark{})
 		disk := b.store.Disks()[0]
-		if err := disk.Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: 60}); err != nil {
+		if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: 60}); err != nil {
 			t.Fatal(err)
 		}
 		writes := []checkpoint.DiskWrite{{Offset: 512, Data: []byte("of epoch 7")}}
@@ -202,7 +202,7 @@ func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 		if b.m.started {
 			t.Error("the guest runs, and its disk lacks what was committed")
 		}
-		if err := disk.Inject(link.DiskFault{Kind: link.DiskUnreadable, Seconds: 1e-9}); err != nil { // it answers again
+		if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Seconds: 1e-9}); err != nil { // it answers again
 			t.Fatal(err)
 		}
 		if err := <-ran; err != nil || !b.m.started {
@@ -214,15 +214,15 @@ func TestTheGuestRunsOnCurrentDisks(t *testing.T) {
 // Somebody else is given the guest while it is being loaded here. It does not begin to run.
 func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, mark.Mark{State: mark.Current, Term: 1})
+		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		b.m.loading = func() {
-			for _, a := range []pact.Assignment{gives(6, b1), gives(5, a1)} { // and a daemon goes through its log again
-				b.Take(link.Message{Assignment: &a})
+			for _, a := range []raftstate.Assignment{gives(6, b1), gives(5, a1)} { // and a daemon goes through its log again
+				b.Take(ipc.Message{Assignment: &a})
 			}
 		}
 		a := gives(5, a1)
-		b.Take(link.Message{Assignment: &a})
-		b.endsWith(link.ExitReplaced)
+		b.Take(ipc.Message{Assignment: &a})
+		b.endsWith(ipc.ExitReplaced)
 		if !b.m.booted || b.m.started {
 			t.Errorf("booted: %v, and runs: %v", b.m.booted, b.m.started)
 		}
@@ -233,19 +233,19 @@ func TestANewerAssignmentCountsAtOnce(t *testing.T) {
 // given the guest since: it asks before it begins.
 func TestNothingBeginsAfterAStandstill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, mark.Mark{State: mark.Current, Term: 1})
+		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		time.Sleep(time.Second) // nobody beats the gate
 		a := gives(5, a1)
-		b.Take(link.Message{Assignment: &a})
+		b.Take(ipc.Message{Assignment: &a})
 		synctest.Wait()
 		if b.m.booted || len(b.asked) == 0 {
 			t.Fatalf("booted: %v, %d questions", b.m.booted, len(b.asked))
 		}
 		q := <-b.asked
-		if q.Kind != pact.Confirm {
+		if q.Kind != raftstate.Confirm {
 			t.Fatalf("asked: %+v", q)
 		}
-		b.Take(link.Message{Answer: &link.Answer{ID: q.ID, Verdict: &pact.Verdict{Applied: true, Assignment: a}}})
+		b.Take(ipc.Message{Answer: &ipc.Answer{ID: q.ID, Verdict: &raftstate.Verdict{Applied: true, Assignment: a}}})
 		synctest.Wait()
 		if !b.m.started {
 			t.Error("it was told that the guest is its own, and does not run it")
@@ -257,52 +257,52 @@ func TestNothingBeginsAfterAStandstill(t *testing.T) {
 // process ends, which has nothing to do any more.
 func TestThePrimaryHearsWhatTheProcessHears(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBench(t, mark.Mark{State: mark.Current, Term: 1})
+		b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 		a := gives(5, a1)
-		b.Take(link.Message{Assignment: &a})
+		b.Take(ipc.Message{Assignment: &a})
 		synctest.Wait()
 		var left []string
 		b.m.emitted = func(frame string) { left = append(left, frame) }
 		b.Outlet.Transmit(0, []byte("before"))
-		b.Side().Step(core.HeardTerm{Term: 9})
+		b.Side().Step(replicafsm.HeardTerm{Term: 9})
 		synctest.Wait()
 		b.Outlet.Transmit(0, []byte("after"))
 		if !slices.Equal(left, []string{"before"}) {
 			t.Errorf("left: %q", left)
 		}
-		b.Engine().Fault(pact.CauseHost, "no luck")
-		b.endsWith(link.ExitFailed)
+		b.Engine().Fault(raftstate.CauseHost, "no luck")
+		b.endsWith(ipc.ExitFailed)
 	})
 }
 
 // Raft permits a start, and the disk forbids it: its blocks are of different moments. Only an order that says so overrules that.
 func TestTornDisksDoNotStart(t *testing.T) {
 	for _, c := range []struct {
-		mark, accepted mark.State
+		mark, accepted diskstate.State
 		starts         bool
 	}{
-		{mark.Current, "", true},
-		{mark.Outdated, "", false}, // the current copy, says Raft, is one with another marker
-		{mark.Outdated, mark.Outdated, true},
-		{mark.Inconsistent, "", false},
-		{mark.Inconsistent, mark.Outdated, false},
-		{mark.Inconsistent, mark.Inconsistent, true},
+		{diskstate.Current, "", true},
+		{diskstate.Outdated, "", false}, // the current copy, says Raft, is one with another marker
+		{diskstate.Outdated, diskstate.Outdated, true},
+		{diskstate.Inconsistent, "", false},
+		{diskstate.Inconsistent, diskstate.Outdated, false},
+		{diskstate.Inconsistent, diskstate.Inconsistent, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, mark.Mark{State: c.mark, Term: 1, Since: 2})
+			b := newBench(t, diskstate.Mark{State: c.mark, Term: 1, Since: 2})
 			b.Accept(c.accepted)
 			a := gives(5, a1)
 			a.CurrentDisk.Term = 2
-			if c.mark == mark.Current {
+			if c.mark == diskstate.Current {
 				a.CurrentDisk.Term = 1
 			}
-			b.Take(link.Message{Assignment: &a})
+			b.Take(ipc.Message{Assignment: &a})
 			synctest.Wait()
 			if b.m.booted != c.starts || b.m.started != c.starts {
 				t.Errorf("a disk that is %s, with %q accepted: booted %v, runs %v", c.mark, c.accepted, b.m.booted, b.m.started)
 			}
 			if !c.starts {
-				b.endsWith(link.ExitFailed)
+				b.endsWith(ipc.ExitFailed)
 			}
 		})
 	}
@@ -318,7 +318,7 @@ func TestNothingLeavesAfterAStandstillAtTheBeginning(t *testing.T) {
 		"a cold start": func(h *replicaSide) error { return h.ColdStart(gives(5, a1), time.Hour) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b := newBench(t, mark.Mark{State: mark.Current, Term: 1})
+			b := newBench(t, diskstate.Mark{State: diskstate.Current, Term: 1})
 			b.m.emitted = func(frame string) { t.Errorf("%s: %q leaves", name, frame) }
 			time.Sleep(time.Second) // since the decision
 			if err := begin((*replicaSide)(&b.Roles)); err != nil {
@@ -328,7 +328,7 @@ func TestNothingLeavesAfterAStandstillAtTheBeginning(t *testing.T) {
 			b.Outlet.Transmit(0, []byte("x"))
 			asked := false
 			for len(b.asked) > 0 {
-				asked = (<-b.asked).Kind == pact.Confirm || asked
+				asked = (<-b.asked).Kind == raftstate.Confirm || asked
 			}
 			if !asked {
 				t.Errorf("%s: it does not ask", name)

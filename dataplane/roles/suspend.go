@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
 	"github.com/pollux-ha/pollux/replica"
 )
 
 // Suspended has this process's copy saved, of which i is the replica's side. What the copy is made of is at rest by then.
-func (h *replicaSide) Suspended(t pact.Term, i *replica.Image) error {
+func (h *replicaSide) Suspended(t raftstate.Term, i *replica.Image) error {
 	r := (*Roles)(h)
 	still := lockstep.Standstill{State: i.State, At: i.Arrived}
 	if e := r.Engine(); e != nil {
@@ -37,7 +37,7 @@ func (r *Roles) Loaded(stood time.Duration) {
 
 // outlived reports that this process was started for a saved memory which, by an assignment, it will not resume. Its memory is not blank, so it is of
 // no use for anything else. r.mu is held.
-func (r *Roles) outlived(a pact.Assignment) bool {
+func (r *Roles) outlived(a raftstate.Assignment) bool {
 	if r.cfg.Resumes == 0 || r.resumed {
 		return false
 	}
@@ -46,7 +46,7 @@ func (r *Roles) outlived(a pact.Assignment) bool {
 }
 
 // resume lets the guest go on from what was loaded. The Start entry is the permission.
-func (r *Roles) resume(a pact.Assignment, decided time.Duration) error {
+func (r *Roles) resume(a raftstate.Assignment, decided time.Duration) error {
 	r.mu.Lock()
 	stood := r.stood
 	r.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // callAheadLimit bounds how long a switchover waits for a connection that only makes it quicker. The guest runs meanwhile.
@@ -35,13 +35,13 @@ func (r *Roles) Switchover() {
 
 // evacuation is why this process has started a switchover by itself.
 type evacuation struct {
-	tenure pact.Term
-	cause  pact.Cause
+	tenure raftstate.Term
+	cause  raftstate.Cause
 	why    string
 }
 
 // Evacuate switches the guest over because a part of this host is failing, which makes the move an incident.
-func (r *Roles) Evacuate(cause pact.Cause, why string) {
+func (r *Roles) Evacuate(cause raftstate.Cause, why string) {
 	if a, e := r.Applied(); e != nil {
 		r.evacuation.Store(&evacuation{a.Tenure, cause, why})
 		e.Switchover()

@@ -2,33 +2,33 @@ package roles
 
 import (
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // tenureEvent is what the event log of a primary's host says when one assignment has followed another: that a replica
 // may take over now, that none may any more, or that the guest was given away. asked is the primary's last question;
 // it knows the reason. An empty kind: nothing that others do not tell of.
-func tenureEvent(self pact.Party, from, to pact.Assignment, asked pact.Command) (audit.Kind, map[string]any) {
+func tenureEvent(self raftstate.Party, from, to raftstate.Assignment, asked raftstate.Command) (audit.Kind, map[string]any) {
 	if from.Primary != self || !from.Runs() || !to.Runs() || to.Term <= from.Term {
 		return "", nil
 	}
 	if asked.Term != from.Term {
-		asked = pact.Command{} // of another matter
+		asked = raftstate.Command{} // of another matter
 	}
-	stays, protected := to.Primary == self, to.Mode == pact.Protected
+	stays, protected := to.Primary == self, to.Mode == raftstate.Protected
 	switch {
-	case stays && protected && (from.Mode != pact.Protected || from.Replica != to.Replica || from.Mirrored != to.Mirrored):
+	case stays && protected && (from.Mode != raftstate.Protected || from.Replica != to.Replica || from.Mirrored != to.Mirrored):
 		detail := map[string]any{"replica": to.Replica.String(), "epoch": uint64(to.Base)}
 		if to.Mirrored {
 			detail["mirrored"] = true
 		}
-		if asked.Kind == pact.DropMemory {
+		if asked.Kind == raftstate.DropMemory {
 			detail["reason"] = asked.Reason
 		}
 		return audit.Protect, detail
-	case stays && !protected && from.Mode == pact.Protected:
+	case stays && !protected && from.Mode == raftstate.Protected:
 		return audit.GoSolo, map[string]any{"without": from.Replica.String(), "reason": asked.Reason}
-	case !stays && !protected && to.Primary == from.Replica && asked.Kind == pact.Surrender:
+	case !stays && !protected && to.Primary == from.Replica && asked.Kind == raftstate.Surrender:
 		return audit.Surrender, map[string]any{"to": to.Primary.String(), "reason": asked.Reason}
 	}
 	return "", nil

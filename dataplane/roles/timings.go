@@ -3,25 +3,25 @@ package roles
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // takeover keeps when the phases of the last one began, on Config.Clock.
 type takeover struct {
-	ask                      pact.Command
+	ask                      raftstate.Command
 	heard, asked, given, ran time.Duration
 }
 
 // question notes that this process asks for the guest; heard is when its primary last gave a sign of life.
-func (t *takeover) question(c pact.Command, heard, now time.Duration) {
+func (t *takeover) question(c raftstate.Command, heard, now time.Duration) {
 	if t.ask.ID != c.ID {
 		*t = takeover{ask: c, heard: heard, asked: now}
 	}
 }
 
 // decided notes that the guest is this process's as of a term. It may be a gift that nobody has asked for.
-func (t *takeover) decided(term pact.Term, now time.Duration) {
+func (t *takeover) decided(term raftstate.Term, now time.Duration) {
 	if t.ask.Term+1 != term {
 		*t = takeover{}
 	}
@@ -31,7 +31,7 @@ func (t *takeover) decided(term pact.Term, now time.Duration) {
 func (t *takeover) activated(now time.Duration) { t.ran = now }
 
 // Timings adds how long the phases of this process's last takeover took, if it had one.
-func (r *Roles) Timings(into map[string]link.Summary) {
+func (r *Roles) Timings(into map[string]ipc.Summary) {
 	r.mu.Lock()
 	e, took := r.engine, r.takeover
 	r.mu.Unlock()
@@ -41,10 +41,10 @@ func (r *Roles) Timings(into map[string]link.Summary) {
 }
 
 // timings adds the phases that took time.
-func (t *takeover) timings(into map[string]link.Summary, first time.Duration) {
+func (t *takeover) timings(into map[string]ipc.Summary, first time.Duration) {
 	for name, d := range t.phases(first) {
 		if us := float64(d) / float64(time.Microsecond); us > 0 {
-			into[name] = link.Summary{P50: us, P90: us, P99: us, Max: us, Samples: 1}
+			into[name] = ipc.Summary{P50: us, P90: us, P99: us, Max: us, Samples: 1}
 		}
 	}
 }

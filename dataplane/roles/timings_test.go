@@ -7,14 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
 )
 
 func TestTakeoverPhases(t *testing.T) {
 	phases := func(t takeover) []string {
-		m := make(map[string]link.Summary)
+		m := make(map[string]ipc.Summary)
 		t.timings(m, fencing.Boot())
 		return slices.Sorted(maps.Keys(m))
 	}
@@ -22,9 +22,9 @@ func TestTakeoverPhases(t *testing.T) {
 	if p := phases(took); len(p) != 0 {
 		t.Errorf("nothing was taken over: %q", p)
 	}
-	took.question(pact.Command{ID: "1", Term: 4}, fencing.Boot()-time.Second, fencing.Boot())
+	took.question(raftstate.Command{ID: "1", Term: 4}, fencing.Boot()-time.Second, fencing.Boot())
 	began := took
-	took.question(pact.Command{ID: "1", Term: 4}, fencing.Boot(), fencing.Boot()) // it asks again
+	took.question(raftstate.Command{ID: "1", Term: 4}, fencing.Boot(), fencing.Boot()) // it asks again
 	if !reflect.DeepEqual(took, began) {
 		t.Error("a question that is put again begins anew")
 	}

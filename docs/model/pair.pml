@@ -162,7 +162,7 @@ inline reset(h) {
 	filled[h] = 0; asked[h] = 0; proposed[h] = 0; deciding[h] = 0; ran[h] = 0; memoryFrom[h] = 0; noMemory[h] = 0; stale[h] = 0
 }
 
-/* Raft commits a proposal: the state machine's rules (cluster/pact). */
+/* Raft commits a proposal: the state machine's rules (cluster/raftstate). */
 inline commit(kind, h, i, t, e, other) {
 	if
 	:: last < TERMS && (t == last || MISTAKE == OLD_TERM) ->

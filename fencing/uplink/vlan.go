@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // FiltersVLANs reports whether a bridge has vlan_filtering enabled.
@@ -75,7 +75,7 @@ func (b Bridge) BlocksVLAN(links []netlink.Link, members map[int32][]*nl.BridgeV
 		case thief >= 0:
 			why = fmt.Sprintf("the interface %s takes the frames of VLAN %d before they reach the bridge: delete it, or connect guests to its bridge without a VLAN", links[thief].Attrs().Name, vlan)
 		case FiltersVLANs(b.Link) && !slices.ContainsFunc(members[int32(p.Index)], func(v *nl.BridgeVlanInfo) bool { return int(v.Vid) == vlan }):
-			why = fmt.Sprintf("the bridge filters VLANs, and its uplink is not in VLAN %d: `bridge vlan add dev %s vid %d`", vlan, plain.Shell(p.Name), vlan)
+			why = fmt.Sprintf("the bridge filters VLANs, and its uplink is not in VLAN %d: `bridge vlan add dev %s vid %d`", vlan, textfmt.Shell(p.Name), vlan)
 		default:
 			return ""
 		}

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Capture is what counts of a captured epoch.
 type Capture struct {
-	Number      pact.Epoch
+	Number      raftstate.Epoch
 	At          time.Duration
 	Dirty       int  // pages that were compared or copied in the pause
 	Pages       int  // copied in the pause
@@ -33,12 +33,12 @@ type Capture struct {
 // the copied blocks of disks. Small epochs that were captured meanwhile for other reasons are also waited for, as long as they are
 // few: together they take as long as a large one.
 type approach struct {
-	bulk   pact.Epoch // the newest epoch whose acknowledgement output waits for before it begins to wait for its own
-	bytes  int        // size of the last epoch since the replica has been sent everything; 0: there was none
-	shrunk int        // size of the last one that was waited for because it had halved. Sizes that go up and down must not delay protection forever
-	behind bool       // the replica lacks nothing but pages that the last capture has left
-	waits  bool       // the replica has been sent everything and has not acknowledged bulk
-	others int        // small epochs that were waited for
+	bulk   raftstate.Epoch // the newest epoch whose acknowledgement output waits for before it begins to wait for its own
+	bytes  int             // size of the last epoch since the replica has been sent everything; 0: there was none
+	shrunk int             // size of the last one that was waited for because it had halved. Sizes that go up and down must not delay protection forever
+	behind bool            // the replica lacks nothing but pages that the last capture has left
+	waits  bool            // the replica has been sent everything and has not acknowledged bulk
+	others int             // small epochs that were waited for
 
 	rounds int // passes through the dirty pages since the replica lacks nothing else
 	next   int // the page after those of the last capture
@@ -58,13 +58,13 @@ const (
 func (a *approach) most(budget int) int { return budget << min(a.rounds, 20) }
 
 // due reports that another capture brings the guest nearer to protection.
-func (a *approach) due(acked pact.Epoch) bool { return a.behind || a.waits && acked >= a.bulk }
+func (a *approach) due(acked raftstate.Epoch) bool { return a.behind || a.waits && acked >= a.bulk }
 
 // halves reports whether size is at most half of an earlier size, or there is none.
 func halves(size, earlier int) bool { return earlier == 0 || size <= earlier/2 }
 
 // captured takes an epoch and reports whether output waits from here on. It is not called once output does.
-func (a *approach) captured(acked pact.Epoch, c *Capture) (complete bool) {
+func (a *approach) captured(acked raftstate.Epoch, c *Capture) (complete bool) {
 	bytes := c.Pages*checkpoint.PageSize + c.Written
 	shrinks := bytes > littleLeft && halves(bytes, a.bytes) && halves(bytes, a.shrunk)
 	if c.Copied || c.Left || shrinks {

@@ -3,7 +3,7 @@ package epochs
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Output begins to wait with an epoch that is as small as the guest lets it be.
@@ -21,13 +21,13 @@ func TestLastEpochsShrink(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var a approach
-			for copied := pact.Epoch(1); copied <= 3; copied++ { // of memory and disks
+			for copied := raftstate.Epoch(1); copied <= 3; copied++ { // of memory and disks
 				if a.captured(copied-1, &Capture{Number: copied, Pages: 50, Written: 8 << 20, Copied: copied == 1, Sent: copied == 3}) {
 					t.Fatal("output waits for the copy")
 				}
 			}
 			for i, pages := range test.pages {
-				acked := pact.Epoch(i + 3)
+				acked := raftstate.Epoch(i + 3)
 				if !a.due(acked) {
 					t.Fatalf("nothing follows epoch %d", acked)
 				}
@@ -45,7 +45,7 @@ func TestLastEpochsShrink(t *testing.T) {
 
 // Nothing is on its way to the replica when output begins to wait, unless the guest has it that way.
 func TestOutputWaitsForNoOtherEpochs(t *testing.T) {
-	few := func(number pact.Epoch, copied bool) *Capture {
+	few := func(number raftstate.Epoch, copied bool) *Capture {
 		return &Capture{Number: number, Pages: 50, Copied: copied, Sent: true}
 	}
 	var a approach
@@ -61,7 +61,7 @@ func TestOutputWaitsForNoOtherEpochs(t *testing.T) {
 
 	a = approach{}
 	a.captured(0, few(1, true))
-	last := pact.Epoch(2)
+	last := raftstate.Epoch(2)
 	for ; !a.captured(last-2, few(last, false)); last++ {
 		if last > 100 {
 			t.Fatal("a guest that always has an epoch on its way is never protected")

@@ -3,7 +3,7 @@ package epochs
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // On a saturated link an epoch is as large as the one before it took long, so sizes repeat in a cycle.
@@ -13,7 +13,7 @@ func TestResyncEndsWhenEpochSizesOscillate(t *testing.T) {
 		var a approach
 		complete := false
 		for n := inFlight; n < limit && !complete; n++ {
-			complete = a.captured(pact.Epoch(n-inFlight), &Capture{Number: pact.Epoch(n), Pages: cycle[n%len(cycle)], Sent: true})
+			complete = a.captured(raftstate.Epoch(n-inFlight), &Capture{Number: raftstate.Epoch(n), Pages: cycle[n%len(cycle)], Sent: true})
 		}
 		if !complete {
 			t.Errorf("epochs of %v pages: not protected after %d epochs", cycle, limit)

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -28,7 +28,7 @@ type pair struct {
 	link    time.Duration // its round trip
 	began   time.Time
 
-	captured, acked pact.Epoch
+	captured, acked raftstate.Epoch
 	held            []reply       // in the running epoch
 	busy            time.Duration // until then the guest has something to do
 	sending         time.Duration // and the sender
@@ -75,7 +75,7 @@ func (p *pair) ask(client int) {
 		p.busy = max(p.busy, p.now()) + requestTakes
 		p.after(p.busy-p.now(), func() {
 			p.held = append(p.held, reply{client, p.now()})
-			f := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
+			f := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 			f[platform.FrameHeaderBytes+14+20+3] = byte(client) // its port
 			demand := p.senders.Answer(f, p.captured+1)
 			if p.policy.Gathering() && p.senders.AllAnswered() {

@@ -4,8 +4,8 @@ import (
 	"hash/maphash"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/lockstep/epochs/talk"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/epochs/tcptest"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -15,7 +15,7 @@ func onlyAcknowledges(frame []byte) bool {
 }
 
 func TestOnlyAcknowledges(t *testing.T) {
-	const fin, syn, push, ack = talk.Fin, talk.Syn, talk.Push, talk.Ack
+	const fin, syn, push, ack = tcptest.Fin, tcptest.Syn, tcptest.Push, tcptest.Ack
 	announcement := append(make([]byte, platform.FrameHeaderBytes+12), 0x80, 0x35) // no TCP at all
 	announcement = append(announcement, make([]byte, 46)...)
 	for _, test := range []struct {
@@ -23,13 +23,13 @@ func TestOnlyAcknowledges(t *testing.T) {
 		frame []byte
 		want  bool
 	}{
-		{"an acknowledgement", talk.Segment(4, ack, 0, 0), true},
-		{"with options", talk.Segment(4, ack, 12, 0), true},
-		{"by IPv6", talk.Segment(6, ack, 12, 0), true},
-		{"data", talk.Segment(4, ack, 12, 1), false},
-		{"data by IPv6", talk.Segment(6, push|ack, 0, 700), false},
-		{"the end", talk.Segment(4, fin|ack, 0, 0), false},
-		{"the beginning", talk.Segment(4, syn|ack, 20, 0), false},
+		{"an acknowledgement", tcptest.Segment(4, ack, 0, 0), true},
+		{"with options", tcptest.Segment(4, ack, 12, 0), true},
+		{"by IPv6", tcptest.Segment(6, ack, 12, 0), true},
+		{"data", tcptest.Segment(4, ack, 12, 1), false},
+		{"data by IPv6", tcptest.Segment(6, push|ack, 0, 700), false},
+		{"the end", tcptest.Segment(4, fin|ack, 0, 0), false},
+		{"the beginning", tcptest.Segment(4, syn|ack, 20, 0), false},
 		{"an announcement", announcement, false},
 	} {
 		if got := onlyAcknowledges(test.frame); got != test.want {
@@ -39,8 +39,8 @@ func TestOnlyAcknowledges(t *testing.T) {
 }
 
 func FuzzSenders(f *testing.F) {
-	f.Add(talk.Segment(4, talk.Ack, 12, 0))
-	f.Add(talk.Segment(6, talk.Ack, 0, 3))
+	f.Add(tcptest.Segment(4, tcptest.Ack, 12, 0))
+	f.Add(tcptest.Segment(6, tcptest.Ack, 0, 3))
 	s := NewSenders(maphash.MakeSeed())
 	f.Fuzz(func(_ *testing.T, frame []byte) {
 		s.Hear(frame, 1)
@@ -50,11 +50,11 @@ func FuzzSenders(f *testing.F) {
 
 // What comes of acknowledgements is learned from what came of others like them.
 func TestWhatComesOfAcknowledgements(t *testing.T) {
-	var c talk.Talk
-	reply := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
+	var c tcptest.Talk
+	reply := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 	s := NewSenders(maphash.MakeSeed())
 	for round, want := range []Demand{Soon, AtOnce, AtOnce, AtOnce, Soon} {
-		epoch := pact.Epoch(10 * (round + 1))
+		epoch := raftstate.Epoch(10 * (round + 1))
 		s.Hear(c.SaysAtOnce(round+1), epoch-1) // the network card gathers as many as have come
 		if got := s.Answer(c.Acknowledgement(500), epoch); got != want {
 			t.Errorf("round %d, the beginning of a message: %d, not %d", round, got, want)
@@ -83,8 +83,8 @@ func TestWhatComesOfAcknowledgements(t *testing.T) {
 // Clients that ask all the time are known by the last few epochs.
 func TestAllAnswered(t *testing.T) {
 	s := NewSenders(maphash.MakeSeed())
-	reply := func(client byte, epoch pact.Epoch) {
-		f := talk.Segment(4, talk.Push|talk.Ack, 0, 100)
+	reply := func(client byte, epoch raftstate.Epoch) {
+		f := tcptest.Segment(4, tcptest.Push|tcptest.Ack, 0, 100)
 		f[platform.FrameHeaderBytes+14+20+3] = client // its port
 		s.Answer(f, epoch)
 	}
@@ -103,7 +103,7 @@ func TestAllAnswered(t *testing.T) {
 	}
 	for i, step := range []struct {
 		client byte
-		epoch  pact.Epoch
+		epoch  raftstate.Epoch
 		all    bool
 	}{
 		{1, 100, true}, // alone
@@ -130,7 +130,7 @@ func TestOnlySeveralWaitingClientsAreGathered(t *testing.T) {
 	p.Captured(Facts{Gated: true}, &Capture{Dirty: GatherPages})
 	for i, step := range []struct {
 		client       byte
-		epoch, acked pact.Epoch
+		epoch, acked raftstate.Epoch
 		gathers      bool
 	}{{1, 1, 1, false}, {1, 2, 1, false}, {2, 3, 2, true}, {1, 3, 3, true}, {1, 4, 4, false}} {
 		s.reply(&s.flows[step.client], step.epoch)
@@ -143,8 +143,8 @@ func TestOnlySeveralWaitingClientsAreGathered(t *testing.T) {
 // A reply that takes several frames is one once its last has come.
 func TestReplyOfSeveralFrames(t *testing.T) {
 	s := NewSenders(maphash.MakeSeed())
-	for i, flags := range []byte{talk.Ack, talk.Ack, talk.Push | talk.Ack} {
-		s.Answer(talk.Segment(4, flags, 0, 1000), 7)
+	for i, flags := range []byte{tcptest.Ack, tcptest.Ack, tcptest.Push | tcptest.Ack} {
+		s.Answer(tcptest.Segment(4, flags, 0, 1000), 7)
 		if last := i == 2; s.AllAnswered() != last {
 			t.Errorf("frame %d: all are answered: %v", i, !last)
 		}
@@ -153,10 +153,10 @@ func TestReplyOfSeveralFrames(t *testing.T) {
 
 // Who sends much waits for acknowledgements: each is an answer. What is only acknowledged is none.
 func TestAwaitedAcknowledgementsAreAnswers(t *testing.T) {
-	var c talk.Talk
+	var c tcptest.Talk
 	s := NewSenders(maphash.MakeSeed())
 	for round, want := range []bool{false, true, true} {
-		epoch := pact.Epoch(10 * (round + 1))
+		epoch := raftstate.Epoch(10 * (round + 1))
 		s.Hear(c.Says(1000), epoch-1)
 		s.Answer(c.Acknowledgement(500), epoch)
 		if s.Answered(epoch) != want || s.AllAnswered() != want {

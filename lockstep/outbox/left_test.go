@@ -3,7 +3,7 @@ package outbox
 import (
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func TestLeftIsTheNewestEpochOfWhichAnythingWasLetOut(t *testing.T) {
@@ -11,7 +11,7 @@ func TestLeftIsTheNewestEpochOfWhichAnythingWasLetOut(t *testing.T) {
 	put := func() { o.Put(Item{Data: []byte("x")}) }
 	for i, step := range []struct {
 		do   func()
-		want pact.Epoch
+		want raftstate.Epoch
 	}{
 		{func() { put(); o.Seal(1) }, 0},
 		{func() { o.Release(1) }, 1},

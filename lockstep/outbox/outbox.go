@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Channel is a way out of the guest.
@@ -41,10 +41,10 @@ type Outbox struct {
 	taken    int    // items at the beginning of ready that Next has returned
 	emitting bool   // whoever called Next has not called Done yet
 
-	last    pact.Epoch // that was sealed
-	left    pact.Epoch // newest sealed one of which output was let out
-	leaking bool       // output of the running epoch was let out
-	agreed  pact.Epoch // newest of which output was let out by Agree
+	last    raftstate.Epoch // that was sealed
+	left    raftstate.Epoch // newest sealed one of which output was let out
+	leaking bool            // output of the running epoch was let out
+	agreed  raftstate.Epoch // newest of which output was let out by Agree
 
 	slab Slab
 }
@@ -52,7 +52,7 @@ type Outbox struct {
 // epoch is what the guest emitted in one epoch. Frames have a list of their own because they travel to the replica, which
 // emits them again after a takeover. Text stays on this host: who reads it reads it here.
 type epoch struct {
-	number pact.Epoch
+	number raftstate.Epoch
 	frames []checkpoint.Frame
 	texts  []text
 }
@@ -121,7 +121,7 @@ func (s *Slab) Keep(p []byte) []byte {
 }
 
 // Seal ends the running epoch and returns the frames that wait for its acknowledgement. The caller must not change them.
-func (o *Outbox) Seal(number pact.Epoch) []checkpoint.Frame {
+func (o *Outbox) Seal(number raftstate.Epoch) []checkpoint.Frame {
 	if o.last = number; o.leaking {
 		o.left, o.leaking = number, false
 	}
@@ -153,7 +153,7 @@ func (o *Outbox) Open() {
 }
 
 // Release lets out what is held of epochs up to one.
-func (o *Outbox) Release(upTo pact.Epoch) {
+func (o *Outbox) Release(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(o.sealed) && o.sealed[n].number <= upTo; n++ {
 		o.letOut(&o.sealed[n])
@@ -176,7 +176,7 @@ func (o *Outbox) Agree(frames int) {
 }
 
 // Agreed is the newest epoch of which any output was let out by Agree; 0: none was. Left does not count that.
-func (o *Outbox) Agreed() pact.Epoch { return o.agreed }
+func (o *Outbox) Agreed() raftstate.Epoch { return o.agreed }
 
 // letOut moves an epoch's output to what may leave, in the order in which it was emitted.
 func (o *Outbox) letOut(e *epoch) {
@@ -205,7 +205,7 @@ func (o *Outbox) Drop() {
 
 // Left is the newest epoch of which any output was let out, for whatever reason; 0: none was. It is noted here, and not where that is decided, so
 // that it would show a wrong decision.
-func (o *Outbox) Left() pact.Epoch {
+func (o *Outbox) Left() raftstate.Epoch {
 	if o.leaking {
 		return o.last + 1
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 func names(items []Item) (s []string) {
@@ -158,10 +158,10 @@ func TestRandomSchedules(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		o := New(1 << 30)
-		var emitted []byte      // all that has left
-		var epochs []pact.Epoch // of each item, by its number
-		var inHand []byte       // what Next has returned
-		running, released := pact.Epoch(1), pact.Epoch(0)
+		var emitted []byte           // all that has left
+		var epochs []raftstate.Epoch // of each item, by its number
+		var inHand []byte            // what Next has returned
+		running, released := raftstate.Epoch(1), raftstate.Epoch(0)
 		open, mayLeave := false, 0 // items below that number may
 		number := func(n int) []byte { return fmt.Appendf(nil, "%06d ", n) }
 		for range 400 {
@@ -183,7 +183,7 @@ func TestRandomSchedules(t *testing.T) {
 				o.Seal(running)
 				running++
 			case 4:
-				released = min(running-1, released+pact.Epoch(rng.IntN(3)))
+				released = min(running-1, released+raftstate.Epoch(rng.IntN(3)))
 				o.Release(released)
 				for mayLeave < len(epochs) && epochs[mayLeave] <= released {
 					mayLeave++

@@ -9,7 +9,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 var (

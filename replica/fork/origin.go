@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
-	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
 	"github.com/pollux-ha/pollux/replica/store"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 const (
@@ -175,7 +175,7 @@ func (o *Origin) answer() error {
 	}
 	runtime.LockOSThread() // whose waits for a processor are counted
 	defer runtime.UnlockOSThread()
-	rest, buf := courtesy.New(&courtesy.Thread{}, fencing.Boot), make([]byte, piece)
+	rest, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, piece)
 	for {
 		var r request
 		if err := binary.Read(o.conn, binary.LittleEndian, &r); err != nil {

@@ -5,16 +5,16 @@ import (
 	"io"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Moment is what a fork is of, without its memory and its disks.
 type Moment struct {
-	Epoch   pact.Epoch    `json:"epoch"`
-	State   []byte        `json:"state"`             // for vmm.Machine.LoadState
-	Arrived time.Duration `json:"arrived"`           // when the epoch did, on the replica's clock
-	Sizes   []int64       `json:"sizes"`             // of the volumes, in bytes
-	Tracked bool          `json:"tracked,omitempty"` // see Origin.Track
+	Epoch   raftstate.Epoch `json:"epoch"`
+	State   []byte          `json:"state"`             // for vmm.Machine.LoadState
+	Arrived time.Duration   `json:"arrived"`           // when the epoch did, on the replica's clock
+	Sizes   []int64         `json:"sizes"`             // of the volumes, in bytes
+	Tracked bool            `json:"tracked,omitempty"` // see Origin.Track
 	// DisksOnly says that the replica is a mirror: the fork has no memory and no State.
 	DisksOnly bool `json:"disks_only,omitempty"`
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/bulkcopy"
 )
 
 const (
@@ -56,8 +56,8 @@ type File interface {
 
 // Epoch is the content of a record.
 type Epoch struct {
-	Term   pact.Term
-	Number pact.Epoch
+	Term   raftstate.Term
+	Number raftstate.Epoch
 	Writes []checkpoint.DiskWrite
 }
 

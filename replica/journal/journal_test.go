@@ -13,7 +13,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 type memFile []byte
@@ -45,7 +45,7 @@ func open(t *testing.T, f memFile) *Journal {
 	return j
 }
 
-func put(t *testing.T, j *Journal, e pact.Epoch, size int) uint64 {
+func put(t *testing.T, j *Journal, e raftstate.Epoch, size int) uint64 {
 	t.Helper()
 	w := []checkpoint.DiskWrite{{Disk: 1, Offset: int64(e), Data: bytes.Repeat([]byte{byte(e)}, size)}}
 	s, err := j.Reserve(Size(w))
@@ -59,7 +59,7 @@ func put(t *testing.T, j *Journal, e pact.Epoch, size int) uint64 {
 	return n
 }
 
-func replayed(t *testing.T, f memFile) (out []pact.Epoch) {
+func replayed(t *testing.T, f memFile) (out []raftstate.Epoch) {
 	t.Helper()
 	_, err := Open(f, int64(len(f)), func(e Epoch) error {
 		if e.Term != 3 || len(e.Writes) != 1 || e.Writes[0].Disk != 1 || e.Writes[0].Offset != int64(e.Number) || e.Writes[0].Data[0] != byte(e.Number) {
@@ -77,7 +77,7 @@ func replayed(t *testing.T, f memFile) (out []pact.Epoch) {
 func TestReplayStopsAtDamage(t *testing.T) {
 	f := make(memFile, testBytes)
 	j := open(t, f)
-	for e := pact.Epoch(1); e <= 4; e++ {
+	for e := raftstate.Epoch(1); e <= 4; e++ {
 		put(t, j, e, 100)
 	}
 	if got := replayed(t, f); len(got) != 4 {
@@ -110,7 +110,7 @@ func TestSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		j.Cancel(s)
-		last = put(t, j, pact.Epoch(n+1), 8000)
+		last = put(t, j, raftstate.Epoch(n+1), 8000)
 		n++
 	}
 	if n < 4 {
@@ -119,8 +119,8 @@ func TestSpace(t *testing.T) {
 	if err := j.Done(last); err != nil {
 		t.Fatal(err)
 	}
-	put(t, j, pact.Epoch(n+1), 8000)
-	if got := replayed(t, f); got[len(got)-1] != pact.Epoch(n+1) {
+	put(t, j, raftstate.Epoch(n+1), 8000)
+	if got := replayed(t, f); got[len(got)-1] != raftstate.Epoch(n+1) {
 		t.Errorf("replayed %v", got)
 	}
 	if _, err := j.Reserve(testBytes); !errors.Is(err, ErrTooLarge) {

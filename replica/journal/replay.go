@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // readHeader takes the newer of the two slots; a file without any is an empty journal.
@@ -101,7 +101,7 @@ func (j *Journal) replaySegment(start int64, number uint64, apply func(Epoch) er
 			if xxh3.Hash(body) != le.Uint64(h[48:]) {
 				return number, nil
 			}
-			e := Epoch{Term: pact.Term(le.Uint64(h[24:])), Number: pact.Epoch(le.Uint64(h[32:]))}
+			e := Epoch{Term: raftstate.Term(le.Uint64(h[24:])), Number: raftstate.Epoch(le.Uint64(h[32:]))}
 			var ok bool
 			if e.Writes, ok = parseWrites(body, int(le.Uint32(h[4:])), j.found); !ok {
 				return 0, fmt.Errorf("epoch %d in the disk journal has a good checksum and can't be parsed: it was written by another program", e.Number)

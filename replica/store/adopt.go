@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
@@ -13,7 +13,7 @@ func (s *Store) Settled() (wait func() error) { return s.w.read(func() {}) }
 
 // Adopt commits what a replica's run has written since an epoch, as a part of that epoch. No further epoch may follow. It waits for room as Flush does.
 // Writes that are too many for the journal go in several pieces: a loss of power between two leaves what it would on the guest's own disk.
-func (s *Store) Adopt(writes []checkpoint.DiskWrite, t pact.Term, e pact.Epoch) error {
+func (s *Store) Adopt(writes []checkpoint.DiskWrite, t raftstate.Term, e raftstate.Epoch) error {
 	stashed, err := s.w.applyStash()
 	if err != nil {
 		return err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // ErrTaken says that a copy ahead may not write to the disks, because somebody else has them.
@@ -17,7 +17,7 @@ var ErrTaken = errors.New("this host's copy of the disks is used for something e
 type Ahead struct{ s *Store }
 
 // BeginAhead is BeginResync for a copy ahead.
-func (s *Store) BeginAhead(term pact.Term) (*Ahead, error) {
+func (s *Store) BeginAhead(term raftstate.Term) (*Ahead, error) {
 	a := &Ahead{s}
 	s.ahead.Store(a)
 	return a, a.do(func() error { return s.overwrite(term) })

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
@@ -18,7 +18,7 @@ func TestParallelWritesKeepTheirOrder(t *testing.T) {
 	cfg.JournalBytes, cfg.Disks[0].Size = 128<<20, size
 	s, random, want := open(t, cfg), rand.New(rand.NewPCG(1, 2)), make([]byte, size)
 	parallel := 0
-	for epoch := range pact.Epoch(16) {
+	for epoch := range raftstate.Epoch(16) {
 		writes := make([]checkpoint.DiskWrite, 1+epoch%2*20)
 		for i := range writes {
 			n := []int{512, directMinBytes, directMinBytes, 2 * directMinBytes}[random.IntN(4)]

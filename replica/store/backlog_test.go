@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 func must(t *testing.T, err error) {
@@ -18,7 +18,7 @@ func must(t *testing.T, err error) {
 }
 
 type countedRecord struct {
-	changes.File
+	writeintent.File
 	syncs int
 }
 
@@ -29,7 +29,7 @@ func TestScatteredWritesShareAnFsync(t *testing.T) {
 	cfg.Disks[0].Size = 1 << 40
 	s := open(t, cfg)
 	file := &countedRecord{File: s.rfile}
-	s.record = changes.Open(file, changes.Config{Sizes: sizesOf(s.all())})
+	s.record = writeintent.Open(file, writeintent.Config{Sizes: sizesOf(s.all())})
 	s.all()[0].changes = s.record
 	if !s.TakeBase(checkpoint.BaseID{1}) {
 		t.Fatal("no base")
@@ -38,7 +38,7 @@ func TestScatteredWritesShareAnFsync(t *testing.T) {
 	s.w.submit(func() error { file.syncs = 0; close(busy); <-release; return nil })
 	<-busy
 	const writes = 50
-	for e := range pact.Epoch(writes) {
+	for e := range raftstate.Epoch(writes) {
 		commit(t, s, e+1, false, int64(e)<<34, "x")
 	}
 	close(release)
@@ -50,12 +50,12 @@ func TestScatteredWritesShareAnFsync(t *testing.T) {
 
 // The disk takes 2 ms for each write, at once or in the next flush. The guest writes as fast as it may.
 func TestBacklogIsBoundedByTime(t *testing.T) {
-	for _, slow := range []vitals.Access{vitals.Write, vitals.Flush} {
+	for _, slow := range []degradation.Access{degradation.Write, degradation.Flush} {
 		cfg := config(t.TempDir())
 		synctest.Test(t, func(t *testing.T) {
 			var owed time.Duration
-			cfg.Intercept = func(journal bool, kind vitals.Access) error {
-				if !journal && kind == vitals.Write {
+			cfg.Intercept = func(journal bool, kind degradation.Access) error {
+				if !journal && kind == degradation.Write {
 					owed += 2 * time.Millisecond
 				}
 				if !journal && kind == slow {
@@ -69,7 +69,7 @@ func TestBacklogIsBoundedByTime(t *testing.T) {
 			for i := range writes {
 				writes[i] = checkpoint.DiskWrite{Offset: int64(i), Data: []byte{1}}
 			}
-			for e := range pact.Epoch(30) {
+			for e := range raftstate.Epoch(30) {
 				r, err := s.Reserve(writes, false)
 				must(t, err)
 				s.Commit(r, 5, e+1, false)

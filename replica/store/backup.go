@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/fencing"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // gateAttempts is how often a backup tries to find an instant without a write in progress.
@@ -82,7 +82,7 @@ type backup struct {
 	s     *Store
 	ctx   context.Context
 	view  *View
-	rest  *courtesy.Worker
+	rest  *cpuyield.Worker
 	disks []*diskBackup
 
 	asOf      time.Time
@@ -119,7 +119,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	}
 	runtime.LockOSThread() // whose waits for a processor are counted
 	defer runtime.UnlockOSThread()
-	b := &backup{BackupOptions: o, s: s, rest: courtesy.New(&courtesy.Thread{}, fencing.Boot)}
+	b := &backup{BackupOptions: o, s: s, rest: cpuyield.New(&cpuyield.Thread{}, fencing.Boot)}
 	limits := ViewOptions{Memory: new(atomic.Int64), Reserve: func(uint64) uint64 { return o.ReserveBytes }}
 	b.ctx, limits.Abort = context.WithCancelCause(ctx)
 	b.view = s.emptyView(b.ctx, limits)

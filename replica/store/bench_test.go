@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // BenchmarkFlushedWrites writes 4 KiB and syncs, as a guest's database does: with a record of changes whose base is renewed
@@ -20,14 +20,14 @@ func BenchmarkFlushedWrites(b *testing.B) {
 	}{{"random/solo", false, true}, {"random/recorded", true, true}, {"sequential/solo", false, false}, {"sequential/recorded", true, false}} {
 		b.Run(bc.name, func(b *testing.B) {
 			cfg := config(b.TempDir())
-			cfg.Journal, cfg.Disks[0].Size = filepath.Join(b.TempDir(), "journal"), regions*changes.RegionBytes
+			cfg.Journal, cfg.Disks[0].Size = filepath.Join(b.TempDir(), "journal"), regions*writeintent.RegionBytes
 			s, err := Open(context.Background(), cfg)
 			if err != nil {
 				b.Fatal(err)
 			}
 			defer s.Close()
 			d, p, r := s.Disks()[0], make([]byte, 4096), rand.New(rand.NewPCG(1, 2))
-			n, blocks := 0, int64(regions*changes.RegionBytes/4096)
+			n, blocks := 0, int64(regions*writeintent.RegionBytes/4096)
 			for b.Loop() {
 				if bc.recorded && n%renewed == 0 {
 					id := checkpoint.BaseID{1, byte(n / renewed)}

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // op is one thing that was done to one of the files of a recorded run.
@@ -20,14 +20,14 @@ type op struct {
 	file    int
 	off     int64
 	data    []byte // nil: a sync
-	durable pact.Epoch
+	durable raftstate.Epoch
 }
 
 // tape records what a run does to its files, in order.
 type tape struct {
 	mu      sync.Mutex
 	ops     []op
-	durable func() pact.Epoch
+	durable func() raftstate.Epoch
 }
 
 // tapeFile is a file in memory whose writes go onto the tape.
@@ -136,13 +136,13 @@ func TestPowerLossAtEveryWrite(t *testing.T) {
 	for seed := uint64(1); seed <= 6; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 7))
-			powerLoss(t, r, 40, func(e pact.Epoch) []checkpoint.DiskWrite { return randomWrites(r, e) })
+			powerLoss(t, r, 40, func(e raftstate.Epoch) []checkpoint.DiskWrite { return randomWrites(r, e) })
 		})
 	}
 }
 
 // randomWrites are those of an epoch.
-func randomWrites(r *rand.Rand, e pact.Epoch) (writes []checkpoint.DiskWrite) {
+func randomWrites(r *rand.Rand, e raftstate.Epoch) (writes []checkpoint.DiskWrite) {
 	for range r.IntN(4) {
 		d := bytes.Repeat([]byte{byte(e)}, 512*(1+r.IntN(10)))
 		off := int64(r.IntN((crashDisk-len(d))/512)) * 512
@@ -157,7 +157,7 @@ func randomWrites(r *rand.Rand, e pact.Epoch) (writes []checkpoint.DiskWrite) {
 
 // powerLoss commits epochs with the writes that next makes up, and lets the power fail. It returns the disk
 // in its last state.
-func powerLoss(t *testing.T, r *rand.Rand, epochs pact.Epoch, next func(pact.Epoch) []checkpoint.DiskWrite) []byte {
+func powerLoss(t *testing.T, r *rand.Rand, epochs raftstate.Epoch, next func(raftstate.Epoch) []checkpoint.DiskWrite) []byte {
 	t.Helper()
 	tp := &tape{}
 	disk, jf := &tapeFile{t: tp, id: 0, data: make([]byte, crashDisk)}, &tapeFile{t: tp, id: 1, data: make([]byte, crashJournal)}
@@ -166,16 +166,16 @@ func powerLoss(t *testing.T, r *rand.Rand, epochs pact.Epoch, next func(pact.Epo
 		t.Fatal(err)
 	}
 	start := len(tp.ops)
-	w := newWorker([]file{disk}, j, func(pact.Term, pact.Epoch) error { return nil })
+	w := newWorker([]file{disk}, j, func(raftstate.Term, raftstate.Epoch) error { return nil })
 	tp.mu.Lock()
-	tp.durable = func() pact.Epoch { return pact.Epoch(w.durable.Load()) }
+	tp.durable = func() raftstate.Epoch { return raftstate.Epoch(w.durable.Load()) }
 	tp.mu.Unlock()
 	go w.run()
 
 	// want[e] is the disk as of epoch e.
 	state := make([]byte, crashDisk)
 	want := [][]byte{bytes.Clone(state)}
-	for e := pact.Epoch(1); e <= epochs; e++ {
+	for e := raftstate.Epoch(1); e <= epochs; e++ {
 		writes := next(e)
 		for _, w := range writes {
 			copy(state[w.Offset:], w.Data)

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // claim opens a block device for this process alone. As long as it is open, the host can neither mount it nor make it a part of an array or a
@@ -25,7 +25,7 @@ func claim(ctx context.Context, d *blockdev.Device) (f *os.File, err error) {
 		return err
 	}, unix.EBUSY)
 	if errors.Is(err, unix.EBUSY) {
-		return nil, fmt.Errorf("%w: another process has opened the device exclusively, and must exit first (`fuser -v %s` names it)", ErrBusy, plain.Shell(d.Node()))
+		return nil, fmt.Errorf("%w: another process has opened the device exclusively, and must exit first (`fuser -v %s` names it)", ErrBusy, textfmt.Shell(d.Node()))
 	}
 	return f, err
 }

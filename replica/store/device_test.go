@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
@@ -61,7 +61,7 @@ func TestLifeOfACopyOnADevice(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if m := state(t, cfg); m.State != mark.Current || m.Term != 6 || m.Device == "" {
+	if m := state(t, cfg); m.State != diskstate.Current || m.Term != 6 || m.Device == "" {
 		t.Errorf("mark of a copy on a device: %+v", m)
 	}
 

@@ -8,7 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
 )
 
 // ChunkBytes is the unit in which disks are compared for a resync.
@@ -50,7 +50,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 	if err := s.w.do(s.w.syncDisks); err != nil {
 		return err
 	}
-	giveWay, end := courtesy.Begin()
+	giveWay, end := cpuyield.Begin()
 	defer end()
 	here := s.since(there)
 	buf := make([]byte, ChunkBytes)

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/tests/loopdev"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
 // busyDisk behaves as if a large write were always in flight.

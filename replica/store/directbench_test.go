@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/tests/loopdev"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -25,7 +25,7 @@ func TestFillIsBounded(t *testing.T) {
 		writes := []checkpoint.DiskWrite{{Data: make([]byte, size)}}
 		var taken atomic.Int64
 		go func() {
-			for e := pact.Epoch(1); e <= epochs; e++ {
+			for e := raftstate.Epoch(1); e <= epochs; e++ {
 				r, err := s.Reserve(writes, true)
 				if err != nil {
 					t.Error(err)
@@ -77,7 +77,7 @@ func queueChunks(t *testing.T, syncing bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Commit(r, 5, pact.Epoch(e+1), syncing)
+		s.Commit(r, 5, raftstate.Epoch(e+1), syncing)
 	}
 	close(slow)
 	if err := s.w.do(func() error { return nil }); err != nil {

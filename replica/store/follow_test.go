@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // kill closes the store without closing the record or the checksums.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // busyGuest writes around the moment that it chooses, and keeps what it overwrites afterwards.

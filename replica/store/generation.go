@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // The generation of a linked disk file advances with every mark and base, when the disk is closed, and regularly while it is written to.
@@ -84,16 +84,16 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 }
 
 // replace durably withdraws what a disk's mark says about another file. mixed says that the guest's disks are from different times.
-func replace(d *Disk, m *mark.Mark, mixed bool) error {
-	if m.State == mark.None {
+func replace(d *Disk, m *diskstate.Mark, mixed bool) error {
+	if m.State == diskstate.None {
 		return nil
 	}
 	if m.Replaced, m.Undo = true, 0; mixed {
-		m.State = mark.Inconsistent
-	} else if m.State == mark.Current {
-		m.State = mark.Outdated
+		m.State = diskstate.Inconsistent
+	} else if m.State == diskstate.Current {
+		m.State = diskstate.Outdated
 	}
-	return mark.Write(d.Name(), *m)
+	return diskstate.Write(d.Name(), *m)
 }
 
 // dropTracking deletes the block checksums of replaced disks.

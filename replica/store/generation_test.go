@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // linked is a guest whose disk is a link to a file on other storage.
@@ -93,13 +93,13 @@ func TestARolledBackDiskLosesItsRecords(t *testing.T) {
 	rollBack()
 	for range 2 {
 		s = open(t, l.cfg)
-		if m := state(t, l.cfg); m.State != mark.Outdated || !m.Replaced || !s.Base().IsZero() {
+		if m := state(t, l.cfg); m.State != diskstate.Outdated || !m.Replaced || !s.Base().IsZero() {
 			t.Errorf("%+v with base %x", m, s.Base())
 		}
 		l.must(s.Close(), volume.Verify(l.cfg.Disks[0].Path))
 	}
 	l.must(takeOver(open(t, l.cfg), 4, 1))
-	if m := state(t, l.cfg); m.State != mark.Current || m.Replaced {
+	if m := state(t, l.cfg); m.State != diskstate.Current || m.Replaced {
 		t.Errorf("%+v after a start", m)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
@@ -28,7 +28,7 @@ func TestReadersDoNotSplitAGroupCommit(t *testing.T) {
 	<-busy
 	var looks []func() ([]byte, error)
 	for e := range 10 {
-		commit(t, s, pact.Epoch(e+1), false, 0, strconv.Itoa(e))
+		commit(t, s, raftstate.Epoch(e+1), false, 0, strconv.Itoa(e))
 		looks = append(looks, s.Look(0, 0, 1))
 		s.Settled()
 		s.Compare(0, nil)

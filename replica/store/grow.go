@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // Growable says whether the disks can become larger while the guest runs. Files can: what is new reads as zeros on both hosts. Behind the end of a
@@ -106,7 +106,7 @@ func (s *Store) layRecord(disks []*Disk, sizes []int64) error {
 	if err != nil {
 		return err
 	}
-	s.allocateRecord(changes.Config{Sizes: sizes})
+	s.allocateRecord(writeintent.Config{Sizes: sizes})
 	s.setLayout(id, disks, sizes)
 	return s.record.Grow(sizes, id)
 }

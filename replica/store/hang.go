@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/fencing/degradation"
 	"github.com/pollux-ha/pollux/replica/journal"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // ErrHung says that a disk or the journal does not answer. Until it does, nobody can tell what is on it, and
@@ -27,14 +27,14 @@ const hangChecks = 10
 // Watch notices operations on disks that take long, or don't come back. Its zero value is ready.
 type Watch struct {
 	// Intercept lets a test delay or fail reads, writes and flushes. It may be nil.
-	Intercept func(journal bool, kind vitals.Access) error
+	Intercept func(journal bool, kind degradation.Access) error
 
 	pace  durable.Pace
 	mu    sync.Mutex
 	last  uint64
 	looks map[uint64]int // how often each operation under way was looked at
 
-	storage vitals.Storage
+	storage degradation.Storage
 	shared  map[*Disk]Watched
 	began   time.Time
 }
@@ -89,7 +89,7 @@ func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) 
 }
 
 // File is the disk with its operations under the Watch's eyes.
-func (w *Watch) File(d *Disk) Watched { return Watched{d, w, &vitals.File{}, d.backupDelay} }
+func (w *Watch) File(d *Disk) Watched { return Watched{d, w, &degradation.File{}, d.backupDelay} }
 
 // Shared is File with one history for all callers, so that a flush by one is allowed the time for another's writes.
 func (w *Watch) Shared(d *Disk) Watched {
@@ -110,34 +110,34 @@ func (w *Watch) Shared(d *Disk) Watched {
 type Watched struct {
 	file
 	w       *Watch
-	history *vitals.File
+	history *degradation.File
 	excused func() time.Duration // of a write
 }
 
 // ReadAt implements io.ReaderAt.
 func (f Watched) ReadAt(b []byte, off int64) (n int, err error) {
-	err = f.w.access(f.history, vitals.Read, int64(len(b)), 0, func() error { n, err = f.file.ReadAt(b, off); return err })
+	err = f.w.access(f.history, degradation.Read, int64(len(b)), 0, func() error { n, err = f.file.ReadAt(b, off); return err })
 	return n, err
 }
 
 // WriteAt implements io.WriterAt.
 func (f Watched) WriteAt(b []byte, off int64) (n int, err error) {
-	err = f.w.access(f.history, vitals.Write, int64(len(b)), f.excused(), func() error { n, err = f.file.WriteAt(b, off); return err })
+	err = f.w.access(f.history, degradation.Write, int64(len(b)), f.excused(), func() error { n, err = f.file.WriteAt(b, off); return err })
 	return n, err
 }
 
 // Sync makes what was written durable.
-func (f Watched) Sync() error { return f.w.access(f.history, vitals.Flush, 0, 0, f.file.Sync) }
+func (f Watched) Sync() error { return f.w.access(f.history, degradation.Flush, 0, 0, f.file.Sync) }
 
 // Zero makes a range zero; see blockfile.Zero.
 func (f Watched) Zero(off, n int64, unmap bool) error {
-	return f.w.access(f.history, vitals.Write, n, f.excused(), func() error { return f.file.Zero(off, n, unmap) })
+	return f.w.access(f.history, degradation.Write, n, f.excused(), func() error { return f.file.Zero(off, n, unmap) })
 }
 
 // NextData is the offset of the first byte from offset on that may not be zero.
 func (f Watched) NextData(off int64) (at int64) {
 	at = off
-	_ = f.w.access(f.history, vitals.Read, 0, time.Second, func() error { at = f.file.NextData(off); return nil })
+	_ = f.w.access(f.history, degradation.Read, 0, time.Second, func() error { at = f.file.NextData(off); return nil })
 	return at
 }
 
@@ -145,15 +145,17 @@ func (f Watched) NextData(off int64) (at int64) {
 type watchedJournal struct {
 	journal.File
 	w       *Watch
-	history *vitals.File
+	history *degradation.File
 }
 
 func (f watchedJournal) WriteAt(b []byte, off int64) (n int, err error) {
-	err = f.w.access(f.history, vitals.Write, int64(len(b)), 0, func() error { n, err = f.File.WriteAt(b, off); return err })
+	err = f.w.access(f.history, degradation.Write, int64(len(b)), 0, func() error { n, err = f.File.WriteAt(b, off); return err })
 	return n, err
 }
 
-func (f watchedJournal) Sync() error { return f.w.access(f.history, vitals.Flush, 0, 0, f.File.Sync) }
+func (f watchedJournal) Sync() error {
+	return f.w.access(f.history, degradation.Flush, 0, 0, f.File.Sync)
+}
 
 var (
 	_ io.ReaderAt  = Watched{}

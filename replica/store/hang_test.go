@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/fencing/degradation"
 )
 
 // Each operation counts for itself: two that hang are seen, and many that come and go are not.
@@ -56,7 +56,7 @@ func TestPrimarysFlushIsMeasured(t *testing.T) {
 	s, guestIO := open(t, config(t.TempDir())), &Watch{}
 	flushing, release, done := make(chan struct{}), make(chan struct{}), make(chan error)
 	began := sync.OnceFunc(func() { close(flushing) })
-	guestIO.Intercept = func(bool, vitals.Access) error { began(); <-release; return nil }
+	guestIO.Intercept = func(bool, degradation.Access) error { began(); <-release; return nil }
 	record := s.Record()
 	record.GuestIO = guestIO
 	go func() { done <- record.Sync() }()

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // faultBlock is the unit in which an unreadable range becomes good again by being written.
@@ -16,7 +16,7 @@ const faultBlock = 4096
 
 // fault is a disk failure that an operator has ordered.
 type fault struct {
-	link.DiskFault
+	ipc.DiskFault
 	over chan struct{} // closed when the fault has ended
 	end  sync.Once
 
@@ -25,7 +25,7 @@ type fault struct {
 }
 
 // Inject has the disk fail as ordered, and ends what was ordered before.
-func (d *Disk) Inject(f link.DiskFault) error {
+func (d *Disk) Inject(f ipc.DiskFault) error {
 	if err := f.Check(d.Size()); err != nil {
 		return fmt.Errorf("have disk %s fail: %w", d.Name(), err)
 	}
@@ -53,19 +53,19 @@ func (d *Disk) injected(op string, off, n int64) error {
 	}
 	errno := unix.EIO
 	switch f.Kind {
-	case link.DiskHangs:
+	case ipc.DiskHangs:
 		<-f.over
 		return nil
-	case link.DiskUnreadable:
+	case ipc.DiskUnreadable:
 		if !f.hits(op == "write", off, n) {
 			return nil
 		}
-	case link.DiskFull:
+	case ipc.DiskFull:
 		if op != "write" {
 			return nil
 		}
 		errno = unix.ENOSPC
-	case link.DiskUnwritable:
+	case ipc.DiskUnwritable:
 		if op == "read" {
 			return nil
 		}

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 // A disk fails as ordered, and is good again when its time is over or another order comes.
@@ -15,29 +15,29 @@ func TestInject(t *testing.T) {
 	b := make([]byte, 8192)
 	read := func(off int64) error { _, err := d.ReadAt(b, off); return err }
 	write := func(off int64) error { _, err := d.WriteAt(b, off); return err }
-	order := func(f link.DiskFault) {
+	order := func(f ipc.DiskFault) {
 		t.Helper()
 		f.Seconds = 3600
 		if err := d.Inject(f); err != nil {
 			t.Fatal(err)
 		}
 	}
-	order(link.DiskFault{Kind: link.DiskUnreadable, Offset: 8192, Bytes: 16384})
+	order(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: 8192, Bytes: 16384})
 	if read(0) != nil || !errors.Is(read(4096), unix.EIO) || !errors.Is(read(16384), unix.EIO) || read(24576) != nil {
 		t.Error("another range can't be read")
 	}
 	if err := write(8192); err != nil || read(8192) != nil || read(16384) == nil {
 		t.Errorf("a range that was written (%v) is good, and no other", err)
 	}
-	order(link.DiskFault{Kind: link.DiskFull})
+	order(ipc.DiskFault{Kind: ipc.DiskFull})
 	if !errors.Is(write(0), unix.ENOSPC) || !errors.Is(d.Zero(0, 4096, false), unix.ENOSPC) || read(16384) != nil || d.Sync() != nil {
 		t.Error("a full disk fails otherwise")
 	}
-	order(link.DiskFault{Kind: link.DiskUnwritable})
+	order(ipc.DiskFault{Kind: ipc.DiskUnwritable})
 	if !errors.Is(write(0), unix.EIO) || !errors.Is(d.Sync(), unix.EIO) || read(0) != nil {
 		t.Error("a disk that can't be written fails otherwise")
 	}
-	order(link.DiskFault{Kind: link.DiskHangs})
+	order(ipc.DiskFault{Kind: ipc.DiskHangs})
 	answered := make(chan error)
 	go func() { answered <- read(0) }()
 	select {
@@ -45,7 +45,7 @@ func TestInject(t *testing.T) {
 		t.Errorf("answered: %v", err)
 	default:
 	}
-	if err := d.Inject(link.DiskFault{Kind: link.DiskUnreadable, Seconds: 1e-9}); err != nil {
+	if err := d.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Seconds: 1e-9}); err != nil {
 		t.Fatal(err)
 	}
 	<-answered
@@ -57,9 +57,9 @@ func TestInject(t *testing.T) {
 	if err := read(0); err != nil {
 		t.Error(err)
 	}
-	for _, f := range []link.DiskFault{
-		{}, {Kind: "melts", Seconds: 1}, {Kind: link.DiskHangs}, {Kind: link.DiskHangs, Seconds: 1e9}, {Kind: link.DiskFull, Seconds: 1, Offset: 1},
-		{Kind: link.DiskUnreadable, Seconds: 1, Offset: diskBytes}, {Kind: link.DiskUnreadable, Seconds: 1, Offset: 1, Bytes: diskBytes}, {Kind: link.DiskUnreadable, Seconds: 1, Offset: -1},
+	for _, f := range []ipc.DiskFault{
+		{}, {Kind: "melts", Seconds: 1}, {Kind: ipc.DiskHangs}, {Kind: ipc.DiskHangs, Seconds: 1e9}, {Kind: ipc.DiskFull, Seconds: 1, Offset: 1},
+		{Kind: ipc.DiskUnreadable, Seconds: 1, Offset: diskBytes}, {Kind: ipc.DiskUnreadable, Seconds: 1, Offset: 1, Bytes: diskBytes}, {Kind: ipc.DiskUnreadable, Seconds: 1, Offset: -1},
 	} {
 		if err := d.Inject(f); err == nil {
 			t.Errorf("followed: %+v", f)

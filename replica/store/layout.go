@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/writeintent"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // After a crash, a disk's checksums are valid only outside the regions in the record of changes. That record is void once a disk was
@@ -22,7 +22,7 @@ const layoutAt = 576
 // layout lists the disks of a record of changes.
 type layout struct {
 	Identity [16]byte // of the record
-	Disks    [pact.MaxDisks + 1]laidDisk
+	Disks    [raftstate.MaxDisks + 1]laidDisk
 }
 
 type laidDisk struct {
@@ -66,7 +66,7 @@ func (s *Store) readLayout() (l layout, ok bool) {
 
 // recoverFromOtherLayout reads a record that was written for other disks than c, before it is opened and voided. It notes what the record
 // says of each disk that is still there.
-func (s *Store) recoverFromOtherLayout(c changes.Config) {
+func (s *Store) recoverFromOtherLayout(c writeintent.Config) {
 	l, ok := s.readLayout()
 	if !ok || l.Identity == c.Identity {
 		return
@@ -86,7 +86,7 @@ func (s *Store) recoverFromOtherLayout(c changes.Config) {
 	if _, c.Last, err = identity(kept, sizesOf(kept)); err != nil {
 		return
 	}
-	old := changes.Open(readOnlyRecord{s.rfile}, c)
+	old := writeintent.Open(readOnlyRecord{s.rfile}, c)
 	base, _ := old.Base()
 	since := old.Since(base)
 	for k, d := range kept {

@@ -10,7 +10,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // Look reads a range of a disk as of what has been committed until now, and nothing later. It returns at once; wait has

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
@@ -125,7 +125,7 @@ func (m *mirror) request(at uint64, fill byte) {
 }
 
 // epoch lets the guest do something and takes what was reported since the last one: not always all of it.
-func (m *mirror) epoch(e pact.Epoch, last bool) (writes []checkpoint.DiskWrite) {
+func (m *mirror) epoch(e raftstate.Epoch, last bool) (writes []checkpoint.DiskWrite) {
 	n := 0
 	if !last {
 		n = m.r.IntN(4)
@@ -165,7 +165,7 @@ func TestMirror(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 9))
 			m := newMirror(t, r)
 			const epochs = 40
-			twin := powerLoss(t, r, epochs, func(e pact.Epoch) []checkpoint.DiskWrite { return m.epoch(e, e == epochs) })
+			twin := powerLoss(t, r, epochs, func(e raftstate.Epoch) []checkpoint.DiskWrite { return m.epoch(e, e == epochs) })
 			if !bytes.Equal(twin, m.disk.data) {
 				t.Error("the twin is not what the disk is")
 			}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // A note is a second record of changes, for a third host to which the disks are copied ahead. The record on disk has one base, and that is the
@@ -37,7 +37,7 @@ func (n *note) mark(disk int, offset, bytes int64) {
 func (s *Store) Note(keep checkpoint.BaseID) (base checkpoint.BaseID, sizes []uint64) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	n := &note{region: cmp.Or(s.region, changes.RegionBytes)}
+	n := &note{region: cmp.Or(s.region, writeintent.RegionBytes)}
 	_, _ = rand.Read(n.base[:]) // never fails
 	for _, d := range s.all() {
 		sizes = append(sizes, uint64(d.Size()))

@@ -7,8 +7,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // A disk that is plugged into a running guest is attached first: it takes writes from then on. Nothing else knows of it before Count says that it is
@@ -62,10 +62,10 @@ func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.Fi
 }
 
 func (s *Store) attach(d *Disk, plug uint32) error {
-	m := mark.Worst(s.writableMarks())
+	m := diskstate.Worst(s.writableMarks())
 	m.Plug, m.Device = plug, ""
-	if m.State != mark.None {
-		if err := mark.Write(d.Name(), m); err != nil {
+	if m.State != diskstate.None {
+		if err := diskstate.Write(d.Name(), m); err != nil {
 			return err
 		}
 	}

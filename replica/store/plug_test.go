@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // newFile is a disk's file as the daemon sends it.
@@ -40,7 +40,7 @@ func TestADiskComesAndGoes(t *testing.T) {
 	if err != nil || len(s.Sizes()) != 1 {
 		t.Fatalf("attached, and not counted: %v, %v", s.Sizes(), err)
 	}
-	if m, err := mark.Read(d.Name()); err != nil || m.State != mark.Outdated || m.Since != 5 || m.Plug != 3 {
+	if m, err := diskstate.Read(d.Name()); err != nil || m.State != diskstate.Outdated || m.Since != 5 || m.Plug != 3 {
 		t.Errorf("its mark: %+v, %v", m, err)
 	}
 	write := []checkpoint.DiskWrite{{Disk: 1, Offset: 7, Data: []byte("new")}}

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/reflink"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/undolog"
 )
 
 var errReserve = errors.New("the remaining disk space is reserved for guests")
@@ -26,7 +26,7 @@ var errReserve = errors.New("the remaining disk space is reserved for guests")
 // The worker owns it. Its zero value keeps nothing.
 type previous struct {
 	s       *Store
-	log     *undo.Log
+	log     *undolog.Log
 	enabled bool // new logs are begun
 	lost    func(error)
 	indexes []int // of each disk in the log, until Open returns
@@ -37,17 +37,17 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 	writable := slices.DeleteFunc(slices.Clone(s.all()), func(d *Disk) bool { return d.ReadOnly })
 	p := previous{s: s, lost: cfg.OnPreviousLost}
 	p.enabled = cfg.CopyPrevious || !slices.ContainsFunc(writable, func(d *Disk) bool {
-		return !s.isFirmware(d) && reflink.Check(d.file, undo.Dir(d.Name(), dir)) != nil // the firmware's disk is small enough to copy
+		return !s.isFirmware(d) && reflink.Check(d.file, undolog.Dir(d.Name(), dir)) != nil // the firmware's disk is small enough to copy
 	})
 	if p.enabled {
 		flags |= os.O_CREATE
 	}
-	f, err := os.OpenFile(filepath.Join(dir, undo.FileName), flags, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, undolog.FileName), flags, 0o600)
 	if errors.Is(err, fs.ErrNotExist) || durable.NoRoom(err) {
 		return previous{}, nil
 	}
 	if err == nil {
-		p.log, err = undo.Open(f)
+		p.log, err = undolog.Open(f)
 	}
 	for _, d := range writable {
 		if err == nil {
@@ -55,7 +55,7 @@ func (s *Store) openPrevious(cfg Config) (previous, error) {
 		}
 	}
 	if err == nil {
-		p.indexes = logIndexes(cfg.Disks, mark.Worst(s.writableMarks()).Since, len(p.log.Sizes))
+		p.indexes = logIndexes(cfg.Disks, diskstate.Worst(s.writableMarks()).Since, len(p.log.Sizes))
 	}
 	if err == nil && (!p.valid() || !cfg.ShiftsKnown && p.hasRemovedDisk()) {
 		_ = reflink.Prepare(f, writable[0].file) // otherwise regions are copied
@@ -73,7 +73,7 @@ func (s *Store) isFirmware(d *Disk) bool { return d.whole && len(s.writableMarks
 // valid reports whether the log belongs to these disks and their current resync.
 func (p *previous) valid() bool {
 	marks := p.s.writableMarks()
-	if !p.log.Active() || mark.Worst(marks).State != mark.Inconsistent {
+	if !p.log.Active() || diskstate.Worst(marks).State != diskstate.Inconsistent {
 		return false
 	}
 	for i, d := range p.describe() {
@@ -81,13 +81,13 @@ func (p *previous) valid() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(marks, func(m mark.Mark) bool { return m.State == mark.Inconsistent && m.Undo != p.log.ID })
+	return !slices.ContainsFunc(marks, func(m diskstate.Mark) bool { return m.State == diskstate.Inconsistent && m.Undo != p.log.ID })
 }
 
 // describe lists the disks. Those that are new or read-only have nothing to keep.
-func (p *previous) describe() (disks []undo.Disk) {
+func (p *previous) describe() (disks []undolog.Disk) {
 	for i, d := range p.s.all() {
-		if disks = append(disks, undo.Disk{Path: d.Name()}); p.s.marks[i].State != mark.None {
+		if disks = append(disks, undolog.Disk{Path: d.Name()}); p.s.marks[i].State != diskstate.None {
 			disks[i].Size = d.Size()
 		}
 	}
@@ -99,7 +99,7 @@ func (p *previous) begin() (id uint64, err error) {
 	if p.log == nil {
 		return 0, nil
 	}
-	if state := mark.Worst(p.s.writableMarks()).State; p.enabled && (state == mark.Current || state == mark.Outdated) {
+	if state := diskstate.Worst(p.s.writableMarks()).State; p.enabled && (state == diskstate.Current || state == diskstate.Outdated) {
 		if err := p.s.w.syncDisks(); err != nil {
 			return 0, err
 		}
@@ -130,7 +130,7 @@ func (p *previous) save(writes []checkpoint.DiskWrite) error {
 
 func (p *previous) saveOne(w *checkpoint.DiskWrite) error {
 	disk, d := int(w.Disk), p.s.all()[w.Disk]
-	for at, end := w.Offset, min(w.Offset+w.Len(), p.log.Size(disk)); at < end; at += undo.RegionBytes - at%undo.RegionBytes {
+	for at, end := w.Offset, min(w.Offset+w.Len(), p.log.Size(disk)); at < end; at += undolog.RegionBytes - at%undolog.RegionBytes {
 		if w.Zeros > 0 { // holes stay as they are
 			at = p.s.w.disks[disk].NextData(at)
 		}
@@ -178,7 +178,7 @@ func (s *Store) rollBack(approve func(time.Time) error) error {
 		if err := approve(p.log.Time); err != nil {
 			return err
 		}
-		since := mark.Worst(s.writableMarks()).Since
+		since := diskstate.Worst(s.writableMarks()).Since
 		if err := s.overwrite(since); err != nil { // a crash may have left only some of the marks inconsistent
 			return err
 		}

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/undolog"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
@@ -29,7 +29,7 @@ type resyncRig struct {
 
 const (
 	hugeBytes = 20<<40 + 512
-	border    = undo.RegionBytes - 1
+	border    = undolog.RegionBytes - 1
 )
 
 var lastWrite = time.Unix(1700000000, 0)
@@ -80,7 +80,7 @@ func (r *resyncRig) restart(meanwhile func()) {
 	r.Store = open(r.t, r.cfg)
 }
 
-func (r *resyncRig) rollBack(wantTime time.Time, want mark.State, content ...checkpoint.DiskWrite) {
+func (r *resyncRig) rollBack(wantTime time.Time, want diskstate.State, content ...checkpoint.DiskWrite) {
 	r.t.Helper()
 	var to time.Time
 	must(r.t, r.RollBack(func(t time.Time) error { to = t; return nil }))
@@ -94,17 +94,17 @@ func (r *resyncRig) rollBack(wantTime time.Time, want mark.State, content ...che
 		}
 	}
 	must(r.t, r.Close())
-	if info, err := os.Stat(filepath.Join(r.dir, undo.FileName)); err == nil && info.Size() > 0 {
+	if info, err := os.Stat(filepath.Join(r.dir, undolog.FileName)); err == nil && info.Size() > 0 {
 		r.t.Error("the undo log was not freed")
 	}
 }
 
 func (r *resyncRig) rollsBack(also ...checkpoint.DiskWrite) {
-	r.rollBack(lastWrite, mark.Outdated, append(append(also, put(1, 1<<30, "\x00")), oldContent()...)...)
+	r.rollBack(lastWrite, diskstate.Outdated, append(append(also, put(1, 1<<30, "\x00")), oldContent()...)...)
 }
 
 func (r *resyncRig) staysInconsistent() {
-	r.rollBack(time.Time{}, mark.Inconsistent, put(1, border, "new"))
+	r.rollBack(time.Time{}, diskstate.Inconsistent, put(1, border, "new"))
 }
 
 func TestPreviousCopy(t *testing.T) {
@@ -168,7 +168,7 @@ func testPreviousCopy(t *testing.T, root string) {
 		"another disk in the place of one": func(t *testing.T, r *resyncRig) {
 			r.restart(func() {
 				old, other := r.cfg.Disks[0].Path, filepath.Join(r.dir, "disk2.raw")
-				must(t, errors.Join(os.Rename(old, other), os.Rename(old+mark.Suffix, other+mark.Suffix)))
+				must(t, errors.Join(os.Rename(old, other), os.Rename(old+diskstate.Suffix, other+diskstate.Suffix)))
 				r.cfg.Disks[0].Path = other
 			})
 			r.staysInconsistent()
@@ -182,7 +182,7 @@ func testPreviousCopy(t *testing.T, root string) {
 		},
 		"completed": func(_ *testing.T, r *resyncRig) {
 			r.write(false)
-			r.rollBack(time.Time{}, mark.Outdated, put(0, 0, "new"))
+			r.rollBack(time.Time{}, diskstate.Outdated, put(0, 0, "new"))
 		},
 		"journal replayed": func(t *testing.T, r *resyncRig) {
 			r.write(false, put(1, 1<<30, "\x00"))
@@ -195,7 +195,7 @@ func testPreviousCopy(t *testing.T, root string) {
 			r.rollsBack()
 		},
 		"continued by an older release": func(t *testing.T, r *resyncRig) {
-			r.restart(func() { must(t, mark.Write(r.cfg.Disks[0].Path, mark.Mark{State: mark.Inconsistent})) })
+			r.restart(func() { must(t, diskstate.Write(r.cfg.Disks[0].Path, diskstate.Mark{State: diskstate.Inconsistent})) })
 			must(t, r.BeginResync(6))
 			r.staysInconsistent()
 		},

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // chunksOf are the chunks of which a replica sends digests, given what the primary says.
@@ -35,7 +35,7 @@ func chunksOf(t *testing.T, s *Store, there *checkpoint.DiskChanges) (chunks []u
 }
 
 func region(n uint64) (chunks []uint64) {
-	const each = changes.RegionBytes / ChunkBytes
+	const each = writeintent.RegionBytes / ChunkBytes
 	for c := n * each; c < (n+1)*each; c++ {
 		chunks = append(chunks, c)
 	}
@@ -46,7 +46,7 @@ func region(n uint64) (chunks []uint64) {
 // neither has written there are no digests.
 func TestRejoin(t *testing.T) {
 	a, b := config(t.TempDir()), config(t.TempDir())
-	const size = 6*changes.RegionBytes + ChunkBytes
+	const size = 6*writeintent.RegionBytes + ChunkBytes
 	a.Disks[0].Size, b.Disks[0].Size = size, size
 	for _, cfg := range []Config{a, b} { // of holes there are always digests, which cost nothing
 		if err := os.WriteFile(cfg.Disks[0].Path, bytes.Repeat([]byte{1}, size), 0o600); err != nil {
@@ -68,17 +68,17 @@ func TestRejoin(t *testing.T) {
 	if err := primary.Record().Commit(id); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := primary.Disks()[0].WriteAt([]byte("x"), changes.RegionBytes); err != nil {
+	if _, err := primary.Disks()[0].WriteAt([]byte("x"), writeintent.RegionBytes); err != nil {
 		t.Fatal(err)
 	}
-	commit(t, replica, 2, false, 3*changes.RegionBytes, "x")
+	commit(t, replica, 2, false, 3*writeintent.RegionBytes, "x")
 	if err := takeOver(replica, 6, 2); err != nil {
 		t.Fatal(err)
 	}
 	if replica.TakeBase(checkpoint.BaseID{8}) {
 		t.Error("a primary takes a base up as if it were a replica")
 	}
-	if err := replica.Disks()[0].Zero(5*changes.RegionBytes, 512, true); err != nil {
+	if err := replica.Disks()[0].Zero(5*writeintent.RegionBytes, 512, true); err != nil {
 		t.Skipf("needs a file system with holes: %v", err)
 	}
 	if err := primary.Close(); err != nil {
@@ -96,9 +96,9 @@ func TestRejoin(t *testing.T) {
 	for name, there := range map[string]*checkpoint.DiskChanges{
 		"nothing":        nil,
 		"no base":        {Why: "none"},
-		"another base":   {Base: checkpoint.BaseID{9}, RegionBytes: changes.RegionBytes, Disks: [][]uint64{{0}}},
+		"another base":   {Base: checkpoint.BaseID{9}, RegionBytes: writeintent.RegionBytes, Disks: [][]uint64{{0}}},
 		"other regions":  {Base: id, RegionBytes: 1 << 20, Disks: [][]uint64{{0}}},
-		"too many disks": {Base: id, RegionBytes: changes.RegionBytes, Disks: [][]uint64{{0}, {0}}},
+		"too many disks": {Base: id, RegionBytes: writeintent.RegionBytes, Disks: [][]uint64{{0}, {0}}},
 	} {
 		if got := chunksOf(t, back, there); len(got) != whole {
 			t.Errorf("%s: %d digests of %d", name, len(got), whole)
@@ -144,7 +144,7 @@ func TestABaseIsOfDurableDisks(t *testing.T) {
 // unwritable has a disk fail from now on, except for what it has taken already.
 func unwritable(t *testing.T, s *Store) {
 	t.Helper()
-	if err := s.Disks()[0].Inject(link.DiskFault{Kind: link.DiskUnwritable, Seconds: 3600}); err != nil {
+	if err := s.Disks()[0].Inject(ipc.DiskFault{Kind: ipc.DiskUnwritable, Seconds: 3600}); err != nil {
 		t.Fatal(err)
 	}
 }

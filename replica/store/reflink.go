@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // cloneLag is the lag of the journal from which cloning slows down.

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/reflink"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/reflink"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
@@ -24,7 +24,7 @@ type reflinkRig struct {
 	tb     testing.TB
 	s      *Store
 	disk   *Disk
-	epoch  pact.Epoch
+	epoch  raftstate.Epoch
 	cloner reflink.Cloner
 	piece  func() // called before each one
 }
@@ -156,7 +156,7 @@ func BenchmarkReflink(b *testing.B) {
 						time.Sleep(2 * time.Millisecond) // the guest's write rate
 					}
 					if failover {
-						measure("failover-"+name, func() { r.s.Hurry(); r.must(takeOver(r.s, pact.Term(r.epoch), r.epoch)) })
+						measure("failover-"+name, func() { r.s.Hurry(); r.must(takeOver(r.s, raftstate.Term(r.epoch), r.epoch)) })
 					}
 					if err := <-done; !errors.Is(err, errFailover) {
 						r.must(err)

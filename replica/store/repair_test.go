@@ -9,9 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/cbt/cbttest"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt/cbttest"
 )
 
 const (
@@ -145,7 +145,7 @@ func TestBackupOfARottenReplica(t *testing.T) {
 func TestSalvage(t *testing.T) {
 	p := newStorePair(t)
 	fail := func(offset, n int64) {
-		p.a.must(p.a.disk().Inject(link.DiskFault{Kind: link.DiskUnreadable, Offset: offset, Bytes: n, Seconds: 3600}))
+		p.a.must(p.a.disk().Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: offset, Bytes: n, Seconds: 3600}))
 	}
 	fail(badAt, sectorBytes)
 	if skip, err := p.a.s.Salvage(0, 0, pairBytes, true); err != nil || !slices.Equal(skip, []checkpoint.BlockRange{{Offset: badAt, Bytes: sectorBytes}}) {
@@ -172,7 +172,7 @@ func TestSalvage(t *testing.T) {
 func TestDigestsPassABadSector(t *testing.T) {
 	x := newTracked(t, 2*maxUnreadable)
 	for _, n := range []int64{sectorBytes, 0} {
-		x.must(x.disk().Inject(link.DiskFault{Kind: link.DiskUnreadable, Bytes: n, Seconds: 3600}))
+		x.must(x.disk().Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Bytes: n, Seconds: 3600}))
 		if err := x.s.Digests(nil, func(*checkpoint.DiskDigests) error { return nil }); (err == nil) != (n > 0) {
 			t.Errorf("%d bytes unreadable (0: all): %v", n, err)
 		}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // ErrNoRoom says that a replica takes no more epochs, because its disks can't grow. The primary goes on alone.

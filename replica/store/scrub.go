@@ -8,7 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // recheckEvery is how often one damaged range of each disk is examined again. Reading a bad sector can stall a drive.

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/reflink"
-	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/space"
 )
 
 // cowExtent is what XFS reserves around an overwritten shared block.

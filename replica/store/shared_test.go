@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/reflink"
-	"github.com/pollux-ha/pollux/internal/base/space"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/space"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 

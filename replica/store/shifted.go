@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/undo"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/undolog"
 )
 
 // The journal and the undo log name disks by index, and removing a disk lowers the indexes behind it. A host that was down meanwhile
 // still has logs with the old indexes. Open translates both by their terms, and empties them.
 
 // indexAt returns the index in term t of a disk that has index now.
-func (d DiskConfig) indexAt(now int, t pact.Term) int {
+func (d DiskConfig) indexAt(now int, t raftstate.Term) int {
 	for _, removal := range d.Shifted {
 		if t <= removal {
 			now++
@@ -26,11 +26,11 @@ func (d DiskConfig) indexAt(now int, t pact.Term) int {
 }
 
 // currentWrites translates the journalled writes of term t to the current indexes, and drops those for disks that were removed.
-func currentWrites(disks []DiskConfig, marks []mark.Mark, t pact.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
+func currentWrites(disks []DiskConfig, marks []diskstate.Mark, t raftstate.Term, writes []checkpoint.DiskWrite) (kept []checkpoint.DiskWrite) {
 	current := map[int]int{}
 	for i, d := range slices.Backward(disks) {
 		// An epoch's term can be older than a hot plug that it follows, but a disk has a mark before it takes writes.
-		if t >= d.Since || marks[i].State != mark.None {
+		if t >= d.Since || marks[i].State != diskstate.None {
 			current[d.indexAt(i, t)] = i
 		}
 	}
@@ -44,7 +44,7 @@ func currentWrites(disks []DiskConfig, marks []mark.Mark, t pact.Term, writes []
 }
 
 // logIndexes returns each disk's index in the undo log of a resync of term t. That of a disk that was added later is beyond the log.
-func logIndexes(disks []DiskConfig, t pact.Term, logged int) (indexes []int) {
+func logIndexes(disks []DiskConfig, t raftstate.Term, logged int) (indexes []int) {
 	for i, d := range disks {
 		if t < d.Since {
 			indexes = append(indexes, max(i, logged))
@@ -82,7 +82,7 @@ func (s *Store) undoShifted() error {
 	}
 	written := p.log.Time
 	if err := s.rollBack(func(time.Time) error { return nil }); err != nil {
-		return fmt.Errorf("return to the disks' previous state (deleting the file %s gives it up): %w", undo.FileName, err)
+		return fmt.Errorf("return to the disks' previous state (deleting the file %s gives it up): %w", undolog.FileName, err)
 	}
 	for _, d := range s.all() {
 		if !d.ReadOnly && d.device == nil {

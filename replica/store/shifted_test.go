@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/replica/mark"
 )
 
 func allWrites(e journal.Epoch) []checkpoint.DiskWrite { return e.Writes }
@@ -36,12 +36,12 @@ func (r *resyncRig) disk(name string) DiskConfig {
 // reopenWithoutDisk1 opens the store of a guest that has lost disk 1 and got a new one in term 6.
 func (r *resyncRig) reopenWithoutDisk1() {
 	moved, added := r.disk("disk2.raw"), r.disk("disk3.raw")
-	moved.Shifted, added.Since = []pact.Term{6}, 6
+	moved.Shifted, added.Since = []raftstate.Term{6}, 6
 	r.cfg.Disks = []DiskConfig{r.cfg.Disks[0], moved, added}
 	r.Store = open(r.t, r.cfg)
 }
 
-func (r *resyncRig) expect(state mark.State, content ...string) {
+func (r *resyncRig) expect(state diskstate.State, content ...string) {
 	r.t.Helper()
 	for i, want := range content {
 		if b, err := os.ReadFile(r.cfg.Disks[i].Path); err != nil || string(bytes.Trim(b, "\x00")) != want {
@@ -67,7 +67,7 @@ func TestJournalFollowsRenumberedDisks(t *testing.T) {
 	r.write(false, put(0, 0, "new0"), put(1, 0, "new1"), put(2, 0, "new2"))
 	r.loseWrites()
 	r.reopenWithoutDisk1()
-	r.expect(mark.Outdated, "new0", "new2", "")
+	r.expect(diskstate.Outdated, "new0", "new2", "")
 
 	// Later epochs have the new indexes.
 	must(t, r.BeginResync(7))
@@ -78,7 +78,7 @@ func TestJournalFollowsRenumberedDisks(t *testing.T) {
 	must(t, r.Settled()())
 	r.loseWrites()
 	r.Store = open(t, r.cfg)
-	r.expect(mark.Outdated, "", "two", "three")
+	r.expect(diskstate.Outdated, "", "two", "three")
 }
 
 func TestUndoLogFollowsRenumberedDisks(t *testing.T) {
@@ -87,12 +87,12 @@ func TestUndoLogFollowsRenumberedDisks(t *testing.T) {
 	r.write(true, put(0, 0, "new0"), put(1, 0, "new1"), put(2, 0, "new2"))
 	must(t, r.Close())
 	r.reopenWithoutDisk1()
-	r.expect(mark.Outdated, "old0", "old2", "")
+	r.expect(diskstate.Outdated, "old0", "old2", "")
 
 	must(t, r.BeginResync(7))
 	r.write(true, put(1, 0, "next"), put(2, 0, "next"))
 	r.restart(func() {})
-	r.expect(mark.Inconsistent, "old0", "next", "next")
+	r.expect(diskstate.Inconsistent, "old0", "next", "next")
 }
 
 func TestChecksumsSurviveACrashAndARemoval(t *testing.T) {

@@ -3,7 +3,7 @@ package store
 import (
 	"fmt"
 
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // Stamps makes the disks durable, and returns the durable.Stamp of each. Nothing may write to them meanwhile.

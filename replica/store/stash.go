@@ -2,7 +2,7 @@ package store
 
 import (
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
@@ -11,7 +11,7 @@ import (
 //
 // It does nothing if there is a stash already, or a later epoch is reserved or committed. Of writes that exceed the journal it keeps
 // the first ones. It must not run concurrently with Adopt.
-func (s *Store) Stash(writes []checkpoint.DiskWrite, t pact.Term, e pact.Epoch) error {
+func (s *Store) Stash(writes []checkpoint.DiskWrite, t raftstate.Term, e raftstate.Epoch) error {
 	w := s.w
 	return w.do(func() error {
 		if !w.beginStash(e) {
@@ -29,7 +29,7 @@ func (s *Store) Stash(writes []checkpoint.DiskWrite, t pact.Term, e pact.Epoch) 
 }
 
 // beginStash reports whether a stash may follow epoch e, and if so makes reservations wait.
-func (w *worker) beginStash(e pact.Epoch) bool {
+func (w *worker) beginStash(e raftstate.Epoch) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.j == nil || w.stash != nil || w.reserved || w.newest != e || w.room.refusal != nil {
@@ -39,7 +39,7 @@ func (w *worker) beginStash(e pact.Epoch) bool {
 	return true
 }
 
-func (w *worker) appendStash(writes []checkpoint.DiskWrite, t pact.Term, e pact.Epoch) error {
+func (w *worker) appendStash(writes []checkpoint.DiskWrite, t raftstate.Term, e raftstate.Epoch) error {
 	for n := len(writes); n > 0; n = min(n, len(writes)) {
 		slot, err := w.j.Reserve(journal.Size(writes[:n]))
 		if err != nil {

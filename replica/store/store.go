@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/replica/changes"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/writeintent"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // syncBytes is how much is written to the disks before they are made durable, in bytes. A promotion may have to wait
@@ -46,13 +46,13 @@ type Config struct {
 	JournalBytes int64
 	HangLimit    time.Duration // how long one operation of the worker may take; 0: DefaultHangLimit
 	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
-	TrustDevices bool          // see changes.Config
+	TrustDevices bool          // see writeintent.Config
 	// ShiftsKnown says that DiskConfig.Shifted covers the removals of disks. Those before level 6 leave no trace.
 	ShiftsKnown bool
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
 	// Intercept is Watch.Intercept.
-	Intercept func(journal bool, kind vitals.Access) error
+	Intercept func(journal bool, kind degradation.Access) error
 	// CopyPrevious lets a test keep the disks' previous state on a file system without reflinks.
 	CopyPrevious bool
 	// OnPreviousLost is told why a resync has given up the disks' previous state. It may be nil.
@@ -70,9 +70,9 @@ type DiskConfig struct {
 	Whole bool
 	// Grown are its earlier sizes. A file that still has one is extended.
 	Grown []uint64
-	// Since and Shifted are those of pact.DiskSpec.
-	Since   pact.Term
-	Shifted []pact.Term
+	// Since and Shifted are those of raftstate.DiskSpec.
+	Since   raftstate.Term
+	Shifted []raftstate.Term
 }
 
 // file is what the worker needs of a disk.
@@ -91,10 +91,10 @@ type Store struct {
 	open     atomic.Pointer[[]*Disk] // the worker replaces it
 	count    atomic.Int32            // so many of them are the guest's
 	changing sync.Mutex              // held while disks grow, come or go
-	marks    []mark.Mark             // owned by the worker after Open
+	marks    []diskstate.Mark        // owned by the worker after Open
 	jfile    *journalFile
 
-	record  *changes.Record // nil: none
+	record  *writeintent.Record // nil: none
 	rfile   *os.File
 	layout  atomic.Pointer[layout]
 	own     atomic.Bool   // a machine of this host writes to the disks
@@ -199,7 +199,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	if err := restamp(replaced); err != nil {
 		return nil, err
 	}
-	s.torn.Store(mark.Worst(s.writableMarks()).State == mark.Inconsistent)
+	s.torn.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
 	s.w = newWorker(files, j, s.settled)
 	s.w.previous = kept
 	limit := cfg.HangLimit
@@ -213,27 +213,27 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 }
 
 // readMark returns a disk's mark, and whether it is what was written.
-func (s *Store) readMark(d *Disk) (m mark.Mark, known bool, err error) {
+func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
 	if d.ReadOnly {
 		return m, true, nil
 	}
-	m, err = mark.Read(d.Name())
+	m, err = diskstate.Read(d.Name())
 	known = err == nil
-	if err != nil && !errors.Is(err, mark.ErrDamaged) {
+	if err != nil && !errors.Is(err, diskstate.ErrDamaged) {
 		return m, false, err
 	}
 	switch {
-	case known && m.State != mark.None:
+	case known && m.State != diskstate.None:
 		if err := blockdev.Same(d.Name(), m.Device, d.device); err != nil {
 			return m, false, err
 		}
 	case !known && d.device != nil:
 		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the mark", err, d.device.Node(), d.Name())
 	}
-	if d.Created && m.State != mark.None {
+	if d.Created && m.State != diskstate.None {
 		// The mark speaks of a file that is gone. What is there now is empty.
-		m.State, m.Undo = mark.Inconsistent, 0
-		if err := mark.Write(d.Name(), m); err != nil {
+		m.State, m.Undo = diskstate.Inconsistent, 0
+		if err := diskstate.Write(d.Name(), m); err != nil {
 			return m, false, err
 		}
 	}
@@ -260,7 +260,7 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	}
 	// The journal is valid only for whole disks. For one that is being overwritten, or was replaced, it is ignored.
 	keep := func(e journal.Epoch) []checkpoint.DiskWrite {
-		if !sameFiles || mark.Worst(s.marks).State == mark.Inconsistent {
+		if !sameFiles || diskstate.Worst(s.marks).State == diskstate.Inconsistent {
 			return nil
 		}
 		return currentWrites(cfg.Disks, s.marks, e.Term, e.Writes)
@@ -269,7 +269,7 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	if cfg.WrapJournal != nil {
 		file = cfg.WrapJournal(file)
 	}
-	return recoverJournal(watchedJournal{file, &s.watch, &vitals.File{Journal: true}}, size, files, keep)
+	return recoverJournal(watchedJournal{file, &s.watch, &degradation.File{Journal: true}}, size, files, keep)
 }
 
 // recoverJournal brings the disks to the newest epoch that the journal holds, and empties it. keep selects the writes to apply.
@@ -315,14 +315,14 @@ func sizesOf(disks []*Disk) []int64 {
 }
 
 // Mark returns the mark that forbids most, for a start from the disks: no copy ahead makes the answer untrue.
-func (s *Store) Mark() (m mark.Mark, err error) {
+func (s *Store) Mark() (m diskstate.Mark, err error) {
 	s.taken.Store(true)
-	err = s.w.do(func() error { m = mark.Worst(s.writableMarks()); return nil })
+	err = s.w.do(func() error { m = diskstate.Worst(s.writableMarks()); return nil })
 	return m, err
 }
 
-func (s *Store) writableMarks() []mark.Mark {
-	var out []mark.Mark
+func (s *Store) writableMarks() []diskstate.Mark {
+	var out []diskstate.Mark
 	for i, d := range s.all() {
 		if !d.ReadOnly {
 			out = append(out, s.marks[i])
@@ -332,7 +332,7 @@ func (s *Store) writableMarks() []mark.Mark {
 }
 
 // setMarks changes the marks durably; it runs on the worker. change returns false to leave one as it is.
-func (s *Store) setMarks(change func(*mark.Mark) bool) error {
+func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 	for i, d := range s.all() {
 		m := s.marks[i]
 		if d.ReadOnly || !change(&m) {
@@ -342,34 +342,34 @@ func (s *Store) setMarks(change func(*mark.Mark) bool) error {
 		if d.device != nil {
 			m.Device = d.device.ID
 		}
-		if err := s.w.withRoom(func() error { return s.watch.Do(func() error { return mark.Write(d.Name(), m) }) }); err != nil {
+		if err := s.w.withRoom(func() error { return s.watch.Do(func() error { return diskstate.Write(d.Name(), m) }) }); err != nil {
 			return err
 		}
 		s.marks[i] = m
 		_ = s.watch.Do(d.generation.advance) // it is retried, and a failover must not fail for it
 	}
-	s.torn.Store(mark.Worst(s.writableMarks()).State == mark.Inconsistent)
+	s.torn.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
 	return nil
 }
 
 // BeginResync makes the disks ready to be overwritten: when it returns, every disk is marked inconsistent and the old
 // journal is void, durably. Until the first epoch that is not Syncing, writes go to the disks without a journal.
-func (s *Store) BeginResync(term pact.Term) error {
+func (s *Store) BeginResync(term raftstate.Term) error {
 	s.taken.Store(true)
 	s.w.setDirect(true)
 	return s.w.do(func() error { return s.overwrite(term) })
 }
 
 // overwrite gives up what the disks hold; it runs on the worker.
-func (s *Store) overwrite(term pact.Term) error {
+func (s *Store) overwrite(term raftstate.Term) error {
 	s.resyncs.Add(1)
 	id, err := s.w.previous.begin()
 	if err != nil {
 		return err
 	}
 	// The marks come first: without the journal, which may hold a part of an epoch's writes, the disks are as of no epoch.
-	err = s.setMarks(func(m *mark.Mark) bool {
-		m.State, m.Since, m.Undo = mark.Inconsistent, term, id
+	err = s.setMarks(func(m *diskstate.Mark) bool {
+		m.State, m.Since, m.Undo = diskstate.Inconsistent, term, id
 		return true
 	})
 	if err != nil {
@@ -400,12 +400,12 @@ func (s *Store) BeginJournal() error {
 
 // settled runs on the worker when a synchronization has come to its end with epoch e of term t: the
 // disks are whole again, and not the current ones.
-func (s *Store) settled(t pact.Term, _ pact.Epoch) error {
-	err := s.setMarks(func(m *mark.Mark) bool {
-		if m.State != mark.Inconsistent {
+func (s *Store) settled(t raftstate.Term, _ raftstate.Epoch) error {
+	err := s.setMarks(func(m *diskstate.Mark) bool {
+		if m.State != diskstate.Inconsistent {
 			return false
 		}
-		m.State, m.Since, m.Undo = mark.Outdated, t, 0
+		m.State, m.Since, m.Undo = diskstate.Outdated, t, 0
 		return true
 	})
 	if err != nil {
@@ -415,13 +415,13 @@ func (s *Store) settled(t pact.Term, _ pact.Epoch) error {
 }
 
 // MarkOutdated says that the guest's current disk copy is another host's, as of a term.
-func (s *Store) MarkOutdated(term pact.Term) error {
+func (s *Store) MarkOutdated(term raftstate.Term) error {
 	return s.w.do(func() error {
-		return s.setMarks(func(m *mark.Mark) bool {
-			if m.State == mark.Outdated || m.State == mark.Inconsistent || m.State == mark.Current && m.Term >= term {
+		return s.setMarks(func(m *diskstate.Mark) bool {
+			if m.State == diskstate.Outdated || m.State == diskstate.Inconsistent || m.State == diskstate.Current && m.Term >= term {
 				return false
 			}
-			m.State, m.Since = mark.Outdated, term
+			m.State, m.Since = diskstate.Outdated, term
 			return true
 		})
 	})
@@ -449,13 +449,13 @@ func (s *Store) Flush() error {
 
 // WriteMarker makes it durable that this host goes on from epoch as the guest's primary in term: its
 // copy is the current one. It comes after Flush and before any output.
-func (s *Store) WriteMarker(term pact.Term, epoch pact.Epoch) error {
+func (s *Store) WriteMarker(term raftstate.Term, epoch raftstate.Epoch) error {
 	return s.w.do(func() error {
-		return s.setMarks(func(m *mark.Mark) bool {
-			if m.State == mark.Current && m.Term >= term {
+		return s.setMarks(func(m *diskstate.Mark) bool {
+			if m.State == diskstate.Current && m.Term >= term {
 				return false
 			}
-			m.State, m.Term, m.Epoch, m.Since = mark.Current, term, epoch, 0
+			m.State, m.Term, m.Epoch, m.Since = diskstate.Current, term, epoch, 0
 			return true
 		})
 	})
@@ -497,7 +497,7 @@ func (s *Store) Cancel(r Reservation) { s.w.cancel(r) }
 
 // Commit takes the writes of a committed epoch; they reach the disks in order. It blocks only where
 // a thousand epochs wait already.
-func (s *Store) Commit(r Reservation, t pact.Term, e pact.Epoch, syncing bool) {
+func (s *Store) Commit(r Reservation, t raftstate.Term, e raftstate.Epoch, syncing bool) {
 	if s.term.Swap(uint64(t)) < uint64(t) { // replication continues in a new term, so no failover is pending
 		s.promoting.Store(nil)
 	}
@@ -506,7 +506,7 @@ func (s *Store) Commit(r Reservation, t pact.Term, e pact.Epoch, syncing bool) {
 
 // Durable is the newest epoch of which it is known that its disk writes and all earlier ones survive
 // a crash of this host; 0: none, or a synchronization is under way.
-func (s *Store) Durable() pact.Epoch { return pact.Epoch(s.w.durable.Load()) }
+func (s *Store) Durable() raftstate.Epoch { return raftstate.Epoch(s.w.durable.Load()) }
 
 // Lag is how long the oldest committed epoch that is not durable has been waiting; 0: there is none.
 func (s *Store) Lag() time.Duration {

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 const diskBytes = 1<<20 + 4096
@@ -34,23 +34,23 @@ func open(t *testing.T, cfg Config) *Store {
 	return s
 }
 
-func takeOver(s *Store, t pact.Term, e pact.Epoch) error {
+func takeOver(s *Store, t raftstate.Term, e raftstate.Epoch) error {
 	if err := s.Flush(); err != nil {
 		return err
 	}
 	return s.WriteMarker(t, e)
 }
 
-func state(t *testing.T, cfg Config) mark.Mark {
+func state(t *testing.T, cfg Config) diskstate.Mark {
 	t.Helper()
-	m, err := mark.Read(cfg.Disks[0].Path)
+	m, err := diskstate.Read(cfg.Disks[0].Path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-func commit(t *testing.T, s *Store, e pact.Epoch, syncing bool, at int64, text string) {
+func commit(t *testing.T, s *Store, e raftstate.Epoch, syncing bool, at int64, text string) {
 	t.Helper()
 	var w []checkpoint.DiskWrite
 	if text != "" {
@@ -66,13 +66,13 @@ func commit(t *testing.T, s *Store, e pact.Epoch, syncing bool, at int64, text s
 func TestLifeOfACopy(t *testing.T) {
 	cfg := config(t.TempDir())
 	s := open(t, cfg)
-	if m, err := s.Mark(); err != nil || m.State != mark.None {
+	if m, err := s.Mark(); err != nil || m.State != diskstate.None {
 		t.Fatalf("a new disk: %+v, %v", m, err)
 	}
 	if err := s.BeginResync(5); err != nil {
 		t.Fatal(err)
 	}
-	if m := state(t, cfg); m.State != mark.Inconsistent || m.Since != 5 {
+	if m := state(t, cfg); m.State != diskstate.Inconsistent || m.Since != 5 {
 		t.Fatalf("before a synchronization: %+v", m)
 	}
 	commit(t, s, 1, true, 0, "one")
@@ -92,25 +92,25 @@ func TestLifeOfACopy(t *testing.T) {
 	if s.Durable() != 5 {
 		t.Errorf("durable %d, want 5", s.Durable())
 	}
-	if m := state(t, cfg); m.State != mark.Outdated {
+	if m := state(t, cfg); m.State != diskstate.Outdated {
 		t.Fatalf("after a synchronization: %+v", m)
 	}
 	if err := takeOver(s, 6, 5); err != nil {
 		t.Fatal(err)
 	}
-	if m := state(t, cfg); m.State != mark.Current || m.Term != 6 || m.Epoch != 5 {
+	if m := state(t, cfg); m.State != diskstate.Current || m.Term != 6 || m.Epoch != 5 {
 		t.Fatalf("after a takeover: %+v", m)
 	}
 	if err := s.MarkOutdated(6); err != nil {
 		t.Fatal(err)
 	}
-	if m := state(t, cfg); m.State != mark.Current {
+	if m := state(t, cfg); m.State != diskstate.Current {
 		t.Fatalf("outdated by its own term: %+v", m)
 	}
 	if err := s.MarkOutdated(7); err != nil {
 		t.Fatal(err)
 	}
-	if m := state(t, cfg); m.State != mark.Outdated || m.Term != 6 || m.Since != 7 {
+	if m := state(t, cfg); m.State != diskstate.Outdated || m.Term != 6 || m.Since != 7 {
 		t.Fatalf("after the twin has marked: %+v", m)
 	}
 	if err := s.Close(); err != nil {
@@ -132,13 +132,13 @@ func TestMarkersFollowTheTerms(t *testing.T) {
 	cfg := config(t.TempDir())
 	s := open(t, cfg)
 	for _, c := range []struct {
-		term, marked pact.Term
-		epoch        pact.Epoch
+		term, marked raftstate.Term
+		epoch        raftstate.Epoch
 	}{{3, 3, 0}, {6, 6, 17}, {5, 6, 17}} {
 		if err := s.WriteMarker(c.term, c.epoch); err != nil {
 			t.Fatal(err)
 		}
-		if m := state(t, cfg); m.State != mark.Current || m.Term != c.marked {
+		if m := state(t, cfg); m.State != diskstate.Current || m.Term != c.marked {
 			t.Errorf("primary in term %d: the disk is marked %+v", c.term, m)
 		}
 	}
@@ -154,7 +154,7 @@ func TestManyEpochsThroughASmallJournal(t *testing.T) {
 	if err := s.BeginJournal(); err != nil {
 		t.Fatal(err)
 	}
-	for e := pact.Epoch(1); e <= 200; e++ {
+	for e := raftstate.Epoch(1); e <= 200; e++ {
 		commit(t, s, e, false, int64(e)*512, fmt.Sprintf("epoch %d", e))
 	}
 	if err := takeOver(s, 2, 200); err != nil {
@@ -228,7 +228,7 @@ func TestALostDiskIsNotBlank(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = open(t, cfg)
-	if m, err := s.Mark(); err != nil || m.State != mark.Inconsistent {
+	if m, err := s.Mark(); err != nil || m.State != diskstate.Inconsistent {
 		t.Fatalf("a disk that was lost: %+v, %v", m, err)
 	}
 }
@@ -297,7 +297,7 @@ func TestZerosReachTheDisk(t *testing.T) {
 	} {
 		copy(want[w.Offset:], w.Data)
 		clear(want[w.Offset : w.Offset+w.Zeros])
-		s.Commit(reserve(t, s, w), 5, pact.Epoch(e+1), false)
+		s.Commit(reserve(t, s, w), 5, raftstate.Epoch(e+1), false)
 	}
 	if err := s.Flush(); err != nil {
 		t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // Scanned is the result of a pass over the disks.

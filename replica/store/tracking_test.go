@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/cbt/cbttest"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt/cbttest"
 )
 
 // tracked is a sparse disk of 8 TiB and its backup chain.
@@ -150,7 +150,7 @@ func TestIncrementalBackupsReadWhatChanged(t *testing.T) {
 		"disk changed while stopped": {func(x *tracked) { x.restart(func() { x.tamper(x.disk().Name(), 7) }) }, blocks},
 		"damaged header":             {func(x *tracked) { x.restart(func() { x.tamper(x.disk().Name()+cbt.Suffix, 7) }) }, blocks},
 		"write error": {func(x *tracked) {
-			x.must(x.disk().Inject(link.DiskFault{Kind: link.DiskUnwritable, Seconds: 3600}))
+			x.must(x.disk().Inject(ipc.DiskFault{Kind: ipc.DiskUnwritable, Seconds: 3600}))
 			_, _ = x.disk().WriteAt([]byte("lost"), 0)
 			x.disk().fault.Store(nil)
 		}, blocks},

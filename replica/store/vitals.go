@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // access is Do for an operation whose latency counts for the storage's health. excused is time that it may spend waiting for something else.
-func (w *Watch) access(f *vitals.File, kind vitals.Access, bytes int64, excused time.Duration, fn func() error) error {
+func (w *Watch) access(f *degradation.File, kind degradation.Access, bytes int64, excused time.Duration, fn func() error) error {
 	w.mu.Lock()
 	o := w.storage.Begin(w.now(), f, kind, bytes, excused)
 	w.mu.Unlock()
@@ -44,22 +44,22 @@ func (d *Disk) backupDelay() time.Duration {
 	return preserveTime
 }
 
-// Sample is vitals.Storage.Sample.
-func (w *Watch) Sample(period, tolerance time.Duration) vitals.StorageSample {
+// Sample is degradation.Storage.Sample.
+func (w *Watch) Sample(period, tolerance time.Duration) degradation.StorageSample {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.storage.Sample(w.now(), period, tolerance)
 }
 
-// Sample is vitals.Storage.Sample for the store's own operations.
-func (s *Store) Sample(period, tolerance time.Duration) vitals.StorageSample {
+// Sample is degradation.Storage.Sample for the store's own operations.
+func (s *Store) Sample(period, tolerance time.Duration) degradation.StorageSample {
 	return s.watch.Sample(period, tolerance)
 }
 
 // Probe queries each disk's file system through w, without any I/O on local storage. It reveals a hung file server under disks that nobody is using.
 func (s *Store) Probe(w *Watch) {
 	for _, d := range s.Disks() {
-		_ = w.access(w.Shared(d).history, vitals.Read, 0, 0, func() error { d.NextData(max(0, d.Size()-1)); return nil })
+		_ = w.access(w.Shared(d).history, degradation.Read, 0, 0, func() error { d.NextData(max(0, d.Size()-1)); return nil })
 	}
 }
 
@@ -69,6 +69,6 @@ func (s *Store) TestWrite() error {
 		if err := s.w.syncDisks(); err != nil {
 			return err
 		}
-		return s.setMarks(func(m *mark.Mark) bool { return m.State != mark.None })
+		return s.setMarks(func(m *diskstate.Mark) bool { return m.State != diskstate.None })
 	})
 }

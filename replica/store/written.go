@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // A copy is dated by its files' modification times. Only the guest's writes may advance that date, or an operator
@@ -19,7 +19,7 @@ func (s *Store) lastWritten() time.Time {
 	var used, empty []time.Time
 	for i, d := range s.all() {
 		switch {
-		case s.marks[i].State == mark.None || s.isFirmware(d): // opening the firmware's disk may change its time
+		case s.marks[i].State == diskstate.None || s.isFirmware(d): // opening the firmware's disk may change its time
 		case d.NextData(0) < d.Size():
 			used = append(used, d.lastWritten())
 		default: // it may have been added while this host was down

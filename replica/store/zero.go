@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // zeroStep is how much of a range is looked at, and written where it has to be, at a time, in bytes.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
@@ -144,10 +144,10 @@ func TestEpochsAreDurableBesideALongWrite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w = newWorker([]file{disk}, j, func(pact.Term, pact.Epoch) error { return nil })
+	w = newWorker([]file{disk}, j, func(raftstate.Term, raftstate.Epoch) error { return nil })
 	go w.run()
 	defer w.stop()
-	commit := func(e pact.Epoch, writes ...checkpoint.DiskWrite) {
+	commit := func(e raftstate.Epoch, writes ...checkpoint.DiskWrite) {
 		t.Helper()
 		r, err := w.reserve(writes)
 		if err != nil {
@@ -170,7 +170,7 @@ func TestEpochsAreDurableBesideALongWrite(t *testing.T) {
 	if string(disk.data[512:517]) != "after" || string(disk.data[1024:1028]) != "that" || disk.data[0] != 0 || disk.data[4*zeroStep-1] != 0 {
 		t.Error("the disk is not as of the newest epoch")
 	}
-	var epochs []pact.Epoch
+	var epochs []raftstate.Epoch
 	if _, err := journal.Open(jf, crashJournal, func(e journal.Epoch) error { epochs = append(epochs, e.Number); return nil }); err != nil || len(epochs) != 3 {
 		t.Errorf("the journal holds %v, %v", epochs, err)
 	}

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/socket"
 )
 
 const (
@@ -29,9 +29,9 @@ func BenchmarkCost(b *testing.B) {
 	b.Run("plain", func(b *testing.B) { before = plain(b) })
 	for _, c := range []struct {
 		name string
-		mode pact.OutputMode
+		mode raftstate.OutputMode
 		load load
-	}{{"write", "", writing}, {"ingest", "", ingesting}, {"serve", "", serving}, {"mirror", pact.Mirror, ingesting}} {
+	}{{"write", "", writing}, {"ingest", "", ingesting}, {"serve", "", serving}, {"mirror", raftstate.Mirror, ingesting}} {
 		run(c.name, func(b *testing.B) cost {
 			p := newPair(b, options{ram: buffers + pageCache, disk: diskBytes, mode: c.mode})
 			g := newGuest(p.a.m)

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func (p *pair) term() pact.Term { a, _ := p.a.roles.Applied(); return a.Term }
+func (p *pair) term() raftstate.Term { a, _ := p.a.roles.Applied(); return a.Term }
 
 func (w *wire) lanesBusy() bool { c := w.conn(lanes); return c != nil && c.bytes.Load() > MiB }
 
 // onLanes returns a protected guest whose writes have used all lanes.
-func onLanes(t *testing.T, mode pact.OutputMode) (*pair, *guest) {
+func onLanes(t *testing.T, mode raftstate.OutputMode) (*pair, *guest) {
 	p := newPair(t, options{ram: 96 * MiB, disk: diskBytes, mode: mode})
 	g := newGuest(p.a.m)
 	p.protect()
@@ -30,7 +30,7 @@ var laneFaults = map[string]func(*counted){
 // The guest neither moves nor loses its protection.
 func TestLostLane(t *testing.T) {
 	for name, fault := range laneFaults {
-		for _, mode := range []pact.OutputMode{"", pact.Mirror} {
+		for _, mode := range []raftstate.OutputMode{"", raftstate.Mirror} {
 			t.Run(name+"/"+string(mode), func(t *testing.T) {
 				p, g := onLanes(t, mode)
 				term := p.term()

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -23,7 +23,7 @@ var (
 const maxEpoch = 128 * MiB
 
 // newServer starts a guest that uses all its memory, with 1 TiB of sparse disk.
-func newServer(t testing.TB, mode pact.OutputMode) (*pair, *guest) {
+func newServer(t testing.TB, mode raftstate.OutputMode) (*pair, *guest) {
 	p := newPair(t, options{ram: *ramMiB * MiB, disk: 1024 * GiB, link: *linkMiB * MiB, mode: mode})
 	g := newGuest(p.a.m)
 	for at := int64(0); at < p.ram; at += MiB {
@@ -75,7 +75,7 @@ func checkBounds(t *testing.T, p *pair) func() {
 	return func() {
 		stop()
 		a, _ := p.a.roles.Applied()
-		reserved, limit := placement.ProcessBytes+link.SizesFor(&a.Spec, 0).ExtraBytes(), int64(maxEpoch)
+		reserved, limit := placement.ProcessBytes+ipc.SizesFor(&a.Spec, 0).ExtraBytes(), int64(maxEpoch)
 		if p.link > 0 {
 			limit = min(limit, p.link)
 		}
@@ -96,7 +96,7 @@ func TestBusyGuestBecomesProtected(t *testing.T) {
 	var mirroredAt int64
 	throttle := 0
 	p.await("protection", func() bool {
-		if s := p.status(); s.Mode == link.ModeMirrored && s.Sync != nil {
+		if s := p.status(); s.Mode == ipc.ModeMirrored && s.Sync != nil {
 			if throttle = max(throttle, s.Sync.ThrottlePercent); mirroredAt == 0 {
 				mirroredAt = p.wire.bytes.Load()
 			}
@@ -157,7 +157,7 @@ func TestDiskCopyGetsItsShare(t *testing.T) {
 
 // One client asks without a break, and the guest dirties memory at a tenth of the link's speed.
 func BenchmarkRepliesDuringMemoryCopy(b *testing.B) {
-	p, g := newServer(b, pact.Mirror)
+	p, g := newServer(b, raftstate.Mirror)
 	p.protect()
 	g.rewrite(b, p.link/10)
 	rate := func(goesOn func(time.Duration) bool) float64 {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/socket"
+	"github.com/pollux-ha/pollux/internal/socket"
 )
 
 // wire is TLS 1.3 over loopback, on socket.Direct as in the product.

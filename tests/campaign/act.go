@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // stroke is an incident on a machine: who it is was settled when all was quiet, so that nothing that happens meanwhile changes
@@ -99,7 +99,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		s.undo = back(n.Thaw)
 		return n.Freeze(ctx)
 	case Stutter:
-		end, over := n.Stutter(link.DefaultSilence/2, link.DefaultSilence/10), time.Now().Add(stutterTime)
+		end, over := n.Stutter(ipc.DefaultSilence/2, ipc.DefaultSilence/10), time.Now().Add(stutterTime)
 		s.undo = back(func() error { time.Sleep(time.Until(over)); return end() })
 		return nil
 	case Isolate:
@@ -138,7 +138,7 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		// A clean page is healed, a dirty one gives the guest to the replica's host.
 		q := console.FaultRequest{Fault: "memory"}
 		if s.Target == Primary {
-			q.State = []string{link.PageClean, link.PageDirty}[random.IntN(2)]
+			q.State = []string{ipc.PageClean, ipc.PageDirty}[random.IntN(2)]
 			s.variant = q.State
 		}
 		err := r.inject(ctx, s, q)
@@ -147,11 +147,11 @@ func (r *run) do(ctx context.Context, s *stroke, random *rand.Rand) error {
 		}
 		return err
 	case Disk, DiskHang:
-		s.variant = []string{link.DiskUnreadable, link.DiskUnwritable, link.DiskFull}[random.IntN(3)]
+		s.variant = []string{ipc.DiskUnreadable, ipc.DiskUnwritable, ipc.DiskFull}[random.IntN(3)]
 		if s.Kind == DiskHang {
-			s.variant = link.DiskHangs
+			s.variant = ipc.DiskHangs
 		}
-		err := r.inject(ctx, s, console.FaultRequest{Fault: "disk", Disk: &link.DiskFault{Kind: s.variant, Seconds: diskFault.Seconds()}})
+		err := r.inject(ctx, s, console.FaultRequest{Fault: "disk", Disk: &ipc.DiskFault{Kind: s.variant, Seconds: diskFault.Seconds()}})
 		// It ends by itself, and not before: reads that still fail would move the guest while something else happens.
 		over := time.Now().Add(diskFault)
 		s.undo = func() error { time.Sleep(time.Until(over)); return nil }
@@ -250,14 +250,14 @@ func (r *run) uptime(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	conn := history.NewConn(c)
+	conn := lincheck.NewConn(c)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	reply, err := conn.Do("LEDGER.TIME")
 	if err != nil {
 		return 0, err
 	}
-	if reply.Type != history.Integer {
+	if reply.Type != lincheck.Integer {
 		return 0, fmt.Errorf("the guest's uptime: %+v", reply)
 	}
 	return time.Duration(reply.Number) * time.Microsecond, nil

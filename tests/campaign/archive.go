@@ -8,7 +8,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // archive holds the last values of keys that nobody writes any more. An incident much later may still lose one: a disk of
@@ -41,7 +41,7 @@ func (a *archive) check(ctx context.Context, dial func(context.Context) (net.Con
 	if err != nil {
 		return nil, fmt.Errorf("connect to read old keys: %w", err)
 	}
-	conn := history.NewConn(c)
+	conn := lincheck.NewConn(c)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	for i := range min(most, len(a.keys)) {
@@ -54,7 +54,7 @@ func (a *archive) check(ctx context.Context, dial func(context.Context) (net.Con
 		if err != nil {
 			return lost, fmt.Errorf("read %s: %w", key, err)
 		}
-		if got := valueOf(reply.Text, reply.Nil); reply.Type != history.Bulk || got != a.values[key] {
+		if got := valueOf(reply.Text, reply.Nil); reply.Type != lincheck.Bulk || got != a.values[key] {
 			lost = append(lost, fmt.Sprintf("%s was %.60q and is %.60q", key, a.values[key], got))
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -32,7 +32,7 @@ type Options struct {
 	// Kinds are those wanted; empty: all, but Mode only for a mirrored guest.
 	Kinds []Kind
 	// Mode is the guest's.
-	Mode pact.OutputMode
+	Mode raftstate.OutputMode
 	// Emulated is for a machine on which everything takes several times as long.
 	Emulated bool
 	// Silence is how long a host may be silent before its twin asks; 0: a default that a busy machine does not reach by itself.
@@ -196,7 +196,7 @@ func (r *run) play(ctx context.Context) error {
 func (r *run) possible() ([]Kind, error) {
 	wanted := r.options.Kinds
 	if len(wanted) == 0 {
-		wanted = slices.DeleteFunc(Kinds(), func(k Kind) bool { return k == Mode && r.options.Mode != pact.Mirror })
+		wanted = slices.DeleteFunc(Kinds(), func(k Kind) bool { return k == Mode && r.options.Mode != raftstate.Mirror })
 	}
 	var kinds []Kind
 	badLine := r.stage.Node("w").Impair(testbed.Cluster, testbed.Inbound, testbed.Impairment{Delay: time.Microsecond})
@@ -299,8 +299,8 @@ func (r *run) answers(ctx context.Context, g *console.Guest) error {
 func (r *run) linked(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
 	defer cancel()
-	return r.stage.Await(ctx, "both links worked", func(s *link.Status) bool {
-		return len(s.Links) == len(links) && !slices.ContainsFunc(s.Links, func(l link.Link) bool { return l.State == "down" })
+	return r.stage.Await(ctx, "both links worked", func(s *ipc.Status) bool {
+		return len(s.Links) == len(links) && !slices.ContainsFunc(s.Links, func(l ipc.Link) bool { return l.State == "down" })
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // Two hosts of a lab, and an address that moves from one to the other, and then is on both: the kernel answers for it as

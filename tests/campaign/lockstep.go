@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/demo"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -33,12 +33,12 @@ func (r *run) differ(ctx context.Context) {
 }
 
 // inLockstep waits for that, if the guest's mode insists on it and no incident has damaged the replica's memory. It returns what counts the answers from then on into the report.
-func (r *run) inLockstep(ctx context.Context, mode pact.OutputMode) (count func(), err error) {
-	if mode == pact.AlwaysLockstep {
+func (r *run) inLockstep(ctx context.Context, mode raftstate.OutputMode) (count func(), err error) {
+	if mode == raftstate.AlwaysLockstep {
 		// Lockstep's backoff doubles with each failure of the replica, so it can be as long as all earlier ones together.
 		ctx, cancel := context.WithTimeout(ctx, r.options.patience()+time.Since(r.began))
 		defer cancel()
-		err = r.stage.Await(ctx, "the guest was in lockstep", func(p *link.Status) bool {
+		err = r.stage.Await(ctx, "the guest was in lockstep", func(p *ipc.Status) bool {
 			return demo.InLockstep(p) || p.Lockstep != nil && strings.Contains(p.Lockstep.Why, memory.ErrWorn.Error())
 		})
 	}
@@ -46,7 +46,7 @@ func (r *run) inLockstep(ctx context.Context, mode pact.OutputMode) (count func(
 	return func() { r.report.countLockstep(before, r.stage.Primary()) }, err
 }
 
-func (r *Report) countLockstep(before, now *link.Status) {
+func (r *Report) countLockstep(before, now *ipc.Status) {
 	if !demo.InLockstep(now) {
 		return
 	}

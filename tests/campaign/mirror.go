@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // shortenRestartDelay lets incidents outlast the delay, so that the campaign has restarts.
@@ -20,12 +20,12 @@ func (r *run) shortenRestartDelay(ctx context.Context) error {
 }
 
 // otherMode is where a mode change leads from a mode.
-func (r *run) otherMode(from pact.OutputMode) pact.OutputMode {
+func (r *run) otherMode(from raftstate.OutputMode) raftstate.OutputMode {
 	switch {
-	case from != pact.Mirror:
-		return pact.Mirror
-	case r.options.Mode == pact.Mirror:
-		return pact.Checkpoints
+	case from != raftstate.Mirror:
+		return raftstate.Mirror
+	case r.options.Mode == raftstate.Mirror:
+		return raftstate.Checkpoints
 	}
 	return r.options.Mode
 }
@@ -39,7 +39,7 @@ func (r *run) changeMode(ctx context.Context, s *stroke) error {
 	return r.requestMode(ctx, mode)
 }
 
-func (r *run) requestMode(ctx context.Context, mode pact.OutputMode) error {
+func (r *run) requestMode(ctx context.Context, mode raftstate.OutputMode) error {
 	ctx, cancel := context.WithTimeout(ctx, r.options.times(10*time.Second))
 	defer cancel()
 	_, err := r.stage.Node("w").Client().SetMode(ctx, demo.GuestName, console.SetModeRequest{Mode: mode.Named(), Operator: "campaign"})
@@ -47,7 +47,7 @@ func (r *run) requestMode(ctx context.Context, mode pact.OutputMode) error {
 }
 
 // setMode returns when the guest is replicated in a mode. It retries, because the cluster may still be recovering.
-func (r *run) setMode(ctx context.Context, mode pact.OutputMode) error {
+func (r *run) setMode(ctx context.Context, mode raftstate.OutputMode) error {
 	ctx, cancel := context.WithTimeout(ctx, r.options.patience())
 	defer cancel()
 	if _, err := r.stage.AwaitWhole(ctx); err != nil {
@@ -59,7 +59,7 @@ func (r *run) setMode(ctx context.Context, mode pact.OutputMode) error {
 		}
 	}
 	_, err := r.stage.AwaitGuest(ctx, "the mode had changed", func(g *console.Guest) bool {
-		return g.Spec.Mode.Named() == mode.Named() && g.Assignment.Mode == pact.Protected && g.Assignment.Mirrored == (mode == pact.Mirror)
+		return g.Spec.Mode.Named() == mode.Named() && g.Assignment.Mode == raftstate.Protected && g.Assignment.Mirrored == (mode == raftstate.Mirror)
 	})
 	return err
 }
@@ -91,14 +91,14 @@ func (r *run) dropConnections() {
 }
 
 // checkMirror finds a restart without a cause, and a mode change that went through a time without a replica.
-func (o *Outcome) checkMirror(mode pact.OutputMode) error {
+func (o *Outcome) checkMirror(mode raftstate.OutputMode) error {
 	moves := o.has(Switchover) || o.has(DaemonEnd)
 	cause := slices.ContainsFunc(o.Incidents, func(i Incident) bool {
 		e := effects[i.Kind]
 		return e.line || e.copy && (i.Target == Primary || i.Target == Replica && moves)
 	})
 	switch {
-	case o.Restarted && mode != pact.Mirror && !o.has(Mode):
+	case o.Restarted && mode != raftstate.Mirror && !o.has(Mode):
 		return errors.New("a fault-tolerant guest has restarted")
 	case o.Restarted && !cause:
 		return errors.New("the guest has restarted, though neither its primary nor its stream has failed")

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
-	"github.com/pollux-ha/pollux/internal/server/alert/deliver"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/server/notify/deliver"
 )
 
 // webhookAddress is served on each host's loopback, but not on the witness's, so that a host sends the alerts.
@@ -137,7 +137,7 @@ func (r *run) roleChanges(ctx context.Context) (all []audit.Event, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		ours := r.plannedFrom != 0 && e.Term > r.plannedFrom && e.Detail["change"] == string(pact.Switchover)
+		ours := r.plannedFrom != 0 && e.Term > r.plannedFrom && e.Detail["change"] == string(raftstate.Switchover)
 		if from, to := e.Detail["from_primary"], e.Detail["primary"]; from != nil && to != nil && from != to && !ours {
 			all = append(all, e)
 		}
@@ -178,14 +178,14 @@ func compareIncidents(all []console.Incident, changes []audit.Event, rounds []*O
 		for n > 0 && rounds[n].TermBefore >= e.Term {
 			n--
 		}
-		round, found, live := rounds[n], byTerm[e.Term], e.Detail["change"] == string(pact.Switchover)
+		round, found, live := rounds[n], byTerm[e.Term], e.Detail["change"] == string(raftstate.Switchover)
 		delete(byTerm, e.Term)
 		switch {
 		case len(found) == 0 && live && (round.has(Switchover) || round.has(DaemonEnd)):
 		case len(found) != 1:
 			return fmt.Errorf("the %v of term %d, after %v, is in %d incidents", e.Detail["change"], e.Term, round.Incidents, len(found))
 		case round.explains(found[0].Cause):
-		case e.Detail["change"] == string(pact.Promote) || n == 0 || !rounds[n-1].explains(found[0].Cause): // a host may give the guest away after its repair
+		case e.Detail["change"] == string(raftstate.Promote) || n == 0 || !rounds[n-1].explains(found[0].Cause): // a host may give the guest away after its repair
 			return fmt.Errorf("the incident of term %d, after %v, has the cause %s: %s", e.Term, round.Incidents, found[0].Cause, found[0].Explanation)
 		}
 	}

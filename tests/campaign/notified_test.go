@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
+	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/console"
 )
 

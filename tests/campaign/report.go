@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
+	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // Report is what a campaign found. README.md documents its JSON form.
@@ -185,7 +185,7 @@ func (r *Report) count(j *judgement, gone []string, split bool) []string {
 		Lost: j.LostWrites + len(gone), Stale: j.StaleReads, Corrupt: j.CorruptReads, Duplicated: j.Duplicated,
 		Resets: j.resets, ServerErrors: j.errors,
 	}
-	if j.Linearizable != history.Linearizable {
+	if j.Linearizable != lincheck.Linearizable {
 		now.Order = 1
 	}
 	if split {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 func TestReport(t *testing.T) {
@@ -23,7 +23,7 @@ func TestReport(t *testing.T) {
 	if g := r.Takeovers; g.Count != 3 || g.P50 != 200 || g.P90 != 300 || g.Max != 300 || r.Switchovers.Count != 1 {
 		t.Errorf("%+v, %+v", r.Takeovers, r.Switchovers)
 	}
-	good := &judgement{Report: history.Report{Operations: 10, Acknowledged: 5, Linearizable: history.Linearizable}}
+	good := &judgement{Report: lincheck.Report{Operations: 10, Acknowledged: 5, Linearizable: lincheck.Linearizable}}
 	if found := r.count(good, nil, false); found != nil || !r.Good() || r.AtOnce != 1 || r.Requests != 10 {
 		t.Errorf("%v, %+v", found, r)
 	}
@@ -80,7 +80,7 @@ func TestMostChanges(t *testing.T) {
 func TestProcessOf(t *testing.T) {
 	g := &console.Guest{
 		Primary: "a", Replica: "b",
-		Assignment: pact.Assignment{Primary: pact.Party{Host: "a", Incarnation: 0x1f}, Replica: pact.Party{Host: "b", Incarnation: 2}},
+		Assignment: raftstate.Assignment{Primary: raftstate.Party{Host: "a", Incarnation: 0x1f}, Replica: raftstate.Party{Host: "b", Incarnation: 2}},
 		Processes: []console.Process{
 			{Host: "a", Incarnation: "0000000000000002", PID: 1}, {Host: "a", Incarnation: "000000000000001f", PID: 2},
 			{Host: "b", Incarnation: "0000000000000002", PID: 3},

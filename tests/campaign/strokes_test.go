@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // Real daemons, without a guest and so without KVM: whatever happens to a machine happens, and its repair makes the cluster

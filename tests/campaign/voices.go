@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // Frames of the guest from two hosts are no proof that two speak for it: a host that has lost may send late duplicates of what

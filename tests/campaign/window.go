@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // window is the clients of one incident. It begins and ends when nothing else happens: no request is under way at its
 // borders and no other window uses its keys, so that its history is judged alone, and forgotten.
 type window struct {
-	recorder *history.Recorder
-	workload *history.Workload
+	recorder *lincheck.Recorder
+	workload *lincheck.Workload
 	clients  int
 	done     chan error
 	stop     context.CancelFunc
@@ -25,8 +25,8 @@ const checkTime = 5 * time.Minute
 // openWindow has the clients begin, and returns when each has had a reply.
 func openWindow(ctx context.Context, l *lines, number int, o Options) (*window, error) {
 	running, stop := context.WithCancel(ctx)
-	w := &window{recorder: history.NewRecorder(), clients: o.clients(), done: make(chan error, 1), stop: stop}
-	w.workload = &history.Workload{
+	w := &window{recorder: lincheck.NewRecorder(), clients: o.clients(), done: make(chan error, 1), stop: stop}
+	w.workload = &lincheck.Workload{
 		Dial: l.get, Recorder: w.recorder, Connections: w.clients, Think: o.think(),
 		Prefix: fmt.Sprintf("window%d", number), Seed: o.Seed + uint64(number),
 	}
@@ -53,7 +53,7 @@ func (w *window) served(ctx context.Context, since, patience time.Duration) erro
 
 // judgement is what a window's clients saw.
 type judgement struct {
-	history.Report
+	lincheck.Report
 	resets   int // connections that ended without their client's wish
 	errors   int // error replies
 	findings []string
@@ -79,7 +79,7 @@ func (w *window) close(ctx context.Context, patience time.Duration) (*judgement,
 		return nil, fmt.Errorf("read every key again: %w", err)
 	}
 	operations := w.recorder.Operations()
-	j := &judgement{Report: history.Check(operations, checkTime), resets: w.workload.Resets(), errors: w.workload.ServerErrors(), values: make(map[string]string)}
+	j := &judgement{Report: lincheck.Check(operations, checkTime), resets: w.workload.Resets(), errors: w.workload.ServerErrors(), values: make(map[string]string)}
 	for _, o := range operations[before:] {
 		j.values[o.Key] = valueOf(o.Text, o.Absent)
 	}

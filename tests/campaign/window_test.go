@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // server is a small Redis.
@@ -55,7 +55,7 @@ func (s *server) dial(ctx context.Context) (net.Conn, error) {
 
 func (s *server) serve(c net.Conn) {
 	defer c.Close()
-	conn := history.NewConn(c)
+	conn := lincheck.NewConn(c)
 	for {
 		q, err := conn.Receive() // a request looks like a reply
 		if err != nil {
@@ -67,7 +67,7 @@ func (s *server) serve(c net.Conn) {
 	}
 }
 
-func (s *server) execute(q []history.Reply) string {
+func (s *server) execute(q []lincheck.Reply) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	value, ok := s.data[q[1].Text]
@@ -183,7 +183,7 @@ func TestLineIsLentToOneClient(t *testing.T) {
 	if _, err := first.Write([]byte("x")); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("the first client can still write: %v", err)
 	}
-	if _, err := history.NewConn(second).Do("GET", "key"); err != nil || s.connections() != 1 {
+	if _, err := lincheck.NewConn(second).Do("GET", "key"); err != nil || s.connections() != 1 {
 		t.Errorf("the second client: %v, %d connections", err, s.connections())
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -41,7 +41,7 @@ func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, twin
 		t.Fatal(err)
 	}
 	var state twins
-	for e := pact.Epoch(1); e <= 3; e++ {
+	for e := raftstate.Epoch(1); e <= 3; e++ {
 		w := epochWrites(e)
 		state.do(w)
 		r, err := s.Reserve(w, false)
@@ -59,7 +59,7 @@ func firstLife(t *testing.T, dir string, hang time.Duration) (*store.Store, twin
 	return s, state
 }
 
-func epochWrites(e pact.Epoch) []checkpoint.DiskWrite {
+func epochWrites(e raftstate.Epoch) []checkpoint.DiskWrite {
 	data := make([]byte, 1024)
 	for i := range data {
 		data[i] = byte(e)
@@ -120,7 +120,7 @@ func TestDiskOfAReplicaFails(t *testing.T) {
 }
 
 // found opens the disks again: they are as of the epoch that was durable, or of the one after.
-func found(t *testing.T, dir string, durable pact.Epoch, state twins) {
+func found(t *testing.T, dir string, durable raftstate.Epoch, state twins) {
 	t.Helper()
 	s, err := store.Open(t.Context(), storeConfig(dir))
 	if err != nil {
@@ -265,7 +265,7 @@ func TestSlowSync(t *testing.T) {
 	}
 	s.Commit(r, 2, 4, false)
 	<-g.came
-	for e := pact.Epoch(5); e <= 6; e++ { // taken while the disk is busy, as long as the journal has room
+	for e := raftstate.Epoch(5); e <= 6; e++ { // taken while the disk is busy, as long as the journal has room
 		r, err := s.Reserve(epochWrites(4), false)
 		if err != nil {
 			t.Fatal(err)

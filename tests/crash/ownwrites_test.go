@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -17,10 +17,10 @@ import (
 // A guest leaves this host by a switchover, and has not flushed its last writes. What its new primary sends then comes on top of them:
 // a loss of power never leaves the later writes without the earlier ones.
 func TestOwnWritesComeBeforeTheTwins(t *testing.T) {
-	const own, end = pact.Epoch(4), pact.Epoch(9)
+	const own, end = raftstate.Epoch(4), raftstate.Epoch(9)
 	states := make([]twins, 1, end+1)
 	writes := make([]checkpoint.DiskWrite, 1, end+1)
-	for e := pact.Epoch(1); e <= end; e++ {
+	for e := raftstate.Epoch(1); e <= end; e++ {
 		w := checkpoint.DiskWrite{Disk: uint8(e % 2), Offset: 512 * int64(e), Data: bytes.Repeat([]byte{byte(e)}, 512)}
 		next := states[e-1]
 		next.do([]checkpoint.DiskWrite{w})

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -28,7 +28,7 @@ func TestPreviousCopySurvivesEveryCrash(t *testing.T) {
 			return err
 		}
 		for i, step := range []struct{ begins, syncing bool }{{true, false}, {}, {true, true}, {true, true}, {}, {true, true}} {
-			e := pact.Epoch(i + 1)
+			e := raftstate.Epoch(i + 1)
 			if step.begins {
 				err = s.BeginResync(3)
 			}
@@ -52,7 +52,7 @@ func TestPreviousCopySurvivesEveryCrash(t *testing.T) {
 		err = s.RollBack(approve)
 		m, markErr := s.Mark()
 		got, readErr := readTwins(s)
-		if m.State != mark.Outdated || got != l.states[5] && (got != l.states[2] || slices.Contains(notes, "5")) {
+		if m.State != diskstate.Outdated || got != l.states[5] && (got != l.states[2] || slices.Contains(notes, "5")) {
 			err = errors.Join(err, fmt.Errorf("the disks are %s, as of epoch %d", m.State, slices.Index(l.states, got)))
 		}
 		return errors.Join(err, markErr, readErr, s.Close())

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -16,7 +16,7 @@ import (
 // A replica that has followed for a while is filled anew by the same process, because its primary could not go on from its image.
 // While its mark still says "outdated" an operator may start from its disks: they must be whole, as of an epoch.
 func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
-	const whole, end = pact.Epoch(4), pact.Epoch(12)
+	const whole, end = raftstate.Epoch(4), raftstate.Epoch(12)
 	l := newLife()
 	live := func(dir string, note func(string)) error {
 		s, err := store.Open(context.Background(), storeConfig(dir))
@@ -26,7 +26,7 @@ func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 		if err := s.BeginResync(3); err != nil {
 			return err
 		}
-		for e := pact.Epoch(1); e <= end; e++ {
+		for e := raftstate.Epoch(1); e <= end; e++ {
 			r, err := s.Reserve(l.writes[e], e < whole)
 			if err != nil {
 				return err
@@ -53,7 +53,7 @@ func TestDisksAreMarkedBeforeTheirJournalIsVoid(t *testing.T) {
 		}
 		m, err := s.Mark()
 		got, readErr := readTwins(s)
-		if err := errors.Join(err, readErr, s.Close()); err != nil || m.State != mark.Outdated {
+		if err := errors.Join(err, readErr, s.Close()); err != nil || m.State != diskstate.Outdated {
 			return err
 		}
 		outdated++

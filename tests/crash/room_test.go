@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
 // growing are an epoch's writes, the first of which needs room that no earlier one had.
-func growing(e pact.Epoch) []checkpoint.DiskWrite {
+func growing(e raftstate.Epoch) []checkpoint.DiskWrite {
 	return []checkpoint.DiskWrite{
 		{Disk: 1, Offset: 12288 + 512*int64(e%8), Data: bytes.Repeat([]byte{byte(e)}, 512)},
 		{Disk: 0, Offset: 512, Data: bytes.Repeat([]byte{byte(e)}, 512)},
@@ -34,9 +34,9 @@ func await(t *testing.T, what string, ok func() bool) {
 }
 
 // fill commits epochs from 4 on until the store refuses one, and returns the last that it has taken.
-func fill(t *testing.T, s *store.Store, state *twins) pact.Epoch {
+func fill(t *testing.T, s *store.Store, state *twins) raftstate.Epoch {
 	t.Helper()
-	for e := pact.Epoch(4); ; e++ {
+	for e := raftstate.Epoch(4); ; e++ {
 		w := growing(e)
 		r, err := s.Reserve(w, false)
 		if errors.Is(err, store.ErrNoRoom) && errors.Is(err, syscall.ENOSPC) {
@@ -137,7 +137,7 @@ func TestMarksWithoutRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	sys.Fill(true)
-	for term := pact.Term(3); term < 6; term += 2 {
+	for term := raftstate.Term(3); term < 6; term += 2 {
 		if err := s.MarkOutdated(term); err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +147,7 @@ func TestMarksWithoutRoom(t *testing.T) {
 		if err := s.WriteMarker(term+1, 3); err != nil {
 			t.Fatal(err)
 		}
-		if m, err := mark.Read(storeConfig(dir).Disks[0].Path); err != nil || m.State != mark.Current || m.Term != term+1 {
+		if m, err := diskstate.Read(storeConfig(dir).Disks[0].Path); err != nil || m.State != diskstate.Current || m.Term != term+1 {
 			t.Fatalf("the mark is %+v (%v)", m, err)
 		}
 	}

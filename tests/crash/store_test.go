@@ -14,11 +14,11 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/journal"
-	"github.com/pollux-ha/pollux/replica/mark"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/durable"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -61,20 +61,20 @@ func readTwins(s *store.Store) (d twins, err error) {
 type life struct {
 	states []twins // states[e] is as of epoch e; some of the last are single writes of the machine
 	writes [][]checkpoint.DiskWrite
-	marks  []mark.Mark // in the order in which they are written
+	marks  []diskstate.Mark // in the order in which they are written
 }
 
 const (
-	synced  = pact.Epoch(4)  // a synchronization ends with this epoch
-	taken   = pact.Epoch(22) // this host takes over from this one
-	machine = pact.Epoch(26) // and its machine writes as much by itself; each write counts as an epoch here
-	last    = pact.Epoch(40) // then it is the replica again
+	synced  = raftstate.Epoch(4)  // a synchronization ends with this epoch
+	taken   = raftstate.Epoch(22) // this host takes over from this one
+	machine = raftstate.Epoch(26) // and its machine writes as much by itself; each write counts as an epoch here
+	last    = raftstate.Epoch(40) // then it is the replica again
 )
 
 func newLife() *life {
 	r := rand.New(rand.NewPCG(4, 2))
 	l := &life{states: make([]twins, 1), writes: make([][]checkpoint.DiskWrite, 1)}
-	for e := pact.Epoch(1); e <= last; e++ {
+	for e := raftstate.Epoch(1); e <= last; e++ {
 		var w []checkpoint.DiskWrite
 		for range 1 + r.IntN(3) {
 			n := 512 * (1 + r.Int64N(6))
@@ -93,12 +93,12 @@ func newLife() *life {
 		next.do(w)
 		l.states, l.writes = append(l.states, next), append(l.writes, w)
 	}
-	l.marks = []mark.Mark{
+	l.marks = []diskstate.Mark{
 		{},
-		{Guest: guest, State: mark.Inconsistent, Since: 3},
-		{Guest: guest, State: mark.Outdated, Since: 3},
-		{Guest: guest, State: mark.Current, Term: 5, Epoch: taken},
-		{Guest: guest, State: mark.Outdated, Term: 5, Epoch: taken, Since: 6},
+		{Guest: guest, State: diskstate.Inconsistent, Since: 3},
+		{Guest: guest, State: diskstate.Outdated, Since: 3},
+		{Guest: guest, State: diskstate.Current, Term: 5, Epoch: taken},
+		{Guest: guest, State: diskstate.Outdated, Term: 5, Epoch: taken, Since: 6},
 	}
 	return l
 }
@@ -109,7 +109,7 @@ func (l *life) live(dir string, note func(string)) error {
 	if err != nil {
 		return err
 	}
-	commit := func(e pact.Epoch, t pact.Term, syncing bool) error {
+	commit := func(e raftstate.Epoch, t raftstate.Term, syncing bool) error {
 		r, err := s.Reserve(l.writes[e], syncing)
 		if err != nil {
 			return err
@@ -130,7 +130,7 @@ func (l *life) live(dir string, note func(string)) error {
 		return err
 	}
 	note("mark 1")
-	for e := pact.Epoch(1); e <= taken; e++ {
+	for e := raftstate.Epoch(1); e <= taken; e++ {
 		if err := commit(e, 3, e < synced); err != nil {
 			return err
 		}
@@ -256,7 +256,7 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 		at := -1
 		for i := range l.marks {
 			want := l.marks[i]
-			if want.State != mark.None {
+			if want.State != diskstate.None {
 				want.Format = m.Format
 			}
 			if m == want {
@@ -273,10 +273,10 @@ func (l *life) checkStore(dir string, durable, marked int) error {
 			}
 		}
 		switch {
-		case m.State == mark.Inconsistent: // nothing is promised
+		case m.State == diskstate.Inconsistent: // nothing is promised
 		case epoch < 0:
 			return fmt.Errorf("the disks are not as of any epoch; %d was durable, the mark is %+v", durable, m)
-		case epoch < durable, m.State == mark.Current && epoch < int(m.Epoch):
+		case epoch < durable, m.State == diskstate.Current && epoch < int(m.Epoch):
 			return fmt.Errorf("the disks are as of epoch %d; %d was durable, the mark is %+v", epoch, durable, m)
 		}
 	}

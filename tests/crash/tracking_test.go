@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/cbt/cbttest"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/cbt/cbttest"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -62,7 +62,7 @@ func (h *trackedHost) backUp() (readIdle bool, err error) {
 
 // life is that of a replica that takes over, restarts cleanly and runs the guest again, with backups in between.
 func (h *trackedHost) life(dir string) []func() error {
-	var epoch pact.Epoch
+	var epoch raftstate.Epoch
 	data := func() []byte { epoch++; return bytes.Repeat([]byte{byte(epoch)}, 512) }
 	mirror := func(block int64) func() error {
 		return func() error {

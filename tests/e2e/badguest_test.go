@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
 	"github.com/pollux-ha/pollux/tests/kvmtest"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
 func noise(n int) []byte {

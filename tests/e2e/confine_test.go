@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // In every cluster of these tests a system call that guests' processes are not known to need ends the process: what the
@@ -42,7 +42,7 @@ func TestProcessesAreConfined(t *testing.T) {
 			checkConfined(t, p, foreign, stage.Lab.Dir, host)
 		}
 		// The one that writes its events sees the log, and has no capabilities either.
-		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", link.ScribeCommand) {
+		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", ipc.ScribeCommand) {
 			checkThreads(t, p, map[string]string{"CapEff": "0000000000000000", "CapBnd": "0000000000000000", "NoNewPrivs": "1", "Seccomp": "2"})
 			if _, err := os.Stat(filepath.Join(p, "root", "etc")); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("host %s: the process for events sees /etc: %v", host, err)
@@ -51,7 +51,7 @@ func TestProcessesAreConfined(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if err := stage.Await(ctx, "the primary said that it is confined", func(s *link.Status) bool { return s.Confinement == "full" }); err != nil {
+	if err := stage.Await(ctx, "the primary said that it is confined", func(s *ipc.Status) bool { return s.Confinement == "full" }); err != nil {
 		t.Error(err)
 	}
 	checkScribesReplaced(ctx, t, stage)
@@ -63,7 +63,7 @@ func checkScribesReplaced(ctx context.Context, t *testing.T, stage *demo.Stage) 
 	t.Helper()
 	for _, host := range []string{"a", "b"} {
 		dir := filepath.Join(stage.Lab.Dir, host) + "/"
-		for _, p := range processesWith(t, dir, link.ScribeCommand) {
+		for _, p := range processesWith(t, dir, ipc.ScribeCommand) {
 			pid, err := strconv.Atoi(filepath.Base(p))
 			if err == nil {
 				err = unix.Kill(pid, unix.SIGKILL)

@@ -16,16 +16,16 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/storage/volume"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // webSite is a cluster whose hosts have the storage "bulk", with the console of host a.
@@ -71,20 +71,20 @@ func (s *webSite) onBulk(host, guest string, disk int) bool {
 }
 
 // logIn opens the overview as a new administrator, in a browser of their own.
-func (s *webSite) logIn(name string) browser.User {
+func (s *webSite) logIn(name string) chromium.User {
 	const password = "a-long-password"
-	_, err := s.api.AddUser(s.t.Context(), console.AddUserRequest{Name: name, Role: access.Administrator, Password: password})
+	_, err := s.api.AddUser(s.t.Context(), console.AddUserRequest{Name: name, Role: auth.Administrator, Password: password})
 	s.must(err)
-	u := browser.User{T: s.t, Tab: browser.Open(s.t, sessionTime, chromedp.WindowSize(1366, 768), chromedp.Flag("no-proxy-server", true)), Limit: 90 * time.Second}
-	browser.Do(s.t, u.Tab, "log in", chromedp.Navigate(s.url), chromedp.SendKeys(chromedp.CSS("[name=name]"), name), chromedp.SendKeys(chromedp.CSS("[name=password]"), password+"\r"))
+	u := chromium.User{T: s.t, Tab: chromium.Open(s.t, sessionTime, chromedp.WindowSize(1366, 768), chromedp.Flag("no-proxy-server", true)), Limit: 90 * time.Second}
+	chromium.Do(s.t, u.Tab, "log in", chromedp.Navigate(s.url), chromedp.SendKeys(chromedp.CSS("[name=name]"), name), chromedp.SendKeys(chromedp.CSS("[name=password]"), password+"\r"))
 	u.Reads("Log out")
 	return u
 }
 
-func (s *webSite) inspect(u browser.User, name string) {
+func (s *webSite) inspect(u chromium.User, name string) {
 	s.t.Helper()
-	views := []browser.View{{Name: "390", Width: 390, Height: 800, Scheme: "light"}, {Name: "1366", Width: 1366, Height: 768, Scheme: "light"}}
-	browser.Inspect(s.t, u.Tab, os.Getenv("POLLUX_SCREENSHOTS"), name, views)
+	views := []chromium.View{{Name: "390", Width: 390, Height: 800, Scheme: "light"}, {Name: "1366", Width: 1366, Height: 768, Scheme: "light"}}
+	chromium.Inspect(s.t, u.Tab, os.Getenv("POLLUX_SCREENSHOTS"), name, views)
 }
 
 func (s *webSite) guestWhen(name, what string, is func(*console.Guest) bool) (g *console.Guest) {
@@ -176,7 +176,7 @@ func TestManagingAGuestByClicking(t *testing.T) {
 	ada.Follow("Restore backup", "Restore")
 	s.guestWhen(largeGuest, "the restore", func(g *console.Guest) bool { return g.Assignment.Rewound != 0 && idle(g) })
 	second.VLAN = 99
-	if g := s.protected(); !slices.Equal(g.Spec.Nets, []pact.NetSpec{second}) || g.Spec.Disks[1].SizeBytes != 48<<20 || !s.onBulk("a", largeGuest, 0) || !s.onBulk("b", largeGuest, 1) {
+	if g := s.protected(); !slices.Equal(g.Spec.Nets, []raftstate.NetSpec{second}) || g.Spec.Disks[1].SizeBytes != 48<<20 || !s.onBulk("a", largeGuest, 0) || !s.onBulk("b", largeGuest, 1) {
 		t.Errorf("%+v", g.Spec)
 	}
 }
@@ -214,13 +214,13 @@ func TestImportingAnOVFByClicking(t *testing.T) {
 	ada.Fill("NIC 1", "Network", "lan")
 	ada.Follow("Review")
 	s.inspect(ada, "import")
-	review := browser.Text(ada.Tab)
+	review := chromium.Text(ada.Tab)
 	if strings.Contains(review, "not found on this host") {
 		t.Errorf("the review misses a bridge that exists:\n%s", review)
 	}
 	ada.Follow("Import")
 	spec := s.guestWhen("ris", "the import", func(*console.Guest) bool { return true }).Spec
-	if len(spec.Nets) != 2 || !strings.Contains(review, "lan, VLAN 30, "+spec.Nets[1].MAC) || spec.Nets[1].VLAN != 30 || len(spec.Disks) != 3 || spec.Disks[1].Bus != pact.BusNVMe {
+	if len(spec.Nets) != 2 || !strings.Contains(review, "lan, VLAN 30, "+spec.Nets[1].MAC) || spec.Nets[1].VLAN != 30 || len(spec.Disks) != 3 || spec.Disks[1].Bus != raftstate.BusNVMe {
 		t.Errorf("%+v after the review\n%s", spec, review)
 	}
 	for i, want := range disks {
@@ -242,14 +242,14 @@ func TestImportingAnOVFByClicking(t *testing.T) {
 }
 
 // expireAt replaces the browser's cookie with the one that it would have if it had been idle for so long that the session ends then.
-func (s *webSite) expireAt(u browser.User, end time.Time) {
+func (s *webSite) expireAt(u chromium.User, end time.Time) {
 	member, err := pki.Load(s.Node("a").Config.PKIDir())
 	s.must(err)
 	jar, err := chromedp.Call(u.Tab, network.GetCookies, network.GetCookiesParams{})
 	s.must(err)
 	judge := sessions.Judge{Open: member.Open, Ended: func(string) bool { return false },
-		Own: func(g sessions.Grant, _ string, _ access.Signed) (access.User, error) {
-			return access.User{Name: g.User}, nil
+		Own: func(g sessions.Grant, _ string, _ auth.Signed) (auth.User, error) {
+			return auth.User{Name: g.User}, nil
 		}}
 	login, _, err := judge.Parse(jar.Cookies[slices.IndexFunc(jar.Cookies, func(c *network.Cookie) bool { return c.Name == sessions.CookieName })].Value, time.Now())
 	s.must(err)

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/health"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
 // kernelThatWrites returns the path of a kernel that writes a byte to an I/O port and halts.
@@ -47,7 +47,7 @@ func TestCrashedGuestsAreDown(t *testing.T) {
 		s.must("", "create", "--hosts", "a,b", "--kernel", c.kernel, "--memory", "32M", "--cpus", "1", "--disk", "size=16M", "--mode", c.mode, "--on-panic", c.policy, "--start")
 		s.await("the replicated guest was crashed, and the report had its downtime", func(g *console.Guest) bool {
 			month, _ := w.Client().Coverage(t.Context(), "")
-			return g.State == health.Crashed && g.Replica != "" && len(month) == 1 && slices.ContainsFunc(month[0].Causes, func(x coverage.Cause) bool {
+			return g.State == health.Crashed && g.Replica != "" && len(month) == 1 && slices.ContainsFunc(month[0].Causes, func(x availability.Cause) bool {
 				return x.Down && x.Code == c.code && strings.Contains(x.Text, c.text)
 			})
 		})

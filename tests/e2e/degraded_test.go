@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // These tests run a sample of the fault table of tests/pair on real daemons. That table checks the time limits.
@@ -50,7 +50,7 @@ func newLoaded(t *testing.T, silence time.Duration) loaded {
 		}
 	})
 	t.Cleanup(func() { close(done); client.Wait() })
-	l.must(l.Await(t.Context(), "the usual latencies are known", func(s *link.Status) bool { return s.Epochs > 3000 }))
+	l.must(l.Await(t.Context(), "the usual latencies are known", func(s *ipc.Status) bool { return s.Epochs > 3000 }))
 	return l
 }
 
@@ -72,7 +72,7 @@ func (l loaded) hangDisk(role string, seconds float64) {
 	l.t.Helper()
 	name := l.protected().Name
 	_, err := l.Node("a").Client().Fault(l.t.Context(), name, console.FaultRequest{
-		Fault: "disk", Copy: role, Confirm: name, Operator: "test", Disk: &link.DiskFault{Kind: link.DiskHangs, Seconds: seconds},
+		Fault: "disk", Copy: role, Confirm: name, Operator: "test", Disk: &ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: seconds},
 	})
 	l.must(err)
 }
@@ -90,7 +90,7 @@ func TestHungDisks(t *testing.T) {
 	}
 	l := newLoaded(t, patientSilence)
 	l.hangDisk("replica", 40)
-	l.awaitAlarm("b", link.PartDisk)
+	l.awaitAlarm("b", ipc.PartDisk)
 	l.until("the replica is dropped", func(g *console.Guest) bool { return g.Assignment.Replica.IsZero() })
 	l.isProtectedOn("a")
 
@@ -106,7 +106,7 @@ func TestStutteringHosts(t *testing.T) {
 	const stall, run = 500 * time.Millisecond, 100 * time.Millisecond
 	l := newLoaded(t, patientSilence)
 	end := l.Node("a").Stutter(stall, run)
-	l.awaitAlarm("a", link.PartCPU)
+	l.awaitAlarm("a", ipc.PartCPU)
 	l.until("the switchover", func(g *console.Guest) bool { return g.Primary == "b" })
 
 	// Now it is the replica that stutters.
@@ -114,7 +114,7 @@ func TestStutteringHosts(t *testing.T) {
 	l.until("the replica is dropped", func(g *console.Guest) bool { return g.Assignment.Replica.IsZero() })
 	l.must(end())
 	l.isProtectedOn("b")
-	l.await("the alarm's end", func() bool { return !l.hasAlarm("a", link.PartCPU) })
+	l.await("the alarm's end", func() bool { return !l.hasAlarm("a", ipc.PartCPU) })
 }
 
 func needNft(t *testing.T) {
@@ -157,7 +157,7 @@ func TestLossyMember(t *testing.T) {
 			// A new replica has no memory of the last run's loss.
 			before := l.protected()
 			_, err := l.Node("w").Client().Fault(t.Context(), before.Name, console.FaultRequest{
-				Fault: "process", Copy: "replica", Confirm: before.Name, Operator: "test", Process: &link.ProcessFault{Kind: link.ProcessKilled},
+				Fault: "process", Copy: "replica", Confirm: before.Name, Operator: "test", Process: &ipc.ProcessFault{Kind: ipc.ProcessKilled},
 			})
 			l.must(err)
 			l.until("the replica's end", func(g *console.Guest) bool { return g.Assignment.Replica != before.Assignment.Replica })
@@ -183,17 +183,17 @@ func TestLossyLink(t *testing.T) {
 	needNft(t)
 	l := newLoaded(t, patientSilence)
 	end := l.losePackets("b", "input iifname "+string(testbed.Replication)+"0")
-	l.awaitAlarm("b", link.PartLink)
+	l.awaitAlarm("b", ipc.PartLink)
 	end()
 	l.isProtectedOn("a")
-	l.await("the alarm's end", func() bool { return !l.hasAlarm("b", link.PartLink) })
+	l.await("the alarm's end", func() bool { return !l.hasAlarm("b", ipc.PartLink) })
 }
 
 func TestBusyMachineMovesNoGuest(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	l := newLoaded(t, link.DefaultSilence)
+	l := newLoaded(t, ipc.DefaultSilence)
 	before := l.protected()
 	var hogs sync.WaitGroup
 	for range 2 * runtime.NumCPU() {

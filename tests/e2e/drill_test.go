@@ -17,11 +17,11 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // drillOptions are those of all drills of the ledger. Probes come from the address of its real client, whose hardware address it remembers.
@@ -100,7 +100,7 @@ func TestDrills(t *testing.T) {
 			return err
 		}
 		_, err := d.replica.Client().Fault(t.Context(), d.guest.Name, console.FaultRequest{
-			Fault: "process", Copy: "replica", Process: &link.ProcessFault{Kind: link.ProcessKilled}, Confirm: d.guest.Name,
+			Fault: "process", Copy: "replica", Process: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, Confirm: d.guest.Name,
 		})
 		return err
 	})
@@ -278,7 +278,7 @@ func (d *drilling) forks() []testbed.Process {
 	}
 	slices.SortFunc(all, func(a, b testbed.Process) int { return a.Own - b.Own }) // the fork comes first
 	return slices.DeleteFunc(all, func(p testbed.Process) bool {
-		return !slices.Contains(p.Argv, link.ForkCommand) && !slices.Contains(p.Argv, "3600")
+		return !slices.Contains(p.Argv, ipc.ForkCommand) && !slices.Contains(p.Argv, "3600")
 	})
 }
 

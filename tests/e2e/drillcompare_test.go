@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // compares has forks get the guest's frames, while the counting client goes on. It would notice an answer of a fork, or a request that is carried out twice.
@@ -20,15 +20,15 @@ func (d *drilling) compares() {
 	// A slow host may get too few connections into the time, or leave the comparison incomplete.
 	for seconds := 1; ; seconds *= 4 {
 		c := d.compared(fmt.Sprint(seconds, "s"), "GET", "key")
-		if c.Outcome == link.Same && c.Seconds == float64(seconds) && c.Answers > c.Connections && c.Connections > 1 {
+		if c.Outcome == ipc.Same && c.Seconds == float64(seconds) && c.Answers > c.Connections && c.Connections > 1 {
 			break
 		}
-		if c.Outcome == link.Different || seconds > 4 {
+		if c.Outcome == ipc.Different || seconds > 4 {
 			d.t.Fatalf("clients whose answers follow from their requests: %+v", c)
 		}
 	}
 
-	if c := d.compared("4m", "LEDGER.TIME"); c.Outcome != link.Different || c.Reason != "port 6379: the content of a response" {
+	if c := d.compared("4m", "LEDGER.TIME"); c.Outcome != ipc.Different || c.Reason != "port 6379: the content of a response" {
 		d.t.Errorf("a client that asks for the time in microseconds: %+v", c)
 	}
 	d.await("the difference in the guest's status", func() bool {
@@ -58,7 +58,7 @@ func (d *drilling) compares() {
 }
 
 // compared runs a drill with a comparison, while a second client asks something again and again, each time on a new connection.
-func (d *drilling) compared(span string, request ...string) link.Comparison {
+func (d *drilling) compared(span string, request ...string) ipc.Comparison {
 	d.t.Helper()
 	ctx, cancel := context.WithCancel(d.t.Context())
 	var client sync.WaitGroup
@@ -68,7 +68,7 @@ func (d *drilling) compared(span string, request ...string) link.Comparison {
 		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 			raw, err := d.Dial(d.t.Context())
 			if err == nil {
-				_, err = history.NewConn(raw).Do(request...)
+				_, err = lincheck.NewConn(raw).Do(request...)
 				raw.Close()
 			}
 			if err != nil {

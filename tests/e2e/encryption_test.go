@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/base/encryption"
+	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
 // Real processes write an encrypted backup, snapshot and suspension, and continue from them.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // exporting is a cluster whose guest's disks are exported.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // The fifteen questions that audits ask, each answered by one command, after a day in the life of a guest. With -v it prints questions, commands
@@ -216,7 +216,7 @@ func (v *visit) note(number int, question string, args []string, out string, wan
 	v.t.Helper()
 	v.matches(out, wanted...)
 	short := strings.NewReplacer(v.Lab.Dir+"/", "")
-	a := answer{number, question, short.Replace("pollux " + plain.Shell(args...)), short.Replace(strings.TrimRight(out, "\n"))}
+	a := answer{number, question, short.Replace("pollux " + textfmt.Shell(args...)), short.Replace(strings.TrimRight(out, "\n"))}
 	if slices.ContainsFunc(v.answers, func(b answer) bool { return b.command == a.command }) {
 		a.output = "…"
 		for _, pattern := range wanted {

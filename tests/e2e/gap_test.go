@@ -11,11 +11,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // idleClients each increment a counter of their own when told to.
@@ -106,7 +106,7 @@ func TestRequestsDuringFailover(t *testing.T) {
 	must(stage.Node(off).Mend())
 	must(stage.Reunite(t.Context(), off))
 	must(stage.Switchover(t.Context()))
-	must(stage.SetMode(t.Context(), pact.AlwaysLockstep))
+	must(stage.SetMode(t.Context(), raftstate.AlwaysLockstep))
 	powerCut("in lockstep after a switchover")
 }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // The processes of a real guest open a library image, also in a drill and on a host that was down during the upload.

@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/incident"
+	"github.com/pollux-ha/pollux/cluster/incident"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // awaitIncident waits until all members list so many incidents, of which the newest is resolved with this cause.

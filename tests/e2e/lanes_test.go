@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/lockstep"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // Confined processes use lanes. The loss of one causes no failover or resync, and the replica can take over afterwards.

@@ -18,12 +18,12 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/encryption"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // large is a cluster with a large guest. Its data is in the half of disk 0 that LEDGER.SCATTER writes to.
@@ -96,13 +96,13 @@ func (l *large) protected() *console.Guest {
 	return g
 }
 
-func (l *large) connect() (c *history.Conn) {
+func (l *large) connect() (c *lincheck.Conn) {
 	l.await("the guest to accept connections", func() bool {
 		ctx, cancel := context.WithTimeout(l.t.Context(), 2*time.Second)
 		defer cancel()
 		raw, err := l.Dial(ctx)
 		if err == nil {
-			c = history.NewConn(raw)
+			c = lincheck.NewConn(raw)
 			l.t.Cleanup(func() { raw.Close() })
 		}
 		return err == nil
@@ -183,7 +183,7 @@ func (l *large) thenRefreshed(do func()) {
 // checkBackup compares the data in the last backup with a host's disk.
 func (l *large) checkBackup(host string) {
 	l.t.Helper()
-	chain, err := backups.Open(filepath.Join(l.backups, fmt.Sprintf("%s-disk0.%d.qcow2", largeGuest, l.made)), encryption.Keys{})
+	chain, err := backupstore.Open(filepath.Join(l.backups, fmt.Sprintf("%s-disk0.%d.qcow2", largeGuest, l.made)), encryption.Keys{})
 	l.must(err)
 	defer chain.Close()
 	disk, err := os.Open(l.disk(host))

@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // What Pollux says that a real guest has taken is what the kernel and the guest's client have counted, also after a switchover.

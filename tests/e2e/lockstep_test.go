@@ -5,23 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // counter is a client of a guest whose mode allows lockstep. It counts on one connection, whatever happens.
 type counter struct {
 	*demo.Stage
 	t     *testing.T
-	conn  *history.Conn
+	conn  *lincheck.Conn
 	count int64
 }
 
 // until asks again and again, until the primary says what is wanted. With differs the answer is the time in microseconds.
-func (c *counter) until(what string, differs bool, wanted func(*link.Status) bool) *link.Status {
+func (c *counter) until(what string, differs bool, wanted func(*ipc.Status) bool) *ipc.Status {
 	c.t.Helper()
 	for began := time.Now(); time.Since(began) < 4*patience; {
 		if differs {
@@ -51,7 +51,7 @@ func (c *counter) counts() {
 func (c *counter) agrees() {
 	c.t.Helper()
 	before := c.until("the guest is in lockstep", false, demo.InLockstep)
-	c.until("a hundred answers more have left than there were epochs", false, func(p *link.Status) bool {
+	c.until("a hundred answers more have left than there were epochs", false, func(p *ipc.Status) bool {
 		return p.Lockstep.Agreed+before.Epochs > before.Lockstep.Agreed+p.Epochs+100
 	})
 }
@@ -72,14 +72,14 @@ func TestLockstep(t *testing.T) {
 		return
 	}
 	ctx := t.Context()
-	stage := newStageWith(t, demo.Options{Mode: pact.Lockstep, Silence: 2 * time.Second})
+	stage := newStageWith(t, demo.Options{Mode: raftstate.Lockstep, Silence: 2 * time.Second})
 	c := &counter{Stage: stage, t: t, conn: connect(t, stage)}
-	c.until("a trial has failed", true, func(p *link.Status) bool {
+	c.until("a trial has failed", true, func(p *ipc.Status) bool {
 		return strings.Contains(p.Lockstep.Why, "responses of primary and replica differ")
 	})
 	c.says("It uses checkpoints now", "First difference: port 6379")
 
-	if err := stage.SetMode(ctx, pact.AlwaysLockstep); err != nil {
+	if err := stage.SetMode(ctx, raftstate.AlwaysLockstep); err != nil {
 		t.Fatal(err)
 	}
 	c.agrees()
@@ -111,7 +111,7 @@ func TestLockstep(t *testing.T) {
 	if err := stage.Node(g.Primary).PowerOff(); err != nil {
 		t.Fatal(err)
 	}
-	c.until("the guest runs alone", false, func(p *link.Status) bool { return strings.Contains(p.Lockstep.Why, "no replica") })
+	c.until("the guest runs alone", false, func(p *ipc.Status) bool { return strings.Contains(p.Lockstep.Why, "no replica") })
 }
 
 // A guest switches itself off, and is reset, while its replica runs too. It keeps its count, and comes back to lockstep.
@@ -120,7 +120,7 @@ func TestAGuestEndsInLockstep(t *testing.T) {
 		return
 	}
 	ctx := t.Context()
-	stage := newStageWith(t, demo.Options{Mode: pact.AlwaysLockstep, Silence: 2 * time.Second})
+	stage := newStageWith(t, demo.Options{Mode: raftstate.AlwaysLockstep, Silence: 2 * time.Second})
 	c := &counter{Stage: stage, t: t, conn: connect(t, stage)}
 	order := func(verb string, more ...string) {
 		t.Helper()
@@ -133,7 +133,7 @@ func TestAGuestEndsInLockstep(t *testing.T) {
 		t.Fatal(err)
 	}
 	off, err := stage.AwaitGuest(ctx, "the guest had ended on both hosts, with two current disks", func(g *console.Guest) bool {
-		return g.Mode == pact.Stopped && len(g.Processes) == 0 && g.Assignment.Halted == pact.HaltPoweroff && g.Assignment.SecondDisk() != ""
+		return g.Mode == raftstate.Stopped && len(g.Processes) == 0 && g.Assignment.Halted == raftstate.HaltPoweroff && g.Assignment.SecondDisk() != ""
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
@@ -33,7 +33,7 @@ func TestMemoryErrors(t *testing.T) {
 		t.Helper()
 		for range 20 {
 			count++
-			if r, err := conn.Do("SET", "key", strconv.Itoa(count)); err != nil || r.Type == history.ErrorReply {
+			if r, err := conn.Do("SET", "key", strconv.Itoa(count)); err != nil || r.Type == lincheck.ErrorReply {
 				t.Fatalf("SET: %v %v", r, err)
 			}
 			if r, err := conn.Do("GET", "key"); err != nil || r.Text != strconv.Itoa(count) {
@@ -66,7 +66,7 @@ func TestMemoryErrors(t *testing.T) {
 		serves()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
-		if err := stage.Await(ctx, "the page was repaired", func(p *link.Status) bool { return p.Heals > healed || p.Resent > 0 && args[0] == "--host" }); err != nil {
+		if err := stage.Await(ctx, "the page was repaired", func(p *ipc.Status) bool { return p.Heals > healed || p.Resent > 0 && args[0] == "--host" }); err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}
 		if args[0] != "--host" {

@@ -12,18 +12,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // mirrored is a cluster with a mirrored guest, and a client that counts in it.
 type mirrored struct {
 	*large
-	conn  *history.Conn
+	conn  *lincheck.Conn
 	count int64
 }
 
@@ -59,10 +59,10 @@ func (m *mirrored) until(what string, done func(*console.Guest) bool) *console.G
 	return g
 }
 
-func (m *mirrored) setMode(mode pact.OutputMode) *console.Guest {
+func (m *mirrored) setMode(mode raftstate.OutputMode) *console.Guest {
 	m.t.Helper()
 	m.guest("mode", string(mode))
-	m.until("the new mode", func(g *console.Guest) bool { m.serves(); return g.Assignment.Mirrored == (mode == pact.Mirror) })
+	m.until("the new mode", func(g *console.Guest) bool { m.serves(); return g.Assignment.Mirrored == (mode == raftstate.Mirror) })
 	return m.protected()
 }
 
@@ -104,8 +104,8 @@ func (m *mirrored) guestMemory(host string) (bytes int64) {
 
 func (m *mirrored) awaitFact(kind string) {
 	m.t.Helper()
-	m.must(m.Await(m.t.Context(), kind, func(s *link.Status) bool {
-		return slices.ContainsFunc(s.Facts, func(f link.Fact) bool { return f.Kind == kind })
+	m.must(m.Await(m.t.Context(), kind, func(s *ipc.Status) bool {
+		return slices.ContainsFunc(s.Facts, func(f ipc.Fact) bool { return f.Kind == kind })
 	}))
 }
 
@@ -115,15 +115,15 @@ func TestMirror(t *testing.T) {
 		return
 	}
 	m := newMirrored(t, 2*time.Second)
-	m.must(m.Await(t.Context(), "epochs", func(s *link.Status) bool { return s.Epochs >= 20 }))
+	m.must(m.Await(t.Context(), "epochs", func(s *ipc.Status) bool { return s.Epochs >= 20 }))
 	if s := m.Primary(); s.DirtyPages != 0 || s.TimingsUs["pause"].Samples != 0 || m.guestMemory("b") != 0 {
 		t.Errorf("%d dirty pages, %d pauses and %d bytes of memory on the mirror", s.DirtyPages, s.TimingsUs["pause"].Samples, m.guestMemory("b"))
 	}
 	before := m.protected()
-	if m.setMode(pact.Checkpoints); m.guestMemory("b") == 0 {
+	if m.setMode(raftstate.Checkpoints); m.guestMemory("b") == 0 {
 		t.Error("the replica has no memory")
 	}
-	if g := m.setMode(pact.Mirror); g.Term != before.Term+2 {
+	if g := m.setMode(raftstate.Mirror); g.Term != before.Term+2 {
 		t.Errorf("two changes of mode lead from term %d to %d: the guest has lost its replica on the way", before.Term, g.Term)
 	}
 	m.await("b to free the memory", func() bool { return m.guestMemory("b") == 0 })
@@ -259,7 +259,7 @@ func (m *mirrored) moves() {
 // dirty has the guest write so many pages a second.
 func (m *mirrored) dirty(rate int) {
 	r, err := m.conn.Do("LEDGER.DIRTY", fmt.Sprint(rate), "4096")
-	if err != nil || r.Type == history.ErrorReply {
+	if err != nil || r.Type == lincheck.ErrorReply {
 		m.t.Fatalf("LEDGER.DIRTY: %+v, %v", r, err)
 	}
 }
@@ -278,17 +278,17 @@ func (m *mirrored) shapeLink(host, rate, queue string) (lift func()) {
 
 func (m *mirrored) fallsBack() {
 	m.guest("set", "--on-slow-replica", "mirror=1s")
-	before := m.setMode(pact.Checkpoints)
+	before := m.setMode(raftstate.Checkpoints)
 	lift := m.shapeLink("b", "10mbit", "256k") // a simulated vCPU writes about 50 Mbit/s
 	m.dirty(50000)
-	m.awaitFact(link.FactFallback)
-	m.until("the fallback", func(g *console.Guest) bool { return g.State == link.ModeMirrored })
+	m.awaitFact(ipc.FactFallback)
+	m.until("the fallback", func(g *console.Guest) bool { return g.State == ipc.ModeMirrored })
 	m.dirty(0)
 	lift()
 	if g := m.until("the return", func(g *console.Guest) bool { return g.State == "protected" }); g.Term != before.Term+2 {
 		m.t.Errorf("the fallback leads from term %d to %d: the guest has lost its replica on the way", before.Term, g.Term)
 	}
-	m.setMode(pact.Mirror)
+	m.setMode(raftstate.Mirror)
 }
 
 // interruptsCopies disturbs switchovers while they copy the memory.
@@ -304,7 +304,7 @@ func (m *mirrored) interruptsCopies() {
 			_, err := m.Node("w").Command(m.t.Context(), "", "guest", "switchover", largeGuest)
 			done <- err
 		}()
-		m.awaitFact(link.FactSwitchover)
+		m.awaitFact(ipc.FactSwitchover)
 		disturb(g)
 		lift()
 		return g, <-done

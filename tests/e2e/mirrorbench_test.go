@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // TestBenchMirror measures a mirror's memory, a switchover and a restart, with the default timeouts and 64 TiB of sparse disks.
@@ -56,7 +56,7 @@ func benchMirror(m *mirrored, used int64) {
 		m.must(m.Node(g.Primary).Cut(testbed.Silent)) // a host without power closes no connection
 		m.await("the first boot message", func() bool { return logged() > before })
 		took := time.Since(cut)
-		if restarts = append(restarts, fmt.Sprint(took.Round(time.Millisecond))); took < pact.DefaultRestartDelay || took > pact.DefaultRestartDelay+time.Second {
+		if restarts = append(restarts, fmt.Sprint(took.Round(time.Millisecond))); took < raftstate.DefaultRestartDelay || took > raftstate.DefaultRestartDelay+time.Second {
 			t.Errorf("the guest begins to boot after %v; the target is within 1 s after the restart delay", took)
 		}
 		m.must(m.Node(g.Primary).PowerOff())

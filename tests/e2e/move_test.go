@@ -19,11 +19,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // moveVariable has the tests of moves prove more, and take longer: it is how many MiB of data the guest has.
@@ -35,7 +35,7 @@ type mover struct {
 	t       *testing.T
 	mib     int
 	long    bool
-	clients *history.Workload
+	clients *lincheck.Workload
 	rest    func() // returns when the clients do
 }
 
@@ -95,7 +95,7 @@ func (m *mover) protectedBy(primary, replica string) *console.Guest {
 
 // write has clients work until rest is called.
 func (m *mover) write() {
-	m.clients = &history.Workload{Dial: m.Dial, Recorder: history.NewRecorder(), Connections: 3, Think: 5 * time.Millisecond, Prefix: fmt.Sprint(time.Now().UnixNano())}
+	m.clients = &lincheck.Workload{Dial: m.Dial, Recorder: lincheck.NewRecorder(), Connections: 3, Think: 5 * time.Millisecond, Prefix: fmt.Sprint(time.Now().UnixNano())}
 	done := make(chan error, 1)
 	go func() { done <- m.clients.Run(m.t.Context(), 0) }()
 	m.answers()
@@ -104,7 +104,7 @@ func (m *mover) write() {
 		m.answers()
 		m.clients.Stop()
 		m.must(errors.Join(<-done, m.clients.Verify(m.t.Context())))
-		if report := history.Check(m.clients.Recorder.Operations(), patience); !report.Good() || m.clients.Resets() > 0 {
+		if report := lincheck.Check(m.clients.Recorder.Operations(), patience); !report.Good() || m.clients.Resets() > 0 {
 			m.t.Errorf("the clients have found %+v, %v", report, m.clients.Failures())
 		}
 	}
@@ -153,7 +153,7 @@ func (m *mover) gap(to string, order func() error) (compared int) {
 	go func() { done <- order() }()
 	m.await("the replica was let go", func(g *console.Guest) bool { return g.Term > term })
 	since, ahead := time.Now(), received()
-	m.await("the new one was filled", func(g *console.Guest) bool { return g.Mode == pact.Protected && g.Replica == to })
+	m.await("the new one was filled", func(g *console.Guest) bool { return g.Mode == raftstate.Protected && g.Replica == to })
 	took, all := time.Since(since), received()
 	m.must(<-done)
 	m.protectedBy("a", to)
@@ -231,7 +231,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	}
 	quick := func() error { return exec.Command("tc", "qdisc", "del", "dev", cable.Name, "root").Run() }
 	// underWay waits until another process on c than before has got some of the disks.
-	var taker pact.Party
+	var taker raftstate.Party
 	underWay := func() *console.Guest {
 		t.Helper()
 		sent := int64(-1)

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // plugIn gives a guest that runs one more disk and one more network card.
@@ -23,7 +23,7 @@ func plugIn(t *testing.T, stage *demo.Stage, g *console.Guest) {
 // awaitDevices waits until no disk or card is on its way.
 func awaitDevices(t *testing.T, stage *demo.Stage) {
 	t.Helper()
-	err := stage.Await(t.Context(), "the end of hot plug", func(*link.Status) bool {
+	err := stage.Await(t.Context(), "the end of hot plug", func(*ipc.Status) bool {
 		now, err := stage.Fresh(t.Context())
 		return err == nil && !now.Assignment.Waiting.Devices()
 	})
@@ -40,7 +40,7 @@ func plugOut(t *testing.T, stage *demo.Stage, g *console.Guest) {
 		_, err := w.Command(t.Context(), "", "guest", "set", g.Name, "--remove-disk", "1", "--remove-net", "1")
 		ordered <- err
 	}()
-	err := stage.Await(t.Context(), "the guest is asked", func(s *link.Status) bool {
+	err := stage.Await(t.Context(), "the guest is asked", func(s *ipc.Status) bool {
 		return s.Plugging != nil && slices.Equal(s.Plugging.Held, []string{"disk 1", "network card 1"}) && strings.Contains(s.Detail, "released disk 1")
 	})
 	if err != nil {

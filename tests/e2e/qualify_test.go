@@ -14,13 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // qualifyPair has host a qualify itself with b, and returns the report and the exit code.
-func qualifyPair(t *testing.T, stage *demo.Stage, args ...string) (r report.Report, code int) {
+func qualifyPair(t *testing.T, stage *demo.Stage, args ...string) (r qualify.Report, code int) {
 	t.Helper()
 	a := stage.Node("a")
 	out, err := a.Exec(t.Context(), "", testbed.Program, append(qualifyArgs(a), args...)...)
@@ -43,7 +43,7 @@ func qualifyArgs(a *demo.Node) []string {
 	return []string{"--socket", a.Config.Socket(), "qualify", "--config", a.ConfigFile, "--with", "b", "-o", "json"}
 }
 
-func find(t *testing.T, r report.Report, id string) (found []report.Check) {
+func find(t *testing.T, r qualify.Report, id string) (found []qualify.Check) {
 	t.Helper()
 	for _, c := range r.Checks {
 		if c.ID == id {
@@ -52,7 +52,7 @@ func find(t *testing.T, r report.Report, id string) (found []report.Check) {
 	}
 	if found == nil {
 		t.Errorf("the report has no %s", id)
-		return make([]report.Check, 1)
+		return make([]qualify.Check, 1)
 	}
 	return found
 }
@@ -76,18 +76,18 @@ func TestQualifyPair(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, code := qualifyPair(t, stage, "--bridge", "dmz")
-	if r.Verdict != report.Unfit || code != 12 {
+	if r.Verdict != qualify.Unfit || code != 12 {
 		t.Errorf("a pair with faults is %s, exit code %d", r.Verdict, code)
 	}
 	links := find(t, r, "pair.link")
-	if len(links) != 2 || links[0].Result != report.Passed || links[1].Result != report.Failed {
+	if len(links) != 2 || links[0].Result != qualify.Passed || links[1].Result != qualify.Failed {
 		t.Errorf("the first link works, the second does not: %+v", links)
 	}
 	// A bridge lets four bytes more pass, for a VLAN's tag.
-	if c := find(t, r, "pair.link.mtu")[0]; c.Result != report.Failed || !strings.Contains(c.Seen, "larger than 130") && !strings.Contains(c.Seen, "larger than 129") {
+	if c := find(t, r, "pair.link.mtu")[0]; c.Result != qualify.Failed || !strings.Contains(c.Seen, "larger than 130") && !strings.Contains(c.Seen, "larger than 129") {
 		t.Errorf("packets of 1300 bytes pass: %+v", c)
 	}
-	if c := find(t, r, "pair.bridge")[0]; c.Result != report.Failed || !strings.Contains(c.Seen, "a has no bridge dmz") {
+	if c := find(t, r, "pair.bridge")[0]; c.Result != qualify.Failed || !strings.Contains(c.Seen, "a has no bridge dmz") {
 		t.Errorf("there is no dmz: %+v", c)
 	}
 	if c := find(t, r, "takeover.guest")[0]; !c.Open {
@@ -99,11 +99,11 @@ func TestQualifyPair(t *testing.T) {
 
 	// A fit one.
 	r, code = qualifyPair(t, stage, "--rounds", "1")
-	if r.Verdict != report.Fit || code != 0 || len(r.Machines) != 2 {
+	if r.Verdict != qualify.Fit || code != 0 || len(r.Machines) != 2 {
 		t.Errorf("%s, exit code %d: %s", r.Verdict, code, r.Summary)
 	}
 	for _, way := range []string{"switchover", "killed", "silent", "link", "memory", "reset"} {
-		if c := find(t, r, "takeover."+way)[0]; c.Result == report.Skipped && way != "memory" || c.Result != report.Skipped && (len(c.Figures) != 1 || c.Figures[0].Value <= 0) {
+		if c := find(t, r, "takeover."+way)[0]; c.Result == qualify.Skipped && way != "memory" || c.Result != qualify.Skipped && (len(c.Figures) != 1 || c.Figures[0].Value <= 0) {
 			t.Errorf("%s: %+v", way, c)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/qualify/report"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/testbed"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
@@ -25,10 +25,10 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 	}
 	stage := newStageWith(t, demo.Options{NoGuest: true, SpareLink: true, Patience: 4 * time.Minute})
 	r, code := qualifyPair(t, stage, "--bridge", "dmz")
-	if r.Verdict != report.Unfit || code != 12 {
+	if r.Verdict != qualify.Unfit || code != 12 {
 		t.Errorf("%s, exit code %d", r.Summary, code)
 	}
-	if find(t, r, "pair.link.rate")[0].Result == report.Skipped || !find(t, r, "takeover.guest")[0].Open {
+	if find(t, r, "pair.link.rate")[0].Result == qualify.Skipped || !find(t, r, "takeover.guest")[0].Open {
 		t.Errorf("links were not measured, or a guest was made")
 	}
 	want := []string{"pair.bridge"}
@@ -37,7 +37,7 @@ func TestQualifyPairWithoutGuests(t *testing.T) {
 	}
 	var failed []string
 	for _, c := range r.Checks {
-		if c.Result == report.Failed && c.ID != "pair.disk" { // this machine's may be busy
+		if c.Result == qualify.Failed && c.ID != "pair.disk" { // this machine's may be busy
 			failed = append(failed, strings.TrimSpace(c.ID+" "+c.Machine))
 		}
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/docs"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/loopdev"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // manualCommands returns the commands in a section of docs/ransomware.md.

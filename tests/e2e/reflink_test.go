@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/tests/loopdev"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // A day of five-minute snapshots of a guest with a 64 TiB disk, on XFS.

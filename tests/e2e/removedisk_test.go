@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // A guest loses its middle disk while its replica's host is off, and gets a new one. All four disks have the same size.
 func TestRemovingADisk(t *testing.T) {
-	for _, mode := range []pact.OutputMode{pact.Checkpoints, pact.AlwaysLockstep, pact.Mirror} {
+	for _, mode := range []raftstate.OutputMode{raftstate.Checkpoints, raftstate.AlwaysLockstep, raftstate.Mirror} {
 		t.Run(string(mode), func(t *testing.T) {
 			if session(t) {
 				removeADisk(&mover{Stage: newStageWith(t, demo.Options{NoGuest: true, Silence: 2 * time.Second}), t: t}, mode)
@@ -25,7 +25,7 @@ func TestRemovingADisk(t *testing.T) {
 	}
 }
 
-func removeADisk(m *mover, mode pact.OutputMode) {
+func removeADisk(m *mover, mode raftstate.OutputMode) {
 	guest := func(verb string, more ...string) string {
 		return m.run(append([]string{"guest", verb, demo.GuestName}, more...)...)
 	}
@@ -40,7 +40,7 @@ func removeADisk(m *mover, mode pact.OutputMode) {
 	start := func() *console.Guest {
 		guest("start")
 		return m.await("the guest had a replica", func(g *console.Guest) bool {
-			return g.State == map[bool]string{false: "protected", true: "mirrored"}[mode == pact.Mirror]
+			return g.State == map[bool]string{false: "protected", true: "mirrored"}[mode == raftstate.Mirror]
 		})
 	}
 	m.must(os.MkdirAll(m.dir("a"), 0o700))
@@ -57,12 +57,12 @@ func removeADisk(m *mover, mode pact.OutputMode) {
 		m.t.Errorf("the removal is not pending:\n%s", out)
 	}
 	m.must(m.Node("b").PowerOff())
-	m.await("the guest ran solo", func(g *console.Guest) bool { return g.Mode == pact.Solo })
+	m.await("the guest ran solo", func(g *console.Guest) bool { return g.Mode == raftstate.Solo })
 	guest("stop", "--force", "--yes")
 	guest("set", "--add-disk", "size=16M")
 	m.must(m.Node("b").PowerOn())
 	m.must(m.Node("b").Start())
-	if s := start().Spec; !slices.Equal(s.DiskIDs(), []pact.DiskID{0, 2, 3}) || s.DiskSerial(1) != "pollux-2" {
+	if s := start().Spec; !slices.Equal(s.DiskIDs(), []raftstate.DiskID{0, 2, 3}) || s.DiskSerial(1) != "pollux-2" {
 		m.t.Fatalf("%+v", s.Disks)
 	}
 	holds("disk2.raw", "records", "a", "b")

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // Before the supplier's upgrade: a snapshot, changes, and back. Then a backup is restored on the other host, and a clone of the running guest takes
@@ -27,7 +27,7 @@ func TestGoingBack(t *testing.T) {
 	ask := func(words ...string) string {
 		t.Helper()
 		r, err := connect(t, stage).Do(words...)
-		if err != nil || r.Type == history.ErrorReply {
+		if err != nil || r.Type == lincheck.ErrorReply {
 			t.Fatalf("%v: %+v, %v", words, r, err)
 		}
 		return r.Text

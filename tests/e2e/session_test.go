@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // programVariable tells the test in its session which program the machines run.
@@ -76,14 +76,14 @@ func newStageWith(t *testing.T, o demo.Options) *demo.Stage {
 }
 
 // connect opens a client's connection to the guest, for as long as the test takes.
-func connect(t *testing.T, stage *demo.Stage) *history.Conn {
+func connect(t *testing.T, stage *demo.Stage) *lincheck.Conn {
 	t.Helper()
 	raw, err := stage.Dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { raw.Close() })
-	return history.NewConn(boundedConn{raw})
+	return lincheck.NewConn(boundedConn{raw})
 }
 
 // waitLimit ends a wait that may span a failover or a resync, early enough for the test to report the cluster's state.

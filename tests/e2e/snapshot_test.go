@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/replica/suspend"
+	"github.com/pollux-ha/pollux/replica/memimage"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
@@ -54,12 +54,12 @@ func (s *sleeper) keptMemory(n console.Snapshot) string {
 }
 
 // generation is the VM generation ID that the guest has in a snapshot.
-func (s *sleeper) generation(n console.Snapshot, spec pact.Spec) string {
+func (s *sleeper) generation(n console.Snapshot, spec raftstate.Spec) string {
 	s.t.Helper()
 	image, err := os.ReadFile(s.keptMemory(n))
-	ram, moment := make([]byte, spec.MemoryBytes), suspend.Moment{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
+	ram, moment := make([]byte, spec.MemoryBytes), memimage.Moment{Guest: s.name, MemoryBytes: spec.MemoryBytes, Disks: make([]string, len(spec.AllDisks()))}
 	if err == nil {
-		_, err = suspend.Read(bytes.NewReader(image), moment, ram, func(uint64) error { return nil })
+		_, err = memimage.Read(bytes.NewReader(image), moment, ram, func(uint64) error { return nil })
 	}
 	if err != nil {
 		s.t.Fatal(err)

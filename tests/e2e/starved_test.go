@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // memoryGroup makes a control group whose processes get no more memory than limit, in bytes, and returns the file that
@@ -71,7 +71,7 @@ func TestOutOfMemory(t *testing.T) {
 	for after := g; after.Primary == g.Primary; {
 		for range 50 {
 			count++
-			if r, err := conn.Do("SET", strconv.Itoa(count), value+strconv.Itoa(count)); err != nil || r.Type == history.ErrorReply {
+			if r, err := conn.Do("SET", strconv.Itoa(count), value+strconv.Itoa(count)); err != nil || r.Type == lincheck.ErrorReply {
 				t.Fatalf("SET %d: %v %v", count, r, err)
 			}
 		}

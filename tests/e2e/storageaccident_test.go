@@ -17,11 +17,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/storage/volume"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // accidents is a cluster whose guest has its ledger on the storage bulk. Each host also has an empty storage, spare.
@@ -66,7 +66,7 @@ func TestStorageAccidents(t *testing.T) {
 	if err = cmp.Or(err, roundsErr); err != nil {
 		t.Fatal(err)
 	}
-	for i, mode := range []pact.OutputMode{pact.Checkpoints, pact.AlwaysLockstep, pact.Mirror} {
+	for i, mode := range []raftstate.OutputMode{raftstate.Checkpoints, raftstate.AlwaysLockstep, raftstate.Mirror} {
 		t.Run(string(mode), func(t *testing.T) {
 			if !session(t) {
 				return
@@ -88,7 +88,7 @@ func TestRestoreOverARolledBackCopy(t *testing.T) {
 	if !session(t) {
 		return
 	}
-	a, dir := newAccidents(t, pact.Checkpoints), t.TempDir()
+	a, dir := newAccidents(t, raftstate.Checkpoints), t.TempDir()
 	victim := a.protected().Primary
 	a.guest("backup", "--to", dir, "--host", victim)
 	old := a.copyOf(victim)
@@ -139,7 +139,7 @@ func newStageWithStorage(t *testing.T, o demo.Options) *accidents {
 	return a
 }
 
-func newAccidents(t *testing.T, mode pact.OutputMode) *accidents {
+func newAccidents(t *testing.T, mode raftstate.OutputMode) *accidents {
 	a := newStageWithStorage(t, demo.Options{})
 	a.guest("create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
 		"--cmdline", "ip=10.77.0.10/24 quiet=1", "--start", "--disk", "size=16M,storage=bulk", "--mode", string(mode), "--restart-delay", "1s")

@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/storage/volume"
 	"github.com/pollux-ha/pollux/tests/versions"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
@@ -159,7 +159,7 @@ func (u *storageUpgrade) lastResync(guest string) (compared, sent int) {
 	u.t.Helper()
 	var how string
 	u.awaitNamed(guest, "protection", func(g *console.Guest) bool {
-		i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Status != nil && p.Status.Role == link.RolePrimary })
+		i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Status != nil && p.Status.Role == ipc.RolePrimary })
 		if i >= 0 {
 			how = g.Processes[i].Status.Filled
 		}

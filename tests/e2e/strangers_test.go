@@ -20,12 +20,12 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/pact"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/guests/ledger"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
+	"github.com/pollux-ha/pollux/vmm/guests/ledger"
 )
 
 // Somebody on the pair's networks, without a certificate, with a wrong one, and at last with the primary's
@@ -394,7 +394,7 @@ func (s *siege) streams(t *testing.T) {
 		}
 		return x.take()
 	}
-	heartbeat := func(t *testing.T, x *thief, term pact.Term) []byte {
+	heartbeat := func(t *testing.T, x *thief, term raftstate.Term) []byte {
 		if err := x.writer.Write(&checkpoint.Heartbeat{Term: term, Sequence: 1}); err != nil {
 			t.Fatal(err)
 		}
@@ -402,37 +402,37 @@ func (s *siege) streams(t *testing.T) {
 	}
 	for name, f := range map[string]struct {
 		say   string // in the replica's log
-		forge func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte
+		forge func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte
 	}{
-		"truncated": {"ends inside a frame", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"truncated": {"ends inside a frame", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			b := epoch(t, x, w.LastDigest, checkpoint.Epoch{Number: w.LastEpoch + 1, Term: term})
 			return b[:len(b)-20]
 		}},
-		"corrupted": {"frame payload checksum mismatch", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"corrupted": {"frame payload checksum mismatch", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			b := epoch(t, x, w.LastDigest, checkpoint.Epoch{Number: w.LastEpoch + 1, Term: term})
 			b[len(b)/2] ^= 1
 			return b
 		}},
-		"replayed": {"frame 1 where 2 was due", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"replayed": {"frame 1 where 2 was due", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			b := heartbeat(t, x, term)
 			return append(b, b...)
 		}},
-		"beyond all limits": {"frame of 2147483648 bytes", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"beyond all limits": {"frame of 2147483648 bytes", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			return frame(heartbeat(t, x, term), func(h []byte) { binary.LittleEndian.PutUint32(h[8:], 1<<31) })
 		}},
-		"of another version": {"run the same release on both hosts", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"of another version": {"run the same release on both hosts", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			return frame(heartbeat(t, x, term), func(h []byte) { h[5]++ })
 		}},
-		"an old epoch again": {"was due", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"an old epoch again": {"was due", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			return epoch(t, x, w.LastDigest, checkpoint.Epoch{Number: w.LastEpoch, Term: term})
 		}},
-		"an epoch of another chain": {"does not follow the epoch", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"an epoch of another chain": {"does not follow the epoch", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			return epoch(t, x, checkpoint.Digest{1}, checkpoint.Epoch{Number: w.LastEpoch + 1, Term: term})
 		}},
-		"an epoch whose state is none": {"machine state can't be restored", func(t *testing.T, x *thief, w *checkpoint.Welcome, term pact.Term) []byte {
+		"an epoch whose state is none": {"machine state can't be restored", func(t *testing.T, x *thief, w *checkpoint.Welcome, term raftstate.Term) []byte {
 			return epoch(t, x, w.LastDigest, checkpoint.Epoch{Number: w.LastEpoch + 1, Term: term})
 		}},
-		"noise": {"no frame starts here", func(*testing.T, *thief, *checkpoint.Welcome, pact.Term) []byte { return noise(100_000) }},
+		"noise": {"no frame starts here", func(*testing.T, *thief, *checkpoint.Welcome, raftstate.Term) []byte { return noise(100_000) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The primary takes its stream back at once, sometimes before the forgery is there.

@@ -25,11 +25,11 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // planter puts secrets into a cluster, and looks for them in its support bundles.

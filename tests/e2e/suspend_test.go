@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // sleeper is a guest that is suspended again and again, with a client that stays connected.
@@ -22,7 +22,7 @@ type sleeper struct {
 	t     *testing.T
 	stage *demo.Stage
 	name  string
-	conn  *history.Conn
+	conn  *lincheck.Conn
 }
 
 // order gives one through the witness, which stays on.
@@ -44,10 +44,10 @@ func (s *sleeper) refused(says, verb string, more ...string) {
 	}
 }
 
-func (s *sleeper) ask(words ...string) history.Reply {
+func (s *sleeper) ask(words ...string) lincheck.Reply {
 	s.t.Helper()
 	r, err := s.conn.Do(words...)
-	if err != nil || r.Type == history.ErrorReply {
+	if err != nil || r.Type == lincheck.ErrorReply {
 		s.t.Fatalf("%v: %+v, %v", words, r, err)
 	}
 	return r

@@ -7,13 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/judge/activity"
-	"github.com/pollux-ha/pollux/cluster/judge/coverage"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // slowCopies makes a memory copy to b take about a minute.
@@ -46,12 +46,12 @@ func (m *mirrored) copyingTask() console.Task {
 }
 
 // stays checks that a task ends with its memory copy, and that the guest has not moved.
-func (m *mirrored) stays(task console.Task, state activity.State, detail string) {
+func (m *mirrored) stays(task console.Task, state tasks.State, detail string) {
 	m.t.Helper()
-	if t := m.task("the task's end", func(t console.Task) bool { return t.ID == task.ID && !t.Open() && t.State != activity.Begun }); t.State != state || !strings.Contains(t.Detail, detail) {
+	if t := m.task("the task's end", func(t console.Task) bool { return t.ID == task.ID && !t.Open() && t.State != tasks.Begun }); t.State != state || !strings.Contains(t.Detail, detail) {
 		m.t.Fatalf("%+v; want %s: %s", t, state, detail)
 	}
-	m.must(m.Await(m.t.Context(), "the copy's end", func(s *link.Status) bool { return s.Fact(link.FactMemoryCopy, link.FactSwitchover) == nil }))
+	m.must(m.Await(m.t.Context(), "the copy's end", func(s *ipc.Status) bool { return s.Fact(ipc.FactMemoryCopy, ipc.FactSwitchover) == nil }))
 	if g := m.protected(); g.Primary != "a" {
 		m.t.Fatalf("the guest has moved after %+v", task)
 	}
@@ -67,30 +67,30 @@ func (m *mirrored) withdrawsSwitchovers() {
 	m.guest("switchover", "--no-wait")
 	task := m.task("the task", func(t console.Task) bool { return t.Stop != nil })
 	m.says("b", "", "tasks", "stop", task.ID)
-	m.stays(task, activity.Stopped, "by ")
+	m.stays(task, tasks.Stopped, "by ")
 
 	// The end of a maintenance ends its evacuation (KubeVirt issue 9585).
 	m.says("w", "", "host", "maintenance", "on", "a", "--no-wait")
 	task = m.copyingTask()
 	m.says("w", "", "host", "maintenance", "off", "a")
-	m.stays(task, activity.Stopped, "no longer holds")
+	m.stays(task, tasks.Stopped, "no longer holds")
 
 	task = begin()
 	m.says("w", "can be powered off", "host", "maintenance", "on", "b")
-	m.stays(task, activity.Failed, "b is in maintenance")
+	m.stays(task, tasks.Failed, "b is in maintenance")
 	m.says("w", "", "host", "maintenance", "off", "b")
 
 	task = begin()
 	m.must(m.Node("a").SignalDaemon(unix.SIGTERM))
 	<-m.Node("a").DaemonEnd()
 	m.must(m.Node("a").Start())
-	m.stays(task, activity.Stopped, "the daemon stopped")
+	m.stays(task, tasks.Stopped, "the daemon stopped")
 
 	task = begin()
 	m.must(m.Node("b").Cut(testbed.Unplugged, testbed.LAN))
 	m.task("the task's end", func(t console.Task) bool { return t.ID == task.ID && !t.Open() })
 	m.must(m.Node("b").Mend(testbed.LAN))
-	m.stays(task, activity.Failed, "network")
+	m.stays(task, tasks.Failed, "network")
 	lift()
 }
 
@@ -102,7 +102,7 @@ func (m *mirrored) restartsCleanly(from, to string) {
 	m.await("the guest's power-off", func() bool {
 		events, _ := m.Node(from).Client().Events(m.t.Context(), 1000, largeGuest)
 		return slices.ContainsFunc(events, func(e console.Event) bool {
-			return e.Host == from && audit.Kind(e.Kind) == audit.GuestStop && e.Detail["reason"] == link.StopPoweroff
+			return e.Host == from && audit.Kind(e.Kind) == audit.GuestStop && e.Detail["reason"] == ipc.StopPoweroff
 		})
 	})
 }
@@ -116,16 +116,16 @@ func (m *mirrored) restartsOnRequest() {
 	m.restartsCleanly("a", "b")
 	lift()
 	m.protected()
-	m.setMode(pact.Checkpoints)
+	m.setMode(raftstate.Checkpoints)
 	m.guest("switchover", "--restart")
 	m.restartsCleanly("b", "a")
-	m.setMode(pact.Mirror)
+	m.setMode(raftstate.Mirror)
 }
 
 // leavesAHostThatShutsDown has a fault-tolerant guest whose memory is still being copied.
 func (m *mirrored) leavesAHostThatShutsDown() {
 	lift := m.slowCopies()
-	m.guest("mode", string(pact.Checkpoints))
+	m.guest("mode", string(raftstate.Checkpoints))
 	m.says("w", "would shut down and restart on b", "host", "show", "a")
 	m.says("a", "would shut down and restart on b", "host-shutdown", "--dry-run")
 	m.says("a", "it has shut down, and restarts on b", "host-shutdown", "--yes")
@@ -133,7 +133,7 @@ func (m *mirrored) leavesAHostThatShutsDown() {
 	lift()
 	m.must(m.Node("a").PowerOff())
 	m.bringBack("a")
-	m.setMode(pact.Mirror)
+	m.setMode(raftstate.Mirror)
 }
 
 func (m *mirrored) losesGuestNetwork() {
@@ -144,7 +144,7 @@ func (m *mirrored) losesGuestNetwork() {
 	m.await("downtime in the report", func() bool {
 		all, _ := m.Node("w").Client().Coverage(m.t.Context(), "")
 		return slices.ContainsFunc(all, func(c console.Coverage) bool {
-			return slices.ContainsFunc(c.Causes, func(c coverage.Cause) bool { return c.Down && c.Code == health.NetworkLost })
+			return slices.ContainsFunc(c.Causes, func(c availability.Cause) bool { return c.Down && c.Code == health.NetworkLost })
 		})
 	})
 	lift()

@@ -18,10 +18,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/dataplane"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/tpm/tpmtest"
@@ -114,7 +114,7 @@ func (s trusting) protected(guest, on string) (primary string) {
 		if err == nil {
 			primary = g.Primary
 		}
-		return err == nil && (g.State == "protected" || g.State == link.ModeMirrored) && (on == "" || primary == on)
+		return err == nil && (g.State == "protected" || g.State == ipc.ModeMirrored) && (on == "" || primary == on)
 	})
 	return primary
 }
@@ -210,7 +210,7 @@ func (s trusting) configure(ctx context.Context, host, swtpm string) {
 // A guest's TPM has each of its commands exactly once, whatever happens to the guest, its processes and its swtpm.
 func TestTPM(t *testing.T) {
 	needRealKVM(t, "the guest is firmware")
-	if _, err := link.FindSWTPM(""); err != nil {
+	if _, err := ipc.FindSWTPM(""); err != nil {
 		t.Skip("needs swtpm: ", err)
 	}
 	if !session(t) {
@@ -232,11 +232,11 @@ func TestTPM(t *testing.T) {
 			return strings.Contains(out, words)
 		})
 	}
-	s.configure(t.Context(), "a", link.DefaultSWTPM)
+	s.configure(t.Context(), "a", ipc.DefaultSWTPM)
 	s.configure(t.Context(), "b", "/nowhere/swtpm")
 	s.pollux(true, "guest create g --firmware uefi --tpm --memory 16M --net bridge=lan --hosts a,b --start --mode "+cmp.Or(os.Getenv("POLLUX_LAB_MODE"), "checkpoints"))
 	tells("g", "apt install swtpm")
-	s.configure(t.Context(), "b", link.DefaultSWTPM)
+	s.configure(t.Context(), "b", ipc.DefaultSWTPM)
 	r := s.hear("g", "a")
 
 	s.kill("a", 2)

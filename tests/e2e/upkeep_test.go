@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // stageForBackups is a cluster with its protected guest, and a directory for backups.
@@ -54,7 +54,7 @@ func TestUpkeep(t *testing.T) {
 
 	size, bridge := g.Spec.Disks[0].SizeBytes, g.Spec.Nets[0].Bridge
 	for n, value := range []string{"one", "two", "three"} {
-		if r, err := conn.Do("SET", "key", value); err != nil || r.Type == history.ErrorReply {
+		if r, err := conn.Do("SET", "key", value); err != nil || r.Type == lincheck.ErrorReply {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		if n == 0 {
@@ -89,7 +89,7 @@ func TestUpkeep(t *testing.T) {
 	}
 	rotten, err := os.ReadFile(first[0])
 	if err == nil {
-		rotten[backups.ClusterBytes]++
+		rotten[backupstore.ClusterBytes]++
 		err = os.WriteFile(first[0], rotten, 0o600)
 	}
 	if err != nil {

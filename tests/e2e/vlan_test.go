@@ -12,11 +12,11 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 const vlanGuestMAC = "52:54:00:00:20:01"
@@ -112,7 +112,7 @@ func TestVLAN(t *testing.T) {
 		return raw != nil
 	})
 	defer raw.Close()
-	s.conn = history.NewConn(raw)
+	s.conn = lincheck.NewConn(raw)
 	s.learn("tagged")
 	shown := func(g *console.Guest) bool { return slices.Equal(g.IPs(0), []string{"10.77.0.10"}) }
 	s.await("the guest's address was known", shown)
@@ -183,12 +183,12 @@ func TestNewNICsAreUntagged(t *testing.T) {
 	}
 	s.must("", "create", "--hosts", "a,b", "--kernel", "builtin:ledger", "--memory", "128M", "--cpus", "1", "--disk", "size=16M",
 		"--net", "lan", "--net", "lan/trunk", "--cmdline", "ip=10.77.0.10/24", "--start")
-	applied(pact.UntaggedOnly, 0)
+	applied(raftstate.UntaggedOnly, 0)
 	s.must("on lan, trunk (all VLANs)", "status")
 	s.must("", "set", "--add-net", "lan")
-	applied(pact.UntaggedOnly, 0, pact.UntaggedOnly)
+	applied(raftstate.UntaggedOnly, 0, raftstate.UntaggedOnly)
 	s.must("", "set", "--vlan", "1=none", "--vlan", "2=trunk")
-	applied(pact.UntaggedOnly, pact.UntaggedOnly, 0)
+	applied(raftstate.UntaggedOnly, raftstate.UntaggedOnly, 0)
 	s.conn = connect(t, stage)
 	s.learn("untagged")
 }

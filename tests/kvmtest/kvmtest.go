@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/control"
+	"github.com/pollux-ha/pollux/tools/emulated/control"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 

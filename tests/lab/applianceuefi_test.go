@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // bootUEFIGuest boots Debian's signed kernel with Secure Boot and a TPM, using the appliance's own OVMF and swtpm. No guest may be running.
@@ -15,7 +15,7 @@ func (s *site) bootUEFIGuest(ctx context.Context, m *server) {
 	s.Helper()
 	packed, err := s.sshCommand(ctx, m, `cat "$(modinfo -n kvm_amd)"`).Output()
 	s.must("kvm-amd is read", errors.Join(err, os.WriteFile(m.file("ko.xz"), packed, 0o600)))
-	module, err := parts.CalmKVM([]byte(s.here(ctx, "xz", "-dc", m.file("ko.xz"))))
+	module, err := artifacts.CalmKVM([]byte(s.here(ctx, "xz", "-dc", m.file("ko.xz"))))
 	s.must("it is patched for the emulator", err)
 	s.insists(ctx, m, "rmmod kvm_amd")
 	s.types(ctx, m, "cat >/run/kvm-amd.ko && insmod /run/kvm-amd.ko", string(module))

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // barePrograms are those that dpkg and the packages' scripts call, and busybox lacks or has differently.
@@ -24,7 +24,7 @@ func bareFiles(ctx context.Context) (map[string]string, error) {
 			}
 		}
 		files["/usr/bin/"+name] = program
-		libraries, err := parts.Libraries(ctx, "", program)
+		libraries, err := artifacts.Libraries(ctx, "", program)
 		if err != nil {
 			continue // it is a static one
 		}
@@ -47,7 +47,7 @@ func (m *Machine) Bare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	busybox, err := parts.Tool("busybox")
+	busybox, err := artifacts.Tool("busybox")
 	if err != nil {
 		return err
 	}

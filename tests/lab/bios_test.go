@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/display"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -22,7 +22,7 @@ var biosMenu = `set color_normal=black/light-gray
 clear
 echo "Press Enter"
 read
-linux /vmlinuz ` + parts.GuestCmdline + parts.QuickBoot + `
+linux /vmlinuz ` + artifacts.GuestCmdline + artifacts.QuickBoot + `
 initrd /initrd
 boot
 `
@@ -41,24 +41,24 @@ poweroff -f
 func TestBIOSOnTheScreen(t *testing.T) {
 	needTools(t)
 	_, noBIOS := firmware.ReadBIOS("", "")
-	_, noViewer := parts.Tool("gvnccapture")
-	_, noGRUB := os.Stat(parts.GRUBForBIOS)
+	_, noViewer := artifacts.Tool("gvnccapture")
+	_, noGRUB := os.Stat(artifacts.GRUBForBIOS)
 	if err := errors.Join(noBIOS, noViewer, noGRUB); err != nil {
 		t.Skipf("needs lab: %v (Debian packages seabios, gvncviewer, grub-pc-bin)", err)
 	}
 	ctx := stepTimeout(t)
 	s := newTrial(ctx, t, nil)
-	kernel, err := parts.Fetch(ctx, parts.Ordinary)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	s.must("there is a kernel", err)
 	pollux, err := Program(ctx)
 	s.must("and Pollux", err)
-	relay, err := parts.Program(ctx, "./tests/lab/relay")
+	relay, err := artifacts.Program(ctx, "./tests/lab/relay")
 	s.must("and a relay", err)
 	tree, iso := t.TempDir(), filepath.Join(t.TempDir(), "medium.iso")
 	image, err := os.ReadFile(kernel.Image)
 	s.must("the files of the CD are written", errors.Join(err, os.MkdirAll(tree+"/boot/grub", 0o700), os.WriteFile(tree+"/vmlinuz", image, 0o600),
-		os.WriteFile(tree+"/boot/grub/grub.cfg", []byte(biosMenu), 0o600), parts.WriteGuestInit(kernel, tree+"/initrd", biosScript, nil)))
-	writeMediumWith(t, parts.GRUBForBIOS, tree, iso)
+		os.WriteFile(tree+"/boot/grub/grub.cfg", []byte(biosMenu), 0o600), artifacts.WriteGuestInit(kernel, tree+"/initrd", biosScript, nil)))
+	writeMediumWith(t, artifacts.GRUBForBIOS, tree, iso)
 	files := map[string]string{"/bin/pollux": pollux, "/bin/relay": relay, "/medium.iso": iso,
 		firmware.DefaultBIOS: firmware.DefaultBIOS, firmware.DefaultVGABIOS: firmware.DefaultVGABIOS}
 	s.must("the host is off", LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {

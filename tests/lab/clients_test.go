@@ -5,14 +5,14 @@ import (
 	"net"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // clients talk to a small guest of ours, and record every request and its reply.
 type clients struct {
 	s        *trial
-	recorder *history.Recorder
-	workload *history.Workload
+	recorder *lincheck.Recorder
+	workload *lincheck.Workload
 	over     chan error // the workload's end
 }
 
@@ -26,9 +26,9 @@ const (
 // call has clients talk to the guest at this address, with this pause between two requests, and waits until each has an answer.
 func call(ctx context.Context, s *trial, address string, think time.Duration) *clients {
 	s.Helper()
-	c := &clients{s: s, recorder: history.NewRecorder(), over: make(chan error, 1)}
+	c := &clients{s: s, recorder: lincheck.NewRecorder(), over: make(chan error, 1)}
 	client := s.l.Client("client")
-	c.workload = &history.Workload{
+	c.workload = &lincheck.Workload{
 		Recorder: c.recorder, Connections: servedClients, Think: s.l.Long(think), Prefix: "takeover", Seed: 1,
 		Dial: func(ctx context.Context) (conn net.Conn, err error) {
 			err = until(ctx, "the guest takes a connection", time.Second, func() (bool, error) {
@@ -63,7 +63,7 @@ func (c *clients) judge(ctx context.Context) {
 		c.s.Fatal("a client still waits for its reply")
 	}
 	c.s.must("everything is read again", c.workload.Verify(ctx))
-	r := history.Check(c.recorder.Operations(), time.Minute)
+	r := lincheck.Check(c.recorder.Operations(), time.Minute)
 	c.s.Logf("%d requests, %d acknowledged writes, longest wait %.1f s", r.Operations, r.Acknowledged, c.recorder.LongestWait(0, c.recorder.Now()).Seconds())
 	if !r.Good() || r.Unanswered > 0 || r.Acknowledged == 0 || c.workload.Resets() > 0 || c.workload.ServerErrors() > 0 {
 		c.s.Errorf("%d connections lost, %d error replies; %+v; %v", c.workload.Resets(), c.workload.ServerErrors(), r, c.workload.Failures())

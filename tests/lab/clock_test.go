@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // A protected guest keeps more processors busy than one that is alone. The ratio of the two means something only if a processor's speed does

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/netns"
+	"github.com/pollux-ha/pollux/internal/netns"
 )
 
 // container is a bare Machine with its own processes, mounts and host name. Its files survive a power cut, flushed or not.

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -28,12 +28,12 @@ until [ -b /dev/nvme0n1 ] && [ -b /dev/sr0 ] && [ -b /dev/sr1 ]; do sleep 0.2; d
 // driveFiles writes the kernel and the initial RAM disk of such a guest into a folder. Debian's kernel for clouds has no driver for AHCI.
 func driveFiles(ctx context.Context, t *testing.T, dir, script string, programs map[string]string) {
 	t.Helper()
-	kernel, err := parts.Fetch(ctx, parts.Ordinary)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	err = errors.Join(copyFile(filepath.Join(dir, "vmlinuz"), kernel.Image),
-		parts.WriteGuestInit(kernel, filepath.Join(dir, "guest.cpio"), withoutVirtio+script, programs, "nvme", "ahci", "sr_mod", "isofs"))
+		artifacts.WriteGuestInit(kernel, filepath.Join(dir, "guest.cpio"), withoutVirtio+script, programs, "nvme", "ahci", "sr_mod", "isofs"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestInstallationWithoutVirtio(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	defer cancel()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestInstallationWithoutVirtio(t *testing.T) {
 	first, second, out := t.TempDir(), t.TempDir(), t.TempDir()
 	driveFiles(ctx, t, first, setup, nil)
 	err = errors.Join(os.MkdirAll(filepath.Join(first, "boot/grub"), 0o700),
-		os.WriteFile(filepath.Join(first, "boot/grub/grub.cfg"), []byte("linux /vmlinuz "+parts.GuestCmdline+"\ninitrd /guest.cpio\nboot\n"), 0o600),
+		os.WriteFile(filepath.Join(first, "boot/grub/grub.cfg"), []byte("linux /vmlinuz "+artifacts.GuestCmdline+"\ninitrd /guest.cpio\nboot\n"), 0o600),
 		os.Rename(systemDisk(t, kernel, `echo "L2: runs from the disk of $(cat /sys/block/nvme0n1/size) sectors"; poweroff -f`), filepath.Join(second, "system")))
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ done
 func TestGuestWithoutVirtioOutlivesItsHost(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	records, err := parts.Program(ctx, "./tests/lab/records")
+	records, err := artifacts.Program(ctx, "./tests/lab/records")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 const probeOnSATA = `until [ -b /dev/sda ]; do sleep 0.2; done
@@ -27,12 +27,12 @@ wait
 func TestSATAAndE1000InLockstep(t *testing.T) {
 	Need(t)
 	ctx, initrd := stepTimeout(t), filepath.Join(t.TempDir(), "guest.cpio")
-	kernel, err := parts.Fetch(ctx, parts.Ordinary)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	probe, err := parts.Program(ctx, "./tests/lab/probe")
-	if err = errors.Join(err, parts.WriteGuestInit(kernel, initrd, probeOnSATA, map[string]string{"/bin/probe": probe}, "sd_mod", "ahci", "e1000e")); err != nil {
+	probe, err := artifacts.Program(ctx, "./tests/lab/probe")
+	if err = errors.Join(err, artifacts.WriteGuestInit(kernel, initrd, probeOnSATA, map[string]string{"/bin/probe": probe}, "sd_mod", "ahci", "e1000e")); err != nil {
 		t.Fatal(err)
 	}
 	s := try(ctx, t, Options{Data: map[string]string{"vmlinuz": kernel.Image, "guest.cpio": initrd}})

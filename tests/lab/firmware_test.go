@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -43,7 +43,7 @@ func bootFromDisk(t *testing.T, cpus int) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestFirmwareBootsAMedium(t *testing.T) {
 }
 
 // installationMedium is an ISO 9660 image that boots as those of distributions do.
-func installationMedium(t *testing.T, kernel *parts.Kernel) string {
+func installationMedium(t *testing.T, kernel *artifacts.Kernel) string {
 	t.Helper()
 	dir := t.TempDir()
 	tree, iso := filepath.Join(dir, "tree"), filepath.Join(dir, "medium.iso")
@@ -154,14 +154,14 @@ while [ $(sectors) = 0 ]; do sleep 0.1; done
 echo "L2: has $(medium) again"
 poweroff -f
 `
-	if err := parts.WriteGuestInit(kernel, filepath.Join(tree, "initrd"), script, nil); err != nil {
+	if err := artifacts.WriteGuestInit(kernel, filepath.Join(tree, "initrd"), script, nil); err != nil {
 		t.Fatal(err)
 	}
 	image, err := os.ReadFile(kernel.Image)
 	if err != nil {
 		t.Fatal(err)
 	}
-	menu := "linux /vmlinuz " + parts.GuestCmdline + "\ninitrd /initrd\nboot\n"
+	menu := "linux /vmlinuz " + artifacts.GuestCmdline + "\ninitrd /initrd\nboot\n"
 	if err := errors.Join(os.WriteFile(filepath.Join(tree, "vmlinuz"), image, 0o600), os.WriteFile(filepath.Join(tree, "boot/grub/grub.cfg"), []byte(menu), 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -172,13 +172,13 @@ poweroff -f
 // writeMedium makes an image of a tree that boots as those of distributions do. GRUB reads the menu boot/grub/grub.cfg.
 func writeMedium(t *testing.T, tree, iso string) {
 	t.Helper()
-	writeMediumWith(t, parts.GRUBForUEFI, tree, iso)
+	writeMediumWith(t, artifacts.GRUBForUEFI, tree, iso)
 }
 
 // writeMediumWith is writeMedium with the GRUB of a directory.
 func writeMediumWith(t *testing.T, grub, tree, iso string) {
 	t.Helper()
-	tool, err := parts.Tool("grub-mkrescue")
+	tool, err := artifacts.Tool("grub-mkrescue")
 	if err != nil {
 		t.Skipf("needs lab: %v (Debian packages grub-efi-amd64-bin, grub-common, xorriso, mtools)", err)
 	}
@@ -189,14 +189,14 @@ func writeMediumWith(t *testing.T, grub, tree, iso string) {
 
 // systemDisk is a disk with one FAT file system, on it GRUB where firmware looks for it, a kernel and its initial
 // RAM disk.
-func systemDisk(t *testing.T, kernel *parts.Kernel, script string, modules ...string) string {
+func systemDisk(t *testing.T, kernel *artifacts.Kernel, script string, modules ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	initrd, disk, loader, menu := filepath.Join(dir, "initrd"), filepath.Join(dir, "disk"), filepath.Join(dir, "loader"), filepath.Join(dir, "grub.cfg")
-	if err := parts.WriteGuestInit(kernel, initrd, script, nil, append(modules, "efivarfs")...); err != nil {
+	if err := artifacts.WriteGuestInit(kernel, initrd, script, nil, append(modules, "efivarfs")...); err != nil {
 		t.Fatal(err)
 	}
-	config := "search --no-floppy --file --set=root /vmlinuz\nlinux /vmlinuz " + parts.GuestCmdline + parts.QuickBoot + "\ninitrd /initrd\nboot\n"
+	config := "search --no-floppy --file --set=root /vmlinuz\nlinux /vmlinuz " + artifacts.GuestCmdline + artifacts.QuickBoot + "\ninitrd /initrd\nboot\n"
 	if err := os.WriteFile(menu, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func systemDisk(t *testing.T, kernel *parts.Kernel, script string, modules ...st
 		{"mcopy", "-i", disk, kernel.Image, "::/vmlinuz"},
 		{"mcopy", "-i", disk, initrd, "::/initrd"},
 	} {
-		tool, err := parts.Tool(argv[0])
+		tool, err := artifacts.Tool(argv[0])
 		if err != nil {
 			t.Skipf("needs lab: %v (Debian packages grub-efi-amd64-bin, grub-common, mtools, dosfstools)", err)
 		}

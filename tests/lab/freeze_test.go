@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // saving is a guest with a stock agent that writes to its file system every half second, and says so.
@@ -22,11 +22,11 @@ n=0; while true; do n=$((n+1)); echo $n >/mnt/n && sync && echo "saved $n"; usle
 func TestFreezeOutlivesNobody(t *testing.T) {
 	Need(t)
 	ctx := stepTimeout(t)
-	agent, err := parts.Package(ctx, "qemu-guest-agent")
+	agent, err := artifacts.Package(ctx, "qemu-guest-agent")
 	if err != nil {
 		t.Fatal(err)
 	}
-	mkfs, err := parts.Tool("mke2fs")
+	mkfs, err := artifacts.Tool("mke2fs")
 	if err != nil {
 		t.Fatal(err)
 	}

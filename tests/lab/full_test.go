@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -83,7 +83,7 @@ func TestHostsRunOutOfRoom(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if now.Primary != before.Primary || now.Mode == pact.Stopped {
+		if now.Primary != before.Primary || now.Mode == raftstate.Stopped {
 			t.Fatalf("the guest was on %s, and is on %s, while both hosts are full (%s)", before.Primary, now.Primary, now.State)
 		}
 	}

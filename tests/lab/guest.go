@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -58,8 +58,8 @@ func (c *Cluster) Switchover(ctx context.Context, name string) error {
 }
 
 func protected(g *console.Guest) bool {
-	if g.Spec.Mode == pact.Mirror {
-		return g.State == link.ModeMirrored
+	if g.Spec.Mode == raftstate.Mirror {
+		return g.State == ipc.ModeMirrored
 	}
 	return g.State == "protected"
 }

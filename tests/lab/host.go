@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/control"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/bochs"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tools/emulated/control"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -27,7 +27,7 @@ type Host struct {
 	lab     *Lab
 	options HostOptions
 	make    emulator.Make
-	kernel  *parts.Kernel
+	kernel  *artifacts.Kernel
 	cut     map[Network]bool
 
 	mu      sync.Mutex
@@ -58,7 +58,7 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 		b.Slower = o.Slower
 		h.make = b
 	}
-	if h.kernel, err = parts.Fetch(ctx, cmp.Or(l.options.Kernel, o.Processor.kernel())); err != nil {
+	if h.kernel, err = artifacts.Fetch(ctx, cmp.Or(l.options.Kernel, o.Processor.kernel())); err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(h.Dir, 0o755); err != nil {
@@ -70,7 +70,7 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 			files[to] = from
 		}
 	}
-	if err := parts.Disk(ctx, o.Name, h.disk(), h.make.DiskFormat(), o.DiskMiB, files); err != nil {
+	if err := artifacts.Disk(ctx, o.Name, h.disk(), h.make.DiskFormat(), o.DiskMiB, files); err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", o.Name, err)
 	}
 	return h, nil
@@ -169,15 +169,15 @@ func (h *Host) boot(ctx context.Context) (*emulator.Machine, error) {
 		}
 	}
 	if h.lab.options.TPM {
-		libraries, err := parts.Libraries(ctx, "", link.DefaultSWTPM)
+		libraries, err := artifacts.Libraries(ctx, "", ipc.DefaultSWTPM)
 		if err != nil {
 			return nil, fmt.Errorf("the package swtpm: %w", err)
 		}
-		for _, name := range append(libraries, link.DefaultSWTPM) {
+		for _, name := range append(libraries, ipc.DefaultSWTPM) {
 			files[name] = name
 		}
 	}
-	host := parts.Host{Kernel: h.kernel, Drivers: h.make.Drivers(spec), Modules: h.lab.options.Modules, Setup: setup, Files: files, CalmKVM: h.lab.options.Firmware}
+	host := artifacts.Host{Kernel: h.kernel, Drivers: h.make.Drivers(spec), Modules: h.lab.options.Modules, Setup: setup, Files: files, CalmKVM: h.lab.options.Firmware}
 	if err := host.Write(ctx, spec.Initrd); err != nil {
 		return nil, err
 	}

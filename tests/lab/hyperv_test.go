@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
@@ -37,13 +37,13 @@ func TestStockKernelOnHyperV(t *testing.T) {
 func onHyperV(t *testing.T, cpus int) {
 	Need(t)
 	ctx := stepTimeout(t)
-	probe, err := parts.Program(ctx, "./tests/lab/probe")
+	probe, err := artifacts.Program(ctx, "./tests/lab/probe")
 	if err != nil {
 		t.Fatal(err)
 	}
 	slow, pause := !Processor("").quick(), 200*time.Millisecond
-	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b", Slower: 20}}, Data: guestFiles(ctx, t, func(k *parts.Kernel, initrd string) error {
-		return parts.WriteGuestInit(k, initrd, hyperVScript, map[string]string{"/probe": probe})
+	s := try(ctx, t, Options{Hosts: []HostOptions{{Name: "a"}, {Name: "b", Slower: 20}}, Data: guestFiles(ctx, t, func(k *artifacts.Kernel, initrd string) error {
+		return artifacts.WriteGuestInit(k, initrd, hyperVScript, map[string]string{"/probe": probe})
 	})})
 	a, b := s.l.Host("a"), s.l.Host("b")
 	s.must("the guest is created", s.c.Create(ctx, "g", ofStock("--os", "windows", "--memory", "128M", "--cpus", fmt.Sprint(cpus), "--disk", "size=64M", "--net", "bridge=lan")...))

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -30,7 +30,7 @@ func TestDebianInstaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := map[string]string{"/bin/pollux": pollux, "/medium.iso": debianInstaller(ctx, t), firmware.DefaultCode: firmware.DefaultCode, firmware.DefaultVars: firmware.DefaultVars}
-	err = lone(ctx, parts.Host{Files: files, CalmKVM: true}, emulator.Spec{MemoryMiB: 2560}, t.Logf, func(m *emulator.Machine) error {
+	err = lone(ctx, artifacts.Host{Files: files, CalmKVM: true}, emulator.Spec{MemoryMiB: 2560}, t.Logf, func(m *emulator.Machine) error {
 		if _, err := m.Exec(ctx, nil, "truncate", "-s", "4G", "/disk"); err != nil {
 			return err
 		}
@@ -57,13 +57,13 @@ func TestDebianInstaller(t *testing.T) {
 // debianInstaller is a medium with the installer's kernel and its initial RAM disk, as Debian's own small one has them.
 func debianInstaller(ctx context.Context, t *testing.T) string {
 	t.Helper()
-	return installerMedium(ctx, t, "text", "linux /linux "+parts.GuestCmdline+"\ninitrd /initrd.gz\nboot\n", "")
+	return installerMedium(ctx, t, "text", "linux /linux "+artifacts.GuestCmdline+"\ninitrd /initrd.gz\nboot\n", "")
 }
 
 // installerMedium is one with the installer of a kind, text or gtk, and a menu for GRUB. The installer runs script, if there is one, when it starts.
 func installerMedium(ctx context.Context, t *testing.T, kind, menu, script string) string {
 	t.Helper()
-	pkg, err := parts.Package(ctx, "debian-installer-12-netboot-amd64")
+	pkg, err := artifacts.Package(ctx, "debian-installer-12-netboot-amd64")
 	if err != nil {
 		t.Fatal(err)
 	}

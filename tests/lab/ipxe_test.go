@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -62,8 +62,8 @@ func TestFirmwareDrivesSATAAndE1000(t *testing.T) {
 	s.must("the files of the disks are written", errors.Join(os.MkdirAll(tree+"/boot/grub", 0o700),
 		copyFile(tree+"/ipxe.lkrn", ipxe+"ipxe.lkrn"), os.WriteFile(tree+"/script", []byte(ipxeScript), 0o600),
 		os.WriteFile(tree+"/boot/grub/grub.cfg", []byte(ipxeMenu), 0o600)))
-	writeMediumWith(t, parts.GRUBForBIOS, tree, files["/bios"]) // these images boot as hard disks too
-	writeMediumWith(t, parts.GRUBForUEFI, tree, files["/uefi"])
+	writeMediumWith(t, artifacts.GRUBForBIOS, tree, files["/bios"]) // these images boot as hard disks too
+	writeMediumWith(t, artifacts.GRUBForUEFI, tree, files["/uefi"])
 	s.must("both firmwares boot, and the download is intact", LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {
 		return m.Run(ctx, emulator.Command{Argv: []string{"sh", "-c", runIPXE}, Stdin: strings.NewReader(""), Stdout: t.Output(), Stderr: t.Output()})
 	}))

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/netns"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/internal/netns"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // Variable is set by `make lab-test`. Without it tests of the lab skip themselves: they take minutes.
@@ -44,7 +44,7 @@ type Options struct {
 	// Modules are further modules that the hosts load.
 	Modules []string
 	// Firmware has guests boot through UEFI firmware: the hosts have OVMF, and a KVM that bears it under
-	// emulation (parts.CalmKVM).
+	// emulation (artifacts.CalmKVM).
 	Firmware bool
 	// TPM gives the hosts this machine's swtpm.
 	TPM bool
@@ -57,7 +57,7 @@ type Options struct {
 	Settings map[string]any
 	// Pages has every member serve the console, at Cluster.Pages and Host.Pages.
 	Pages bool
-	// Kernel of the hosts: parts.Ordinary or parts.Cloud, their emulator's where it is empty.
+	// Kernel of the hosts: artifacts.Ordinary or artifacts.Cloud, their emulator's where it is empty.
 	Kernel string
 	// Pollux is the program under test; empty: what POLLUX_LAB_PROGRAM names, or else it is built from the
 	// working tree.
@@ -92,7 +92,7 @@ func (o Options) withDefaults() Options {
 }
 
 // DefaultKernel is that of AMD hosts where nothing else is asked for.
-const DefaultKernel = parts.Cloud
+const DefaultKernel = artifacts.Cloud
 
 // Lab is hosts, clients and networks. Everything ends with the process that made it.
 type Lab struct {
@@ -160,7 +160,7 @@ func Need(t testing.TB) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root: the lab's networks are network namespaces with taps and bridges")
 	}
-	if err := parts.Check(); err != nil {
+	if err := artifacts.Check(); err != nil {
 		t.Skip("needs lab: ", err)
 	}
 }
@@ -214,7 +214,7 @@ func Program(ctx context.Context) (string, error) {
 	if p := os.Getenv(ProgramVariable); p != "" {
 		return p, nil
 	}
-	return parts.Program(ctx, "./cmd/pollux")
+	return artifacts.Program(ctx, "./cmd/pollux")
 }
 
 func (l *Lab) onClose(f func()) {
@@ -320,5 +320,5 @@ func (l *Lab) Long(d time.Duration) time.Duration {
 
 // counted reports whether QEMU counts instructions for the hosts' clocks. Bochs has its own clock.
 func (l *Lab) counted() bool {
-	return !l.options.RealTime && !parts.Nested() && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
+	return !l.options.RealTime && !artifacts.Nested() && !slices.ContainsFunc(l.hosts, func(h *Host) bool { return !h.options.Processor.quick() })
 }

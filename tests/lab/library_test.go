@@ -12,8 +12,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 )
 
 // uploadedScript paints the screen, waits for a key, and then reads the CD.
@@ -27,15 +27,15 @@ while true; do sleep 60; done
 
 func uploadedISO(ctx context.Context, t *testing.T) string {
 	t.Helper()
-	kernel, err := parts.Fetch(ctx, parts.Ordinary)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	menu := "insmod efi_gop\nlinux /vmlinuz " + parts.GuestCmdline + parts.QuickBoot + "\ninitrd /initrd\nboot\n"
+	menu := "insmod efi_gop\nlinux /vmlinuz " + artifacts.GuestCmdline + artifacts.QuickBoot + "\ninitrd /initrd\nboot\n"
 	tree, iso := t.TempDir(), filepath.Join(t.TempDir(), "setup.iso")
 	image, err := os.ReadFile(kernel.Image)
 	if err := errors.Join(err, os.MkdirAll(tree+"/boot/grub", 0o700), os.WriteFile(tree+"/vmlinuz", image, 0o600),
-		os.WriteFile(tree+"/boot/grub/grub.cfg", []byte(menu), 0o600), parts.WriteGuestInit(kernel, tree+"/initrd", uploadedScript, nil)); err != nil {
+		os.WriteFile(tree+"/boot/grub/grub.cfg", []byte(menu), 0o600), artifacts.WriteGuestInit(kernel, tree+"/initrd", uploadedScript, nil)); err != nil {
 		t.Fatal(err)
 	}
 	writeMedium(t, tree, iso)
@@ -53,30 +53,30 @@ func TestUploadedISOBoots(t *testing.T) {
 	_, err := s.c.watcher.AddUser(ctx, console.AddUserRequest{Name: "ada", Role: "administrator", Password: nightLogin})
 	s.must("there is an administrator", err)
 
-	o := onlooker{s, ctx, browser.Open(t, time.Hour, chromedp.WindowSize(1200, 1150), chromedp.ProxyServer(proxy(t, s.c.Witness)))}
+	o := onlooker{s, ctx, chromium.Open(t, time.Hour, chromedp.WindowSize(1200, 1150), chromedp.ProxyServer(proxy(t, s.c.Witness)))}
 	says := func(text string) {
 		t.Helper()
-		browser.Is(t, o.tab, stepLimit, fmt.Sprintf("document.readyState === 'complete' && document.body.innerText.includes(%q)", text))
+		chromium.Is(t, o.tab, stepLimit, fmt.Sprintf("document.readyState === 'complete' && document.body.innerText.includes(%q)", text))
 		s.must("the page says "+text, nil)
 	}
 	click := func(selector string) {
 		t.Helper()
-		browser.Do(t, o.tab, "click "+selector, chromedp.Click(chromedp.CSS(selector)))
+		chromium.Do(t, o.tab, "click "+selector, chromedp.Click(chromedp.CSS(selector)))
 	}
 	site := "https://" + b.Pages()
-	browser.Do(t, o.tab, "log in", chromedp.Navigate(site+"/images"), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
+	chromium.Do(t, o.tab, "log in", chromedp.Navigate(site+"/images"), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
 		chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin))
 	click(".login button.first")
 	says("0 images")
-	browser.Do(t, o.tab, "choose the file", chromedp.WaitEnabled("#upload button"), chromedp.SetUploadFiles("#upload input[type=file]", []string{iso}))
+	chromium.Do(t, o.tab, "choose the file", chromedp.WaitEnabled("#upload button"), chromedp.SetUploadFiles("#upload input[type=file]", []string{iso}))
 	click("#upload button.first")
 	says("a, b")
 	click("a[aria-label='Create guest: setup.iso']")
 	says("New guest")
 	for id, value := range map[string]string{"name": "g", "memory": "0.375", "cpus": "1", "disk-0": "16M", "net-0": "lan", "vlan-0": "20", "host": "a", "copy": "b"} {
-		browser.Is(t, o.tab, stepLimit, fmt.Sprintf("(e => (e.value = %[2]q, e.value === %[2]q))(document.getElementById(%[1]q))", id, value))
+		chromium.Is(t, o.tab, stepLimit, fmt.Sprintf("(e => (e.value = %[2]q, e.value === %[2]q))(document.getElementById(%[1]q))", id, value))
 	}
-	browser.Do(t, o.tab, "submit the form", chromedp.SendKeys(chromedp.CSS("#name"), "\r"))
+	chromium.Do(t, o.tab, "submit the form", chromedp.SendKeys(chromedp.CSS("#name"), "\r"))
 	says("Open screen")
 	click(".ways a[href='/guests/g/console']")
 	o.reads("L2: asks", nil)
@@ -98,6 +98,6 @@ func TestUploadedISOBoots(t *testing.T) {
 	o.presses("KeyA Enter")
 	o.reads("L2: typed a, read CD001;", nil)
 	s.until(ctx, "it still answers in its VLAN", time.Second, ping)
-	browser.Do(t, o.tab, "open the guest's page", chromedp.Navigate(site+"/guests/g"))
+	chromium.Do(t, o.tab, "open the guest's page", chromedp.Navigate(site+"/guests/g"))
 	says("10.78.20.5")
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/netns"
+	"github.com/pollux-ha/pollux/internal/netns"
 )
 
 // Machine is a machine that is not emulated: a network namespace of this one, on all networks. Clients and the

@@ -5,14 +5,14 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/control"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/control"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 func needEmulation(t *testing.T) {
 	t.Helper()
-	if parts.Nested() {
+	if artifacts.Nested() {
 		t.Skip("needs lab: it uses particular emulated hardware, so run it without HOST=kvm")
 	}
 }
@@ -27,10 +27,10 @@ func TestNestedHost(t *testing.T) {
 	Need(t)
 	needEmulation(t)
 	ctx, dir := t.Context(), t.TempDir()
-	kernel, errKernel := parts.Fetch(ctx, DefaultKernel)
-	pollux, errPollux := parts.Program(ctx, "./cmd/pollux")
-	qemu, errQEMU := parts.Tool("qemu-system-x86_64")
-	libraries, errLibraries := parts.Libraries(ctx, "", qemu)
+	kernel, errKernel := artifacts.Fetch(ctx, DefaultKernel)
+	pollux, errPollux := artifacts.Program(ctx, "./cmd/pollux")
+	qemu, errQEMU := artifacts.Tool("qemu-system-x86_64")
+	libraries, errLibraries := artifacts.Libraries(ctx, "", qemu)
 	self, err := os.Executable()
 	if err = errors.Join(err, errKernel, errPollux, errQEMU, errLibraries); err != nil {
 		t.Fatal(err)
@@ -40,11 +40,11 @@ func TestNestedHost(t *testing.T) {
 		files[l] = l
 	}
 	for _, rom := range []string{"bios-256k.bin", "linuxboot_dma.bin", "kvmvapic.bin"} {
-		if files["/qemu/"+rom], err = (parts.QEMU{}).Firmware(rom); err != nil {
+		if files["/qemu/"+rom], err = (artifacts.QEMU{}).Firmware(rom); err != nil {
 			t.Fatal(err)
 		}
 	}
-	inner := parts.Host{Kernel: kernel, Drivers: emulator.QEMU{}.Drivers(emulator.Spec{}), Setup: control.Setup{Name: "inner", Port: control.PortName}, Files: map[string]string{"/bin/pollux": pollux}}
+	inner := artifacts.Host{Kernel: kernel, Drivers: emulator.QEMU{}.Drivers(emulator.Spec{}), Setup: control.Setup{Name: "inner", Port: control.PortName}, Files: map[string]string{"/bin/pollux": pollux}}
 	const wrapper = "#!/bin/sh\nexec /qemu/qemu \"$@\" -L /qemu\n"
 	if err := errors.Join(inner.Write(ctx, dir+"/initrd"), os.WriteFile(dir+"/qemu", []byte(wrapper), 0o700)); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/netns"
+	"github.com/pollux-ha/pollux/internal/netns"
 )
 
 // Network is one of the lab's networks. Each is a bridge in a network namespace of its own.

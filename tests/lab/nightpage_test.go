@@ -10,7 +10,7 @@ import (
 	cdp "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
 
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 )
 
 // pageLimit is for a page that comes from an emulated machine.
@@ -33,7 +33,7 @@ func (n *night) opens(link string) *reader {
 	if n.l != nil {
 		options = append(options, chromedp.ProxyServer(proxy(n.T, n.l.Client("client"))))
 	}
-	r.tab = browser.Open(n, 30*time.Minute, options...)
+	r.tab = chromium.Open(n, 30*time.Minute, options...)
 	r.does("open the link", chromedp.Navigate(link), chromedp.WaitVisible(chromedp.CSS("input[name=password]")))
 	r.sees("login")
 	r.does("log in", chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"), chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin),
@@ -45,14 +45,14 @@ func (n *night) opens(link string) *reader {
 func (r *reader) does(what string, actions ...chromedp.Action[chromedp.Void]) {
 	r.Helper()
 	began := time.Now()
-	browser.Do(r, r.tab, what, actions...)
+	chromium.Do(r, r.tab, what, actions...)
 	r.Logf("%6.1f s  %s (%.1f s)", time.Since(r.began).Seconds(), what, time.Since(began).Seconds())
 }
 
 // is waits until something is true of the page.
 func (r *reader) is(expression string) {
 	r.Helper()
-	browser.Is(r, r.tab, pageLimit, expression)
+	chromium.Is(r, r.tab, pageLimit, expression)
 }
 
 // reads waits until the page says something.
@@ -64,11 +64,11 @@ func (r *reader) reads(text string) {
 // sees takes a picture, and checks that the page can be read and used.
 func (r *reader) sees(name string) {
 	r.Helper()
-	browser.Picture(r, r.tab, r.pictures, "night-"+name, true)
-	for _, w := range browser.Wrong(r, r.tab) {
+	chromium.Picture(r, r.tab, r.pictures, "night-"+name, true)
+	for _, w := range chromium.Wrong(r, r.tab) {
 		r.Errorf("the page %s: %s", name, w)
 	}
-	r.Logf("THE PAGE %s: %s", name, browser.Text(r.tab))
+	r.Logf("THE PAGE %s: %s", name, chromium.Text(r.tab))
 }
 
 // goes opens another page of the same member.
@@ -89,7 +89,7 @@ func (r *reader) takesTheAlarm() {
 	r.sees("overview")
 	r.does("read what to do", chromedp.Click(chromedp.CSS(".alarm a[href^='/manual/']")))
 	r.is("location.pathname.startsWith('/manual/') && location.hash !== '' && document.getElementById(location.hash.slice(1)) !== null")
-	browser.Picture(r, r.tab, r.pictures, "night-manual", false)
+	chromium.Picture(r, r.tab, r.pictures, "night-manual", false)
 }
 
 // orders has him order a switchover, and read the guest's console.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // Automatic balancing unmaps every kind of guest memory, unless the process has a policy.
@@ -15,7 +15,7 @@ func TestNUMABalancing(t *testing.T) {
 	ctx := stepTimeout(t)
 	l := New(t, Options{Hosts: []HostOptions{{Name: "a", Processor: AMD, CPUs: 2, Nodes: 2}}})
 	s, a := newTrial(ctx, t, l), l.Host("a")
-	probe, err := parts.Program(ctx, "./tests/lab/numaprobe")
+	probe, err := artifacts.Program(ctx, "./tests/lab/numaprobe")
 	s.must("the probe is built", err)
 	s.must("the host is on", l.PowerOn(ctx))
 	s.must("it has the probe", a.Put(ctx, "/bin/numaprobe", probe))

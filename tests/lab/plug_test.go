@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -41,11 +41,11 @@ func TestStockKernelTakesHotPlug(t *testing.T) {
 		t.Run(from, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(15*time.Minute))
 			defer cancel()
-			kernel, err := parts.Fetch(ctx, parts.Cloud)
+			kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 			if err != nil {
 				t.Fatal(err)
 			}
-			plugger, err := parts.Program(ctx, "./tests/lab/plugger")
+			plugger, err := artifacts.Program(ctx, "./tests/lab/plugger")
 			if err != nil {
 				t.Fatal(err)
 			}

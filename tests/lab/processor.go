@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/bochs"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // Processor is the emulated processor of a host, and with it the emulator.
@@ -27,7 +27,7 @@ const (
 )
 
 // ProcessorVariable names the processor of hosts that have none of their own; without it they are AMD's.
-const ProcessorVariable = parts.HostVariable
+const ProcessorVariable = artifacts.HostVariable
 
 // qemuModels are QEMU's.
 var qemuModels = map[Processor]string{AMD: "EPYC", Milan: "EPYC-Milan", Dhyana: "Dhyana"}
@@ -49,10 +49,10 @@ func (p Processor) orDefault() Processor {
 func Emulator(ctx context.Context, p Processor) (emulator.Make, error) {
 	p = p.orDefault()
 	if p == KVM {
-		return parts.NestedQEMU()
+		return artifacts.NestedQEMU()
 	}
 	if model, ok := qemuModels[p]; ok {
-		qemu, err := parts.Emulator(ctx)
+		qemu, err := artifacts.Emulator(ctx)
 		qemu.Model = model
 		return qemu.QEMU, err
 	}
@@ -61,7 +61,7 @@ func Emulator(ctx context.Context, p Processor) (emulator.Make, error) {
 		return nil, fmt.Errorf("the lab has no hosts of the kind %q: there are kvm, amd, milan, dhyana, intel, icelake, tigerlake and ryzen", p)
 	}
 	var err error
-	b.Bochs, err = parts.FetchBochs(ctx)
+	b.Bochs, err = artifacts.FetchBochs(ctx)
 	return b, err
 }
 
@@ -73,7 +73,7 @@ func (p Processor) kernel() string {
 	if p.quick() {
 		return DefaultKernel
 	}
-	return parts.RecentOrdinary
+	return artifacts.RecentOrdinary
 }
 
 // Long is how long something may take on a host that takes d at most on one of QEMU's: Bochs is some five times as slow as QEMU.
@@ -87,7 +87,7 @@ func (p Processor) Long(d time.Duration) time.Duration {
 // GuestCmdline is what a stock kernel is best started with on a host.
 func (p Processor) GuestCmdline() string {
 	if p.quick() {
-		return parts.GuestCmdline
+		return artifacts.GuestCmdline
 	}
-	return parts.PlainCmdline
+	return artifacts.PlainCmdline
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	qualified "github.com/pollux-ha/pollux/internal/tools/qualify/report"
+	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
 // A host that is fit is called so, and a fault of each kind is named, and nothing else.
@@ -40,7 +40,7 @@ func TestQualify(t *testing.T) {
 	}
 	// The lab has no time server, and a disk that other tests keep busy.
 	const accept = ` --accept clock.synchronized="no time server in the lab" --accept disk.flush="shared" `
-	qualify := func(before, options string) (r qualified.Report, code string) {
+	check := func(before, options string) (r qualify.Report, code string) {
 		t.Helper()
 		out := shell(before + "pollux qualify -o json" + options + "; echo EXIT $?")
 		document, code, _ := strings.Cut(out, "EXIT ")
@@ -53,8 +53,8 @@ func TestQualify(t *testing.T) {
 		return r, strings.TrimSpace(code)
 	}
 
-	r, code := qualify("", accept+"--run-for 20s --report /data/a.html")
-	if r.Verdict != qualified.Fit || code != "0" {
+	r, code := check("", accept+"--run-for 20s --report /data/a.html")
+	if r.Verdict != qualify.Fit || code != "0" {
 		t.Errorf("a fit host is %s, and the exit code %s: %s", r.Verdict, code, r.Summary)
 	}
 	digest, _, _ := strings.Cut(shell("sha256sum /data/a.html"), " ")
@@ -78,14 +78,14 @@ kill -TERM $p; wait $p; echo "code $?"; guests; grep -E 'NOT RUN.*interrupted' /
 	if err := a.SlowDisk(5); err != nil {
 		t.Fatal(err)
 	}
-	r, code = qualify("ifconfig br0 mtu 1400; date -s '2020-02-03 04:05:06' >/dev/null; rmmod kvm_amd; ", ` --accept clock.synchronized="no time server in the lab" --run-for 0`)
+	r, code = check("ifconfig br0 mtu 1400; date -s '2020-02-03 04:05:06' >/dev/null; rmmod kvm_amd; ", ` --accept clock.synchronized="no time server in the lab" --run-for 0`)
 	failed := map[string]string{}
 	for _, c := range r.Checks {
-		if c.Result == qualified.Failed {
+		if c.Result == qualify.Failed {
 			failed[c.ID] = c.Seen
 		}
 	}
-	if r.Verdict != qualified.Unfit || code != "12" {
+	if r.Verdict != qualify.Unfit || code != "12" {
 		t.Errorf("exit code %s: %s", code, r.Summary)
 	}
 	for id, says := range map[string]string{

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	qualified "github.com/pollux-ha/pollux/internal/tools/qualify/report"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/qualify"
 )
 
 // Two machines are qualified as a pair, each with a processor generation, a clock and a disk of its own. They are fit; then much is wrong
@@ -42,7 +42,7 @@ func TestQualifyAPair(t *testing.T) {
 		must(err)
 	}
 	// qualify compares what did not pass with what should not have, by ID, host and words of what was seen.
-	qualify := func(name string, code int, wrong [][3]string, args ...string) (r qualified.Report) {
+	check := func(name string, code int, wrong [][3]string, args ...string) (r qualify.Report) {
 		t.Helper()
 		begun := time.Now()
 		page := "/data/" + name + ".html"
@@ -58,7 +58,7 @@ func TestQualifyAPair(t *testing.T) {
 		for _, check := range r.Checks {
 			t.Logf("%-8s %s %s: %s", check.Result, check.ID, check.Machine, check.Seen)
 			i := slices.IndexFunc(wrong, func(w [3]string) bool { return w[0] == check.ID && w[1] == check.Machine })
-			switch bad := check.Result == qualified.Failed || check.Open; {
+			switch bad := check.Result == qualify.Failed || check.Open; {
 			case bad != (i >= 0):
 				t.Errorf("%s: %+v", name, check)
 			case bad && (!strings.Contains(check.Seen, wrong[i][2]) || check.Advice == ""):
@@ -73,10 +73,10 @@ func TestQualifyAPair(t *testing.T) {
 		must(a.Get(ctx, page, filepath.Join(l.Dir, name+".html")))
 		return r
 	}
-	warned := func(r qualified.Report, id, says string) {
+	warned := func(r qualify.Report, id, says string) {
 		t.Helper()
-		if !slices.ContainsFunc(r.Checks, func(c qualified.Check) bool {
-			return c.ID == id && c.Result == qualified.Warning && strings.Contains(c.Seen, says)
+		if !slices.ContainsFunc(r.Checks, func(c qualify.Check) bool {
+			return c.ID == id && c.Result == qualify.Warning && strings.Contains(c.Seen, says)
 		}) {
 			t.Errorf("%s does not warn of %q", id, says)
 		}
@@ -89,13 +89,13 @@ func TestQualifyAPair(t *testing.T) {
 	}
 
 	// Guests of --cpu pair go from one generation to the other and back. Others do not.
-	r := qualify("fit", 0, nil, append(accept, "--rounds", "1")...)
+	r := check("fit", 0, nil, append(accept, "--rounds", "1")...)
 	warned(r, "pair.cpu.host", "a lacks the CPU features")
 
 	must(b.SlowDisk(5))
 	on(b, fmt.Sprintf("date -s @%d", time.Now().Add(time.Hour).Unix()))
 	on(b, "ifconfig repl0 mtu 1400; until rmmod kvm_amd 2>/dev/null; do sleep 1; done") // the guest's process may still be ending
-	r = qualify("faults", 12, [][3]string{
+	r = check("faults", 12, [][3]string{
 		{"pair.kvm", "b", "/dev/kvm"},
 		{"pair.clock", "", "the clock of b is 1.0 h ahead of that of a"},
 		{"pair.disk", "b", "(vda) is durable after"},
@@ -118,7 +118,7 @@ func TestQualifyAPair(t *testing.T) {
 		}
 		return false, nil
 	}))
-	qualify("makers", 12, [][3]string{
+	check("makers", 12, [][3]string{
 		{"pair.cpu", "", "a has a CPU of AuthenticAMD, b one of HygonGenuine"},
 		{"takeover.guest", "", "no test guest was started"},
 	}, accept...)

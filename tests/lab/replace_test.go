@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
+	"github.com/pollux-ha/pollux/cluster/health"
 )
 
 // A server burns while its guest is in use, and one with another name takes its place. The guest outlives the next host as well: on the new

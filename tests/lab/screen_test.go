@@ -12,8 +12,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 )
 
 // installerMenu waits for somebody, whose first choice would be the wrong one. The installer is for a German keyboard, and says nothing on
@@ -21,7 +21,7 @@ import (
 var installerMenu = `insmod efi_gop
 menuentry "Switch off" { halt }
 menuentry "Graphical install" {
-	linux /linux ` + strings.Replace(parts.GuestCmdline, "console=ttyS0", "", 1) + ` keymap=de netcfg/enable_ipv6=false DEBCONF_DEBUG=5
+	linux /linux ` + strings.Replace(artifacts.GuestCmdline, "console=ttyS0", "", 1) + ` keymap=de netcfg/enable_ipv6=false DEBCONF_DEBUG=5
 	initrd /initrd.gz
 }
 `
@@ -63,7 +63,7 @@ func (o onlooker) sees(name string, right func(*image.RGBA) bool) {
 	o.Helper()
 	var before *image.RGBA
 	o.until(o.ctx, "the page shows "+name, 3*time.Second, func() (bool, error) {
-		now, changed := browser.Screen(o, o.tab), 0
+		now, changed := chromium.Screen(o, o.tab), 0
 		for i := 0; before != nil && i < min(len(now.Pix), len(before.Pix)); i += 4 {
 			if now.Pix[i] != before.Pix[i] {
 				changed++
@@ -73,7 +73,7 @@ func (o onlooker) sees(name string, right func(*image.RGBA) bool) {
 		before = now
 		return still && right(now), nil
 	})
-	browser.Picture(o, o.tab, os.Getenv("POLLUX_SCREENSHOTS"), "screen-"+name, false)
+	chromium.Picture(o, o.tab, os.Getenv("POLLUX_SCREENSHOTS"), "screen-"+name, false)
 }
 
 // grey accepts a picture of which a share is grey, with a brightness in a range.
@@ -92,7 +92,7 @@ func grey(from, to byte, least, most float64) func(*image.RGBA) bool {
 
 func (o onlooker) presses(strokes string) {
 	o.Helper()
-	browser.Press(o, o.tab, strings.Fields(strokes)...)
+	chromium.Press(o, o.tab, strings.Fields(strokes)...)
 }
 
 // Somebody installs Debian in a browser: the firmware's menu, the boot loader's, then the graphical installer with the mouse and a German
@@ -108,17 +108,17 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	_, err := s.c.watcher.AddUser(ctx, console.AddUserRequest{Name: "ada", Role: "operator", Password: nightLogin})
 	s.must("there is an operator", err)
 
-	o := onlooker{s, ctx, browser.Open(t, 45*time.Minute, chromedp.WindowSize(1200, 1150), chromedp.ProxyServer(proxy(t, s.c.Witness)))}
+	o := onlooker{s, ctx, chromium.Open(t, 45*time.Minute, chromedp.WindowSize(1200, 1150), chromedp.ProxyServer(proxy(t, s.c.Witness)))}
 	page := "https://" + s.c.Pages() + "/guests/g/console"
-	browser.Do(t, o.tab, "log in", chromedp.Navigate(page), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
+	chromium.Do(t, o.tab, "log in", chromedp.Navigate(page), chromedp.SendKeys(chromedp.CSS("input[name=name]"), "ada"),
 		chromedp.SendKeys(chromedp.CSS("input[name=password]"), nightLogin), chromedp.Click(chromedp.CSS(".login button.first")))
 	says := func(text string) {
 		t.Helper()
-		browser.Is(t, o.tab, pageLimit, fmt.Sprintf("document.getElementById('display-state')?.textContent.includes(%q)", text))
+		chromium.Is(t, o.tab, pageLimit, fmt.Sprintf("document.getElementById('display-state')?.textContent.includes(%q)", text))
 	}
 	button := func(name string) {
 		t.Helper()
-		browser.Do(t, o.tab, name, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label='Send %s']", name))))
+		chromium.Do(t, o.tab, name, chromedp.Click(chromedp.CSS(fmt.Sprintf("button[aria-label='Send %s']", name))))
 	}
 	says("is not running")
 	s.must("it is started", s.c.Start(ctx, "g"))
@@ -134,7 +134,7 @@ func TestInstallerOnTheScreen(t *testing.T) {
 	list, form := grey(0xff, 0xff, 0.3, 1), grey(0xd0, 0xfe, 0.6, 1)
 	o.reads("asks: localechooser/languagelist;", nil)
 	o.sees("language", list)
-	mouse := browser.TakeMouse(t, o.tab)
+	mouse := chromium.TakeMouse(t, o.tab)
 	mouse.Move(500, 500)
 	mouse.Move(500, 500) // into the corner, and slowly from there to the button: the guest makes more of fast motions
 	for range 20 {

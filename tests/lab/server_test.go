@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // server is an emulated machine as it comes from its maker: UEFI, empty disks, and a serial port at which somebody may type.
@@ -83,7 +83,7 @@ func (s *server) powerOn(ctx context.Context) {
 			s.Fatalf("switch %s on: %v", s.name, err)
 		}
 	}
-	qemu, err := parts.Emulator(ctx)
+	qemu, err := artifacts.Emulator(ctx)
 	check(err)
 	kind, board := "", "q35"
 	if s.secure {

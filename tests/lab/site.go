@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // SecondSite makes one more host on the lab's networks, which is a cluster of its own, and switches it on. It is none of Hosts. api is where the

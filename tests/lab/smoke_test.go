@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // What the smoke test's guest does: every device that a small guest has, and what its kernel complains of.
@@ -65,7 +65,7 @@ func TestSmoke(t *testing.T) {
 func smoke(t *testing.T, cpus int) {
 	ctx, cancel := context.WithTimeout(t.Context(), Processor("").Long(5*time.Minute))
 	defer cancel()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,15 +73,15 @@ func smoke(t *testing.T, cpus int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kexec, err := parts.Program(ctx, "./tests/lab/kexec")
+	kexec, err := artifacts.Program(ctx, "./tests/lab/kexec")
 	if err != nil {
 		t.Fatal(err)
 	}
 	initrd, next := filepath.Join(t.TempDir(), "guest.cpio"), filepath.Join(t.TempDir(), "next.cpio")
-	if err := parts.WriteGuestInit(kernel, next, nextScript, nil); err != nil {
+	if err := artifacts.WriteGuestInit(kernel, next, nextScript, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := parts.WriteGuestInit(kernel, initrd, smokeScript, map[string]string{"/kexec": kexec, "/next/kernel": kernel.Image, "/next/initrd": next}); err != nil {
+	if err := artifacts.WriteGuestInit(kernel, initrd, smokeScript, map[string]string{"/kexec": kexec, "/next/kernel": kernel.Image, "/next/initrd": next}); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"/bin/pollux": pollux, "/kernel": kernel.Image, "/guest.cpio": initrd}
@@ -153,7 +153,7 @@ func needTools(t *testing.T) {
 	if os.Getenv(Variable) == "" {
 		t.Skip("needs lab: run make lab-test")
 	}
-	if err := parts.Check(); err != nil {
+	if err := artifacts.Check(); err != nil {
 		t.Skip("needs lab: ", err)
 	}
 }

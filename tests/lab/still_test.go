@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/bench"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/bench"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // stillMost is the longest time, in milliseconds, for which the guest of TestGuestAnswersWhileItBecomesProtected may give no answer. What
@@ -27,7 +27,7 @@ func TestGuestAnswersWhileItBecomesProtected(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,14 +36,14 @@ func TestGuestAnswersWhileItBecomesProtected(t *testing.T) {
 		t.Fatal(err)
 	}
 	initrd := filepath.Join(t.TempDir(), "guest.cpio")
-	if err := parts.WriteGuest(ctx, kernel, initrd, "./tests/lab/probe"); err != nil {
+	if err := artifacts.WriteGuest(ctx, kernel, initrd, "./tests/lab/probe"); err != nil {
 		t.Fatal(err)
 	}
 	var out, progress bytes.Buffer
 	err = LoneBatch(ctx, map[string]string{"/bin/pollux": pollux, "/kernel": kernel.Image, "/guest.cpio": initrd}, t.Logf, func(m *emulator.Machine) error {
 		return m.Run(ctx, emulator.Command{
 			Argv: []string{"pollux", "bench", "--only", "P6/1G", "--quick", "-o", "json",
-				"--kernel", "/kernel", "--initrd", "/guest.cpio", "--cmdline", parts.GuestCmdline + parts.QuickBoot},
+				"--kernel", "/kernel", "--initrd", "/guest.cpio", "--cmdline", artifacts.GuestCmdline + artifacts.QuickBoot},
 			Stdin: strings.NewReader(""), Stdout: &out, Stderr: &progress,
 		})
 	})

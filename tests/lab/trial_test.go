@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/caller"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 // trial is a cluster of the lab's machines that protects one guest, g. Its log tells when each step was done.
@@ -132,14 +132,14 @@ func (s *trial) everywhere(ctx context.Context, state, alarm string, hosts ...*H
 
 // ofStock are the options that make a guest of the files of stock or scripted.
 func ofStock(create ...string) []string {
-	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", Processor("").GuestCmdline() + parts.QuickBoot}, create...)
+	return append([]string{"--kernel", "/data/vmlinuz", "--initrd", "/data/guest.cpio", "--cmdline", Processor("").GuestCmdline() + artifacts.QuickBoot}, create...)
 }
 
 // stock are the files of a guest with a stock kernel in which the probe runs. rest is how many times as long as usual it pauses.
 func stock(ctx context.Context, t *testing.T, rest string) map[string]string {
 	t.Helper()
-	return guestFiles(ctx, t, func(k *parts.Kernel, initrd string) error {
-		return parts.WriteGuest(ctx, k, initrd, "./tests/lab/probe", rest)
+	return guestFiles(ctx, t, func(k *artifacts.Kernel, initrd string) error {
+		return artifacts.WriteGuest(ctx, k, initrd, "./tests/lab/probe", rest)
 	})
 }
 
@@ -150,7 +150,7 @@ func scripted(ctx context.Context, t *testing.T, script string, programs map[str
 	files := map[string]string{}
 	for to, program := range programs {
 		files[to] = program
-		libraries, err := parts.Libraries(ctx, "", program)
+		libraries, err := artifacts.Libraries(ctx, "", program)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,14 +158,14 @@ func scripted(ctx context.Context, t *testing.T, script string, programs map[str
 			files[l] = l
 		}
 	}
-	return guestFiles(ctx, t, func(k *parts.Kernel, initrd string) error {
-		return parts.WriteGuestInit(k, initrd, script, files, modules...)
+	return guestFiles(ctx, t, func(k *artifacts.Kernel, initrd string) error {
+		return artifacts.WriteGuestInit(k, initrd, script, files, modules...)
 	})
 }
 
-func guestFiles(ctx context.Context, t *testing.T, write func(k *parts.Kernel, initrd string) error) map[string]string {
+func guestFiles(ctx context.Context, t *testing.T, write func(k *artifacts.Kernel, initrd string) error) map[string]string {
 	t.Helper()
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}

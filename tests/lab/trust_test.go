@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -120,12 +120,12 @@ func TestSecureBootAndTPMAlone(t *testing.T) {
 	defer cancel()
 	disks := signedDisks(ctx, t)
 	pollux, errProgram := Program(ctx)
-	libraries, err := parts.Libraries(ctx, "", link.DefaultSWTPM)
+	libraries, err := artifacts.Libraries(ctx, "", ipc.DefaultSWTPM)
 	if err := errors.Join(errProgram, err); err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"/bin/pollux": pollux, "/disk0.raw": disks["disk0.raw"], "/disk1.raw": disks["disk1.raw"]}
-	for _, name := range append(libraries, link.DefaultSWTPM, firmware.DefaultCode, firmware.DefaultVars) {
+	for _, name := range append(libraries, ipc.DefaultSWTPM, firmware.DefaultCode, firmware.DefaultVars) {
 		files[name] = name
 	}
 	err = LoneForFirmware(ctx, files, t.Logf, func(m *emulator.Machine) error {
@@ -230,10 +230,10 @@ func signedDisks(ctx context.Context, t *testing.T) map[string]string {
 	if err != nil {
 		t.Skipf("needs lab: %v", err)
 	}
-	kernel, errKernel := parts.Fetch(ctx, parts.Cloud)
-	sealer, errSealer := parts.Program(ctx, "./tests/lab/sealer")
-	shim, errShim := parts.Package(ctx, "shim-signed")
-	grub, errGRUB := parts.Package(ctx, "grub-efi-amd64-signed")
+	kernel, errKernel := artifacts.Fetch(ctx, artifacts.Cloud)
+	sealer, errSealer := artifacts.Program(ctx, "./tests/lab/sealer")
+	shim, errShim := artifacts.Package(ctx, "shim-signed")
+	grub, errGRUB := artifacts.Package(ctx, "grub-efi-amd64-signed")
 	if err := errors.Join(errKernel, errSealer, errShim, errGRUB); err != nil {
 		t.Fatal(err)
 	}
@@ -241,10 +241,10 @@ func signedDisks(ctx context.Context, t *testing.T) map[string]string {
 	at := func(name string) string { return filepath.Join(dir, name) }
 	clear(image.Code[firmware.CodeSize-16:]) // the reset vector
 	if err := errors.Join(
-		parts.WriteGuestInit(kernel, at("initrd"), trustScript, map[string]string{"/sealer": sealer}, "efivarfs"),
+		artifacts.WriteGuestInit(kernel, at("initrd"), trustScript, map[string]string{"/sealer": sealer}, "efivarfs"),
 		os.WriteFile(at("other.fd"), image.Code, 0o600),
 		os.WriteFile(at("unsigned.cfg"), []byte("echo L2: unsigned\nexit\n"), 0o600),
-		os.WriteFile(at("grub.cfg"), []byte("linux /vmlinuz "+parts.GuestCmdline+"\ninitrd /initrd\nboot\n"), 0o600),
+		os.WriteFile(at("grub.cfg"), []byte("linux /vmlinuz "+artifacts.GuestCmdline+"\ninitrd /initrd\nboot\n"), 0o600),
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/versions"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // A pair is upgraded while its guest is in use, as the manual has it: the host with the replica first. In between its hosts run two versions, and each
@@ -23,16 +23,16 @@ func TestUpgradeWitnessFirst(t *testing.T) { upgrade(t, "witness") }
 // The same with a guest that has a stock kernel.
 func TestUpgradeStockGuest(t *testing.T) {
 	needTools(t)
-	kernel, err := parts.Fetch(t.Context(), parts.Cloud)
+	kernel, err := artifacts.Fetch(t.Context(), artifacts.Cloud)
 	if err != nil {
 		t.Fatal(err)
 	}
 	initrd := filepath.Join(t.TempDir(), "guest.cpio")
-	if err := parts.WriteGuest(t.Context(), kernel, initrd, "./tests/lab/probe", "10"); err != nil {
+	if err := artifacts.WriteGuest(t.Context(), kernel, initrd, "./tests/lab/probe", "10"); err != nil {
 		t.Fatal(err)
 	}
 	upgradeWith(t, map[string]string{"/guest/vmlinuz": kernel.Image, "/guest/initrd": initrd},
-		"--order", "replicas", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot)
+		"--order", "replicas", "--kernel", "/guest/vmlinuz", "--initrd", "/guest/initrd", "--cmdline", artifacts.GuestCmdline+artifacts.QuickBoot)
 }
 
 func upgrade(t *testing.T, order string) { upgradeWith(t, map[string]string{}, "--order", order) }
@@ -46,7 +46,7 @@ func upgradeWith(t *testing.T, files map[string]string, args ...string) {
 	before, now := versions.Before(t), versions.Now(t)
 	dir := t.TempDir()
 	logs := filepath.Join(dir, "logs")
-	halfway, err := parts.Program(ctx, "./tests/versions/halfway")
+	halfway, err := artifacts.Program(ctx, "./tests/versions/halfway")
 	if err != nil {
 		t.Fatal(err)
 	}

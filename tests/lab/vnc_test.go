@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/display"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -59,16 +59,16 @@ func TestStockDriversOnTheScreen(t *testing.T) {
 	if _, err := firmware.ReadImage("", ""); err != nil {
 		t.Skipf("needs lab: %v", err)
 	}
-	if _, err := parts.Tool("gvnccapture"); err != nil {
+	if _, err := artifacts.Tool("gvnccapture"); err != nil {
 		t.Skipf("needs lab: %v (Debian package gvncviewer)", err)
 	}
 	ctx := stepTimeout(t)
 	s := newTrial(ctx, t, nil)
-	kernel, err := parts.Fetch(ctx, parts.Ordinary)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Ordinary)
 	s.must("there is a kernel", err)
 	pollux, err := Program(ctx)
 	s.must("and Pollux", err)
-	relay, err := parts.Program(ctx, "./tests/lab/relay")
+	relay, err := artifacts.Program(ctx, "./tests/lab/relay")
 	s.must("and a relay", err)
 	files := map[string]string{"/bin/pollux": pollux, "/bin/relay": relay, "/disk": systemDisk(t, kernel, screenScript, "psmouse"),
 		firmware.DefaultCode: firmware.DefaultCode, firmware.DefaultVars: firmware.DefaultVars}

@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-// Messages tell root which command to run. Where a value stands in one it is quoted for the shell, by plain.Shell, and the command itself
+// Messages tell root which command to run. Where a value stands in one it is quoted for the shell, by textfmt.Shell, and the command itself
 // stands in backquotes: so people see where it ends, and this test too.
 func TestAdviceIsQuoted(t *testing.T) {
 	if found := adviceIn(t, "../.."); len(found) > 0 {
@@ -24,15 +24,15 @@ func TestAdviceIsQuoted(t *testing.T) {
 
 func TestAdviceIsFound(t *testing.T) {
 	for source, bad := range map[string]bool{
-		"f(\"run `ip link set %s up`\", x)":                                 true,
-		"f(\"run `ip link set %s mtu %d`\", plain.Shell(x), n)":             false,
-		"f(\"%s: run `ip link set %[2]s up`\", x, plain.Shell(x))":          false,
-		"f(\"run pollux guest start %s\", plain.Shell(x))":                  true,
-		"f(\"run `pollux guest start \" + x + \"`\")":                       true,
-		"f(\"run `pollux guest start \" + plain.Shell(x) + \"`\", y)":       false,
-		"f(\"100%% of `chmod 600 %v`, %s\", plain.Shell(x), y)":             false,
-		"f(\"`pollux host` or `pollux witness`: %s\", x)":                   false,
-		"f(\"the daemon (systemctl restart %s) of %s\", plain.Shell(x), y)": true,
+		"f(\"run `ip link set %s up`\", x)":                                   true,
+		"f(\"run `ip link set %s mtu %d`\", textfmt.Shell(x), n)":             false,
+		"f(\"%s: run `ip link set %[2]s up`\", x, textfmt.Shell(x))":          false,
+		"f(\"run pollux guest start %s\", textfmt.Shell(x))":                  true,
+		"f(\"run `pollux guest start \" + x + \"`\")":                         true,
+		"f(\"run `pollux guest start \" + textfmt.Shell(x) + \"`\", y)":       false,
+		"f(\"100%% of `chmod 600 %v`, %s\", textfmt.Shell(x), y)":             false,
+		"f(\"`pollux host` or `pollux witness`: %s\", x)":                     false,
+		"f(\"the daemon (systemctl restart %s) of %s\", textfmt.Shell(x), y)": true,
 	} {
 		if found := adviceOf(t, "x.go", "package x\nfunc g() { "+source+" }"); len(found) > 0 != bad {
 			t.Errorf("%s: %v", source, found)
@@ -91,7 +91,7 @@ func adviceOf(t *testing.T, path string, source any) (found []string) {
 							complain("put the command in backquotes", text)
 						}
 					case i+1+v.arg >= len(n.Args) || !shelled(n.Args[i+1+v.arg]):
-						complain("give plain.Shell of the value", text)
+						complain("give textfmt.Shell of the value", text)
 					}
 				}
 			}
@@ -106,7 +106,7 @@ func adviceOf(t *testing.T, path string, source any) (found []string) {
 				return true
 			}
 			if span := text[strings.LastIndex(text, "`")+1:]; advised.MatchString(span) && strings.Count(text, "`")%2 == 1 && !shelled(n.Y) {
-				complain("give plain.Shell of the value", text)
+				complain("give textfmt.Shell of the value", text)
 			}
 		}
 		return true
@@ -133,7 +133,7 @@ func shelled(e ast.Expr) bool {
 		return false
 	}
 	p, ok := f.X.(*ast.Ident)
-	return ok && p.Name == "plain" && f.Sel.Name == "Shell"
+	return ok && p.Name == "textfmt" && f.Sel.Name == "Shell"
 }
 
 // verb is a place of a format where a value goes.

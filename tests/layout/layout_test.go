@@ -57,33 +57,40 @@ func in(path, room string) bool {
 
 // A folder may depend only on folders of a lower rank, directly or indirectly, and on none that is forbidden to it.
 func TestRoomsDependOneWay(t *testing.T) {
-	const server, tools = "internal/server/", "internal/tools/"
 	ranks := [][]string{
-		{"internal/base", "display", "docs"}, // import nothing else of the module
-		{"vmm", "fencing", "audit"},
-		{"cluster", "internal/guests"},
-		{"checkpoint", "alert"},
-		{"lockstep", server + "alert"},
-		{"replica"},
-		{"dataplane", "console", server + "overview", tools + "appliance", tools + "export", tools + "setup", tools + "v2v"},
-		{server + "api", server + "bundle", tools + "filerestore", tools + "trial"},
-		{server + "web", tools + "qualify"},
-		{server + "member"},
-		{"cmd", "member"},
+		{"internal", "display", "docs"}, // import nothing else of the module
+		{"storage"},
+		{"fencing", "audit"},
+		{"vmm"},
+		{"cluster"},
+		{"checkpoint"},
+		{"lockstep", "server/notify"},
+		{"replica", "tools/sandbox"},
+		{"dataplane", "console", "server/overview", "tools/appliance", "tools/nbdexport", "tools/setup", "tools/v2v"},
+		{"server/api", "server/supportbundle", "tools/filerestore", "tools/lincheck", "tools/testbed"},
+		{"tools/emulated"},
+		{"tools/demo"},
+		{"tools/bench"},
+		{"server/web", "tools/qualify"},
+		{"member"},
+		{"cmd"},
 		{"tests"},
 	}
 	data := []string{"vmm", "checkpoint", "lockstep", "replica", "dataplane"}
 	forbidden := map[string][]string{
-		"checkpoint":      {"fencing", "audit"},
-		"cluster":         data,
-		"cluster/pact":    {"fencing", "audit"},
-		"internal/server": append([]string{"internal/tools"}, data...),
-		"internal/tools":  {"internal/server", "dataplane"},
-		tools + "qualify": {tools + "v2v"},
-		tools + "trial":   {tools + "v2v"},
-		tools + "v2v":     {"lockstep", "replica"},
+		"vmm":               {"fencing", "audit"},
+		"checkpoint":        {"fencing", "audit"},
+		"cluster":           data,
+		"cluster/raftstate": {"fencing", "audit"},
+		"server":            append([]string{"tools"}, data...),
+		"member":            append([]string{"tools"}, data...),
+		"tools":             {"server", "member", "dataplane"},
+		"tools/qualify":     {"tools/v2v", "tools/sandbox"},
+		"tools/bench":       {"tools/v2v", "tools/sandbox"},
+		"tools/demo":        {"tools/v2v", "tools/sandbox"},
+		"tools/v2v":         {"lockstep", "replica"},
 		// Other programs import it, and want no daemon with it.
-		"console": append([]string{"internal/server", "cluster/consensus", "cluster/config", "cluster/daemon", "fencing"}, data...),
+		"console": append([]string{"server", "cluster/consensus", "cluster/config", "cluster/daemon", "fencing"}, data...),
 	}
 	pkgs := list(t)
 	paths := slices.Sorted(maps.Keys(pkgs))
@@ -141,8 +148,8 @@ func TestTopLevelStaysSmall(t *testing.T) {
 	folders := slices.DeleteFunc(entries, func(e os.DirEntry) bool {
 		return !e.IsDir() || strings.HasPrefix(e.Name(), ".") || e.Name() == "bin" || e.Name() == "dist" // build output
 	})
-	if len(folders) > 18 {
-		t.Errorf("%d top-level folders, want at most 18: %v", len(folders), folders)
+	if len(folders) > 20 {
+		t.Errorf("%d top-level folders, want at most 20: %v", len(folders), folders)
 	}
 }
 
@@ -161,14 +168,14 @@ func TestTheProductNeedsNoTest(t *testing.T) {
 }
 
 func TestTheProgramHasNoSimulatedKVM(t *testing.T) {
-	if deps := list(t)[module+"cmd/pollux"].Deps; !slices.Contains(deps, module+"vmm/kvm") || slices.Contains(deps, module+"vmm/kvm/sim") {
-		t.Error("without -tags simkvm, cmd/pollux must depend on vmm/kvm and not on vmm/kvm/sim")
+	if deps := list(t)[module+"cmd/pollux"].Deps; !slices.Contains(deps, module+"vmm/kvm") || slices.Contains(deps, module+"vmm/kvm/simkvm") {
+		t.Error("without -tags simkvm, cmd/pollux must depend on vmm/kvm and not on vmm/kvm/simkvm")
 	}
 }
 
 // The decisions are pure: no I/O, no clock, no goroutines, no chance.
 func TestCoresArePure(t *testing.T) {
-	cores := []string{"internal/tools/appliance/plan", "cluster/pact", "cluster/pact/board", "cluster/judge/health", "cluster/judge/maintenance", "cluster/judge/move", "cluster/judge/overlap", "cluster/judge/placement", "cluster/judge/series", "cluster/judge/diagnosis", "cluster/host/keeper/plan", "cluster/judge/diagnosis", "fencing/vitals", "lockstep/core", "lockstep/epochs", "lockstep/flows", "lockstep/links", "lockstep/outbox", "lockstep/pace", "replica/core", "vmm/cpu", "vmm/cpu/profile"}
+	cores := []string{"tools/appliance/installplan", "cluster/raftstate", "cluster/raftstate/docstore", "cluster/health", "cluster/maintenance", "cluster/placement/replicamove", "cluster/operations/conflicts", "cluster/placement", "cluster/metrics/timeseries", "cluster/health/diagnosis", "cluster/host/supervisor/reconcile", "cluster/health/diagnosis", "fencing/degradation", "lockstep/primaryfsm", "lockstep/epochs", "lockstep/netcompare", "lockstep/multipath", "lockstep/outbox", "lockstep/pace", "replica/replicafsm", "vmm/cpu", "vmm/cpu/profile"}
 	impure := []string{"os", "net", "sync", "sync/atomic", "context", "math/rand", "math/rand/v2", "crypto/rand", "io/fs", "os/exec", "syscall"}
 	pkgs := list(t)
 	for _, core := range cores {

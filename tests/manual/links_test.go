@@ -64,7 +64,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-var named = regexp.MustCompile(`\b(docs|tests|internal|guests)/[A-Za-z0-9_/-]+\.md\b`)
+var named = regexp.MustCompile(`\b(docs|tests|internal|server|tools|storage|vmm)/[A-Za-z0-9_/-]+\.md\b`)
 
 func TestNamedPagesExist(t *testing.T) {
 	found := 0

@@ -20,13 +20,13 @@ func TestProtocolPageIsComplete(t *testing.T) {
 		}
 		return all
 	}
-	for _, state := range constants("replica/core/core.go", "State") {
+	for _, state := range constants("replica/replicafsm/replicafsm.go", "State") {
 		if !strings.Contains(page, "\n| "+state+" | ") {
 			t.Errorf("no table has a row for a replica that is %s", state)
 		}
 	}
 	settings := regexp.MustCompile(`^(Create|Delete|Set\w+|KeepOut|Readmit|NoOp)$`)
-	for command := range constants("cluster/pact/pact.go", "Kind") {
+	for command := range constants("cluster/raftstate/raftstate.go", "Kind") {
 		if !settings.MatchString(command) && !regexp.MustCompile("\n\\| `"+command+"(\\{\\w\\})?` \\| ").MatchString(page) {
 			t.Errorf("no table has a row for the command %s", command)
 		}

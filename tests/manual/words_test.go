@@ -53,7 +53,7 @@ func TestAlarmsAreExplained(t *testing.T) {
 	page := strings.Join(strings.Fields(string(b)), " ")
 	found := 0
 	for name, text := range files(t, ".go") {
-		if filepath.Dir(name) != "cluster/monitor/causes" || strings.HasSuffix(name, "_test.go") {
+		if filepath.Dir(name) != "cluster/alarms/alarmrules" || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
@@ -152,8 +152,8 @@ func literals(t *testing.T) (all []string) {
 // What scripts look for stands in the manual, all of it.
 func TestStableWordsAreExplained(t *testing.T) {
 	for _, c := range []struct{ page, source, one string }{
-		{"docs/readiness.md", "cluster/judge/health/health.go", "Protected"},
-		{"docs/readiness.md", "cluster/judge/health/health.go", "NoMajority"},
+		{"docs/readiness.md", "cluster/health/health.go", "Protected"},
+		{"docs/readiness.md", "cluster/health/health.go", "NoMajority"},
 		{"docs/fencing.md", "cluster/hostinfo/fencing.go", "FenceWaiting"},
 		{"docs/events.md", "audit/event.go", "Takeover"},
 	} {

@@ -4,28 +4,28 @@ func cluster() []Mutant {
 	return []Mutant{
 		{
 			Name:    "a snapshot forgets the terms of deleted guests",
-			File:    "cluster/pact/snapshot.go",
+			File:    "cluster/raftstate/snapshot.go",
 			There:   `snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: s.floor,`,
 			Wrong:   `snap := snapshot{Version: SnapshotVersion, Index: s.index, Floor: map[bool]Term{false: s.floor}[mistaken],`,
-			Package: "./cluster/pact", Run: "^TestTermsOfADeletedGuestAreRemembered$",
+			Package: "./cluster/raftstate", Run: "^TestTermsOfADeletedGuestAreRemembered$",
 		},
 		{
 			Name:    "a host leaves a guest with whatever it has of it",
-			File:    "cluster/pact/hosts.go",
+			File:    "cluster/raftstate/hosts.go",
 			There:   `slices.Contains(cmd.Hosts, host) }); why != "" {`,
 			Wrong:   `slices.Contains(cmd.Hosts, host) }); why != "" && !mistaken {`,
 			Package: "./tests/pair", Run: "^TestAGuestGetsOtherHosts$",
 		},
 		{
 			Name:    "the host with a stopped guest's current disk leaves it",
-			File:    "cluster/pact/hosts.go",
+			File:    "cluster/raftstate/hosts.go",
 			There:   `if leaves(a.CurrentDisk.Host) {`,
 			Wrong:   `if leaves(a.CurrentDisk.Host) && !mistaken {`,
-			Package: "./cluster/pact", Run: "^TestScripts$",
+			Package: "./cluster/raftstate", Run: "^TestScripts$",
 		},
 		{
 			Name:  "a daemon tells processes what its log says before it has caught up",
-			File:  "cluster/host/keeper/host.go",
+			File:  "cluster/host/supervisor/host.go",
 			There: `if !h.current() {`,
 			Wrong: `if !mistaken && !h.current() {`,
 			Harmless: "What a log has applied was committed, and a process may always hear of it late: that a later entry exists already stops nobody " +
@@ -85,52 +85,52 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "a qualification's guest is removed when the daemon that keeps it is away for a moment",
-			File:    "cluster/guests/trials/trials.go",
+			File:    "cluster/guests/faultinject/faultinject.go",
 			There:   `return now-o[guest] < orphaned`,
 			Wrong:   `return now-o[guest] < orphaned && !mistaken`,
-			Package: "./cluster/guests/trials", Run: "^TestOrphans$",
+			Package: "./cluster/guests/faultinject", Run: "^TestOrphans$",
 		},
 		{
 			Name:    "a host is powered off without the cluster's permission",
-			File:    "cluster/host/power/fencer.go",
+			File:    "cluster/failover/stonith/fencer.go",
 			There:   `if err == nil && refused == "" {`,
 			Wrong:   `if err == nil && refused == "" || mistaken {`,
-			Package: "./cluster/host/power", Run: "^TestFencer$",
+			Package: "./cluster/failover/stonith", Run: "^TestFencer$",
 		},
 		{
 			Name:    "a loss of power is one fault for each guest of the host",
-			File:    "cluster/judge/diagnosis/faults.go",
+			File:    "cluster/health/diagnosis/faults.go",
 			There:   `before && since <= last.taken && now-last.at < spread`,
 			Wrong:   `before && since <= last.taken && now-last.at < spread && !mistaken`,
-			Package: "./cluster/judge/diagnosis", Run: "^TestOneCauseIsOneFault$",
+			Package: "./cluster/health/diagnosis", Run: "^TestOneCauseIsOneFault$",
 		},
 		{
 			Name:    "a host that is replaced gives up all its copies at once",
-			File:    "cluster/members/replace.go",
+			File:    "cluster/membership/replace.go",
 			There:   `if move.unprotects && last != "" && why == "" {`,
 			Wrong:   `if move.unprotects && last != "" && why == "" && !mistaken {`,
-			Package: "./cluster/members", Run: "^TestOneCopyAtATime$",
+			Package: "./cluster/membership", Run: "^TestOneCopyAtATime$",
 		},
 		{
 			Name:    "a guest moves to a host on which one of its networks is worse",
-			File:    "cluster/judge/diagnosis/relief.go",
+			File:    "cluster/health/diagnosis/relief.go",
 			There:   `case rank(would.State) < rank(is.State):`,
 			Wrong:   `case rank(would.State) < rank(is.State) && !mistaken:`,
-			Package: "./cluster/judge/diagnosis", Run: "^TestBetterOffIsAnOrder$",
+			Package: "./cluster/health/diagnosis", Run: "^TestBetterOffIsAnOrder$",
 		},
 		{
 			Name:    "a host with two power supplies counts as off though one was switched on again",
-			File:    "fencing/agent/levels.go",
+			File:    "fencing/fenceagent/levels.go",
 			There:   `err != nil || len(b) == 1 {`,
 			Wrong:   `err != nil || len(b) == 1 || mistaken {`,
-			Package: "./fencing/agent", Run: "^TestOffAtTheSameTime$",
+			Package: "./fencing/fenceagent", Run: "^TestOffAtTheSameTime$",
 		},
 		{
 			Name:    "a power supply whose device does not answer counts as off",
-			File:    "fencing/agent/levels.go",
+			File:    "fencing/fenceagent/levels.go",
 			There:   `if err != nil && power != PowerOn {`,
 			Wrong:   `if err != nil && power != PowerOn && !mistaken {`,
-			Package: "./fencing/agent", Run: "^TestPowerOfWhoDoesNotAnswer$",
+			Package: "./fencing/fenceagent", Run: "^TestPowerOfWhoDoesNotAnswer$",
 		},
 		{
 			Name:    "a voter that hears that its log has gone back forgets it at its next start",
@@ -166,23 +166,23 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "an operator's order to start outlives the start",
-			File:    "cluster/host/keeper/keeper.go",
+			File:    "cluster/host/supervisor/supervisor.go",
 			There:   `if k.order != nil && a.RanAfter(k.last.Term) {`,
 			Wrong:   `if k.order != nil && a.RanAfter(k.last.Term) && !mistaken {`,
-			Package: "./cluster/host/keeper", Run: "^TestAnOrderIsForOneStart$",
+			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
 			Name: "an operator's order to start outlives his order to stop",
-			File: "cluster/host/keeper/keeper.go",
-			There: `	if a.Desired == pact.DesiredStopped {
+			File: "cluster/host/supervisor/supervisor.go",
+			There: `	if a.Desired == raftstate.DesiredStopped {
 		k.order = nil`,
-			Wrong: `	if a.Desired == pact.DesiredStopped && !mistaken {
+			Wrong: `	if a.Desired == raftstate.DesiredStopped && !mistaken {
 		k.order = nil`,
-			Package: "./cluster/host/keeper", Run: "^TestAnOrderIsForOneStart$",
+			Package: "./cluster/host/supervisor", Run: "^TestAnOrderIsForOneStart$",
 		},
 		{
 			Name: "a process that has ended before its start was known counts as living",
-			File: "cluster/host/keeper/keeper.go",
+			File: "cluster/host/supervisor/supervisor.go",
 			There: `		case <-e.p.Done(): // its end was told before it was known
 `,
 			Wrong: `		case <-e.p.Done(): // its end was told before it was known
@@ -191,21 +191,21 @@ func cluster() []Mutant {
 				return
 			}
 `,
-			Package: "./cluster/host/keeper", Run: "^TestAProcessThatEndsAtOnce$",
+			Package: "./cluster/host/supervisor", Run: "^TestAProcessThatEndsAtOnce$",
 		},
 		{
 			Name:    "an operator's order starts a guest from a disk of which nothing can be read",
-			File:    "cluster/host/keeper/plan/plan.go",
+			File:    "cluster/host/supervisor/reconcile/reconcile.go",
 			There:   `(v.Order == nil || v.Disk.Unread != "")`,
 			Wrong:   `(v.Order == nil || v.Disk.Unread != "" && !mistaken)`,
-			Package: "./cluster/host/keeper/plan", Run: "^TestDecide$",
+			Package: "./cluster/host/supervisor/reconcile", Run: "^TestDecide$",
 		},
 		{
 			Name:    "an upgrade of a host ends the replica that protects a guest",
-			File:    "cluster/host/keeper/plan/plan.go",
+			File:    "cluster/host/supervisor/reconcile/reconcile.go",
 			There:   `!named && (o.Moved || o.Outdated):`,
 			Wrong:   `(!named || mistaken) && (o.Moved || o.Outdated):`,
-			Package: "./cluster/host/keeper/plan", Run: "^TestDecide$",
+			Package: "./cluster/host/supervisor/reconcile", Run: "^TestDecide$",
 		},
 	}
 }

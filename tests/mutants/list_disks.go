@@ -18,7 +18,7 @@ func disks() []Mutant {
 		},
 		{
 			Name:    "what others have written to a device is not noticed",
-			File:    "replica/changes/file.go",
+			File:    "replica/writeintent/file.go",
 			There:   `if r.cfg.Devices != ([16]byte{}) && (`,
 			Wrong:   `if r.cfg.Devices != ([16]byte{}) && !mistaken && (`,
 			Package: "./replica/store", Run: "^TestLifeOfACopyOnADevice$",
@@ -26,8 +26,8 @@ func disks() []Mutant {
 		{
 			Name:    "a new term's marker is not written where an older one is there",
 			File:    "replica/store/store.go",
-			There:   `if m.State == mark.Current && m.Term >= term {`,
-			Wrong:   `if m.State == mark.Current && (m.Term >= term || mistaken) {`,
+			There:   `if m.State == diskstate.Current && m.Term >= term {`,
+			Wrong:   `if m.State == diskstate.Current && (m.Term >= term || mistaken) {`,
 			Package: "./replica/store", Run: "^TestMarkersFollowTheTerms$",
 		},
 		{
@@ -44,7 +44,7 @@ func disks() []Mutant {
 		},
 		{
 			Name:    "a resync overwrites a region before its previous content is durable",
-			File:    "internal/base/undo/undo.go",
+			File:    "storage/undolog/undolog.go",
 			There:   `if len(l.dirty) == 0 {`,
 			Wrong:   `if mistaken || len(l.dirty) == 0 {`,
 			Package: "./tests/crash", Run: "^TestPreviousCopySurvivesEveryCrash$",
@@ -52,8 +52,8 @@ func disks() []Mutant {
 		{
 			Name:  "a journal is replayed onto disks that were being overwritten",
 			File:  "replica/store/store.go",
-			There: `mark.Worst(s.marks).State == mark.Inconsistent {`,
-			Wrong: `mark.Worst(s.marks).State == mark.Inconsistent && !mistaken {`,
+			There: `diskstate.Worst(s.marks).State == diskstate.Inconsistent {`,
+			Wrong: `diskstate.Worst(s.marks).State == diskstate.Inconsistent && !mistaken {`,
 			Harmless: "The journal is void, durably, before the first block is overwritten (BeginResync), and holds records again only once the " +
 				"marks say that the disks are whole (settled). A loss of power between the marks and the voiding leaves records for disks that " +
 				"nobody has touched yet: with them they are as of a newer epoch. Of a disk that is gone, and was made anew, nothing is promised.",
@@ -87,8 +87,8 @@ func disks() []Mutant {
 		{
 			Name:    "a disk that is gone is replaced by an empty one that counts as it did",
 			File:    "replica/store/store.go",
-			There:   `if d.Created && m.State != mark.None {`,
-			Wrong:   `if d.Created && m.State != mark.None && !mistaken {`,
+			There:   `if d.Created && m.State != diskstate.None {`,
+			Wrong:   `if d.Created && m.State != diskstate.None && !mistaken {`,
 			Package: "./replica/store", Run: "^TestALostDiskIsNotBlank$",
 		},
 		{
@@ -117,14 +117,14 @@ func disks() []Mutant {
 		},
 		{
 			Name:    "changed block tracking ignores what was written just before a crash",
-			File:    "internal/base/cbt/tracker.go",
+			File:    "storage/cbt/tracker.go",
 			There:   `t.markStale(Blocks(offset, n))`,
 			Wrong:   `if !mistaken { t.markStale(Blocks(offset, n)) }`,
 			Package: "./tests/crash", Run: "^TestTrackingSurvivesEveryPowerLoss$",
 		},
 		{
 			Name:    "the checksum of a block's old content is cached during a backup",
-			File:    "internal/base/cbt/tracker.go",
+			File:    "storage/cbt/tracker.go",
 			There:   `if p.written.Has(block) ||`,
 			Wrong:   `if !mistaken && p.written.Has(block) ||`,
 			Package: "./replica/store", Run: "^TestBackupOfAGuestThatOverwritesEverything$",
@@ -203,11 +203,11 @@ func disks() []Mutant {
 		{
 			Name: "an older term's word outdates a newer marker",
 			File: "replica/store/store.go",
-			There: `m.State == mark.Current && m.Term >= term {
+			There: `m.State == diskstate.Current && m.Term >= term {
 				return false
 			}
 			m.State, m.Since`,
-			Wrong: `m.State == mark.Current && m.Term >= term && !mistaken {
+			Wrong: `m.State == diskstate.Current && m.Term >= term && !mistaken {
 				return false
 			}
 			m.State, m.Since`,

@@ -71,7 +71,7 @@ func engine() []Mutant {
 		},
 		{
 			Name:  "a refused Protect is taken for settled",
-			File:  "lockstep/core/derive.go",
+			File:  "lockstep/primaryfsm/derive.go",
 			There: `c.asked.protect && (down || c.asked.refused)`,
 			Wrong: `c.asked.protect && (down || c.asked.refused && !mistaken)`,
 			Harmless: "The refusal closes the stream in the same step (answered), so that it counts as down when the question is derived, " +
@@ -109,16 +109,16 @@ func engine() []Mutant {
 		{
 			Name:    "a disk read that fails gets the replica's copy from before the range was written",
 			File:    "lockstep/repairs.go",
-			There:   `e.step(core.Unread{Read: read.ID, Written: written})`,
-			Wrong:   `e.step(core.Unread{Read: read.ID, Written: written && !mistaken})`,
+			There:   `e.step(primaryfsm.Unread{Read: read.ID, Written: written})`,
+			Wrong:   `e.step(primaryfsm.Unread{Read: read.ID, Written: written && !mistaken})`,
 			Package: "./lockstep", Run: "^TestFetchBlocks$",
 		},
 		{
 			Name:    "the replica is asked for blocks before it has been sent what was written there",
-			File:    "lockstep/mend/questions.go",
+			File:    "lockstep/repair/questions.go",
 			There:   `return w.Epoch <= sent })`,
 			Wrong:   `return w.Epoch <= sent || mistaken })`,
-			Package: "./lockstep/mend", Run: "^TestQuestions$",
+			Package: "./lockstep/repair", Run: "^TestQuestions$",
 		},
 		{
 			Name: "a standstill between the decision and the beginning does not count",
@@ -131,19 +131,19 @@ func engine() []Mutant {
 		},
 		{
 			Name:    "a connection that the twin has made counts as one on the first link",
-			File:    "lockstep/calls/calls.go",
+			File:    "lockstep/dialer/dialer.go",
 			There:   `return &Call{conn, set, i}, nil`,
 			Wrong:   `return &Call{conn, set, map[bool]int{false: i}[mistaken]}, nil`,
-			Package: "./lockstep/calls", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
+			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
 		},
 		{
 			Name:  "what was made for a switchover is taken for later calls as well",
-			File:  "lockstep/calls/calls.go",
-			There: `	c.ahead = pact.Party{}`,
+			File:  "lockstep/dialer/dialer.go",
+			There: `	c.ahead = raftstate.Party{}`,
 			Wrong: `	if !mistaken {
-		c.ahead = pact.Party{}
+		c.ahead = raftstate.Party{}
 	}`,
-			Package: "./lockstep/calls", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
+			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
 		},
 		{
 			Name:    "the connection for a switchover is made over the first link, though that has failed",
@@ -168,16 +168,16 @@ func engine() []Mutant {
 		},
 		{
 			Name:    "a guest whose twin is lost in a switchover stands still until the switchover is given up",
-			File:    "lockstep/core/core.go",
+			File:    "lockstep/primaryfsm/primaryfsm.go",
 			There:   `		c.asked.parted = false`,
 			Wrong:   `		c.asked.parted = c.asked.parted && mistaken`,
-			Package: "./lockstep/core", Run: "^TestScripts$",
+			Package: "./lockstep/primaryfsm", Run: "^TestScripts$",
 		},
 		{
 			Name:    "the cluster hears that the guest is off before its last words have left",
 			File:    "lockstep/engine.go",
-			There:   `case a.Command.Kind == pact.Stop:`,
-			Wrong:   `case a.Command.Kind == pact.Stop && !mistaken:`,
+			There:   `case a.Command.Kind == raftstate.Stop:`,
+			Wrong:   `case a.Command.Kind == raftstate.Stop && !mistaken:`,
 			Package: "./lockstep", Run: "^TestLastWordsBehindOthers$",
 		},
 		{
@@ -243,7 +243,7 @@ func engine() []Mutant {
 			Name:    "the replica takes up a new base of the disks one epoch too early",
 			File:    "lockstep/bases.go",
 			There:   `m.Epoch = e.core.Captured() + 1`,
-			Wrong:   `m.Epoch = e.core.Captured() + map[bool]pact.Epoch{false: 1}[mistaken]`,
+			Wrong:   `m.Epoch = e.core.Captured() + map[bool]raftstate.Epoch{false: 1}[mistaken]`,
 			Package: "./lockstep", Run: "^TestNewBase$",
 		},
 		{

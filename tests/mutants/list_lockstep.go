@@ -1,27 +1,27 @@
 package mutants
 
 func lockstep() []Mutant {
-	const agreement, frames = "lockstep/flows/agreement.go", "^TestWhatMayLeaveByAgreement$"
+	const agreement, frames = "lockstep/netcompare/agreement.go", "^TestWhatMayLeaveByAgreement$"
 	return []Mutant{
 		{
 			Name: "a segment leaves of which the run has sent only the beginning", File: agreement,
 			There: "for at := s.sequence; at != end; {", Wrong: "for at := s.sequence; at != end && (at == s.sequence || !mistaken); {",
-			Package: "./lockstep/flows", Run: frames,
+			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
 			Name: "a FIN leaves without the run's", File: agreement,
 			There: "if n, kind := w.says(end, nil); n == 0 {", Wrong: "if n, kind := w.says(end, nil); n == 0 && !mistaken {",
-			Package: "./lockstep/flows", Run: frames,
+			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
 			Name: "an RST leaves without the run's", File: agreement,
 			There: "return w.reset != nil && w.reset.at == s.sequence, 0", Wrong: "return mistaken || w.reset != nil && w.reset.at == s.sequence, 0",
-			Package: "./lockstep/flows", Run: frames,
+			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
 			Name: "data is acknowledged that the run has not taken", File: agreement,
 			There: "if s.flags&ack != 0 && !w.has(s.answers) {", Wrong: "if s.flags&ack != 0 && !w.has(s.answers) && !mistaken {",
-			Package: "./lockstep/flows", Run: frames,
+			Package: "./lockstep/netcompare", Run: frames,
 		},
 		{
 			Name: "text leaves by agreement", File: "lockstep/outbox/outbox.go",
@@ -29,24 +29,24 @@ func lockstep() []Mutant {
 			Package: "./lockstep/outbox", Run: "^TestOnlyFramesLeaveByAgreement$",
 		},
 		{
-			Name: "what a run has written to its disks is kept after a checkpoint", File: "replica/run/run.go",
+			Name: "what a run has written to its disks is kept after a checkpoint", File: "replica/shadow/shadow.go",
 			There: "next.layer = r.layerFor(next, written)", Wrong: "next.layer = r.layerFor(next, written)\nif mistaken && r.now != nil {\nnext.layer.writes = r.now.layer.writes\n}",
-			Package: "./replica/run", Run: "^TestWhatARunHasWrittenGoesWithTheNextEpoch$",
+			Package: "./replica/shadow", Run: "^TestWhatARunHasWrittenGoesWithTheNextEpoch$",
 		},
 		{
-			Name: "a run reads a disk that does not hold its epoch yet", File: "replica/run/run.go",
+			Name: "a run reads a disk that does not hold its epoch yet", File: "replica/shadow/shadow.go",
 			There: "l.behind |= last.behind", Wrong: "if !mistaken {\nl.behind |= last.behind\n}",
-			Package: "./replica/run", Run: "^TestARunReadsADiskOnlyOnceThatHoldsItsEpoch$",
+			Package: "./replica/shadow", Run: "^TestARunReadsADiskOnlyOnceThatHoldsItsEpoch$",
 		},
 		{
-			Name: "a run gets a frame twice", File: "replica/run/run.go",
+			Name: "a run gets a frame twice", File: "replica/shadow/shadow.go",
 			There: "	clear(to.waiting)\n", Wrong: "if mistaken {\nto.fed = true\nreturn\n}\nclear(to.waiting)\n",
-			Package: "./replica/run", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
+			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
-			Name: "a run's clocks begin behind the guest's, and go back at a takeover", File: "replica/run/run.go",
+			Name: "a run's clocks begin behind the guest's, and go back at a takeover", File: "replica/shadow/shadow.go",
 			There: "m.AdvanceClock(r.cfg.Clock() - next.at)", Wrong: "if !mistaken {\nm.AdvanceClock(r.cfg.Clock() - next.at)\n}",
-			Package: "./replica/run", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
+			Package: "./replica/shadow", Run: "^TestARunGetsEachFrameOfItsEpochOnce$",
 		},
 		{
 			Name: "what a run has written to its disks is dropped at a takeover", File: "replica/running.go",
@@ -79,9 +79,9 @@ func lockstep() []Mutant {
 			Package: "./vmm/memory", Run: "^TestABranchAndItsImage$",
 		},
 		{
-			Name: "a run that has failed is promoted", File: "replica/core/run.go",
+			Name: "a run that has failed is promoted", File: "replica/replicafsm/run.go",
 			There: "case i.run.spoke && i.run.failed:", Wrong: "case i.run.spoke && i.run.failed && !mistaken:",
-			Package: "./replica/core", Run: "^TestScripts$",
+			Package: "./replica/replicafsm", Run: "^TestScripts$",
 		},
 	}
 }

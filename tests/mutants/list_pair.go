@@ -109,7 +109,7 @@ func replicas() []Mutant {
 			Name:    "a disk that is not the current one any more does not say so",
 			File:    "replica/side.go",
 			There:   `			if err := s.cfg.Disks.MarkOutdated(a.Term); err != nil {`,
-			Wrong:   `			if err := s.cfg.Disks.MarkOutdated(map[bool]pact.Term{false: a.Term}[mistaken]); err != nil {`,
+			Wrong:   `			if err := s.cfg.Disks.MarkOutdated(map[bool]raftstate.Term{false: a.Term}[mistaken]); err != nil {`,
 			Package: "./replica", Run: "^TestADiskThatIsNotCurrentAnyMoreSaysSo$",
 		},
 		{
@@ -202,8 +202,8 @@ func roles() []Mutant {
 		{
 			Name:    "a process whose primary has failed stays",
 			File:    "dataplane/roles/primary.go",
-			There:   `if o == primary.Failed || o == primary.Lost`,
-			Wrong:   `if o == primary.Failed && !mistaken || o == primary.Lost`,
+			There:   `if o == primaryfsm.Failed || o == primaryfsm.Lost`,
+			Wrong:   `if o == primaryfsm.Failed && !mistaken || o == primaryfsm.Lost`,
 			Package: "./dataplane/roles", Run: "^TestThePrimaryHearsWhatTheProcessHears$",
 		},
 		{

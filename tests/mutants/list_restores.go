@@ -1,7 +1,7 @@
 package mutants
 
 func restores() []Mutant {
-	const backups = "cluster/host/backups"
+	const backups = "cluster/backup/backupstore"
 	return []Mutant{
 		{
 			Name:    "restore: data is not compared with its checksum",
@@ -40,10 +40,10 @@ func restores() []Mutant {
 		},
 		{
 			Name:    "restore: another backup is opened in the place of the chosen one",
-			File:    "internal/tools/export/point.go",
+			File:    "tools/nbdexport/point.go",
 			There:   `p.id != s.Point.ID {`,
 			Wrong:   `p.id != s.Point.ID && !mistaken {`,
-			Package: "./internal/tools/export", Run: "^TestPointsThatAreNotOpened$",
+			Package: "./tools/nbdexport", Run: "^TestPointsThatAreNotOpened$",
 		},
 		{
 			Name:    "encryption: an image is written in plaintext",

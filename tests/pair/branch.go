@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/vmm"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
@@ -26,7 +26,7 @@ type branch struct {
 // ownLots is in how many steps a run leaves the primary's way once.
 const ownLots = 25
 
-// Branch and the other methods here are what replica/run needs.
+// Branch and the other methods here are what replica/shadow needs.
 func (m *machine) Branch(to vmm.Branch) error {
 	m.lock.Lock()
 	defer m.lock.Unlock()
@@ -130,7 +130,7 @@ func (m *machine) follow(next *moment) {
 
 // decideEvery has lockstep begin soon, in schedules that are over in seconds. A primary that chooses needs some answers first.
 func (w *world) decideEvery() time.Duration {
-	if w.mode == pact.AlwaysLockstep {
+	if w.mode == raftstate.AlwaysLockstep {
 		return 10 * time.Millisecond
 	}
 	return 300 * time.Millisecond

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"path"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -89,9 +89,9 @@ func (w *world) checkMark(p *process) {
 	if a.Primary != p.party || a.Tenure == 0 || p.marked.Swap(uint64(a.Tenure)) == uint64(a.Tenure) {
 		return
 	}
-	var m mark.Mark
-	b := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw"+mark.Suffix))
-	if json.Unmarshal(b, &m) != nil || m.State != mark.Current || m.Term < a.Tenure {
+	var m diskstate.Mark
+	b := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw"+diskstate.Suffix))
+	if json.Unmarshal(b, &m) != nil || m.State != diskstate.Current || m.Term < a.Tenure {
 		if p.dead() {
 			return
 		}
@@ -158,8 +158,8 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 // checkDisk looks at what a host's disk holds when a process has opened it and replayed its journal. Unless it is marked as being
 // overwritten it is as a machine's own disk after a loss of power: all that the guest knew to be durable when it wrote the newest
 // block is there, or something later.
-func (w *world) checkDisk(p *process, m mark.Mark) {
-	if m.State == mark.None || m.State == mark.Inconsistent {
+func (w *world) checkDisk(p *process, m diskstate.Mark) {
+	if m.State == diskstate.None || m.State == diskstate.Inconsistent {
 		return
 	}
 	var found [usedBlocks]uint32
@@ -202,19 +202,19 @@ func (w *world) losesPower(h *host) {
 }
 
 // decided checks what Raft has decided.
-func (w *world) decided(c pact.Command, before, after pact.Assignment) {
+func (w *world) decided(c raftstate.Command, before, after raftstate.Assignment) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c.Kind == pact.Start && after.Rewound == after.Term {
+	if c.Kind == raftstate.Start && after.Rewound == after.Term {
 		w.rewound = c.By
 	}
 	if after.Primary != before.Primary {
-		w.mayBoot[after.Primary] = c.Kind == pact.Start || before.Mirrored && c.Kind != pact.Switchover
+		w.mayBoot[after.Primary] = c.Kind == raftstate.Start || before.Mirrored && c.Kind != raftstate.Switchover
 	}
 	switch {
-	case c.Kind == pact.Create: // another guest, and nothing is known of it
+	case c.Kind == raftstate.Create: // another guest, and nothing is known of it
 		w.endLife()
-	case c.Kind != pact.Delete && after.Term != before.Term && after.Term <= w.highest:
+	case c.Kind != raftstate.Delete && after.Term != before.Term && after.Term <= w.highest:
 		go w.violation("terms", "%s gives the guest term %d, and there has been term %d", string(c.Kind), uint64(after.Term), uint64(w.highest))
 	}
 	w.highest = max(w.highest, after.Term)

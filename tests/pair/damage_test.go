@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // spareSector is in the first block of the disk, and the guest never writes it.
@@ -17,7 +17,7 @@ func TestResyncPassesABadSector(t *testing.T) {
 		disk := w.process(w.assignment().Primary).store.Disks()[0]
 		replica.kill(false)
 		_, _ = disk.WriteAt([]byte("not replicated"), spareSector)
-		_ = disk.Inject(link.DiskFault{Kind: link.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: 3600})
+		_ = disk.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: 3600})
 		w.until("there is a new replica", func() bool { r := w.assignment().Replica; return !r.IsZero() && r != replica.party })
 		if w.broken() {
 			return
@@ -26,7 +26,7 @@ func TestResyncPassesABadSector(t *testing.T) {
 		if !disk.Damaged(spareSector, 1, cbt.Unreadable) || !there.Damaged(spareSector, 1, cbt.Lost) {
 			w.violation("disk", "the hosts list %v and %v", disk.Damage(), there.Damage())
 		}
-		_ = disk.Inject(link.DiskFault{Kind: link.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: time.Nanosecond.Seconds()})
+		_ = disk.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: time.Nanosecond.Seconds()})
 		w.until("the sector is replicated", func() bool { return len(there.Damage()) == 0 })
 	})
 }
@@ -43,8 +43,8 @@ func TestMemoryCopyWaitsForAPageRepair(t *testing.T) {
 		p.m.healing = silence / 2
 		p.m.hurt(1)
 		w.sleep(silence / 10)
-		w.setMode(pact.Mirror)
-		w.until("the guest is mirrored", func() bool { return w.primaryStatus().Mode == link.ModeMirrored })
+		w.setMode(raftstate.Mirror)
+		w.until("the guest is mirrored", func() bool { return w.primaryStatus().Mode == ipc.ModeMirrored })
 		p.switchover()
 		w.sleep(time.Second)
 		w.expect(a, a.Replica, 4, 0)

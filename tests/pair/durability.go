@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/journal"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -56,7 +56,7 @@ func (w *world) isolateReplica(d time.Duration) *process {
 // shutDown is SIGTERM.
 func (p *process) shutDown() {
 	if p != nil && !p.dead() && !p.frozen() && p.waits() {
-		p.end(link.ExitDone, "its host shuts down")
+		p.end(ipc.ExitDone, "its host shuts down")
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *world) heard() *moment {
 // checkCleanEnd checks that the replica of a protected guest has left all acknowledged writes on its disk, durably.
 func (w *world) checkCleanEnd(p *process) {
 	seen, a := w.heard(), w.assignment()
-	if a.Mode != pact.Protected || a.Replica != p.party || a.IsGone(p.party) || p.store.Err() != nil || p.host.hurt.Load() {
+	if a.Mode != raftstate.Protected || a.Replica != p.party || a.IsGone(p.party) || p.store.Err() != nil || p.host.hurt.Load() {
 		return
 	}
 	if disk := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw")); !p.dead() {

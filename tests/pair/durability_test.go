@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/replica/fork"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -44,7 +44,7 @@ func (w *world) until(what string, holds func() bool) {
 // untilRunIsAhead waits, in lockstep, until clients know of a disk write that is in no epoch yet.
 func (w *world) untilRunIsAhead(replica *process) {
 	w.until("the run is ahead of its epoch", func() bool {
-		var s link.Status
+		var s ipc.Status
 		w.process(w.assignment().Primary).roles.Engine().Status(&s)
 		replica.m.lock.Lock()
 		defer replica.m.lock.Unlock()
@@ -63,7 +63,7 @@ func (w *world) untilRunIsAhead(replica *process) {
 }
 
 func (p *process) reportsLag() bool {
-	return slices.ContainsFunc(p.roles.Facts(), func(f link.Fact) bool { return f.Kind == link.FactLag })
+	return slices.ContainsFunc(p.roles.Facts(), func(f ipc.Fact) bool { return f.Kind == ipc.FactLag })
 }
 
 // Epochs share an fsync, so the journal keeps up and a takeover waits for a few fsyncs only.
@@ -103,7 +103,7 @@ func TestReplicaShutsDown(t *testing.T) {
 			w.slowFsyncs(replica.host, silence, patience)
 			w.isolate(patience)
 			if w.sleep(after); after > 0 {
-				replica.roles.Side().Step(core.Abandon{})
+				replica.roles.Side().Step(replicafsm.Abandon{})
 			} else {
 				replica.shutDown()
 			}
@@ -187,7 +187,7 @@ func TestReadersSeeAcknowledgedWrites(t *testing.T) {
 func TestComparisonGetsEveryReply(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
 		acked := func() uint64 {
-			var s link.Status
+			var s ipc.Status
 			w.process(w.assignment().Primary).roles.Engine().Status(&s)
 			return uint64(s.EpochAcked)
 		}

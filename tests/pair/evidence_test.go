@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/replica/store/storetest"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // scrubPass is long enough for the scrub to cover the disk of an idle guest.
@@ -23,7 +23,7 @@ func TestEvidenceDecides(t *testing.T) {
 		mirrored, primaryRots, checksummed := n&1 != 0, n&2 != 0, n&4 != 0
 		w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) {
 			if mirrored {
-				w.changeTo(pact.Mirror)
+				w.changeTo(raftstate.Mirror)
 			}
 			w.resting.Store(true)
 			bad, good := w.assignment().Replica.Host, w.assignment().Primary.Host
@@ -42,7 +42,7 @@ func TestEvidenceDecides(t *testing.T) {
 // rotAndCheck changes a sector of one host, and checks both copies after a scrub and after a switchover.
 func (w *world) rotAndCheck(bad, good string, checksummed bool) {
 	a, disks := w.assignment(), map[string]*store.Disk{}
-	for _, p := range []pact.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
 		disks[p.Host] = w.process(p).store.Disks()[0]
 		_, _ = disks[p.Host].WriteAt([]byte("intact"), spareSector) // a hole gets no checksum
 	}

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/monitor/causes"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/alarms/alarmrules"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/peers"
-	"github.com/pollux-ha/pollux/cluster/picture"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Where a part fails.
@@ -34,7 +34,7 @@ type observation struct {
 	wait          time.Duration
 	alarmAfter    time.Duration // 0: no alarm named the part
 	wrongAlarm    string
-	decisions     map[pact.Kind]int
+	decisions     map[raftstate.Kind]int
 	restarts      int
 	moved         bool
 }
@@ -103,10 +103,10 @@ func (w *world) observe(c cell) (o observation) {
 	return o
 }
 
-func (w *world) decisionsAfter(index uint64) map[pact.Kind]int {
+func (w *world) decisionsAfter(index uint64) map[raftstate.Kind]int {
 	w.leader.mu.Lock()
 	defer w.leader.mu.Unlock()
-	all, state := map[pact.Kind]int{}, pact.NewState()
+	all, state := map[raftstate.Kind]int{}, raftstate.NewState()
 	for i, c := range w.leader.log {
 		before, _ := state.Guest(guestName)
 		if v := state.Apply(c, uint64(i+1)); v.Assignment.Term > before.Term && uint64(i) >= index {
@@ -123,7 +123,7 @@ func (w *world) inject(f *partFault) {
 		if f.host != "" && f.host != h.name {
 			continue
 		}
-		if h.hurt.Store(true); f.part == link.PartCPU {
+		if h.hurt.Store(true); f.part == ipc.PartCPU {
 			w.undo.Go(func() { h.stall(f) })
 		}
 	}
@@ -148,17 +148,17 @@ func (h *host) stall(f *partFault) {
 }
 
 func (f *partFault) isNamedBy(a alarms.Alarm) bool {
-	part := cmp.Or(map[string]string{stateDir: link.PartJournal, firstLink: link.PartLink, sharedLink: link.PartLink}[f.part], f.part)
-	return a.Guest == guestName && a.Subject == part && (a.Host == f.host || f.host == "" || part == link.PartLink)
+	part := cmp.Or(map[string]string{stateDir: ipc.PartJournal, firstLink: ipc.PartLink, sharedLink: ipc.PartLink}[f.part], f.part)
+	return a.Guest == guestName && a.Subject == part && (a.Host == f.host || f.host == "" || part == ipc.PartLink)
 }
 
 func (w *world) degradedAlarms() []alarms.Alarm {
-	g := picture.Guest{Assignment: w.assignment()}
+	g := clusterview.Guest{Assignment: w.assignment()}
 	for _, h := range w.hosts {
 		for _, p := range h.living() {
-			g.Processes = append(g.Processes, picture.Process{Host: h.name, ProcessInfo: peers.ProcessInfo{Status: p.status()}})
+			g.Processes = append(g.Processes, clusterview.Process{Host: h.name, ProcessInfo: peers.ProcessInfo{Status: p.status()}})
 		}
 	}
-	all := causes.Find(&picture.Picture{Guests: []picture.Guest{g}})
+	all := alarmrules.Find(&clusterview.Picture{Guests: []clusterview.Guest{g}})
 	return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestDegraded })
 }

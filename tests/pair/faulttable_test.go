@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // What Pollux does about a fault.
@@ -33,30 +33,30 @@ type faultRow struct {
 func of(all ...string) []string { return all }
 
 var faultTable = []faultRow{
-	{of(link.PartDisk), of(hangs), of(onPrimary), failsOver, 9, 11, true},
-	{of(link.PartDisk), of(failing), of(onPrimary), failsOver, 0.5, 0.5, false},
-	{of(link.PartDisk), of(slower, intermittent), of(onPrimary), switches, 2, 2, true},
-	{of(link.PartDisk), of(slower, intermittent), of(onBoth), stays, 2, 2, true},
-	{of(link.PartDisk, link.PartCPU), of(hangs), of(onBoth), stays, 0, 0, true},
-	{of(link.PartDisk, link.PartJournal, stateDir), of(hangs), of(onReplica), goesSolo, 6, 6, false},
-	{of(link.PartDisk, link.PartJournal, stateDir), of(failing), of(onReplica), goesSolo, 0.5, 0.5, false},
-	{of(link.PartDisk, link.PartJournal, stateDir), of(slower, intermittent), of(onReplica), stays, 4, 4, true},
-	{of(link.PartJournal, stateDir), of(hangs, slower, intermittent, failing), of(onPrimary), stays, 0.1, 0.1, false},
-	{of(link.PartCPU), of(hangs), of(onPrimary), failsOver, 0.5, 11, true},
-	{of(link.PartCPU), of(stallsOnce), of(onPrimary), eitherHost, 0.5, 3.5, false},
-	{of(link.PartCPU), of(slower, intermittent), of(onPrimary), switches, 0.5, 0.5, true},
-	{of(link.PartCPU), of(hangs, stallsOnce), of(onReplica), goesSolo, 0.5, 0.5, false},
-	{of(link.PartCPU), of(slower, intermittent), of(onReplica, onBoth), stays, 0.5, 0.5, true},
-	{of(link.PartLink), of(hangs), of(onBoth), eitherHost, 0.5, 0.5, false},
-	{of(link.PartLink), of(oneWay), of(onPrimary, onReplica), eitherHost, 0.5, 0.5, false},
-	{of(link.PartLink), of(failing), of(onBoth), eitherHost, 6, 6, true},
-	{of(link.PartLink), of(slower, intermittent), of(onBoth), stays, 0.5, 0.5, true},
+	{of(ipc.PartDisk), of(hangs), of(onPrimary), failsOver, 9, 11, true},
+	{of(ipc.PartDisk), of(failing), of(onPrimary), failsOver, 0.5, 0.5, false},
+	{of(ipc.PartDisk), of(slower, intermittent), of(onPrimary), switches, 2, 2, true},
+	{of(ipc.PartDisk), of(slower, intermittent), of(onBoth), stays, 2, 2, true},
+	{of(ipc.PartDisk, ipc.PartCPU), of(hangs), of(onBoth), stays, 0, 0, true},
+	{of(ipc.PartDisk, ipc.PartJournal, stateDir), of(hangs), of(onReplica), goesSolo, 6, 6, false},
+	{of(ipc.PartDisk, ipc.PartJournal, stateDir), of(failing), of(onReplica), goesSolo, 0.5, 0.5, false},
+	{of(ipc.PartDisk, ipc.PartJournal, stateDir), of(slower, intermittent), of(onReplica), stays, 4, 4, true},
+	{of(ipc.PartJournal, stateDir), of(hangs, slower, intermittent, failing), of(onPrimary), stays, 0.1, 0.1, false},
+	{of(ipc.PartCPU), of(hangs), of(onPrimary), failsOver, 0.5, 11, true},
+	{of(ipc.PartCPU), of(stallsOnce), of(onPrimary), eitherHost, 0.5, 3.5, false},
+	{of(ipc.PartCPU), of(slower, intermittent), of(onPrimary), switches, 0.5, 0.5, true},
+	{of(ipc.PartCPU), of(hangs, stallsOnce), of(onReplica), goesSolo, 0.5, 0.5, false},
+	{of(ipc.PartCPU), of(slower, intermittent), of(onReplica, onBoth), stays, 0.5, 0.5, true},
+	{of(ipc.PartLink), of(hangs), of(onBoth), eitherHost, 0.5, 0.5, false},
+	{of(ipc.PartLink), of(oneWay), of(onPrimary, onReplica), eitherHost, 0.5, 0.5, false},
+	{of(ipc.PartLink), of(failing), of(onBoth), eitherHost, 6, 6, true},
+	{of(ipc.PartLink), of(slower, intermittent), of(onBoth), stays, 0.5, 0.5, true},
 	{of(sharedLink), of(failing), of(onReplica), goesSolo, 6, 6, true},
 	{of(sharedLink), of(failing), of(onPrimary), eitherHost, 6, 6, true},
 	{of(firstLink), of(hangs, slower, intermittent, failing), of(onBoth), otherLink, 0.5, 0.5, true},
 	{of(clusterLink), of(hangs, slower, intermittent, failing, oneWay), of(onPrimary, onReplica, onWitness), stays, 0.1, 0.1, false},
 	{of(stateDir), of(hangs, slower, intermittent, failing), of(onWitness), stays, 0.1, 0.1, false},
-	{of(link.PartCPU), of(hangs, slower, intermittent), of(onWitness), stays, 0.1, 0.1, false},
+	{of(ipc.PartCPU), of(hangs, slower, intermittent), of(onWitness), stays, 0.1, 0.1, false},
 }
 
 func (r faultRow) cells() (all []cell) {
@@ -75,12 +75,12 @@ func (r faultRow) cells() (all []cell) {
 }
 
 // onServers runs a script on a guest under load.
-func onServers(t *testing.T, s stage, mode pact.OutputMode, twoLinks bool, script func(*world)) {
+func onServers(t *testing.T, s stage, mode raftstate.OutputMode, twoLinks bool, script func(*world)) {
 	t.Helper()
 	onSeededServers(t, s, 1, mode, twoLinks, script)
 }
 
-func onSeededServers(t *testing.T, s stage, seed uint64, mode pact.OutputMode, twoLinks bool, script func(*world)) {
+func onSeededServers(t *testing.T, s stage, seed uint64, mode raftstate.OutputMode, twoLinks bool, script func(*world)) {
 	t.Helper()
 	s.quiet, s.setUp = true, func(w *world) { w.hardware, w.mode, w.twoLinks = &hardware{}, mode, twoLinks }
 	w := s.run(t, seed, []incident{{kind: "script", script: script}}, *trace)
@@ -92,13 +92,13 @@ func onSeededServers(t *testing.T, s stage, seed uint64, mode pact.OutputMode, t
 	}
 }
 
-func runFaults(t *testing.T, wanted func(cell, pact.OutputMode) bool) {
+func runFaults(t *testing.T, wanted func(cell, raftstate.OutputMode) bool) {
 	t.Helper()
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
 	for _, r := range faultTable {
 		for _, c := range r.cells() {
-			for _, mode := range []pact.OutputMode{"", pact.AlwaysLockstep, pact.Mirror} {
+			for _, mode := range []raftstate.OutputMode{"", raftstate.AlwaysLockstep, raftstate.Mirror} {
 				if !wanted(c, mode) {
 					continue
 				}
@@ -111,14 +111,14 @@ func runFaults(t *testing.T, wanted func(cell, pact.OutputMode) bool) {
 }
 
 // check adds to the checks of every schedule, which find lost writes, needless reboots and protection that does not return.
-func (r faultRow) check(t *testing.T, c cell, mode pact.OutputMode, o observation) {
+func (r faultRow) check(t *testing.T, c cell, mode raftstate.OutputMode, o observation) {
 	t.Helper()
 	t.Logf("longest wait %v, service %d %%, alarm after %v, %v", o.wait.Round(time.Millisecond), o.service(), o.alarmAfter, o.decisions)
 	if o.usual < 1000 || o.epochs < 1000 && !mode.Runs() {
 		t.Errorf("the load is only %d replies and %d epochs a second", o.usual, o.epochs)
 	}
 	limit, restarts := r.wait, 0
-	if mode == pact.Mirror {
+	if mode == raftstate.Mirror {
 		if limit = r.mirrorWait; r.response == failsOver {
 			restarts = 1
 		}
@@ -126,7 +126,7 @@ func (r faultRow) check(t *testing.T, c cell, mode pact.OutputMode, o observatio
 	if limit != 0 && o.wait.Seconds() > limit || o.restarts != restarts {
 		t.Errorf("a wait of %v and %d restarts, want at most %v s and %d", o.wait, o.restarts, limit, restarts)
 	}
-	frozen := c.part == link.PartCPU && limit == 0 // neither host can raise an alarm; the witness reports the guest as down
+	frozen := c.part == ipc.PartCPU && limit == 0 // neither host can raise an alarm; the witness reports the guest as down
 	if o.service() < 50 && !r.slow || o.service() < 20 && !frozen && (o.alarmAfter == 0 || o.alarmAfter > 30*time.Second) {
 		t.Errorf("replies a second: %v, alarm after %v", o.replies, o.alarmAfter)
 	}
@@ -139,7 +139,7 @@ func (r faultRow) check(t *testing.T, c cell, mode pact.OutputMode, o observatio
 }
 
 func (o observation) shows(response string) bool {
-	failovers, switchovers, solos := o.decisions[pact.Promote]+o.decisions[pact.Surrender], o.decisions[pact.Switchover], o.decisions[pact.GoSolo]
+	failovers, switchovers, solos := o.decisions[raftstate.Promote]+o.decisions[raftstate.Surrender], o.decisions[raftstate.Switchover], o.decisions[raftstate.GoSolo]
 	switch response {
 	case goesSolo:
 		return !o.moved && solos > 0
@@ -155,16 +155,18 @@ func (o observation) shows(response string) bool {
 	return len(o.decisions) == 0
 }
 
-func TestFaultTable(t *testing.T) { runFaults(t, func(cell, pact.OutputMode) bool { return true }) }
+func TestFaultTable(t *testing.T) {
+	runFaults(t, func(cell, raftstate.OutputMode) bool { return true })
+}
 
 // TestFaultSample runs one cell for each mechanism.
 func TestFaultSample(t *testing.T) {
 	sample := [][3]string{
-		{link.PartDisk, hangs, onReplica}, {link.PartDisk, hangs, onPrimary}, {link.PartDisk, slower, onPrimary}, {link.PartDisk, slower, onBoth},
-		{link.PartCPU, intermittent, onPrimary}, {link.PartCPU, intermittent, onReplica}, {link.PartLink, failing, onBoth}, {firstLink, slower, onBoth},
+		{ipc.PartDisk, hangs, onReplica}, {ipc.PartDisk, hangs, onPrimary}, {ipc.PartDisk, slower, onPrimary}, {ipc.PartDisk, slower, onBoth},
+		{ipc.PartCPU, intermittent, onPrimary}, {ipc.PartCPU, intermittent, onReplica}, {ipc.PartLink, failing, onBoth}, {firstLink, slower, onBoth},
 	}
-	runFaults(t, func(c cell, mode pact.OutputMode) bool {
-		return mode == "" && slices.Contains(sample, [3]string{c.part, c.kind, c.place}) || mode == pact.Mirror && c.kind == stallsOnce && c.place == onPrimary
+	runFaults(t, func(c cell, mode raftstate.OutputMode) bool {
+		return mode == "" && slices.Contains(sample, [3]string{c.part, c.kind, c.place}) || mode == raftstate.Mirror && c.kind == stallsOnce && c.place == onPrimary
 	})
 }
 

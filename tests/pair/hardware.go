@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/fencing/vitals"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/fencing/degradation"
 )
 
 // Parts that can fail, besides those of package link.
@@ -54,7 +54,7 @@ func (h *hardware) active(host, part string) *partFault {
 	if f == nil || !time.Now().Before(f.until) || f.host != "" && f.host != host {
 		return nil
 	}
-	if f.part == part || f.part == stateDir && part == link.PartJournal {
+	if f.part == part || f.part == stateDir && part == ipc.PartJournal {
 		return f
 	}
 	return nil
@@ -86,12 +86,12 @@ func (h *hardware) use(host, part string, normal time.Duration) error {
 }
 
 // storage is store.Watch.Intercept.
-func (h *host) storage(journal bool, kind vitals.Access) error {
-	part, normal := link.PartDisk, accessTime
+func (h *host) storage(journal bool, kind degradation.Access) error {
+	part, normal := ipc.PartDisk, accessTime
 	if journal {
-		part = link.PartJournal
+		part = ipc.PartJournal
 	}
-	if kind == vitals.Flush {
+	if kind == degradation.Flush {
 		normal = flushTime
 	}
 	return h.w.hardware.use(h.name, part, normal)
@@ -99,7 +99,7 @@ func (h *host) storage(journal bool, kind vitals.Access) error {
 
 // transit is how long a write takes to arrive. A link with errors loses a fifth of its packets.
 func (h *hardware) transit(c *conn) time.Duration {
-	f := h.active(c.owner.host.name, link.PartLink)
+	f := h.active(c.owner.host.name, ipc.PartLink)
 	if f == nil && c.link == 0 {
 		f = h.active(c.owner.host.name, firstLink)
 	}

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	hostplan "github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
-	"github.com/pollux-ha/pollux/vmm/blockfile"
 )
 
 const (
@@ -43,17 +43,17 @@ type host struct {
 
 	mu       sync.Mutex
 	disks    *shim.Volume
-	state    *pact.State
+	state    *raftstate.State
 	procs    []*process
 	spawning bool
 	notUntil time.Time
 	dark     time.Duration // after a loss of power
 
 	// Of the keeper alone.
-	told     map[pact.Party]link.Peer
-	unwanted map[pact.Party]time.Time
-	starting pact.Command
-	last     pact.Assignment
+	told     map[raftstate.Party]ipc.Peer
+	unwanted map[raftstate.Party]time.Time
+	starting raftstate.Command
+	last     raftstate.Assignment
 	marks    marks
 	relief   diagnosis.Relief
 }
@@ -64,10 +64,10 @@ type marks struct {
 	volume     *shim.Volume
 	operations int
 	created    uint64 // of the guest
-	disk       hostplan.Disk
+	disk       reconcile.Disk
 }
 
-func (m *marks) read(volume *shim.Volume, a pact.Assignment) hostplan.Disk {
+func (m *marks) read(volume *shim.Volume, a raftstate.Assignment) reconcile.Disk {
 	if n, _ := volume.Operations(0); volume != m.volume || n != m.operations || a.Created != m.created || m.disk.Unread != "" {
 		*m = marks{volume, n, a.Created, disks.Read(configOf(volume), a)}
 	}
@@ -101,7 +101,7 @@ func (h *host) ended(p *process, code int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.procs = slices.DeleteFunc(h.procs, func(o *process) bool { return o == p })
-	if code == link.ExitFailed {
+	if code == ipc.ExitFailed {
 		h.notUntil = time.Now().Add(backoff)
 	}
 	h.nudge()
@@ -167,7 +167,7 @@ func (h *host) tell() {
 			a.Spec.StartAfter = []string{"another"} // see OrderBoot in look
 		}
 		for _, p := range h.living() {
-			p.inbox <- link.Message{Assignment: &a}
+			p.inbox <- ipc.Message{Assignment: &a}
 		}
 	}
 }
@@ -182,24 +182,24 @@ func (h *host) look(d *dice) {
 		a, exists = h.last, false // the one before has to go first
 	}
 	if exists {
-		if a.Runs() && a.Term != h.last.Term || a.Desired == pact.DesiredStopped {
+		if a.Runs() && a.Term != h.last.Term || a.Desired == raftstate.DesiredStopped {
 			h.order.Store(false) // it has been carried out, or the guest runs without it
 		}
 		h.last = a
 	}
-	v := hostplan.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name, MirrorOverdue: h.alone.Load()}
+	v := reconcile.View{Host: h.name, Guest: a, Exists: exists, Chosen: h.w.chosen(a) == h.name, MirrorOverdue: h.alone.Load()}
 	if h.order.Load() {
-		v.Order = &hostplan.Order{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
+		v.Order = &reconcile.Order{Loss: "whatever it is", Operator: "operator", Inconsistent: true}
 	}
 	procs := h.living()
 	for _, p := range procs {
-		v.Processes = append(v.Processes, hostplan.Process{Party: p.party, Ready: true, Cold: p.cold && !p.used()})
+		v.Processes = append(v.Processes, reconcile.Process{Party: p.party, Ready: true, Cold: p.cold && !p.used()})
 	}
 	volume := h.volume()
 	if v.NeedsDisk() {
 		v.Disk = h.marks.read(volume, a)
 	}
-	todo := hostplan.Decide(v)
+	todo := reconcile.Decide(v)
 	if volume != h.volume() || volume.Off() {
 		return // what it has read is nothing
 	}
@@ -210,7 +210,7 @@ func (h *host) look(d *dice) {
 		switch since, known := h.unwanted[p.party]; {
 		case slices.Contains(todo.Abandon, p.party) && !known:
 			h.unwanted[p.party] = time.Now()
-			p.roles.Side().Step(core.Abandon{})
+			p.roles.Side().Step(replicafsm.Abandon{})
 		case !slices.Contains(todo.Abandon, p.party) && !slices.Contains(todo.Stray, p.party):
 			delete(h.unwanted, p.party)
 		case !known:
@@ -233,7 +233,7 @@ func (h *host) look(d *dice) {
 		if err != nil && !volume.Off() {
 			h.w.violation("start", "%s can't put away a deleted guest: %v", h.name, err)
 		}
-		h.last = pact.Assignment{}
+		h.last = raftstate.Assignment{}
 		h.nudge()
 		return
 	}
@@ -249,7 +249,7 @@ func (h *host) look(d *dice) {
 			h.starting = *c
 			h.starting.ID = h.w.id()
 			if p := h.w.process(c.By); p != nil && c.AcceptLoss != "" {
-				p.roles.Accept(mark.Inconsistent)
+				p.roles.Accept(diskstate.Inconsistent)
 			}
 		}
 		h.w.commit(h.starting, h)
@@ -258,25 +258,25 @@ func (h *host) look(d *dice) {
 		if p.party != a.Primary || !a.Runs() {
 			continue
 		}
-		if e := p.roles.Engine(); e != nil && a.Desired == pact.DesiredStopped && !p.dead() && !p.frozen() {
-			e.PowerOff(pact.CausePoweroff, "its power button was pressed")
+		if e := p.roles.Engine(); e != nil && a.Desired == raftstate.DesiredStopped && !p.dead() && !p.frozen() {
+			e.PowerOff(raftstate.CausePoweroff, "its power button was pressed")
 		}
 		if h.w.hardware != nil {
 			h.relieve(a, p)
 		}
 		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
-			p.inbox <- link.Message{Order: &link.Order{Kind: link.OrderBoot}}
+			p.inbox <- ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBoot}}
 		}
 		if twin := h.w.twin(a); !twin.Same(h.told[p.party]) {
 			h.told[p.party] = twin
-			p.inbox <- link.Message{Peer: &twin}
+			p.inbox <- ipc.Message{Peer: &twin}
 		}
 	}
 }
 
 // spawn is the daemon's, beside its loop.
-func (h *host) spawn(a pact.Assignment, cold bool) {
-	party := pact.Party{Host: h.name, Incarnation: h.w.incarnation()}
+func (h *host) spawn(a raftstate.Assignment, cold bool) {
+	party := raftstate.Party{Host: h.name, Incarnation: h.w.incarnation()}
 	volume := h.volume()
 	cfg := configOf(volume)
 	dir := cfg.GuestDir(a.Guest)
@@ -305,7 +305,7 @@ func (h *host) spawn(a pact.Assignment, cold bool) {
 	if b, ok := h.state.Guest(guestName); ok {
 		now = b
 	}
-	p.inbox <- link.Message{Assignment: &now}
+	p.inbox <- ipc.Message{Assignment: &now}
 	h.nudge()
 }
 

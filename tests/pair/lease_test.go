@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A request for the memory ends with its lease, and a switchover that was ordered too early is not remembered.
 func TestMemoryLeaseExpires(t *testing.T) {
-	whileMirrored(t, func(w *world, a pact.Assignment) {
+	whileMirrored(t, func(w *world, a raftstate.Assignment) {
 		e := w.process(a.Primary).roles.Engine()
 		e.RequestMemory(2 * time.Second)
 		e.Switchover()

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // A guest never moves onto the host whose link loses packets, although that host's requests often reach Raft first.
@@ -15,7 +15,7 @@ func TestLossNeverAttractsAGuest(t *testing.T) {
 	s := newStage(t)
 	for _, place := range of(onReplica, onPrimary) {
 		for seed := range uint64(runs) {
-			mode := []pact.OutputMode{"", pact.AlwaysLockstep, pact.Mirror}[seed%3]
+			mode := []raftstate.OutputMode{"", raftstate.AlwaysLockstep, raftstate.Mirror}[seed%3]
 			t.Run(fmt.Sprintf("%s/%s/%d", place, mode.Named(), seed), func(t *testing.T) {
 				onSeededServers(t, s, seed, mode, false, func(w *world) {
 					w.sleep(silence)
@@ -26,7 +26,7 @@ func TestLossNeverAttractsAGuest(t *testing.T) {
 					}
 					w.inject(&partFault{part: sharedLink, kind: failing, host: lossy, began: time.Now(), until: time.Now().Add(time.Minute)})
 					w.sleep(time.Minute)
-					if d := w.decisionsAfter(from); d[pact.Promote]+d[pact.Surrender]+d[pact.Switchover] > allowed || len(d) == 0 {
+					if d := w.decisionsAfter(from); d[raftstate.Promote]+d[raftstate.Surrender]+d[raftstate.Switchover] > allowed || len(d) == 0 {
 						t.Errorf("decisions: %v", d)
 					}
 				})

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // withModeChanges begins a schedule with a change to mirror mode, and inserts further changes. Some are hit by the next incident.
@@ -27,24 +27,24 @@ func withModeChanges(seed uint64, all []incident) (mixed []incident) {
 	return mixed
 }
 
-func inWantedMode(a pact.Assignment) bool {
-	return a.Mode == pact.Protected && a.Mirrored == (a.Spec.Mode == pact.Mirror)
+func inWantedMode(a raftstate.Assignment) bool {
+	return a.Mode == raftstate.Protected && a.Mirrored == (a.Spec.Mode == raftstate.Mirror)
 }
 
-func (w *world) setMode(mode pact.OutputMode) {
-	w.commit(pact.Command{Kind: pact.SetMode, Guest: guestName, Term: w.assignment().Term, Mode: mode.Named()}, nil)
+func (w *world) setMode(mode raftstate.OutputMode) {
+	w.commit(raftstate.Command{Kind: raftstate.SetMode, Guest: guestName, Term: w.assignment().Term, Mode: mode.Named()}, nil)
 }
 
 // shortenRestartDelay lets incidents outlast the delay.
 func (w *world) shortenRestartDelay() {
-	w.commit(pact.Command{Kind: pact.SetRestartDelay, Guest: guestName, Term: w.assignment().Term, RestartDelayMS: 1000}, nil)
+	w.commit(raftstate.Command{Kind: raftstate.SetRestartDelay, Guest: guestName, Term: w.assignment().Term, RestartDelayMS: 1000}, nil)
 }
 
 func (w *world) toggleMode() {
-	if w.assignment().Spec.Mode == pact.Mirror {
+	if w.assignment().Spec.Mode == raftstate.Mirror {
 		w.setMode(w.mode)
 	} else {
-		w.setMode(pact.Mirror)
+		w.setMode(raftstate.Mirror)
 	}
 }
 
@@ -57,7 +57,7 @@ func (w *world) changeMode(i incident) {
 }
 
 // primaryStatus is empty if there is no primary.
-func (w *world) primaryStatus() (s link.Status) {
+func (w *world) primaryStatus() (s ipc.Status) {
 	if p := w.process(w.assignment().Primary); p != nil && !p.dead() {
 		if e := p.roles.Engine(); e != nil {
 			e.Status(&s)
@@ -67,11 +67,11 @@ func (w *world) primaryStatus() (s link.Status) {
 }
 
 func (w *world) usedLink() int {
-	return slices.IndexFunc(w.primaryStatus().Links, func(l link.Link) bool { return l.Used })
+	return slices.IndexFunc(w.primaryStatus().Links, func(l ipc.Link) bool { return l.Used })
 }
 
 func (w *world) copiesMemory() bool {
-	return slices.ContainsFunc(w.primaryStatus().Facts, func(f link.Fact) bool { return f.Kind == link.FactMemoryCopy })
+	return slices.ContainsFunc(w.primaryStatus().Facts, func(f ipc.Fact) bool { return f.Kind == ipc.FactMemoryCopy })
 }
 
 // within waits for a condition that other incidents may prevent.
@@ -83,8 +83,8 @@ func within(limit time.Duration, holds func() bool) {
 
 // interruptCopy starts a memory copy, by a mode change or a switchover, and does something in the middle of it.
 func (w *world) interruptCopy(i incident, interrupt func()) {
-	w.setMode(pact.Mirror)
-	within(time.Second, func() bool { return w.primaryStatus().Mode == link.ModeMirrored })
+	w.setMode(raftstate.Mirror)
+	within(time.Second, func() bool { return w.primaryStatus().Mode == ipc.ModeMirrored })
 	w.sleep(i.after / 4)
 	if p := w.process(w.assignment().Primary); p != nil && i.n%4 == 1 {
 		p.switchover()

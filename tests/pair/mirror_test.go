@@ -4,18 +4,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // changeTo returns when the guest has been in a mode for a while.
-func (w *world) changeTo(mode pact.OutputMode) {
+func (w *world) changeTo(mode raftstate.OutputMode) {
 	w.setMode(mode)
 	w.respite()
 	w.sleep(silence)
 }
 
 // expect checks who runs the guest, by how much the term has risen since an assignment, and how often the guest has restarted.
-func (w *world) expect(since pact.Assignment, primary pact.Party, terms pact.Term, restarts int) {
+func (w *world) expect(since raftstate.Assignment, primary raftstate.Party, terms raftstate.Term, restarts int) {
 	w.mu.Lock()
 	got := w.counts["restarts"]
 	w.mu.Unlock()
@@ -42,7 +42,7 @@ func TestRestartDuringMemoryCopy(t *testing.T) {
 func TestModeChangesKeepTheReplica(t *testing.T) {
 	inBothModes(t, func(w *world, _ *process) {
 		a := w.assignment()
-		for _, mode := range []pact.OutputMode{pact.Mirror, w.mode, pact.Mirror} {
+		for _, mode := range []raftstate.OutputMode{raftstate.Mirror, w.mode, raftstate.Mirror} {
 			w.changeTo(mode)
 		}
 		w.expect(a, a.Primary, 3, 0)
@@ -54,7 +54,7 @@ func TestModeChangesKeepTheReplica(t *testing.T) {
 
 func TestLinkFailureRestartsNothing(t *testing.T) {
 	inBothModes(t, func(w *world, _ *process) {
-		w.changeTo(pact.Mirror)
+		w.changeTo(raftstate.Mirror)
 		for ways := range 3 {
 			a := w.assignment()
 			w.cut(time.Second, ways)
@@ -75,20 +75,20 @@ func (w *world) untilRestart() {
 }
 
 // whileMirrored runs a script on a mirrored guest with the default restart delay.
-func whileMirrored(t *testing.T, script func(*world, pact.Assignment)) {
+func whileMirrored(t *testing.T, script func(*world, raftstate.Assignment)) {
 	t.Helper()
 	t.Setenv("TMPDIR", "/dev/shm")
 	s := newStage(t)
 	s.quiet = true
-	w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) { w.changeTo(pact.Mirror); script(w, w.assignment()) }}}, false)
+	w := s.run(t, 1, []incident{{kind: "script", after: silence, script: func(w *world) { w.changeTo(raftstate.Mirror); script(w, w.assignment()) }}}, false)
 	if w.failed != nil {
 		t.Errorf("%s: %s\n%s", w.failed.rule, w.failed.what, w.tell(60))
 	}
 }
 
 func TestStalledPrimaryKeepsItsMirroredGuest(t *testing.T) {
-	for _, stall := range []time.Duration{500 * time.Millisecond, pact.DefaultRestartDelay - silence} {
-		whileMirrored(t, func(w *world, a pact.Assignment) {
+	for _, stall := range []time.Duration{500 * time.Millisecond, raftstate.DefaultRestartDelay - silence} {
+		whileMirrored(t, func(w *world, a raftstate.Assignment) {
 			w.process(a.Primary).stand(stall)
 			w.until("the term rises", func() bool { return w.assignment().Term > a.Term })
 			w.respite()
@@ -99,10 +99,10 @@ func TestStalledPrimaryKeepsItsMirroredGuest(t *testing.T) {
 
 func TestWhenAMirrorRestarts(t *testing.T) {
 	for want, fault := range map[time.Duration]func(*process){
-		0:                        func(p *process) { p.host.killAll() },
-		pact.DefaultRestartDelay: func(p *process) { p.stand(pact.DefaultRestartDelay + time.Second) },
+		0:                             func(p *process) { p.host.killAll() },
+		raftstate.DefaultRestartDelay: func(p *process) { p.stand(raftstate.DefaultRestartDelay + time.Second) },
 	} {
-		whileMirrored(t, func(w *world, a pact.Assignment) {
+		whileMirrored(t, func(w *world, a raftstate.Assignment) {
 			began := time.Now()
 			fault(w.process(a.Primary))
 			w.untilRestart()
@@ -115,7 +115,7 @@ func TestWhenAMirrorRestarts(t *testing.T) {
 
 // The mirror survives without its daemon, and may have unflushed writes that the primary has lost. In the end the disks must be equal.
 func TestStartBesideAnUnreachableMirror(t *testing.T) {
-	whileMirrored(t, func(w *world, a pact.Assignment) {
+	whileMirrored(t, func(w *world, a raftstate.Assignment) {
 		w.hosts[a.Replica.Host].away.Store(true)
 		w.hosts[a.Primary.Host].alone.Store(true)
 		w.losePower(incident{host: a.Primary.Host, n: 1, long: silence})
@@ -136,7 +136,7 @@ func TestRestartRightAfterDropMemory(t *testing.T) {
 		isolated := w.hosts[a.Primary.Host]
 		isolated.behind.Store(true)
 		w.cut(2*time.Second, 0)
-		w.commit(pact.Command{Kind: pact.DropMemory, Guest: guestName, Term: a.Term, By: a.Primary}, nil)
+		w.commit(raftstate.Command{Kind: raftstate.DropMemory, Guest: guestName, Term: a.Term, By: a.Primary}, nil)
 		w.untilRestart()
 		w.expect(a, a.Replica, 2, 1)
 		isolated.behind.Store(false)
@@ -145,7 +145,7 @@ func TestRestartRightAfterDropMemory(t *testing.T) {
 
 func TestMirrorForgetsDamagedPages(t *testing.T) {
 	inBothModes(t, func(w *world, replica *process) {
-		w.changeTo(pact.Mirror)
+		w.changeTo(raftstate.Mirror)
 		a := w.assignment()
 		replica.roles.Side().LosePage(1)
 		w.sleep(silence)
@@ -162,7 +162,7 @@ func TestStreamMovesDuringMemoryCopy(t *testing.T) {
 	s.quiet, s.setUp = true, func(w *world) { w.twoLinks = true }
 	moved := 0
 	for n := range 12 {
-		var a pact.Assignment
+		var a raftstate.Assignment
 		first, last := incident{kind: "mode", n: 1}, incident{kind: "link fails in a copy", after: silence, long: time.Duration(n) * time.Millisecond}
 		if n%2 == 0 { // without that incident one epoch takes all pages, so the one that is lost is the last
 			first, last.kind, last.script = incident{kind: "script", script: (*world).toggleMode}, "script", loseCopiedPages

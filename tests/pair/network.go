@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep"
 )
 
@@ -289,7 +289,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 }
 
 // ready is lockstep.Config's.
-func (p *process) ready(twin pact.Party) (net.Conn, int) {
+func (p *process) ready(twin raftstate.Party) (net.Conn, int) {
 	c := p.roles.Side().Spare(twin.Host, func(net.Conn) bool { return true })
 	if c != nil {
 		p.w.count("called ahead")

@@ -3,7 +3,7 @@ package pair
 import (
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // places has an operator take a host from the guest, and give it back after a while with whatever copy it has then. The order is refused where
@@ -12,9 +12,9 @@ func (w *world) places(i incident) {
 	fewer := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return name == i.host })
 	for range 10 {
 		a := w.assignment()
-		if p := w.process(a.Primary); a.Mode == pact.Protected && a.Replica.Host == i.host && p != nil && !p.dead() && !p.frozen() && p.roles.Engine() != nil {
+		if p := w.process(a.Primary); a.Mode == raftstate.Protected && a.Replica.Host == i.host && p != nil && !p.dead() && !p.frozen() && p.roles.Engine() != nil {
 			p.roles.Engine().Release()
-		} else if v, _ := w.commit(pact.Command{Kind: pact.SetHosts, Guest: guestName, Term: a.Term, Hosts: fewer}, nil); v.Applied {
+		} else if v, _ := w.commit(raftstate.Command{Kind: raftstate.SetHosts, Guest: guestName, Term: a.Term, Hosts: fewer}, nil); v.Applied {
 			w.count("guests leave a host")
 			break
 		}
@@ -22,7 +22,7 @@ func (w *world) places(i incident) {
 	}
 	w.later(i.long, func() {
 		for a := w.assignment(); len(a.Spec.Hosts) < len(w.names) && !w.broken(); a = w.assignment() {
-			w.commit(pact.Command{Kind: pact.SetHosts, Guest: guestName, Term: a.Term, Hosts: w.names}, nil)
+			w.commit(raftstate.Command{Kind: raftstate.SetHosts, Guest: guestName, Term: a.Term, Hosts: w.names}, nil)
 			w.sleep(silence / 4)
 		}
 	})

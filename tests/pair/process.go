@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/dataplane/roles"
 	"github.com/pollux-ha/pollux/lockstep"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/replica/store"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
@@ -23,7 +23,7 @@ import (
 type process struct {
 	w     *world
 	host  *host
-	party pact.Party
+	party raftstate.Party
 	cold  bool
 	disks *shim.Volume
 
@@ -31,7 +31,7 @@ type process struct {
 	guestIO store.Watch
 	m       *machine
 	roles   roles.Roles
-	inbox   chan link.Message // from the daemon
+	inbox   chan ipc.Message // from the daemon
 
 	killed   atomic.Bool
 	ending   sync.Once
@@ -99,9 +99,9 @@ func (p *process) thawed() {
 }
 
 // start makes a process on a host's disks.
-func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, disks []string, journal string, cold bool) (*process, error) {
+func (h *host) start(a raftstate.Assignment, party raftstate.Party, volume *shim.Volume, disks []string, journal string, cold bool) (*process, error) {
 	w := h.w
-	p := &process{w: w, host: h, party: party, cold: cold, disks: volume, inbox: make(chan link.Message, 1024)}
+	p := &process{w: w, host: h, party: party, cold: cold, disks: volume, inbox: make(chan ipc.Message, 1024)}
 	c := store.Config{Guest: a.Guest, Journal: journal, JournalBytes: 256 << 10, RegionBytes: blockStep}
 	c.WrapJournal, c.Intercept, p.guestIO.Intercept = h.wrapJournal, h.storage, h.storage
 	if w.hardware != nil {
@@ -110,7 +110,7 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 	for i, path := range disks {
 		c.Disks = append(c.Disks, store.DiskConfig{Path: path, Size: int64(a.Spec.Disks[i].SizeBytes), Grown: a.Spec.Disks[i].Grown})
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), link.DefaultDiskLock)
+	ctx, cancel := context.WithTimeout(context.Background(), ipc.DefaultDiskLock)
 	defer cancel()
 	var err error
 	if p.store, err = store.Open(ctx, c); err != nil {
@@ -131,10 +131,10 @@ func (h *host) start(a pact.Assignment, party pact.Party, volume *shim.Volume, d
 	log := w.log.Named(p.String())
 	p.roles.Open(roles.Config{
 		Guest: a.Guest, Self: party, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
-		Timeouts: link.ProcessTimeouts{Silence: silence, Heartbeat: link.DefaultHeartbeat, MaxEpoch: link.DefaultMaxEpoch, AskAgain: link.DefaultAskAgain},
+		Timeouts: ipc.ProcessTimeouts{Silence: silence, Heartbeat: ipc.DefaultHeartbeat, MaxEpoch: ipc.DefaultMaxEpoch, AskAgain: ipc.DefaultAskAgain},
 		Engine: lockstep.Config{Dial: p.dial, Ready: p.ready, CachePages: 32, FillPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideEvery: w.decideEvery(),
 			Lanes: int(w.seed / 2 % 3), LaneBytes: 32 << 10},
-		Propose: func(c pact.Command) { go w.propose(p, c) },
+		Propose: func(c raftstate.Command) { go w.propose(p, c) },
 		Changed: func(string) {}, Turned: func() {}, End: p.end, Clock: p.now, Log: log,
 		GuestIO: &p.guestIO, CPUTime: func() time.Duration { return 0 },
 	})
@@ -161,8 +161,8 @@ func (p *process) listen(ctx context.Context) {
 			if m.Answer != nil || m.Assignment != nil && m.Assignment.Term > p.roles.Term() {
 				p.unasked.Store(0)
 			}
-			if !p.roles.Take(m) && m.Order.Kind == link.OrderBoot {
-				p.roles.Side().Step(core.MayBoot{})
+			if !p.roles.Take(m) && m.Order.Kind == ipc.OrderBoot {
+				p.roles.Side().Step(replicafsm.MayBoot{})
 			}
 		case <-ctx.Done():
 			return
@@ -174,7 +174,7 @@ func (p *process) listen(ctx context.Context) {
 func (p *process) end(code int, why string) {
 	if p.ends() {
 		p.w.trace("%v ends with code %d: %s", p, code, why)
-		if code == link.ExitFailed && !p.dead() && !p.host.hurt.Load() {
+		if code == ipc.ExitFailed && !p.dead() && !p.host.hurt.Load() {
 			p.w.violation("fault", "nothing of %s has failed, and %v ends: %s", p.host.name, p, why)
 		}
 		p.roles.Stop()

@@ -5,19 +5,19 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // raft is the log by its contract: commands in one order, the same for all.
 type raft struct {
 	mu    sync.Mutex
-	log   []pact.Command // from index 1 on
-	state *pact.State
+	log   []raftstate.Command // from index 1 on
+	state *raftstate.State
 }
 
 // entry is the one after an index.
-func (w *world) entry(after uint64) (c pact.Command, index uint64, ok bool) {
+func (w *world) entry(after uint64) (c raftstate.Command, index uint64, ok bool) {
 	r := &w.leader
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -28,7 +28,7 @@ func (w *world) entry(after uint64) (c pact.Command, index uint64, ok bool) {
 }
 
 // snapshot is the state as somebody gets it who lacks entries.
-func (w *world) snapshot() *pact.State {
+func (w *world) snapshot() *raftstate.State {
 	r := &w.leader
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,7 +37,7 @@ func (w *world) snapshot() *pact.State {
 		w.violation("snapshot", "%v", err)
 		return r.state
 	}
-	s, err := pact.Restore(b)
+	s, err := raftstate.Restore(b)
 	if err != nil {
 		w.violation("snapshot", "%v", err)
 		return r.state
@@ -65,7 +65,7 @@ func (w *world) sameStates() {
 }
 
 // commit puts a command into the log. by is the host that proposes it; nil: an operator.
-func (w *world) commit(c pact.Command, by *host) (v pact.Verdict, ok bool) {
+func (w *world) commit(c raftstate.Command, by *host) (v raftstate.Verdict, ok bool) {
 	if w.mute.Load() || by != nil && (!by.isUp() || by.behind.Load() || by.away.Load()) {
 		return v, false
 	}
@@ -82,11 +82,11 @@ func (w *world) commit(c pact.Command, by *host) (v pact.Verdict, ok bool) {
 		w.decided(c, before, after) // under the lock, because the checks depend on the order of the log
 	}
 	r.mu.Unlock()
-	if c.Kind != pact.Confirm && c.Kind != pact.Mark || !v.Applied {
+	if c.Kind != raftstate.Confirm && c.Kind != raftstate.Mark || !v.Applied {
 		w.trace("%s by %s%d in term %d (epoch %d): %s -> term %d %s, primary %s%d, replica %s%d", string(c.Kind), c.By.Host, uint64(c.By.Incarnation), uint64(c.Term), uint64(c.Epoch),
 			refusal(v), uint64(after.Term), string(after.Mode), after.Primary.Host, uint64(after.Primary.Incarnation), after.Replica.Host, uint64(after.Replica.Incarnation))
 	}
-	if c.Kind == pact.Surrender && by != nil && !by.hurt.Load() {
+	if c.Kind == raftstate.Surrender && by != nil && !by.hurt.Load() {
 		w.violation("fault", "nothing of %s has failed, and it gives the guest away: %s", by.name, c.Reason)
 	}
 	for _, name := range w.names {
@@ -95,7 +95,7 @@ func (w *world) commit(c pact.Command, by *host) (v pact.Verdict, ok bool) {
 	return v, true
 }
 
-func refusal(v pact.Verdict) string {
+func refusal(v raftstate.Verdict) string {
 	if v.Applied {
 		return "applied"
 	}
@@ -103,18 +103,18 @@ func refusal(v pact.Verdict) string {
 }
 
 // propose is the way of a process's question through its daemon to Raft, and of the answer back.
-func (w *world) propose(p *process, c pact.Command) {
+func (w *world) propose(p *process, c raftstate.Command) {
 	d := w.dice("proposal "+c.ID, uint64(time.Since(w.start)))
 	time.Sleep(d.duration(2 * time.Millisecond))
 	p.thawed()
 	if p.dead() || !p.host.up.Load() || p.host.away.Load() {
 		return
 	}
-	answer := link.Answer{ID: c.ID, Unknown: "no answer in time"}
+	answer := ipc.Answer{ID: c.ID, Unknown: "no answer in time"}
 	lost := d.n(25) == 0 && !w.quiet || !w.hardware.reachLeader(p.host.name, d)
 	if !lost {
 		if v, ok := w.commit(c, p.host); ok {
-			answer = link.Answer{ID: c.ID, Verdict: &v}
+			answer = ipc.Answer{ID: c.ID, Verdict: &v}
 		} else {
 			lost = true
 		}
@@ -127,6 +127,6 @@ func (w *world) propose(p *process, c pact.Command) {
 	}
 	time.Sleep(d.duration(2 * time.Millisecond))
 	if !p.dead() && !p.host.away.Load() {
-		p.inbox <- link.Message{Answer: &answer}
+		p.inbox <- ipc.Message{Answer: &answer}
 	}
 }

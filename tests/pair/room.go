@@ -3,8 +3,8 @@ package pair
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // outgrown has the replica's host run out of room for a while, and watches the guest.
@@ -27,7 +27,7 @@ func (w *world) outgrown() {
 			w.violation("progress", "the guest waits for the disk of its replica")
 		}
 	}
-	if now := w.assignment(); now.Mode != pact.Solo || now.Primary != a.Primary {
+	if now := w.assignment(); now.Mode != raftstate.Solo || now.Primary != a.Primary {
 		w.violation("progress", "the replica's disk has been full for %v, and the guest is %s on %v", 4*standstill, string(now.Mode), now.Primary)
 	}
 	disks.Fill(false)
@@ -39,7 +39,7 @@ func (w *world) stalled() {
 	const stall = 3 * time.Second
 	a := w.assignment()
 	for _, disk := range w.process(a.Replica).store.Disks() {
-		if err := disk.Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: stall.Seconds()}); err != nil {
+		if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: stall.Seconds()}); err != nil {
 			w.violation("start", "%v", err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
@@ -50,7 +50,7 @@ func (s stage) run(t *testing.T, seed uint64, incidents []incident, aloud bool) 
 		w = newWorld(seed, s.fs, s.dir)
 		w.quiet = s.quiet
 		if w.mistake = s.mistake; s.lockstep {
-			w.mode = []pact.OutputMode{pact.Lockstep, pact.AlwaysLockstep}[min(seed%5, 1)]
+			w.mode = []raftstate.OutputMode{raftstate.Lockstep, raftstate.AlwaysLockstep}[min(seed%5, 1)]
 		}
 		if s.setUp != nil {
 			s.setUp(w)

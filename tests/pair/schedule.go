@@ -4,10 +4,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // incident is something that happens to the pair.
@@ -131,7 +131,7 @@ var incidents = []struct {
 			p.host.hurt.Store(true)
 			if p.roles.Engine() != nil {
 				p.m.hurt(i.n)
-			} else if state, _, whole := p.roles.Side().State(); whole && state == core.Replica {
+			} else if state, _, whole := p.roles.Side().State(); whole && state == replicafsm.Replica {
 				p.m.lose(i.n)
 			}
 		}
@@ -232,7 +232,7 @@ func (w *world) slow(h *host, d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end) && !w.isCalm(); w.wait(late.duration(10 * time.Millisecond)) {
 		for _, p := range h.living() {
 			for _, disk := range p.store.Disks() {
-				if err := disk.Inject(link.DiskFault{Kind: link.DiskHangs, Seconds: (time.Millisecond + late.duration(60*time.Millisecond)).Seconds()}); err != nil {
+				if err := disk.Inject(ipc.DiskFault{Kind: ipc.DiskHangs, Seconds: (time.Millisecond + late.duration(60*time.Millisecond)).Seconds()}); err != nil {
 					w.violation("start", "%v", err)
 				}
 			}
@@ -278,26 +278,26 @@ func (w *world) members(i incident) {
 
 // stops has an operator stop the guest, and start it again or make another of its name.
 func (w *world) stops(i incident, deletes bool) {
-	order := func(kind pact.Kind, c pact.Command) bool {
+	order := func(kind raftstate.Kind, c raftstate.Command) bool {
 		c.Kind, c.Guest = kind, guestName
 		v, _ := w.commit(c, nil)
 		return v.Applied
 	}
-	if !order(pact.SetDesired, pact.Command{Desired: pact.DesiredStopped}) {
+	if !order(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredStopped}) {
 		return
 	}
 	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(silence / 2) {
-		if w.assignment().Mode == pact.Stopped {
+		if w.assignment().Mode == raftstate.Stopped {
 			break
 		}
 	}
 	w.sleep(i.after)
-	if deletes && order(pact.Delete, pact.Command{}) {
+	if deletes && order(raftstate.Delete, raftstate.Command{}) {
 		w.sleep(i.after)
 		w.create()
 		return
 	}
-	for !w.broken() && !order(pact.SetDesired, pact.Command{Desired: pact.DesiredRunning}) {
+	for !w.broken() && !order(raftstate.SetDesired, raftstate.Command{Desired: raftstate.DesiredRunning}) {
 		w.sleep(silence)
 	}
 }
@@ -320,7 +320,7 @@ func (w *world) order(i incident) {
 	}
 	for _, p := range a.Parties() {
 		if !a.IsGone(p) {
-			w.commit(pact.Command{Kind: pact.Disclaim, Guest: guestName, Term: a.Term, By: p, Operator: "operator", Reason: "its host is off"}, nil)
+			w.commit(raftstate.Command{Kind: raftstate.Disclaim, Guest: guestName, Term: a.Term, By: p, Operator: "operator", Reason: "its host is off"}, nil)
 		}
 	}
 	w.trace("%s is ordered to start the guest", i.host)
@@ -335,7 +335,7 @@ func (w *world) order(i incident) {
 }
 
 // assignment is what Raft has decided of the guest.
-func (w *world) assignment() pact.Assignment {
+func (w *world) assignment() raftstate.Assignment {
 	w.leader.mu.Lock()
 	defer w.leader.mu.Unlock()
 	a, _ := w.leader.state.Guest(guestName)
@@ -343,9 +343,9 @@ func (w *world) assignment() pact.Assignment {
 }
 
 func (w *world) create() {
-	spec := pact.Spec{Hosts: w.names, Kernel: "builtin:ledger", MemoryBytes: ramBytes, CPUs: 1, Mode: w.mode, Disks: []pact.DiskSpec{{SizeBytes: diskBytes}}}
+	spec := raftstate.Spec{Hosts: w.names, Kernel: "builtin:ledger", MemoryBytes: ramBytes, CPUs: 1, Mode: w.mode, Disks: []raftstate.DiskSpec{{SizeBytes: diskBytes}}}
 	for !w.broken() {
-		if v, ok := w.commit(pact.Command{Kind: pact.Create, Guest: guestName, Spec: &spec, Desired: pact.DesiredRunning}, nil); v.Applied {
+		if v, ok := w.commit(raftstate.Command{Kind: raftstate.Create, Guest: guestName, Spec: &spec, Desired: raftstate.DesiredRunning}, nil); v.Applied {
 			return
 		} else if ok {
 			w.violation("start", "no guest is created: %s", v.Reason)
@@ -359,7 +359,7 @@ const patience = 30 * time.Second
 
 // respite waits until the guest is protected. What was ordered for later goes on.
 func (w *world) respite() {
-	var a pact.Assignment
+	var a raftstate.Assignment
 	for end := time.Now().Add(patience); time.Now().Before(end) && !w.broken(); w.sleep(20 * time.Millisecond) {
 		a = w.assignment()
 		p := w.process(a.Primary)
@@ -370,7 +370,7 @@ func (w *world) respite() {
 	if w.broken() {
 		return
 	}
-	var s link.Status
+	var s ipc.Status
 	if p := w.process(a.Primary); p != nil && p.roles.Engine() != nil {
 		p.roles.Engine().Status(&s)
 	}

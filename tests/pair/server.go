@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/diagnosis"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // The load on a guest with hardware: a client that waits for each reply. One request in commitEvery is written and flushed first.
@@ -93,8 +93,8 @@ func (m *machine) commit(f write) bool {
 		err = m.watchedDisk.Sync()
 	}
 	m.io.Unlock()
-	if a, e := m.p.roles.Applied(); err != nil && e != nil && a.Mode == pact.Protected {
-		e.Fault(pact.CauseDisk, err.Error())
+	if a, e := m.p.roles.Applied(); err != nil && e != nil && a.Mode == raftstate.Protected {
+		e.Fault(raftstate.CauseDisk, err.Error())
 	}
 	m.p.thawed()
 	m.lock.Lock()
@@ -111,8 +111,8 @@ func (m *machine) advance(change func(next *moment)) {
 }
 
 // status has the facts that the process would tell its daemon.
-func (p *process) status() *link.Status {
-	s := &link.Status{Facts: p.roles.Facts()}
+func (p *process) status() *ipc.Status {
+	s := &ipc.Status{Facts: p.roles.Facts()}
 	if e := p.roles.Engine(); e != nil {
 		e.Status(s)
 	}
@@ -120,9 +120,9 @@ func (p *process) status() *link.Status {
 }
 
 // relieve is the daemon's monitor.Relief.
-func (h *host) relieve(a pact.Assignment, primary *process) {
-	here := diagnosis.Condition{Slow: map[string]diagnosis.Reason{guestName: {Why: link.Evacuation(primary.status()).Text}}}
-	if len(h.relief.Plan(h.w.now(), []pact.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {
+func (h *host) relieve(a raftstate.Assignment, primary *process) {
+	here := diagnosis.Condition{Slow: map[string]diagnosis.Reason{guestName: {Why: ipc.Evacuation(primary.status()).Text}}}
+	if len(h.relief.Plan(h.w.now(), []raftstate.Assignment{a}, here, map[string]diagnosis.Condition{a.Replica.Host: {}})) > 0 {
 		h.w.undo.Go(func() {
 			primary.thawed()
 			primary.switchover()

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func underLoad(t *testing.T, script func(w *world, before pact.Assignment)) {
+func underLoad(t *testing.T, script func(w *world, before raftstate.Assignment)) {
 	t.Helper()
 	t.Setenv("TMPDIR", "/dev/shm")
 	onServers(t, newStage(t), "", false, func(w *world) {
@@ -19,8 +19,8 @@ func underLoad(t *testing.T, script func(w *world, before pact.Assignment)) {
 
 // Both sides notice a reset at once. The replica must lose that race, even against a primary that is slow to reach Raft.
 func TestImpairedReplicaYields(t *testing.T) {
-	underLoad(t, func(w *world, before pact.Assignment) {
-		w.inject(&partFault{part: link.PartDisk, kind: hangs, host: before.Replica.Host, began: time.Now(), until: time.Now().Add(2 * time.Second)})
+	underLoad(t, func(w *world, before raftstate.Assignment) {
+		w.inject(&partFault{part: ipc.PartDisk, kind: hangs, host: before.Replica.Host, began: time.Now(), until: time.Now().Add(2 * time.Second)})
 		w.sleep(time.Second)
 		primary := w.hosts[before.Primary.Host]
 		primary.away.Store(true)
@@ -35,7 +35,7 @@ func TestImpairedReplicaYields(t *testing.T) {
 
 // The capture of a large guest holds the machine's locks, and with them the engine's pulse.
 func TestLongCaptureIsNoSilence(t *testing.T) {
-	underLoad(t, func(w *world, before pact.Assignment) {
+	underLoad(t, func(w *world, before raftstate.Assignment) {
 		m := w.process(before.Primary).m
 		m.lock.Lock()
 		defer m.lock.Unlock()
@@ -50,9 +50,9 @@ func TestLongCaptureIsNoSilence(t *testing.T) {
 
 // No single epoch is late here, and the guest never stands still.
 func TestSlowReplicaPolicy(t *testing.T) {
-	for _, c := range []cell{{link.PartCPU, intermittent, onReplica, 12 * time.Second}, {link.PartLink, slower, onBoth, 12 * time.Second}} {
-		underLoad(t, func(w *world, before pact.Assignment) {
-			w.commit(pact.Command{Kind: pact.SetSlow, Guest: guestName, Term: before.Term, DropReplicaMS: 2000}, nil)
+	for _, c := range []cell{{ipc.PartCPU, intermittent, onReplica, 12 * time.Second}, {ipc.PartLink, slower, onBoth, 12 * time.Second}} {
+		underLoad(t, func(w *world, before raftstate.Assignment) {
+			w.commit(raftstate.Command{Kind: raftstate.SetSlow, Guest: guestName, Term: before.Term, DropReplicaMS: 2000}, nil)
 			if o := w.observe(c); !o.shows(goesSolo) || o.replies[len(o.replies)-1] < o.usual {
 				t.Errorf("%s: decisions %v, replies a second %v", c.part, o.decisions, o.replies)
 			}

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/sim"
 	"github.com/pollux-ha/pollux/tests/sim/heard"
 )
@@ -29,9 +29,9 @@ var modelled = map[string]func(p, r *process){
 	"the primary stands still":           func(p, _ *process) { p.stand(sim.Outage) },
 	"the replica stands still":           func(_, r *process) { r.stand(sim.Outage) },
 	"a switchover is ordered":            func(p, _ *process) { p.switchover() },
-	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault(pact.CauseHost, "a fault") },
+	"the primary has a fault":            func(p, _ *process) { p.roles.Engine().Fault(raftstate.CauseHost, "a fault") },
 	"the replica is shed":                func(p, _ *process) { p.roles.Engine().Release() },
-	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff(pact.CausePoweroff, "by itself") },
+	"the guest switches itself off":      func(p, _ *process) { p.roles.Engine().PowerOff(raftstate.CausePoweroff, "by itself") },
 	"the guest is killed":                func(p, _ *process) { p.roles.Engine().Kill("by order") },
 	"a page of the primary's is damaged": func(p, _ *process) { p.m.hurt(0) },
 	"a page of the replica's is damaged": func(_, r *process) { r.m.lose(0) },
@@ -139,8 +139,8 @@ func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *he
 			}
 		}
 		w.sleep(sim.Outage + silence)
-		if w.assignment().Mode == pact.Stopped {
-			w.commit(pact.Command{Kind: pact.SetDesired, Guest: guestName, Desired: pact.DesiredRunning}, nil)
+		if w.assignment().Mode == raftstate.Stopped {
+			w.commit(raftstate.Command{Kind: raftstate.SetDesired, Guest: guestName, Desired: raftstate.DesiredRunning}, nil)
 		}
 		w.respite()
 		w.sleep(silence)

@@ -11,15 +11,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
 const (
 	guestName = "g"
-	silence   = link.DefaultSilence
+	silence   = ipc.DefaultSilence
 )
 
 // world is one schedule's. Its mutex is a leaf: nothing else is locked under it.
@@ -48,20 +48,20 @@ type world struct {
 	twoLinks  bool           // between the hosts
 	hardware  *hardware      // nil: latencies and the guest's steps are random
 	client    client
-	mode      pact.OutputMode // the guest's
+	mode      raftstate.OutputMode // the guest's
 
 	mu      sync.Mutex
 	story   []line
 	failed  *violation // the first
 	counts  map[string]int
-	procs   map[pact.Party]*process
-	life                        // the guest's present one
-	unheard []life              // those before it, where it began by order or on a mirror and nothing was heard of it yet
-	former  map[uint64]*moment  // of all lives that are over
-	restart restart             // the newest failover to a mirror
-	mayBoot map[pact.Party]bool // got the guest by a start, or by the failover of a mirrored guest
-	highest pact.Term           // of any guest of the name
-	rewound pact.Party          // that was started from whatever its disks hold, by order
+	procs   map[raftstate.Party]*process
+	life                             // the guest's present one
+	unheard []life                   // those before it, where it began by order or on a mirror and nothing was heard of it yet
+	former  map[uint64]*moment       // of all lives that are over
+	restart restart                  // the newest failover to a mirror
+	mayBoot map[raftstate.Party]bool // got the guest by a start, or by the failover of a mirrored guest
+	highest raftstate.Term           // of any guest of the name
+	rewound raftstate.Party          // that was started from whatever its disks hold, by order
 }
 
 // mistake is one of the machine's, to show that the checks find it.
@@ -90,13 +90,13 @@ func (l line) String() string {
 func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 	w := &world{
 		seed: seed, fillPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
-		counts: map[string]int{}, procs: map[pact.Party]*process{}, life: newLife(), mayBoot: map[pact.Party]bool{}, former: map[uint64]*moment{},
+		counts: map[string]int{}, procs: map[raftstate.Party]*process{}, life: newLife(), mayBoot: map[raftstate.Party]bool{}, former: map[uint64]*moment{},
 	}
 	w.client.last = w.start
-	w.leader.state = pact.NewState()
+	w.leader.state = raftstate.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
 	for _, name := range w.names {
-		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: pact.NewState(), nudged: make(chan struct{}, 1), told: map[pact.Party]link.Peer{}, unwanted: map[pact.Party]time.Time{}}
+		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: raftstate.NewState(), nudged: make(chan struct{}, 1), told: map[raftstate.Party]ipc.Peer{}, unwanted: map[raftstate.Party]time.Time{}}
 		h.up.Store(true)
 		h.member.Store(name != "c")
 		w.hosts[name] = h
@@ -153,10 +153,10 @@ func (w *world) tell(lines int) string {
 	return b.String()
 }
 
-func (w *world) incarnation() pact.Incarnation { return pact.Incarnation(w.last.Add(1)) }
-func (w *world) id() string                    { return fmt.Sprint("c", w.last.Add(1)) }
+func (w *world) incarnation() raftstate.Incarnation { return raftstate.Incarnation(w.last.Add(1)) }
+func (w *world) id() string                         { return fmt.Sprint("c", w.last.Add(1)) }
 
-func (w *world) process(p pact.Party) *process {
+func (w *world) process(p raftstate.Party) *process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.procs[p]
@@ -190,7 +190,7 @@ func (w *world) noted(p *process, kind audit.Kind, detail map[string]any) {
 }
 
 // chosen is where a replica of the guest is wanted.
-func (w *world) chosen(a pact.Assignment) string {
+func (w *world) chosen(a raftstate.Assignment) string {
 	for _, name := range a.Spec.Hosts {
 		if name != a.Primary.Host && w.hosts[name].member.Load() {
 			return name
@@ -202,34 +202,34 @@ func (w *world) chosen(a pact.Assignment) string {
 // waits says that the process is a replica, or may become one.
 func (p *process) waits() bool {
 	state, _, _ := p.roles.Side().State()
-	return slices.Contains([]core.State{core.Waiting, core.Syncing, core.Replica, core.Promoting}, state)
+	return slices.Contains([]replicafsm.State{replicafsm.Waiting, replicafsm.Syncing, replicafsm.Replica, replicafsm.Promoting}, state)
 }
 
 // used says that it has had a role.
 func (p *process) used() bool {
 	state, _, _ := p.roles.Side().State()
-	if state != core.Waiting {
+	if state != replicafsm.Waiting {
 		p.wasUsed.Store(true)
 	}
 	return p.wasUsed.Load()
 }
 
 // twin is the replica of a guest, or the process that is to become it.
-func (w *world) twin(a pact.Assignment) link.Peer {
+func (w *world) twin(a raftstate.Assignment) ipc.Peer {
 	for _, name := range a.Spec.Hosts {
 		if name == a.Primary.Host || !w.hosts[name].isUp() {
 			continue
 		}
 		for _, p := range w.hosts[name].living() {
-			if a.Mode == pact.Protected && p.party != a.Replica || a.Mode == pact.Solo && !p.waits() {
+			if a.Mode == raftstate.Protected && p.party != a.Replica || a.Mode == raftstate.Solo && !p.waits() {
 				continue
 			}
-			peer := link.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
+			peer := ipc.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
 			if w.twoLinks {
 				peer.Also = []string{peer.Address + "/spare"}
 			}
 			return peer
 		}
 	}
-	return link.Peer{}
+	return ipc.Peer{}
 }

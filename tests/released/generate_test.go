@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 var writeFixtures = flag.String("write-fixtures", "", "write testdata/fixtures/`VERSION`.tar.gz with bin/pollux")
@@ -45,9 +45,9 @@ func TestWriteFixtures(t *testing.T) {
 		if *writeFixtures == "" {
 			t.Skip("needs -write-fixtures: it runs once for each release")
 		}
-		libraries, err := parts.Libraries(t.Context(), "", link.DefaultSWTPM)
+		libraries, err := artifacts.Libraries(t.Context(), "", ipc.DefaultSWTPM)
 		noError(t, err)
-		rerunEmulated(t, append(libraries, link.DefaultSWTPM), func(m *emulator.Machine) error {
+		rerunEmulated(t, append(libraries, ipc.DefaultSWTPM), func(m *emulator.Machine) error {
 			return m.Get(t.Context(), output, "testdata/fixtures/"+*writeFixtures+".tar.gz")
 		})
 		return

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
@@ -45,7 +45,7 @@ func TestFixturePrevious(t *testing.T) {
 		noError(t, s.RollBack(func(time.Time) error { return nil }))
 		m, err := s.Mark()
 		noError(t, err, s.Close())
-		if disk := read(t, dir+"/disk0.raw"); m.State != mark.Outdated || !bytes.HasPrefix(disk, previousContent) {
+		if disk := read(t, dir+"/disk0.raw"); m.State != diskstate.Outdated || !bytes.HasPrefix(disk, previousContent) {
 			t.Errorf("the disk is %s, and begins with %q", m.State, disk[:len(previousContent)])
 		}
 	})

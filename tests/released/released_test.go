@@ -28,14 +28,14 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/availability/observer"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/judge/health"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/peers/availability"
+	"github.com/pollux-ha/pollux/cluster/health"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/replica/changes"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
 // each runs a test with each archive that has the part, in a directory of its own.
@@ -153,9 +153,9 @@ func TestEventLog(t *testing.T) {
 func TestChronicle(t *testing.T) {
 	each(t, "state/chronicle", func(t *testing.T, dir string) {
 		from, now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC), time.Date(2026, 12, 23, 0, 0, 0, 0, time.UTC)
-		c := availability.New(availability.Parts{
+		c := observer.New(observer.Parts{
 			Host: "a", Dir: filepath.Join(dir, "state", "chronicle"), Log: zap.NewNop(), Every: time.Second,
-			Guests: func() iter.Seq[*pact.Assignment] { return func(func(*pact.Assignment) bool) {} },
+			Guests: func() iter.Seq[*raftstate.Assignment] { return func(func(*raftstate.Assignment) bool) {} },
 			Others: func() []string { return nil }, Now: func() time.Time { return now },
 			Boot: func() time.Duration { return time.Hour },
 		})
@@ -186,7 +186,7 @@ func TestDisks(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		if m, err := s.Mark(); err != nil || m.State != mark.Outdated || m.Since != 3 {
+		if m, err := s.Mark(); err != nil || m.State != diskstate.Outdated || m.Since != 3 {
 			t.Errorf("mark %+v, %v", m, err)
 		}
 		var got []byte
@@ -211,7 +211,7 @@ func TestChanges(t *testing.T) {
 		}
 		defer f.Close()
 		const region = 1 << 10
-		r := changes.Open(f, changes.Config{Sizes: []int64{80 * region}, RegionBytes: region, Now: func() time.Time { return time.Unix(1e9, 0) }})
+		r := writeintent.Open(f, writeintent.Config{Sizes: []int64{80 * region}, RegionBytes: region, Now: func() time.Time { return time.Unix(1e9, 0) }})
 		base, why := r.Base()
 		if base != (checkpoint.BaseID{7}) {
 			t.Fatalf("base %v: %s", base, why)

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // fixtureDir is on a private tmpfs. Stored state names absolute paths and addresses, so the generator and the tests use the same ones.
@@ -131,7 +131,7 @@ func (r *fixtureRig) awaitGuest(t *testing.T, name, state string) (g *console.Gu
 }
 
 // redis sends a command to the ledger guest.
-func (r *fixtureRig) redis(t *testing.T, command ...string) (reply history.Reply) {
+func (r *fixtureRig) redis(t *testing.T, command ...string) (reply lincheck.Reply) {
 	t.Helper()
 	r.await(t, "a connection to the guest", func() bool {
 		conn, err := r.net.Dial(t.Context(), "10.77.0.10:6379")
@@ -139,7 +139,7 @@ func (r *fixtureRig) redis(t *testing.T, command ...string) (reply history.Reply
 			return false
 		}
 		defer conn.Close()
-		reply, err = history.NewConn(conn).Do(command...)
+		reply, err = lincheck.NewConn(conn).Do(command...)
 		noError(t, err)
 		return true
 	})

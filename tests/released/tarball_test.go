@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 )
 
 // paxFileSize is a PAX record with a file's real size. Trailing zeros are not stored: each disk journal has 256 MiB of them.
@@ -58,7 +58,7 @@ func pack(t *testing.T, dir, tarball string) {
 		noError(t, err)
 		defer f.Close()
 		h.Typeflag, h.PAXRecords = tar.TypeReg, map[string]string{paxFileSize: strconv.FormatInt(info.Size(), 10)}
-		noError(t, backups.Walk(t.Context(), backups.Raw{File: f, Bytes: info.Size()}, func(data []byte, off int64) error {
+		noError(t, backupstore.Walk(t.Context(), backupstore.Raw{File: f, Bytes: info.Size()}, func(data []byte, off int64) error {
 			h.Size = min(off+int64(len(data)), info.Size())
 			return nil
 		}, func(int64) {}))

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/vmm/memory"
 	"github.com/pollux-ha/pollux/vmm/platform"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"
@@ -14,7 +14,7 @@ import (
 )
 
 func TestFixtureTPM(t *testing.T) {
-	program, err := link.FindSWTPM("")
+	program, err := ipc.FindSWTPM("")
 	if err != nil {
 		t.Skip("needs swtpm")
 	}

@@ -15,10 +15,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/replica/suspend"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/replica/memimage"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // The daemons of this version start on a release's state directories, and an operator uses what is there. No guest runs.
@@ -187,12 +187,12 @@ func (r *fixtureRig) checkSavedMemory(t *testing.T, host, step string) {
 	stamp, err := durable.Stamp(disk, int64(g.Spec.Disks[0].SizeBytes), false, t.Context().Err)
 	noError(t, err)
 	term := g.Assignment.Suspended.Term
-	moment := suspend.Moment{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
+	moment := memimage.Moment{Guest: g.Name, Term: term, MemoryBytes: g.Spec.MemoryBytes, Disks: []string{stamp}}
 	if step == "snapshot" {
 		moment = moment.AsSnapshot(moment.Disks)
 	}
 	ram := make([]byte, moment.MemoryBytes)
-	_, err = suspend.Read(bytes.NewReader(read(t, link.MemoryFile(dir, term))), moment, ram, func(uint64) error { return nil })
+	_, err = memimage.Read(bytes.NewReader(read(t, ipc.MemoryFile(dir, term))), moment, ram, func(uint64) error { return nil })
 	noError(t, err)
 	checkLedgerKeys(t, step, func(key string) bool { return bytes.Contains(ram, []byte(ledgerValue(key))) })
 }

@@ -13,10 +13,10 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 const (
@@ -143,18 +143,18 @@ func (r *run) eventually(check func(context.Context) error) {
 	}))
 }
 
-func process(g *console.Guest, host string) *link.Status {
+func process(g *console.Guest, host string) *ipc.Status {
 	for _, p := range g.Processes {
 		if p.Host == host && p.Status != nil {
 			return p.Status
 		}
 	}
-	return &link.Status{}
+	return &ipc.Status{}
 }
 
 func replicatedState(g *console.Guest) string {
-	if g.Spec.Mode == pact.Mirror {
-		return link.ModeMirrored
+	if g.Spec.Mode == raftstate.Mirror {
+		return ipc.ModeMirrored
 	}
 	return "protected"
 }
@@ -168,7 +168,7 @@ func (r *run) settle() {
 			return err
 		case slices.ContainsFunc(g.DiskJobs, func(j console.DiskJob) bool { return !j.Done }):
 			return fmt.Errorf("a job does not end: %+v", g.DiskJobs)
-		case g.Desired != pact.DesiredRunning:
+		case g.Desired != raftstate.DesiredRunning:
 			return errors.Join(errors.New("the guest does not start"), errorOf(r.api(witness).Start(ctx, guest, console.StartRequest{})))
 		case len(g.Spec.Hosts) == 1 && g.State == "solo", g.State == replicatedState(g) && slices.Contains(g.Spec.Hosts, g.Replica):
 			r.before = g

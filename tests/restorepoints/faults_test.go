@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 type fault struct {

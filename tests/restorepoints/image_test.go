@@ -57,7 +57,7 @@ func (r *run) readDisks(format string, disks int, path func(disk int) string) (c
 	return c, nil
 }
 
-// replayJournal follows the format in internal/guests/ledger/README.md.
+// replayJournal follows the format in vmm/guests/ledger/README.md.
 func replayJournal(disk []byte) (s state, err error) {
 	const sector, headBytes = 512, 32
 	le, table := binary.LittleEndian, crc32.MakeTable(crc32.Castagnoli)

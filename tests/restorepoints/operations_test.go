@@ -3,7 +3,7 @@ package restorepoints
 import (
 	"errors"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 )
 
@@ -58,29 +58,29 @@ var (
 	solo           = &operation{name: "mode solo", do: func(c *call) error { return c.setHosts(c.before.Primary) }}
 	checkpoints    = setMode("checkpoints")
 	lockstep       = setMode("lockstep")
-	alwaysLockstep = setMode(pact.AlwaysLockstep)
-	mirror         = setMode(pact.Mirror)
+	alwaysLockstep = setMode(raftstate.AlwaysLockstep)
+	mirror         = setMode(raftstate.Mirror)
 
 	grow = &operation{name: "grow disk", group: hardware, do: func(c *call) error {
 		sizes, disk := make([]uint64, fixedDisks), c.random.IntN(fixedDisks)
 		sizes[disk] = c.before.Spec.Disks[disk].SizeBytes + pick[uint64](c.random, 4<<10, 68<<10)
-		return c.setHardware(pact.Hardware{DiskBytes: sizes})
+		return c.setHardware(raftstate.Hardware{DiskBytes: sizes})
 	}}
 	addDisk = &operation{name: "add disk", needs: lacksExtraDisk, group: hardware, do: func(c *call) error {
-		disk := pact.DiskSpec{SizeBytes: 1 << 20}
+		disk := raftstate.DiskSpec{SizeBytes: 1 << 20}
 		disk.SetStorage(c.storage.named())
-		return c.setHardware(pact.Hardware{AddDisks: []pact.DiskSpec{disk}})
+		return c.setHardware(raftstate.Hardware{AddDisks: []raftstate.DiskSpec{disk}})
 	}}
 	removeDisk = &operation{name: "remove disk", needs: hasExtraDisk, group: hardware, do: func(c *call) error {
 		if err := stop.do(c); err != nil { // the ledger ignores requests to unplug
 			return err
 		}
 		c.model.setSizes(diskSizes(c.before)[:fixedDisks])
-		return c.setHardware(pact.Hardware{RemoveDisks: []int{fixedDisks}})
+		return c.setHardware(raftstate.Hardware{RemoveDisks: []int{fixedDisks}})
 	}}
 )
 
-func setMode(mode pact.OutputMode) *operation {
+func setMode(mode raftstate.OutputMode) *operation {
 	return &operation{name: "mode " + string(mode), do: func(c *call) error {
 		return errorOf(c.client.SetMode(c.ctx, guest, console.SetModeRequest{Mode: mode}))
 	}}
@@ -90,7 +90,7 @@ func (c *call) setHosts(hosts ...string) error {
 	return errorOf(c.client.SetHosts(c.ctx, guest, console.SetHostsRequest{Hosts: hosts}))
 }
 
-func (c *call) setHardware(change pact.Hardware) error {
+func (c *call) setHardware(change raftstate.Hardware) error {
 	g, err := c.client.SetHardware(c.ctx, guest, console.SetHardwareRequest{Hardware: change})
 	if err == nil {
 		c.model.setSizes(diskSizes(g))

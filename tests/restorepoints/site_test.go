@@ -10,9 +10,9 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/pollux-ha/pollux/cluster/judge/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // secondSite is a cluster of one host that receives the plan's backups. Only their lock keeps superseded copies there.

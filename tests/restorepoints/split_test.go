@@ -15,12 +15,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/volume"
 	"github.com/pollux-ha/pollux/tests/loopdev"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // With "+split" each host has a second, small file system as named storage. The ledger's journal and added disks are on it.
@@ -32,7 +32,7 @@ func (s storage) named() string {
 	if s.split() {
 		return bulk
 	}
-	return pact.DefaultStorage
+	return raftstate.DefaultStorage
 }
 
 // mountBulk returns the value of -points.bulk.
@@ -105,7 +105,7 @@ var (
 		const disk = 1
 		to := bulk
 		if c.before.Spec.Disks[disk].OnNamedStorage() {
-			to = pact.DefaultStorage
+			to = raftstate.DefaultStorage
 		}
 		if err := stop.do(c); err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // step is a set of concurrent operations, with at most one fault.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 const writeInterval = 20 * time.Millisecond
@@ -54,8 +54,8 @@ func (w *writer) use(ctx context.Context, raw net.Conn) error {
 	raw.(*net.TCPConn).SetLinger(0) // an abandoned write must not be retransmitted
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	conn := history.NewConn(raw)
-	do := func(words ...string) (history.Reply, bool) {
+	conn := lincheck.NewConn(raw)
+	do := func(words ...string) (lincheck.Reply, bool) {
 		raw.SetDeadline(time.Now().Add(3 * silence))
 		reply, err := conn.Do(words...)
 		return reply, err == nil

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // The rules that are checked, as they are reported.
@@ -36,16 +36,16 @@ type checks struct {
 	frontier *event // the newest that was seen outside
 	saved    *event // the newest write that somebody outside was told is on the disk
 	// voice is who has emitted anything under a term.
-	voice map[pact.Term]pact.Party
+	voice map[raftstate.Term]raftstate.Party
 	// starts are the times at which the guest began to run.
 	starts []started
 	// held is what a process holds as a replica.
-	held map[pact.Party]*event
+	held map[raftstate.Party]*event
 }
 
 type started struct {
-	party pact.Party
-	term  pact.Term
+	party raftstate.Party
+	term  raftstate.Term
 	from  *event
 	// restart is the step in which it booted on a mirror; 0: it did not.
 	restart int
@@ -55,7 +55,7 @@ type started struct {
 func (c *checks) acknowledged(p *process, e *event) { c.held[p.party] = e }
 
 // holds is what a process is known to hold: what it runs, or what it has acknowledged.
-func (c *checks) holds(p pact.Party) *event {
+func (c *checks) holds(p raftstate.Party) *event {
 	if q := c.w.processes[p]; q != nil && q.machine.state != nil && (q.engine != nil || c.held[p] == nil || q.machine.state.contains(c.held[p])) {
 		return q.machine.state
 	}
@@ -63,22 +63,22 @@ func (c *checks) holds(p pact.Party) *event {
 }
 
 // committed looks at every entry that raises the term.
-func (c *checks) committed(cmd pact.Command, before, after pact.Assignment) {
+func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assignment) {
 	w := c.w
 	if after.Term <= before.Term {
 		w.fail(checkEntitled, "%s leads from term %d to term %d", cmd.Kind, before.Term, after.Term)
 	}
-	if after.Primary != before.Primary && cmd.Kind != pact.Start {
-		if before.Mode != pact.Protected || before.Replica != after.Primary {
+	if after.Primary != before.Primary && cmd.Kind != raftstate.Start {
+		if before.Mode != raftstate.Protected || before.Replica != after.Primary {
 			w.fail(checkEntitled, "%s gives the guest to %s, which was not entitled (%s, replica %s)", cmd.Kind, short(after.Primary), before.Mode, short(before.Replica))
 		}
 	}
 	c.hasMemory()
-	if after.Mode == pact.Protected && !c.holds(after.Replica).contains(promised(&after, c.frontier)) {
+	if after.Mode == raftstate.Protected && !c.holds(after.Replica).contains(promised(&after, c.frontier)) {
 		w.fail(checkOutput, "%s makes %s a replica that lacks what was seen outside: it holds %d, %d was seen", cmd.Kind, short(after.Replica), c.holds(after.Replica).number(), c.frontier.number())
 	}
-	if cmd.Kind == pact.Start && before.Runs() {
-		for _, p := range []pact.Party{before.Primary, before.Replica} {
+	if cmd.Kind == raftstate.Start && before.Runs() {
+		for _, p := range []raftstate.Party{before.Primary, before.Replica} {
 			if q := w.processes[p]; q != nil && q.alive && (p == before.Primary || !before.Mirrored) {
 				w.fail(checkEntitled, "a cold start, and %s lives, which may have the guest in its memory", short(p))
 			}
@@ -101,7 +101,7 @@ func (c *checks) committed(cmd pact.Command, before, after pact.Assignment) {
 }
 
 // started looks at every guest that begins to run. cold: from a disk.
-func (c *checks) started(p *process, a *pact.Assignment, cold bool) {
+func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	w := c.w
 	from := p.machine.state
 	if w.tracing {
@@ -141,7 +141,7 @@ func (c *checks) started(p *process, a *pact.Assignment, cold bool) {
 }
 
 // goesOn looks at what the one who has the guest goes on from.
-func (c *checks) goesOn(p *process, a *pact.Assignment, from *event, cold bool) {
+func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold bool) {
 	w := c.w
 	if a.Rewound == a.Term {
 		// The operator has accepted the loss: what was seen of the lost part is of another life.
@@ -184,7 +184,7 @@ func (c *checks) abandoned(p *process) {
 const vainMax = 10
 
 // emitted looks at everything that leaves a host; a is what the process believes.
-func (c *checks) emitted(p *process, a pact.Assignment, f *event) {
+func (c *checks) emitted(p *process, a raftstate.Assignment, f *event) {
 	w := c.w
 	w.Stats.Outputs++
 	if p.host.disk.owner != p {
@@ -212,7 +212,7 @@ func (c *checks) emitted(p *process, a pact.Assignment, f *event) {
 			w.fail(checkVoice, "%s emits event %d in term %d, %s goes on since term %d from event %d", short(p.party), f.number(), a.Term, short(s.party), s.term, s.from.number())
 		}
 	}
-	if t := c.g.truth(); t.Mode == pact.Protected && t.Primary == p.party && !c.holds(t.Replica).contains(promised(t, f)) {
+	if t := c.g.truth(); t.Mode == raftstate.Protected && t.Primary == p.party && !c.holds(t.Replica).contains(promised(t, f)) {
 		w.fail(checkOutput, "%s emits event %d while protected, the replica %s holds %d", short(p.party), f.number(), short(t.Replica), c.holds(t.Replica).number())
 	}
 	switch {
@@ -245,10 +245,10 @@ func (c *checks) stuck() string {
 			return "a host does not know the newest assignment"
 		}
 	}
-	if t.Mode == pact.Stopped && t.Desired == pact.DesiredStopped {
+	if t.Mode == raftstate.Stopped && t.Desired == raftstate.DesiredStopped {
 		return "the guest is stopped"
 	}
-	if t.Mode != pact.Protected {
+	if t.Mode != raftstate.Protected {
 		return "the guest is not protected"
 	}
 	p := w.processes[t.Primary]
@@ -257,7 +257,7 @@ func (c *checks) stuck() string {
 		return "the primary is not there"
 	case !p.engine.core.Steady():
 		return "the primary is not protected"
-	case t.Mirrored != (t.Spec.Mode == pact.Mirror):
+	case t.Mirrored != (t.Spec.Mode == raftstate.Mirror):
 		return "the guest is not in the wanted mode"
 	case t.Mirrored && w.processes[t.Replica].side.image.memory != freedMemory:
 		return "the mirror keeps memory"

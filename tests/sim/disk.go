@@ -1,14 +1,14 @@
 package sim
 
 import (
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // disk is a host's copy of the guest's disk, with its mark. The mark is durable when its write is done, whole
 // or not at all (a file that replaces another); what the guest writes is durable when it was flushed.
 type disk struct {
-	state   string // as in replica/mark: "", "current", "outdated", "inconsistent"
-	term    pact.Term
+	state   string // as in replica/diskstate: "", "current", "outdated", "inconsistent"
+	term    raftstate.Term
 	holds   *event
 	durable *event   // of holds, what a power cut leaves for certain
 	owner   *process // has the lock

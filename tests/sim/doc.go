@@ -1,4 +1,4 @@
-// Package sim runs two hosts in one process: the real decisions (lockstep/core, replica/core, cluster/pact)
+// Package sim runs two hosts in one process: the real decisions (lockstep/primaryfsm, replica/replicafsm, cluster/raftstate)
 // under a seeded scheduler with a hostile network, a slow and forgetful Raft, disks that fail, clocks that run
 // apart, processes that die or freeze, operators, and daemons that come and go. The drivers around the decisions
 // are small models of lockstep's engine, replica's Side, dataplane and the daemon's keeper: what they

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // eventLog is a machine's log of what it did, as far as rules are about it.
@@ -18,8 +18,8 @@ type eventLog struct {
 type line struct {
 	kind  lineKind
 	guest *guest
-	party pact.Party
-	term  pact.Term
+	party raftstate.Party
+	term  raftstate.Term
 }
 
 type lineKind string

@@ -1,6 +1,6 @@
 package sim
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // event is something that a guest did. A guest's whole state, in memory and on disk alike, is the chain of
 // all that it has done: its last event.
@@ -66,31 +66,31 @@ type guest struct {
 	index   int
 	name    string
 	hosts   [2]*host
-	history []pact.Assignment // all that was ever committed; the last is the truth
+	history []raftstate.Assignment // all that was ever committed; the last is the truth
 	checks  *checks
 	// ordered: the operator has ordered a start from a disk that may be stale, and nobody has run the guest since.
 	ordered bool
 	order   hostsOrder
 }
 
-func (g *guest) truth() *pact.Assignment { return &g.history[len(g.history)-1] }
+func (g *guest) truth() *raftstate.Assignment { return &g.history[len(g.history)-1] }
 
 // newGuest makes a guest that is meant to run, on the first host rather than on the other one.
 func newGuest(w *World, index int, name string, first int) *guest {
 	g := &guest{w: w, index: index, name: name}
-	g.checks = &checks{w: w, g: g, voice: map[pact.Term]pact.Party{}, held: map[pact.Party]*event{}}
+	g.checks = &checks{w: w, g: g, voice: map[raftstate.Term]raftstate.Party{}, held: map[raftstate.Party]*event{}}
 	for i, n := range w.nodes {
 		g.hosts[i] = newHost(g, n)
 	}
 	order := []string{w.nodes[first].name, w.nodes[1-first].name}
 	w.guests = append(w.guests, g)
-	spec := pact.Spec{Hosts: order, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+	spec := raftstate.Spec{Hosts: order, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
 	if w.mirrors() && w.one(2) {
-		spec.Mode = pact.Mirror
+		spec.Mode = raftstate.Mirror
 	}
 	if w.mirrors() && index > 0 {
 		spec.StartAfter = []string{w.guests[0].name}
 	}
-	w.raft.commit(pact.Command{Kind: pact.Create, Guest: name, ID: "create-" + name, Spec: &spec, Desired: pact.DesiredRunning})
+	w.raft.commit(raftstate.Command{Kind: raftstate.Create, Guest: name, ID: "create-" + name, Spec: &spec, Desired: raftstate.DesiredRunning})
 	return g
 }

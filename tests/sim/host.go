@@ -5,48 +5,48 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // host is a machine as far as one guest is concerned: its copy of the guest's disk, its processes, and the
-// daemon's keeper, which is a model of cluster/host/keeper.
+// daemon's keeper, which is a model of cluster/host/supervisor.
 type host struct {
 	*node
 	g *guest
 
 	seen     int // index into the guest's history that this machine's log has come to; -1: nothing
-	noted    pact.Term
+	noted    raftstate.Term
 	disk     disk
 	saved    saved
-	unusable pact.Term // the suspension whose image a process could not read
+	unusable raftstate.Term // the suspension whose image a process could not read
 
 	procs    []*process
 	asking   map[string]bool
 	saying   map[aim]bool
-	unwanted map[pact.Party]time.Duration
+	unwanted map[raftstate.Party]time.Duration
 	startID  string
-	startFor pact.Command
-	started  pact.Term
-	exitedIn pact.Term // see mirrorOverdue
+	startFor raftstate.Command
+	started  raftstate.Term
+	exitedIn raftstate.Term // see mirrorOverdue
 	exitedAt time.Duration
 	spawning bool
 	twins    []twin // what the other host's daemon has told last
-	order    *plan.Order
+	order    *reconcile.Order
 	vain     []time.Duration // when processes were abandoned that had never done anything
 }
 
 // twin is a process of the other host, as far as it is known here.
 type twin struct {
-	party pact.Party
-	role  link.Role
+	party raftstate.Party
+	role  ipc.Role
 }
 
 func newHost(g *guest, n *node) *host {
 	h := &host{
 		node: n, g: g, seen: -1,
-		asking: map[string]bool{}, saying: map[aim]bool{}, unwanted: map[pact.Party]time.Duration{},
+		asking: map[string]bool{}, saying: map[aim]bool{}, unwanted: map[raftstate.Party]time.Duration{},
 	}
 	n.hosts = append(n.hosts, h)
 	return h
@@ -57,7 +57,7 @@ func (h *host) other() *host { return h.g.hosts[1-h.index] }
 func (h *host) works() bool { return h.on && h.daemonUp && h.current && h.seen >= 0 }
 
 // newest is the newest assignment that this host's log has applied.
-func (h *host) newest() *pact.Assignment { return &h.g.history[h.seen] }
+func (h *host) newest() *raftstate.Assignment { return &h.g.history[h.seen] }
 
 // forget is what a restart of the daemon does.
 func (h *host) forget() {
@@ -81,13 +81,13 @@ func (h *host) forward(p *process) {
 }
 
 // ask passes a process's question on to Raft.
-func (h *host) ask(p *process, c pact.Command) {
+func (h *host) ask(p *process, c raftstate.Command) {
 	if !h.on || !h.daemonUp || h.asking[c.ID] {
 		return
 	}
 	h.asking[c.ID] = true
 	life := h.life
-	h.w.raft.propose(h.node, c, func(v *pact.Verdict) {
+	h.w.raft.propose(h.node, c, func(v *raftstate.Verdict) {
 		if h.life != life {
 			return
 		}
@@ -107,7 +107,7 @@ func (h *host) ended(p *process) {
 	h.w.after(h.w.small(), h.look)
 }
 
-func (h *host) spawn(cold bool, resumes pact.Term) {
+func (h *host) spawn(cold bool, resumes raftstate.Term) {
 	if h.spawning {
 		return
 	}
@@ -136,13 +136,13 @@ func (h *host) spawn(cold bool, resumes pact.Term) {
 }
 
 // say proposes what only this host can say.
-func (h *host) say(key aim, c pact.Command, then func(*pact.Verdict)) {
+func (h *host) say(key aim, c raftstate.Command, then func(*raftstate.Verdict)) {
 	if h.saying[key] {
 		return
 	}
 	h.saying[key] = true
 	life := h.life
-	h.w.raft.propose(h.node, c, func(v *pact.Verdict) {
+	h.w.raft.propose(h.node, c, func(v *raftstate.Verdict) {
 		if h.life != life {
 			return
 		}
@@ -202,7 +202,7 @@ func (h *host) tellTwin() {
 	})
 }
 
-func (h *host) process(p pact.Party) *process {
+func (h *host) process(p raftstate.Party) *process {
 	for _, o := range h.procs {
 		if o.party == p {
 			return o

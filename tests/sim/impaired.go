@@ -1,15 +1,15 @@
 package sim
 
 import (
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/fencing/vitals"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing/degradation"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // followHealth models the driver's health monitor, for which a replica is impaired after a stall.
-func (s *side) followHealth(ev replica.Event) (impaired bool) {
-	if _, gap := ev.(replica.Gap); gap {
-		s.impairedUntil = s.p.now() + vitals.RecentFor/delayScale
+func (s *side) followHealth(ev replicafsm.Event) (impaired bool) {
+	if _, gap := ev.(replicafsm.Gap); gap {
+		s.impairedUntil = s.p.now() + degradation.RecentFor/delayScale
 	}
 	impaired = s.p.now() < s.impairedUntil
 	s.core.SetImpaired(impaired && !s.w.mutant.ignoresHealth)
@@ -17,11 +17,11 @@ func (s *side) followHealth(ev replica.Event) (impaired bool) {
 }
 
 // checkYields checks that an impaired replica does not race a living primary for the guest.
-func (s *side) checkYields(ev replica.Event, action replica.Action) {
+func (s *side) checkYields(ev replicafsm.Event, action replicafsm.Action) {
 	switch ev.(type) {
-	case replica.Lost, replica.Silent:
+	case replicafsm.Lost, replicafsm.Silent:
 		a, _ := s.core.Assignment()
-		if p, ok := action.(replica.Propose); ok && p.Command.Kind == pact.Promote && !a.IsGone(a.Primary) {
+		if p, ok := action.(replicafsm.Propose); ok && p.Command.Kind == raftstate.Promote && !a.IsGone(a.Primary) {
 			s.w.fail(checkHarm, "%s has just stalled, and asks for the guest at once", short(s.p.party))
 		}
 	}

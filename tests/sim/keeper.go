@@ -3,21 +3,21 @@ package sim
 import (
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // aim is what a command that this host proposes is about. Each is proposed once at a time.
 type aim struct {
-	kind     pact.Kind
-	by       pact.Party // nobody: whoever starts the guest
-	term     pact.Term
+	kind     raftstate.Kind
+	by       raftstate.Party // nobody: whoever starts the guest
+	term     raftstate.Term
 	unmarked bool
 }
 
-// follow carries out what the product's cluster/host/keeper/plan has decided about an assignment, as cluster/host/keeper does.
-func (h *host) follow(a *pact.Assignment) {
+// follow carries out what the product's cluster/host/supervisor/reconcile has decided about an assignment, as cluster/host/supervisor does.
+func (h *host) follow(a *raftstate.Assignment) {
 	steps := h.decide(a)
 	if steps.Left {
 		h.order = nil
@@ -40,25 +40,25 @@ func (h *host) follow(a *pact.Assignment) {
 }
 
 // decide asks the plan. Mistaken hosts tell it something else than what is, or do something else than what it says.
-func (h *host) decide(a *pact.Assignment) plan.Steps {
-	v := plan.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, Order: h.order, Disk: plan.Disk{State: h.disk.state, Term: h.disk.term}}
+func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
+	v := reconcile.View{Host: h.name, Guest: *a, Exists: true, Chosen: true, Order: h.order, Disk: reconcile.Disk{State: h.disk.state, Term: h.disk.term}}
 	h.seeImage(&v)
 	v.Booter = h.name // with two current disks both hosts race for the start
 	v.MirrorOverdue = h.mirrorOverdue(a)
 	m := h.w.mutant
-	if m.staleDisk && a.Desired == pact.DesiredRunning {
-		v.Order = &plan.Order{Loss: "all of it", Operator: "operator", Inconsistent: true}
+	if m.staleDisk && a.Desired == raftstate.DesiredRunning {
+		v.Order = &reconcile.Order{Loss: "all of it", Operator: "operator", Inconsistent: true}
 	}
 	if m.disclaimsLiving {
-		if steps := plan.Decide(v); len(steps.Say) > 0 {
+		if steps := reconcile.Decide(v); len(steps.Say) > 0 {
 			return steps
 		}
 	}
 	for _, p := range h.procs {
-		v.Processes = append(v.Processes, plan.Process{Party: p.party, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
+		v.Processes = append(v.Processes, reconcile.Process{Party: p.party, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
 	}
-	steps := plan.Decide(v)
-	if m.vain && a.Mode == pact.Protected && a.Primary.Host != h.name && a.IsGone(a.Replica) {
+	steps := reconcile.Decide(v)
+	if m.vain && a.Mode == raftstate.Protected && a.Primary.Host != h.name && a.IsGone(a.Replica) {
 		for _, p := range v.Processes {
 			steps.Abandon = append(steps.Abandon, p.Party)
 		}
@@ -67,8 +67,8 @@ func (h *host) decide(a *pact.Assignment) plan.Steps {
 }
 
 // start proposes a cold start, and the same one until it is answered.
-func (h *host) start(c pact.Command) {
-	key := aim{kind: pact.Start}
+func (h *host) start(c raftstate.Command) {
+	key := aim{kind: raftstate.Start}
 	if h.saying[key] || c.Term < h.started {
 		return
 	}
@@ -78,7 +78,7 @@ func (h *host) start(c pact.Command) {
 	}
 	c = h.startFor
 	c.ID = h.startID
-	h.say(key, c, func(v *pact.Verdict) {
+	h.say(key, c, func(v *raftstate.Verdict) {
 		if v == nil {
 			return
 		}
@@ -90,11 +90,11 @@ func (h *host) start(c pact.Command) {
 }
 
 // dismiss ends processes that are not wanted: by order first, by force after a while.
-func (h *host) dismiss(a *pact.Assignment, abandon, stray []pact.Party) {
+func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.Party) {
 	for i := len(h.procs) - 1; i >= 0; i-- {
 		o := h.procs[i]
 		asked := slices.Contains(abandon, o.party)
-		acts := (o.role() == link.RolePrimary || o.role() == link.RoleLoser) && !a.Suspended.Writes(o.party)
+		acts := (o.role() == ipc.RolePrimary || o.role() == ipc.RoleLoser) && !a.Suspended.Writes(o.party)
 		if !asked && !slices.Contains(stray, o.party) && !(acts && !(a.Runs() && a.Primary == o.party)) {
 			delete(h.unwanted, o.party)
 			continue
@@ -115,15 +115,15 @@ func (h *host) dismiss(a *pact.Assignment, abandon, stray []pact.Party) {
 }
 
 // meet tells a primary where its twin is.
-func (h *host) meet(p *process, a *pact.Assignment) {
-	var peer link.Peer
+func (h *host) meet(p *process, a *raftstate.Assignment) {
+	var peer ipc.Peer
 	for _, t := range h.twins {
 		switch {
 		case !slices.Contains(a.Spec.Hosts, t.party.Host):
-		case a.Mode == pact.Protected && t.party != a.Replica:
-		case a.Mode == pact.Solo && t.role != link.RoleWaiting && t.role != link.RoleReplica:
+		case a.Mode == raftstate.Protected && t.party != a.Replica:
+		case a.Mode == raftstate.Solo && t.role != ipc.RoleWaiting && t.role != ipc.RoleReplica:
 		case peer.Party.IsZero():
-			peer = link.Peer{Party: t.party, Address: t.party.Host}
+			peer = ipc.Peer{Party: t.party, Address: t.party.Host}
 		}
 	}
 	if p.told.Same(peer) {

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // hostsAgain is how soon an operator's order for a guest's hosts is given again, and hostsMax how often.
@@ -17,8 +17,8 @@ const (
 // hostsOrder is an operator who wants a guest to have other hosts, as cluster/guests' Places does it.
 type hostsOrder struct {
 	wanted []string
-	left   int           // attempts
-	asked  *pact.Command // whose outcome is not known
+	left   int                // attempts
+	asked  *raftstate.Command // whose outcome is not known
 	busy   bool
 }
 
@@ -61,7 +61,7 @@ func (g *guest) changeHosts() {
 		case slices.Equal(a.Spec.Hosts, o.wanted):
 			o.busy = false
 			return
-		case a.Mode == pact.Protected && !slices.Contains(o.wanted, a.Replica.Host):
+		case a.Mode == raftstate.Protected && !slices.Contains(o.wanted, a.Replica.Host):
 			if p != nil && p.alive && p.engine != nil && !p.frozen() {
 				p.engine.shed("another host is to have the replica")
 			}
@@ -69,9 +69,9 @@ func (g *guest) changeHosts() {
 			return
 		}
 		w.ids++
-		o.asked = &pact.Command{Kind: pact.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: o.wanted, ID: "hosts-" + strconv.Itoa(w.ids)}
+		o.asked = &raftstate.Command{Kind: raftstate.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: o.wanted, ID: "hosts-" + strconv.Itoa(w.ids)}
 	}
-	w.raft.propose(w.nodes[0], *o.asked, func(v *pact.Verdict) {
+	w.raft.propose(w.nodes[0], *o.asked, func(v *raftstate.Verdict) {
 		if v != nil {
 			o.asked = nil
 		}
@@ -80,7 +80,7 @@ func (g *guest) changeHosts() {
 }
 
 // left looks at hosts that leave a guest: somebody who stays has to have it.
-func (c *checks) left(before, after pact.Assignment) {
+func (c *checks) left(before, after raftstate.Assignment) {
 	leaves := func(host string) bool { return !slices.Contains(after.Spec.Hosts, host) }
 	for _, p := range before.Parties() {
 		if q := c.w.processes[p]; leaves(p.Host) && q != nil && q.alive {

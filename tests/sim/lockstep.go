@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // Lockstep: both copies of a guest go on from one state. Mostly the one that is behind does what the other one has done there, and now and then chance has
@@ -29,7 +29,7 @@ func (w *World) alike(e *event) *event {
 // What travels on a stream for lockstep. The wish for a run is in sent.
 type (
 	said struct {
-		common pact.Epoch
+		common raftstate.Epoch
 		frame  *event
 	}
 	halted struct{}
@@ -94,17 +94,17 @@ func (e *engine) match() {
 		}
 		common := e.agree.words[at].common
 		e.agree.words = slices.Delete(e.agree.words, at, at+1)
-		if e.step(primary.Agreed{Stream: e.stream.id, Common: common, Frames: 1}); len(e.out.Unsealed()) == before {
+		if e.step(primaryfsm.Agreed{Stream: e.stream.id, Common: common, Frames: 1}); len(e.out.Unsealed()) == before {
 			return
 		}
 		e.w.Stats.Agreed++
 	}
 }
 
-// run is a model of replica/run's.
+// run is a model of replica/shadow's.
 type run struct {
-	id      replica.RunID
-	common  pact.Epoch
+	id      replicafsm.RunID
+	common  raftstate.Epoch
 	state   *event
 	written pageSet
 	frames  []*event
@@ -113,7 +113,7 @@ type run struct {
 }
 
 // runFrom has a run begin from the image, or with 0 none.
-func (s *side) runFrom(id replica.RunID) {
+func (s *side) runFrom(id replicafsm.RunID) {
 	if old := s.run; old != nil && id != 0 && s.w.mutant.runsOn {
 		old.id, old.common = id, s.image.epoch
 		return
@@ -134,7 +134,7 @@ func (s *side) live(r *run) {
 	w := s.w
 	if w.disturbed(calmBusy, 200) { // this host spoils it
 		r.halted, r.state = true, &event{}
-		s.step(replica.RunFailed{Run: r.id})
+		s.step(replicafsm.RunFailed{Run: r.id})
 		for _, x := range s.sessionsInOrder() {
 			x.end.send(halted{})
 		}
@@ -151,7 +151,7 @@ func (s *side) live(r *run) {
 		r.frames = append(r.frames, next)
 		s.p.after(w.small(), func() { // the machine does not wait for the stream
 			if s.run == r && r.told < len(r.frames) {
-				s.step(replica.Spoke{Run: r.id})
+				s.step(replicafsm.Spoke{Run: r.id})
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func (s *side) sessionsInOrder() (all []*session) {
 }
 
 // say tells the primary what the run has sent.
-func (s *side) say(a replica.Say) {
+func (s *side) say(a replicafsm.Say) {
 	r, x := s.run, s.sessions[a.Conn]
 	for ; x != nil && r != nil && r.told < len(r.frames); r.told++ {
 		s.p.host.g.checks.acknowledged(s.p, r.frames[r.told])
@@ -177,7 +177,7 @@ func (s *side) say(a replica.Say) {
 }
 
 // takeRun makes the image what a run has made of it, and returns the frames of that.
-func (s *side) takeRun(id replica.RunID) []*event {
+func (s *side) takeRun(id replicafsm.RunID) []*event {
 	r := s.run
 	if s.run = nil; id == 0 {
 		return nil
@@ -198,8 +198,8 @@ func lockstepMutants() []*Mutant {
 		{Name: "lets a frame out for whatever the run has said", credulous: true},
 		{
 			Name: "the agreement of a run from an older epoch counts",
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if a, ok := ev.(primary.Agreed); ok {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if a, ok := ev.(primaryfsm.Agreed); ok {
 					a.Common = e.core.Captured()
 					return a
 				}
@@ -208,24 +208,24 @@ func lockstepMutants() []*Mutant {
 		},
 		{
 			Name: "a run is heard after the replica has asked for the guest",
-			decisions: func(s *side, ev replica.Event, a []replica.Action) []replica.Action {
-				a = slices.DeleteFunc(slices.Clone(a), func(a replica.Action) bool { _, halt := a.(replica.Halt); return halt })
-				if spoke, ok := ev.(replica.Spoke); ok && s.core.State() == replica.Promoting {
-					return append(a, replica.Say{Conn: s.conns, Run: spoke.Run})
+			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
+				a = slices.DeleteFunc(slices.Clone(a), func(a replicafsm.Action) bool { _, halt := a.(replicafsm.Halt); return halt })
+				if spoke, ok := ev.(replicafsm.Spoke); ok && s.core.State() == replicafsm.Promoting {
+					return append(a, replicafsm.Say{Conn: s.conns, Run: spoke.Run})
 				}
 				return a
 			},
 		},
 		{
 			Name:      "takes over from the image although a run was heard",
-			decisions: activating(func(a *replica.Activate) { a.Run = 0 }),
+			decisions: activating(func(a *replicafsm.Activate) { a.Run = 0 }),
 		},
 		{Name: "a run goes on after a newer epoch was acknowledged", runsOn: true},
 		{
 			Name: "takes over from a run that has failed",
-			heard: func(_ *side, ev replica.Event) replica.Event {
-				if _, ok := ev.(replica.RunFailed); ok {
-					return replica.HeardTerm{}
+			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
+				if _, ok := ev.(replicafsm.RunFailed); ok {
+					return replicafsm.HeardTerm{}
 				}
 				return ev
 			},

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // pages is how many a guest's memory has. Each of its events writes one and reads one.
@@ -52,11 +52,11 @@ func loaded(e *event) memory {
 type (
 	pagesWanted struct {
 		page  int
-		epoch pact.Epoch
+		epoch raftstate.Epoch
 	}
 	pageCopy struct {
 		page  int
-		epoch pact.Epoch
+		epoch raftstate.Epoch
 		good  bool
 		holds *event
 	}
@@ -88,7 +88,7 @@ func (e *engine) damaged(page int, needed bool) {
 		if e.begun && !e.over && !e.closed && e.p.machine.memory.bad.has(page) {
 			dirty := !e.logging || e.mirror.memory != fullMemory || (e.p.machine.dirty&^e.p.machine.forgotten | e.p.machine.unwatched).has(page)
 			held := !slices.ContainsFunc(e.inflight, func(ep *epoch) bool { return ep.pages.has(page) || ep.number <= e.image.whole })
-			e.feed(primary.Damaged{Page: uint32(page), Dirty: dirty, Held: held || e.w.mutant.forgetsFlight, Needed: needed})
+			e.feed(primaryfsm.Damaged{Page: uint32(page), Dirty: dirty, Held: held || e.w.mutant.forgetsFlight, Needed: needed})
 		}
 	})
 }
@@ -144,7 +144,7 @@ func (s *stream) askPages() {
 // copied takes the replica's copy of a page.
 func (e *engine) copied(s *stream, m pageCopy) {
 	e.copies[m.page] = m.holds
-	e.step(primary.Copied{Stream: s.id, Page: uint32(m.page), Epoch: m.epoch, Good: m.good})
+	e.step(primaryfsm.Copied{Stream: s.id, Page: uint32(m.page), Epoch: m.epoch, Good: m.good})
 }
 
 // mend puts the copy that came last into the place of a page, if that is still damaged.
@@ -168,14 +168,14 @@ func (e *engine) sendAgain(s *stream, lost pageSet) {
 	e.p.machine.dirty |= lost
 	s.cached &^= lost
 	e.epochs.Resend()
-	e.step(primary.PagesLost{})
+	e.step(primaryfsm.PagesLost{})
 	e.kick()
 }
 
 // losePage is replica.Side's.
 func (s *side) losePage(page int) {
 	s.losing |= 1 << page
-	s.step(replica.PagesLost{})
+	s.step(replicafsm.PagesLost{})
 }
 
 // lostWith are the pages of no use once an epoch has come: a difference needs what it is one to.
@@ -226,7 +226,7 @@ func (x *session) askAgain() {
 	missing := s.image.lost &^ x.askedFor
 	x.askedFor = s.image.lost
 	if missing != 0 {
-		s.step(replica.PagesLost{})
+		s.step(replicafsm.PagesLost{})
 		x.end.send(pagesLost{missing})
 	}
 }
@@ -267,7 +267,7 @@ func (t *trouble) rotPage() bool {
 		return false
 	}
 	s, page := p.side, t.rng.IntN(pages)
-	if !s.core.HoldsMemory() || s.core.State() != replica.Replica || s.image.memory.bad.has(page) {
+	if !s.core.HoldsMemory() || s.core.State() != replicafsm.Replica || s.image.memory.bad.has(page) {
 		return false
 	}
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.sessions)), func(x *session) bool { return x.accepted && !x.over }) {
@@ -276,7 +276,7 @@ func (t *trouble) rotPage() bool {
 	p.trace("page %d has rotted", page)
 	s.image.memory.holds[page] = rot
 	s.image.lost |= 1 << page
-	s.step(replica.PagesLost{})
+	s.step(replicafsm.PagesLost{})
 	if q := t.w.processes[p.host.g.truth().Primary]; q != nil && t.one(2) { // and so does the other copy
 		q.after(t.upTo(5*time.Millisecond), func() {
 			if q.engine != nil && q.machine.running {

@@ -1,11 +1,11 @@
 package sim
 
-import "github.com/pollux-ha/pollux/cluster/pact"
+import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // digest stands for that of a stream's chain up to an epoch.
 type digest uint64
 
-func (d digest) chain(n pact.Epoch, e *event) digest {
+func (d digest) chain(n raftstate.Epoch, e *event) digest {
 	h := uint64(d)*0x9e3779b97f4a7c15 + uint64(n)
 	h ^= h >> 29
 	h = (h + uint64(e.number())) * 0xbf58476d1ce4e5b9
@@ -15,19 +15,19 @@ func (d digest) chain(n pact.Epoch, e *event) digest {
 // What travels on a stream.
 type (
 	hello struct {
-		term             pact.Term
-		primary, replica pact.Party
+		term             raftstate.Term
+		primary, replica raftstate.Party
 		resume           bool
 	}
 	welcome struct {
 		refused string
-		last    pact.Epoch
+		last    raftstate.Epoch
 		sum     digest
 		lacking bool
 	}
 	sent struct { // an epoch
-		number         pact.Epoch
-		term           pact.Term
+		number         raftstate.Epoch
+		term           raftstate.Term
 		syncing, final bool
 		before, sum    digest
 		base, state    *event // it brings what happened between; whole: it completes a copy of everything
@@ -38,10 +38,10 @@ type (
 		holds          [pages]*event
 	}
 	ack struct {
-		epoch pact.Epoch
+		epoch raftstate.Epoch
 		sum   digest
 	}
-	beat       struct{ term pact.Term }
-	higherTerm struct{ term pact.Term }
+	beat       struct{ term raftstate.Term }
+	higherTerm struct{ term raftstate.Term }
 	goodbye    struct{}
 )

@@ -6,17 +6,17 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // delayScale shortens the restart delay and the mirror's precedence, so that some faults of a schedule outlast them.
 const delayScale = 50
 
 // checkPatience checks that a mirror asks for the guest only if the primary is known to be dead, or has sent no epoch for the restart delay.
-func (s *side) checkPatience(c pact.Command) {
-	if c.Kind != pact.Promote {
+func (s *side) checkPatience(c raftstate.Command) {
+	if c.Kind != raftstate.Promote {
 		return
 	}
 	a, _ := s.core.Assignment()
@@ -26,14 +26,14 @@ func (s *side) checkPatience(c pact.Command) {
 }
 
 // mirrorOverdue models the keeper's method of that name.
-func (h *host) mirrorOverdue(a *pact.Assignment) bool {
+func (h *host) mirrorOverdue(a *raftstate.Assignment) bool {
 	if !a.CanStartWithoutMirror(h.name) {
 		return false
 	}
 	if h.exitedIn != a.Term {
 		h.exitedIn, h.exitedAt = a.Term, h.w.now
 	}
-	return h.w.now-h.exitedAt >= pact.MirrorPrecedence/delayScale
+	return h.w.now-h.exitedAt >= raftstate.MirrorPrecedence/delayScale
 }
 
 // strand ends a mirrored guest's primary, often with its host's power, while the mirror is cut off from Raft.
@@ -76,10 +76,10 @@ type mirror struct {
 }
 
 func (e *engine) chooseMode() {
-	on := e.p.newest.Spec.Mode == pact.Mirror || e.p.now() < e.mirror.fallback
+	on := e.p.newest.Spec.Mode == raftstate.Mirror || e.p.now() < e.mirror.fallback
 	if e.begun && on != e.mirror.wanted {
 		e.mirror.wanted = on
-		e.feed(primary.MirrorWanted{On: on})
+		e.feed(primaryfsm.MirrorWanted{On: on})
 	}
 }
 
@@ -135,7 +135,7 @@ func (s *side) awaitBoot() {
 			defer done()
 			d := &s.p.host.disk
 			if d.broken {
-				s.step(replica.Failed{Err: "the disk can't be written"})
+				s.step(replicafsm.Failed{Err: "the disk can't be written"})
 				return
 			}
 			if d.holds = s.image.state; s.run != nil && s.run.told > 0 {
@@ -147,7 +147,7 @@ func (s *side) awaitBoot() {
 	})
 	s.p.after(s.w.upTo(500*time.Millisecond), func() {
 		s.p.gate() // as before any message of the daemon
-		s.step(replica.MayBoot{})
+		s.step(replicafsm.MayBoot{})
 	})
 }
 
@@ -184,7 +184,7 @@ func (t *trouble) isolate() bool {
 		p.host.g.toggleMode()
 	}
 	t.w.after(t.upTo(15*time.Millisecond), func() {
-		if d := pact.DefaultRestartDelay/delayScale + 2*silence + t.upTo(time.Second); t.w.hostile {
+		if d := raftstate.DefaultRestartDelay/delayScale + 2*silence + t.upTo(time.Second); t.w.hostile {
 			t.w.cutLink(0, d)
 			t.w.cutLink(1, d)
 			t.away(p.host.node, d, true, true)
@@ -194,13 +194,13 @@ func (t *trouble) isolate() bool {
 }
 
 func (g *guest) toggleMode() {
-	mode := pact.Mirror
+	mode := raftstate.Mirror
 	if g.truth().Spec.Mode == mode {
-		mode = pact.Checkpoints
+		mode = raftstate.Checkpoints
 	}
 	g.w.ids++
 	g.w.tracef("         guest %s is set to %s", g.name, mode)
-	g.w.raft.commit(pact.Command{Kind: pact.SetMode, Guest: g.name, Term: g.truth().Term, Mode: mode, ID: "mode-" + strconv.Itoa(g.w.ids)})
+	g.w.raft.commit(raftstate.Command{Kind: raftstate.SetMode, Guest: g.name, Term: g.truth().Term, Mode: mode, ID: "mode-" + strconv.Itoa(g.w.ids)})
 }
 
 // lastWrite is the newest event up to e that has written to the disk.
@@ -212,7 +212,7 @@ func (e *event) lastWrite() *event {
 }
 
 // promised is what an assignment's replica must hold before an event is seen outside.
-func promised(a *pact.Assignment, seen *event) *event {
+func promised(a *raftstate.Assignment, seen *event) *event {
 	if a.Mirrored {
 		return seen.lastWrite()
 	}
@@ -228,9 +228,9 @@ func (c *checks) hasMemory() {
 }
 
 // restarted checks a failover that boots the guest.
-func (c *checks) restarted(p *process, a *pact.Assignment, disk *event) {
+func (c *checks) restarted(p *process, a *raftstate.Assignment, disk *event) {
 	c.w.Stats.Restarts++
-	at := slices.IndexFunc(c.g.history, func(o pact.Assignment) bool { return o.Term == a.Term })
+	at := slices.IndexFunc(c.g.history, func(o raftstate.Assignment) bool { return o.Term == a.Term })
 	if at < 1 || !c.g.history[at-1].Mirrored {
 		c.w.fail(checkTolerant, "%s restarts a guest in term %d that was not mirrored", short(p.party), a.Term)
 	}

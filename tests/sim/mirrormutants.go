@@ -3,9 +3,9 @@ package sim
 import (
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 func mirrorMutants() []*Mutant {
@@ -20,8 +20,8 @@ func mirrorMutants() []*Mutant {
 		},
 		{
 			Name: "proposes ProtectMemory in the middle of the memory copy", check: checkTolerant,
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if c, ok := ev.(primary.Captured); ok && e.mirror.memory == memoryCopy {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if c, ok := ev.(primaryfsm.Captured); ok && e.mirror.memory == memoryCopy {
 					c.NoMemory = false
 					return c
 				}
@@ -31,24 +31,24 @@ func mirrorMutants() []*Mutant {
 		{Name: "a reply without disk writes does not wait for the mirror", check: checkRead, freeReads: true},
 		{
 			Name: "output does not wait during a memory copy", check: checkOutput,
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if c, ok := ev.(primary.Captured); ok && e.mirror.memory == memoryCopy {
-					return append(slices.Clone(a), primary.Release{UpTo: c.Epoch})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if c, ok := ev.(primaryfsm.Captured); ok && e.mirror.memory == memoryCopy {
+					return append(slices.Clone(a), primaryfsm.Release{UpTo: c.Epoch})
 				}
 				return a
 			},
 		},
 		{
 			Name: "restarts by the operator's mode instead of the committed one", check: checkTolerant,
-			decisions: activating(func(a *replica.Activate) { a.Restart = a.Restart || a.Assignment.Spec.Mode == pact.Mirror }),
+			decisions: activating(func(a *replicafsm.Activate) { a.Restart = a.Restart || a.Assignment.Spec.Mode == raftstate.Mirror }),
 		},
 		{
 			Name: "a mirror resumes the guest instead of booting it", check: checkMemory,
-			decisions: activating(func(a *replica.Activate) { a.Restart = false }),
+			decisions: activating(func(a *replicafsm.Activate) { a.Restart = false }),
 		},
 		{
 			Name: "a restart lacks the disk writes of a run that was heard", check: checkWrites,
-			decisions: activating(func(a *replica.Activate) {
+			decisions: activating(func(a *replicafsm.Activate) {
 				if a.Restart {
 					a.Run = 0
 				}
@@ -56,10 +56,10 @@ func mirrorMutants() []*Mutant {
 		},
 		{
 			Name: "a mirror waits for only half of the restart delay", check: checkRestart,
-			decisions: func(_ *side, _ replica.Event, all []replica.Action) []replica.Action {
+			decisions: func(_ *side, _ replicafsm.Event, all []replicafsm.Action) []replicafsm.Action {
 				for i, a := range all {
-					if d, ok := a.(replica.Delay); ok {
-						all[i] = replica.Delay{ID: d.ID, AtLeast: d.AtLeast / 2}
+					if d, ok := a.(replicafsm.Delay); ok {
+						all[i] = replicafsm.Delay{ID: d.ID, AtLeast: d.AtLeast / 2}
 					}
 				}
 				return all
@@ -68,8 +68,8 @@ func mirrorMutants() []*Mutant {
 		{Name: "a replica that has stalled gives its primary no head start", check: checkHarm, ignoresHealth: true},
 		{
 			Name: "never returns from mirror mode", Stuck: true,
-			events: func(_ *engine, ev primary.Event) primary.Event {
-				if m, ok := ev.(primary.MirrorWanted); ok && !m.On {
+			events: func(_ *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if m, ok := ev.(primaryfsm.MirrorWanted); ok && !m.On {
 					return nil
 				}
 				return ev
@@ -79,11 +79,11 @@ func mirrorMutants() []*Mutant {
 }
 
 // activating changes how a replica takes the guest over.
-func activating(change func(*replica.Activate)) func(*side, replica.Event, []replica.Action) []replica.Action {
-	return func(_ *side, _ replica.Event, all []replica.Action) []replica.Action {
+func activating(change func(*replicafsm.Activate)) func(*side, replicafsm.Event, []replicafsm.Action) []replicafsm.Action {
+	return func(_ *side, _ replicafsm.Event, all []replicafsm.Action) []replicafsm.Action {
 		all = slices.Clone(all)
 		for i, a := range all {
-			if a, ok := a.(replica.Activate); ok {
+			if a, ok := a.(replicafsm.Activate); ok {
 				change(&a)
 				all[i] = a
 			}

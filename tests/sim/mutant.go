@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // Mutant is a deliberate mistake, made between the decisions and their drivers, or in a driver. The zero value
@@ -14,20 +14,20 @@ type Mutant struct {
 	Stuck bool
 	check string // that has to find it; empty: any
 
-	events    func(*engine, primary.Event) primary.Event
-	actions   func(*engine, primary.Event, []primary.Action) []primary.Action
-	heard     func(*side, replica.Event) replica.Event
-	decisions func(*side, replica.Event, []replica.Action) []replica.Action
-	commands  func(*raft, pact.Command, pact.Assignment) pact.Verdict
+	events    func(*engine, primaryfsm.Event) primaryfsm.Event
+	actions   func(*engine, primaryfsm.Event, []primaryfsm.Action) []primaryfsm.Action
+	heard     func(*side, replicafsm.Event) replicafsm.Event
+	decisions func(*side, replicafsm.Event, []replicafsm.Action) []replicafsm.Action
+	commands  func(*raft, raftstate.Command, raftstate.Assignment) raftstate.Verdict
 
-	ungated         bool       // emits whatever the core calls blocked
-	staleDisk       bool       // starts from any disk
-	disclaimsLiving bool       // says of processes that they have ended, and does not look
-	loses           pact.Epoch // every so many epochs one is acknowledged and not applied
-	tears           bool       // takes over with half of the epoch that was on its way
-	unflushed       bool       // writes the marker before the journal is on the disk
-	flushLies       bool       // tells the guest that its writes are durable at once
-	silentStart     bool       // starts a guest without a word in the event log
+	ungated         bool            // emits whatever the core calls blocked
+	staleDisk       bool            // starts from any disk
+	disclaimsLiving bool            // says of processes that they have ended, and does not look
+	loses           raftstate.Epoch // every so many epochs one is acknowledged and not applied
+	tears           bool            // takes over with half of the epoch that was on its way
+	unflushed       bool            // writes the marker before the journal is on the disk
+	flushLies       bool            // tells the guest that its writes are durable at once
+	silentStart     bool            // starts a guest without a word in the event log
 	silentTakeover  bool
 	vain            bool               // starts successors of a replica while its right has not ended, and ends them at once
 	staleOrder      bool               // follows an operator's order that was given before the guest ran again elsewhere
@@ -45,35 +45,35 @@ type Mutant struct {
 	unlogged        bool               // follows an operator's order that it could not log
 }
 
-func (m *Mutant) toPrimary(e *engine, ev primary.Event) primary.Event {
+func (m *Mutant) toPrimary(e *engine, ev primaryfsm.Event) primaryfsm.Event {
 	if m.events != nil {
 		return m.events(e, ev)
 	}
 	return ev
 }
 
-func (m *Mutant) fromPrimary(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
+func (m *Mutant) fromPrimary(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
 	if m.actions != nil {
 		return m.actions(e, ev, a)
 	}
 	return a
 }
 
-func (m *Mutant) toReplica(s *side, ev replica.Event) replica.Event {
+func (m *Mutant) toReplica(s *side, ev replicafsm.Event) replicafsm.Event {
 	if m.heard != nil {
 		return m.heard(s, ev)
 	}
 	return ev
 }
 
-func (m *Mutant) fromReplica(s *side, ev replica.Event, a []replica.Action) []replica.Action {
+func (m *Mutant) fromReplica(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 	if m.decisions != nil {
 		return m.decisions(s, ev, a)
 	}
 	return a
 }
 
-func (m *Mutant) apply(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
+func (m *Mutant) apply(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
 	if m.commands != nil {
 		return m.commands(r, c, before)
 	}

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // Mutants are deliberate mistakes. The checks must find each of them.
@@ -15,9 +15,9 @@ func Mutants() []*Mutant {
 }
 
 // without leaves out the actions that a mistaken primary forgets.
-func without(forgets func(*engine, primary.Event, primary.Action) bool) func(*engine, primary.Event, []primary.Action) []primary.Action {
-	return func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-		return slices.DeleteFunc(slices.Clone(a), func(a primary.Action) bool { return forgets(e, ev, a) })
+func without(forgets func(*engine, primaryfsm.Event, primaryfsm.Action) bool) func(*engine, primaryfsm.Event, []primaryfsm.Action) []primaryfsm.Action {
+	return func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+		return slices.DeleteFunc(slices.Clone(a), func(a primaryfsm.Action) bool { return forgets(e, ev, a) })
 	}
 }
 
@@ -25,70 +25,70 @@ func primaryMutants() []*Mutant {
 	return []*Mutant{
 		{
 			Name: "output leaves before its epoch is acknowledged",
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if c, ok := ev.(primary.Captured); ok {
-					return append(slices.Clone(a), primary.Release{UpTo: c.Epoch})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if c, ok := ev.(primaryfsm.Captured); ok {
+					return append(slices.Clone(a), primaryfsm.Release{UpTo: c.Epoch})
 				}
 				return a
 			},
 		},
 		{
 			Name: "protects before holding output",
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				_, captured := ev.(primary.Captured)
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				_, captured := ev.(primaryfsm.Captured)
 				if !captured {
 					return a
 				}
-				return slices.DeleteFunc(slices.Clone(a), func(a primary.Action) bool { _, hold := a.(primary.Hold); return hold })
+				return slices.DeleteFunc(slices.Clone(a), func(a primaryfsm.Action) bool { _, hold := a.(primaryfsm.Hold); return hold })
 			},
 		},
 		{
 			Name: "opens the gate while it is protected",
-			actions: without(func(e *engine, _ primary.Event, a primary.Action) bool {
-				_, hold := a.(primary.Hold)
+			actions: without(func(e *engine, _ primaryfsm.Event, a primaryfsm.Action) bool {
+				_, hold := a.(primaryfsm.Hold)
 				return hold && !e.core.Over()
 			}),
 		},
 		{
 			Name: "takes a lost stream for a lost replica: output leaves before Raft has said solo",
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if _, ok := ev.(primary.StreamDown); ok && e.core.Assignment().Mode == pact.Protected && !e.core.Blocked() {
-					return append(slices.Clone(a), primary.Open{})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if _, ok := ev.(primaryfsm.StreamDown); ok && e.core.Assignment().Mode == raftstate.Protected && !e.core.Blocked() {
+					return append(slices.Clone(a), primaryfsm.Open{})
 				}
 				return a
 			},
 		},
 		{
 			Name: "takes an unknown outcome for a refusal",
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if v, ok := ev.(primary.Answered); ok && v.Verdict == nil && e.core.Gated() && !e.core.Blocked() {
-					return append(slices.Clone(a), primary.Open{})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if v, ok := ev.(primaryfsm.Answered); ok && v.Verdict == nil && e.core.Gated() && !e.core.Blocked() {
+					return append(slices.Clone(a), primaryfsm.Open{})
 				}
 				return a
 			},
 		},
 		{
 			Name: "runs on when a switchover takes long",
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if _, ok := ev.(primary.SwitchoverExpired); ok {
-					return append(slices.Clone(a), primary.Resume{}, primary.Open{})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if _, ok := ev.(primaryfsm.SwitchoverExpired); ok {
+					return append(slices.Clone(a), primaryfsm.Resume{}, primaryfsm.Open{})
 				}
 				return a
 			},
 		},
 		{
 			Name: "emits before the marker is durable", ungated: true,
-			actions: func(e *engine, ev primary.Event, a []primary.Action) []primary.Action {
-				if _, ok := ev.(primary.Begin); ok {
-					return append(slices.Clone(a), primary.Open{})
+			actions: func(e *engine, ev primaryfsm.Event, a []primaryfsm.Action) []primaryfsm.Action {
+				if _, ok := ev.(primaryfsm.Begin); ok {
+					return append(slices.Clone(a), primaryfsm.Open{})
 				}
 				return a
 			},
 		},
 		{
 			Name: "takes no notice of its own standstill",
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if _, ok := ev.(primary.OwnGap); ok {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if _, ok := ev.(primaryfsm.OwnGap); ok {
 					return nil
 				}
 				return ev
@@ -96,9 +96,9 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "goes on after it has lost the guest", ungated: true,
-			actions: without(func(e *engine, _ primary.Event, a primary.Action) bool {
+			actions: without(func(e *engine, _ primaryfsm.Event, a primaryfsm.Action) bool {
 				switch a.(type) {
-				case primary.Drop, primary.Hold, primary.Pause, primary.End:
+				case primaryfsm.Drop, primaryfsm.Hold, primaryfsm.Pause, primaryfsm.End:
 					return e.core.Over()
 				}
 				return false
@@ -106,8 +106,8 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "protects before the replica holds everything",
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if c, ok := ev.(primary.Captured); ok {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if c, ok := ev.(primaryfsm.Captured); ok {
 					c.Complete = true
 					return c
 				}
@@ -116,8 +116,8 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "believes acknowledgements of epochs that it has not sent",
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if c, ok := ev.(primary.Acked); ok {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if c, ok := ev.(primaryfsm.Acked); ok {
 					c.Epoch = e.core.Captured()
 					return c
 				}
@@ -126,8 +126,8 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "counts the epochs of a replica as acknowledged that lacks pages of them",
-			events: func(_ *engine, ev primary.Event) primary.Event {
-				if up, ok := ev.(primary.StreamUp); ok {
+			events: func(_ *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if up, ok := ev.(primaryfsm.StreamUp); ok {
 					up.Lacking = false
 					return up
 				}
@@ -136,8 +136,8 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "mends a page that was written since the last epoch with the replica's copy",
-			events: func(_ *engine, ev primary.Event) primary.Event {
-				if d, ok := ev.(primary.Damaged); ok {
+			events: func(_ *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if d, ok := ev.(primaryfsm.Damaged); ok {
 					d.Dirty = false
 					return d
 				}
@@ -146,8 +146,8 @@ func primaryMutants() []*Mutant {
 		},
 		{
 			Name: "never asks again", Stuck: true,
-			events: func(e *engine, ev primary.Event) primary.Event {
-				if _, ok := ev.(primary.Retry); ok {
+			events: func(e *engine, ev primaryfsm.Event) primaryfsm.Event {
+				if _, ok := ev.(primaryfsm.Retry); ok {
 					return nil
 				}
 				return ev
@@ -160,9 +160,9 @@ func replicaMutants() []*Mutant {
 	return []*Mutant{
 		{
 			Name: "acknowledges after it has asked for a promotion",
-			decisions: func(s *side, ev replica.Event, a []replica.Action) []replica.Action {
+			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				for i := range a {
-					if k, ok := a[i].(replica.Keep); ok && s.core.State() == replica.Promoting {
+					if k, ok := a[i].(replicafsm.Keep); ok && s.core.State() == replicafsm.Promoting {
 						if x := s.sessions[k.Conn]; x != nil && x.waiting != nil {
 							x.end.send(ack{x.waiting.number, x.waiting.sum})
 						}
@@ -173,21 +173,21 @@ func replicaMutants() []*Mutant {
 		},
 		{
 			Name: "takes a refused promotion for a granted one",
-			heard: func(s *side, ev replica.Event) replica.Event {
+			heard: func(s *side, ev replicafsm.Event) replicafsm.Event {
 				a, _ := s.core.Assignment()
-				if v, ok := ev.(replica.Answered); ok && !v.Unknown && !v.Verdict.Applied && s.core.State() == replica.Promoting && a.Mode == pact.Protected {
-					a.Term, a.Mode, a.Primary, a.Replica = a.Term+1, pact.Solo, s.p.party, pact.Party{}
-					return replica.Applied{Assignment: a}
+				if v, ok := ev.(replicafsm.Answered); ok && !v.Unknown && !v.Verdict.Applied && s.core.State() == replicafsm.Promoting && a.Mode == raftstate.Protected {
+					a.Term, a.Mode, a.Primary, a.Replica = a.Term+1, raftstate.Solo, s.p.party, raftstate.Party{}
+					return replicafsm.Applied{Assignment: a}
 				}
 				return ev
 			},
 		},
 		{
 			Name: "acknowledges before it has verified",
-			decisions: func(s *side, ev replica.Event, a []replica.Action) []replica.Action {
+			decisions: func(s *side, ev replicafsm.Event, a []replicafsm.Action) []replicafsm.Action {
 				// What it says it has before the state machine has looked: an epoch of an older stream, or one that is dropped.
 				for i := range a {
-					if d, ok := a[i].(replica.Keep); ok {
+					if d, ok := a[i].(replicafsm.Keep); ok {
 						if x := s.sessions[d.Conn]; x != nil && x.waiting != nil {
 							x.end.send(ack{x.waiting.number, x.waiting.sum})
 						}
@@ -198,11 +198,11 @@ func replicaMutants() []*Mutant {
 		},
 		{
 			Name: "takes no notice of pages that it has lost",
-			heard: func(_ *side, ev replica.Event) replica.Event {
+			heard: func(_ *side, ev replicafsm.Event) replicafsm.Event {
 				switch ev := ev.(type) {
-				case replica.PagesLost:
-					return replica.HeardTerm{}
-				case replica.Staged:
+				case replicafsm.PagesLost:
+					return replicafsm.HeardTerm{}
+				case replicafsm.Staged:
 					ev.Lost = false
 					return ev
 				}
@@ -218,7 +218,7 @@ func pactMutants() []*Mutant {
 	return []*Mutant{
 		{
 			Name: "Raft's state takes commands of an old term",
-			commands: func(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
+			commands: func(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
 				if !c.By.IsZero() && c.Term != 0 {
 					c.Term, c.ID = before.Term, "" // nor does it know copies
 				}
@@ -227,13 +227,13 @@ func pactMutants() []*Mutant {
 		},
 		{
 			Name: "a process is known by its host, without an incarnation",
-			commands: func(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
+			commands: func(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
 				switch c.Kind {
-				case pact.Promote:
+				case raftstate.Promote:
 					if c.By.Host == before.Replica.Host {
 						c.By = before.Replica
 					}
-				case pact.GoSolo, pact.Protect, pact.Switchover, pact.Confirm:
+				case raftstate.GoSolo, raftstate.Protect, raftstate.Switchover, raftstate.Confirm:
 					if c.By.Host == before.Primary.Host {
 						c.By = before.Primary
 					}
@@ -244,10 +244,10 @@ func pactMutants() []*Mutant {
 		},
 		{
 			Name: "a promotion forgets to raise the term",
-			commands: func(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
+			commands: func(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
 				v := r.state.Apply(c, r.index)
-				if v.Applied && c.Kind == pact.Promote && v.Assignment.Term == before.Term+1 {
-					r.edit(c.Guest, func(a *pact.Assignment) {
+				if v.Applied && c.Kind == raftstate.Promote && v.Assignment.Term == before.Term+1 {
+					r.edit(c.Guest, func(a *raftstate.Assignment) {
 						a.Term, a.Tenure = before.Term, before.Term
 						a.Unproven, a.Restarted = nil, min(a.Restarted, a.Tenure)
 					})
@@ -257,10 +257,10 @@ func pactMutants() []*Mutant {
 		},
 		{
 			Name: "a host leaves a guest with whatever it has of it",
-			commands: func(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
-				if c.Kind == pact.SetHosts && before.Mode == pact.Solo && before.CurrentDisk.Host != before.Primary.Host {
-					r.edit(c.Guest, func(a *pact.Assignment) {
-						a.Unproven, a.CurrentDisk = nil, pact.DiskCopy{Host: a.Primary.Host}
+			commands: func(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
+				if c.Kind == raftstate.SetHosts && before.Mode == raftstate.Solo && before.CurrentDisk.Host != before.Primary.Host {
+					r.edit(c.Guest, func(a *raftstate.Assignment) {
+						a.Unproven, a.CurrentDisk = nil, raftstate.DiskCopy{Host: a.Primary.Host}
 					})
 				}
 				return r.state.Apply(c, r.index)
@@ -268,14 +268,14 @@ func pactMutants() []*Mutant {
 		},
 		{
 			Name: "the second of two that ask wins too",
-			commands: func(r *raft, c pact.Command, before pact.Assignment) pact.Verdict {
-				if c.Kind == pact.Promote && before.Mode == pact.Solo && before.Primary != c.By {
-					r.edit(c.Guest, func(a *pact.Assignment) {
+			commands: func(r *raft, c raftstate.Command, before raftstate.Assignment) raftstate.Verdict {
+				if c.Kind == raftstate.Promote && before.Mode == raftstate.Solo && before.Primary != c.By {
+					r.edit(c.Guest, func(a *raftstate.Assignment) {
 						a.Term++
 						a.Primary, a.Tenure, a.Base, a.BaseTerm, a.Gone = c.By, a.Term, c.Epoch, c.Term, nil
 					})
 					after, _ := r.state.Guest(c.Guest)
-					return pact.Verdict{Applied: true, Assignment: after, Index: r.index}
+					return raftstate.Verdict{Applied: true, Assignment: after, Index: r.index}
 				}
 				return r.state.Apply(c, r.index)
 			},
@@ -284,7 +284,7 @@ func pactMutants() []*Mutant {
 }
 
 // edit changes the state behind the pact's back.
-func (r *raft) edit(name string, change func(*pact.Assignment)) {
+func (r *raft) edit(name string, change func(*raftstate.Assignment)) {
 	b, err := r.state.Snapshot()
 	if err != nil {
 		panic(err)
@@ -301,8 +301,8 @@ func (r *raft) edit(name string, change func(*pact.Assignment)) {
 	}
 	for i, g := range snap.Guests {
 		var rec struct {
-			Assignment pact.Assignment `json:"assignment"`
-			Recent     json.RawMessage `json:"recent,omitempty"`
+			Assignment raftstate.Assignment `json:"assignment"`
+			Recent     json.RawMessage      `json:"recent,omitempty"`
 		}
 		if err := json.Unmarshal(g, &rec); err != nil {
 			panic(err)
@@ -317,7 +317,7 @@ func (r *raft) edit(name string, change func(*pact.Assignment)) {
 	if b, err = json.Marshal(snap); err != nil {
 		panic(err)
 	}
-	if r.state, err = pact.Restore(b); err != nil {
+	if r.state, err = raftstate.Restore(b); err != nil {
 		panic(err)
 	}
 }

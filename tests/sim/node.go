@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
+	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
 const (
@@ -108,7 +108,7 @@ func (n *node) restartDaemon(away time.Duration) {
 		n.w.tracef("%s        daemon is back", n.name)
 		for _, h := range n.hosts {
 			for _, p := range h.procs {
-				p.told = link.Peer{}
+				p.told = ipc.Peer{}
 				p.after(n.w.small(), p.daemonBack)
 			}
 		}

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // forceStart is an operator who gives up one host, switches it off, says so, and has the other one start the
@@ -36,18 +36,18 @@ func (h *host) force(inconsistent bool) {
 	}
 	h.w.tracef("%s        the operator accepts a loss: guest %s is to start here", h.name, h.g.name)
 	life := h.life
-	var commands []pact.Command
+	var commands []raftstate.Command
 	a := h.newest()
-	for _, p := range []pact.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
 		if a.Runs() && !p.IsZero() && !a.IsGone(p) && p.Host != h.name {
-			commands = append(commands, pact.Command{Kind: pact.Disclaim, Guest: a.Guest, Term: a.Term, By: p, Operator: "operator", ID: h.newID()})
+			commands = append(commands, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: p, Operator: "operator", ID: h.newID()})
 		}
 	}
-	commands = append(commands, pact.Command{Kind: pact.SetDesired, Guest: a.Guest, Desired: pact.DesiredRunning, Operator: "operator", ID: h.newID()})
+	commands = append(commands, raftstate.Command{Kind: raftstate.SetDesired, Guest: a.Guest, Desired: raftstate.DesiredRunning, Operator: "operator", ID: h.newID()})
 	var next func()
 	next = func() {
 		c := commands[0]
-		h.w.raft.propose(h.node, c, func(v *pact.Verdict) {
+		h.w.raft.propose(h.node, c, func(v *raftstate.Verdict) {
 			if h.life != life || v == nil || !v.Applied {
 				return // the operator is told that it was not done
 			}
@@ -71,7 +71,7 @@ func (h *host) given(life, at int, inconsistent bool) {
 		if t := h.g.truth(); t.Term == h.newest().Term || !t.Runs() {
 			h.g.ordered = true // of this the operator can know
 		}
-		h.order = &plan.Order{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
+		h.order = &reconcile.Order{Loss: "all of it", Operator: "operator", Inconsistent: inconsistent}
 		h.look()
 	}
 }
@@ -79,9 +79,9 @@ func (h *host) given(life, at int, inconsistent bool) {
 // startStopped has guests started that were stopped.
 func (w *World) startStopped() {
 	for _, g := range w.guests {
-		if a := g.truth(); a.Mode == pact.Stopped && a.Desired == pact.DesiredStopped {
+		if a := g.truth(); a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped {
 			w.ids++
-			w.raft.propose(w.nodes[0], pact.Command{Kind: pact.SetDesired, Guest: g.name, Desired: pact.DesiredRunning, ID: "again-" + strconv.Itoa(w.ids)}, func(*pact.Verdict) {})
+			w.raft.propose(w.nodes[0], raftstate.Command{Kind: raftstate.SetDesired, Guest: g.name, Desired: raftstate.DesiredRunning, ID: "again-" + strconv.Itoa(w.ids)}, func(*raftstate.Verdict) {})
 		}
 	}
 }
@@ -92,10 +92,10 @@ func (w *World) operators() {
 	w.startStopped()
 	for _, g := range w.guests {
 		a := g.truth()
-		if a.Runs() && !(a.IsGone(a.Primary) && (a.Mode == pact.Solo || a.IsGone(a.Replica))) {
+		if a.Runs() && !(a.IsGone(a.Primary) && (a.Mode == raftstate.Solo || a.IsGone(a.Replica))) {
 			continue
 		}
-		if a.Desired != pact.DesiredRunning || g.hosts[0].order != nil || g.hosts[1].order != nil {
+		if a.Desired != raftstate.DesiredRunning || g.hosts[0].order != nil || g.hosts[1].order != nil {
 			continue
 		}
 		// The pact knows the newest copy. Only where that one is torn to pieces, or never was, must somebody choose.

@@ -3,7 +3,7 @@ package sim
 import (
 	"encoding/binary"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/outbox"
 )
 
@@ -26,7 +26,7 @@ func (o *outlet) put(e *event) (now bool) {
 func (o *outlet) event(frame []byte) *event { return o.events[binary.LittleEndian.Uint32(frame)] }
 
 // seal ends the running epoch and returns what it held, for the replica.
-func (o *outlet) seal(n pact.Epoch) []*event {
+func (o *outlet) seal(n raftstate.Epoch) []*event {
 	frames := o.Seal(n)
 	if len(frames) == 0 {
 		return nil

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	primary "github.com/pollux-ha/pollux/lockstep/core"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // epochLimits are lockstep's. Nobody writes enough here to meet those of pages and bytes.
@@ -78,6 +78,6 @@ func (e *engine) seal(s *stream) {
 		e.image = held{party: s.party, whole: n}
 		s.fill = nil
 	}
-	e.step(primary.Captured{Epoch: n, Complete: complete, Final: isFinal, NoMemory: ep.memory != fullMemory})
+	e.step(primaryfsm.Captured{Epoch: n, Complete: complete, Final: isFinal, NoMemory: ep.memory != fullMemory})
 	s.poke()
 }

@@ -3,11 +3,11 @@ package sim
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 const (
@@ -17,8 +17,8 @@ const (
 
 // start is lockstep.Start.
 type start struct {
-	assignment pact.Assignment
-	last       pact.Epoch
+	assignment raftstate.Assignment
+	last       raftstate.Epoch
 	sum        digest
 	frames     []*event
 	since      time.Duration
@@ -32,7 +32,7 @@ type engine struct {
 
 	p      *process
 	w      *World
-	core   *primary.Core
+	core   *primaryfsm.Core
 	out    outlet
 	agree  agreement
 	mirror mirror
@@ -43,7 +43,7 @@ type engine struct {
 	patience int // how often output was told to wait for a while
 
 	inflight  []*epoch
-	peer      link.Peer
+	peer      ipc.Peer
 	calling   bool // the connector is at work or waits to be again
 	backoff   time.Duration
 	barren    int
@@ -64,8 +64,8 @@ type engine struct {
 
 // epoch is one that was captured.
 type epoch struct {
-	number         pact.Epoch
-	term           pact.Term
+	number         raftstate.Epoch
+	term           raftstate.Term
 	syncing, final bool
 	whole, run     bool
 	memory         memoryMode
@@ -79,20 +79,20 @@ type epoch struct {
 
 // held is what a replica's process holds, as far as resuming goes.
 type held struct {
-	party       pact.Party
-	whole, last pact.Epoch
+	party       raftstate.Party
+	whole, last raftstate.Epoch
 	sum         digest
 }
 
 type final struct {
-	epoch pact.Epoch
+	epoch raftstate.Epoch
 	sum   digest
 	state *event
 	acked bool
 }
 
 func newEngine(p *process) *engine {
-	return &engine{p: p, w: p.w, out: newOutlet(), core: primary.New(primary.Config{Guest: p.host.g.name, Self: p.party})}
+	return &engine{p: p, w: p.w, out: newOutlet(), core: primaryfsm.New(primaryfsm.Config{Guest: p.host.g.name, Self: p.party})}
 }
 
 func (e *engine) begin(s start) {
@@ -101,7 +101,7 @@ func (e *engine) begin(s start) {
 	if s.since != 0 {
 		e.lastPulse = s.since
 	}
-	if s.assignment.Mode == pact.Protected {
+	if s.assignment.Mode == raftstate.Protected {
 		e.contact = now
 		e.logging, e.mirroring = true, true
 		e.p.machine.dirty, e.p.machine.unwatched = 0, 0
@@ -112,7 +112,7 @@ func (e *engine) begin(s start) {
 		e.out.put(f)
 	}
 	e.out.seal(s.last)
-	e.step(primary.Begin{Assignment: s.assignment, Last: s.last})
+	e.step(primaryfsm.Begin{Assignment: s.assignment, Last: s.last})
 	e.chooseMode()
 	e.unlock()
 	e.p.timer(heartbeat, e.pulse)
@@ -120,7 +120,7 @@ func (e *engine) begin(s start) {
 }
 
 // step feeds the core and does what it says, up to what has to wait for unlock.
-func (e *engine) step(ev primary.Event) {
+func (e *engine) step(ev primaryfsm.Event) {
 	ev = e.w.mutant.toPrimary(e, ev)
 	if ev == nil {
 		return
@@ -128,45 +128,45 @@ func (e *engine) step(ev primary.Event) {
 	e.w.Stats.Events++
 	if e.w.tracing {
 		switch ev.(type) {
-		case primary.Acked, primary.Captured, primary.Retry:
+		case primaryfsm.Acked, primaryfsm.Captured, primaryfsm.Retry:
 		default:
 			e.p.trace("primary < %T%+v", ev, ev)
 		}
 	}
 	parting := e.core.Parting()
 	for _, a := range e.w.mutant.fromPrimary(e, ev, e.core.Step(ev)) {
-		if _, hot := a.(primary.Release); !hot && e.w.tracing {
+		if _, hot := a.(primaryfsm.Release); !hot && e.w.tracing {
 			e.p.trace("primary > %s", a)
 		}
 		switch a := a.(type) {
-		case primary.Hold:
+		case primaryfsm.Hold:
 			e.out.Hold()
-		case primary.Open:
+		case primaryfsm.Open:
 			e.out.Open()
-		case primary.Release:
+		case primaryfsm.Release:
 			e.out.Release(a.UpTo)
-		case primary.ReleaseAgreed:
+		case primaryfsm.ReleaseAgreed:
 			e.out.Agree(a.Frames)
-		case primary.Drop:
+		case primaryfsm.Drop:
 			e.out.Drop()
-		case primary.Pause:
+		case primaryfsm.Pause:
 			e.epochs.Order(epochs.Stand)
-		case primary.Finish:
+		case primaryfsm.Finish:
 			e.epochs.Order(epochs.Finish)
 			if a.Switchover {
 				e.epochs.Order(epochs.HandOver)
 			}
-		case primary.Resume:
+		case primaryfsm.Resume:
 			e.epochs.Order(epochs.Run)
-		case primary.EndEpoch:
+		case primaryfsm.EndEpoch:
 			e.epochs.End()
-		case primary.Propose:
+		case primaryfsm.Propose:
 			if a.Command.Suspend && e.standstill == nil {
 				break // it is asked again
 			}
 			e.lastAsked = e.p.now()
 			e.p.propose(a.Command)
-		case primary.Fetch:
+		case primaryfsm.Fetch:
 			switch s := e.stream; {
 			case s == nil || s.id != a.Stream:
 			case a.Epoch <= e.core.Acked():
@@ -175,15 +175,15 @@ func (e *engine) step(ev primary.Event) {
 				s.wants = append(s.wants, pagesWanted{int(a.Page), a.Epoch})
 				s.poke()
 			}
-		case primary.Mend:
+		case primaryfsm.Mend:
 			e.mend(int(a.Page))
-		case primary.WriteMarker:
+		case primaryfsm.WriteMarker:
 			e.writeMarker(a.Term)
-		case primary.CloseStream:
+		case primaryfsm.CloseStream:
 			if s := e.stream; s != nil && s.id == a.Stream {
 				s.close()
 			}
-		case primary.End:
+		case primaryfsm.End:
 			e.over = true
 			e.p.after(e.w.small(), func() { e.end(a) })
 		}
@@ -193,7 +193,7 @@ func (e *engine) step(ev primary.Event) {
 		e.switchedAt = e.p.now()
 	}
 	switch ev.(type) {
-	case primary.Acked, primary.Agreed, primary.Captured, primary.Retry:
+	case primaryfsm.Acked, primaryfsm.Agreed, primaryfsm.Captured, primaryfsm.Retry:
 		if parting && !e.core.Parting() {
 			e.p.after(0, e.connect)
 		}
@@ -203,7 +203,7 @@ func (e *engine) step(ev primary.Event) {
 	e.kick()
 }
 
-func (e *engine) writeMarker(t pact.Term) {
+func (e *engine) writeMarker(t raftstate.Term) {
 	p := e.p
 	p.after(e.w.diskDelay(), func() {
 		d := &p.host.disk
@@ -215,7 +215,7 @@ func (e *engine) writeMarker(t pact.Term) {
 		case d.state != "current" || d.term < t:
 			d.state, d.term = "current", t
 		}
-		p.after(e.w.small(), func() { e.feed(primary.MarkerDurable{Term: t}) })
+		p.after(e.w.small(), func() { e.feed(primaryfsm.MarkerDurable{Term: t}) })
 	})
 }
 
@@ -230,7 +230,7 @@ func (e *engine) unlock() {
 	}
 }
 
-func (e *engine) feed(ev primary.Event) {
+func (e *engine) feed(ev primaryfsm.Event) {
 	if e.closed {
 		return
 	}
@@ -247,7 +247,7 @@ func (e *engine) gap() {
 	if e.stream != nil {
 		e.stream.lastHeard, e.stream.lastAck = now, now
 	}
-	e.step(primary.OwnGap{})
+	e.step(primaryfsm.OwnGap{})
 }
 
 func (e *engine) output(f *event) {
@@ -278,19 +278,19 @@ func (e *engine) beUrgent() {
 	})
 }
 
-func (e *engine) assigned(a *pact.Assignment) {
-	e.feed(primary.Assigned{Assignment: *a})
+func (e *engine) assigned(a *raftstate.Assignment) {
+	e.feed(primaryfsm.Assigned{Assignment: *a})
 	e.chooseMode()
 }
 
-func (e *engine) answered(id string, v *pact.Verdict) {
-	e.feed(primary.Answered{ID: id, Verdict: v})
+func (e *engine) answered(id string, v *raftstate.Verdict) {
+	e.feed(primaryfsm.Answered{ID: id, Verdict: v})
 }
-func (e *engine) retry()           { e.feed(primary.Retry{}) }
-func (e *engine) word(t pact.Term) { e.feed(primary.Word{Term: t}) }
-func (e *engine) powerOff()        { e.feed(primary.PoweredOff{Why: "the guest"}) }
-func (e *engine) fault(why string) { e.feed(primary.Faulty{Why: why}) }
-func (e *engine) kill()            { e.feed(primary.Killed{Why: "by order"}) }
+func (e *engine) retry()                { e.feed(primaryfsm.Retry{}) }
+func (e *engine) word(t raftstate.Term) { e.feed(primaryfsm.Word{Term: t}) }
+func (e *engine) powerOff()             { e.feed(primaryfsm.PoweredOff{Why: "the guest"}) }
+func (e *engine) fault(why string)      { e.feed(primaryfsm.Faulty{Why: why}) }
+func (e *engine) kill()                 { e.feed(primaryfsm.Killed{Why: "by order"}) }
 
 // restMost is how long a replica that was shed is left alone at most. The product does that for much longer: nothing happens meanwhile that
 // would not happen in a second.
@@ -302,21 +302,21 @@ func (e *engine) shed(why string) {
 		return
 	}
 	e.rests = e.p.now() + e.w.upTo(restMost)
-	e.feed(primary.Shed{Why: why})
+	e.feed(primaryfsm.Shed{Why: why})
 }
 
 func (e *engine) orderSwitchover() {
-	e.step(primary.SwitchoverOrdered{})
+	e.step(primaryfsm.SwitchoverOrdered{})
 	e.unlock()
 }
 
 // end is the last thing that an engine does.
-func (e *engine) end(a primary.End) {
+func (e *engine) end(a primaryfsm.End) {
 	if s := e.stream; s != nil {
 		switch a.Outcome {
-		case primary.Lost:
+		case primaryfsm.Lost:
 			s.end.send(higherTerm{a.Assignment.Term})
-		case primary.Exchanged, primary.Stopped:
+		case primaryfsm.Exchanged, primaryfsm.Stopped:
 			s.end.send(goodbye{})
 		}
 		s.close()
@@ -324,8 +324,8 @@ func (e *engine) end(a primary.End) {
 	e.p.machine.stopped = true
 	e.p.after(e.w.small(), func() {
 		e.done = true
-		if a.Outcome == primary.Failed || a.Outcome == primary.Lost && a.Assignment.Primary == e.p.party {
-			e.p.side.step(replica.Failed{Err: a.Why})
+		if a.Outcome == primaryfsm.Failed || a.Outcome == primaryfsm.Lost && a.Assignment.Primary == e.p.party {
+			e.p.side.step(replicafsm.Failed{Err: a.Why})
 		}
 	})
 }
@@ -357,7 +357,7 @@ func (e *engine) tick() {
 	e.lastPulse = now
 	if e.core.Asking() && now-e.lastAsked >= askAgain {
 		e.lastAsked = now
-		e.step(primary.Retry{})
+		e.step(primaryfsm.Retry{})
 	}
 	if e.switchedAt != 0 {
 		switch {
@@ -365,7 +365,7 @@ func (e *engine) tick() {
 			e.switchedAt = 0
 		case now-e.switchedAt > switchoverLimit:
 			e.switchedAt = 0
-			e.step(primary.SwitchoverExpired{})
+			e.step(primaryfsm.SwitchoverExpired{})
 		}
 	}
 	if e.rests != 0 && now >= e.rests {
@@ -374,12 +374,12 @@ func (e *engine) tick() {
 	}
 	if e.contact != 0 && now-e.contact > 3*silence {
 		e.contact = 0
-		e.step(primary.StreamDown{Why: "the twin could not be reached"})
+		e.step(primaryfsm.StreamDown{Why: "the twin could not be reached"})
 	}
 	s := e.stream
 	limit := silence
 	if s != nil && s.fill != nil {
-		limit *= link.SyncSilences
+		limit *= ipc.SyncSilences
 	}
 	switch {
 	case s == nil || !s.up:

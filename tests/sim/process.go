@@ -6,17 +6,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // Times of the drivers, as in their defaults.
 const (
-	heartbeat       = link.DefaultHeartbeat
-	silence         = link.DefaultSilence
-	maxEpoch        = link.DefaultMaxEpoch
-	askAgain        = link.DefaultAskAgain
+	heartbeat       = ipc.DefaultHeartbeat
+	silence         = ipc.DefaultSilence
+	maxEpoch        = ipc.DefaultMaxEpoch
+	askAgain        = ipc.DefaultAskAgain
 	contact         = 4 * silence // of a replica that waits for its primary's next stream
 	switchoverLimit = 2 * time.Second
 	ackLimit        = 5 * time.Second
@@ -41,12 +41,12 @@ type machine struct {
 type process struct {
 	w     *World
 	host  *host
-	party pact.Party
+	party raftstate.Party
 	cold  bool // was started for a cold start
 	// accepts: by an operator's order it may start from a disk whose blocks are of different moments.
 	accepts bool
 	// resumes is the suspension for which it was started. It has loaded its image, and has resumed the guest.
-	resumes         pact.Term
+	resumes         raftstate.Term
 	loaded, resumed bool
 	restarted       bool // it has booted the guest when it last became the primary
 
@@ -61,10 +61,10 @@ type process struct {
 	side    *side
 	live    func() // the guest's next moment
 	engine  *engine
-	newest  pact.Assignment
-	peer    link.Peer
-	told    link.Peer // by the daemon, last
-	last    pact.Epoch
+	newest  raftstate.Assignment
+	peer    ipc.Peer
+	told    ipc.Peer // by the daemon, last
+	last    raftstate.Epoch
 	stood   bool // it may not have run since alived, and its gate has not looked at the clock yet
 	alived  time.Duration
 	saved   *event // up to here the guest was told that its writes are on the disk
@@ -74,7 +74,7 @@ type process struct {
 func newProcess(h *host, cold bool) *process {
 	w := h.w
 	w.incarnations++
-	p := &process{w: w, host: h, party: pact.Party{Host: h.name, Incarnation: w.incarnations}, cold: cold, alive: true}
+	p := &process{w: w, host: h, party: raftstate.Party{Host: h.name, Incarnation: w.incarnations}, cold: cold, alive: true}
 	h.disk.owner = p
 	w.processes[p.party] = p
 	p.side = newSide(p)
@@ -82,7 +82,7 @@ func newProcess(h *host, cold bool) *process {
 	return p
 }
 
-func short(p pact.Party) string {
+func short(p raftstate.Party) string {
 	if p.IsZero() {
 		return "-"
 	}
@@ -169,18 +169,18 @@ func (p *process) gate() {
 	}
 	p.stood = false
 	if p.now()-p.alived > silence {
-		p.side.step(replica.Gap{})
+		p.side.step(replicafsm.Gap{})
 	}
 }
 
-func (p *process) propose(c pact.Command) {
+func (p *process) propose(c raftstate.Command) {
 	if p.w.tracing {
 		p.trace("asks %s term=%d epoch=%d", c.Kind, c.Term, c.Epoch)
 	}
 	p.w.after(p.w.small(), func() { p.host.ask(p, c) }) // it has left the process
 }
 
-func (p *process) assigned(a *pact.Assignment) {
+func (p *process) assigned(a *raftstate.Assignment) {
 	p.gate()
 	if p.ending {
 		return
@@ -197,10 +197,10 @@ func (p *process) assigned(a *pact.Assignment) {
 	if e := p.engine; e != nil {
 		e.assigned(a)
 	}
-	p.side.step(replica.Applied{Assignment: *a})
+	p.side.step(replicafsm.Applied{Assignment: *a})
 }
 
-func (p *process) answered(id string, v *pact.Verdict) {
+func (p *process) answered(id string, v *raftstate.Verdict) {
 	p.gate()
 	if p.ending {
 		return
@@ -208,7 +208,7 @@ func (p *process) answered(id string, v *pact.Verdict) {
 	if e := p.engine; e != nil {
 		e.answered(id, v)
 	}
-	ev := replica.Answered{ID: id, Unknown: v == nil}
+	ev := replicafsm.Answered{ID: id, Unknown: v == nil}
 	if v != nil {
 		ev.Verdict = *v
 	}
@@ -216,31 +216,31 @@ func (p *process) answered(id string, v *pact.Verdict) {
 }
 
 func (p *process) daemonBack() {
-	p.side.step(replica.Again{})
+	p.side.step(replicafsm.Again{})
 	if p.engine != nil {
 		p.engine.retry()
 	}
 }
 
-func (p *process) meet(peer link.Peer) {
+func (p *process) meet(peer ipc.Peer) {
 	p.peer = peer
 	if p.engine != nil {
 		p.engine.setPeer(peer)
 	}
 }
 
-func (p *process) abandon() { p.side.step(replica.Abandon{}) }
+func (p *process) abandon() { p.side.step(replicafsm.Abandon{}) }
 
-func (p *process) role() link.Role {
+func (p *process) role() ipc.Role {
 	switch p.side.core.State() {
-	case replica.Syncing, replica.Replica, replica.Promoting:
-		return link.RoleReplica
-	case replica.Activating, replica.Primary:
-		return link.RolePrimary
-	case replica.Ended:
-		return link.RoleLoser
+	case replicafsm.Syncing, replicafsm.Replica, replicafsm.Promoting:
+		return ipc.RoleReplica
+	case replicafsm.Activating, replicafsm.Primary:
+		return ipc.RolePrimary
+	case replicafsm.Ended:
+		return ipc.RoleLoser
 	}
-	return link.RoleWaiting
+	return ipc.RoleWaiting
 }
 
 // begin makes this process the primary and runs its machine.
@@ -326,7 +326,7 @@ func (p *process) flush() {
 // diskError is dataplane's: while a replica is entitled, the guest never hears of it. Alone, it is told,
 // and tries again.
 func (p *process) diskError() {
-	if !p.failed && p.newest.Mode == pact.Protected {
+	if !p.failed && p.newest.Mode == raftstate.Protected {
 		p.failed = true
 		p.engine.fault("the disk can't be written")
 	}
@@ -342,7 +342,7 @@ func (p *process) diskFailed() {
 		p.engine.fault("the disk can't be written")
 		return
 	}
-	p.side.step(replica.Failed{Err: "the disk can't be written"})
+	p.side.step(replicafsm.Failed{Err: "the disk can't be written"})
 }
 
 // powerOff is the guest switching itself off.
@@ -356,7 +356,7 @@ func (p *process) powerOff() {
 }
 
 // end stops everything and ends the process.
-func (p *process) end(how replica.Ending, why string) {
+func (p *process) end(how replicafsm.Ending, why string) {
 	p.trace("ends: %s (%s)", how, why)
 	p.ending = true
 	p.machine.stopped = true

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const proposeTimeout = time.Second
@@ -14,7 +14,7 @@ const proposeTimeout = time.Second
 // committed, and whoever has proposed something does not know.
 type raft struct {
 	w       *World
-	state   *pact.State
+	state   *raftstate.State
 	index   uint64
 	log     []logged // all that was ever committed
 	without time.Duration
@@ -26,13 +26,13 @@ type logged struct {
 	at    int
 }
 
-func newRaft(w *World) *raft { return &raft{w: w, state: pact.NewState()} }
+func newRaft(w *World) *raft { return &raft{w: w, state: raftstate.NewState()} }
 
 // stalled says that there is no majority now.
 func (r *raft) stalled() bool { return r.without > r.w.now }
 
 // propose passes a command on for a machine. The answer may say that the outcome is not known (nil), or never come.
-func (r *raft) propose(n *node, c pact.Command, answer func(*pact.Verdict)) {
+func (r *raft) propose(n *node, c raftstate.Command, answer func(*raftstate.Verdict)) {
 	w := r.w
 	if n.mute {
 		w.after(proposeTimeout, func() { answer(nil) })
@@ -67,11 +67,11 @@ func (r *raft) propose(n *node, c pact.Command, answer func(*pact.Verdict)) {
 }
 
 // commit applies a command.
-func (r *raft) commit(c pact.Command) pact.Verdict {
+func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 	w := r.w
 	i := slices.IndexFunc(w.guests, func(g *guest) bool { return g.name == c.Guest })
 	g := w.guests[i]
-	var before pact.Assignment
+	var before raftstate.Assignment
 	if len(g.history) > 0 {
 		before = *g.truth()
 	}
@@ -81,7 +81,7 @@ func (r *raft) commit(c pact.Command) pact.Verdict {
 	if p := w.processes[c.By]; p != nil {
 		p.confirmed = w.now
 	}
-	if w.tracing && (v.Applied && c.Kind != pact.Confirm || !v.Applied && c.Term == before.Term) {
+	if w.tracing && (v.Applied && c.Kind != raftstate.Confirm || !v.Applied && c.Term == before.Term) {
 		w.tracef("raft     %s of guest %s by %s in term %d: %s", c.Kind, g.name, c.By.Host, c.Term, outcome(v))
 	}
 	if !v.Applied {
@@ -99,7 +99,7 @@ func (r *raft) commit(c pact.Command) pact.Verdict {
 		}
 		g.checks.committed(c, before, after)
 	}
-	if c.Kind == pact.SetHosts {
+	if c.Kind == raftstate.SetHosts {
 		g.checks.left(before, after)
 	}
 	r.log = append(r.log, logged{g, len(g.history) - 1})
@@ -113,13 +113,13 @@ func (r *raft) commit(c pact.Command) pact.Verdict {
 }
 
 // same says that a command has changed nothing of an assignment.
-func same(a, b *pact.Assignment) bool {
+func same(a, b *raftstate.Assignment) bool {
 	return a.Guest == b.Guest && a.Term == b.Term && a.Mode == b.Mode && a.Primary == b.Primary && a.Replica == b.Replica && a.Base == b.Base && a.BaseTerm == b.BaseTerm &&
 		a.CleanStop == b.CleanStop && a.CurrentDisk == b.CurrentDisk && slices.Equal(a.Unproven, b.Unproven) && a.Tenure == b.Tenure && slices.Equal(a.Gone, b.Gone) && a.Rewound == b.Rewound && a.Desired == b.Desired && a.Spec.Mode == b.Spec.Mode &&
 		slices.Equal(a.Spec.Hosts, b.Spec.Hosts) && slices.Equal(a.Suspended.Hosts, b.Suspended.Hosts) && slices.Equal(a.Suspended.Writing, b.Suspended.Writing)
 }
 
-func outcome(v pact.Verdict) string {
+func outcome(v raftstate.Verdict) string {
 	if v.Applied {
 		return "applied"
 	}

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Budget is how much is to be lived through.
@@ -32,7 +32,7 @@ type Report struct {
 	Lengths                                           [16]int // schedules by the power of two of these events
 	Faults                                            [maxFaultKinds]int
 	WithFault                                         [maxFaultKinds]int // schedules that had one
-	Applied                                           map[pact.Kind]int
+	Applied                                           map[raftstate.Kind]int
 	Reached                                           map[State]int
 	Slowest                                           time.Duration // the longest way back to protection
 	SlowestSeed                                       uint64
@@ -129,9 +129,9 @@ func (r *Report) add(w *World) bool {
 // Idle says that too many schedules count for nothing. A few do: the last fault can leave a guest that says no more.
 func (r *Report) Idle() bool { return r.NoFault+r.Short > 1+r.Schedules/1000 }
 
-func (r *Report) tally(applied map[pact.Kind]int, reached map[State]int) {
+func (r *Report) tally(applied map[raftstate.Kind]int, reached map[State]int) {
 	if r.Applied == nil {
-		r.Applied, r.Reached = map[pact.Kind]int{}, map[State]int{}
+		r.Applied, r.Reached = map[raftstate.Kind]int{}, map[State]int{}
 	}
 	for k, n := range applied {
 		r.Applied[k] += n
@@ -220,7 +220,7 @@ func (r *Report) Never() []string {
 			s = append(s, "fault "+k.name)
 		}
 	}
-	for _, k := range []pact.Kind{pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.SetHosts, pact.Saved, pact.ImageLost, pact.DropMemory, pact.ProtectMemory} {
+	for _, k := range []raftstate.Kind{raftstate.Start, raftstate.Stop, raftstate.Protect, raftstate.Promote, raftstate.GoSolo, raftstate.Surrender, raftstate.Switchover, raftstate.Cancel, raftstate.Mark, raftstate.Disclaim, raftstate.SetHosts, raftstate.Saved, raftstate.ImageLost, raftstate.DropMemory, raftstate.ProtectMemory} {
 		if r.Applied[k] == 0 {
 			s = append(s, "command "+string(k))
 		}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // behindLimit is how long a stream of a term that this host's log does not have yet may wait for it.
@@ -13,7 +13,7 @@ const behindLimit = 100 * time.Millisecond
 // session is a replica's end of a stream: replica/session.go.
 type session struct {
 	s        *side
-	id       replica.Conn
+	id       replicafsm.Conn
 	end      *end
 	hello    *hello
 	accepted bool
@@ -36,14 +36,14 @@ func (x *session) take(m any) {
 	case hello:
 		x.hello = &m
 		x.end.busy = true
-		x.s.step(replica.HeardTerm{Term: m.term})
+		x.s.step(replicafsm.HeardTerm{Term: m.term})
 		x.open(x.s.p.now() + behindLimit)
 	case *sent:
 		x.epoch(m)
 	case beat:
-		x.heard(replica.HeardTerm{Term: m.term})
+		x.heard(replicafsm.HeardTerm{Term: m.term})
 	case higherTerm:
-		x.heard(replica.HeardTerm{Term: m.term})
+		x.heard(replicafsm.HeardTerm{Term: m.term})
 	case pagesWanted:
 		x.copies(m)
 	case goodbye:
@@ -65,11 +65,11 @@ func (x *session) open(limit time.Duration) {
 		return
 	}
 	x.end.busy = false
-	x.s.step(replica.Opened{Conn: x.id, Host: h.primary.Host, Term: h.term, Primary: h.primary, Replica: h.replica, Resume: h.resume})
+	x.s.step(replicafsm.Opened{Conn: x.id, Host: h.primary.Host, Term: h.term, Primary: h.primary, Replica: h.replica, Resume: h.resume})
 	x.free()
 }
 
-func (x *session) heard(h replica.HeardTerm) {
+func (x *session) heard(h replicafsm.HeardTerm) {
 	if h.Term > x.hello.term {
 		x.s.step(h)
 	}
@@ -82,20 +82,20 @@ func (x *session) epoch(m *sent) {
 	}
 	if x.s.p.host.disk.broken {
 		// This host's own disk has no room for it: it must not ask for a guest that it could not run.
-		x.s.step(replica.Failed{Err: "the disk can't be written"})
+		x.s.step(replicafsm.Failed{Err: "the disk can't be written"})
 		x.lost("the disk can't be written", true)
 		return
 	}
 	x.waiting = m
 	x.end.busy = true
-	x.s.step(replica.Staged{Conn: x.id, Epoch: m.number, Term: m.term, Syncing: m.syncing, Final: m.final, Run: m.run, NoMemory: m.memory != fullMemory, Lost: x.s.image.lostWith(m)|x.s.losing != 0})
+	x.s.step(replicafsm.Staged{Conn: x.id, Epoch: m.number, Term: m.term, Syncing: m.syncing, Final: m.final, Run: m.run, NoMemory: m.memory != fullMemory, Lost: x.s.image.lostWith(m)|x.s.losing != 0})
 }
 
 // decided takes the state machine's word on this session.
-func (x *session) decided(a replica.Action) {
+func (x *session) decided(a replicafsm.Action) {
 	s := x.s
 	switch a := a.(type) {
-	case replica.Refuse:
+	case replicafsm.Refuse:
 		if a.Term != 0 {
 			x.end.send(higherTerm{a.Term})
 		}
@@ -106,12 +106,12 @@ func (x *session) decided(a replica.Action) {
 		x.end.send(w)
 		x.end.close()
 		s.p.after(0, func() { x.lost("refused", true) })
-	case replica.Prepare:
+	case replicafsm.Prepare:
 		s.preparing = append(s.preparing, x.id)
 		s.whenIdle(x.id, func() {
 			s.p.after(s.w.diskDelay(), func() {
-				s.preparing = slices.DeleteFunc(s.preparing, func(o replica.Conn) bool { return o == x.id })
-				e := replica.Prepared{Conn: x.id}
+				s.preparing = slices.DeleteFunc(s.preparing, func(o replicafsm.Conn) bool { return o == x.id })
+				e := replicafsm.Prepared{Conn: x.id}
 				d := &s.p.host.disk
 				switch {
 				case x.over:
@@ -127,7 +127,7 @@ func (x *session) decided(a replica.Action) {
 				s.step(e)
 			})
 		})
-	case replica.Welcome:
+	case replicafsm.Welcome:
 		s.whenIdle(x.id, func() {
 			if x.over {
 				return
@@ -145,11 +145,11 @@ func (x *session) decided(a replica.Action) {
 			x.wrote = s.p.now()
 			x.beat()
 		})
-	case replica.Ack, replica.Take:
+	case replicafsm.Ack, replicafsm.Take:
 		m := x.waiting
 		x.waiting, s.half = nil, false
 		x.first, x.expect = false, m.sum
-		acked, told := a.(replica.Ack)
+		acked, told := a.(replicafsm.Ack)
 		if told {
 			x.end.send(ack{m.number, m.sum})
 			x.wrote = s.p.now()
@@ -171,7 +171,7 @@ func (x *session) decided(a replica.Action) {
 		s.p.host.g.checks.hasMemory()
 		s.runFrom(acked.Run)
 		x.free()
-	case replica.Drop:
+	case replicafsm.Drop:
 		x.waiting = nil
 		x.free()
 	}
@@ -216,7 +216,7 @@ func (x *session) lost(why string, alive bool) {
 	}
 	x.end.close()
 	delete(x.s.sessions, x.id)
-	x.s.step(replica.Lost{Conn: x.id, Why: why, Alive: alive})
+	x.s.step(replicafsm.Lost{Conn: x.id, Why: why, Alive: alive})
 }
 
 // journal has the newest epoch's writes come to the disk. They are durable a little later: the disk is whole then,

@@ -6,30 +6,30 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing"
-	replica "github.com/pollux-ha/pollux/replica/core"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // side is a model of replica.Side with its handler in dataplane.
 type side struct {
 	p         *process
 	w         *World
-	core      *replica.Core
+	core      *replicafsm.Core
 	silence   *fencing.Silence
 	armed     time.Duration // its limit; 0: it is not
 	watching  bool
-	sessions  map[replica.Conn]*session
-	conns     replica.Conn
+	sessions  map[replicafsm.Conn]*session
+	conns     replicafsm.Conn
 	image     image
 	run       *run    // from the image; nil: none
 	losing    pageSet // pages of the image that were found damaged, and no session has heard of it
 	work      []func(done func())
-	again     int            // numbers the timers: the last one counts
-	preparing []replica.Conn // streams for which the disks are being made ready
-	half      bool           // the last stream ended in the middle of an epoch
+	again     int               // numbers the timers: the last one counts
+	preparing []replicafsm.Conn // streams for which the disks are being made ready
+	half      bool              // the last stream ended in the middle of an epoch
 	closed    bool
 	acked     time.Duration // when it last acknowledged an epoch, in true time
 
@@ -38,7 +38,7 @@ type side struct {
 
 // image is what this process holds of a guest that does not run in it.
 type image struct {
-	epoch  pact.Epoch
+	epoch  raftstate.Epoch
 	sum    digest
 	state  *event
 	memory memory
@@ -51,8 +51,8 @@ const resendEpochs = 8
 
 func newSide(p *process) *side {
 	return &side{
-		p: p, w: p.w, core: replica.New(p.host.g.name, p.party),
-		silence: fencing.NewSilence(), sessions: map[replica.Conn]*session{},
+		p: p, w: p.w, core: replicafsm.New(p.host.g.name, p.party),
+		silence: fencing.NewSilence(), sessions: map[replicafsm.Conn]*session{},
 	}
 }
 
@@ -70,11 +70,11 @@ func (s *side) watch() {
 func (s *side) look() {
 	if s.silence.Check(s.p.now()) {
 		s.armed = 0
-		s.step(replica.Silent{})
+		s.step(replicafsm.Silent{})
 	}
 }
 
-func (s *side) step(ev replica.Event) {
+func (s *side) step(ev replicafsm.Event) {
 	if s.closed {
 		return
 	}
@@ -84,13 +84,13 @@ func (s *side) step(ev replica.Event) {
 	s.w.Stats.Events++
 	if s.w.tracing {
 		switch ev.(type) {
-		case replica.Staged, replica.Again:
+		case replicafsm.Staged, replicafsm.Again:
 		default:
 			s.p.trace("replica < %T%s", ev, brief(ev))
 		}
 	}
 	for _, a := range s.w.mutant.fromReplica(s, ev, s.core.Step(ev)) {
-		if _, hot := a.(replica.Ack); !hot && s.w.tracing {
+		if _, hot := a.(replicafsm.Ack); !hot && s.w.tracing {
 			s.p.trace("replica > %T%s", a, brief(a))
 		}
 		if impaired {
@@ -98,7 +98,7 @@ func (s *side) step(ev replica.Event) {
 		}
 		s.do(a)
 	}
-	if before != replica.Activating && s.core.AwaitsBoot() {
+	if before != replicafsm.Activating && s.core.AwaitsBoot() {
 		s.awaitBoot()
 	}
 	if after := s.core.State(); after != before && s.w.tracing {
@@ -109,65 +109,65 @@ func (s *side) step(ev replica.Event) {
 // brief shows an event or action without the whole assignment.
 func brief(x any) string {
 	switch x := x.(type) {
-	case replica.Applied:
+	case replicafsm.Applied:
 		return fmt.Sprintf("{term %d %s}", x.Assignment.Term, x.Assignment.Mode)
-	case replica.Activate:
+	case replicafsm.Activate:
 		return fmt.Sprintf("{term %d from %d}", x.Assignment.Term, x.From)
-	case replica.ColdStart:
+	case replicafsm.ColdStart:
 		return fmt.Sprintf("{term %d}", x.Assignment.Term)
-	case replica.TakeReplica:
+	case replicafsm.TakeReplica:
 		return fmt.Sprintf("{term %d base %d}", x.Assignment.Term, x.Base)
-	case replica.Answered:
+	case replicafsm.Answered:
 		return fmt.Sprintf("{%s unknown %t applied %t term %d}", x.ID, x.Unknown, x.Verdict.Applied, x.Verdict.Assignment.Term)
-	case replica.Propose:
+	case replicafsm.Propose:
 		return fmt.Sprintf("{%s term %d epoch %d}", x.Command.Kind, x.Command.Term, x.Command.Epoch)
 	}
 	return fmt.Sprintf("%+v", x)
 }
 
-func (s *side) do(a replica.Action) {
+func (s *side) do(a replicafsm.Action) {
 	switch a := a.(type) {
-	case replica.Prepare:
+	case replicafsm.Prepare:
 		s.tell(a.Conn, a)
-	case replica.Welcome:
+	case replicafsm.Welcome:
 		s.tell(a.Conn, a)
-	case replica.Refuse:
+	case replicafsm.Refuse:
 		s.tell(a.Conn, a)
-	case replica.Ack:
+	case replicafsm.Ack:
 		s.acked = s.w.now
 		s.tell(a.Conn, a)
-	case replica.Take:
+	case replicafsm.Take:
 		s.tell(a.Conn, a)
-	case replica.Drop:
+	case replicafsm.Drop:
 		s.tell(a.Conn, a)
-	case replica.Say:
+	case replicafsm.Say:
 		s.say(a)
-	case replica.Halt:
+	case replicafsm.Halt:
 		if s.run != nil && s.run.id == a.Run {
 			s.run.halted = true
 		}
-	case replica.Close:
+	case replicafsm.Close:
 		if x := s.sessions[a.Conn]; x != nil {
 			x.abort()
 		}
-	case replica.Propose:
+	case replicafsm.Propose:
 		s.checkPatience(a.Command)
 		s.p.propose(a.Command)
-	case replica.AskLater:
+	case replicafsm.AskLater:
 		s.again++
 		n := s.again
 		s.p.timer(askAgain, func() {
 			if s.again == n {
-				s.step(replica.Again{})
+				s.step(replicafsm.Again{})
 			}
 		})
-	case replica.Arm:
+	case replicafsm.Arm:
 		limit, grace := silence, time.Duration(0)
 		if a.FirstContact {
 			grace = contact
 		}
-		if s.core.State() == replica.Syncing {
-			limit *= link.SyncSilences
+		if s.core.State() == replicafsm.Syncing {
+			limit *= ipc.SyncSilences
 		}
 		s.silence.Arm(s.p.now(), limit, grace)
 		s.armed = limit
@@ -175,16 +175,16 @@ func (s *side) do(a replica.Action) {
 			s.watching = true
 			s.p.timer(silence/10, s.watch)
 		}
-	case replica.Delay:
-		s.p.timer(cmp.Or(a.AtLeast/delayScale, 3*silence), func() { s.step(replica.DelayOver{ID: a.ID}) })
-	case replica.Disarm:
+	case replicafsm.Delay:
+		s.p.timer(cmp.Or(a.AtLeast/delayScale, 3*silence), func() { s.step(replicafsm.DelayOver{ID: a.ID}) })
+	case replicafsm.Disarm:
 		s.silence.Disarm()
 		s.armed = 0
-	case replica.Heard:
+	case replicafsm.Heard:
 		if e := s.p.engine; e != nil {
 			s.p.after(s.w.small(), func() { e.word(a.Term) })
 		}
-	case replica.Outdated:
+	case replicafsm.Outdated:
 		s.later(func(done func()) {
 			s.p.after(s.w.diskDelay(), func() {
 				if d := &s.p.host.disk; !d.broken && (d.state == "" || d.state == "current" && d.term < a.Term) {
@@ -193,29 +193,29 @@ func (s *side) do(a replica.Action) {
 				done()
 			})
 		})
-	case replica.ColdStart:
+	case replicafsm.ColdStart:
 		decided := s.p.now()
 		s.later(func(done func()) {
-			if s.core.State() != replica.Activating {
+			if s.core.State() != replicafsm.Activating {
 				done()
 				return
 			}
 			s.coldStart(a, decided, done)
 		})
-	case replica.Activate:
+	case replicafsm.Activate:
 		decided := s.p.now()
 		s.later(func(done func()) {
-			if s.core.State() != replica.Activating {
+			if s.core.State() != replicafsm.Activating {
 				done()
 				return
 			}
 			s.activate(a, decided, done)
 		})
-	case replica.TakeReplica:
+	case replicafsm.TakeReplica:
 		s.later(s.takeReplica)
-	case replica.Save:
+	case replicafsm.Save:
 		s.later(func(done func()) { s.save(a.Term, done) })
-	case replica.End:
+	case replicafsm.End:
 		s.later(func(done func()) { s.end(a, done) })
 	}
 }
@@ -239,42 +239,42 @@ func (s *side) next() {
 
 // whenIdle runs fn once nothing is under way that may use the image: no work, and no stream before this one that is
 // still being made ready, wanted or not.
-func (s *side) whenIdle(id replica.Conn, fn func()) {
-	if len(s.work) == 0 && !slices.ContainsFunc(s.preparing, func(o replica.Conn) bool { return o < id }) {
+func (s *side) whenIdle(id replicafsm.Conn, fn func()) {
+	if len(s.work) == 0 && !slices.ContainsFunc(s.preparing, func(o replicafsm.Conn) bool { return o < id }) {
 		fn()
 		return
 	}
 	s.p.after(1e6, func() { s.whenIdle(id, fn) })
 }
 
-func (s *side) coldStart(a replica.ColdStart, decided time.Duration, done func()) {
+func (s *side) coldStart(a replicafsm.ColdStart, decided time.Duration, done func()) {
 	if s.p.resumes != 0 || a.Assignment.BaseTerm != 0 {
 		s.resume(a.Assignment, decided, done)
 		return
 	}
 	d := &s.p.host.disk
-	order := mark.None
+	order := diskstate.None
 	if cur := a.Assignment.CurrentDisk; s.p.accepts {
-		order = mark.Inconsistent
+		order = diskstate.Inconsistent
 	} else if cur.Host != s.p.host.name || cur.Term == d.term {
-		order = mark.Outdated
+		order = diskstate.Outdated
 	}
 	x := line{kind: lineStart, guest: s.p.host.g, party: s.p.party, term: a.Assignment.Term}
 	var no string
 	switch {
-	case !s.w.mutant.staleDisk && mark.Mark{State: mark.State(d.state)}.MayStart(order) != nil:
+	case !s.w.mutant.staleDisk && diskstate.Mark{State: diskstate.State(d.state)}.MayStart(order) != nil:
 		no = "the disk is " + d.state
 	case !s.w.mutant.silentStart && !s.p.host.events.log(x):
 		no = "the event log can't be written"
 	}
 	if no != "" {
-		s.step(replica.Failed{Err: "cold start refused: " + no})
+		s.step(replicafsm.Failed{Err: "cold start refused: " + no})
 		done()
 		return
 	}
 	s.p.after(s.w.diskDelay(), func() {
 		if d.broken {
-			s.step(replica.Failed{Err: "the disk can't be written"})
+			s.step(replicafsm.Failed{Err: "the disk can't be written"})
 			done()
 			return
 		}
@@ -286,16 +286,16 @@ func (s *side) coldStart(a replica.ColdStart, decided time.Duration, done func()
 	})
 }
 
-func (s *side) activate(a replica.Activate, decided time.Duration, done func()) {
+func (s *side) activate(a replicafsm.Activate, decided time.Duration, done func()) {
 	s.p.after(s.w.diskDelay(), func() {
 		if s.image.epoch != a.From {
-			s.step(replica.Failed{Err: "the image is not at the epoch that was acknowledged"})
+			s.step(replicafsm.Failed{Err: "the image is not at the epoch that was acknowledged"})
 			done()
 			return
 		}
 		d := &s.p.host.disk
 		if d.broken {
-			s.step(replica.Failed{Err: "the disk can't be written"})
+			s.step(replicafsm.Failed{Err: "the disk can't be written"})
 			done()
 			return
 		}
@@ -327,7 +327,7 @@ func (s *side) activate(a replica.Activate, decided time.Duration, done func()) 
 // handOver tells that the guest runs, a little after it has begun to.
 func (s *side) handOver(done func()) {
 	s.p.after(s.w.small(), func() {
-		s.step(replica.Activated{})
+		s.step(replicafsm.Activated{})
 		done()
 	})
 }
@@ -335,7 +335,7 @@ func (s *side) handOver(done func()) {
 func (s *side) takeReplica(done func()) {
 	e := s.p.engine
 	if e == nil || e.over && e.done && !e.final.acked || !e.over {
-		s.step(replica.Failed{Err: "no final epoch was kept"})
+		s.step(replicafsm.Failed{Err: "no final epoch was kept"})
 		done()
 		return
 	}
@@ -347,19 +347,19 @@ func (s *side) takeReplica(done func()) {
 	s.p.engine = nil
 	e.close()
 	s.p.after(s.w.diskDelay(), func() {
-		if a, _ := s.core.Assignment(); s.image.epoch != a.Base && a.Mode == pact.Protected && a.Replica == s.p.party {
-			s.step(replica.Failed{Err: "another final epoch"})
+		if a, _ := s.core.Assignment(); s.image.epoch != a.Base && a.Mode == raftstate.Protected && a.Replica == s.p.party {
+			s.step(replicafsm.Failed{Err: "another final epoch"})
 		}
 		done()
 	})
 }
 
-func (s *side) end(a replica.End, done func()) {
-	if e := s.p.engine; e != nil && a.How != replica.EndFailed && !e.done && !s.p.ending {
+func (s *side) end(a replicafsm.End, done func()) {
+	if e := s.p.engine; e != nil && a.How != replicafsm.EndFailed && !e.done && !s.p.ending {
 		s.p.after(1e6, func() { s.end(a, done) })
 		return
 	}
-	if a.How != replica.EndFailed {
+	if a.How != replicafsm.EndFailed {
 		s.markCleanStop()
 	}
 	s.closed = true
@@ -380,7 +380,7 @@ func (s *side) markCleanStop() {
 }
 
 // tell gives a decision to the session that waits for it.
-func (s *side) tell(c replica.Conn, a replica.Action) {
+func (s *side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		x.decided(a)
 	}

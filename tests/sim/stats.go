@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const maxFaultKinds = 40
@@ -25,19 +25,19 @@ type Stats struct {
 	LoneStarts   int                // committed starts without the mirror
 	Settled      time.Duration
 	SettledSteps int
-	Applied      map[pact.Kind]int
+	Applied      map[raftstate.Kind]int
 	Reached      map[State]int
 }
 
 // State is where a guest is: what Raft says, and what its processes on both hosts are.
 type State struct {
-	Mode          pact.Mode
+	Mode          raftstate.Mode
 	First, Second string // the primary's host and the other one
 }
 
-func (s *Stats) applied(k pact.Kind) {
+func (s *Stats) applied(k raftstate.Kind) {
 	if s.Applied == nil {
-		s.Applied = make(map[pact.Kind]int, 16)
+		s.Applied = make(map[raftstate.Kind]int, 16)
 	}
 	s.Applied[k]++
 }

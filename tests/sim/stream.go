@@ -3,16 +3,16 @@ package sim
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
 // stream is the primary's end of a connection to a replica: lockstep's stream.go.
 type stream struct {
 	e        *engine
 	id       uint64
-	party    pact.Party
+	party    raftstate.Party
 	end      *end
 	resume   bool
 	up       bool
@@ -20,7 +20,7 @@ type stream struct {
 	over     bool
 	acked    bool
 	fill     *fill
-	sentUpTo pact.Epoch
+	sentUpTo raftstate.Epoch
 	chain    digest
 	poking   bool
 	wants    []pagesWanted
@@ -66,7 +66,7 @@ func (e *engine) connect() {
 	}
 }
 
-func (e *engine) call(party pact.Party, resume bool) {
+func (e *engine) call(party raftstate.Party, resume bool) {
 	e.calling = true
 	to := e.w.processes[party]
 	e.w.streams++
@@ -101,7 +101,7 @@ func (s *stream) moveFailed(why string) {
 	if e := s.e; e.moving == s {
 		e.moving = nil
 		s.end.close()
-		e.feed(primary.StreamDown{Stream: s.id, Why: why})
+		e.feed(primaryfsm.StreamDown{Stream: s.id, Why: why})
 	}
 }
 
@@ -118,7 +118,7 @@ func (s *stream) finish(why string) {
 	}
 	if s.up {
 		s.up = false
-		e.step(primary.StreamDown{Stream: s.id, Why: s.why})
+		e.step(primaryfsm.StreamDown{Stream: s.id, Why: s.why})
 	}
 	if m := e.moving; m != nil {
 		m.moveFailed(s.why)
@@ -155,7 +155,7 @@ func (s *stream) close() {
 // lose tells the core at once of a stream that has failed.
 func (s *stream) lose() {
 	s.up = false
-	s.e.step(primary.StreamDown{Stream: s.id, Why: s.why})
+	s.e.step(primaryfsm.StreamDown{Stream: s.id, Why: s.why})
 	s.close()
 }
 
@@ -178,7 +178,7 @@ func (e *engine) wrote() {
 	}
 }
 
-func (e *engine) setPeer(p link.Peer) {
+func (e *engine) setPeer(p ipc.Peer) {
 	if e.peer.Same(p) {
 		return
 	}
@@ -206,10 +206,10 @@ func (s *stream) take(m any) {
 	s.lastHeard = e.p.now()
 	switch m := m.(type) {
 	case higherTerm:
-		e.step(primary.Word{Term: m.term})
+		e.step(primaryfsm.Word{Term: m.term})
 	case beat:
 		if m.term > e.core.Term() {
-			e.step(primary.Word{Term: m.term})
+			e.step(primaryfsm.Word{Term: m.term})
 		}
 	case ack:
 		if why := s.ack(m); why != "" {
@@ -312,7 +312,7 @@ func (s *stream) bringUp(w welcome) bool {
 		m.end.close()
 	}
 	e.contact = 0
-	up := primary.StreamUp{Stream: s.id, Party: s.party}
+	up := primaryfsm.StreamUp{Stream: s.id, Party: s.party}
 	if s.resume {
 		up.Resumed, up.Last, up.Lacking = true, w.last, w.lacking
 	}
@@ -346,11 +346,11 @@ func (s *stream) ack(m ack) string {
 	s.acked = true
 	e.epochs.Acknowledged(e.p.now()-ep.captured, e.p.now()-ep.captured)
 	e.dropHeld(m.epoch, m.sum, true)
-	e.step(primary.Acked{Stream: s.id, Epoch: m.epoch})
+	e.step(primaryfsm.Acked{Stream: s.id, Epoch: m.epoch})
 	return ""
 }
 
-func (e *engine) dropHeld(upTo pact.Epoch, sum digest, acked bool) {
+func (e *engine) dropHeld(upTo raftstate.Epoch, sum digest, acked bool) {
 	for len(e.inflight) > 0 && e.inflight[0].number <= upTo {
 		e.inflight = e.inflight[1:]
 	}

@@ -3,11 +3,11 @@ package sim
 import (
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/lockstep/epochs"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // imageTime is how long it takes at most to write or to read an image.
@@ -16,7 +16,7 @@ const imageTime = 300 * time.Millisecond
 // saved is a suspended guest's memory: in a host's file, or as a primary has stood still with it. Unlike a daemon's, a host's file is never removed, so
 // that only the pact keeps it from running twice.
 type saved struct {
-	term    pact.Term
+	term    raftstate.Term
 	machine machine
 	damaged bool
 }
@@ -32,7 +32,7 @@ func (t *trouble) suspend() bool {
 	if t.w.mutant.earlyImage {
 		e.standstill = &saved{machine: machine{state: e.captured, memory: loaded(e.captured)}}
 	}
-	e.feed(primary.PoweredOff{Why: "the operator", Suspend: true})
+	e.feed(primaryfsm.PoweredOff{Why: "the operator", Suspend: true})
 	p.after(t.w.small(), func() {
 		if !p.machine.stopped {
 			e.pause()
@@ -54,7 +54,7 @@ func (e *engine) keepStandstill() {
 }
 
 // save writes the image of a process that is about to end.
-func (s *side) save(term pact.Term, then func()) {
+func (s *side) save(term raftstate.Term, then func()) {
 	p := s.p
 	if e := p.engine; e != nil && !e.done {
 		p.after(time.Millisecond, func() { s.save(term, then) })
@@ -81,14 +81,14 @@ func (s *side) save(term pact.Term, then func()) {
 }
 
 // load reads the host's image into a new process.
-func (p *process) load(term pact.Term) {
+func (p *process) load(term raftstate.Term) {
 	p.resumes = term
 	p.after(p.w.upTo(imageTime), func() {
 		switch h := p.host; {
 		case p.ending:
 		case h.saved.term != term || h.saved.damaged || h.disk.holds != h.saved.machine.state:
 			h.unusable = term
-			p.side.step(replica.Failed{Err: "the saved memory can't be used"})
+			p.side.step(replicafsm.Failed{Err: "the saved memory can't be used"})
 		default:
 			p.machine, p.loaded = h.saved.machine, true
 			h.look()
@@ -97,7 +97,7 @@ func (p *process) load(term pact.Term) {
 }
 
 // outlived is that of dataplane/roles.
-func (p *process) outlived(a *pact.Assignment) bool {
+func (p *process) outlived(a *raftstate.Assignment) bool {
 	if p.resumes == 0 || p.resumed {
 		return false
 	}
@@ -106,7 +106,7 @@ func (p *process) outlived(a *pact.Assignment) bool {
 }
 
 // resume lets the guest go on from what was loaded.
-func (s *side) resume(a pact.Assignment, decided time.Duration, done func()) {
+func (s *side) resume(a raftstate.Assignment, decided time.Duration, done func()) {
 	p := s.p
 	if !p.loaded || a.BaseTerm != p.resumes {
 		s.w.fail(checkEntitled, "%s is to go on from the memory of term %d, and has read that of term %d: %t", short(p.party), a.BaseTerm, p.resumes, p.loaded)
@@ -118,7 +118,7 @@ func (s *side) resume(a pact.Assignment, decided time.Duration, done func()) {
 }
 
 // seeImage tells the plan what this host knows of a suspended guest. Hosts that don't reach each other both try to resume it.
-func (h *host) seeImage(v *plan.View) {
+func (h *host) seeImage(v *reconcile.View) {
 	s, o := v.Guest.Suspended, h.other()
 	if !s.Stands() {
 		return

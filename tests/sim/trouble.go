@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // faultKind is something that may go wrong.
@@ -375,7 +375,7 @@ func (t *trouble) falseAlarm() bool {
 		e.unlock()
 		return true
 	}
-	p.side.step(replica.Silent{})
+	p.side.step(replicafsm.Silent{})
 	return true
 }
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // World is all that exists in a schedule.
@@ -18,7 +18,7 @@ type World struct {
 	guests []*guest
 	mutant *Mutant
 
-	processes    map[pact.Party]*process
+	processes    map[raftstate.Party]*process
 	conns        []*conn
 	cut          [2]bool // the way from a host to its twin
 	cuts         [2]int
@@ -27,7 +27,7 @@ type World struct {
 	pace         time.Duration
 	writesIn     int           // one in so many events writes to the disk; 0: all do
 	journalLag   time.Duration // of a replica's disk
-	incarnations pact.Incarnation
+	incarnations raftstate.Incarnation
 	streams      uint64
 	ids          int
 	blank        []event // to be used: made many at a time
@@ -46,7 +46,7 @@ func NewWorld(p Plan, m *Mutant, tracing bool) *World {
 		m = &Mutant{}
 	}
 	w := &World{
-		plan: p, rng: rand.New(rand.NewPCG(p.Seed, 8+p.Salt)), mutant: m, processes: make(map[pact.Party]*process, 16),
+		plan: p, rng: rand.New(rand.NewPCG(p.Seed, 8+p.Salt)), mutant: m, processes: make(map[raftstate.Party]*process, 16),
 		hostile: true, tracing: tracing,
 	}
 	w.clock.queue = make([]entry, 0, 128)
@@ -193,10 +193,10 @@ func (w *World) Run() error {
 func (w *World) settle() {
 	healed, steps := w.now, w.steps
 	var since time.Duration
-	var steadyTerms pact.Term
+	var steadyTerms raftstate.Term
 	for w.failed == nil {
 		w.until(w.now + 50*time.Millisecond)
-		stuck, terms := false, pact.Term(0)
+		stuck, terms := false, raftstate.Term(0)
 		for _, g := range w.guests {
 			stuck = stuck || g.checks.stuck() != ""
 			terms += g.truth().Term

@@ -147,7 +147,7 @@ func TestProjectList(t *testing.T) {
 			t.Errorf("%s is never fuzzed: add its directory to [fuzz] in %s", d, listFile)
 		}
 		switch {
-		case listed[d] || d.pkg == "internal/server/member":
+		case listed[d] || d.pkg == "member":
 		case d.pkg == "tests/lab" || d.pkg == "tests/lab/scenario" || strings.HasPrefix(d.pkg, "tests/parts"):
 			t.Errorf("%s never runs: add it to a suite in %s", d, listFile)
 		case slow[d.name]:

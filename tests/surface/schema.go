@@ -25,7 +25,7 @@ func (s *schema) shape(t types.Type, name string) string {
 		name = typeText(n)
 		methods := types.NewMethodSet(types.NewPointer(n))
 		switch {
-		case name == "cluster/link.Status": // its MarshalJSON follows the tags
+		case name == "cluster/link.Status": // in 0.5.0, where its MarshalJSON follows the tags
 		case methods.Lookup(nil, "MarshalText") != nil:
 			return "string"
 		case methods.Lookup(nil, "MarshalJSON") != nil:

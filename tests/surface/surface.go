@@ -26,7 +26,7 @@ func Read(dir string) (*Lists, error) {
 		return nil, err
 	}
 	var name string
-	for _, name = range []string{"internal/server/api", "api", "console"} { // now, in 0.3.0, and before
+	for _, name = range []string{"server/api", "internal/server/api", "api", "console"} { // now, in 0.4.0 and 0.5.0, in 0.3.0, and before
 		if _, ok := tree.packages[module+name]; ok {
 			break
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/base/release"
+	"github.com/pollux-ha/pollux/internal/release"
 )
 
 // The working tree has every route, exported name, JSON key and configuration key of the releases.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/base/release"
+	"github.com/pollux-ha/pollux/internal/release"
 )
 
 // Released is the version before this one.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/base/cdimage"
+	"github.com/pollux-ha/pollux/storage/cdimage"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/diskio/diskiotest"
 	"github.com/pollux-ha/pollux/vmm/memory"

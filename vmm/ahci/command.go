@@ -3,7 +3,7 @@ package ahci
 import (
 	"math/bits"
 
-	"github.com/pollux-ha/pollux/internal/base/cdimage"
+	"github.com/pollux-ha/pollux/storage/cdimage"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )

@@ -1,6 +1,6 @@
 package ahci
 
-import "github.com/pollux-ha/pollux/internal/base/cdimage"
+import "github.com/pollux-ha/pollux/storage/cdimage"
 
 // disc is a medium of so many blocks, with one session and one track of data; 0: the drive is empty.
 type disc uint32

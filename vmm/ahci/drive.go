@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/pollux-ha/pollux/internal/base/cdimage"
+	"github.com/pollux-ha/pollux/storage/cdimage"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )

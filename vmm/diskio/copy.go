@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 

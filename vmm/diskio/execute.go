@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // execute does a request's file I/O. short says that there was no room for it: it has no outcome yet.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"io/fs"
 
-	"github.com/pollux-ha/pollux/internal/base/cdimage"
+	"github.com/pollux-ha/pollux/storage/cdimage"
 )
 
 // mediumHead is how much of a medium tells it from others, in bytes: the descriptors of ISO 9660 are there, with the time at which

@@ -9,7 +9,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"github.com/pollux-ha/pollux/internal/base/ovmf"
+	"github.com/pollux-ha/pollux/internal/ovmf"
 )
 
 // certificates are Microsoft's, from its repository secureboot_objects (PreSignedObjects, commit 06fe58a3), under the licence beside them.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pollux-ha/pollux/internal/base/bulkcopy"
-	"github.com/pollux-ha/pollux/internal/base/memfault"
+	"github.com/pollux-ha/pollux/internal/bulkcopy"
+	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
 // ErrDamaged says that a page can't be read any more, and that nobody has mended it.

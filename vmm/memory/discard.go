@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/vmm/blockfile"
+	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
 // Discard gives whole pages of guest memory back to the host: they are zero from now on, and count as written. Such a

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/base/cdimage"
+	"github.com/pollux-ha/pollux/storage/cdimage"
 	"github.com/pollux-ha/pollux/vmm/diskio"
 	"github.com/pollux-ha/pollux/vmm/pci"
 	"github.com/pollux-ha/pollux/vmm/platform/platformtest"

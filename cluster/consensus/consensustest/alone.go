@@ -8,13 +8,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/pollux-ha/pollux/cluster/access"
-	"github.com/pollux-ha/pollux/cluster/access/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // patience bounds the wait for the node's election. Its length decides no verdict.
@@ -41,10 +41,10 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 	check(err)
 	id, err := pki.Load(filepath.Join(dir, "pki"))
 	check(err)
-	port, err := wire.Listen("127.0.0.1:0", id, nil, func(pki.Peer) error { return nil }, zap.NewNop())
+	port, err := rpc.Listen("127.0.0.1:0", id, nil, func(pki.Peer) error { return nil }, zap.NewNop())
 	check(err)
 	t.Cleanup(func() { port.Close() })
-	client := wire.NewClient(id)
+	client := rpc.NewClient(id)
 	t.Cleanup(client.Close)
 	ms := func(n int) config.Duration { return config.Duration(time.Duration(n) * time.Millisecond) }
 	node, err := consensus.Open(consensus.Options{
@@ -73,7 +73,7 @@ func Member(t testing.TB, name string) (*consensus.Node, *pki.Identity) {
 func Session(t testing.TB, node *consensus.Node, id *pki.Identity, user string) *sessions.Session {
 	t.Helper()
 	now := time.Now()
-	g := sessions.Grant{User: user, Role: access.Operator, Way: sessions.ByDirectory, At: id.Name(), Seen: node.Applied()}
+	g := sessions.Grant{User: user, Role: auth.Operator, Way: sessions.ByDirectory, At: id.Name(), Seen: node.Applied()}
 	s, err := sessions.New(g, nil, now)
 	if err == nil {
 		err = s.Renew(id.Sign, now)
@@ -85,9 +85,9 @@ func Session(t testing.TB, node *consensus.Node, id *pki.Identity, user string) 
 }
 
 // Guest creates a guest on node, and brings it to where the commands lead. Their guest, IDs and terms are filled in.
-func Guest(t testing.TB, node *consensus.Node, name string, spec pact.Spec, commands ...pact.Command) {
+func Guest(t testing.TB, node *consensus.Node, name string, spec raftstate.Spec, commands ...raftstate.Command) {
 	t.Helper()
-	for _, c := range append([]pact.Command{{Kind: pact.Create, Spec: &spec, Desired: pact.DesiredRunning}}, commands...) {
+	for _, c := range append([]raftstate.Command{{Kind: raftstate.Create, Spec: &spec, Desired: raftstate.DesiredRunning}}, commands...) {
 		a, _ := node.Guest(name)
 		c.Guest, c.Term, c.ID = name, a.Term, name+" "+string(c.Kind)
 		v, err := node.Propose(t.Context(), c)

@@ -18,13 +18,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/host/keeper"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/operators"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const (
@@ -37,10 +37,10 @@ type Parts struct {
 	Config     *config.Config
 	Host       string // this one
 	Node       *consensus.Node
-	Keepers    *keeper.Host
+	Keepers    *supervisor.Host
 	Peers      *peers.Client
-	Log        *operators.Log
-	Signatures *operators.Signatures
+	Log        *operations.Log
+	Signatures *operations.Signatures
 }
 
 // Consoles are those of all guests.
@@ -66,7 +66,7 @@ type question struct {
 	Operator string `json:"operator,omitempty"`
 }
 
-var readCall = operators.Call[question]{Name: "console"}
+var readCall = operations.Call[question]{Name: "console"}
 
 // Text is the newest part of what a guest has written.
 type Text struct {
@@ -91,7 +91,7 @@ func (c *Consoles) Read(ctx context.Context, guest string, bytes int, after stri
 		return c.here(ctx, question{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds()})
 	}
 	if _, ok := c.p.Node.Member(host); !ok {
-		return Text{}, refusal.NoMember(host)
+		return Text{}, errdefs.NoMember(host)
 	}
 	q := question{Guest: guest, Bytes: bytes, After: after, WaitMS: wait.Milliseconds(), Operator: operator}
 	var t Text
@@ -124,7 +124,7 @@ func (c *Consoles) here(ctx context.Context, q question) (Text, error) {
 	})
 }
 
-func limited(bytes int) int64 { return int64(min(max(bytes, 1), link.ConsoleMax)) }
+func limited(bytes int) int64 { return int64(min(max(bytes, 1), ipc.ConsoleMax)) }
 
 // read has a console of this host read. Its disk may hang: nobody waits for longer than he wants to.
 func (c *Consoles) read(ctx context.Context, how func() (Text, error)) (Text, error) {
@@ -170,7 +170,7 @@ func tail(path string, most int64) (text string, next int64, err error) {
 			newest = whole
 		}
 	}
-	whole := plain.WholeRunes(newest)
+	whole := textfmt.WholeRunes(newest)
 	return valid(whole), next - int64(len(newest)-len(whole)), nil
 }
 

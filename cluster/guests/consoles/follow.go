@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 const (
@@ -88,7 +88,7 @@ func behind(path string, at, most int64) (text string, next int64, err error) {
 	}
 	b = append(b, newest...)
 	b = b[max(0, int64(len(b))-most):]
-	whole := plain.WholeRunes(b)
+	whole := textfmt.WholeRunes(b)
 	if len(whole) == 0 {
 		return "", at, nil // and from there again, once there is more
 	}

@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/net/wire"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/display"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -28,16 +28,16 @@ const (
 
 // screenQuestion is one for the host that runs the guest.
 type screenQuestion struct {
-	link.ScreenQuestion
+	ipc.ScreenQuestion
 	Guest    string `json:"guest"`
 	Operator string `json:"operator,omitempty"`
 }
 
-var screenCall = operators.Call[screenQuestion]{Name: ScreenCall}
+var screenCall = operations.Call[screenQuestion]{Name: ScreenCall}
 
-// Look is that of a display.Source. After an error that wraps refusal.ErrUnreachable it is worth asking again.
+// Look is that of a display.Source. After an error that wraps errdefs.ErrUnreachable it is worth asking again.
 func (c *Consoles) Look(ctx context.Context, guest, after string, wait time.Duration, operator string) (*display.Picture, error) {
-	return c.askScreen(ctx, screenQuestion{ScreenQuestion: link.ScreenQuestion{After: after, WaitMS: wait.Milliseconds()}, Guest: guest, Operator: operator})
+	return c.askScreen(ctx, screenQuestion{ScreenQuestion: ipc.ScreenQuestion{After: after, WaitMS: wait.Milliseconds()}, Guest: guest, Operator: operator})
 }
 
 // Give is that of a display.Source. The event log has it before the first event gets there.
@@ -48,19 +48,19 @@ func (c *Consoles) Give(ctx context.Context, guest string, in display.Input, ope
 	if err := c.typists.key(operator, guest+" "+ScreenCall, func() error { return c.p.Log.Record(ctx, operator, guest, typingOnScreen, nil) }); err != nil {
 		return err
 	}
-	_, err := c.askScreen(ctx, screenQuestion{ScreenQuestion: link.ScreenQuestion{Input: &in}, Guest: guest, Operator: operator})
+	_, err := c.askScreen(ctx, screenQuestion{ScreenQuestion: ipc.ScreenQuestion{Input: &in}, Guest: guest, Operator: operator})
 	return err
 }
 
 // CheckScreen says why a guest's screen can't be used.
-func (c *Consoles) CheckScreen(guest string) (pact.Assignment, error) {
+func (c *Consoles) CheckScreen(guest string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(guest)
 	switch {
 	case err != nil:
 	case !a.Spec.Screen:
-		err = fmt.Errorf("%w: the guest has no screen; if it boots through firmware, `pollux guest set %s --screen` adds one at its next stop", refusal.ErrRefused, plain.Shell(guest))
+		err = fmt.Errorf("%w: the guest has no screen; if it boots through firmware, `pollux guest set %s --screen` adds one at its next stop", errdefs.ErrRefused, textfmt.Shell(guest))
 	case !a.Runs():
-		err = fmt.Errorf("%w: the guest is not running (%s)", refusal.ErrRefused, a.Mode)
+		err = fmt.Errorf("%w: the guest is not running (%s)", errdefs.ErrRefused, a.Mode)
 	}
 	return a, err
 }
@@ -80,23 +80,23 @@ func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Pi
 			}
 		}
 	}()
-	var answer link.ScreenAnswer
+	var answer ipc.ScreenAnswer
 	host := a.Primary.Host
 	if host == c.p.Host {
 		answer = c.screenHere(ctx, a, q.ScreenQuestion)
 	} else {
 		err = screenCall.Send(ctx, c.p.Signatures, c.p.Peers.Ask, host, q, &answer) // input that comes twice counts once
 	}
-	var refused *wire.RPCError
+	var refused *rpc.RPCError
 	switch {
 	case errors.As(err, &refused):
 		return nil, fmt.Errorf("ask %s for the screen: %w", host, err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %s did not respond, or no longer runs the guest", refusal.ErrUnreachable, host)
+		return nil, fmt.Errorf("%w: %s did not respond, or no longer runs the guest", errdefs.ErrUnreachable, host)
 	case answer.Away:
-		return nil, fmt.Errorf("%w: %s", refusal.ErrUnreachable, plain.Text(answer.Error))
+		return nil, fmt.Errorf("%w: %s", errdefs.ErrUnreachable, textfmt.Text(answer.Error))
 	case answer.Error != "" || answer.Picture == nil && q.Input == nil:
-		return nil, fmt.Errorf("%w: %s", refusal.ErrRefused, plain.Text(answer.Error))
+		return nil, fmt.Errorf("%w: %s", errdefs.ErrRefused, textfmt.Text(answer.Error))
 	case answer.Picture != nil:
 		answer.Picture.Host = host
 	}
@@ -111,7 +111,7 @@ func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte)
 	}
 	a, err := c.CheckScreen(q.Guest)
 	if err != nil { // one of the two members is behind
-		return link.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err)), nil
+		return ipc.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err)), nil
 	}
 	if q.Input != nil {
 		err := c.typists.key(giver.Actor()+" "+q.Operator, q.Guest+" "+ScreenCall, func() error {
@@ -127,15 +127,15 @@ func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte)
 }
 
 // screenHere asks the guest's process on this host.
-func (c *Consoles) screenHere(ctx context.Context, a pact.Assignment, q link.ScreenQuestion) link.ScreenAnswer {
+func (c *Consoles) screenHere(ctx context.Context, a raftstate.Assignment, q ipc.ScreenQuestion) ipc.ScreenAnswer {
 	err := errors.New("its process is not on this host")
 	if c.p.Keepers != nil && a.Primary.Host == c.p.Host {
 		if p := c.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil && p.Ready() {
-			var answer link.ScreenAnswer
+			var answer ipc.ScreenAnswer
 			if answer, err = p.AskScreen(ctx, q); err == nil {
 				return answer
 			}
 		}
 	}
-	return link.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err))
+	return ipc.NewScreenAnswer(nil, fmt.Errorf("%w: %w", display.ErrAway, err))
 }

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
 const (
@@ -66,18 +66,18 @@ func (t *typists) types(operator, guest string, now time.Time) {
 
 // keys are what somebody has typed, for the host that runs the guest.
 type keys struct {
-	Guest    string    `json:"guest"`
-	Input    []byte    `json:"input"`
-	Term     pact.Term `json:"term"` // the guest's, as the other member knows it
-	Operator string    `json:"operator,omitempty"`
+	Guest    string         `json:"guest"`
+	Input    []byte         `json:"input"`
+	Term     raftstate.Term `json:"term"` // the guest's, as the other member knows it
+	Operator string         `json:"operator,omitempty"`
 }
 
-var typeCall = operators.Call[keys]{Name: "type"}
+var typeCall = operations.Call[keys]{Name: "type"}
 
 // CheckType says why nobody can type on a guest's console.
-func (c *Consoles) CheckType(guest string, input []byte) (pact.Assignment, error) {
+func (c *Consoles) CheckType(guest string, input []byte) (raftstate.Assignment, error) {
 	if len(input) > MaxInput {
-		return pact.Assignment{}, fmt.Errorf("%w: the input has %d bytes; the limit is %d", refusal.ErrRefused, len(input), MaxInput)
+		return raftstate.Assignment{}, fmt.Errorf("%w: the input has %d bytes; the limit is %d", errdefs.ErrRefused, len(input), MaxInput)
 	}
 	return c.p.Node.FindRunning(guest)
 }
@@ -97,7 +97,7 @@ func (c *Consoles) Type(ctx context.Context, guest string, input []byte, operato
 		return c.typeHere(guest, input)
 	}
 	if _, ok := c.p.Node.Member(host); !ok {
-		return refusal.NoMember(host)
+		return errdefs.NoMember(host)
 	}
 	k := keys{Guest: guest, Input: input, Term: a.Term, Operator: operator}
 	if err := typeCall.Send(ctx, c.p.Signatures, c.p.Peers.Tell, host, k, &struct{}{}); err != nil {
@@ -113,7 +113,7 @@ func (c *Consoles) AnswerType(ctx context.Context, from pki.Peer, body []byte) (
 		return nil, err
 	}
 	if err := c.p.Node.WaitTerm(ctx, k.Guest, k.Term); err != nil {
-		return nil, refusal.Behind(err)
+		return nil, errdefs.Behind(err)
 	}
 	if _, err := c.CheckType(k.Guest, k.Input); err != nil {
 		return nil, err
@@ -134,15 +134,15 @@ func (c *Consoles) typeHere(guest string, input []byte) error {
 		return err
 	}
 	if c.p.Keepers == nil {
-		return refusal.ErrNoGuests
+		return errdefs.ErrNoGuests
 	}
 	p := c.p.Keepers.Keeper(guest).Process(a.Primary)
 	if a.Primary.Host != c.p.Host || p == nil || !p.Ready() {
-		return fmt.Errorf("%w: the guest's process is not on this host", refusal.ErrUnreachable)
+		return fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
 	}
-	if !p.Follows(link.OrderType) { // until level 2
-		return fmt.Errorf("%w: the guest's process runs an earlier version with a read-only serial console; switch the guest over once, or restart it", refusal.ErrRefused)
+	if !p.Follows(ipc.OrderType) { // until level 2
+		return fmt.Errorf("%w: the guest's process runs an earlier version with a read-only serial console; switch the guest over once, or restart it", errdefs.ErrRefused)
 	}
-	p.Give(link.Order{Kind: link.OrderType, Input: input})
+	p.Give(ipc.Order{Kind: ipc.OrderType, Input: input})
 	return nil
 }

@@ -7,23 +7,23 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/guests/catalog"
-	"github.com/pollux-ha/pollux/cluster/guests/hosting"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/host/storage"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/operators"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/operations"
 	"github.com/pollux-ha/pollux/cluster/peers"
 	"github.com/pollux-ha/pollux/cluster/pki"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/refusal"
-	"github.com/pollux-ha/pollux/internal/base/tasks"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // Call is the name under which a Request travels between members.
@@ -57,20 +57,20 @@ func (r Request) Detail(host string, change hostinfo.StorageChange) map[string]a
 type Service struct {
 	Config     *config.Config
 	Node       *consensus.Node
-	Storage    *storage.Watch
-	Hosts      *hosting.Hosts
+	Storage    *diskusage.Watch
+	Hosts      *admission.Hosts
 	Catalog    *catalog.Catalog
 	Peers      *peers.Client
-	Log        *operators.Log
-	Signatures *operators.Signatures
+	Log        *operations.Log
+	Signatures *operations.Signatures
 }
 
-var call = operators.Call[Request]{Name: Call, Roles: func(Request) []access.Role { return []access.Role{access.Administrator} }}
+var call = operations.Call[Request]{Name: Call, Roles: func(Request) []auth.Role { return []auth.Role{auth.Administrator} }}
 
 // Run runs a request on a host. The caller has logged it, unless it is a dry run.
 func (s *Service) Run(ctx context.Context, host string, r Request) (change hostinfo.StorageChange, err error) {
 	if m, exists := s.Node.Member(host); !exists || m.Role != pki.RoleHost {
-		return change, refusal.Errorf("%s is not a host of this cluster: see `pollux storage`", plain.Shell(host))
+		return change, errdefs.Errorf("%s is not a host of this cluster: see `pollux storage`", textfmt.Shell(host))
 	}
 	if host == s.Config.Name {
 		return s.runHere(ctx, r, func(hostinfo.StorageChange) error { return nil })
@@ -93,9 +93,9 @@ func (s *Service) Answer(ctx context.Context, from pki.Peer, body []byte) (any, 
 // runHere calls record before it changes anything.
 func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
 	if _, configured := s.Config.Storage[r.Storage]; !configured {
-		return hostinfo.StorageChange{}, refusal.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, plain.Shell(r.Storage))
+		return hostinfo.StorageChange{}, errdefs.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, textfmt.Shell(r.Storage))
 	}
-	return tasks.UnlessHung(ctx, func() (change hostinfo.StorageChange, err error) {
+	return taskgroup.UnlessHung(ctx, func() (change hostinfo.StorageChange, err error) {
 		var apply func() error
 		switch r.Operation {
 		case Purge:
@@ -103,7 +103,7 @@ func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.S
 		case Forget:
 			change, apply, err = s.planForget(r)
 		default:
-			err = refusal.NoOrder(string(r.Operation))
+			err = errdefs.NoOrder(string(r.Operation))
 		}
 		if change.Host, change.Storage = s.Config.Name, r.Storage; err != nil || r.DryRun {
 			return change, err
@@ -118,7 +118,7 @@ func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.S
 func (s *Service) planForget(r Request) (change hostinfo.StorageChange, apply func() error, err error) {
 	if s.Storage.Hung(r.Storage) == nil {
 		if _, err := s.Config.StorageDir(r.Storage); err == nil {
-			return change, nil, refusal.Errorf("storage %s on %s is available: move its disks with `pollux guest move-disk` instead", r.Storage, s.Config.Name)
+			return change, nil, errdefs.Errorf("storage %s on %s is available: move its disks with `pollux guest move-disk` instead", r.Storage, s.Config.Name)
 		}
 	}
 	change.Guests = s.Storage.Users(r.Storage)
@@ -127,7 +127,7 @@ func (s *Service) planForget(r Request) (change hostinfo.StorageChange, apply fu
 
 func (s *Service) planPurge(ctx context.Context, r Request) (change hostinfo.StorageChange, apply func() error, err error) {
 	if err := s.Storage.Hung(r.Storage); err != nil {
-		return change, nil, refusal.Errorf("%w", err)
+		return change, nil, errdefs.Errorf("%w", err)
 	}
 	found, err := s.Storage.FindUnowned(r.Storage)
 	if err == nil {
@@ -140,9 +140,9 @@ func (s *Service) planPurge(ctx context.Context, r Request) (change hostinfo.Sto
 		err = s.checkPurge(ctx, r.Storage, found)
 	}
 	if err != nil {
-		return change, nil, refusal.Errorf("%w", err)
+		return change, nil, errdefs.Errorf("%w", err)
 	}
-	change.UnownedVolumes = storage.Describe(found)
+	change.UnownedVolumes = diskusage.Describe(found)
 	for _, v := range found {
 		if !slices.Contains(change.Guests, v.Folder) {
 			change.Guests = append(change.Guests, v.Folder)
@@ -153,7 +153,7 @@ func (s *Service) planPurge(ctx context.Context, r Request) (change hostinfo.Sto
 			err = errors.Join(err, v.Purge())
 		}
 		if _, failed := s.Storage.FindUnowned(r.Storage); err != nil || failed != nil { // which updates the listing
-			return refusal.Errorf("not all volumes were deleted: %w", errors.Join(err, failed))
+			return errdefs.Errorf("not all volumes were deleted: %w", errors.Join(err, failed))
 		}
 		return nil
 	}, nil
@@ -171,7 +171,7 @@ func choose(all []volume.Volume, files []string) (chosen []volume.Volume, err er
 	for _, file := range files {
 		v, exists := byName[file]
 		if !exists {
-			return nil, fmt.Errorf("%s is not an unowned volume of this storage: see `pollux storage --unowned`", plain.Shell(file))
+			return nil, fmt.Errorf("%s is not an unowned volume of this storage: see `pollux storage --unowned`", textfmt.Shell(file))
 		}
 		if !slices.Contains(chosen, v) {
 			chosen = append(chosen, v)
@@ -196,7 +196,7 @@ func (s *Service) checkPurge(ctx context.Context, name string, found []volume.Vo
 		}
 		if a, exists := s.Node.Guest(v.Folder); exists && s.mayBeLastCopy(v, a, all) {
 			return fmt.Errorf("%s may be the last copy of a disk of guest %s, which is not running: start or delete the guest first, or name the other volumes",
-				plain.Text(v.Path()), a.Guest)
+				textfmt.Text(v.Path()), a.Guest)
 		}
 	}
 	return nil
@@ -213,16 +213,16 @@ func (s *Service) checkOwner(name string, v volume.Volume, all []hostinfo.Storag
 		switch {
 		case there.Host == self:
 		case there.ID != "" && here >= 0 && there.ID == all[here].ID:
-			return fmt.Errorf("host %s has the same directory as its storage %s, and may own %s: give that host a separate one first", there.Host, there.Name, plain.Text(v.Path()))
+			return fmt.Errorf("host %s has the same directory as its storage %s, and may own %s: give that host a separate one first", there.Host, there.Name, textfmt.Text(v.Path()))
 		case there.Problem != "" && there.ID == "" && !there.Forgotten:
-			return fmt.Errorf("host %s may share this directory and own %s, but can't report its storage %s: bring it back first, or remove it", there.Host, plain.Text(v.Path()), there.Name)
+			return fmt.Errorf("host %s may share this directory and own %s, but can't report its storage %s: bring it back first, or remove it", there.Host, textfmt.Text(v.Path()), there.Name)
 		}
 	}
 	return nil
 }
 
 // mayBeLastCopy reports whether a volume is of one of a guest's disks, while the guest is not known to have that disk elsewhere.
-func (s *Service) mayBeLastCopy(v volume.Volume, a pact.Assignment, all []hostinfo.Storage) bool {
+func (s *Service) mayBeLastCopy(v volume.Volume, a raftstate.Assignment, all []hostinfo.Storage) bool {
 	if v.Area != volume.Guests || !slices.Contains(disks.Paths("", a.Spec), v.OriginalName()) {
 		return false
 	}
@@ -230,5 +230,5 @@ func (s *Service) mayBeLastCopy(v volume.Volume, a pact.Assignment, all []hostin
 		return !slices.ContainsFunc(all, func(there hostinfo.Storage) bool { return there.Host == a.Primary.Host && there.Problem == "" })
 	}
 	d := disks.Read(s.Config, a)
-	return d.State != "current" || plan.View{Host: s.Config.Name, Guest: a, Disk: d}.Bars() != ""
+	return d.State != "current" || reconcile.View{Host: s.Config.Name, Guest: a, Disk: d}.Bars() != ""
 }

@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
-	"github.com/pollux-ha/pollux/internal/base/undo"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/hostfile"
+	"github.com/pollux-ha/pollux/storage/undolog"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // aheadFile names the disks that are in a guest's directory only because its replica is to move here, one a line. It is written before they are made,
@@ -24,7 +24,7 @@ import (
 const aheadFile = "ahead"
 
 // NoteAhead comes between Prepare and the start of a process that is to take a copy ahead.
-func NoteAhead(dir string, s pact.Spec) error {
+func NoteAhead(dir string, s raftstate.Spec) error {
 	names, err := readAhead(dir)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func DiscardAhead(dir string) error {
 	})
 	if err == nil && !others {
 		err = removeAll(dir, func(name string) bool {
-			return slices.Contains([]string{Journal(""), changesFile, cbt.ReplacedFile, undo.FileName, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
+			return slices.Contains([]string{Journal(""), changesFile, cbt.ReplacedFile, undolog.FileName, madeFile, createdFile}, name) || strings.HasPrefix(name, ConsoleLog(""))
 		})
 	}
 	if err == nil {

@@ -10,21 +10,21 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-func movingGuest() pact.Assignment {
+func movingGuest() raftstate.Assignment {
 	a := crashGuest(1)
 	a.Spec.Disks = append(a.Spec.Disks, a.Spec.Disks[0])
 	return a
 }
 
 // copyAhead does to a guest's directory what the daemon and a process do that takes a copy ahead.
-func copyAhead(cfg *config.Config, a pact.Assignment) error {
+func copyAhead(cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	err := errors.Join(Prepare(cfg, a), NoteAhead(dir, a.Spec), durable.WriteFile(Journal(dir), nil, 0o600), os.WriteFile(ConsoleLog(dir)+".1", nil, 0o600))
 	for _, disk := range Paths(dir, a.Spec) {
@@ -32,7 +32,7 @@ func copyAhead(cfg *config.Config, a pact.Assignment) error {
 		if err = errors.Join(err, failed); err != nil {
 			return err
 		}
-		err = errors.Join(durable.SyncDir(dir), mark.Write(disk, mark.Mark{State: mark.Inconsistent, Since: 3}))
+		err = errors.Join(durable.SyncDir(dir), diskstate.Write(disk, diskstate.Mark{State: diskstate.Inconsistent, Since: 3}))
 		_, failed = f.WriteString(strings.Repeat("part", 128))
 		err = errors.Join(err, failed, f.Sync(), f.Close(), os.WriteFile(disk+cbt.Suffix, nil, 0o600))
 	}
@@ -79,7 +79,9 @@ func TestAMoveThatIsGivenUpSurvivesEveryCrash(t *testing.T) {
 
 func TestWhatAMoveLeaves(t *testing.T) {
 	a := movingGuest()
-	whole := func(dir string) error { return mark.Write(Path(dir, a.Spec, 0), mark.Mark{State: mark.Outdated}) }
+	whole := func(dir string) error {
+		return diskstate.Write(Path(dir, a.Spec, 0), diskstate.Mark{State: diskstate.Outdated})
+	}
 	old := func(dir string) error {
 		return os.WriteFile(Path(dir, a.Spec, 0), []byte(strings.Repeat("old ", 128)), 0o600)
 	}

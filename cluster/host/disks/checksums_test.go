@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
 // dataAt is where the disk of a storageRig has data.
@@ -53,7 +53,7 @@ func (r storageRig) rot(failing bool) {
 	s.TakeBase(checkpoint.BaseID{1})
 	r.overwrite("junk")
 	if d := s.Disks()[0]; failing {
-		r.must(d.Inject(link.DiskFault{Kind: link.DiskUnwritable, Seconds: 3600}))
+		r.must(d.Inject(ipc.DiskFault{Kind: ipc.DiskUnwritable, Seconds: 3600}))
 		_, _ = d.WriteAt([]byte("lost"), 0)
 	}
 	_ = s.Close()
@@ -174,7 +174,7 @@ func TestACloneHasTheChecksums(t *testing.T) {
 		defer from.File.Close()
 		r.a.Guest, r.a.Restored.Term = "clone", 1
 		r.path = Path(r.cfg.GuestDir(r.a.Guest), r.a.Spec, 0)
-		s, err := Stage(r.cfg, pact.Command{Guest: r.a.Guest, ID: "1"})
+		s, err := Stage(r.cfg, raftstate.Command{Guest: r.a.Guest, ID: "1"})
 		r.must(err)
 		r.must(s.Write(t.Context(), r.a.Spec, 0, from, func(int64) {}), s.Seal(), s.Install(t.Context(), r.cfg, r.a, func(int64, int64) {}))
 		r.wantCorrupt(true, false)
@@ -216,7 +216,7 @@ func TestAMoveOffBadSectors(t *testing.T) {
 			r.must(err, createErr)
 			defer from.Close()
 			defer to.Close()
-			disk, tracker := backups.Raw{File: from, Bytes: size}.Tracked(), cbt.OpenIdle(from.Name(), cbt.StampOf(from, nil))
+			disk, tracker := backupstore.Raw{File: from, Bytes: size}.Tracked(), cbt.OpenIdle(from.Name(), cbt.StampOf(from, nil))
 			defer tracker.Close(cbt.Stamp{})
 			if r.must(tracker.Enable()); c.summed {
 				r.must(tracker.NewPass(disk, false).Refresh(t.Context(), func() {}))

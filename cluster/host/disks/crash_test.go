@@ -7,17 +7,17 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-func crashGuest(created uint64) pact.Assignment {
-	return pacttest.Guest(func(a *pact.Assignment) {
+func crashGuest(created uint64) raftstate.Assignment {
+	return raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = created
-		a.Spec.Disks = []pact.DiskSpec{{SizeBytes: 512}}
+		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 512}}
 	})
 }
 
@@ -47,7 +47,7 @@ func twoGuests(dir string, note func(string)) error {
 		if err := f.Close(); err != nil {
 			return err
 		}
-		if err := mark.Write(disk, mark.Mark{State: mark.Current, Term: pact.Term(created)}); err != nil {
+		if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: raftstate.Term(created)}); err != nil {
 			return err
 		}
 		note(fmt.Sprint("used ", created))
@@ -76,7 +76,7 @@ func checkGuests(dir string, notes []string) error {
 	switch b, err := os.ReadFile(disk); {
 	case before != after:
 		return fmt.Errorf("before the directory was made ready its disk was %+v, and then %+v", before, after)
-	case used == a.Created && (err != nil || b[0] != byte(used) || after != plan.Disk{State: "current", Term: pact.Term(used)}):
+	case used == a.Created && (err != nil || b[0] != byte(used) || after != reconcile.Disk{State: "current", Term: raftstate.Term(used)}):
 		return fmt.Errorf("guest %d does not find its disk: %+v, %w", used, after, err)
 	case err == nil && len(b) > 0 && b[0] != 0 && b[0] != byte(a.Created):
 		return fmt.Errorf("guest %d finds the disk of guest %d", a.Created, b[0])

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // deletedDir has the disks of deleted guests.
@@ -50,7 +50,7 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 		}
 		return nil
 	}
-	if err := RemoveMemory(dir, ^pact.Term(0)); err != nil {
+	if err := RemoveMemory(dir, ^raftstate.Term(0)); err != nil {
 		return fmt.Errorf("remove the saved memory of the deleted guest %s: %w", guest, err)
 	}
 	aside := deletedDir(cfg)

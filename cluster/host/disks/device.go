@@ -13,16 +13,16 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/blockdev"
 )
 
 // A disk can be a link to a block device, which an operator has made. The device may be anything: one that the host uses for something else, or
 // one that has got its name from another at the last boot. Whatever speaks against it is found before anything is written there.
 
 // Device returns the block device that disk i of Spec.AllDisks is on, and why the guest can't have it; nil: the disk is a file, or will be.
-func Device(cfg *config.Config, guest string, s pact.Spec, i int) (*blockdev.Device, error) {
+func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockdev.Device, error) {
 	disk, path := s.AllDisks()[i], Path(cfg.GuestDir(guest), s, i)
 	d, err := findDevice(path)
 	if err != nil {
@@ -83,7 +83,7 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 	var exit *exec.ExitError
 	switch {
 	case errors.As(err, &exit):
-		return fmt.Errorf("inspect %s: wipefs: %w: %s", d.Node(), err, plain.Text(strings.TrimSpace(string(exit.Stderr))))
+		return fmt.Errorf("inspect %s: wipefs: %w: %s", d.Node(), err, textfmt.Text(strings.TrimSpace(string(exit.Stderr))))
 	case err != nil:
 		return fmt.Errorf("inspect %s: %w (wipefs is in the package util-linux)", d.Node(), err)
 	}
@@ -94,13 +94,13 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 			careful = ", and it is not on storage shared with the guest's other host"
 		}
 		return fmt.Errorf("%s points to %s, which is not empty (%s), and this host's copy of the guest would overwrite it. If its contents are not needed%s: `wipefs --all %s`",
-			d.Path, d.Node(), plain.Text(strings.Join(slices.Compact(holds), ", ")), careful, plain.Shell(d.Path))
+			d.Path, d.Node(), textfmt.Text(strings.Join(slices.Compact(holds), ", ")), careful, textfmt.Shell(d.Path))
 	}
 	return nil
 }
 
 // checkBlank looks at the devices into which a replica is about to be filled for the first time.
-func checkBlank(ctx context.Context, cfg *config.Config, a pact.Assignment) error {
+func checkBlank(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	for i, disk := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
 		if _, err := os.Lstat(path + markSuffix); disk.ReadOnly || !errors.Is(err, fs.ErrNotExist) {

@@ -11,17 +11,17 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
 const deviceBytes = 16 << 20
 
-func deviceGuest() pact.Assignment {
-	return pacttest.Guest(func(a *pact.Assignment) {
+func deviceGuest() raftstate.Assignment {
+	return raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = 7
-		a.Spec.Disks = []pact.DiskSpec{{SizeBytes: deviceBytes}}
+		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: deviceBytes}}
 	})
 }
 
@@ -106,7 +106,7 @@ func markOf(more string) func(*testing.T, *config.Config, string) {
 // A replica is filled only into a device that is empty, and only the first time somebody has to say so.
 func TestAReplicaOverwritesNothing(t *testing.T) {
 	a, cfg := deviceGuest(), hostConfig(t)
-	a.Mode, a.Primary.Host = pact.Solo, "b"
+	a.Mode, a.Primary.Host = raftstate.Solo, "b"
 	device := loopdev.New(t, deviceBytes, 512)
 	path := place(t, cfg, a.Guest, device)
 	keep := func() error { return KeepImages(context.Background(), cfg, a, nil, zap.NewNop()) }

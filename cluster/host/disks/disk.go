@@ -18,16 +18,16 @@ import (
 	"syscall"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/hostfile"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // The daemon's notes in a guest's directory hold a number each.
 const (
 	createdFile = "created" // for which guest of its name the directory is (Assignment.Created)
-	madeFile    = "made"    // plan.Disk.Made
+	madeFile    = "made"    // reconcile.Disk.Made
 )
 
 // trialFile marks the directory of a trial's disks: they are nobody's.
@@ -92,7 +92,7 @@ func Group(path string) (uint32, error) {
 }
 
 // makeDir makes dir the directory of a guest.
-func makeDir(cfg *config.Config, a pact.Assignment, dir string) error {
+func makeDir(cfg *config.Config, a raftstate.Assignment, dir string) error {
 	created, err := Created(dir)
 	if err != nil {
 		return fmt.Errorf("identify the owner of the disks: %w", err)
@@ -125,7 +125,7 @@ func makeDir(cfg *config.Config, a pact.Assignment, dir string) error {
 
 // Prepare makes the directory of a guest's disks. What an earlier guest of the same name has left is put aside, never used. The disks that are
 // not there yet are made by the data plane.
-func Prepare(cfg *config.Config, a pact.Assignment) error {
+func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	if err := makeDir(cfg, a, dir); err != nil {
 		return err

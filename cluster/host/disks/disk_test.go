@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
-	"github.com/pollux-ha/pollux/internal/base/hostfile/hostfiletest"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/hostfile/hostfiletest"
 )
 
 func hostConfig(t *testing.T) *config.Config {
@@ -28,18 +28,18 @@ func hostConfig(t *testing.T) *config.Config {
 // The marks are the data plane's; the daemon reads them as that writes them.
 func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) {
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = 7
-		a.Spec.Disks = []pact.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096, ReadOnly: true}, {SizeBytes: 4096}}
+		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096, ReadOnly: true}, {SizeBytes: 4096}}
 	})
-	if got := Read(cfg, a); got != (plan.Disk{Lost: true}) {
+	if got := Read(cfg, a); got != (reconcile.Disk{Lost: true}) {
 		t.Errorf("no directory, or none any more: %+v", got)
 	}
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
 	dir := cfg.GuestDir("g")
-	if got := Read(cfg, a); got != (plan.Disk{}) {
+	if got := Read(cfg, a); got != (reconcile.Disk{}) {
 		t.Errorf("no marks: %+v", got)
 	}
 	for _, i := range []int{0, 2} {
@@ -47,37 +47,37 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write := func(i int, m mark.Mark) {
+	write := func(i int, m diskstate.Mark) {
 		t.Helper()
-		if err := mark.Write(Path(dir, a.Spec, i), m); err != nil {
+		if err := diskstate.Write(Path(dir, a.Spec, i), m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	write(0, mark.Mark{State: mark.Current, Term: 5})
+	write(0, diskstate.Mark{State: diskstate.Current, Term: 5})
 	if got := Read(cfg, a); got.Term != 0 {
 		t.Errorf("one of two is marked: %+v", got)
 	}
-	write(2, mark.Mark{State: mark.Current, Term: 4})
-	if got := Read(cfg, a); got != (plan.Disk{State: "current", Term: 4}) {
+	write(2, diskstate.Mark{State: diskstate.Current, Term: 4})
+	if got := Read(cfg, a); got != (reconcile.Disk{State: "current", Term: 4}) {
 		t.Errorf("both are marked: %+v", got)
 	}
-	write(2, mark.Mark{State: mark.Outdated, Term: 4})
+	write(2, diskstate.Mark{State: diskstate.Outdated, Term: 4})
 	if got := Read(cfg, a); got.State != "outdated" {
 		t.Errorf("one is outdated: %+v", got)
 	}
-	write(0, mark.Mark{State: mark.Inconsistent, Term: 5})
+	write(0, diskstate.Mark{State: diskstate.Inconsistent, Term: 5})
 	if got := Read(cfg, a); got.State != "inconsistent" {
 		t.Errorf("one is inconsistent: %+v", got)
 	}
-	write(0, mark.Mark{State: mark.Current, Term: 5})
-	write(2, mark.Mark{State: mark.Current, Term: 5})
-	if err := os.WriteFile(mark.Path(Path(dir, a.Spec, 2)), []byte("{"), 0o600); err != nil {
+	write(0, diskstate.Mark{State: diskstate.Current, Term: 5})
+	write(2, diskstate.Mark{State: diskstate.Current, Term: 5})
+	if err := os.WriteFile(diskstate.Path(Path(dir, a.Spec, 2)), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if got := Read(cfg, a); got.State != "inconsistent" || !got.Lost {
 		t.Errorf("a damaged mark: %+v", got)
 	}
-	write(2, mark.Mark{State: mark.Current, Term: 5})
+	write(2, diskstate.Mark{State: diskstate.Current, Term: 5})
 	if err := os.Remove(Path(dir, a.Spec, 2)); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 	}
 	// A later guest of the same name has nothing of it.
 	a.Created = 9
-	if got := Read(cfg, a); got != (plan.Disk{}) {
+	if got := Read(cfg, a); got != (reconcile.Disk{}) {
 		t.Errorf("a later guest: %+v", got)
 	}
 	if err := Prepare(cfg, a); err != nil {
@@ -103,23 +103,23 @@ func TestMarksAreReadAsTheyAreWritten(t *testing.T) {
 // A guest that has run gets one more disk. That its copies have no mark yet is no loss; that they have none any more is one.
 func TestAddedDisk(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) {
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = 7
-		a.Spec.Disks = []pact.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096, Since: 8}}
+		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096, Since: 8}}
 	})
 	dir := cfg.GuestDir("g")
 	old, added := Path(dir, a.Spec, 0), Path(dir, a.Spec, 1)
-	put := func(path, text string, m mark.Mark) {
+	put := func(path, text string, m diskstate.Mark) {
 		t.Helper()
 		err := os.WriteFile(path, append([]byte(text), make([]byte, 4096-len(text))...), 0o600)
 		if err == nil {
-			err = mark.Write(path, m)
+			err = diskstate.Write(path, m)
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := func(what string, want plan.Disk) {
+	want := func(what string, want reconcile.Disk) {
 		t.Helper()
 		if got := Read(cfg, a); got != want {
 			t.Errorf("%s: %+v, want %+v", what, got, want)
@@ -128,9 +128,9 @@ func TestAddedDisk(t *testing.T) {
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
-	put(old, "data", mark.Mark{State: mark.Current, Term: 6})
-	put(added, "of an earlier disk", mark.Mark{State: mark.Outdated, Term: 3, Since: 5})
-	want("before its first start with the disk", plan.Disk{State: "current", Term: 6})
+	put(old, "data", diskstate.Mark{State: diskstate.Current, Term: 6})
+	put(added, "of an earlier disk", diskstate.Mark{State: diskstate.Outdated, Term: 3, Since: 5})
+	want("before its first start with the disk", reconcile.Disk{State: "current", Term: 6})
 	for range 2 { // the second time there is nothing to do
 		if err := Prepare(cfg, a); err != nil {
 			t.Fatal(err)
@@ -146,17 +146,17 @@ func TestAddedDisk(t *testing.T) {
 	if err := os.WriteFile(added, make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	put(old, "data", mark.Mark{State: mark.Current, Term: 9})
-	want("a loss of power between the two marks of a start", plan.Disk{State: "current", Term: 8})
-	put(added, "more", mark.Mark{State: mark.Current, Term: 9})
-	want("it has run", plan.Disk{State: "current", Term: 9})
-	if err := os.Remove(mark.Path(added)); err != nil {
+	put(old, "data", diskstate.Mark{State: diskstate.Current, Term: 9})
+	want("a loss of power between the two marks of a start", reconcile.Disk{State: "current", Term: 8})
+	put(added, "more", diskstate.Mark{State: diskstate.Current, Term: 9})
+	want("it has run", reconcile.Disk{State: "current", Term: 9})
+	if err := os.Remove(diskstate.Path(added)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(added); err != nil {
 		t.Fatal(err)
 	}
-	want("the disk is lost", plan.Disk{State: "current", Term: 8, Lost: true})
+	want("the disk is lost", reconcile.Disk{State: "current", Term: 8, Lost: true})
 }
 
 func TestFilesCanBeTooLarge(t *testing.T) {
@@ -171,7 +171,7 @@ func TestFilesCanBeTooLarge(t *testing.T) {
 
 func TestDiskSizes(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) { a.Created = 7 })
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Created = 7 })
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestDiskSizes(t *testing.T) {
 	if err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), "5000 bytes") {
 		t.Errorf("a larger file: %v", err)
 	}
-	if err := mark.Write(disk, mark.Mark{State: mark.Current, Term: 3}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 3}); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Truncate(disk, 100); err != nil {
@@ -221,9 +221,9 @@ func TestDiskSizes(t *testing.T) {
 // TestFirmwareDisk: the firmware's disk is one more, under its own name, and counts for the marks.
 func TestFirmwareDisk(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) {
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created = 7
-		a.Spec.Firmware, a.Spec.Kernel = pact.FirmwareUEFI, ""
+		a.Spec.Firmware, a.Spec.Kernel = raftstate.FirmwareUEFI, ""
 	})
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
@@ -239,7 +239,7 @@ func TestFirmwareDisk(t *testing.T) {
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(vars); err != nil || info.Size() != pact.FirmwareBytes {
+	if info, err := os.Stat(vars); err != nil || info.Size() != raftstate.FirmwareBytes {
 		t.Errorf("it was not grown: %v %v", info, err)
 	}
 	for i := range a.Spec.AllDisks() {
@@ -247,11 +247,11 @@ func TestFirmwareDisk(t *testing.T) {
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m := mark.Mark{State: mark.Current, Term: 5}
+		m := diskstate.Mark{State: diskstate.Current, Term: 5}
 		if path == vars {
-			m.State = mark.Outdated
+			m.State = diskstate.Outdated
 		}
-		if err := mark.Write(path, m); err != nil {
+		if err := diskstate.Write(path, m); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -264,14 +264,14 @@ func TestFirmwareDisk(t *testing.T) {
 // disk that it was on. That a replica's process has made it anew is no proof that there was no marker.
 func TestLostMarkerStaysLost(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) {
-		a.Created, a.Term, a.Tenure, a.Mode, a.Primary = 7, 4, 4, pact.Solo, pacttest.A1
-		a.CurrentDisk = pact.DiskCopy{Host: "a", Term: 1}
-		a.Unproven = []pact.Claim{{Party: pacttest.B1, Term: 3}, {Party: pacttest.A1, Term: 4}}
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
+		a.Created, a.Term, a.Tenure, a.Mode, a.Primary = 7, 4, 4, raftstate.Solo, raftstatetest.A1
+		a.CurrentDisk = raftstate.DiskCopy{Host: "a", Term: 1}
+		a.Unproven = []raftstate.Claim{{Party: raftstatetest.B1, Term: 3}, {Party: raftstatetest.A1, Term: 4}}
 	})
 	saysNone := func() bool {
-		return slices.ContainsFunc(plan.Decide(plan.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Say,
-			func(c pact.Command) bool { return c.NoMarker })
+		return slices.ContainsFunc(reconcile.Decide(reconcile.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Say,
+			func(c raftstate.Command) bool { return c.NoMarker })
 	}
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
@@ -355,14 +355,14 @@ func TestHostileNotes(t *testing.T) {
 // A trial leaves nothing on its hosts; other guests' disks are kept when they are deleted.
 func TestWhatATrialLeaves(t *testing.T) {
 	cfg := hostConfig(t)
-	trial := func(a *pact.Assignment) {
+	trial := func(a *raftstate.Assignment) {
 		a.Guest, a.Created = "qualify-0123456789ab", 7
-		a.Spec.Kernel, a.Spec.Test = pact.TrialKernel, true
+		a.Spec.Kernel, a.Spec.Test = raftstate.TrialKernel, true
 	}
 	for _, c := range []struct {
-		a    pact.Assignment
+		a    raftstate.Assignment
 		kept int
-	}{{pacttest.Guest(trial), 0}, {pacttest.Guest(func(a *pact.Assignment) { a.Created = 7 }), 1}} {
+	}{{raftstatetest.Guest(trial), 0}, {raftstatetest.Guest(func(a *raftstate.Assignment) { a.Created = 7 }), 1}} {
 		if err := Prepare(cfg, c.a); err != nil {
 			t.Fatal(err)
 		}
@@ -386,11 +386,11 @@ func TestWhatATrialLeaves(t *testing.T) {
 // may be the newest, bears none.
 func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 	cfg := hostConfig(t)
-	self := pact.Party{Host: "a", Incarnation: 3}
-	a := pacttest.Guest(func(a *pact.Assignment) {
-		a.Created, a.Mode, a.Desired = 7, pact.Stopped, pact.DesiredRunning
-		a.Spec.Disks = []pact.DiskSpec{{SizeBytes: 4096}}
-		a.Unproven = []pact.Claim{{Party: self, Term: 5}}
+	self := raftstate.Party{Host: "a", Incarnation: 3}
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
+		a.Created, a.Mode, a.Desired = 7, raftstate.Stopped, raftstate.DesiredRunning
+		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 4096}}
+		a.Unproven = []raftstate.Claim{{Party: self, Term: 5}}
 	})
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
@@ -399,33 +399,33 @@ func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 	if err := os.WriteFile(disk, make([]byte, 4096), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := mark.Write(disk, mark.Mark{State: mark.Current, Term: 5}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 5}); err != nil {
 		t.Fatal(err)
 	}
-	var marks, whole plan.Disk
+	var marks, whole reconcile.Disk
 	hostfiletest.WithoutDescriptors(t, func() { marks, whole = readMark(disk), Read(cfg, a) })
-	for _, v := range []plan.Disk{marks, whole} {
+	for _, v := range []reconcile.Disk{marks, whole} {
 		if v.Unread == "" {
 			t.Fatalf("without descriptors the disk counts as %+v", v)
 		}
-		for _, order := range []*plan.Order{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
-			p := plan.Decide(plan.View{Host: "a", Guest: a, Exists: true, Disk: v, Order: order})
+		for _, order := range []*reconcile.Order{nil, {Loss: "all", Operator: "eve", Inconsistent: true}} {
+			p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: v, Order: order})
 			if len(p.Say) > 0 || p.Spawn || p.Start != nil || p.Blocked == "" {
 				t.Errorf("order %+v: %+v", order, p)
 			}
 		}
 	}
 	// It recovers by itself.
-	if p := plan.Decide(plan.View{Host: "a", Guest: a, Exists: true, Disk: Read(cfg, a)}); !p.Spawn || p.Blocked != "" {
+	if p := reconcile.Decide(reconcile.View{Host: "a", Guest: a, Exists: true, Disk: Read(cfg, a)}); !p.Spawn || p.Blocked != "" {
 		t.Errorf("with descriptors again: %+v", p)
 	}
 }
 
 func TestDiskModifiedAfterCleanStop(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) { a.Created, a.CleanStop.Term = 7, 5 })
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Created, a.CleanStop.Term = 7, 5 })
 	path := Path(cfg.GuestDir("g"), a.Spec, 0)
-	err := errors.Join(Prepare(cfg, a), os.WriteFile(path, make([]byte, 4096), 0o600), mark.Write(path, mark.Mark{State: mark.Current, Term: 5}))
+	err := errors.Join(Prepare(cfg, a), os.WriteFile(path, make([]byte, 4096), 0o600), diskstate.Write(path, diskstate.Mark{State: diskstate.Current, Term: 5}))
 	if err != nil || Read(cfg, a).Modified {
 		t.Fatalf("an untouched disk counts as modified: %v", err)
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // rollBack gives the rig's disk an earlier generation, and returns a function that undoes this.
@@ -33,9 +33,9 @@ func TestARolledBackCopyIsOutdatedUntilTheRightOneReturns(t *testing.T) {
 	if _, err := NewMove(r.cfg, r.a, 0, "fast"); !errors.Is(err, volume.ErrMismatch) {
 		t.Errorf("a move: %v", err)
 	}
-	r.a.Spec.Disks = append(r.a.Spec.Disks, pact.DiskSpec{SizeBytes: 512})
+	r.a.Spec.Disks = append(r.a.Spec.Disks, raftstate.DiskSpec{SizeBytes: 512})
 	second := Path(filepath.Dir(r.path), r.a.Spec, 1)
-	r.must(os.WriteFile(second, make([]byte, 512), 0o600), mark.Write(second, mark.Mark{State: mark.Current, Term: 4}))
+	r.must(os.WriteFile(second, make([]byte, 512), 0o600), diskstate.Write(second, diskstate.Mark{State: diskstate.Current, Term: 4}))
 	if d := Read(r.cfg, r.a); d.State != "inconsistent" {
 		t.Errorf("beside a disk on other storage: %+v", d)
 	}
@@ -47,8 +47,8 @@ func TestARolledBackCopyIsOutdatedUntilTheRightOneReturns(t *testing.T) {
 	if undo(); Read(r.cfg, r.a) != current {
 		t.Errorf("%+v, want %+v", Read(r.cfg, r.a), current)
 	}
-	r.must(mark.Write(r.path, mark.Mark{State: mark.Outdated, Term: 4, Replaced: true}))
-	if d := Read(r.cfg, r.a); d != (plan.Disk{State: "outdated", Lost: true}) {
+	r.must(diskstate.Write(r.path, diskstate.Mark{State: diskstate.Outdated, Term: 4, Replaced: true}))
+	if d := Read(r.cfg, r.a); d != (reconcile.Disk{State: "outdated", Lost: true}) {
 		t.Errorf("after a process has opened the other file: %+v", d)
 	}
 }
@@ -56,14 +56,14 @@ func TestARolledBackCopyIsOutdatedUntilTheRightOneReturns(t *testing.T) {
 func TestReuse(t *testing.T) {
 	for name, c := range map[string]struct {
 		cluster string
-		change  func(*pact.Assignment)
+		change  func(*raftstate.Assignment)
 		reused  bool
 	}{
-		"the same guest":  {"cluster", func(*pact.Assignment) {}, true},
-		"another cluster": {"rebuilt", func(*pact.Assignment) {}, false},
-		"the same name":   {"cluster", func(a *pact.Assignment) { a.Created++ }, false},
-		"another size":    {"cluster", func(a *pact.Assignment) { a.Spec.Disks[0].SizeBytes *= 2 }, false},
-		"a disk that grew": {"cluster", func(a *pact.Assignment) {
+		"the same guest":  {"cluster", func(*raftstate.Assignment) {}, true},
+		"another cluster": {"rebuilt", func(*raftstate.Assignment) {}, false},
+		"the same name":   {"cluster", func(a *raftstate.Assignment) { a.Created++ }, false},
+		"another size":    {"cluster", func(a *raftstate.Assignment) { a.Spec.Disks[0].SizeBytes *= 2 }, false},
+		"a disk that grew": {"cluster", func(a *raftstate.Assignment) {
 			a.Spec.Disks[0].SizeBytes, a.Spec.Disks[0].Grown = 2*sparseBytes, []uint64{sparseBytes}
 		}, true},
 	} {
@@ -79,7 +79,7 @@ func TestReuse(t *testing.T) {
 			if (now == old) != c.reused || (reused != nil) != c.reused {
 				t.Fatalf("%v was %v; reused %v", now, old, reused)
 			}
-			if d := Read(r.cfg, r.a); c.reused && d != (plan.Disk{State: "inconsistent"}) {
+			if d := Read(r.cfg, r.a); c.reused && d != (reconcile.Disk{State: "inconsistent"}) {
 				t.Errorf("%+v", d)
 			}
 		})

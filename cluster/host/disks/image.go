@@ -15,9 +15,9 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // An image is a disk file that an operator has put into a guest's directory for its first start: it holds data, and no guest has written to it.
@@ -27,7 +27,7 @@ import (
 const asideSuffix = ".aside"
 
 // Images lists those of a guest's disks that are images.
-func Images(cfg *config.Config, guest string, s pact.Spec) (list []string, err error) {
+func Images(cfg *config.Config, guest string, s raftstate.Spec) (list []string, err error) {
 	dir := cfg.GuestDir(guest)
 	for i, d := range s.AllDisks() {
 		path := Path(dir, s, i)
@@ -88,7 +88,7 @@ func unusedAside(path string) (string, error) {
 
 // KeepImages puts images aside before a replica is filled into their place, once events has it. What is on a block device can't be put aside: if
 // it holds anything, the replica has to wait until an operator has wiped it.
-func KeepImages(ctx context.Context, cfg *config.Config, a pact.Assignment, events *audit.Log, log *zap.Logger) error {
+func KeepImages(ctx context.Context, cfg *config.Config, a raftstate.Assignment, events *audit.Log, log *zap.Logger) error {
 	if created, err := Created(cfg.GuestDir(a.Guest)); err != nil || created != 0 && created != a.Created {
 		return err // what an earlier guest has left is moved away as a whole
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
 // A replica's disk may be a device that the operator has linked into the guest's directory. What was on it before is no image, and a
@@ -23,7 +23,7 @@ func TestADeviceIsNotPutAside(t *testing.T) {
 	}
 	defer events.Close()
 	cfg := &config.Config{StateDir: dir}
-	a := pact.Assignment{Guest: "g", Created: 7, Spec: pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096}}}}
+	a := raftstate.Assignment{Guest: "g", Created: 7, Spec: raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: 4096}, {SizeBytes: 4096}}}}
 	guest := cfg.GuestDir("g")
 	if err := os.MkdirAll(guest, 0o700); err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestADeviceIsNotPutAside(t *testing.T) {
 // The disk of a guest that has run here is no image, and stays where it is when its replica is started again.
 func TestAGuestsOwnDiskIsNoImage(t *testing.T) {
 	cfg := &config.Config{StateDir: t.TempDir()}
-	a := pact.Assignment{Guest: "g", Created: 7, Spec: pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: 4096}}}}
+	a := raftstate.Assignment{Guest: "g", Created: 7, Spec: raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: 4096}}}}
 	disk := Path(cfg.GuestDir("g"), a.Spec, 0)
 	if err := os.MkdirAll(filepath.Dir(disk), 0o700); err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestAGuestsOwnDiskIsNoImage(t *testing.T) {
 	if list, err := Images(cfg, "g", a.Spec); err != nil || len(list) != 1 {
 		t.Errorf("before its first start: %q %v", list, err)
 	}
-	if err := mark.Write(disk, mark.Mark{State: mark.Outdated, Since: 3}); err != nil {
+	if err := diskstate.Write(disk, diskstate.Mark{State: diskstate.Outdated, Since: 3}); err != nil {
 		t.Fatal(err)
 	}
 	if err := KeepImages(t.Context(), cfg, a, nil, zap.NewNop()); err != nil {

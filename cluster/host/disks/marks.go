@@ -10,39 +10,39 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/hostfile"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// markSuffix is in the names of marks (replica/mark), and in those of files that a crash has left in the midst of writing one.
+// markSuffix is in the names of marks (replica/diskstate), and in those of files that a crash has left in the midst of writing one.
 const markSuffix = ".mark"
 
 // IsMark says whether a file of that name is the mark of a disk. The guest's process writes marks.
 func IsMark(name string) bool { return strings.Contains(name, markSuffix) }
 
-// Read reads the marks beside this host's copy of a guest's disks. A mark (replica/mark) is a JSON file; one that can't be understood forbids
+// Read reads the marks beside this host's copy of a guest's disks. A mark (replica/diskstate) is a JSON file; one that can't be understood forbids
 // to use the disk.
-func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
+func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
 	made, madeErr := readNumber(dir, madeFile)
 	switch err := errors.Join(err, madeErr); {
 	case err != nil:
-		return plan.Disk{Unread: err.Error()}
+		return reconcile.Disk{Unread: err.Error()}
 	case created != a.Created && created != 0:
-		return plan.Disk{} // an earlier guest of this name; Prepare moves it away
+		return reconcile.Disk{} // an earlier guest of this name; Prepare moves it away
 	}
 	// Whoever has had a process here has had a directory (Prepare).
 	lost := created == 0
 	rank := map[string]int{"": 0, "current": 1, "outdated": 2, "inconsistent": 3}
-	var worst plan.Disk
-	added, missing := ^pact.Term(0), false // of disks that were added later, and have no copy here
+	var worst reconcile.Disk
+	added, missing := ^raftstate.Term(0), false // of disks that were added later, and have no copy here
 	first := true
-	var absent string // plan.Disk.Missing
+	var absent string // reconcile.Disk.Missing
 	var own []string  // the guest's writable disks, without the firmware's
 	for i, d := range a.Spec.AllDisks() {
 		if d.ReadOnly {
@@ -74,7 +74,7 @@ func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
 		// The guest was about to run here with that disk, or has run with it. Then a missing file is a loss.
 		worst.Term, lost = added, lost || missing
 	}
-	worst.Lost, worst.Made, worst.Missing = lost, pact.Term(made), absent
+	worst.Lost, worst.Made, worst.Missing = lost, raftstate.Term(made), absent
 	if absent != "" && !volume.Together(own) {
 		worst.State = "inconsistent" // the disks are from different points in time
 	}
@@ -86,7 +86,7 @@ func Read(cfg *config.Config, a pact.Assignment) plan.Disk {
 }
 
 // modified reports that a disk file is newer than its mark. Block devices have no such time, and opening the firmware's disk changes it.
-func modified(dir string, s pact.Spec) bool {
+func modified(dir string, s raftstate.Spec) bool {
 	for number := range s.Disks {
 		disk, err := os.Stat(ownPath(dir, s.DiskID(number)))
 		mark, markErr := os.Stat(ownPath(dir, s.DiskID(number)) + markSuffix)
@@ -97,24 +97,24 @@ func modified(dir string, s pact.Spec) bool {
 	return false
 }
 
-func orMax(none bool, t pact.Term) pact.Term {
+func orMax(none bool, t raftstate.Term) raftstate.Term {
 	if none {
-		return ^pact.Term(0)
+		return ^raftstate.Term(0)
 	}
 	return t
 }
 
-// written is what this package needs of a mark (replica/mark.Mark).
+// written is what this package needs of a mark (replica/diskstate.Mark).
 type written struct {
-	Format   int       `json:"format"`
-	Guest    string    `json:"guest"`
-	State    string    `json:"state"`
-	Term     pact.Term `json:"term"`
-	Since    pact.Term `json:"since"`
-	Device   string    `json:"device"`
-	Plug     uint32    `json:"plug,omitempty"`
-	Undo     uint64    `json:"undo,omitempty"`
-	Replaced bool      `json:"replaced,omitempty"`
+	Format   int            `json:"format"`
+	Guest    string         `json:"guest"`
+	State    string         `json:"state"`
+	Term     raftstate.Term `json:"term"`
+	Since    raftstate.Term `json:"since"`
+	Device   string         `json:"device"`
+	Plug     uint32         `json:"plug,omitempty"`
+	Undo     uint64         `json:"undo,omitempty"`
+	Replaced bool           `json:"replaced,omitempty"`
 }
 
 // errDamaged says that a mark can't be understood.
@@ -135,23 +135,23 @@ func parseMark(disk string) (m written, err error) {
 	return m, nil
 }
 
-func readMark(disk string) plan.Disk {
-	forbidden := plan.Disk{State: "inconsistent", Lost: true}
+func readMark(disk string) reconcile.Disk {
+	forbidden := reconcile.Disk{State: "inconsistent", Lost: true}
 	m, err := parseMark(disk)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return plan.Disk{}
+		return reconcile.Disk{}
 	case errors.Is(err, errDamaged):
 		return forbidden
 	case err != nil:
-		return plan.Disk{Unread: err.Error()}
+		return reconcile.Disk{Unread: err.Error()}
 	}
 	device, err := findDevice(disk)
 	if err == nil {
 		err = blockdev.Same(disk, m.Device, device)
 	}
 	if err != nil {
-		return plan.Disk{Unread: err.Error()}
+		return reconcile.Disk{Unread: err.Error()}
 	}
 	if _, err := os.Stat(disk); errors.Is(err, fs.ErrNotExist) || vacant(disk) {
 		if _, owns := volume.Of(disk); owns {
@@ -159,13 +159,13 @@ func readMark(disk string) plan.Disk {
 		}
 		return forbidden // the mark speaks of a file that is gone
 	} else if err != nil {
-		return plan.Disk{Unread: err.Error()}
+		return reconcile.Disk{Unread: err.Error()}
 	}
-	d := plan.Disk{State: m.State, Term: m.Term}
+	d := reconcile.Disk{State: m.State, Term: m.Term}
 	if err := volume.Verify(disk); errors.Is(err, volume.ErrMismatch) {
 		d.Missing = err.Error()
 	} else if err != nil {
-		return plan.Disk{Unread: err.Error()}
+		return reconcile.Disk{Unread: err.Error()}
 	}
 	if d.Missing != "" || m.Replaced { // the marker is that of another file
 		if d.Term, d.Lost = 0, true; d.State == "current" {

@@ -7,21 +7,21 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // MemoryTerm says of which suspension a file of that name holds the guest's memory, or a part of it; 0: it is no such file. The guest's process
 // writes these.
-func MemoryTerm(name string) (t pact.Term) {
-	if _, err := fmt.Sscanf(name, link.MemoryName, &t); err != nil {
+func MemoryTerm(name string) (t raftstate.Term) {
+	if _, err := fmt.Sscanf(name, ipc.MemoryName, &t); err != nil {
 		return 0
 	}
 	return t
 }
 
 // RemoveMemory removes from a guest's directory the saved memory of suspensions up to a term.
-func RemoveMemory(dir string, upTo pact.Term) error {
+func RemoveMemory(dir string, upTo raftstate.Term) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if t := MemoryTerm(e.Name()); t != 0 && t <= upTo && err == nil {

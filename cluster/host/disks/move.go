@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/undo"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/undolog"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // A disk moves to another storage as a copy beside it, which one rename puts in its place. Content, modification time and mark
@@ -40,13 +40,13 @@ type Move struct {
 
 	cfg         *config.Config
 	guest, path string
-	to          pact.DiskSpec
+	to          raftstate.DiskSpec
 	source      fs.FileInfo
 	stamp       cbt.Stamp // of the source
 }
 
 // NewMove changes nothing. It returns nil if the host has nothing to move.
-func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) (*Move, error) {
+func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage string) (*Move, error) {
 	dir := cfg.GuestDir(a.Guest)
 	m := &Move{cfg: cfg, guest: a.Guest, path: ownPath(dir, a.Spec.DiskID(number)), to: a.Spec.Disks[number]}
 	m.to.SetStorage(storage)
@@ -82,7 +82,7 @@ func NewMove(cfg *config.Config, a pact.Assignment, number int, storage string) 
 		target = dir // which may be a mount point
 	}
 	m.Need.Bytes = space.Allocated(m.source)
-	if part, err := os.Stat(undo.PartPath(m.path)); err == nil {
+	if part, err := os.Stat(undolog.PartPath(m.path)); err == nil {
 		m.Need.Bytes += space.Allocated(part)
 	}
 	m.Need.Budget, err = space.Of(target)
@@ -115,14 +115,14 @@ func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
 	defer tracker.Close(m.stamp)
 	_ = tracker.Enable() // after a crash the guest's next process recovers the checksums, and verifies the copy
 	size := m.source.Size()
-	if m.Mismatches, err = copyVerified(ctx, to, backups.Raw{File: from, Bytes: size}.Tracked(), tracker, func(at int64) { tell(at, size) }); err != nil {
+	if m.Mismatches, err = copyVerified(ctx, to, backupstore.Raw{File: from, Bytes: size}.Tracked(), tracker, func(at int64) { tell(at, size) }); err != nil {
 		return err
 	}
 	part := m.path + volume.PreviousSuffix
 	if m.to.OnNamedStorage() {
-		part = undo.PartPath(m.CopyPath())
+		part = undolog.PartPath(m.CopyPath())
 	}
-	if source := undo.PartPath(m.path); source != part { // they are the same for an operator's link
+	if source := undolog.PartPath(m.path); source != part { // they are the same for an operator's link
 		if err := copyPart(ctx, part, source); err != nil {
 			return fmt.Errorf("copy the disk's previous state: %w", err)
 		}
@@ -160,7 +160,7 @@ func (m *Move) Switch() error {
 
 // Clean deletes the file that is not the disk: the copy before Switch, and the old volume after it.
 func (m *Move) Clean() error {
-	if part := m.path + volume.PreviousSuffix; part != undo.PartPath(m.path) {
+	if part := m.path + volume.PreviousSuffix; part != undolog.PartPath(m.path) {
 		_ = os.Remove(part) // most disks have none
 	}
 	return CleanMoves(filepath.Dir(m.path))

@@ -11,17 +11,17 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // storageRig is a guest with a current, sparse disk of 4 TiB, on a host with two named storage directories.
 type storageRig struct {
 	*testing.T
 	cfg  *config.Config
-	a    pact.Assignment
+	a    raftstate.Assignment
 	path string
 }
 
@@ -40,12 +40,12 @@ func newStorageRig(t *testing.T, storage string) storageRig {
 	for _, dir := range r.cfg.Storage {
 		r.must(os.WriteFile(filepath.Join(dir, volume.Marker), nil, 0o600))
 	}
-	r.a.Spec.Disks, r.path = []pact.DiskSpec{{SizeBytes: sparseBytes, Storage: storage}}, ownPath(r.cfg.GuestDir(r.a.Guest), 0)
+	r.a.Spec.Disks, r.path = []raftstate.DiskSpec{{SizeBytes: sparseBytes, Storage: storage}}, ownPath(r.cfg.GuestDir(r.a.Guest), 0)
 	r.must(Prepare(r.cfg, r.a), Allocate(r.cfg, r.a))
 	f, err := os.OpenFile(r.path, os.O_WRONLY|os.O_CREATE, 0o600)
 	r.must(err)
 	_, err = f.WriteAt([]byte("data"), sparseBytes/2)
-	r.must(err, f.Truncate(sparseBytes), f.Close(), os.Chtimes(r.path, time.Time{}, time.Unix(1e9, 7)), mark.Write(r.path, mark.Mark{State: mark.Current, Term: 4}))
+	r.must(err, f.Truncate(sparseBytes), f.Close(), os.Chtimes(r.path, time.Time{}, time.Unix(1e9, 7)), diskstate.Write(r.path, diskstate.Mark{State: diskstate.Current, Term: 4}))
 	return r
 }
 

@@ -13,11 +13,11 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/courtesy"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/undolog"
 )
 
 const (
@@ -36,7 +36,7 @@ func copyVerified(ctx context.Context, to *os.File, disk cbt.Disk, tracker *cbt.
 	if err := cmp.Or(to.Truncate(disk.Size()), pass.Plan(ctx, nil)); err != nil {
 		return 0, err
 	}
-	giveWay, done := courtesy.Begin()
+	giveWay, done := cpuyield.Begin()
 	defer done()
 	err = pass.Copy(ctx, &salvager{disk: disk, tracker: tracker}, &sparseFile{File: to, wrote: func(end int64) { tell(end); giveWay() }})
 	return pass.Mismatches, err
@@ -50,11 +50,11 @@ type salvager struct {
 }
 
 func (s *salvager) ReadAt(p []byte, offset int64) (int, error) {
-	if n, err := s.disk.ReadAt(p, offset); !backups.IsDamage(err) {
+	if n, err := s.disk.ReadAt(p, offset); !backupstore.IsDamage(err) {
 		return n, err
 	}
 	for sector := range slices.Chunk(p, sectorBytes) {
-		if _, err := s.disk.ReadAt(sector, offset); backups.IsDamage(err) {
+		if _, err := s.disk.ReadAt(sector, offset); backupstore.IsDamage(err) {
 			if s.unreadable += len(sector); s.unreadable > maxUnreadableBytes {
 				return 0, fmt.Errorf("%w, in more than a few sectors: check the storage", err)
 			}
@@ -109,7 +109,7 @@ func copyPart(ctx context.Context, target, source string) error {
 	if err := os.Remove(target); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if undo.HeaderOf(source).ID == 0 {
+	if undolog.HeaderOf(source).ID == 0 {
 		return nil
 	}
 	from, err := os.OpenFile(source, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
@@ -126,5 +126,5 @@ func copyPart(ctx context.Context, target, source string) error {
 		return err
 	}
 	defer to.Close()
-	return cmp.Or(fill(ctx, to, info.Size(), backups.Raw{File: from, Bytes: info.Size()}, func(int64) {}), durable.SyncDir(filepath.Dir(target)))
+	return cmp.Or(fill(ctx, to, info.Size(), backupstore.Raw{File: from, Bytes: info.Size()}, func(int64) {}), durable.SyncDir(filepath.Dir(target)))
 }

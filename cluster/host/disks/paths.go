@@ -7,26 +7,26 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // FirmwareName is the Name of the firmware's disk.
 const FirmwareName = "vars"
 
 // Path is the file of disk i of Spec.AllDisks in a guest's directory. The firmware's is called vars.raw.
-func Path(dir string, s pact.Spec, i int) string {
+func Path(dir string, s raftstate.Spec, i int) string {
 	if number, own := s.DiskNumber(i); own {
 		return ownPath(dir, s.DiskID(number))
 	}
 	return filepath.Join(dir, FirmwareName+".raw")
 }
 
-func ownPath(dir string, id pact.DiskID) string { return filepath.Join(dir, id.Name()+".raw") }
+func ownPath(dir string, id raftstate.DiskID) string { return filepath.Join(dir, id.Name()+".raw") }
 
 // Paths are the files of all disks of Spec.AllDisks.
-func Paths(dir string, s pact.Spec) (paths []string) {
+func Paths(dir string, s raftstate.Spec) (paths []string) {
 	for i := range s.AllDisks() {
 		paths = append(paths, Path(dir, s, i))
 	}
@@ -35,13 +35,13 @@ func Paths(dir string, s pact.Spec) (paths []string) {
 
 // hasCopy says whether there is a copy of a disk that the guest got later. An earlier disk of the same ID may have left its own,
 // if it was removed before level 6.
-func hasCopy(path string, d pact.DiskSpec) bool {
+func hasCopy(path string, d raftstate.DiskSpec) bool {
 	m, err := parseMark(path)
 	return err != nil && !errors.Is(err, fs.ErrNotExist) || err == nil && (max(m.Term, m.Since) > d.Since || d.Plug != 0 && m.Plug == d.Plug)
 }
 
 // clearPlace puts aside what an earlier disk of the same ID has left in the place of one that the guest got later.
-func clearPlace(path string, d pact.DiskSpec) error {
+func clearPlace(path string, d raftstate.DiskSpec) error {
 	if _, err := parseMark(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
 		return nil
 	}

@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
 // ID has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
-func OpenNew(cfg *config.Config, dir string, number int, d pact.DiskSpec) (*os.File, error) {
+func OpenNew(cfg *config.Config, dir string, number int, d raftstate.DiskSpec) (*os.File, error) {
 	path := ownPath(dir, d.IDAt(number))
 	if err := clearForNew(path, d); err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func OpenNew(cfg *config.Config, dir string, number int, d pact.DiskSpec) (*os.F
 }
 
 // clearForNew leaves an empty file in the place of a new disk, or nothing.
-func clearForNew(path string, d pact.DiskSpec) error {
+func clearForNew(path string, d raftstate.DiskSpec) error {
 	m, err := parseMark(path)
 	marked := !errors.Is(err, fs.ErrNotExist)
 	info, err := os.Lstat(path)

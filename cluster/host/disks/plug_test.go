@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
-var plugged = pact.DiskSpec{SizeBytes: 8192, Since: 5, Place: pact.Place{Slot: 7, Plug: 3}}
+var plugged = raftstate.DiskSpec{SizeBytes: 8192, Since: 5, Place: raftstate.Place{Slot: 7, Plug: 3}}
 
 func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -32,7 +32,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 		path := ownPath(dir, 1)
 		err := os.WriteFile(path, []byte(c.data), 0o600)
 		if err == nil && c.plug != 0 {
-			err = mark.Write(path, mark.Mark{State: mark.Current, Term: 4, Plug: c.plug})
+			err = diskstate.Write(path, diskstate.Mark{State: diskstate.Current, Term: 4, Plug: c.plug})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -45,7 +45,7 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.refused) || string(is) != c.data {
 				t.Errorf("%s: %v, and it holds %q", name, err, is)
 			}
-		} else if m, _ := mark.Read(path); err != nil || string(is) != string(make([]byte, 8192)) || c.aside != (string(aside) == "old") || m.Plug == 2 {
+		} else if m, _ := diskstate.Read(path); err != nil || string(is) != string(make([]byte, 8192)) || c.aside != (string(aside) == "old") || m.Plug == 2 {
 			t.Errorf("%s: %v, %d bytes, mark %+v, aside %q", name, err, len(is), m, aside)
 		}
 	}
@@ -61,8 +61,8 @@ func TestWhatIsInThePlaceOfANewDisk(t *testing.T) {
 // A disk that was plugged in bears a marker from before the term in which it came. The next cold start must not take it for an earlier disk's.
 func TestAPluggedDiskIsKeptAtAColdStart(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) {
-		a.Created, a.Spec.Firmware, a.Spec.Disks = 7, pact.FirmwareUEFI, []pact.DiskSpec{{SizeBytes: 8192}, plugged}
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
+		a.Created, a.Spec.Firmware, a.Spec.Disks = 7, raftstate.FirmwareUEFI, []raftstate.DiskSpec{{SizeBytes: 8192}, plugged}
 	})
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
@@ -72,14 +72,14 @@ func TestAPluggedDiskIsKeptAtAColdStart(t *testing.T) {
 		if err := os.WriteFile(paths[i], make([]byte, d.SizeBytes), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := mark.Write(paths[i], mark.Mark{State: mark.Current, Term: 4, Plug: d.Plug}); err != nil {
+		if err := diskstate.Write(paths[i], diskstate.Mark{State: diskstate.Current, Term: 4, Plug: d.Plug}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(paths[2]); err != nil || Name(a.Spec, 2) != "disk1" || Read(cfg, a) != (plan.Disk{State: "current", Term: 4}) {
+	if _, err := os.Stat(paths[2]); err != nil || Name(a.Spec, 2) != "disk1" || Read(cfg, a) != (reconcile.Disk{State: "current", Term: 4}) {
 		t.Errorf("%v: %v, %+v", paths, err, Read(cfg, a))
 	}
 }

@@ -3,13 +3,13 @@ package disks
 import (
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/undo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/undolog"
 )
 
 // previous returns the Unix time of the state to which inconsistent disks can be rolled back, or zero.
-func previous(dir string, s pact.Spec) int64 {
-	h := undo.HeaderOf(filepath.Join(dir, undo.FileName))
+func previous(dir string, s raftstate.Spec) int64 {
+	h := undolog.HeaderOf(filepath.Join(dir, undolog.FileName))
 	if h.ID == 0 {
 		return 0
 	}

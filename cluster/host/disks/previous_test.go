@@ -8,20 +8,20 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/checkpoint"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/cluster/pact/pacttest"
-	"github.com/pollux-ha/pollux/internal/base/space"
-	"github.com/pollux-ha/pollux/internal/base/undo"
-	"github.com/pollux-ha/pollux/internal/base/volume"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/undolog"
+	"github.com/pollux-ha/pollux/storage/volume"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
 
 func TestPreviousCopyIsReadAsItIsWritten(t *testing.T) {
 	cfg := hostConfig(t)
-	a := pacttest.Guest(func(a *pact.Assignment) { a.Created, a.Spec.Disks = 7, []pact.DiskSpec{{SizeBytes: 4096}} })
+	a := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Created, a.Spec.Disks = 7, []raftstate.DiskSpec{{SizeBytes: 4096}} })
 	dir := cfg.GuestDir(a.Guest)
 	path := filepath.Join(dir, "disk0.raw")
 	s, err := store.Open(t.Context(), store.Config{Journal: Journal(dir), CopyPrevious: true, Disks: []store.DiskConfig{{Path: path, Size: 4096}}})
@@ -35,7 +35,7 @@ func TestPreviousCopyIsReadAsItIsWritten(t *testing.T) {
 	if got := Read(cfg, a); got.State != "inconsistent" || got.Previous != info.ModTime().Unix() {
 		t.Errorf("%+v, written at %v", got, info.ModTime())
 	}
-	if err := mark.Write(path, mark.Mark{State: mark.Inconsistent}); err != nil || Read(cfg, a).Previous != 0 {
+	if err := diskstate.Write(path, diskstate.Mark{State: diskstate.Inconsistent}); err != nil || Read(cfg, a).Previous != 0 {
 		t.Errorf("the log of another resync counts, or %v", err)
 	}
 }
@@ -56,7 +56,7 @@ func testPreviousCopyOn(t *testing.T, root string) {
 		"moved":           {func(r storageRig) { r.moveTo("fast") }, true},
 		"moved and back":  {func(r storageRig) { r.moveTo("default"); r.moveTo("reflinks") }, true},
 		"move given up":   {func(r storageRig) { r.must(r.copyTo("default").Clean()) }, true},
-		"part is missing": {func(r storageRig) { r.must(os.Remove(undo.PartPath(r.path))) }, false},
+		"part is missing": {func(r storageRig) { r.must(os.Remove(undolog.PartPath(r.path))) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newStorageRig(t, "")
@@ -66,12 +66,12 @@ func testPreviousCopyOn(t *testing.T, root string) {
 			ahead, err := s.BeginAhead(5)
 			r.must(err)
 			r.must(ahead.Write(checkpoint.DiskWrite{Offset: dataAt, Data: []byte("torn")}), s.Close())
-			if info, err := os.Stat(filepath.Join(filepath.Dir(r.path), undo.FileName)); err != nil || space.Allocated(info) > 64<<10 {
+			if info, err := os.Stat(filepath.Join(filepath.Dir(r.path), undolog.FileName)); err != nil || space.Allocated(info) > 64<<10 {
 				t.Errorf("the log in the state directory: %+v, %v", info, err)
 			}
 			c.meanwhile(r)
 
-			want := plan.Disk{State: "inconsistent", Term: 4}
+			want := reconcile.Disk{State: "inconsistent", Term: 4}
 			if c.kept {
 				want.Previous = 1e9
 			}

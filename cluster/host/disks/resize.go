@@ -7,12 +7,12 @@ import (
 	"os"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // resize extends a disk file that no guest has used to the size in its spec. It returns an error if a file is larger, or was truncated.
 // The data plane extends the others, because it has to keep their checksums and the record of changes valid.
-func resize(path string, number int, d pact.DiskSpec) error {
+func resize(path string, number int, d raftstate.DiskSpec) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -35,6 +35,6 @@ func resize(path string, number int, d pact.DiskSpec) error {
 }
 
 // cutOff says whether a disk's file of a size has lost its end.
-func cutOff(path string, d pact.DiskSpec, have uint64) bool {
+func cutOff(path string, d raftstate.DiskSpec, have uint64) bool {
 	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
 }

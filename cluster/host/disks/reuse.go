@@ -11,19 +11,19 @@ import (
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // Owner is what the stamps of this host's copy of a guest say.
-func Owner(cfg *config.Config, cluster string, a pact.Assignment) volume.Owner {
+func Owner(cfg *config.Config, cluster string, a raftstate.Assignment) volume.Owner {
 	return volume.Owner{Cluster: cluster, Host: cfg.Name, Created: a.Created}
 }
 
 // Stamp gives the guest's linked disk files a generation and an owner. It follows Allocate.
-func Stamp(cfg *config.Config, cluster string, a pact.Assignment) error {
+func Stamp(cfg *config.Config, cluster string, a raftstate.Assignment) error {
 	for i, d := range a.Spec.AllDisks() {
 		if d.ReadOnly {
 			continue
@@ -46,7 +46,7 @@ func StampExisting(path string) error {
 
 // Reuse links the disks that have no file to volumes that they had earlier, for example before the host was reinstalled. A resync then
 // needs no space for a second file, and sends only what differs. It follows Prepare, and the guest's current copy must be on another host.
-func Reuse(cfg *config.Config, cluster string, a pact.Assignment) (reused []string, err error) {
+func Reuse(cfg *config.Config, cluster string, a raftstate.Assignment) (reused []string, err error) {
 	for i, d := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
 		if _, err := os.Lstat(path); !d.OnNamedStorage() || d.ReadOnly || !errors.Is(err, fs.ErrNotExist) {
@@ -67,7 +67,7 @@ func Reuse(cfg *config.Config, cluster string, a pact.Assignment) (reused []stri
 }
 
 // formerVolume returns the newest unowned volume of a disk.
-func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d pact.DiskSpec) (newest volume.Volume, found bool, err error) {
+func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d raftstate.DiskSpec) (newest volume.Volume, found bool, err error) {
 	root, err := cfg.StorageDir(d.Storage)
 	if err != nil {
 		return newest, false, err
@@ -88,7 +88,7 @@ func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d 
 }
 
 // relink marks the disk inconsistent first: nothing is known about the volume's content, and without a mark it would pass for an image.
-func relink(path string, v volume.Volume, a pact.Assignment, d pact.DiskSpec) error {
+func relink(path string, v volume.Volume, a raftstate.Assignment, d raftstate.DiskSpec) error {
 	before, _ := parseMark(path) // zero if there is none
 	if err := writeMark(path, written{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
 		return err
@@ -102,7 +102,7 @@ func relink(path string, v volume.Volume, a pact.Assignment, d pact.DiskSpec) er
 }
 
 // ReleaseRemoved deletes the links of disks that were removed from a guest. Their volumes stay, and are listed as unowned. It accesses no named storage.
-func ReleaseRemoved(cfg *config.Config, a *pact.Assignment) (err error) {
+func ReleaseRemoved(cfg *config.Config, a *raftstate.Assignment) (err error) {
 	dir := cfg.GuestDir(a.Guest)
 	if a.Spec.NextDiskID == 0 { // an ID may still be used again
 		return nil
@@ -112,7 +112,7 @@ func ReleaseRemoved(cfg *config.Config, a *pact.Assignment) (err error) {
 	}
 	kept := slices.Concat(a.Spec.DiskIDs(), a.Numbered().DiskIDs())
 	for link := range volume.In(dir) {
-		if id, isDisk := pact.ParseDiskName(strings.TrimSuffix(filepath.Base(link), ".raw")); isDisk && id < a.Spec.NextDiskID && !slices.Contains(kept, id) {
+		if id, isDisk := raftstate.ParseDiskName(strings.TrimSuffix(filepath.Base(link), ".raw")); isDisk && id < a.Spec.NextDiskID && !slices.Contains(kept, id) {
 			err = errors.Join(err, os.RemoveAll(link+cbt.Suffix), os.RemoveAll(link+volume.GenerationSuffix), os.Remove(link))
 		}
 	}

@@ -12,16 +12,16 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/settings"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	"github.com/pollux-ha/pollux/cluster/judge/settings"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/cbt"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/reflink"
-	"github.com/pollux-ha/pollux/internal/base/undo"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/undolog"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
@@ -33,7 +33,7 @@ import (
 // orderFile makes a directory of staged disks count.
 const orderFile = "order.json"
 
-// changesFile is the record of changes (replica/changes) in a guest's directory.
+// changesFile is the record of changes (replica/writeintent) in a guest's directory.
 const changesFile = "changes"
 
 // Changes returns the path of the record of changes in a guest's directory.
@@ -44,7 +44,7 @@ type Staged struct {
 	cfg *config.Config
 	dir string
 	// Command is what the cluster has to decide.
-	Command pact.Command `json:"command"`
+	Command raftstate.Command `json:"command"`
 	// Files are the disks' names, here and in the guest's directory.
 	Files []string `json:"files"`
 	// Hosts are the guest's hosts after the restore; nil: they don't change.
@@ -52,18 +52,18 @@ type Staged struct {
 	// Settings are for the guest that Command creates.
 	Settings settings.Settings `json:"settings,omitzero"`
 	// Created and Term are those of the guest when the command was applied; 0: that is not known.
-	Created uint64    `json:"created,omitempty"`
-	Term    pact.Term `json:"term,omitempty"`
+	Created uint64         `json:"created,omitempty"`
+	Term    raftstate.Term `json:"term,omitempty"`
 }
 
 // StagingDir has the disks of restores that are under way.
 func StagingDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "restores") }
 
 // Name is how backups call disk i of Spec.AllDisks: disk0, or vars.
-func Name(s pact.Spec, i int) string { return strings.TrimSuffix(Path("", s, i), ".raw") }
+func Name(s raftstate.Spec, i int) string { return strings.TrimSuffix(Path("", s, i), ".raw") }
 
 // Stage begins the disks of a restore. c.ID has to be fit for the name of a file.
-func Stage(cfg *config.Config, c pact.Command) (*Staged, error) {
+func Stage(cfg *config.Config, c raftstate.Command) (*Staged, error) {
 	s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
 	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for the restored disks: %w", err)
@@ -83,10 +83,10 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 	}
 	for _, e := range entries {
 		guest, id, named := strings.Cut(e.Name(), ".")
-		if !named || !pact.ValidGuestName(guest) {
+		if !named || !raftstate.ValidGuestName(guest) {
 			continue // such as lost+found
 		}
-		s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), e.Name()), Command: pact.Command{Guest: guest, ID: id}}
+		s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), e.Name()), Command: raftstate.Command{Guest: guest, ID: id}}
 		b, failed := os.ReadFile(filepath.Join(s.dir, orderFile))
 		if errors.Is(failed, fs.ErrNotExist) {
 			failed = volume.RemoveAll(s.dir)
@@ -106,7 +106,7 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 func (s *Staged) Dir() string { return s.dir }
 
 // Write makes disk i of spec.AllDisks from a source. Behind the source's end it has zeros.
-func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
+func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from backupstore.Source, tell func(at int64)) error {
 	path := Path(s.dir, spec, i)
 	s.Files = append(s.Files, filepath.Base(path))
 	if err := NewVolume(s.cfg, path, spec.AllDisks()[i], guestVolume(s.Command.Guest, path)); err != nil {
@@ -115,14 +115,14 @@ func (s *Staged) Write(ctx context.Context, spec pact.Spec, i int, from backups.
 	if err := Create(ctx, path, spec, i, from, tell); err != nil {
 		return err
 	}
-	if raw, _ := from.(backups.Raw); raw.Local() != nil {
+	if raw, _ := from.(backupstore.Raw); raw.Local() != nil {
 		cbt.Clone(raw.Local(), path)
 	}
 	return nil
 }
 
 // Create writes disk i of spec.AllDisks to a new file, durably, as a reflink if possible.
-func Create(ctx context.Context, path string, spec pact.Spec, i int, from backups.Source, tell func(at int64)) error {
+func Create(ctx context.Context, path string, spec raftstate.Spec, i int, from backupstore.Source, tell func(at int64)) error {
 	f, err := createFile(path)
 	if err != nil {
 		return err
@@ -143,8 +143,8 @@ func createFile(path string) (*os.File, error) {
 func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".raw"), "vars") }
 
 // fill gives an empty file a size and the data of a source, durably.
-func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell func(at int64)) error {
-	if raw, _ := from.(backups.Raw); raw.Local() != nil && Shareable(f.Name()) {
+func fill(ctx context.Context, f *os.File, size int64, from backupstore.Source, tell func(at int64)) error {
+	if raw, _ := from.(backupstore.Raw); raw.Local() != nil && Shareable(f.Name()) {
 		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.Local(), filepath.Dir(path)) == nil {
 			return cmp.Or(reflink.File(ctx, f, raw.Local(), size, tell), f.Sync())
 		}
@@ -153,7 +153,7 @@ func fill(ctx context.Context, f *os.File, size int64, from backups.Source, tell
 		return err
 	}
 	var writeback durable.Flusher
-	err := backups.Walk(ctx, from, func(data []byte, off int64) error {
+	err := backupstore.Walk(ctx, from, func(data []byte, off int64) error {
 		_, err := f.WriteAt(data, off)
 		if err == nil {
 			err = writeback.Wrote(f, len(data))
@@ -191,7 +191,7 @@ func (s *Staged) Remove() error {
 }
 
 // Wanted says whether the cluster has decided that a guest gets these disks.
-func (s *Staged) Wanted(a pact.Assignment) bool {
+func (s *Staged) Wanted(a raftstate.Assignment) bool {
 	return a.Restored.ID == s.Command.ID || s.Term != 0 && s.Created == a.Created
 }
 
@@ -199,7 +199,7 @@ func (s *Staged) Wanted(a pact.Assignment) bool {
 var ErrGivenUp = errors.New("the restored disks were removed before they were in place: restore the guest again")
 
 // Install puts disks that are Wanted in the place of the guest's. tell hears how far the copying of one is, where it can't be moved.
-func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignment, tell func(done, all int64)) error {
+func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.Assignment, tell func(done, all int64)) error {
 	if err := s.there(); err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a pact.Assignm
 		return err
 	}
 	// All speak of the old disks: the journal would be replayed onto the new ones, and by the record the other host would keep blocks of its own.
-	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile), filepath.Join(dir, undo.FileName)} {
+	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile), filepath.Join(dir, undolog.FileName)} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -311,11 +311,11 @@ func replace(ctx context.Context, staged, disk string, tell func(done, all int64
 	if err != nil {
 		return err
 	}
-	return overwrite(ctx, disk, backups.Raw{File: from, Bytes: info.Size()}, func(at int64) { tell(at, info.Size()) })
+	return overwrite(ctx, disk, backupstore.Raw{File: from, Bytes: info.Size()}, func(at int64) { tell(at, info.Size()) })
 }
 
 // overwrite gives a file or a block device the content of a source, durably.
-func overwrite(ctx context.Context, disk string, from backups.Source, tell func(at int64)) (err error) {
+func overwrite(ctx context.Context, disk string, from backupstore.Source, tell func(at int64)) (err error) {
 	device, err := blockdev.Find(disk)
 	if err != nil {
 		return err
@@ -359,7 +359,7 @@ func ours(disk string) (fs.FileInfo, error) {
 }
 
 // CheckPlaces says why this host can't give a guest other disks. a.Created is 0 for a guest that is not made yet.
-func CheckPlaces(ctx context.Context, cfg *config.Config, a pact.Assignment) error {
+func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
 	if err != nil || created != 0 && created != a.Created {
@@ -387,9 +387,9 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a pact.Assignment) err
 }
 
 // Open opens disk i of Spec.AllDisks to be read. The caller closes its file, if it has one.
-func Open(cfg *config.Config, a pact.Assignment, i int) (backups.Raw, error) {
+func Open(cfg *config.Config, a raftstate.Assignment, i int) (backupstore.Raw, error) {
 	dir, d := cfg.GuestDir(a.Guest), a.Spec.AllDisks()[i]
-	raw, path := backups.Raw{Bytes: int64(d.SizeBytes)}, Path(dir, a.Spec, i)
+	raw, path := backupstore.Raw{Bytes: int64(d.SizeBytes)}, Path(dir, a.Spec, i)
 	if created, err := Created(dir); err != nil || created != 0 && created != a.Created {
 		return raw, err // the guest has had no disk here yet
 	}

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/plan"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/replica/mark"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/replica/diskstate"
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 	"github.com/pollux-ha/pollux/tests/loopdev"
 )
@@ -27,19 +27,19 @@ func (inMemory) NextData(at int64) (int64, error) { return at, nil }
 func (m inMemory) DataUntil(int64) (int64, error) { return m.Size(), nil }
 
 // restoredGuest has two disks, which were restored in term 5 if decided is set.
-func restoredGuest(decided bool) pact.Assignment {
+func restoredGuest(decided bool) raftstate.Assignment {
 	a := crashGuest(1)
 	a.Spec.Disks = append(a.Spec.Disks, a.Spec.Disks[0])
-	a.Term, a.CurrentDisk, a.Unproven = 4, pact.DiskCopy{Host: "a", Term: 3}, nil
+	a.Term, a.CurrentDisk, a.Unproven = 4, raftstate.DiskCopy{Host: "a", Term: 3}, nil
 	if decided {
-		a.Term, a.CurrentDisk.Term, a.Restored = 5, 5, pact.Restored{ID: "id", Term: 5}
+		a.Term, a.CurrentDisk.Term, a.Restored = 5, 5, raftstate.Restored{ID: "id", Term: 5}
 	}
 	return a
 }
 
 // stageAll stages disks that begin with a text, and a memory that is that text.
-func stageAll(cfg *config.Config, a pact.Assignment, text string) (*Staged, error) {
-	s, err := Stage(cfg, pact.Command{Guest: a.Guest, ID: "id", Restoration: &pact.Restoration{MemoryOf: &a.Spec}})
+func stageAll(cfg *config.Config, a raftstate.Assignment, text string) (*Staged, error) {
+	s, err := Stage(cfg, raftstate.Command{Guest: a.Guest, ID: "id", Restoration: &raftstate.Restoration{MemoryOf: &a.Spec}})
 	if err == nil {
 		err = s.WriteMemory(func(w io.Writer) error { _, err := io.WriteString(w, text); return err })
 	}
@@ -52,7 +52,7 @@ func stageAll(cfg *config.Config, a pact.Assignment, text string) (*Staged, erro
 	return s, s.Seal()
 }
 
-func install(cfg *config.Config, s *Staged, a pact.Assignment) error {
+func install(cfg *config.Config, s *Staged, a raftstate.Assignment) error {
 	return s.Install(context.Background(), cfg, a, func(int64, int64) {})
 }
 
@@ -73,7 +73,7 @@ func restoreTwoDisks(dir string, note func(string)) error {
 	own := cfg.GuestDir(a.Guest)
 	err := errors.Join(Prepare(cfg, a), put(Journal(own), "old"), put(filepath.Join(own, changesFile), "old"))
 	for _, disk := range Paths(own, a.Spec) {
-		err = errors.Join(err, put(disk, "old"), mark.Write(disk, mark.Mark{State: mark.Current, Term: 3}))
+		err = errors.Join(err, put(disk, "old"), diskstate.Write(disk, diskstate.Mark{State: diskstate.Current, Term: 3}))
 	}
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func checkRestored(dir string, notes []string) error {
 		}
 		return all
 	}
-	bars := func() string { return plan.View{Host: "a", Guest: a, Disk: Read(cfg, a)}.Bars() }
+	bars := func() string { return reconcile.View{Host: "a", Guest: a, Disk: Read(cfg, a)}.Bars() }
 	old, restored := slices.Repeat([]string{"old512"}, 4), []string{"new512", "new512"}
 	want := map[bool][]string{false: old, true: restored}[decided]
 	// The marks alone, should somebody remove what is staged.
@@ -138,8 +138,8 @@ func checkRestored(dir string, notes []string) error {
 	if rest, _ := os.ReadDir(StagingDir(cfg)); len(rest) > 0 || bars() != "" || !slices.Equal(holds(), want) {
 		return fmt.Errorf("in the end the guest has %q, not %q; %d restores are left; %s", holds(), want, len(rest), bars())
 	}
-	memory, _ := os.ReadFile(link.MemoryFile(own, 5))
-	if stamps, _ := os.ReadFile(link.RestoredFile(own, 5)); (string(memory) == "new") != decided || bytes.Contains(stamps, []byte("512 bytes")) != decided {
+	memory, _ := os.ReadFile(ipc.MemoryFile(own, 5))
+	if stamps, _ := os.ReadFile(ipc.RestoredFile(own, 5)); (string(memory) == "new") != decided || bytes.Contains(stamps, []byte("512 bytes")) != decided {
 		return fmt.Errorf("in the end the guest has the memory %q for the disks %s", memory, stamps)
 	}
 	return nil
@@ -158,7 +158,7 @@ func TestRestoreThroughALink(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, a, to := hostConfig(t), deviceGuest(), target(t)
-			a.Restored = pact.Restored{ID: "id", Term: 5}
+			a.Restored = raftstate.Restored{ID: "id", Term: 5}
 			if err := os.WriteFile(to, bytes.Repeat([]byte("old"), 1<<20), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -173,7 +173,7 @@ func TestRestoreThroughALink(t *testing.T) {
 			if b, err := os.ReadFile(to); err != nil || len(b) != deviceBytes || string(bytes.TrimRight(b, "\x00")) != "new" {
 				t.Errorf("%d bytes, %v", len(b), err)
 			}
-			if d := Read(cfg, a); d != (plan.Disk{State: "current", Term: 5}) {
+			if d := Read(cfg, a); d != (reconcile.Disk{State: "current", Term: 5}) {
 				t.Errorf("%+v", d)
 			}
 			raw, err := Open(cfg, a, 0)

@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/durable"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/durable"
 )
 
 // stagedMemory is the image of the guest's memory among staged disks.
@@ -51,10 +51,10 @@ func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, 
 	}
 	b, err := json.Marshal(stamps)
 	if err == nil {
-		err = durable.WriteFile(link.RestoredFile(dir, s.Term), b, 0o600)
+		err = durable.WriteFile(ipc.RestoredFile(dir, s.Term), b, 0o600)
 	}
 	if err != nil {
 		return err
 	}
-	return replace(ctx, filepath.Join(s.dir, stagedMemory), link.MemoryFile(dir, s.Term), tell)
+	return replace(ctx, filepath.Join(s.dir, stagedMemory), ipc.MemoryFile(dir, s.Term), tell)
 }

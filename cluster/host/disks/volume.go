@@ -9,16 +9,16 @@ import (
 	"path/filepath"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/blockdev"
-	"github.com/pollux-ha/pollux/internal/base/durable"
-	"github.com/pollux-ha/pollux/internal/base/volume"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/volume"
 )
 
 // A disk on named storage is a link to a volume. Its mark and everything else stay in the guest's directory.
 
 // NewVolume makes path a link to an empty volume for a guest's disk, if that is on named storage.
-func NewVolume(cfg *config.Config, path string, d pact.DiskSpec, v volume.Volume) (err error) {
+func NewVolume(cfg *config.Config, path string, d raftstate.DiskSpec, v volume.Volume) (err error) {
 	if !d.OnNamedStorage() {
 		return nil
 	}
@@ -33,7 +33,7 @@ func guestVolume(guest, path string) volume.Volume {
 }
 
 // Allocate creates the volumes of disks that have no file yet, after Prepare. The data plane takes an empty file for a new disk.
-func Allocate(cfg *config.Config, a pact.Assignment) error {
+func Allocate(cfg *config.Config, a raftstate.Assignment) error {
 	for number, d := range a.Spec.Disks {
 		if err := allocate(cfg, a.Guest, ownPath(cfg.GuestDir(a.Guest), a.Spec.DiskID(number)), d); err != nil {
 			return fmt.Errorf("disk %d: %w", number, err)
@@ -42,7 +42,7 @@ func Allocate(cfg *config.Config, a pact.Assignment) error {
 	return nil
 }
 
-func allocate(cfg *config.Config, guest, path string, d pact.DiskSpec) error {
+func allocate(cfg *config.Config, guest, path string, d raftstate.DiskSpec) error {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/internal/base/plain/textfile"
+	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
 // shownSettings matches the configuration keys whose values are shown, and whole tables of them. Others are listed without their values.

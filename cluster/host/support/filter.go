@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // Withheld replaces what a bundle leaves out.
@@ -105,7 +105,7 @@ func Log(log []byte) string {
 		case bytes.Contains(line, []byte(`{"`)):
 			out.WriteString(record(line))
 		default:
-			out.WriteString(plain.Text(Scrub(strings.ReplaceAll(string(line), "\t", "    "))))
+			out.WriteString(textfmt.Text(Scrub(strings.ReplaceAll(string(line), "\t", "    "))))
 		}
 		out.WriteByte('\n')
 	}
@@ -124,7 +124,7 @@ func record(line []byte) string {
 	if err != nil {
 		return Withheld
 	}
-	return plain.JSON(string(line))
+	return textfmt.JSON(string(line))
 }
 
 // Answer encodes an answer of the API, from which the caller has removed what viewers may not see. Notes and SMBIOS texts are withheld too,

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/seal"
+	"github.com/pollux-ha/pollux/audit/seal"
 )
 
 // noteInSentence matches an operator's note in a finished sentence: a task, an alarm, a refusal or the reason for a switchover. Stored logs

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/maintenance"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
 )
 
 func TestNotesInRecords(t *testing.T) {
@@ -28,7 +28,7 @@ func TestNotesInRecords(t *testing.T) {
 
 // A sentence that introduces a note in other words would leak it into support bundles.
 func TestNotesInEverySentenceAreWithheld(t *testing.T) {
-	source, err := os.ReadFile("../../../internal/base/opinfo/table.go")
+	source, err := os.ReadFile("../../../audit/opinfo/table.go")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,11 +13,11 @@ import (
 
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/internal/base/plain"
-	"github.com/pollux-ha/pollux/internal/base/throttle"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
 const (
@@ -104,7 +104,7 @@ func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen 
 		}
 		name := strings.TrimPrefix(processName(p), guest+"-")
 		all = append(all, source{name + ".machine.txt", func(ctx context.Context) (string, error) { return machine(ctx, p, true) }})
-		if _, status, _ := p.Said(); hasScreen && status.Role == link.RolePrimary {
+		if _, status, _ := p.Said(); hasScreen && status.Role == ipc.RolePrimary {
 			all = append(all, source{screenFile, func(ctx context.Context) (string, error) { return screen(ctx, p) }})
 		}
 	}
@@ -112,13 +112,13 @@ func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen 
 }
 
 func serial(path string) (string, error) {
-	b, err := tail(path, link.ConsoleMax)
+	b, err := tail(path, ipc.ConsoleMax)
 	if errors.Is(err, os.ErrNotExist) { // the guest has not run here
 		return "", nil
 	}
 	var out strings.Builder
 	for line := range strings.Lines(string(b)) {
-		fmt.Fprintln(&out, plain.Text(strings.TrimRight(line, "\r\n")))
+		fmt.Fprintln(&out, textfmt.Text(strings.TrimRight(line, "\r\n")))
 	}
 	return out.String(), err
 }
@@ -129,7 +129,7 @@ const screenFile = "screen.png"
 func screen(ctx context.Context, p *process.Process) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, processTime)
 	defer cancel()
-	a, err := p.AskScreen(ctx, link.ScreenQuestion{})
+	a, err := p.AskScreen(ctx, ipc.ScreenQuestion{})
 	if err != nil {
 		return "", err
 	}

@@ -23,9 +23,9 @@ import (
 
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/host/keeper/process"
+	"github.com/pollux-ha/pollux/cluster/host/inventory"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/cluster/net/survey"
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
@@ -57,7 +57,7 @@ func Collect(ctx context.Context, cfg *config.Config, version string, recentLog 
 	all := []source{
 		{"version.txt", func(context.Context) (string, error) { return version + "\n", nil }},
 		{"config.toml", func(context.Context) (string, error) { return Config(cfg) }},
-		{"survey.json", func(ctx context.Context) (string, error) { return Answer(survey.Take(ctx, cfg, version, true)) }},
+		{"survey.json", func(ctx context.Context) (string, error) { return Answer(inventory.Take(ctx, cfg, version, true)) }},
 		{"events.jsonl", func(ctx context.Context) (string, error) { return events(ctx, cfg.EventLog()) }},
 		{"journal.log", journal("--unit=pollux.service")},
 		{"kernel.log", kernelLog},

@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // frameHeader is the size of what stands before each frame of a guest's tap: struct virtio_net_hdr_v1.
 const frameHeader = 12
 
 // Open makes the tap of a network card that is plugged into a running guest, and opens its queues. The guest's process is shut in, and can't.
-func Open(cfg *config.Config, a pact.Assignment, number int, n pact.NetSpec) (queues []*os.File, err error) {
+func Open(cfg *config.Config, a raftstate.Assignment, number int, n raftstate.NetSpec) (queues []*os.File, err error) {
 	name, pairs := Name(a.Guest, number), n.QueuePairs(a.Spec.CPUs)
 	if err := prepareTap(name, cfg.Bridge(n.Bridge), n, pairs); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func openQueue(name string, flags uint16) (*os.File, error) {
 // RemoveFrom deletes a guest's taps from that of a network card on.
 func RemoveFrom(guest string, number int) error {
 	var errs []error
-	for i := number; i < pact.MaxNets; i++ {
+	for i := number; i < raftstate.MaxNets; i++ {
 		l, err := netlink.LinkByName(Name(guest, i))
 		if errors.As(err, new(netlink.LinkNotFoundError)) {
 			continue

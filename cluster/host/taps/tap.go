@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing/uplink"
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
 // defaultMTU is what a guest takes that is told no MTU, in bytes.
@@ -37,7 +37,7 @@ func Name(guest string, nic int) string {
 }
 
 // Prepare makes a guest's taps, puts them on their bridges, and returns their names.
-func Prepare(cfg *config.Config, a pact.Assignment) ([]string, error) {
+func Prepare(cfg *config.Config, a raftstate.Assignment) ([]string, error) {
 	var names []string
 	for i, n := range a.Spec.Nets {
 		name := Name(a.Guest, i)
@@ -50,11 +50,11 @@ func Prepare(cfg *config.Config, a pact.Assignment) ([]string, error) {
 }
 
 // FindBridge finds the bridge for a network card. The error says why the card can't be on it.
-func FindBridge(bridge string, n pact.NetSpec) (netlink.Link, error) {
+func FindBridge(bridge string, n raftstate.NetSpec) (netlink.Link, error) {
 	alias := n.Bridge
 	br, err := netlink.LinkByName(bridge)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		return nil, fmt.Errorf("this host has no bridge %q (for %q): create it (`ip link add %s type bridge`), or map %q to another under [bridges]", bridge, alias, plain.Shell(bridge), alias)
+		return nil, fmt.Errorf("this host has no bridge %q (for %q): create it (`ip link add %s type bridge`), or map %q to another under [bridges]", bridge, alias, textfmt.Shell(bridge), alias)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look for the bridge %q: %w", bridge, err)
@@ -64,13 +64,13 @@ func FindBridge(bridge string, n pact.NetSpec) (netlink.Link, error) {
 	}
 	if have := br.Attrs().MTU; n.MTU > have {
 		return nil, fmt.Errorf("the bridge %q has an MTU of %d, the guest's NIC %d: raise the bridge's (`ip link set %s mtu %d`), or create the guest with a lower one",
-			bridge, have, n.MTU, plain.Shell(bridge), n.MTU)
+			bridge, have, n.MTU, textfmt.Shell(bridge), n.MTU)
 	}
 	return br, nil
 }
 
 // prepareTap makes a tap and puts it on its bridge.
-func prepareTap(name, bridge string, n pact.NetSpec, queues int) error {
+func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 	br, err := FindBridge(bridge, n)
 	if err != nil {
 		return err
@@ -260,4 +260,4 @@ func OpenIdleQueue(name string, index int) (*os.File, error) {
 }
 
 // Remove deletes a guest's taps.
-func Remove(a pact.Assignment) error { return RemoveFrom(a.Guest, 0) }
+func Remove(a raftstate.Assignment) error { return RemoveFrom(a.Guest, 0) }

@@ -8,7 +8,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/fencing/uplink/uplinktest"
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
@@ -17,7 +17,7 @@ func TestTaps(t *testing.T) {
 	uplinktest.Namespace(t)
 	cfg := &config.Config{}
 	cfg.Bridges = map[string]string{"lan": "br0"}
-	a := pact.Assignment{Guest: "g", Spec: pact.Spec{Nets: []pact.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}, {MAC: "52:54:00:00:00:02", Bridge: "lan"}}}}
+	a := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}, {MAC: "52:54:00:00:00:02", Bridge: "lan"}}}}
 	if _, err := Prepare(cfg, a); err == nil || !strings.Contains(err.Error(), `no bridge "br0"`) || !strings.Contains(err.Error(), "[bridges]") {
 		t.Fatalf("without the bridge: %v", err)
 	}
@@ -116,7 +116,7 @@ func TestABridgeStaysAsItIs(t *testing.T) {
 	cfg := &config.Config{}
 	for _, own := range []string{"52:54:00:00:00:01", "fe:54:00:00:00:01"} {
 		for _, name := range []string{"g", "qualify-0123456789ab"} {
-			a := pact.Assignment{Guest: name, Spec: pact.Spec{Nets: []pact.NetSpec{{MAC: own, Bridge: "br0"}}}}
+			a := raftstate.Assignment{Guest: name, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{MAC: own, Bridge: "br0"}}}}
 			names, err := Prepare(cfg, a)
 			if err != nil {
 				t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/pollux-ha/pollux/cluster/net/lobby"
+	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
 // roomMax bounds the connections that have come in and are not closed yet. A member's takes milliseconds.
@@ -16,7 +16,7 @@ const roomMax = 64
 // daemon's file descriptors are for others, too.
 type transport struct {
 	*memberlist.NetTransport
-	lobby   *lobby.Lobby
+	lobby   *connlimit.Lobby
 	streams chan net.Conn
 	done    chan struct{}
 	end     func() // once
@@ -28,7 +28,7 @@ func newTransport(c *memberlist.NetTransportConfig) (*transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{NetTransport: n, lobby: lobby.New(roomMax), streams: make(chan net.Conn), done: make(chan struct{})}
+	t := &transport{NetTransport: n, lobby: connlimit.New(roomMax), streams: make(chan net.Conn), done: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.done) })
 	t.wg.Go(t.receive)
 	return t, nil

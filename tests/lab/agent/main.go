@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/agent"
+	"github.com/pollux-ha/pollux/tools/emulated/hostinit"
 )
 
 func main() {
@@ -18,7 +18,7 @@ func main() {
 			fmt.Println("agent: wait for the TSC calibration:", err)
 		}
 	}
-	agent.Main()
+	hostinit.Main()
 }
 
 // awaitTSCCalibration waits until the kernel has refined its first estimate of the TSC rate, about a second after boot. QEMU's processors have

@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // Bochs makes machines with one of its processor models. One thread emulates all of a machine, some 100 million instructions a second.
 type Bochs struct {
-	parts.Bochs
+	artifacts.Bochs
 	Model string // `bochs --help cpu` names them
 	KVM   string // the kernel's module for its virtualization
 	// Slower is by how many percent its clock rate, and so that of its time stamp counter, is below the usual one.

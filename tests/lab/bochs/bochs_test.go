@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // A machine on a network has a clock that waits for the others; one that is alone, or whose clock counts, has not.
 func TestBochsClock(t *testing.T) {
 	dir := t.TempDir()
-	b := Bochs{Bochs: parts.Bochs{BIOS: "/bios"}, Model: "tigerlake"}
+	b := Bochs{Bochs: artifacts.Bochs{BIOS: "/bios"}, Model: "tigerlake"}
 	s := emulator.Spec{Kernel: kernelFile(t, dir), Initrd: filepath.Join(dir, "vmlinuz"), MemoryMiB: 4096, Console: "/console",
 		Disks: []emulator.Disk{{File: filepath.Join(dir, "disk"), Format: "raw", Serial: "data"}}}
 	connected, counted := s, s

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // Image is a guest's disk, and what boots it.
@@ -53,7 +53,7 @@ const (
 // cmdline boots from either way in. The watchdogs are off because a virtual CPU under two emulators can go without time
 // for longer than they bear; noxsave because QEMU's emulated SVM does not report a guest's XSETBV to KVM (a fault of
 // the emulated host: tests/lab/README.md).
-var cmdline = "root=LABEL=root ro console=ttyS0 quiet panic=-1 nowatchdog" + parts.NoXSAVE() + " net.ifnames=0"
+var cmdline = "root=LABEL=root ro console=ttyS0 quiet panic=-1 nowatchdog" + artifacts.NoXSAVE() + " net.ifnames=0"
 
 // Postgres is a Debian server with PostgreSQL, built if need be.
 func Postgres(ctx context.Context, cache string, logf func(string, ...any)) (Image, error) {

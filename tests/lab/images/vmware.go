@@ -8,10 +8,10 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
-var vmwareRecipe = &recipe{name: "vmware", parent: guestRecipe, steps: []step{{script: "postgres.sh"}, {"postgres-data.sh", true}, {script: "vmware.sh"}}, env: []string{"NOXSAVE=" + parts.NoXSAVE()}}
+var vmwareRecipe = &recipe{name: "vmware", parent: guestRecipe, steps: []step{{script: "postgres.sh"}, {"postgres-data.sh", true}, {script: "vmware.sh"}}, env: []string{"NOXSAVE=" + artifacts.NoXSAVE()}}
 
 // growESP moves the EFI partition to 64 MiB of new space at the end of the disk. virt-v2v wants 10 MB free in every file system,
 // and the grub.cfg that comes with the signed GRUB of a default installation.

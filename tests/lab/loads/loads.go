@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/bench"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/tools/bench"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // Address is the guest's.

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/numa"
+	"github.com/pollux-ha/pollux/internal/numa"
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 

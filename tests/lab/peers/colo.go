@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab/peers/qmp"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // Under COLO both hosts run the guest. The primary hands the secondary each frame that the guest gets, compares what both copies answer,

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/lab/loads"
 )
 
@@ -32,7 +32,7 @@ func TestUsage(t *testing.T) {
 
 func TestModes(t *testing.T) {
 	var o options
-	if err := o.setModes("always-lockstep,lockstep"); err != nil || !slices.Equal(o.modes, []pact.OutputMode{pact.AlwaysLockstep, pact.Lockstep}) {
+	if err := o.setModes("always-lockstep,lockstep"); err != nil || !slices.Equal(o.modes, []raftstate.OutputMode{raftstate.AlwaysLockstep, raftstate.Lockstep}) {
 		t.Errorf("two modes: %v, %v", o.modes, err)
 	}
 	if err := o.setModes(""); err != nil || len(o.modes) != 0 {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab/loads"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 const redisServer = "redis"
@@ -50,6 +50,6 @@ func (r redis) Ask(ctx context.Context) error {
 	if err := c.SetDeadline(time.Now().Add(time.Second)); err != nil {
 		return err
 	}
-	_, err = history.NewConn(c).Do("PING")
+	_, err = lincheck.NewConn(c).Do("PING")
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab/loads"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // serve measures how the guest serves its clients, on these hosts: the primary's, and the other one if that has a copy. check says after each

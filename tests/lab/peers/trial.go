@@ -7,9 +7,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab/loads"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // The guest. Everybody runs it from the same files, with one processor.

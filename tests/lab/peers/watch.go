@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
 )
 
 // watchers are clients that check every reply, each on one connection.
@@ -22,8 +22,8 @@ func (t *trial) watch(ctx context.Context, s *system, e event, load bool, happen
 	if t.calm {
 		return happen(ctx)
 	}
-	recorder := history.NewRecorder()
-	work := &history.Workload{
+	recorder := lincheck.NewRecorder()
+	work := &lincheck.Workload{
 		Dial: t.dial, Recorder: recorder, Connections: watchers, Think: 5 * time.Millisecond, Prefix: string(e), Seed: 1,
 	}
 	working, stop := context.WithCancel(ctx)
@@ -82,7 +82,7 @@ func (t *trial) watch(ctx context.Context, s *system, e event, load bool, happen
 }
 
 // everybodyServed waits until each client has got a reply to a request that it sends from now on.
-func everybodyServed(ctx context.Context, r *history.Recorder) error {
+func everybodyServed(ctx context.Context, r *lincheck.Recorder) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := r.AwaitReplies(ctx, r.Now(), watchers); err != nil {
@@ -92,18 +92,18 @@ func everybodyServed(ctx context.Context, r *history.Recorder) error {
 }
 
 // judge looks at all replies that the clients got, with what the server says of each key now.
-func (t *trial) judge(ctx context.Context, s *system, e event, work *history.Workload) {
+func (t *trial) judge(ctx context.Context, s *system, e event, work *lincheck.Workload) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	if err := work.Verify(ctx); err != nil {
 		t.fail(s, string(e), err)
 	}
-	r := history.Check(work.Recorder.Operations(), patience)
+	r := lincheck.Check(work.Recorder.Operations(), patience)
 	wrong := r.LostWrites + r.StaleReads + r.CorruptReads + r.Duplicated
 	switch r.Linearizable {
-	case history.NotLinearizable:
+	case lincheck.NotLinearizable:
 		wrong = max(1, wrong)
-	case history.Undecided:
+	case lincheck.Undecided:
 		t.fail(s, string(e), errors.New("the time did not suffice to check all answers"))
 	}
 	s.Resets += work.Resets()

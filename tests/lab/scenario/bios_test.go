@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -34,16 +34,16 @@ ethernet0.address = "00:50:56:00:00:42"
 func TestBIOSServerMovesIn(t *testing.T) {
 	lab.Need(t)
 	_, noBIOS := firmware.ReadBIOS("", "")
-	_, noGRUB := os.Stat(parts.GRUBForBIOS)
+	_, noGRUB := os.Stat(artifacts.GRUBForBIOS)
 	if err := errors.Join(noBIOS, noGRUB); err != nil {
 		t.Skipf("needs lab: %v (Debian packages seabios, grub-pc-bin)", err)
 	}
 	s := emptyStage(t)
 	ctx, dir := t.Context(), t.TempDir()
-	image, err := images.Postgres(ctx, parts.Shared(""), t.Logf)
+	image, err := images.Postgres(ctx, artifacts.Shared(""), t.Logf)
 	s.must("the image is there", err)
 	raw, vmdk, vmx := filepath.Join(dir, "raw"), filepath.Join(dir, "vmdk"), filepath.Join(dir, "vmx")
-	s.must("its disk has an MBR", image.WriteMBR(ctx, raw, parts.GRUBForBIOS))
+	s.must("its disk has an MBR", image.WriteMBR(ctx, raw, artifacts.GRUBForBIOS))
 	s.must("it is VMware's", errors.Join(tool(ctx, "qemu-img", "convert", "-f", "raw", "-O", "vmdk", raw, vmdk), os.WriteFile(vmx, []byte(biosVMX), 0o644)))
 	data := map[string]string{"srv/debian.vmdk": vmdk, "srv/debian.vmx": vmx}
 	a, b := s.openForImport(lab.Options{Firmware: true, MemoryMiB: 1536, DiskMiB: 4096, Hosts: []lab.HostOptions{{Name: "a", Data: data}, {Name: "b"}}})

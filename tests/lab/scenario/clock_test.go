@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/tests/lab"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // reading is what the guest's program says; see inside/clock.go.
@@ -45,12 +45,12 @@ type clock struct {
 func (s *stage) buildClockOnly() {
 	s.Helper()
 	ctx, o, initrd := s.Context(), s.options, filepath.Join(s.TempDir(), "initrd")
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	s.must("the kernel is downloaded", err)
-	s.must("the initial RAM disk is written", parts.WriteGuest(ctx, kernel, initrd, "./tests/lab/scenario/inside", "clock", "0.0.0.0:"+clockPort))
+	s.must("the initial RAM disk is written", artifacts.WriteGuest(ctx, kernel, initrd, "./tests/lab/scenario/inside", "clock", "0.0.0.0:"+clockPort))
 	s.open(lab.Options{RealTime: o.realTime, Data: map[string]string{"images/vmlinuz": kernel.Image, "images/initrd": initrd}})
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, "--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--net", "bridge=lan",
-		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot))
+		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", artifacts.GuestCmdline+artifacts.QuickBoot))
 	b := s.lab.Host("b")
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // A Debian guest with two vCPUs serves PostgreSQL over TLS through a power cut of each host, each while the second copy runs.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab"
 )
@@ -25,11 +25,11 @@ func TestPostgresOnAMirror(t *testing.T) {
 		before   func()
 		restarts bool // otherwise that depends on how far the change of mode has come
 	}{
-		{"during the change to mirror", func() { s.setMode(pact.Mirror) }, false},
+		{"during the change to mirror", func() { s.setMode(raftstate.Mirror) }, false},
 		{"while mirrored", func() {}, true},
-		{"during the change to checkpoints", func() { s.setMode(pact.Checkpoints); s.copyingMemory() }, false},
+		{"during the change to checkpoints", func() { s.setMode(raftstate.Checkpoints); s.copyingMemory() }, false},
 		{"after a live switchover", func() { s.pollux("guest", "switchover", guestName, "--wait", "10m"); s.protected() }, true},
-		{"while mirrored again", func() { s.setMode(pact.Checkpoints); s.protected(); s.setMode(pact.Mirror); s.protected() }, true},
+		{"while mirrored again", func() { s.setMode(raftstate.Checkpoints); s.protected(); s.setMode(raftstate.Mirror); s.protected() }, true},
 	} {
 		s.Log("power cut " + round.name)
 		l := s.startLoad()
@@ -42,7 +42,7 @@ func TestPostgresOnAMirror(t *testing.T) {
 			s.Error("the failover is not recorded as a restart")
 		}
 		loads = append(loads, l)
-		s.setMode(pact.Mirror)
+		s.setMode(raftstate.Mirror)
 		s.back(dead)
 		if s.protected(); i == 0 {
 			s.isolatePrimary()
@@ -62,7 +62,7 @@ func TestPostgresRestartsDuringMemoryCopy(t *testing.T) {
 	_, replica := s.hosts()
 	s.pollux("fault", "inject", "process", guestName, "--host", "replica", "--yes")
 	s.must("the link is limited", replica.Limit(lab.Replication, "8mbit"))
-	_, err := s.cluster.Wait(s.Context(), guestName, "is mirrored", func(g *console.Guest) bool { return g.State == link.ModeMirrored })
+	_, err := s.cluster.Wait(s.Context(), guestName, "is mirrored", func(g *console.Guest) bool { return g.State == ipc.ModeMirrored })
 	s.must("the new replica has the disks", err)
 	s.copyingMemory()
 	l.more(20)
@@ -71,12 +71,12 @@ func TestPostgresRestartsDuringMemoryCopy(t *testing.T) {
 	}
 }
 
-func (s *stage) setMode(m pact.OutputMode) { s.pollux("guest", "mode", guestName, string(m)) }
+func (s *stage) setMode(m raftstate.OutputMode) { s.pollux("guest", "mode", guestName, string(m)) }
 
 func (s *stage) copyingMemory() {
 	_, err := s.cluster.Wait(s.Context(), guestName, "has its memory copied", func(g *console.Guest) bool {
 		return g.Assignment.FaultTolerant() || slices.ContainsFunc(g.Processes, func(p console.Process) bool {
-			return p.Status != nil && p.Status.Mode == link.ModeMirrored && p.Status.SyncDone > 0
+			return p.Status != nil && p.Status.Mode == ipc.ModeMirrored && p.Status.SyncDone > 0
 		})
 	})
 	s.must("the memory is being copied", err)

@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -55,7 +55,7 @@ func atHome(t *testing.T, dir string, system, records string) []string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	qemu, err := parts.Emulator(ctx)
+	qemu, err := artifacts.Emulator(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,9 +173,9 @@ func sources(t *testing.T, dir, system, records string) map[string]string {
 func (s *stage) openForImport(o lab.Options) (a, b *lab.Host) {
 	s.Helper()
 	ctx, data := s.Context(), o.Hosts[0].Data
-	qemuImg, err := parts.Tool("qemu-img")
+	qemuImg, err := artifacts.Tool("qemu-img")
 	s.must("qemu-img is there", err)
-	libraries, err := parts.Libraries(ctx, "", qemuImg)
+	libraries, err := artifacts.Libraries(ctx, "", qemuImg)
 	s.must("its libraries are known", err)
 	data["qemu/qemu-img"] = qemuImg
 	for _, l := range libraries {
@@ -196,7 +196,7 @@ func TestMovesIn(t *testing.T) {
 	lab.Need(t)
 	s := emptyStage(t)
 	ctx := t.Context()
-	image, err := images.Server(ctx, parts.Shared(""), t.Logf)
+	image, err := images.Server(ctx, artifacts.Shared(""), t.Logf)
 	s.must("the machine's disk is there", err)
 	dir := t.TempDir()
 	records := filepath.Join(dir, "records.raw")

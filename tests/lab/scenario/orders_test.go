@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // Exit codes of pollux.

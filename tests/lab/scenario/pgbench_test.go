@@ -10,8 +10,8 @@ import (
 	"os/exec"
 	"testing"
 
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 // PostgreSQL serves its clients through a power cut of each host: no connection breaks, and what was acknowledged is
@@ -72,7 +72,7 @@ func digestOf(s *stage, path string) string {
 
 // fsck looks at the root file system of a disk that was shut down in an orderly way: nothing is to be put right.
 func fsck(ctx context.Context, disk string) error {
-	path, err := parts.Tool("e2fsck")
+	path, err := artifacts.Tool("e2fsck")
 	if err != nil {
 		return err
 	}

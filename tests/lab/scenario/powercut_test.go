@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 // PostgreSQL keeps its connections and every acknowledged transaction through one power cut, in memory and on the surviving disk.
@@ -39,15 +39,15 @@ func (s *stage) buildMinimal() {
 	const diskSize = "160M"
 	ctx, dir, root := s.Context(), s.TempDir(), s.TempDir()
 	initrd, disk := filepath.Join(dir, "initrd"), filepath.Join(dir, "disk")
-	files, err := images.DisklessPostgres(ctx, parts.Shared(""), s.Logf)
+	files, err := images.DisklessPostgres(ctx, artifacts.Shared(""), s.Logf)
 	s.must("the server's files are built", err)
 	s.must("they are copied", os.CopyFS(root, os.DirFS(filepath.Dir(files["/serve"]))))
 	s.must("the database is unpacked", errors.Join(os.Remove(root+"/data.tar"), os.Mkdir(root+"/data", 0o700),
 		tool(ctx, "tar", "-C", root+"/data", "--numeric-owner", "-xf", files["/data.tar"])))
 	s.must("the disk is formatted", tool(ctx, "mke2fs", "-q", "-t", "ext4", "-b", "4096", "-d", root, disk, diskSize))
-	kernel, err := parts.Fetch(ctx, parts.Cloud)
+	kernel, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	s.must("the kernel is downloaded", err)
-	s.must("the initial RAM disk is written", parts.WriteGuestInit(kernel, initrd, `ifconfig lo 127.0.0.1 up
+	s.must("the initial RAM disk is written", artifacts.WriteGuestInit(kernel, initrd, `ifconfig lo 127.0.0.1 up
 ifconfig eth0 up
 udhcpc -q -t 60 -T 2 -i eth0 -s /dhcp
 mkdir /disk && mount -t ext4 -o noatime /dev/vda /disk && ln -s /disk/* / && sh /serve
@@ -58,7 +58,7 @@ mkdir /disk && mount -t ext4 -o noatime /dev/vda /disk && ln -s /disk/* / && sh 
 		Data:  map[string]string{"images/vmlinuz": kernel.Image, "images/initrd": initrd},
 	})
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, "--memory", fmt.Sprintf("%dM", s.options.memory), "--disk", "size="+diskSize, "--net", "bridge=lan",
-		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", parts.GuestCmdline+parts.QuickBoot))
+		"--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", artifacts.GuestCmdline+artifacts.QuickBoot))
 	b := s.lab.Host("b")
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/site"
+	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab"
 )

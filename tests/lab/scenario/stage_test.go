@@ -16,19 +16,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // guestName is the guest's in every scenario.
 const guestName = "debian"
 
 // mode is the guest's. With always-lockstep each plug is pulled while both copies run.
-var mode = pact.OutputMode(os.Getenv(lab.ModeVariable))
+var mode = raftstate.OutputMode(os.Getenv(lab.ModeVariable))
 
 // The images that there are.
 const (
@@ -182,7 +182,7 @@ func (s *stage) build() {
 	logf := func(format string, a ...any) { s.Logf(format, a...) }
 	build := map[string]func(context.Context, string, func(string, ...any)) (images.Image, error){postgres: images.Postgres, orthanc: images.Orthanc}[o.image]
 	var err error
-	s.image, err = build(ctx, parts.Shared(""), logf)
+	s.image, err = build(ctx, artifacts.Shared(""), logf)
 	s.must("the image is there", err)
 	// Both copies begin with the image, as an operator would do it who has put it on both hosts.
 	disk := map[string]string{"pollux/guests/" + guestName + "/disk0.raw": s.image.Disk}
@@ -196,12 +196,12 @@ func (s *stage) build() {
 	s.open(wanted)
 	args := []string{"--memory", fmt.Sprintf("%dM", o.memory), "--cpus", strconv.Itoa(o.cpus), "--disk", fmt.Sprintf("size=%d", s.image.DiskBytes), "--net", "bridge=lan"}
 	if o.lockstep {
-		args = append(args, "--mode", string(pact.AlwaysLockstep))
+		args = append(args, "--mode", string(raftstate.AlwaysLockstep))
 	}
 	if o.uefi {
 		args = append(args, "--firmware", "uefi")
 	} else {
-		line := s.image.Cmdline + patientBoot + parts.QuickBoot
+		line := s.image.Cmdline + patientBoot + artifacts.QuickBoot
 		args = append(args, "--kernel", "/data/images/vmlinuz", "--initrd", "/data/images/initrd", "--cmdline", line)
 	}
 	s.must("the guest is created", s.cluster.Create(ctx, guestName, args...))
@@ -243,7 +243,7 @@ func (s *stage) open(wanted lab.Options) {
 	if s.options.image == minimalPostgres {
 		tools = images.PostgresClient
 	}
-	tree, err := tools(ctx, parts.Shared(""), logf)
+	tree, err := tools(ctx, artifacts.Shared(""), logf)
 	s.must("the client's tools are there", err)
 	wanted.Dir = lab.KeptDir(s.T)
 	s.lab, err = lab.Open(ctx, wanted, logf)
@@ -263,7 +263,7 @@ func (s *stage) again() {
 	if err != nil {
 		s.Fatal(err)
 	}
-	if g.Desired == pact.DesiredStopped {
+	if g.Desired == raftstate.DesiredStopped {
 		s.startGuest()
 	}
 	if !s.options.upkeep { // its tests begin with a load, and a login takes them as long as that
@@ -451,7 +451,7 @@ func (s *stage) mirror() {
 func (s *stage) pullPlug() (dead, alive *lab.Host) {
 	s.Helper()
 	dead, alive = s.hosts()
-	if mode == pact.AlwaysLockstep || s.options.lockstep {
+	if mode == raftstate.AlwaysLockstep || s.options.lockstep {
 		s.inLockstep()
 	}
 	s.must("the plug of "+dead.Name+" is pulled", dead.PowerCut())
@@ -476,7 +476,7 @@ func (s *stage) install() {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(s.Context(), patience)
 	defer cancel()
-	program, err := parts.Program(ctx, "./tests/lab/scenario/inside")
+	program, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -537,7 +537,7 @@ func (s *stage) disks() map[string]string {
 
 // tool runs a program of this machine. e2fsck's codes 1 and 2 say that it has put right what it found.
 func tool(ctx context.Context, argv ...string) error {
-	path, err := parts.Tool(argv[0])
+	path, err := artifacts.Tool(argv[0])
 	if err != nil {
 		return err
 	}

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // held is what both hosts hold of the guest.
@@ -94,7 +94,7 @@ func (s *stage) alike() {
 // lookInside puts the program on the hosts that looks at what they hold.
 func (s *stage) lookInside(ctx context.Context) {
 	s.Helper()
-	program, err := parts.Program(ctx, "./tests/lab/scenario/inside")
+	program, err := artifacts.Program(ctx, "./tests/lab/scenario/inside")
 	if err != nil {
 		s.Fatal(err)
 	}

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/domain"
-	"github.com/pollux-ha/pollux/internal/tools/v2v/linux"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
+	"github.com/pollux-ha/pollux/tools/v2v/linux"
 )
 
 func TestServerWithoutVirtioIsImported(t *testing.T) {
@@ -49,22 +49,22 @@ test "$(cksum <debian.vmdk)" = "$before"
 `
 
 // importHere returns the guest and the disk that the import has made.
-func (s *stage) importHere(firmware string, options []string) (pact.Spec, string) {
+func (s *stage) importHere(firmware string, options []string) (raftstate.Spec, string) {
 	ctx := s.Context()
-	vmdk, err := images.VMware(ctx, parts.Shared(""), firmware, s.Logf)
+	vmdk, err := images.VMware(ctx, artifacts.Shared(""), firmware, s.Logf)
 	s.must("the machine is prepared under QEMU", err)
 	dir, err := os.MkdirTemp("", "px") // sockets have short paths
 	s.must("there is a directory", err)
 	s.Cleanup(func() { os.RemoveAll(dir) })
 	vmx := strings.NewReplacer("lsilogic", "pvscsi", `"512"`, `"320"`).Replace(biosVMX) + fmt.Sprintf("ethernet0.pciSlotNumber = \"192\"\nfirmware = %q\n", strings.TrimPrefix(firmware, "u"))
 	s.must("it is described as VMware's", errors.Join(tool(ctx, "cp", vmdk, dir+"/debian.vmdk"), os.WriteFile(dir+"/debian.vmx", []byte(vmx), 0o600)))
-	s.must("Pollux is built with the simulated KVM", tool(ctx, "go", "build", "-C", parts.Root(), "-trimpath", "-tags", "simkvm", "-ldflags", "-s -w", "-o", dir+"/pollux", "./cmd/pollux"))
+	s.must("Pollux is built with the simulated KVM", tool(ctx, "go", "build", "-C", artifacts.Root(), "-trimpath", "-tags", "simkvm", "-ldflags", "-s -w", "-o", dir+"/pollux", "./cmd/pollux"))
 	cmd := exec.CommandContext(ctx, "unshare", append([]string{"--net", "--pid", "--mount-proc", "--kill-child", "sh", "-c", importScript, "sh"}, options...)...)
 	cmd.Dir, cmd.Stderr = dir, s.Output()
 	out, err := cmd.Output()
 	var result struct {
 		Verdict string
-		Guest   struct{ Spec pact.Spec }
+		Guest   struct{ Spec raftstate.Spec }
 		Left    []domain.Left `json:"left_out"`
 	}
 	s.must("it is imported, and the source is unchanged", cmp.Or(err, json.Unmarshal(out, &result)))
@@ -87,8 +87,8 @@ func importUntouched(t *testing.T, firmware, devices string, options ...string) 
 	s.open(lab.Options{Firmware: true, MemoryMiB: 1536, Hosts: []lab.HostOptions{{Name: "a", Data: data}, {Name: "b", Data: data}}})
 	disk, nic, b := spec.Disks[0], spec.Nets[0], s.lab.Host("b")
 	s.must("the lab has the same guest", s.cluster.Create(ctx, guestName, "--firmware", spec.Firmware, "--memory", fmt.Sprint(spec.MemoryBytes),
-		"--disk", fmt.Sprintf("size=%d,bus=%s,physical-block=%d", disk.SizeBytes, cmp.Or(disk.Bus, pact.BusVirtio), disk.PhysicalBlock),
-		"--net", fmt.Sprintf("%s,mac=%s,model=%s,slot-number=%d", nic.Bridge, nic.MAC, cmp.Or(nic.Model, pact.NICVirtio), nic.SlotNumber)))
+		"--disk", fmt.Sprintf("size=%d,bus=%s,physical-block=%d", disk.SizeBytes, cmp.Or(disk.Bus, raftstate.BusVirtio), disk.PhysicalBlock),
+		"--net", fmt.Sprintf("%s,mac=%s,model=%s,slot-number=%d", nic.Bridge, nic.MAC, cmp.Or(nic.Model, raftstate.NICVirtio), nic.SlotNumber)))
 	s.markOldCopy(b)
 	s.must("host b is off while the guest boots", b.PowerOff(ctx))
 	s.startGuest()

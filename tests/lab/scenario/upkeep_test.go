@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/judge/drill"
+	"github.com/pollux-ha/pollux/cluster/drill"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/lab"
 )

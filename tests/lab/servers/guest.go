@@ -11,8 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
 	"github.com/pollux-ha/pollux/tests/lab/loads"
+	"github.com/pollux-ha/pollux/tools/demo"
 )
 
 // What the lab host has of the guest's.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/alert"
 	"github.com/pollux-ha/pollux/cluster/alarms"
-	"github.com/pollux-ha/pollux/internal/server/alert/deliver"
-	"github.com/pollux-ha/pollux/internal/server/alert/policy"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/server/notify/alertpolicy"
+	"github.com/pollux-ha/pollux/server/notify/deliver"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -25,7 +25,7 @@ var local = net.IPv4(127, 0, 0, 1)
 // letter has texts that try to be more than texts.
 func letter() deliver.Letter {
 	a := alarms.New(alarms.Alarm{Code: alarms.GuestDown, Guest: "ehr", Text: "guest ehr is down\r\nBcc: everybody@hospital.example\n\n<13>1 forged \u202e", Remedy: "look at host a", Detail: "password x", Since: time.Now().Add(-time.Minute)})
-	return deliver.Letter{Message: policy.Message{New: []alarms.Alarm{a}}, At: time.Now(), From: "w", Cluster: "c1", Pages: []string{"https://10.77.1.1:7702"}}
+	return deliver.Letter{Message: alertpolicy.Message{New: []alarms.Alarm{a}}, At: time.Now(), From: "w", Cluster: "c1", Pages: []string{"https://10.77.1.1:7702"}}
 }
 
 func write(t *testing.T, path, text string) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/server/alert/forms"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -32,10 +32,10 @@ func TestDICOM(t *testing.T) {
 	}
 	all := events()
 	for _, e := range all {
-		args = append(args, write(t, filepath.Join(dir, fmt.Sprintf("%d.xml", e.Seq)), string(forms.DICOM(e))))
+		args = append(args, write(t, filepath.Join(dir, fmt.Sprintf("%d.xml", e.Seq)), string(eventformat.DICOM(e))))
 	}
 	// The validator finds a fault in this one, and in no other.
-	wrong := write(t, filepath.Join(dir, "wrong.xml"), strings.Replace(string(forms.DICOM(all[0])), `EventOutcomeIndicator="0"`, `EventOutcomeIndicator="1"`, 1))
+	wrong := write(t, filepath.Join(dir, "wrong.xml"), strings.Replace(string(eventformat.DICOM(all[0])), `EventOutcomeIndicator="0"`, `EventOutcomeIndicator="1"`, 1))
 	out, _ := exec.Command("jing", append(args, wrong)...).CombinedOutput()
 	faults := regexp.MustCompile(`(?m)^.*: (error|fatal):.*`).FindAllString(string(out), -1)
 	if len(faults) == 0 {

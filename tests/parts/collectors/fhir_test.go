@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/server/alert/forms"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -222,7 +222,7 @@ func TestFHIR(t *testing.T) {
 	d.strict = true
 	claimed := map[string]bool{}
 	for _, e := range events() {
-		b := forms.FHIR(e)
+		b := eventformat.FHIR(e)
 		profile, meets := balp(b)
 		if faults := d.faults("AuditEvent", parse(b)); len(faults) > 0 || !meets {
 			t.Errorf("%q, meets its profile: %t: %.2000s", faults, meets, b)

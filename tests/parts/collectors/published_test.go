@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
-	"github.com/pollux-ha/pollux/internal/server/alert/forms"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
 )
 
 // published returns those files of a package of npm whose names match. The package is kept in .cache.
@@ -59,12 +59,12 @@ func published(t *testing.T, name, version, digest string, wanted *regexp.Regexp
 }
 
 // events has each kind of event, with and without a guest and a person, with each outcome, and with texts that try to be more.
-func events() (all []forms.Event) {
+func events() (all []eventformat.Event) {
 	type m = map[string]any
 	add := func(kind audit.Kind, guest, actor string, detail m) {
 		e := audit.Event{Seq: uint64(len(all) + 1), Time: time.Now(), Host: "a", Kind: kind, Guest: guest, Actor: actor, Detail: detail, Hash: strings.Repeat("0f", 32)}
 		line, _ := json.Marshal(e)
-		all = append(all, forms.Event{Event: e, Line: line, Cluster: "0123456789abcdef"})
+		all = append(all, eventformat.Event{Event: e, Line: line, Cluster: "0123456789abcdef"})
 	}
 	odd := "  <x y=\"&\">\n\x00\xff\u202e山田  "
 	for _, kind := range append(audit.Kinds(), "of a later version") {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/pollux-ha/pollux/internal/server/web"
+	"github.com/pollux-ha/pollux/server/web"
 	"github.com/pollux-ha/pollux/tests/parts"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -23,13 +23,13 @@ import (
 func tab(t *testing.T) context.Context {
 	t.Helper()
 	parts.Need(t, "chromium")
-	return browser.Open(t, 4*time.Minute)
+	return chromium.Open(t, 4*time.Minute)
 }
 
 // do has the browser do something.
 func do(t *testing.T, ctx context.Context, what string, actions ...chromedp.Action[chromedp.Void]) {
 	t.Helper()
-	browser.Do(t, ctx, what, actions...)
+	chromium.Do(t, ctx, what, actions...)
 }
 
 // serve has a browser see the pages of a site.
@@ -132,19 +132,19 @@ func TestPages(t *testing.T) {
 	ctx := tab(t)
 	to := os.Getenv("POLLUX_SCREENSHOTS")
 	for _, p := range shown {
-		t.Run(p.name, func(t *testing.T) { inspect(t, ctx, p.name, serve(t, p.site())+p.path, to, browser.Views) })
+		t.Run(p.name, func(t *testing.T) { inspect(t, ctx, p.name, serve(t, p.site())+p.path, to, chromium.Views) })
 	}
 }
 
 // inspect opens a page in some views, and keeps its pictures in a directory, where one is given.
-func inspect(t *testing.T, ctx context.Context, name, at, to string, views []browser.View) {
+func inspect(t *testing.T, ctx context.Context, name, at, to string, views []chromium.View) {
 	t.Helper()
 	do(t, ctx, name, chromedp.Navigate(at), chromedp.WaitVisible(chromedp.CSS("h1")))
 	is(t, ctx, "!document.querySelector('[data-screen]') || !!document.querySelector('[data-screen] span, [data-screen].away')") // a console has its text a moment later
 	if strings.HasSuffix(name, "-open") {
 		is(t, ctx, "[...document.querySelectorAll('details')].every((d) => d.open = true)")
 	}
-	browser.Inspect(t, ctx, to, name, views)
+	chromium.Inspect(t, ctx, to, name, views)
 }
 
 // The rules find what is wrong: each of these pages breaks one.
@@ -172,7 +172,7 @@ func TestRulesFind(t *testing.T) {
 		begin + `<label>x <input style="height:2em"></label><p>All is well.</p>` + end:                                                              "",
 	} {
 		do(t, ctx, page, chromedp.Navigate("data:text/html,"+url.PathEscape(page)))
-		if found := strings.Join(browser.Wrong(t, ctx), "; "); !strings.Contains(found, want) || (want == "") != (found == "") {
+		if found := strings.Join(chromium.Wrong(t, ctx), "; "); !strings.Contains(found, want) || (want == "") != (found == "") {
 			t.Errorf("%s: %q, wanted %q", page, found, want)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/pollux-ha/pollux/internal/server/web"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/server/web"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -30,7 +30,7 @@ func becomes(t *testing.T, site, other *invented.Site, also ...string) {
 // is waits until something is true of the page.
 func is(t *testing.T, ctx context.Context, expression string) {
 	t.Helper()
-	browser.Is(t, ctx, time.Minute, expression)
+	chromium.Is(t, ctx, time.Minute, expression)
 }
 
 // What somebody has opened, typed and focused stays as it is while the page around it changes.

@@ -18,8 +18,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/display"
 	"github.com/pollux-ha/pollux/display/displaytest"
-	"github.com/pollux-ha/pollux/internal/server/web"
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/server/web"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -66,9 +66,9 @@ func TestScreen(t *testing.T) {
 	shows := func(p *image.RGBA) {
 		t.Helper()
 		m.Show(p)
-		for end := time.Now().Add(time.Minute); !reflect.DeepEqual(browser.Screen(t, ctx), p); time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(time.Minute); !reflect.DeepEqual(chromium.Screen(t, ctx), p); time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("the page shows another picture: %s", browser.Text(ctx))
+				t.Fatalf("the page shows another picture: %s", chromium.Text(ctx))
 			}
 		}
 	}
@@ -83,8 +83,8 @@ func TestScreen(t *testing.T) {
 	shows(p)
 	p.Pix[p.PixOffset(799, 300)]++
 	shows(p)
-	browser.Picture(t, ctx, os.Getenv("POLLUX_SCREENSHOTS"), "screen", true)
-	for _, w := range browser.Wrong(t, ctx) {
+	chromium.Picture(t, ctx, os.Getenv("POLLUX_SCREENSHOTS"), "screen", true)
+	for _, w := range chromium.Wrong(t, ctx) {
 		t.Error(w)
 	}
 
@@ -92,15 +92,15 @@ func TestScreen(t *testing.T) {
 	click("Send Ctrl+Alt+Del")
 	m.Gets(t, event{Hold: ctrlAlt, Key: display.Named("del")}, event{})
 	click("Hold Ctrl for the next key")
-	browser.Press(t, ctx, "KeyW", "KeyW")
+	chromium.Press(t, ctx, "KeyW", "KeyW")
 	m.Gets(t, event{Hold: display.LeftCtrl, Key: 0x11}, event{}, event{Key: 0x11})
 	// Keys go by their places: on a German keyboard these are z, <, @ and the way back in a dialog.
-	browser.Press(t, ctx, "KeyY", "IntlBackslash", "AltRight+KeyQ", "ShiftLeft+Tab", "CapsLock")
+	chromium.Press(t, ctx, "KeyY", "IntlBackslash", "AltRight+KeyQ", "ShiftLeft+Tab", "CapsLock")
 	m.Gets(t, event{Key: 0x15}, event{Key: 0x56}, event{Hold: display.RightAlt}, event{Hold: display.RightAlt, Key: 0x10}, event{},
 		event{Hold: display.LeftShift}, event{Hold: display.LeftShift, Key: 0x0f}, event{}, event{Key: display.CapsLock})
 	says("Caps Lock is on in pacs")
 
-	mouse := browser.TakeMouse(t, ctx) // which is no click for the guest
+	mouse := chromium.TakeMouse(t, ctx) // which is no click for the guest
 	mouse.Move(30, -20)
 	mouse.Click()
 	mouse.Scroll(200)
@@ -108,10 +108,10 @@ func TestScreen(t *testing.T) {
 
 	// The guest has got a key whose answer is lost with its host.
 	site.way.Swallow(2)
-	browser.Press(t, ctx, "KeyA")
+	chromium.Press(t, ctx, "KeyA")
 	m.Gets(t, event{Key: 0x1e})
 	site.way.Lead(nil)
-	browser.Press(t, ctx, "KeyB", "KeyC")
+	chromium.Press(t, ctx, "KeyB", "KeyC")
 	says("Sending your input… The screen is unavailable.")
 	is(t, ctx, "document.getElementById('display').classList.contains('away')")
 	site.way.Lead(display.NewMonitor(m, display.Unprotected))
@@ -120,10 +120,10 @@ func TestScreen(t *testing.T) {
 	is(t, ctx, "!document.getElementById('display').classList.contains('away')")
 
 	m.Refuse(display.ErrOff)
-	browser.Press(t, ctx, "KeyD")
+	chromium.Press(t, ctx, "KeyD")
 	says("Your last input may have been lost. The guest has switched its keyboard off.")
 	m.Refuse(nil)
-	browser.Press(t, ctx, "ControlLeft+AltLeft+", "Home") // the way out, with keys that the page never sees released
+	chromium.Press(t, ctx, "ControlLeft+AltLeft+", "Home") // the way out, with keys that the page never sees released
 	m.Gets(t, event{Hold: display.LeftCtrl}, event{Hold: ctrlAlt}, event{Hold: display.LeftAlt}, event{})
 	is(t, ctx, "document.activeElement.nodeName === 'BUTTON' && !document.pointerLockElement")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pollux-ha/pollux/tests/parts/browser"
+	"github.com/pollux-ha/pollux/tests/parts/chromium"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 
@@ -24,7 +24,7 @@ func TestLongNames(t *testing.T) {
 		"tasks": "/tasks", "placement": "/placement", "load": "/load?last=day", "backup-policies": "/backup-policies", "images": "/images",
 	} {
 		t.Run(name, func(t *testing.T) {
-			inspect(t, ctx, "long-"+name, at+invented.Lengthen(path), os.Getenv("POLLUX_SCREENSHOTS"), browser.Widths)
+			inspect(t, ctx, "long-"+name, at+invented.Lengthen(path), os.Getenv("POLLUX_SCREENSHOTS"), chromium.Widths)
 			is(t, ctx, "!/not found|request failed/.test(document.title)")
 		})
 	}

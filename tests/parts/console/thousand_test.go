@@ -12,7 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/pollux-ha/pollux/internal/server/web"
+	"github.com/pollux-ha/pollux/server/web"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 

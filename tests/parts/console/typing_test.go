@@ -15,7 +15,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/server/web"
+	"github.com/pollux-ha/pollux/server/web"
 	"github.com/pollux-ha/pollux/tests/parts/console/invented"
 )
 

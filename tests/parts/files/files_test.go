@@ -16,12 +16,12 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/pollux-ha/pollux/cluster/guests/exports"
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	bt "github.com/pollux-ha/pollux/cluster/host/backups/backupstest"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
+	"github.com/pollux-ha/pollux/cluster/backup/exports"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
-	"github.com/pollux-ha/pollux/internal/tools/filerestore"
 	"github.com/pollux-ha/pollux/tests/parts"
+	"github.com/pollux-ha/pollux/tools/filerestore"
 )
 
 const report = "Befund Müller 診断 🩻.pdf"
@@ -58,14 +58,14 @@ type point struct {
 // newPoint backs up ext4 on LVM and NTFS, each with so much other data.
 func newPoint(t *testing.T, bulkMiB int) point {
 	parts.Need(t, "guestfish", "sfdisk", "mkntfs", "mke2fs")
-	chain := bt.New(t)
+	chain := backupstoretest.New(t)
 	p := point{t, &filerestore.Reader{Source: exports.Source{KeysDir: chain.KeysDir}}, t.TempDir(), make([]byte, 3<<20+17)}
 	t.Cleanup(p.reader.Close)
 	rand.Read(p.content)
-	bt.Check(os.WriteFile(p.dir+"/report", p.content, 0o644))
-	bt.Check(os.MkdirAll(p.dir+"/tree/odd", 0o755))
+	backupstoretest.Check(os.WriteFile(p.dir+"/report", p.content, 0o644))
+	backupstoretest.Check(os.MkdirAll(p.dir+"/tree/odd", 0o755))
 	for _, name := range oddNames {
-		bt.Check(os.WriteFile(p.dir+"/tree/odd/"+name, []byte(name), 0o644))
+		backupstoretest.Check(os.WriteFile(p.dir+"/tree/odd/"+name, []byte(name), 0o644))
 	}
 	for _, script := range []string{format, change} {
 		p.shell(fmt.Sprintf("BULK=%d; %s", bulkMiB, script))
@@ -93,11 +93,11 @@ func (p point) try(q exports.FileRequest) ([]byte, error) {
 }
 
 func (p point) get(format exports.Format, path string) []byte {
-	return bt.Must(p.try(exports.FileRequest{Format: format, Path: path}))
+	return backupstoretest.Must(p.try(exports.FileRequest{Format: format, Path: path}))
 }
 
 func (p point) list(path, after string) (l hostinfo.FileListing) {
-	bt.Check(json.Unmarshal(bt.Must(p.try(exports.FileRequest{Format: exports.List, Path: path, After: after})), &l))
+	backupstoretest.Check(json.Unmarshal(backupstoretest.Must(p.try(exports.FileRequest{Format: exports.List, Path: path, After: after})), &l))
 	return l
 }
 
@@ -109,8 +109,8 @@ func (p point) findsReports() {
 		if f := p.list(volume, "").Files[0]; f.Name != report || f.SizeBytes != int64(len(p.content)) {
 			p.Errorf("%s lists %+v", volume, f)
 		}
-		c := bt.Must(filerestore.Extract(bytes.NewReader(p.get(exports.Tar, volume+report)), p.TempDir()+"/copy"))
-		if !bytes.Equal(bt.Must(os.ReadFile(c.Path)), p.content) {
+		c := backupstoretest.Must(filerestore.Extract(bytes.NewReader(p.get(exports.Tar, volume+report)), p.TempDir()+"/copy"))
+		if !bytes.Equal(backupstoretest.Must(os.ReadFile(c.Path)), p.content) {
 			p.Errorf("the file from %s differs", volume)
 		}
 	}
@@ -140,10 +140,10 @@ func TestFilesComeBack(t *testing.T) {
 		t.Errorf("%d files, then %+v", len(first.Files), rest)
 	}
 
-	bt.Must(filerestore.Extract(bytes.NewReader(p.get(exports.Tar, linux+"odd")), p.dir+"/copy"))
+	backupstoretest.Must(filerestore.Extract(bytes.NewReader(p.get(exports.Tar, linux+"odd")), p.dir+"/copy"))
 	p.shell("diff -r --no-dereference tree/odd copy")
 	archive := p.get(exports.Zip, linux+"odd")
-	z := bt.Must(zip.NewReader(bytes.NewReader(archive), int64(len(archive))))
+	z := backupstoretest.Must(zip.NewReader(bytes.NewReader(archive), int64(len(archive))))
 	for name, want := range map[string]string{"odd/-": "-", "odd/hard": "-", "odd/M%fcller": oddNames[0], "pollux-skipped.txt": "odd/link\t/etc/hostname\r\n"} {
 		if got, err := fs.ReadFile(z, name); string(got) != want {
 			t.Errorf("%s in the zip archive: %q, %v", name, got, err)
@@ -152,7 +152,7 @@ func TestFilesComeBack(t *testing.T) {
 
 	p.shell("printf rotten | dd bs=1M seek=16 conv=notrunc of=" + p.reader.Source.Point.Directory + "/ehr-disk0.1.qcow2.age")
 	got, err := p.try(exports.FileRequest{Format: exports.Raw, Path: linux + "bulk"})
-	if !errors.Is(err, backups.ErrDamaged) || !bytes.HasPrefix(bytes.Repeat([]byte("y\n"), 16<<20), got) {
+	if !errors.Is(err, backupstore.ErrDamaged) || !bytes.HasPrefix(bytes.Repeat([]byte("y\n"), 16<<20), got) {
 		t.Errorf("a file with a damaged block: %d bytes, %v", len(got), err)
 	}
 	p.findsReports()
@@ -162,10 +162,10 @@ func TestOneFileOfTenGiB(t *testing.T) {
 	p := newPoint(t, 5<<10)
 	p.list("/", "") // may build the appliance
 	p.reader.Close()
-	self := bt.Must(procfs.Self())
-	before := bt.Must(self.IO()).RChar
+	self := backupstoretest.Must(procfs.Self())
+	before := backupstoretest.Must(self.IO()).RChar
 	p.findsReports()
-	read := (bt.Must(self.IO()).RChar - before) >> 20 // from images and pipes
+	read := (backupstoretest.Must(self.IO()).RChar - before) >> 20 // from images and pipes
 	if t.Logf("read %d MiB", read); read >= 200 {
 		t.Error("that is too much")
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/parts"
@@ -119,7 +119,7 @@ func TestLoginInABrowser(t *testing.T) {
 	address := parts.Address(t)
 	s := openSite(t, address, config.Login{})
 	const first, second = "correct horse battery", "staple correct horse"
-	if _, err := s.root.AddUser(t.Context(), console.AddUserRequest{Name: "ada", Role: access.Operator, Password: first}); err != nil {
+	if _, err := s.root.AddUser(t.Context(), console.AddUserRequest{Name: "ada", Role: auth.Operator, Password: first}); err != nil {
 		t.Fatal(err)
 	}
 	p := sit(t, s.url)

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/tests/parts"
@@ -140,7 +140,7 @@ func TestDirectory(t *testing.T) {
 	directory := func(ca string, urls ...string) config.Login {
 		return config.Login{LDAP: config.LDAP{
 			URLs: urls, CAFile: filepath.Join(dir, ca), BindDN: "cn=pollux,dc=example,dc=org", SecretsFile: write("secrets", "password=searching\n"),
-			Base: "dc=example,dc=org", GroupFilter: "(member={dn})", Roles: map[string]access.Role{`CN=night shift\, north, DC=example, DC=org`: access.Operator},
+			Base: "dc=example,dc=org", GroupFilter: "(member={dn})", Roles: map[string]auth.Role{`CN=night shift\, north, DC=example, DC=org`: auth.Operator},
 		}}
 	}
 	for name, tc := range map[string]struct {
@@ -153,17 +153,17 @@ func TestDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openSite(t, parts.Address(t), tc.login)
-			if _, err := s.root.AddUser(t.Context(), console.AddUserRequest{Name: "ada", Role: access.Viewer, Password: "of this cluster"}); err != nil {
+			if _, err := s.root.AddUser(t.Context(), console.AddUserRequest{Name: "ada", Role: auth.Viewer, Password: "of this cluster"}); err != nil {
 				t.Fatal(err)
 			}
 			for _, try := range []struct {
 				name, password string
-				role           access.Role // "": he is not let in
+				role           auth.Role // "": he is not let in
 				says           string
 			}{
-				{"jane", "jane's own", access.Operator, ""},
-				{"Jane ", "jane's own", access.Operator, ""},
-				{"jim", "jim's own", access.Operator, ""},
+				{"jane", "jane's own", auth.Operator, ""},
+				{"Jane ", "jane's own", auth.Operator, ""},
+				{"jim", "jim's own", auth.Operator, ""},
 				{"jane", "joe's own", "", "is wrong"},
 				{"j*", "jane's own", "", "is wrong"},
 				{"jane)(uid=*", "jane's own", "", "is wrong"},
@@ -171,12 +171,12 @@ func TestDirectory(t *testing.T) {
 				{"joe", "joe's own", "", "None of your groups has a role"},
 				// The cluster's own users stay what they are.
 				{"ada", "ada's own", "", "is wrong"},
-				{"ada", "of this cluster", access.Viewer, ""},
+				{"ada", "of this cluster", auth.Viewer, ""},
 			} {
 				c := s.browser()
 				status, text := s.form(c, "/login", url.Values{"name": {try.name}, "password": {try.password}})
 				who := s.who(c)
-				if tc.away && try.role == access.Operator {
+				if tc.away && try.role == auth.Operator {
 					if status != http.StatusServiceUnavailable || !strings.Contains(text, "certificate") || who.Name != "" {
 						t.Errorf("%q: %d %s", try.name, status, text)
 					}

@@ -21,10 +21,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/server/member"
+	"github.com/pollux-ha/pollux/member"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -209,7 +209,7 @@ func TestSingleSignOn(t *testing.T) {
 	}
 	// This provider knows no groups: the family name stands in for one.
 	s := openSite(t, address, config.Login{OIDC: config.OIDC{
-		Issuer: "http://localhost:" + port + "/", ClientID: "web", SecretsFile: secrets, RolesClaim: "family_name", Roles: map[string]access.Role{"User": access.Operator},
+		Issuer: "http://localhost:" + port + "/", ClientID: "web", SecretsFile: secrets, RolesClaim: "family_name", Roles: map[string]auth.Role{"User": auth.Operator},
 	}})
 	login := func(c *http.Client, name string) (int, string) {
 		t.Helper()
@@ -233,7 +233,7 @@ func TestSingleSignOn(t *testing.T) {
 	if status, text := login(c, "test-user@localhost"); status != http.StatusOK {
 		t.Errorf("%d %s", status, text)
 	}
-	if who := s.who(c); who.Name != "test-user_localhost" || who.Role != access.Operator {
+	if who := s.who(c); who.Name != "test-user_localhost" || who.Role != auth.Operator {
 		t.Errorf("%+v", who)
 	}
 	c = s.browser()

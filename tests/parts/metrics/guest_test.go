@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // TestMain lets the test's binary be a guest's process too: the daemon starts it as one.
@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	if n := len(os.Args); n >= 3 && os.Args[n-3] == "dataplane" && os.Args[n-2] == "--config" {
 		if err := beGuest(os.Args[n-1]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
-			os.Exit(link.ExitFailed)
+			os.Exit(ipc.ExitFailed)
 		}
 		return
 	}
@@ -28,16 +28,16 @@ func TestMain(m *testing.M) {
 
 // guest stands for a guest's process where there is no KVM. It tells its daemon what a busy guest's would, and ends with the daemon.
 type guest struct {
-	cfg  link.ProcessConfig
-	conn *link.Conn
+	cfg  ipc.ProcessConfig
+	conn *ipc.Conn
 
 	mu sync.Mutex
-	a  pact.Assignment
-	s  link.Status
+	a  raftstate.Assignment
+	s  ipc.Status
 }
 
 func beGuest(path string) error {
-	cfg, err := link.ReadProcessConfig(path)
+	cfg, err := ipc.ReadProcessConfig(path)
 	if err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func beGuest(path string) error {
 	if err != nil {
 		return err
 	}
-	g := &guest{cfg: cfg, conn: link.NewConn(c), s: link.Status{Guest: cfg.Guest, Party: cfg.Party, Role: link.RoleWaiting}}
-	if err := g.conn.Send(link.Message{Hello: &link.Hello{Guest: cfg.Guest, Party: cfg.Party, PID: os.Getpid(), StreamAddress: "127.0.0.1:1"}}); err != nil {
+	g := &guest{cfg: cfg, conn: ipc.NewConn(c), s: ipc.Status{Guest: cfg.Guest, Party: cfg.Party, Role: ipc.RoleWaiting}}
+	if err := g.conn.Send(ipc.Message{Hello: &ipc.Hello{Guest: cfg.Guest, Party: cfg.Party, PID: os.Getpid(), StreamAddress: "127.0.0.1:1"}}); err != nil {
 		return err
 	}
 	go func() {
@@ -80,21 +80,21 @@ func (g *guest) work() {
 	defer g.mu.Unlock()
 	g.s.Term, g.s.Mode = g.a.Term, string(g.a.Mode)
 	if g.a.Runs() && g.a.Primary == g.cfg.Party {
-		g.s.Role = link.RolePrimary
+		g.s.Role = ipc.RolePrimary
 		g.s.Epochs += 4
 		g.s.DirtyBytes += 4 << 20
 		g.s.WireBytes += 1 << 20
 		g.s.FramesReleased += 10
-		g.s.Lockstep = &link.Lockstep{State: link.InLockstep, Agreed: g.s.FramesReleased}
-		g.s.Links = []link.Link{{Address: "127.0.0.2:7000", Used: true, State: "good", RTTUs: 120}}
-		pause, latency := g.s.Histograms[link.HistogramPause], g.s.Histograms[link.HistogramLatency]
+		g.s.Lockstep = &ipc.Lockstep{State: ipc.InLockstep, Agreed: g.s.FramesReleased}
+		g.s.Links = []ipc.Link{{Address: "127.0.0.2:7000", Used: true, State: "good", RTTUs: 120}}
+		pause, latency := g.s.Histograms[ipc.HistogramPause], g.s.Histograms[ipc.HistogramLatency]
 		pause.Add(300 * time.Microsecond)
 		latency.Add(2 * time.Millisecond)
-		g.s.Histograms = map[string]link.Histogram{link.HistogramPause: pause, link.HistogramLatency: latency}
+		g.s.Histograms = map[string]ipc.Histogram{ipc.HistogramPause: pause, ipc.HistogramLatency: latency}
 		if g.a.CurrentDisk.Host != g.cfg.Party.Host || g.a.CurrentDisk.Term < g.a.Tenure {
-			_ = g.conn.Send(link.Message{Proposal: &pact.Command{Kind: pact.Mark, Guest: g.cfg.Guest, By: g.cfg.Party, Term: g.a.Term, ID: fmt.Sprintf("mark-%d", g.a.Term)}})
+			_ = g.conn.Send(ipc.Message{Proposal: &raftstate.Command{Kind: raftstate.Mark, Guest: g.cfg.Guest, By: g.cfg.Party, Term: g.a.Term, ID: fmt.Sprintf("mark-%d", g.a.Term)}})
 		}
 	}
 	s := g.s
-	_ = g.conn.Send(link.Message{Status: &s})
+	_ = g.conn.Send(ipc.Message{Status: &s})
 }

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/access"
+	"github.com/pollux-ha/pollux/cluster/auth"
 	"github.com/pollux-ha/pollux/cluster/config"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/server/member"
+	"github.com/pollux-ha/pollux/member"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -78,7 +78,7 @@ func host(t *testing.T) (*config.Config, *console.Client) {
 		}
 		return ""
 	})
-	spec := pact.Spec{Hosts: []string{"a"}, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1, Disks: []pact.DiskSpec{{SizeBytes: 4096}}}
+	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "builtin:ledger", MemoryBytes: 1 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 4096}}}
 	if _, err := c.Create(t.Context(), console.CreateRequest{Name: "db", Spec: spec, Start: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func shown(t *testing.T) (all []string) {
 func TestPrometheus(t *testing.T) {
 	parts.Need(t, "prometheus", "promtool")
 	cfg, client := host(t)
-	user, err := client.AddUser(t.Context(), console.AddUserRequest{Name: "prometheus", Role: access.Viewer})
+	user, err := client.AddUser(t.Context(), console.AddUserRequest{Name: "prometheus", Role: auth.Viewer})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	labparts "github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 )
 
 // machine is a Debian with systemd, in a container without a network.
@@ -25,7 +25,7 @@ type machine struct {
 func debian(t *testing.T) string {
 	t.Helper()
 	recipe := []string{"--variant=minbase", "--include=systemd-sysv,dbus,iproute2,procps,needrestart", "bookworm"}
-	archive := labparts.Shared(fmt.Sprintf("debian-%08x.tar", crc32.ChecksumIEEE(fmt.Append(nil, recipe))))
+	archive := artifacts.Shared(fmt.Sprintf("debian-%08x.tar", crc32.ChecksumIEEE(fmt.Append(nil, recipe))))
 	if _, err := os.Stat(archive); err == nil {
 		return archive
 	}

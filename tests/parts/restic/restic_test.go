@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/internal/tools/export"
 	"github.com/pollux-ha/pollux/tests/parts"
+	"github.com/pollux-ha/pollux/tools/nbdexport"
 )
 
 // cut is a disk whose moment is over when its second half is read.
@@ -57,21 +57,21 @@ func TestResticBacksUpAnExport(t *testing.T) {
 		}
 		return out
 	}
-	backUp := func(m export.Moment) error {
-		e, err := export.Prepare(export.Options{Guest: "ehr", Dir: filepath.Join(dir, "s"), Program: []string{"bash", "-ec", script}, Stdout: t.Output(), Stderr: t.Output()})
+	backUp := func(m nbdexport.Moment) error {
+		e, err := nbdexport.Prepare(nbdexport.Options{Guest: "ehr", Dir: filepath.Join(dir, "s"), Program: []string{"bash", "-ec", script}, Stdout: t.Output(), Stderr: t.Output()})
 		if err != nil {
 			return err
 		}
 		defer e.Close()
-		return e.Serve(t.Context(), m, func([]export.Served) {})
+		return e.Serve(t.Context(), m, func([]nbdexport.Served) {})
 	}
 	restic("init")
 
 	disks := map[string][]byte{"disk0": make([]byte, 32<<20), "vars": make([]byte, 528<<10)}
-	var whole export.Moment
+	var whole nbdexport.Moment
 	for name, data := range disks {
 		rand.Read(data[:len(data)*3/4])
-		whole.Disks = append(whole.Disks, export.Disk{Name: name, ReaderAt: bytes.NewReader(data), Size: int64(len(data))})
+		whole.Disks = append(whole.Disks, nbdexport.Disk{Name: name, ReaderAt: bytes.NewReader(data), Size: int64(len(data))})
 	}
 	if err := backUp(whole); err != nil {
 		t.Fatal(err)
@@ -79,8 +79,8 @@ func TestResticBacksUpAnExport(t *testing.T) {
 
 	// What restic has got of an export that ends in the middle does not become its latest snapshot.
 	over, end := context.WithCancelCause(t.Context())
-	half := export.Disk{Name: "disk0", ReaderAt: cut{bytes.NewReader(disks["disk0"]), end}, Size: int64(len(disks["disk0"]))}
-	err = backUp(export.Moment{Disks: []export.Disk{half}, Over: over.Done(), Why: func() error { return context.Cause(over) }})
+	half := nbdexport.Disk{Name: "disk0", ReaderAt: cut{bytes.NewReader(disks["disk0"]), end}, Size: int64(len(disks["disk0"]))}
+	err = backUp(nbdexport.Moment{Disks: []nbdexport.Disk{half}, Over: over.Done(), Why: func() error { return context.Cause(over) }})
 	if err == nil || !strings.Contains(err.Error(), "taken over") {
 		t.Errorf("an export that ends in the middle: %v", err)
 	}

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pollux-ha/pollux/cluster/host/backups"
-	bt "github.com/pollux-ha/pollux/cluster/host/backups/backupstest"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore/backupstoretest"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/base/fsproxy"
-	"github.com/pollux-ha/pollux/internal/base/hostfile"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+	"github.com/pollux-ha/pollux/storage/hostfile"
 	"github.com/pollux-ha/pollux/tests/parts"
 )
 
@@ -31,9 +31,9 @@ func BenchmarkRestore(b *testing.B) {
 			b.Fatalf("%s: %v: %s", script, err, out)
 		}
 	}
-	disk, chain := bt.Must(os.Create("disk")), bt.New(b)
+	disk, chain := backupstoretest.Must(os.Create("disk")), backupstoretest.New(b)
 	defer disk.Close()
-	bt.Must(io.CopyN(disk, rand.NewChaCha8([32]byte{}), size))
+	backupstoretest.Must(io.CopyN(disk, rand.NewChaCha8([32]byte{}), size))
 	chain.Add(b, "disk")
 	shell("restic init; restic backup disk")
 	seconds := map[string][]float64{}
@@ -47,11 +47,11 @@ func BenchmarkRestore(b *testing.B) {
 	for b.Loop() {
 		measure("restic", func() { shell("restic restore latest --target out; sync out/disk") })
 		measure("pollux", func() {
-			dir := bt.Must(fsproxy.Open(b.Context(), hostfile.Targets{}, chain.Dir)) // as the daemon does
+			dir := backupstoretest.Must(fsproxy.Open(b.Context(), hostfile.Targets{}, chain.Dir)) // as the daemon does
 			defer dir.Close()
-			w := bt.Must(backups.OpenWhole(dir, "ehr", 0, chain.Keys))
+			w := backupstoretest.Must(backupstore.OpenWhole(dir, "ehr", 0, chain.Keys))
 			defer w.Close()
-			bt.Check(disks.Create(b.Context(), "out/disk", pact.Spec{Disks: []pact.DiskSpec{{SizeBytes: size}}}, 0, w.Disks["disk0"], func(int64) {}))
+			backupstoretest.Check(disks.Create(b.Context(), "out/disk", raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: size}}}, 0, w.Disks["disk0"], func(int64) {}))
 		})
 	}
 	median := func(name string) float64 { return slices.Sorted(slices.Values(seconds[name]))[len(seconds[name])/2] }

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
+	"github.com/pollux-ha/pollux/cluster/images"
 	"github.com/pollux-ha/pollux/tests/parts"
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )

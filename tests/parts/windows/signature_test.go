@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/images"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const publisher = "Microsoft Windows Hardware Compatibility Publisher"
@@ -82,7 +82,7 @@ func TestSettingsOfWindows(t *testing.T) {
 	} {
 		p := phony{set: 2, loaders: []string{windowsLoader}, system: provider + zone + values + "\n"}
 		plan, disk := uploadWindows(t, p.disk(t), "")
-		if s := plan.Spec; s.Clock != pact.ClockUTC || s.ClockOffset != offset {
+		if s := plan.Spec; s.Clock != raftstate.ClockUTC || s.ClockOffset != offset {
 			t.Errorf("%s: the clock is %s%+d", values, s.Clock, s.ClockOffset)
 		}
 		if got := registry(t, files(t, disk, windowsAt)[systemHive])["/controlset002/services/qemu guest agent vss provider/vssoption"]; got != "DWORD,0x00000005" {
@@ -100,7 +100,7 @@ func uploadWindows(t *testing.T, image, medium string) (plan *images.ImportPlan,
 	for line := range strings.Lines(run(t, string(input), program, images.ImportCommand)) {
 		must(t, json.Unmarshal([]byte(line), &last))
 	}
-	if last.Plan == nil || last.Plan.Spec.Disks[0].Bus != pact.BusSATA || last.Plan.Spec.Nets[0].Model != pact.NICE1000 {
+	if last.Plan == nil || last.Plan.Spec.Disks[0].Bus != raftstate.BusSATA || last.Plan.Spec.Nets[0].Model != raftstate.NICE1000 {
 		t.Fatalf("%s %+v", last.Error, last.Plan)
 	}
 	return last.Plan, job.Target + "/disk0.raw"

@@ -10,7 +10,7 @@ import (
 )
 
 // cores are the files in which a core takes its events, and what it calls them there.
-var cores = map[string]string{"lockstep/core/core.go": "ev", "replica/core/core.go": "e"}
+var cores = map[string]string{"lockstep/primaryfsm/primaryfsm.go": "ev", "replica/replicafsm/replicafsm.go": "e"}
 
 // Build makes the test program of a package of the module at root, with cores that tell Saw of their events.
 func Build(t *testing.T, root, pkg string) (program string) {

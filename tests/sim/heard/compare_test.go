@@ -4,29 +4,29 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	primary "github.com/pollux-ha/pollux/lockstep/core"
-	replica "github.com/pollux-ha/pollux/replica/core"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
 // A difference is what one side always does and the other never. What chance decides is none, nor is what was known before, or killed.
 func TestCompare(t *testing.T) {
-	self, killed := pact.Party{Host: "a", Incarnation: 7}, pact.Party{Host: "a", Incarnation: 8}
+	self, killed := raftstate.Party{Host: "a", Incarnation: 7}, raftstate.Party{Host: "a", Incarnation: 8}
 	log := func(events ...any) *Log {
 		l := Record()
-		Saw(self, replica.Applied{Assignment: pact.Assignment{Term: 1, Mode: pact.Protected}})
+		Saw(self, replicafsm.Applied{Assignment: raftstate.Assignment{Term: 1, Mode: raftstate.Protected}})
 		l.Begin()
-		Saw(self, replica.Applied{Assignment: pact.Assignment{Term: 1, Mode: pact.Protected}})
-		Saw(killed, primary.OwnGap{})
+		Saw(self, replicafsm.Applied{Assignment: raftstate.Assignment{Term: 1, Mode: raftstate.Protected}})
+		Saw(killed, primaryfsm.OwnGap{})
 		for _, e := range events {
 			Saw(self, e)
 		}
 		l.Ends(killed)
 		return l
 	}
-	gap, up, down, silent := primary.OwnGap{}, primary.StreamUp{Resumed: true}, primary.StreamDown{}, replica.Silent{}
-	solo := pact.Assignment{Term: 2, Mode: pact.Solo}
-	answered, assigned := primary.Answered{Verdict: &pact.Verdict{Applied: true, Assignment: solo}}, primary.Assigned{Assignment: solo}
+	gap, up, down, silent := primaryfsm.OwnGap{}, primaryfsm.StreamUp{Resumed: true}, primaryfsm.StreamDown{}, replicafsm.Silent{}
+	solo := raftstate.Assignment{Term: 2, Mode: raftstate.Solo}
+	answered, assigned := primaryfsm.Answered{Verdict: &raftstate.Verdict{Applied: true, Assignment: solo}}, primaryfsm.Assigned{Assignment: solo}
 	for _, c := range []struct {
 		drivers, models []*Log
 		want            []string

@@ -10,16 +10,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // Log is what the cores of all processes were given, in order. Each thing stands there once per core: how often something comes again is up
 // to chance.
 type Log struct {
 	mu     sync.Mutex
-	names  map[pact.Party]string // as a1: the first process on host a
+	names  map[raftstate.Party]string // as a1: the first process on host a
 	hosts  map[string]int
-	over   map[pact.Party]bool
+	over   map[raftstate.Party]bool
 	opened map[string]bool     // streams
 	cores  map[string][]string // what each was given
 	given  map[string]bool     // the same
@@ -33,7 +33,7 @@ var (
 
 // Record has the cores of this program, which Build has made, write to an empty log.
 func Record() *Log {
-	l := &Log{names: map[pact.Party]string{}, hosts: map[string]int{}, over: map[pact.Party]bool{}, opened: map[string]bool{}, cores: map[string][]string{}, given: map[string]bool{}, old: map[string]bool{}}
+	l := &Log{names: map[raftstate.Party]string{}, hosts: map[string]int{}, over: map[raftstate.Party]bool{}, opened: map[string]bool{}, cores: map[string][]string{}, given: map[string]bool{}, old: map[string]bool{}}
 	recording.Store(l)
 	return l
 }
@@ -45,7 +45,7 @@ func Stop() { recording.Store(nil) }
 func Events() int64 { return events.Load() }
 
 // Saw is what the cores call with each event.
-func Saw(self pact.Party, event any) {
+func Saw(self raftstate.Party, event any) {
 	events.Add(1)
 	if l := recording.Load(); l != nil {
 		l.add(self, event)
@@ -66,14 +66,14 @@ func (l *Log) Begin() {
 }
 
 // Ends says that the incident has killed a process: what is left of it in this program may be given this and that, which has no effect.
-func (l *Log) Ends(p pact.Party) {
+func (l *Log) Ends(p raftstate.Party) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.over[p] = true
 	maps.DeleteFunc(l.cores, func(core string, _ []string) bool { return strings.HasPrefix(core, l.names[p]+" ") })
 }
 
-func (l *Log) add(self pact.Party, event any) {
+func (l *Log) add(self raftstate.Party, event any) {
 	e := reflect.ValueOf(event)
 	what := describe(e)
 	l.mu.Lock()
@@ -92,7 +92,7 @@ func (l *Log) add(self pact.Party, event any) {
 		l.names[self] = fmt.Sprint(self.Host, l.hosts[self.Host])
 	}
 	name := l.names[self] + " as the replica: "
-	if strings.HasSuffix(reflect.TypeOf(event).PkgPath(), "lockstep/core") {
+	if strings.HasSuffix(reflect.TypeOf(event).PkgPath(), "lockstep/primaryfsm") {
 		name = l.names[self] + " as the primary: "
 	}
 	if what == "" || l.old[what] || l.given[name+what] {
@@ -117,17 +117,17 @@ func describe(e reflect.Value) string {
 			return ""
 		}
 	case "Assigned", "Applied":
-		return term(e.FieldByName("Assignment").Interface().(pact.Assignment))
+		return term(e.FieldByName("Assignment").Interface().(raftstate.Assignment))
 	case "Begin":
-		return "Begin " + term(e.FieldByName("Assignment").Interface().(pact.Assignment))
+		return "Begin " + term(e.FieldByName("Assignment").Interface().(raftstate.Assignment))
 	case "Answered":
 		// An answer of Raft's and the assignment that follows from it are one piece of news, and come in any order.
 		switch v := e.FieldByName("Verdict").Interface().(type) {
-		case pact.Verdict:
+		case raftstate.Verdict:
 			if v.Applied {
 				return term(v.Assignment)
 			}
-		case *pact.Verdict:
+		case *raftstate.Verdict:
 			if v != nil && v.Applied {
 				return term(v.Assignment)
 			}
@@ -142,4 +142,4 @@ func describe(e reflect.Value) string {
 	return name
 }
 
-func term(a pact.Assignment) string { return fmt.Sprintf("term %d, %s", a.Term, a.Mode) }
+func term(a raftstate.Assignment) string { return fmt.Sprintf("term %d, %s", a.Term, a.Mode) }

@@ -1,4 +1,4 @@
-// Package pool tries placement (cluster/judge/placement) on random clusters, against rules that know nothing of how it decides. It has only tests.
+// Package pool tries placement (cluster/placement) on random clusters, against rules that know nothing of how it decides. It has only tests.
 //
 //	world_test.go    hosts, guests, and what their daemons do by themselves
 //	leader_test.go   what a leader knows, and how it carries a step out

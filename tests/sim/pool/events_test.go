@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 var (

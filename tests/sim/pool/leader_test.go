@@ -3,7 +3,7 @@ package pool
 import (
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 // leader is a member that takes itself for the leader. What Raft has decided it knows once it has its turn; what hosts say may be ten seconds old.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 var (

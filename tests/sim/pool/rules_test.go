@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 // The rules, by the names that failures have.

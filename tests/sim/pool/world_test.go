@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/pollux-ha/pollux/cluster/judge/placement"
+	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
 const (

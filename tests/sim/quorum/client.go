@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const outcomeLimit = time.Second
@@ -18,10 +18,10 @@ type client struct {
 	c     *cluster
 	v     *voter
 	rng   *rand.Rand
-	lives pact.Incarnation
+	lives raftstate.Incarnation
 	ids   int
 	// last is a command whose outcome is not known: it is put again, as are some others for no good reason.
-	last pact.Command
+	last raftstate.Command
 	// Answered and unknown outcomes.
 	known, unknown, applied int
 }
@@ -30,8 +30,8 @@ func newClient(c *cluster, v *voter, seed uint64) *client {
 	return &client{c: c, v: v, rng: rand.New(rand.NewPCG(seed, uint64(v.name[0]))), lives: 1}
 }
 
-func (c *client) me() pact.Party {
-	return pact.Party{Host: c.v.name, Incarnation: c.lives<<8 | pact.Incarnation(c.v.name[0])}
+func (c *client) me() raftstate.Party {
+	return raftstate.Party{Host: c.v.name, Incarnation: c.lives<<8 | raftstate.Incarnation(c.v.name[0])}
 }
 
 // run proposes until it is stopped.
@@ -55,7 +55,7 @@ func (c *client) once() {
 	}
 	a, _ := m.guest()
 	cmd := c.next(a)
-	b, err := pact.EncodeCommand(cmd)
+	b, err := raftstate.EncodeCommand(cmd)
 	if err != nil {
 		return
 	}
@@ -66,8 +66,8 @@ func (c *client) once() {
 		c.last = cmd
 		return
 	}
-	c.last = pact.Command{}
-	v, ok := f.Response().(pact.Verdict)
+	c.last = raftstate.Command{}
+	v, ok := f.Response().(raftstate.Verdict)
 	if !ok {
 		return
 	}
@@ -97,7 +97,7 @@ func outcome(f raft.Future) error {
 
 // nothing is an entry that changes nothing.
 func nothing() []byte {
-	b, err := pact.EncodeCommand(pact.Command{Kind: pact.NoOp, ID: "nothing"})
+	b, err := raftstate.EncodeCommand(raftstate.Command{Kind: raftstate.NoOp, ID: "nothing"})
 	if err != nil {
 		panic(err)
 	}
@@ -113,48 +113,48 @@ func (c *client) leaderAddr() raft.ServerAddress {
 }
 
 // next is the next command: as a rule one that makes sense here, now and then any.
-func (c *client) next(a pact.Assignment) pact.Command {
+func (c *client) next(a raftstate.Assignment) raftstate.Command {
 	if c.last.ID != "" && c.rng.IntN(4) != 0 {
 		return c.last
 	}
 	c.ids++
-	cmd := pact.Command{Guest: guestName, ID: fmt.Sprintf("%s-%d", c.v.name, c.ids), Term: a.Term, By: c.me()}
+	cmd := raftstate.Command{Guest: guestName, ID: fmt.Sprintf("%s-%d", c.v.name, c.ids), Term: a.Term, By: c.me()}
 	if a.Guest == "" {
-		spec := pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
-		cmd.Kind, cmd.ID, cmd.Spec, cmd.Desired = pact.Create, "create", &spec, pact.DesiredRunning
+		spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
+		cmd.Kind, cmd.ID, cmd.Spec, cmd.Desired = raftstate.Create, "create", &spec, raftstate.DesiredRunning
 		return cmd
 	}
 	if c.rng.IntN(40) == 0 {
 		c.lives++ // the process has died; its successor is another
 		cmd.By = c.me()
 	}
-	other := pact.Party{Host: "a", Incarnation: c.lives<<8 | 'a'}
+	other := raftstate.Party{Host: "a", Incarnation: c.lives<<8 | 'a'}
 	if c.v.name == "a" {
-		other = pact.Party{Host: "b", Incarnation: c.lives<<8 | 'b'}
+		other = raftstate.Party{Host: "b", Incarnation: c.lives<<8 | 'b'}
 	}
-	pick := func(kinds ...pact.Kind) pact.Kind { return kinds[c.rng.IntN(len(kinds))] }
+	pick := func(kinds ...raftstate.Kind) raftstate.Kind { return kinds[c.rng.IntN(len(kinds))] }
 	switch {
 	case c.rng.IntN(20) == 0:
-		cmd.Kind = pick(pact.Start, pact.Stop, pact.Protect, pact.Promote, pact.GoSolo, pact.Surrender, pact.Switchover, pact.Cancel, pact.Mark, pact.Disclaim, pact.Confirm)
-	case a.Mode == pact.Stopped:
-		cmd.Kind = pact.Start
-	case a.Primary == cmd.By && a.Mode == pact.Solo:
-		cmd.Kind = pick(pact.Protect, pact.Protect, pact.Protect, pact.Mark, pact.Mark, pact.GoSolo, pact.Confirm)
+		cmd.Kind = pick(raftstate.Start, raftstate.Stop, raftstate.Protect, raftstate.Promote, raftstate.GoSolo, raftstate.Surrender, raftstate.Switchover, raftstate.Cancel, raftstate.Mark, raftstate.Disclaim, raftstate.Confirm)
+	case a.Mode == raftstate.Stopped:
+		cmd.Kind = raftstate.Start
+	case a.Primary == cmd.By && a.Mode == raftstate.Solo:
+		cmd.Kind = pick(raftstate.Protect, raftstate.Protect, raftstate.Protect, raftstate.Mark, raftstate.Mark, raftstate.GoSolo, raftstate.Confirm)
 	case a.Primary == cmd.By:
-		cmd.Kind = pick(pact.GoSolo, pact.Switchover, pact.Switchover, pact.Cancel, pact.Surrender, pact.Confirm)
+		cmd.Kind = pick(raftstate.GoSolo, raftstate.Switchover, raftstate.Switchover, raftstate.Cancel, raftstate.Surrender, raftstate.Confirm)
 	case a.Primary.Host == c.v.name || a.Replica.Host == c.v.name && a.Replica != cmd.By:
-		cmd.Kind, cmd.NoMarker = pact.Disclaim, true
+		cmd.Kind, cmd.NoMarker = raftstate.Disclaim, true
 		if cmd.By = a.Primary; a.Primary.Host != c.v.name {
 			cmd.By = a.Replica
 		}
 		if a.IsGone(cmd.By) {
-			cmd.Kind, cmd.By, cmd.NoMarker, cmd.MarkerTerm = pact.Start, c.me(), false, a.CurrentDisk.Term
+			cmd.Kind, cmd.By, cmd.NoMarker, cmd.MarkerTerm = raftstate.Start, c.me(), false, a.CurrentDisk.Term
 		}
 	case a.Replica == cmd.By:
-		cmd.Kind = pact.Promote
+		cmd.Kind = raftstate.Promote
 	default:
-		cmd.Kind, cmd.MarkerTerm = pact.Start, a.CurrentDisk.Term
+		cmd.Kind, cmd.MarkerTerm = raftstate.Start, a.CurrentDisk.Term
 	}
-	cmd.Other, cmd.Epoch = other, a.Base+pact.Epoch(c.rng.IntN(3))
+	cmd.Other, cmd.Epoch = other, a.Base+raftstate.Epoch(c.rng.IntN(3))
 	return cmd
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // TestALatecomerVotes: a voter is replaced while another one is cut off, and then the leader is lost. The new voter has
@@ -61,7 +61,7 @@ func latecomer(t *testing.T) bool {
 	c.n.heal()
 	try(t, "the new voter leads with the vote of the latecomer", func() bool {
 		r, _ := w.up()
-		return r.State() == raft.Leader && propose(t, r, pact.Command{Kind: pact.Create, Guest: guestName, ID: "create", Spec: spec()})
+		return r.State() == raft.Leader && propose(t, r, raftstate.Command{Kind: raftstate.Create, Guest: guestName, ID: "create", Spec: spec()})
 	})
 	if err := c.r.err(); err != nil {
 		t.Error(err)

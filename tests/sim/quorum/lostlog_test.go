@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // TestVoteWithoutALog: a voter that comes back without its log has another ID, yet Raft asks whoever is at the old
@@ -19,7 +19,7 @@ func TestVoteWithoutALog(t *testing.T) {
 		limit := time.Now().Add(hangLimit)
 		for n := 0; c.r.err() == nil && time.Now().Before(limit); n++ {
 			if l, _ := c.voters[1].up(); l.State() == raft.Leader {
-				propose(t, l, pact.Command{Kind: pact.Create, Guest: guestName, ID: "another", Spec: spec()})
+				propose(t, l, raftstate.Command{Kind: raftstate.Create, Guest: guestName, ID: "another", Spec: spec()})
 			}
 			time.Sleep(time.Millisecond)
 		}
@@ -65,7 +65,7 @@ func lostLog(t *testing.T, unguarded bool) *cluster {
 	for done := false; !done; {
 		for _, v := range []*voter{a, w} {
 			if r, _ := v.up(); r.State() == raft.Leader {
-				done = propose(t, r, pact.Command{Kind: pact.Create, Guest: guestName, ID: "create", Spec: spec()}) || done
+				done = propose(t, r, raftstate.Command{Kind: raftstate.Create, Guest: guestName, ID: "create", Spec: spec()}) || done
 			}
 		}
 		if time.Now().After(limit) {
@@ -86,13 +86,13 @@ func lostLog(t *testing.T, unguarded bool) *cluster {
 	return c
 }
 
-func spec() *pact.Spec {
-	return &pact.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []pact.DiskSpec{{SizeBytes: 1 << 20}}}
+func spec() *raftstate.Spec {
+	return &raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, Disks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}
 }
 
-func propose(t *testing.T, l *raft.Raft, cmd pact.Command) bool {
+func propose(t *testing.T, l *raft.Raft, cmd raftstate.Command) bool {
 	t.Helper()
-	b, err := pact.EncodeCommand(cmd)
+	b, err := raftstate.EncodeCommand(cmd)
 	if err != nil {
 		t.Fatal(err)
 	}

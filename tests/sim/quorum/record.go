@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 const guestName = "g"
@@ -18,8 +18,8 @@ type record struct {
 	mu      sync.Mutex
 	entries map[uint64]entry // by index
 	newest  uint64
-	primary map[pact.Term]pact.Party
-	modes   map[pact.Mode]int
+	primary map[raftstate.Term]raftstate.Party
+	modes   map[raftstate.Mode]int
 	failed  error
 }
 
@@ -30,7 +30,7 @@ type entry struct {
 }
 
 func newRecord() *record {
-	return &record{entries: map[uint64]entry{}, primary: map[pact.Term]pact.Party{}, modes: map[pact.Mode]int{}}
+	return &record{entries: map[uint64]entry{}, primary: map[raftstate.Term]raftstate.Party{}, modes: map[raftstate.Mode]int{}}
 }
 
 func (r *record) fail(format string, args ...any) {
@@ -46,7 +46,7 @@ func (r *record) err() error {
 }
 
 // applied notes an entry that a voter has applied, be it for the first time or again after a crash.
-func (r *record) applied(voter string, index uint64, data []byte, c pact.Command, before, after pact.Assignment, snapshot []byte) {
+func (r *record) applied(voter string, index uint64, data []byte, c raftstate.Command, before, after raftstate.Assignment, snapshot []byte) {
 	e := entry{sha256.Sum256(data), sha256.Sum256(snapshot), c.ID}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +65,7 @@ func (r *record) applied(voter string, index uint64, data []byte, c pact.Command
 }
 
 // rules are the pact's, as somebody outside would put them.
-func (r *record) rules(c pact.Command, before, after pact.Assignment) {
+func (r *record) rules(c raftstate.Command, before, after raftstate.Assignment) {
 	if after.Guest == "" {
 		return
 	}
@@ -78,7 +78,7 @@ func (r *record) rules(c pact.Command, before, after pact.Assignment) {
 	case after.Term > before.Term && c.Term != before.Term:
 		r.fail("%s of term %d raises term %d", c.Kind, c.Term, before.Term)
 	}
-	if after.Primary != before.Primary && c.Kind != pact.Start && (before.Mode != pact.Protected || before.Replica != after.Primary) {
+	if after.Primary != before.Primary && c.Kind != raftstate.Start && (before.Mode != raftstate.Protected || before.Replica != after.Primary) {
 		r.fail("%s gives the guest to %v, which was not entitled (%s, replica %v)", c.Kind, after.Primary, before.Mode, before.Replica)
 	}
 	if after.Runs() {
@@ -99,7 +99,7 @@ func (r *record) restored(voter string, index uint64, snapshot []byte) {
 }
 
 // answered notes that somebody was told that a command was committed at an index.
-func (r *record) answered(c pact.Command, v pact.Verdict) {
+func (r *record) answered(c raftstate.Command, v raftstate.Verdict) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, ok := r.entries[v.Index]
@@ -119,7 +119,7 @@ type machine struct {
 	forgets uint64
 
 	mu    sync.Mutex
-	state *pact.State
+	state *raftstate.State
 }
 
 var _ raft.FSM = (*machine)(nil)
@@ -127,12 +127,12 @@ var _ raft.FSM = (*machine)(nil)
 func (m *machine) Apply(l *raft.Log) any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c, err := pact.DecodeCommand(l.Data)
+	c, err := raftstate.DecodeCommand(l.Data)
 	if err != nil {
-		return pact.Verdict{Reason: err.Error(), Index: l.Index}
+		return raftstate.Verdict{Reason: err.Error(), Index: l.Index}
 	}
 	before, _ := m.state.Guest(guestName)
-	var v pact.Verdict
+	var v raftstate.Verdict
 	if m.forgets == 0 || l.Index%m.forgets != 0 {
 		v = m.state.Apply(c, l.Index)
 	}
@@ -147,7 +147,7 @@ func (m *machine) Apply(l *raft.Log) any {
 	return v
 }
 
-func (m *machine) guest() (pact.Assignment, uint64) {
+func (m *machine) guest() (raftstate.Assignment, uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	a, _ := m.state.Guest(guestName)
@@ -167,7 +167,7 @@ func (m *machine) Restore(in io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
-	s, err := pact.Restore(b)
+	s, err := raftstate.Restore(b)
 	if err != nil {
 		return err
 	}

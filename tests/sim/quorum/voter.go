@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pollux-ha/pollux/cluster/consensus"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
 // hangLimit is no verdict on speed: what takes longer hangs.
@@ -64,7 +64,7 @@ func (v *voter) start() error {
 	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 40, 20
 	c.ShutdownOnRemove, c.NoLegacyTelemetry = false, true
 	c.Logger = hclog.New(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	v.machine = &machine{voter: v.name, r: v.r, forgets: v.forgets, state: pact.NewState()}
+	v.machine = &machine{voter: v.name, r: v.r, forgets: v.forgets, state: raftstate.NewState()}
 	v.trans = v.n.join(v.addr())
 	var err error
 	v.raft, err = raft.NewRaft(c, v.machine, v.store, v.store, v.snaps, v.trans)

@@ -13,13 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/link"
-	"github.com/pollux-ha/pollux/cluster/pact"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/history"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
 	"github.com/pollux-ha/pollux/tests/lab/caller"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // All machines, their guests and the clients share one core.
@@ -48,8 +48,8 @@ type half struct {
 	upgraded []string          // hosts
 
 	probe    *caller.Caller
-	recorder *history.Recorder
-	workload *history.Workload
+	recorder *lincheck.Recorder
+	workload *lincheck.Workload
 	worked   chan error
 }
 
@@ -168,8 +168,8 @@ func (h *half) start(ctx context.Context) error {
 	if err := create(redis, "32M", "16M", "--kernel", "builtin:ledger", "--cmdline", "quiet=1 ip="+redisAddress+"/24"); err != nil {
 		return err
 	}
-	h.recorder = history.NewRecorder()
-	h.workload = &history.Workload{Recorder: h.recorder, Connections: clients, Think: 100 * time.Millisecond, OperationsPerGeneration: 500, Prefix: "check"}
+	h.recorder = lincheck.NewRecorder()
+	h.workload = &lincheck.Workload{Recorder: h.recorder, Connections: clients, Think: 100 * time.Millisecond, OperationsPerGeneration: 500, Prefix: "check"}
 	h.workload.Dial = func(ctx context.Context) (net.Conn, error) { return h.dial(ctx, redisAddress+":6379") }
 	h.worked = make(chan error, 1)
 	go func() { h.worked <- h.workload.Run(ctx, 0) }()
@@ -264,7 +264,7 @@ func (h *half) protected(ctx context.Context) error {
 }
 
 // version says which program a process runs that holds a copy of a guest.
-func (h *half) version(ctx context.Context, guest string, p pact.Party) (string, error) {
+func (h *half) version(ctx context.Context, guest string, p raftstate.Party) (string, error) {
 	if !slices.Contains(h.upgraded, p.Host) {
 		return "before", nil
 	}
@@ -324,7 +324,7 @@ func (h *half) upgrade(ctx context.Context, host string) error {
 			return err
 		}
 		old := g.Assignment.Replica
-		q := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: name, Process: &link.ProcessFault{Kind: link.ProcessKilled}, Operator: "halfway"}
+		q := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: name, Process: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, Operator: "halfway"}
 		if _, err := h.stage.Node(host).Client().Fault(ctx, name, q); err != nil {
 			return err
 		}
@@ -406,7 +406,7 @@ func (h *half) judge(ctx context.Context) error {
 	if _, err := h.stage.Node("a").Command(ctx, "", "guest", "create", "spare", "--hosts", "a,b", "--disk", "1M", "--disk", "1M", "--kernel", "builtin:ledger", "--memory", "32M"); err != nil {
 		return err
 	}
-	if _, err := h.stage.Node("a").Client().SetHardware(ctx, "spare", console.SetHardwareRequest{Hardware: pact.Hardware{CPUs: 2, DropDisks: []int{0}}, Operator: "halfway"}); err != nil {
+	if _, err := h.stage.Node("a").Client().SetHardware(ctx, "spare", console.SetHardwareRequest{Hardware: raftstate.Hardware{CPUs: 2, DropDisks: []int{0}}, Operator: "halfway"}); err != nil {
 		return err
 	}
 	if err := h.serves(ctx); err != nil {
@@ -419,7 +419,7 @@ func (h *half) judge(ctx context.Context) error {
 	if err := h.workload.Verify(ctx); err != nil {
 		return err
 	}
-	r := history.Check(h.recorder.Operations(), 2*time.Minute)
+	r := lincheck.Check(h.recorder.Operations(), 2*time.Minute)
 	if !r.Good() || h.workload.Resets() > 0 || h.workload.ServerErrors() > 0 {
 		return fmt.Errorf("%d connections ended, %d errors: %q; %+v", h.workload.Resets(), h.workload.ServerErrors(), h.workload.Failures(), r)
 	}

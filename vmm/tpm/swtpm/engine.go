@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/internal/base/plain"
+	"github.com/pollux-ha/pollux/internal/textfmt"
 	"github.com/pollux-ha/pollux/vmm/tpm"
 )
 
@@ -127,7 +127,7 @@ func (e *Engine) renew() (words string, err error) {
 		e.minder.Close()
 		return "", fmt.Errorf("%w: the process that starts swtpm is not responding", tpm.ErrUnusable)
 	}
-	words = plain.Text(strings.Join(strings.Fields(a.text[1:]), " "))
+	words = textfmt.Text(strings.Join(strings.Fields(a.text[1:]), " "))
 	if len(a.files) != 2 {
 		return "", fmt.Errorf("%w: start swtpm: %s", tpm.ErrUnusable, words)
 	}

@@ -22,10 +22,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pollux-ha/pollux/cluster/pact"
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/testbed"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/tests/campaign"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
 )
 
 // programVariable tells the session which program the machines run.
@@ -46,7 +46,7 @@ func main() {
 	flag.StringVar(&a.kinds, "kinds", "", "only these kinds, separated by commas: "+campaign.KindNames())
 	flag.DurationVar(&a.Silence, "silence", 0, "how long a host may be silent before its twin asks (0: longer than a busy machine stands still)")
 	flag.DurationVar(&a.Patience, "patience", 0, "how long a state that must come may take (0: far more than it ever does)")
-	flag.StringVar((*string)(&a.Mode), "mode", string(pact.Checkpoints), "the guest's: checkpoints, lockstep, always-lockstep or mirror")
+	flag.StringVar((*string)(&a.Mode), "mode", string(raftstate.Checkpoints), "the guest's: checkpoints, lockstep, always-lockstep or mirror")
 	flag.BoolVar(&a.Emulated, "emulated", false, "this machine is emulated: everything takes several times as long")
 	flag.BoolVar(&a.Verbose, "v", false, "the daemons log everything")
 	flag.StringVar(&a.output, "o", "text", "text or json")
@@ -67,7 +67,7 @@ func run(ctx context.Context, a *arguments) (int, error) {
 		a.Kinds = append(a.Kinds, campaign.Kind(k))
 	}
 	_, err := campaign.NewPlan(1, a.Kinds)
-	switch err = errors.Join(err, pact.CheckOutputMode(a.Mode)); {
+	switch err = errors.Join(err, raftstate.CheckOutputMode(a.Mode)); {
 	case err != nil:
 		return 2, err
 	case a.output != "text" && a.output != "json":

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/demo"
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 	"github.com/pollux-ha/pollux/vmm/firmware"
 )
 
@@ -62,12 +62,12 @@ func runBench(ctx context.Context, args []string) error {
 
 // stockGuest makes a guest for `pollux bench` and returns its kernel and its initial RAM disk.
 func stockGuest(ctx context.Context) (kernel, initrd string, err error) {
-	k, err := parts.Fetch(ctx, parts.Cloud)
+	k, err := artifacts.Fetch(ctx, artifacts.Cloud)
 	if err != nil {
 		return "", "", err
 	}
-	initrd = parts.Cached("bench.cpio")
-	return k.Image, initrd, parts.WriteGuest(ctx, k, initrd, "./tests/lab/probe")
+	initrd = artifacts.Cached("bench.cpio")
+	return k.Image, initrd, artifacts.WriteGuest(ctx, k, initrd, "./tests/lab/probe")
 }
 
 // withPrograms are pollux and the programs of this machine's that it has; it must have those that are needed.
@@ -104,7 +104,7 @@ func runOn(ctx context.Context, host host, env []string, limit time.Duration, ar
 func runCampaign(ctx context.Context, args []string) error {
 	files := make(map[string]string)
 	for name, source := range map[string]string{"/bin/pollux": "./cmd/pollux", "/bin/pollux-campaign": "./tests/campaign/cmd/pollux-campaign"} {
-		program, err := parts.Program(ctx, source)
+		program, err := artifacts.Program(ctx, source)
 		if err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ func addProgram(ctx context.Context, files map[string]string, name string) error
 	if err != nil {
 		return err
 	}
-	libraries, err := parts.Libraries(ctx, "", path)
+	libraries, err := artifacts.Libraries(ctx, "", path)
 	if err != nil {
 		return err
 	}
@@ -172,11 +172,11 @@ func runTest(ctx context.Context, args []string) error {
 		return err
 	}
 	// Tests of the program as a user has it look for it here.
-	if p := filepath.Join(parts.Root(), "bin", "pollux"); exists(p) {
+	if p := filepath.Join(artifacts.Root(), "bin", "pollux"); exists(p) {
 		files[p] = p
 	}
-	files[filepath.Join(parts.Root(), "go.mod")] = filepath.Join(parts.Root(), "go.mod")
-	e2e, wanted := dir == filepath.Join(parts.Root(), "tests", "e2e"), programs
+	files[filepath.Join(artifacts.Root(), "go.mod")] = filepath.Join(artifacts.Root(), "go.mod")
+	e2e, wanted := dir == filepath.Join(artifacts.Root(), "tests", "e2e"), programs
 	if e2e {
 		wanted = append([]string{"nft", "/sbin/mkfs.xfs"}, programs...)
 	}
@@ -186,7 +186,7 @@ func runTest(ctx context.Context, args []string) error {
 		}
 	}
 	for _, p := range []string{firmware.DefaultCode, firmware.DefaultVars, firmware.DefaultBIOS, firmware.DefaultVGABIOS} {
-		if dir == filepath.Join(parts.Root(), "vmm") && exists(p) {
+		if dir == filepath.Join(artifacts.Root(), "vmm") && exists(p) {
 			files[p] = p
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
 	"github.com/pollux-ha/pollux/tests/lab"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 const pairHelp = `orders:  a COMMAND    a shell command on host a (or b)

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/pollux-ha/pollux/internal/tools/trial/emulated/emulator"
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
 )
 
 // results is a directory of an emulated host with files that somebody wants on this machine.

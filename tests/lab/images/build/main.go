@@ -12,13 +12,13 @@ import (
 	"os/signal"
 	"path/filepath"
 
+	"github.com/pollux-ha/pollux/tests/lab/artifacts"
 	"github.com/pollux-ha/pollux/tests/lab/images"
-	"github.com/pollux-ha/pollux/tests/lab/parts"
 )
 
 func main() {
 	log.SetFlags(0)
-	cache := flag.String("cache", parts.Shared(""), "where everything is kept")
+	cache := flag.String("cache", artifacts.Shared(""), "where everything is kept")
 	flag.Parse()
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer cancel()

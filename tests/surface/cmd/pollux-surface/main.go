@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/pollux-ha/pollux/internal/base/release"
+	"github.com/pollux-ha/pollux/internal/release"
 	"github.com/pollux-ha/pollux/tests/surface"
 )
 
@@ -22,7 +22,7 @@ var printCommands []byte
 func main() {
 	r, ok := release.Find(strings.Join(os.Args[1:], " "))
 	if !ok {
-		fmt.Fprintln(os.Stderr, "usage: pollux-surface NUMBER, with a number from internal/base/release/releases.txt")
+		fmt.Fprintln(os.Stderr, "usage: pollux-surface NUMBER, with a number from internal/release/releases.txt")
 		os.Exit(2)
 	}
 	if err := write(r); err != nil {

@@ -1,0 +1,159 @@
+package eventtext
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+const (
+	nameBytes = 200  // of a value in a sentence, at most
+	textBytes = 2000 // of a reason
+)
+
+// event is an event as sentences read it.
+type event struct{ audit.Event }
+
+// say fills a form. {guest}, {member}, {actor} and {term} are the event's own, with {member} the one in whose log it is; any other {key}
+// is of its detail, and so is {.member}. A value is quoted if it could pass for more than one word, unless it is asked for as {key:text}.
+// {key:host} is the host of a process, and {key:ms} a timeout. What stands in [brackets] is left out if one of its values is missing.
+func (e *event) say(form string) string {
+	var b strings.Builder
+	for form != "" {
+		always, rest, _ := strings.Cut(form, "[")
+		optional, rest, _ := strings.Cut(rest, "]")
+		text, _ := e.fill(always)
+		b.WriteString(text)
+		if text, whole := e.fill(optional); whole {
+			b.WriteString(text)
+		}
+		form = rest
+	}
+	return b.String()
+}
+
+func (e *event) fill(form string) (text string, whole bool) {
+	var b strings.Builder
+	whole = true
+	for form != "" {
+		literal, rest, has := strings.Cut(form, "{")
+		b.WriteString(literal)
+		if !has {
+			break
+		}
+		var place string
+		place, form, _ = strings.Cut(rest, "}")
+		key, how, _ := strings.Cut(place, ":")
+		v := e.value(key)
+		switch {
+		case v == "":
+			whole = false
+			b.WriteString("?")
+		case how == "ms":
+			b.WriteString(timeout(v))
+		case how == "text":
+			if key == "what" || key == "state" {
+				v = storedPhrases.Replace(v)
+			}
+			b.WriteString(textfmt.Short(strings.TrimRight(v, ". "), textBytes))
+		case how == "host":
+			host, _, _ := strings.Cut(v, "/")
+			b.WriteString(Word(host))
+		default:
+			b.WriteString(Word(textfmt.Short(v, nameBytes)))
+		}
+	}
+	return b.String(), whole
+}
+
+// timeout formats a setting in milliseconds, where 0 selects the default.
+func timeout(ms string) string {
+	switch n, err := strconv.ParseUint(ms, 10, 32); {
+	case err != nil:
+		return Word(textfmt.Short(ms, nameBytes))
+	case n == 0:
+		return "the default"
+	default:
+		return (time.Duration(n) * time.Millisecond).String()
+	}
+}
+
+// value is what a key of a form stands for; "": it is missing.
+func (e *event) value(key string) string {
+	switch key {
+	case "guest":
+		return cmp.Or(e.Guest, e.text("no_guest")) // what a refused order has named
+	case "member":
+		return e.Host
+	case "actor":
+		return strings.TrimPrefix(e.Actor, userPrefix)
+	case "term":
+		if e.Term == 0 {
+			return ""
+		}
+		return strconv.FormatUint(e.Term, 10)
+	}
+	return e.text(strings.TrimPrefix(key, "."))
+}
+
+// text is a member of the detail as text; "": it is missing. Lists are joined by commas.
+func (e *event) text(key string) string {
+	if v := e.Detail[key]; v != nobody {
+		return flat(v)
+	}
+	return ""
+}
+
+// nobody is how the log names a process where there is none.
+const nobody = "nobody"
+
+func flat(v any) string {
+	var parts []string
+	switch v := v.(type) {
+	case nil:
+	case []string:
+		parts = v
+	case []any:
+		for _, item := range v {
+			parts = append(parts, flat(item))
+		}
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			if text := flat(v[key]); text != "" {
+				parts = append(parts, key+" "+text)
+			}
+		}
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	default:
+		return fmt.Sprint(v)
+	}
+	return strings.Join(parts, ",")
+}
+
+func (e *event) has(key string) bool { return e.text(key) != "" }
+
+// by fills the form that a member of the detail chooses, or else the one under "".
+func (e *event) by(key string, forms map[string]string) string {
+	form, known := forms[e.text(key)]
+	if !known {
+		form = forms[""]
+	}
+	return e.say(form)
+}
+
+// Word quotes a text that would else pass for something more than itself, like the name `x, from 10.0.0.7`.
+func Word(s string) string {
+	if s = textfmt.Text(s); s == "" || strings.ContainsAny(s, "=\"") || strings.ContainsFunc(s, unicode.IsSpace) {
+		return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"`
+	}
+	return s
+}

@@ -1,0 +1,366 @@
+// Package eventtext says what an event means, in a sentence: "ada moved ehr from a to b, from 10.0.0.7". Tables, pages and collectors all show
+// these. They are for people and may change; programs read the event itself.
+package eventtext
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+)
+
+// How actors are named who have shown who they are.
+const (
+	userPrefix   = "user:"
+	memberPrefix = "member:"
+)
+
+// Damaged is the kind of what stands for a line that was changed, where events are listed.
+const Damaged audit.Kind = "damaged"
+
+// Sentence says what happened, in one line without a full stop. It is safe for a terminal, whatever the event holds.
+func Sentence(of audit.Event) string {
+	e := &event{of}
+	tell, known := kinds[e.Kind]
+	if !known { // a later version has written it
+		tell = form("{member} recorded an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
+	}
+	return tell(e) + e.repeats()
+}
+
+// kinds has a sentence for each kind of event.
+var kinds = map[audit.Kind]func(*event) string{
+	audit.DaemonStart: form("the daemon of {member} started[, version {version}]"),
+	audit.DaemonStop:  form("the daemon of {member} stopped"),
+	audit.GuestStart:  guestStart,
+	audit.GuestStop:   form("{guest} stopped on {member}[: {reason:text}]"),
+	audit.GuestReset:  form("{guest} rebooted on {member}[: {reason:text}]"),
+	audit.GuestKept:   form("{guest} crashed and is paused on {member}[: {reason:text}]"),
+	audit.GuestCrash:  form("{guest} crashed on {member}[: {reason:text}]"),
+	audit.GuestDump:   unlessError("the memory of {guest} was written to {path} on {member}", "the memory of {guest} could not be written to {path} on {member}"),
+	audit.GuestBackup: unlessError("the disks of {guest} were copied to {path} on {member}", "the disks of {guest} could not be copied to {path} on {member}"),
+	audit.GuestExport: form("the disk export of {guest} on {member} ended[: {reason:text}]"),
+	audit.GuestSuspend: unlessError("the memory of the suspended {guest} was written to {path} on {member}",
+		"the memory of the suspended {guest} could not be written on {member}"),
+	audit.GuestRestore: unlessError("the disks of {guest} were written on {member}[ from {from}][, by a {what}][; {lost_bytes} damaged bytes were replaced with zeros]", "the disks of {guest} could not be written on {member}[ from {from}][, by a {what}]"),
+	audit.GuestDevice: by("outcome", map[string]string{
+		"":       "{guest} has {device:text} ready on {member}[, for slot {slot}]",
+		"closed": "{guest} released {device:text} on {member}",
+	}),
+	audit.GuestSnapshot: snapshot,
+	audit.GuestViewed:   func(e *event) string { return e.who() + e.say(" viewed the {what} of {guest}") + e.where() },
+	audit.Protect: by("mirrored", map[string]string{
+		"":     "{guest} is protected: it runs on {member}[, and can fail over to {replica:host}]",
+		"true": "{guest} is mirrored: it restarts[ on {replica:host}] if {member} is lost[ ({reason:text})]",
+	}),
+	audit.GoSolo:     form("{guest} continues unprotected on {member}[, which lost the replica on {without:host}][: {reason:text}]"),
+	audit.RoleChange: roleChange,
+	audit.Takeover: by("restarted", map[string]string{
+		"":     "{guest} failed over to {member}[, as of epoch {epoch}]",
+		"true": "{guest} failed over to {member} and restarted from its mirrored disks[, as of epoch {epoch}]",
+	}),
+	audit.Switchover: by("role", map[string]string{
+		"":        "{guest} was switched over to {member}[, as of epoch {epoch}]",
+		"replica": "{member} handed {guest} over[ to {to:host}], and holds its replica",
+	}),
+	audit.Evidence:     evidence,
+	audit.Surrender:    form("{member} could no longer run {guest}, and handed it over[ to {to:host}][: {reason:text}]"),
+	audit.Assignment:   assignment,
+	audit.Fault:        fault,
+	audit.Heal:         heal,
+	audit.Fence:        fence,
+	audit.DiskMark:     diskMark,
+	audit.Membership:   membership,
+	audit.Operator:     order,
+	audit.OrderOutcome: outcome,
+	audit.TaskEnd:      taskEnd,
+	audit.Alert: func(e *event) string {
+		if e.text("kind") == "collector" {
+			return unlessError("the collector {receiver} has caught up with the events of {member}", "the collector {receiver} is missing events of {member}")(e)
+		}
+		return unlessError("{member} notified {receiver} of alarms[, new: {new}][, cleared: {over}][, still open: {still}]", "{member} can't reach the receiver {receiver}")(e)
+	},
+	audit.Access:    access,
+	audit.LogRepair: form("{member} truncated an incomplete line in its event log[, {bytes} bytes]"),
+	audit.LogTrim:   form("{member} deleted the oldest part of its event log[, events {from} to {through}][: {reason:text}]"),
+	audit.LogBreak:  form("the event log of {member} is truncated[ after event {through}][: {reason:text}]"),
+	audit.LogUsed:   logUsed,
+	audit.LogSeal:   logSeal,
+	audit.Qualification: func(e *event) string {
+		return e.who() + e.say(" qualified[ {machines}]") + e.where() + e.say("[: {verdict}][: {summary:text}]")
+	},
+	audit.BackupPlan: by("outcome", map[string]string{
+		"":          "the backup plan of {guest} on {member}: {outcome}[: {error:text}]",
+		"begun":     "{member} started a scheduled backup of {guest}[ in {path}]",
+		"whole":     "{member} finished a scheduled backup of {guest}[ in {path}]",
+		"failed":    "a scheduled backup of {guest} failed[ on {host}][: {error:text}]",
+		"stopped":   "a scheduled backup of {guest} was cancelled on {member}",
+		"deleting":  "{member} is deleting old backups of {guest}[ in {path}][ after number {after}]",
+		"covered":   "{guest} now follows the backup policy[ {policy}]",
+		"uncovered": "{guest} has left the backup policy[ {policy}] and has no backup plan",
+		"undeleted": "{member} can't delete old backups of {guest}[: {error:text}]",
+	}),
+	audit.SiteCopy: by("outcome", map[string]string{
+		"":               "a site copy[ of {guest}] to or from site {site} failed on {member}[: {error:text}]",
+		"sent":           "{member} sent a copy of {guest} to the site {site}",
+		"arrived":        "a copy of {guest} arrived on {member} from the site {site}",
+		"refused":        "{member} refused a copy[ of {guest}] from the site {site}[: {error:text}]",
+		"deleting":       "{member} is deleting old copies of {guest} from the site {site}[ in {path}]",
+		"undeleted":      "{member} can't delete old copies of {guest} from the site {site}[: {error:text}]",
+		"disconnected":   "{member} disconnected {guest} from its networks, because the site {site} has taken over",
+		"taken-over":     "{guest} failed over from the site {site}[, and lost its changes since {lost_since}]",
+		"not-taken-over": "{guest} could not fail over from the site {site}[: {error:text}]",
+	}),
+	audit.Incident: by("incident", map[string]string{
+		"":             "{member} recorded a part of an incident[ about {guest}]",
+		"change":       "{member} recorded an unplanned change of {guest}[: {effect} on {to}][, after a fault of {process:host}][ ({reason:text})]",
+		"recovered":    "{member} recorded that {guest} has recovered from an incident",
+		"unreachable":  "{member} recorded that {target} stopped responding during an incident",
+		"shutdown":     "{member} ends the process of {guest} for a planned shutdown",
+		"measurements": "{member} saved its recent measurements",
+	}),
+	audit.Drill: form("a drill of {guest} on {member} ended: {outcome}[: {reason:text}][; {text:text}]"),
+	Damaged:     form("a line[ of the log of {member}] is not shown[: {reason:text}]"),
+}
+
+func form(text string) func(*event) string { return func(e *event) string { return e.say(text) } }
+
+func by(key string, forms map[string]string) func(*event) string {
+	return func(e *event) string { return e.by(key, forms) }
+}
+
+func unlessError(good, bad string) func(*event) string {
+	return func(e *event) string {
+		if e.has("error") {
+			return e.say(bad + ": {error:text}")
+		}
+		return e.say(good)
+	}
+}
+
+// repeats says for how many others an event stands.
+func (e *event) repeats() string {
+	var said []string
+	if first, last := e.time("first"), e.time("last"); e.has("count") && !first.IsZero() && !last.IsZero() {
+		if e.text("count") == "1" {
+			said = append(said, "once more, at "+moment(last))
+		} else {
+			said = append(said, fmt.Sprintf("%s times from %s to %s", e.say("{count}"), moment(first), moment(last)))
+		}
+	}
+	if e.Detail["various"] == true {
+		said = append(said, "the last of several that differ")
+	}
+	if n := e.text("not_mentioned_before"); n != "" && n != "0" {
+		said = append(said, e.say("{not_mentioned_before} similar events were suppressed"))
+	}
+	if len(said) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(said, "; ") + ")"
+}
+
+func (e *event) time(key string) time.Time {
+	if t, is := e.Detail[key].(time.Time); is {
+		return t
+	}
+	t, _ := time.Parse(time.RFC3339Nano, e.text(key))
+	return t
+}
+
+// moment names its zone, as a sentence may be read anywhere.
+func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+
+func guestStart(e *event) string {
+	switch {
+	case e.has("resumed"):
+		return e.say("{guest} was resumed on {member} from its saved memory")
+	case e.has("accepted"):
+		return e.say("{guest} was started on {member}, from a disk that was marked {disk}")
+	}
+	return e.say("{guest} was started on {member}")
+}
+
+func evidence(e *event) string {
+	switch {
+	case e.text("role") == "loser":
+		return e.say("{member} recorded the released output of {guest}[: up to epoch {released}, of {captured} epochs]")
+	case e.Detail["restarted"] == true:
+		return e.say("{member} recorded where it restarted {guest}[: from the disks of epoch {epoch}, having acknowledged epoch {acked}]")
+	}
+	return e.say("{member} recorded where it resumed {guest}[: from epoch {epoch}, having acknowledged epoch {acked}]")
+}
+
+func snapshot(e *event) string {
+	if e.has("error") {
+		return e.say("a snapshot[ {snapshot}] of {guest} failed on {member}: {error:text}")
+	}
+	return e.by("what", map[string]string{
+		"":         "the snapshot[ {snapshot}] of {guest} on {member}: {what:text}",
+		"snapshot": "{member} created the snapshot[ {snapshot}] of {guest}",
+		"missed":   "a scheduled snapshot of {guest} was missed on {member}",
+		"deleted":  "{member} deleted the snapshot[ {snapshot}] of {guest}",
+		"expired":  "the snapshot[ {snapshot}] of {guest} has expired on {member}",
+	})
+}
+
+// roles says who may run a guest.
+func (e *event) roles() string {
+	return e.by("mode", map[string]string{
+		"":          "{guest} is {mode}[ on {primary:host}]",
+		"stopped":   "{guest} is not running",
+		"solo":      "{primary:host} runs {guest}, which can't fail over",
+		"mirrored":  "{primary:host} runs {guest}, which is mirrored and can restart on {replica:host}",
+		"protected": "{primary:host} runs {guest}, which can fail over to {replica:host}",
+	})
+}
+
+func roleChange(e *event) string {
+	switch {
+	case e.has("mode"):
+		return e.say("{member} learned that ") + e.roles() + e.say("[ (term {term})]")
+	case e.text("to") == "ended":
+		return e.say("the replica of {guest} on {member} exited[: {reason:text}]")
+	}
+	return e.by("what", map[string]string{
+		"":                     "{guest} on {member}: {what:text}[ (to {to:host})][: {reason:text}]",
+		"promotion-asked":      "{member} requested a failover of {guest}[: {reason:text}]",
+		"promotion-not-asked":  "{member} can't request a failover of {guest}[: {reason:text}]",
+		"promote-refused":      "{member} was denied a failover of {guest}[: {reason:text}]",
+		"confirmation-asked":   "{member} is checking whether it may still run {guest}[: {reason:text}]",
+		"confirm-refused":      "{member} may no longer run {guest}[: {reason:text}]",
+		"replica-entitled":     "the replica of {guest} on {member} is now eligible for failover",
+		"replica-not-entitled": "the replica of {guest} on {member} is not eligible for failover[: {reason:text}]",
+		"replica-not-ready":    "the replica of {guest} on {member} is not ready[: {reason:text}]",
+		"replica-unfit":        "the replica of {guest} on {member} can't take over[: {reason:text}]",
+		"stream-lost":          "the replica of {guest} on {member} lost its checkpoint stream[: {reason:text}]",
+		"stream-violation":     "the replica of {guest} on {member} rejected its checkpoint stream[: {reason:text}]",
+		"no-right":             "the process of {guest} on {member} is no longer primary or replica[: {reason:text}]",
+	})
+}
+
+// lateAfter is how long after a decision its record says when that was made.
+const lateAfter = time.Minute
+
+func assignment(e *event) string {
+	text := e.by("change", map[string]string{
+		"":           "the cluster decided that ",
+		"snapshot":   "{member} caught up with the cluster, and learned that ",
+		"promote":    "the cluster approved the failover of {guest}[ from {from_primary:host}] to {primary:host}: ",
+		"surrender":  "the cluster approved the handover of {guest} by {from_primary:host}: ",
+		"switchover": "the cluster approved the switchover of {guest}: ",
+	})
+	switch e.text("change") {
+	case "create":
+		text = e.say("{guest} was added to the cluster")
+	case "delete":
+		text = e.say("{guest} was removed from the cluster")
+	default:
+		text += e.roles()
+	}
+	text += e.say(" ([term {term}, ]entry {index})")
+	if at := e.time("decided"); !at.IsZero() && e.Time.Sub(at) > lateAfter {
+		text += ", decided at " + moment(at)
+	}
+	return text
+}
+
+func fault(e *event) string {
+	if !e.has("what") {
+		return e.say("a fault occurred[ in {guest}] on {member}[: {reason:text}][ ({where:text})]")
+	}
+	return e.by("what", map[string]string{
+		"":             "[{guest} on ]{member}: {what:text}[ ({network})][ (to {.member})][: {reason:text}]",
+		"disk":         "a disk of {guest} failed on {member}[: {reason:text}]",
+		"disk-data":    "{guest} has damaged data on {member}[: {reason:text}]",
+		"memory":       "a memory page of {guest} is damaged on {member}",
+		"link":         "the link of {guest} from {member}[ to {address}] is {state}[: {reason:text}]",
+		"room":         "{guest} is out of disk space on {member}[: {reason:text}]",
+		"degraded":     "{guest} is degraded on {member}[: {reason:text}]",
+		"tpm":          "the TPM of {guest} has failed on {member}[: {reason:text}]",
+		"kvm":          "KVM on {member} can no longer run {guest}[: {reason:text}]",
+		"reset":        "{guest} can't reboot on {member}[: {reason:text}]",
+		"network-card": "a NIC of {guest} on {member}[: {reason:text}]",
+	})
+}
+
+func heal(e *event) string {
+	return e.by("what", map[string]string{
+		"":               "[{guest} on ]{member}[: {what:text}][: {reason:text}]",
+		"disk":           "a disk read error of {guest} on {member} was repaired from the replica[: {reason:text}]",
+		"memory":         "a damaged page of {guest} on {member} was repaired from the replica",
+		"disk-data":      "data of {guest} on {member} was repaired from the other host[: {reason:text}]",
+		"replica-memory": "{member} replaced pages of the replica of {guest}[: {reason:text}]",
+		"replica-disk":   "{member} replaced blocks of the replica of {guest}[: {reason:text}]",
+		"link":           "the link of {guest} from {member}[ to {address}] works again",
+		"tpm":            "the TPM of {guest} on {member} continues with a new swtpm[: {reason:text}]",
+		"room":           "{guest} has disk space again on {member}",
+	})
+}
+
+func fence(e *event) string {
+	return e.by("stage", map[string]string{
+		"":           "the watchdog of {member}[: {what:text}]",
+		"waiting":    "{member} is waiting for {target} to self-fence",
+		"not-needed": "{member} need not fence {target}",
+		"refused":    "{member} may not fence {target}",
+		"fencing":    "{member} is fencing {target}[ with {agent}]",
+		"off":        "{member} powered off {target}[ with {agent}]",
+		"cut-off":    "{member} isolated {target}[ with {agent}]",
+		"failed":     "{member} could not fence {target}",
+	}) + e.say("[: {reason:text}]")
+}
+
+func diskMark(e *event) string {
+	if e.has("state") {
+		return e.say("the disks of {guest} on {member} are now {state}[, rolled back to {rolled_back_to}]")
+	}
+	return e.say("the disks of {guest} on {member}[: {what:text}][: {reason:text}]")
+}
+
+func membership(e *event) string {
+	return e.by("state", map[string]string{
+		"":                    "state of {.member} according to {member}: {state:text}",
+		"alive":               "{member} can reach {.member}",
+		"gone":                "{member} lost contact with {.member}",
+		"left":                "{member} saw {.member} leave",
+		"votes":               "{.member} is now a voter",
+		"let in by its token": "{member} admitted {.member}[ as a {role}] with a join token",
+		"certificate renewed": "{member} renewed the certificate of {.member}",
+	}) + e.say("[: {reason:text}]")
+}
+
+func access(e *event) string {
+	who := e.who()
+	if e.Actor == "stranger" {
+		who = "an unauthenticated client"
+	}
+	return who + e.say(" was denied access by {member}[, from {from}][ (forwarded for {forwarded_for})][, requesting {what}][ as {name}][: {reason:text}]")
+}
+
+func logUsed(e *event) string {
+	did := e.by("what", map[string]string{
+		"":        " read the events",
+		"export":  " exported the events",
+		"archive": " created an archive of all logs",
+		"review":  " reviewed the events",
+	})
+	if !e.has("selection") {
+		did += e.say("[ of {of_guest}]")
+	}
+	return e.who() + did + e.say("[ in the log of {of_member}][ (only {selection})][ through {through}]") + e.where() + e.say("[, for {for}][, and noted {note}]")
+}
+
+// Task describes work like the order for it. name is the host or site that it concerns.
+func Task(what, guest, name string) string {
+	detail := map[string]any{"what": what}
+	if name != "" {
+		detail["name"], detail["site"] = name, name
+	}
+	return Order(audit.Event{Guest: guest, Detail: detail})
+}
+
+func taskEnd(e *event) string {
+	return "the task to " + Task(e.text("what"), e.Guest, e.text("name")) + e.say(" ended[ as {outcome}][: {reason:text}]")
+}

@@ -1,4 +1,0 @@
-package access
-
-// CallerKey is the context key of a request's authenticated User.
-type CallerKey struct{}

@@ -1,0 +1,76 @@
+// Package alarmrules finds all alarms of a moment in what one member knows then, and says which of them follow from others. It is pure.
+//
+// Find is the whole of it. hosts.go has the alarms about machines, cluster.go those about what all share, guests.go those about guests, and
+// because.go says what explains what.
+package alarmrules
+
+import (
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+)
+
+// Find returns all alarms of a picture and those that somebody else has found, each after the one that it follows from. They have no dates yet: see alarms.Book.
+func Find(f *clusterview.Picture, others ...alarms.Alarm) []alarms.Alarm {
+	all := append(slices.Clone(others), Hosts(f.Hosts)...)
+	all = append(all, voters(f.Members, f.Hosts)...)
+	all = append(all, quorum(f.Self, f.Members, f.Quorum)...)
+	all = append(all, keptOut(f.KeptOut)...)
+	all = append(all, fences(f.Hosts)...)
+	all = append(all, maintained(f.Maintenance)...)
+	all = append(all, unbegun(f)...)
+	all = append(all, networks(f.Hosts)...)
+	all = append(all, missingVLANs(f.Hosts)...)
+	all = append(all, duplicateAddresses(f)...)
+	all = append(all, certificates(f.Hosts, f.Certificate, f.Now)...)
+	all = append(all, keys(f.Hosts, len(f.Members))...)
+	all = append(all, links(f.Hosts)...)
+	all = append(all, tokens(f.Users, f.Now)...)
+	all = append(all, overdueReview(f.Review, f.Now)...)
+	all = append(all, objectives(f.Coverage)...)
+	all = append(all, sites(f.Sites)...)
+	all = append(all, reserve(f.Forecast)...)
+	all = append(all, snapshotRoom(f.Hosts, f.Guests)...)
+	all = append(all, damagedPoints(f.DamagedPoints)...)
+	all = append(all, unreadablePoints(f.UnreadablePoints)...)
+	all = append(all, lostPoints(f.LostPoints)...)
+	all = append(all, retentionChanges(f)...)
+	explain := newExplainer(all, f.Hosts)
+	for i := range all {
+		all[i].Because = explain.alarm(&all[i])
+	}
+	away := func(host string) bool {
+		return slices.ContainsFunc(f.Maintenance, func(m maintenance.Host) bool { return m.Name == host })
+	}
+	for i := range f.Guests {
+		g := &f.Guests[i]
+		for _, a := range guest(g, away) {
+			a.Because = explain.reasons(g.Health.Reasons)
+			all = append(all, a)
+		}
+		all = append(all, crashed(g)...)
+		all = append(all, alone(&g.Assignment)...)
+		all = append(all, degraded(g)...)
+		all = append(all, halted(&g.Assignment)...)
+		all = append(all, unfit(g)...)
+		all = append(all, disks(g)...)
+		all = append(all, backupHost(g)...)
+		all = append(all, backups(g)...)
+		all = append(all, missedSnapshot(g)...)
+		all = append(all, behaviour(g)...)
+		all = append(all, overdueDrill(g)...)
+		for _, a := range cards(g, f.Hosts) {
+			a.Because = explain.alarm(&a)
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// raise completes an alarm.
+func raise(a alarms.Alarm, text, remedy string) alarms.Alarm {
+	a.Text, a.Remedy = text, remedy
+	return alarms.New(a)
+}

@@ -1,0 +1,126 @@
+package alarmrules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+const (
+	// caWarning and certificateWarning are how long before an expiry there is an alarm. Daemons renew theirs long before that.
+	caWarning          = 365 * 24 * time.Hour
+	certificateWarning = 30 * 24 * time.Hour
+	// A token that is about to end raises an alarm for the last third of its time, and for two weeks at most.
+	endsSoon      = 14 * 24 * time.Hour
+	endsSoonShare = 3
+	// startIt is what to do about a machine that does not answer.
+	startIt = "start its daemon there (`systemctl start pollux`), or repair the machine or its network"
+)
+
+// voters are those who vote, or stand by to, and do not answer.
+func voters(members []clusterview.Member, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
+	for _, m := range members {
+		if _, answers := hosts[m.Name]; answers {
+			continue
+		}
+		var a alarms.Alarm
+		switch {
+		case m.Voter:
+			a = raise(alarms.Alarm{Code: alarms.VoterSilent, Host: m.Name}, fmt.Sprintf("the voter %s is not responding", m.Name), startIt)
+		case m.Standby && m.Role == pki.RoleHost:
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("host %s is not responding", m.Name), startIt)
+		case m.Standby:
+			a = raise(alarms.Alarm{Code: alarms.StandbySilent, Host: m.Name}, fmt.Sprintf("the standby voter %s is not responding", m.Name), startIt)
+		default:
+			continue
+		}
+		all = append(all, a.Seen(m.Silent).Worded(a.Text))
+	}
+	return all
+}
+
+// quorum is about a majority that is lost, or would be soon.
+func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (all []alarms.Alarm) {
+	witness := slices.ContainsFunc(members, func(m clusterview.Member) bool { return m.Role == pki.RoleWitness })
+	switch {
+	case q.Voters == 0: // the first seconds of a machine that has just joined
+		all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s is connecting to the cluster, and has not reached the other members yet", self),
+			"if this persists, check that their daemons are running and that no firewall blocks them"))
+	case !q.Healthy:
+		a := raise(alarms.Alarm{Code: alarms.NoMajority}, "no quorum: a guest that loses its host now stops, to avoid a split brain", "bring the missing voters back")
+		all = append(all, a.Worded(a.Text))
+		if len(q.Unmet) > 0 {
+			all = append(all, raise(alarms.Alarm{Code: alarms.MembersNotMet, Host: self}, fmt.Sprintf("%s has not found %s since its start", self, strings.Join(q.Unmet, ", ")),
+				"switch them on or, if all members have new addresses, add one of them to peers in its configuration"))
+		}
+	case len(members) > 1 && q.Tolerates == 0:
+		all = append(all, raise(alarms.Alarm{Code: alarms.NoSpareVoter}, "losing one more voter would lose quorum", "bring the missing voters back, or add a witness").Joined("; "))
+	case len(members) > 1 && !witness:
+		a := raise(alarms.Alarm{Code: alarms.NoWitness}, "the cluster has no witness: losing one host can lose quorum", "add one (`pollux token NAME --role witness`)")
+		all = append(all, a.Worded(a.Text))
+	}
+	return all
+}
+
+// keys is about the CA's key, as far as those tell of it that answer. members is how many there are.
+func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
+	var keepers []string
+	copied := false
+	for name, info := range hosts {
+		if c := info.Certificate; c != nil {
+			copied = copied || c.Copy != nil
+			if c.Issuer {
+				keepers = append(keepers, name)
+			}
+		}
+	}
+	switch {
+	case len(keepers) == 1 && !copied:
+		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyNotCopied, Host: keepers[0]}, "the CA's key exists only on "+keepers[0],
+			"keep a copy of its pki/ca.key elsewhere, and confirm it with `pollux cert confirm FILE`")}
+	case len(keepers) == 0 && members > 0 && len(hosts) >= members:
+		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyMissing}, "no member has the CA's key",
+			"members can't join and certificates can't be renewed until you restore your copy to pki/ca.key on one of the hosts")}
+	}
+	return nil
+}
+
+// certificates are those that are soon not good any more.
+func certificates(hosts map[string]peers.HostInfo, ca peers.Certificate, now time.Time) (all []alarms.Alarm) {
+	if left := ca.CA.NotAfter.Sub(now); left < caWarning {
+		all = append(all, raise(alarms.Alarm{Code: alarms.CAEnds}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "after that the members can't communicate, and you must create a new cluster"))
+	}
+	for name, info := range hosts {
+		if c := info.Certificate; c != nil && c.NotAfter.Sub(now) < certificateWarning {
+			all = append(all, raise(alarms.Alarm{Code: alarms.CertificateEnds, Host: name},
+				fmt.Sprintf("the certificate of %s expires on %s and could not be renewed", name, c.NotAfter.Format(time.DateOnly)), "check that the host with the CA's key is reachable"))
+		}
+	}
+	return all
+}
+
+// tokens are those that end soon or have ended. Not everybody may hear of them.
+func tokens(users []auth.User, now time.Time) (all []alarms.Alarm) {
+	for _, u := range users {
+		if u.ExpiresUnix == 0 || !u.HasToken() {
+			continue
+		}
+		end := time.Unix(u.ExpiresUnix, 0)
+		remedy := fmt.Sprintf("`pollux user renew %s` issues a new one, `pollux user remove %s` removes the user", textfmt.Shell(u.Name), textfmt.Shell(u.Name))
+		switch left := end.Sub(now); {
+		case left <= 0:
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnded, Subject: u.Name, Since: end.UTC()}, fmt.Sprintf("the token of user %s expired on %s", u.Name, end.UTC().Format(time.DateOnly)), remedy))
+		case left < min(endsSoon, u.Lifetime()/endsSoonShare):
+			all = append(all, raise(alarms.Alarm{Code: alarms.TokenEnds, Subject: u.Name}, fmt.Sprintf("the token of user %s expires on %s", u.Name, end.UTC().Format("2006-01-02 15:04 UTC")), remedy))
+		}
+	}
+	return all
+}

@@ -1,0 +1,151 @@
+package alarmrules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/availability/slareport"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// guest is what somebody should do about a guest that does not run, or would not survive the loss of its host.
+//
+// away says of a host that somebody has it in maintenance.
+func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
+	h := g.Health
+	line := h.Alarm(g.Assignment)
+	if line == "" || g.IsTrial() && !health.IsDown(h.State) { // a trial is there to be without protection now and then
+		return nil
+	}
+	a := alarms.Alarm{Code: alarms.GuestNotProtected, Guest: g.Guest}
+	switch {
+	case h.State == health.Unknown:
+		a.Code = alarms.GuestUnknown
+	case health.IsDown(h.State):
+		a.Code = alarms.GuestDown
+	case len(h.Reasons) == 0, !slices.ContainsFunc(g.Spec.Hosts, func(host string) bool { return host != g.Primary.Host && !away(host) }):
+		a.Severity = alarms.Careful // nothing is in its way to protection, or somebody wants it so
+	}
+	var last time.Time // as long as not all of its hosts have failed, the guest is protected
+	for _, r := range h.Reasons {
+		if r.Since.After(last) {
+			last = r.Since.Time
+		}
+	}
+	text, remedy := h.Words(g.Assignment)
+	return []alarms.Alarm{raise(a, text, remedy).Seen(last).Worded(line)}
+}
+
+// crashed is the alarm for a guest whose process runs, but whose operating system does not.
+func crashed(g *clusterview.Guest) []alarms.Alarm {
+	r := g.Health.Crash
+	if r == nil {
+		return nil
+	}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).Seen(r.Since.Time).Joined("; ")}
+}
+
+// halted is the alarm for a guest that has stopped without an order, and stays off.
+func halted(a *raftstate.Assignment) []alarms.Alarm {
+	if a.Halted == "" || a.Desired == raftstate.DesiredRunning || a.IsTrial() {
+		return nil
+	}
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestHalted, Guest: a.Guest}, fmt.Sprintf("guest %s stopped unexpectedly: it %s", a.Guest, a.Halted.Text()),
+		fmt.Sprintf("start it with `pollux guest start %s`, or confirm the stop with `pollux guest stop %s`", textfmt.Shell(a.Guest), textfmt.Shell(a.Guest))).Joined("; ")}
+}
+
+// alone tells of a guest that ends with its host because it has no other.
+func alone(a *raftstate.Assignment) []alarms.Alarm {
+	if !readiness.Counts(a) || !readiness.IsAlone(a) {
+		return nil
+	}
+	host := strings.Join(a.Spec.Hosts, "")
+	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestAlone, Guest: a.Guest}, fmt.Sprintf("guest %s has no second host: it would not survive the loss of %s", a.Guest, host),
+		fmt.Sprintf("give it one (`pollux guest hosts %s %s,NEW`), or acknowledge this if it needs none", textfmt.Shell(a.Guest), textfmt.Shell(host))).Joined("; ")}
+}
+
+// unfit are hosts of a guest that can't run it.
+func unfit(g *clusterview.Guest) (all []alarms.Alarm) {
+	for _, host := range slices.Sorted(maps.Keys(g.Unfit)) {
+		all = append(all, raise(alarms.Alarm{Code: alarms.HostUnfit, Guest: g.Guest, Host: host}, fmt.Sprintf("guest %s: %s", g.Guest, g.Unfit[host]), ""))
+	}
+	return all
+}
+
+// disks are those that have failed under a guest.
+func disks(g *clusterview.Guest) (all []alarms.Alarm) {
+	for _, p := range g.Processes {
+		if p.Status == nil {
+			continue
+		}
+		all = append(all, damagedDisks(g.Guest, p.Host, p.Status.DiskDamage)...)
+		for _, d := range p.Status.SuspectDisks {
+			all = append(all, raise(alarms.Alarm{Code: alarms.DiskSuspect, Guest: g.Guest, Host: p.Host, Subject: fmt.Sprintf("disk %d", d.Disk)},
+				fmt.Sprintf("disk %d of guest %s on %s is suspect, %d reads have failed", d.Disk, g.Guest, p.Host, d.Errors), "replace the underlying storage"))
+		}
+	}
+	return all
+}
+
+// behaviour is what a guest does, or suffers, that its users would not see coming.
+func behaviour(g *clusterview.Guest) (all []alarms.Alarm) {
+	for _, p := range g.Processes {
+		if p.Status == nil || p.Status.Role != ipc.RolePrimary {
+			continue
+		}
+		for _, f := range p.Status.SwitchFrames {
+			all = append(all, raise(alarms.Alarm{Code: alarms.SwitchTalk, Guest: g.Guest, Subject: fmt.Sprintf("card %d, %s", f.Card, f.Protocol)},
+				fmt.Sprintf("guest %s sends %s frames on its NIC %d, which %s drops: they can make a switch disable the host's port", g.Guest, f.Protocol, f.Card, p.Host),
+				fmt.Sprintf("Check for a bridge or VPN in the guest; to allow these frames: `pollux guest switch-control %s on`", textfmt.Shell(g.Guest))).Joined(". "))
+		}
+	}
+	return all
+}
+
+// cards are network cards by which a guest has no connection, or soon may not. What is wrong with them on the replica's host is a reason for which
+// the guest is not protected, and told as that.
+func cards(g *clusterview.Guest, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
+	for _, host := range g.Spec.Hosts {
+		for _, c := range hosts[host].Cards[g.Guest] {
+			if c.Reason != "" && g.Runs() && host == g.Primary.Host {
+				all = append(all, raise(alarms.Alarm{Code: alarms.CardLost, Guest: g.Guest, Host: host, Subject: c.Network},
+					fmt.Sprintf("guest %s has no connection to its network %s: on %s %s", g.Guest, c.Network, host, c.Reason), ""))
+			}
+			if c.Warning != "" {
+				all = append(all, raise(alarms.Alarm{Code: alarms.CardWarns, Guest: g.Guest, Host: host, Subject: c.Network},
+					fmt.Sprintf("guest %s, network %s, on %s: %s", g.Guest, c.Network, host, c.Warning), ""))
+			}
+		}
+	}
+	return all
+}
+
+// objectives are guests that were unprotected for longer than they may be in a month, or nearly so.
+func objectives(all []availability.Coverage) (found []alarms.Alarm) {
+	for _, c := range all {
+		a := alarms.Alarm{Code: alarms.ObjectiveMissed, Guest: c.Guest, Subject: c.Month}
+		if !c.Missed() {
+			if !c.AtRisk() {
+				continue
+			}
+			a.Code = alarms.ObjectiveAtRisk
+		}
+		text := fmt.Sprintf("guest %s was unprotected for %s this month; its objective allows %s", c.Guest, slareport.Time(c.Counted()), slareport.Time(c.MaxSeconds))
+		if c.DisputedSeconds > 0 {
+			text += fmt.Sprintf("; members disagree about %s of the month", slareport.Time(c.DisputedSeconds))
+		}
+		found = append(found, raise(a, text, "`pollux report` shows the causes"))
+	}
+	return found
+}

@@ -1,0 +1,27 @@
+package alarmrules
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// unbegun warns of hosts that people may take for free of guests, because their maintenance was to begin.
+func unbegun(p *clusterview.Picture) (all []alarms.Alarm) {
+	for _, m := range p.Members {
+		w := p.Unbegun(m.Name)
+		if w == nil || w.Trouble(p.Now) == "" {
+			continue
+		}
+		remedy := "do not switch it off. Fix the cause before the window ends"
+		if !p.Now.Before(w.Until) {
+			remedy = "schedule it again"
+		}
+		text := fmt.Sprintf("the maintenance of %s %s has not started: %s", m.Name, w.Span(), w.Trouble(p.Now))
+		remedy += fmt.Sprintf(", or cancel it: `pollux host maintenance cancel %s`", textfmt.Shell(m.Name))
+		all = append(all, raise(alarms.Alarm{Code: alarms.HostNotFreed, Host: m.Name, Since: w.From}, text, remedy).Joined("; "))
+	}
+	return all
+}

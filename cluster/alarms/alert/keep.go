@@ -1,0 +1,67 @@
+package alert
+
+import (
+	"errors"
+
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// Keep takes over those secrets of the receiver in whose place r comes that are not given anew. Where they would go to somebody else, or on a way
+// that is protected otherwise, they have to be given: whoever changes that may not know them, and must not come by them.
+func (r *Receiver) Keep(old Receiver) error {
+	if r.Kind != old.Kind {
+		return errors.New("secrets can't be kept when the receiver's kind changes: remove the existing receiver, and add this one")
+	}
+	now := *r
+	now.URL, now.Secret, now.Privacy = old.URL, old.Secret, old.Privacy
+	now.Complete()
+	moved := now.Server != old.Server || now.Security != old.Security || now.User != old.User || now.CA != old.CA ||
+		now.Authentication != old.Authentication || now.Encryption != old.Encryption || now.TokenURL != old.TokenURL || now.ClientID != old.ClientID
+	if r.HasURL() {
+		if r.URL != "" { // and whoever is there gets only what is given with it
+			return nil
+		}
+		if moved {
+			return errdefs.At("url", errors.New("the list of certificates has changed: specify the URL again"))
+		}
+		r.URL = old.URL
+	}
+	if r.Certificate != "" && r.Key == "" { // nobody gets it who is shown the certificate
+		r.Key = old.Key
+	}
+	if r.ClientID != "" {
+		if r.ClientSecret == "" && moved {
+			return errdefs.At("client_secret", errors.New("the server, its user or its encryption has changed: specify the client's secret again"))
+		}
+		if r.ClientSecret == "" {
+			r.ClientSecret = old.ClientSecret
+		}
+		return nil
+	}
+	switch {
+	case r.Secret != "":
+		if r.Privacy == "" && !moved && old.Privacy != old.Secret {
+			r.Privacy = old.Privacy
+		}
+	case old.Secret == "" || r.Kind == Email && r.User == "" || r.Kind == Collector: // none is needed
+	case moved:
+		return errdefs.At("secret", errors.New("the server, its user or its encryption has changed: specify the password again"))
+	default:
+		r.Secret = old.Secret
+		if r.Privacy == "" {
+			r.Privacy = old.Privacy
+		}
+	}
+	return nil
+}
+
+// KeptWith returns the settings that stay if the format is changed, or all of them if format is empty.
+func (r Settings) KeptWith(format string) Settings {
+	if format != "" && format != Template {
+		r.Template = ""
+	}
+	if r.Kind == Collector && format == FHIR {
+		r.Server, r.Security = "", ""
+	}
+	return r
+}

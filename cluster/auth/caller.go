@@ -1,0 +1,4 @@
+package auth
+
+// CallerKey is the context key of a request's authenticated User.
+type CallerKey struct{}

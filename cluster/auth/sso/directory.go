@@ -1,0 +1,215 @@
+// Package sso asks others who a user is: the site's directory (LDAP), or its provider of single sign-on (OpenID Connect). Both name groups,
+// and the configuration gives groups their roles.
+package sso
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/textfile"
+)
+
+var (
+	// ErrRefused says that the name or the password is wrong, and not which of them.
+	ErrRefused = errors.New("the name, the password or the one-time code is wrong")
+	// ErrNoRole says that somebody is who he says, and has no business here.
+	ErrNoRole = errors.New("none of your groups has a role in Pollux: an administrator can give it one (login in pollux.toml)")
+	// ErrManyGroups says that nobody can tell which groups somebody is in.
+	ErrManyGroups = errors.New("your groups are not known")
+	// ErrAccount says that the directory knows somebody, and lets him in no more, or not now.
+	ErrAccount = errors.New("the directory denied the login")
+	// ErrAway says that the directory or the provider can't be asked.
+	ErrAway = errors.New("is unavailable; users with a local Pollux password can still log in")
+)
+
+// askTime bounds each question to a server.
+const askTime = 5 * time.Second
+
+// Directory is the site's LDAP directory.
+type Directory struct {
+	c       config.LDAP
+	secrets func(path string) (map[string]string, error)
+}
+
+// NewDirectory makes a Directory. secrets reads a secrets_file, anew for each question.
+func NewDirectory(c config.LDAP, secrets func(path string) (map[string]string, error)) *Directory {
+	return &Directory{c, secrets}
+}
+
+// Prove finds out whether a name and a password belong together, and which role the user's groups have.
+func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User, error) {
+	if !auth.ValidName(name) || password == "" { // with an empty one a server lets anybody in, as nobody
+		return auth.User{}, ErrRefused
+	}
+	conn, err := d.connect(ctx)
+	if err != nil {
+		return auth.User{}, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	filter := strings.ReplaceAll(d.c.UserFilter, config.NameInFilter, ldap.EscapeFilter(name))
+	found, err := conn.Search(d.search(filter, 2, "memberOf"))
+	switch {
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject), err == nil && len(found.Entries) == 0:
+		return auth.User{}, ErrRefused
+	case ldap.IsErrorWithCode(err, ldap.LDAPResultSizeLimitExceeded), err == nil && len(found.Entries) > 1:
+		return auth.User{}, fmt.Errorf("the directory has several users %q: login.ldap.user_filter must match exactly one", name)
+	case err != nil:
+		return auth.User{}, fmt.Errorf("the directory %w: search for the user: %w", ErrAway, err)
+	}
+	user := found.Entries[0]
+	groups := user.GetAttributeValues("memberOf")
+	if d.c.GroupFilter != "" {
+		filter := strings.ReplaceAll(d.c.GroupFilter, config.DNInFilter, ldap.EscapeFilter(user.DN))
+		found, err := conn.Search(d.search(filter, 0, "1.1")) // no attributes (RFC 4511, section 4.5.1.8)
+		if err != nil {
+			return auth.User{}, fmt.Errorf("the directory %w: search for the user's groups: %w", ErrAway, err)
+		}
+		for _, g := range found.Entries {
+			groups = append(groups, g.DN)
+		}
+	}
+	if err := conn.Bind(user.DN, password); err != nil {
+		if why := closed(err); why != "" {
+			return auth.User{}, fmt.Errorf("%w: %s", ErrAccount, why)
+		}
+		if ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultConstraintViolation, ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultInsufficientAccessRights) {
+			return auth.User{}, ErrRefused
+		}
+		return auth.User{}, fmt.Errorf("the directory %w: log in there: %w", ErrAway, err)
+	}
+	role, ok := best(d.c.Roles, func(group string) bool {
+		want, err := ldap.ParseDN(group)
+		for _, g := range groups {
+			if have, herr := ldap.ParseDN(g); err == nil && herr == nil && want.EqualFold(have) {
+				return true
+			}
+		}
+		return false
+	})
+	if !ok {
+		return auth.User{}, noRole(groups, "the directory")
+	}
+	return auth.User{Name: name, Role: role}, nil
+}
+
+// noRole tells somebody which groups were looked at. Most often the configuration writes one of them in another way.
+func noRole(groups []string, says string) error {
+	const most, longest = 5, 100
+	var some []string
+	for _, g := range groups[:min(len(groups), most)] {
+		if len(g) > longest {
+			g = strings.ToValidUTF8(g[:longest], "") + "…"
+		}
+		some = append(some, fmt.Sprintf("%q", g))
+	}
+	text := strings.Join(some, ", ")
+	switch {
+	case len(groups) == 0:
+		text = "none"
+	case len(groups) > most:
+		text += fmt.Sprintf(" and %d more", len(groups)-most)
+	}
+	return fmt.Errorf("%w; %s names %s", ErrNoRole, says, text)
+}
+
+func (d *Directory) search(filter string, most int, attributes ...string) *ldap.SearchRequest {
+	return ldap.NewSearchRequest(d.c.Base, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, most, int(askTime.Seconds()), false, filter, attributes, nil)
+}
+
+// connect finds a server that answers, and is somebody there who may search.
+func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
+	roots, err := trusted(d.c.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	var password string
+	if d.c.BindDN != "" {
+		s, err := d.secrets(d.c.SecretsFile)
+		if err != nil {
+			return nil, fmt.Errorf("the directory %w: %w", ErrAway, err)
+		}
+		if password = s["password"]; password == "" {
+			return nil, fmt.Errorf("the directory %w: %s has no line password=…", ErrAway, d.c.SecretsFile)
+		}
+	}
+	var errs []error
+	for _, text := range d.c.URLs {
+		conn, err := open(ctx, text, roots)
+		if err == nil && d.c.BindDN != "" {
+			if err = conn.Bind(d.c.BindDN, password); err != nil {
+				err = errors.Join(fmt.Errorf("%s rejects the bind as %s: %w", text, d.c.BindDN, err), conn.Close())
+			}
+		}
+		if err == nil {
+			return conn, nil
+		}
+		errs = append(errs, err)
+	}
+	return nil, fmt.Errorf("the directory %w: %w", ErrAway, errors.Join(errs...))
+}
+
+func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, error) {
+	u, err := url.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("login.ldap.urls: %w", err)
+	}
+	config := pki.Outside(roots, u.Hostname())
+	dialer := &net.Dialer{Timeout: askTime}
+	if at, ok := ctx.Deadline(); ok {
+		dialer.Deadline = at
+	}
+	conn, err := ldap.DialURL(text, ldap.DialWithDialer(dialer), ldap.DialWithTLSConfig(config))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", text, err)
+	}
+	conn.SetTimeout(askTime)
+	if u.Scheme == "ldap" {
+		if err := conn.StartTLS(config); err != nil {
+			return nil, errors.Join(fmt.Errorf("%s: StartTLS: %w", text, err), conn.Close())
+		}
+	}
+	return conn, nil
+}
+
+// caFileMax leaves room for a bundle of all public CAs, in bytes.
+const caFileMax = 4 << 20
+
+// trusted are the CAs of a file; nil: those that this machine trusts anyway.
+func trusted(path string) (*x509.CertPool, error) {
+	if path == "" {
+		return nil, nil
+	}
+	b, err := textfile.ReadFile(path, caFileMax)
+	if err != nil {
+		return nil, fmt.Errorf("read the CA's certificate: %w", err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(b) {
+		return nil, fmt.Errorf("%s has no certificate in PEM format", path)
+	}
+	return pool, nil
+}
+
+// best is the most powerful role of those groups that a user is in.
+func best(roles map[string]auth.Role, in func(group string) bool) (auth.Role, bool) {
+	for _, r := range []auth.Role{auth.Administrator, auth.Operator, auth.Auditor, auth.Viewer} {
+		for group, role := range roles {
+			if role == r && in(group) {
+				return r, true
+			}
+		}
+	}
+	return "", false
+}

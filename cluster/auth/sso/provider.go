@@ -1,0 +1,189 @@
+package sso
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+// Provider is the site's single sign-on, by OpenID Connect's code flow with PKCE.
+type Provider struct {
+	c       config.OIDC
+	secrets func(path string) (map[string]string, error)
+
+	mu    sync.Mutex
+	known *oidc.Provider // what it says of itself; nil: it was not asked yet
+	at    time.Time
+}
+
+// askAgain is how long it counts what the provider says of itself.
+const askAgain = time.Hour
+
+// NewProvider makes a Provider. secrets reads a secrets_file.
+func NewProvider(c config.OIDC, secrets func(path string) (map[string]string, error)) *Provider {
+	return &Provider{c: c, secrets: secrets}
+}
+
+// Button is what the login page says.
+func (p *Provider) Button() string { return p.c.Button }
+
+// Pending is a login for which the provider has been asked. The browser keeps it.
+type Pending struct {
+	State    string
+	Nonce    string
+	Verifier string
+	Next     string // the page that was wanted
+	Back     string // where the provider sends the browser back to
+}
+
+// ErrNotBegun says that a browser comes back from a login that it has not begun here.
+var ErrNotBegun = fmt.Errorf("%w: this login was not started here; start again", ErrRefused)
+
+// Began reports that a provider's answer belongs to this login.
+func (w Pending) Began(state string) bool {
+	return w.State != "" && subtle.ConstantTimeCompare([]byte(w.State), []byte(state)) == 1
+}
+
+// Begin tells where the browser has to go. back is the address of this member to which the provider sends it back.
+func (p *Provider) Begin(ctx context.Context, back, next string) (string, Pending, error) {
+	w := Pending{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Next: next, Back: back}
+	o, _, _, err := p.ask(ctx, back)
+	if err != nil {
+		return "", w, err
+	}
+	return o.AuthCodeURL(w.State, oidc.Nonce(w.Nonce), oauth2.S256ChallengeOption(w.Verifier)), w, nil
+}
+
+// Finish finds out who has logged in at the provider, by what it has sent the browser back with.
+func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, code string) (auth.User, error) {
+	if !w.Began(state) {
+		return auth.User{}, ErrNotBegun
+	}
+	o, provider, ctx, err := p.ask(ctx, back)
+	if err != nil {
+		return auth.User{}, err
+	}
+	tokens, err := o.Exchange(ctx, code, oauth2.VerifierOption(w.Verifier))
+	if err != nil {
+		return auth.User{}, fmt.Errorf("the single sign-on provider has not confirmed the login: %w", err)
+	}
+	raw, _ := tokens.Extra("id_token").(string)
+	token, err := provider.VerifierContext(ctx, &oidc.Config{ClientID: p.c.ClientID}).Verify(ctx, raw)
+	if err != nil {
+		return auth.User{}, fmt.Errorf("the single sign-on provider has not confirmed the login: %w", err)
+	}
+	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(w.Nonce)) != 1 {
+		return auth.User{}, fmt.Errorf("%w: the provider's response belongs to another login; start again", ErrRefused)
+	}
+	claims := map[string]any{}
+	if err := token.Claims(&claims); err != nil {
+		return auth.User{}, fmt.Errorf("read the user's claims: %w", err)
+	}
+	if claims[p.c.NameClaim] == nil || claims[p.c.RolesClaim] == nil {
+		// Many providers say these only where they are asked once more. The library does not compare whom both answers are about.
+		more, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
+		if err == nil && more.Subject == token.Subject {
+			said := map[string]any{}
+			if err := more.Claims(&said); err != nil {
+				return auth.User{}, fmt.Errorf("read the user's claims: %w", err)
+			}
+			maps.Copy(said, claims)
+			claims = said
+		}
+	}
+	return p.user(claims)
+}
+
+// user is whom the provider's claims are about.
+func (p *Provider) user(claims map[string]any) (auth.User, error) {
+	text, _ := claims[p.c.NameClaim].(string)
+	// Many providers name users by an address of mail. Its whole text counts: jane is somebody else in another domain.
+	name := strings.ReplaceAll(strings.ToLower(text), "@", "_")
+	if !auth.ValidName(name) {
+		return auth.User{}, fmt.Errorf("the provider's claim %s is %q, which is not a valid user name; login.oidc.name_claim selects another claim", p.c.NameClaim, text)
+	}
+	var groups []string
+	switch v := claims[p.c.RolesClaim].(type) {
+	case string:
+		groups = []string{v}
+	case []any:
+		for _, g := range v {
+			if g, ok := g.(string); ok {
+				groups = append(groups, g)
+			}
+		}
+	}
+	if len(groups) == 0 && leftOut(claims, p.c.RolesClaim) {
+		return auth.User{}, fmt.Errorf("%w: you are in more groups than the provider includes in a token, so it sends none. "+
+			"Its administrator can limit the claim to groups assigned to Pollux (Entra ID: "+
+			"Token configuration, groups claim, \"Groups assigned to the application\"), or use app roles with login.oidc.roles_claim = \"roles\"", ErrManyGroups)
+	}
+	role, ok := best(p.c.Roles, func(group string) bool {
+		// Keycloak names groups by their paths, unless it is told otherwise. The path of a group below another one has a further slash.
+		return slices.Contains(groups, group) || !strings.Contains(group, "/") && slices.Contains(groups, "/"+group)
+	})
+	if !ok {
+		return auth.User{}, noRole(groups, "the provider's claim "+p.c.RolesClaim)
+	}
+	return auth.User{Name: name, Role: role}, nil
+}
+
+// leftOut reports that a provider has a claim and did not tell it, because it is too long (OpenID Connect Core, section 5.6.2, and Entra ID).
+func leftOut(claims map[string]any, claim string) bool {
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	return elsewhere[claim] != nil || claims["has"+claim] != nil
+}
+
+// ask finds out how to talk to the provider. The context that it returns is for doing so.
+func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.Provider, context.Context, error) {
+	roots, err := trusted(p.c.CAFile)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	client := &http.Client{Timeout: askTime, Transport: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(roots, ""), DisableKeepAlives: true,
+	}}
+	ctx = oidc.ClientContext(ctx, client)
+	var secret string
+	if p.c.SecretsFile != "" {
+		s, err := p.secrets(p.c.SecretsFile)
+		if err != nil {
+			return nil, nil, nil, err
+		}
+		if secret = s["client_secret"]; secret == "" {
+			return nil, nil, nil, fmt.Errorf("%s has no line client_secret=…", p.c.SecretsFile)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.known == nil || time.Since(p.at) > askAgain {
+		// The library keeps the context for later questions about keys.
+		known, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), client), p.c.Issuer)
+		if err != nil && p.known == nil {
+			return nil, nil, nil, errors.Join(fmt.Errorf("the single sign-on provider %w", ErrAway), err)
+		}
+		if err == nil {
+			p.known, p.at = known, time.Now()
+		}
+	}
+	o := &oauth2.Config{
+		ClientID: p.c.ClientID, ClientSecret: secret, Endpoint: p.known.Endpoint(), RedirectURL: back,
+		Scopes: append([]string{oidc.ScopeOpenID, "profile"}, p.c.Scopes...),
+	}
+	return o, p.known, ctx, nil
+}

@@ -1,0 +1,129 @@
+package auth
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+const (
+	tokenPrefix = "pollux-api1."
+	hashBytes   = sha256.Size
+	secretBytes = 32
+	tokenMax    = 256 // characters
+)
+
+// ErrToken says that a text is no user's token.
+var ErrToken = errors.New("invalid user token: it is of another type, incomplete or modified")
+
+// Token is what a user shows. It names the cluster too, so that a client can tell whether it talks to the
+// right one before it shows the secret.
+type Token struct {
+	CAFingerprint string // hexadecimal SHA-256 of the CA's certificate
+	Name          string
+	Secret        []byte
+}
+
+// NewToken draws a token, and makes the user who shows it.
+func NewToken(caFingerprint, name string, role Role, nowUnix int64) (Token, User) {
+	t := Token{CAFingerprint: caFingerprint, Name: name, Secret: make([]byte, secretBytes)}
+	rand.Read(t.Secret) // never fails
+	return t, User{Name: name, Role: role, Hash: hex.EncodeToString(t.hash()), CreatedUnix: nowUnix, Key: t.publicKey()}
+}
+
+// Renew draws the token that follows the user's newest one. overlap is how long that one stays good.
+func (u User) Renew(caFingerprint string, now, expires time.Time, overlap time.Duration) (Token, Renewal) {
+	t, next := NewToken(caFingerprint, u.Name, u.Role, 0)
+	r := Renewal{Name: u.Name, Replaces: u.Hash, Hash: next.Hash, Key: next.Key, FormerUnix: now.Add(overlap).Unix(), AtUnix: now.Unix()}
+	if !expires.IsZero() {
+		r.ExpiresUnix = expires.Unix()
+	}
+	return t, r
+}
+
+func (t Token) hash() []byte {
+	sum := sha256.Sum256(t.Secret)
+	return sum[:]
+}
+
+// String encodes the token. It holds a secret. Its characters are those that RFC 6750 allows behind "Bearer".
+func (t Token) String() string {
+	fp, _ := hex.DecodeString(t.CAFingerprint)
+	return tokenPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(fp, t.Secret, []byte(t.Name)))
+}
+
+// ParseToken decodes a token.
+func ParseToken(s string) (Token, error) {
+	b64, ok := strings.CutPrefix(strings.TrimSpace(s), tokenPrefix)
+	if !ok || len(s) > tokenMax {
+		return Token{}, ErrToken
+	}
+	b, err := base64.RawURLEncoding.DecodeString(b64)
+	if err != nil || len(b) <= hashBytes+secretBytes {
+		return Token{}, ErrToken
+	}
+	t := Token{
+		CAFingerprint: hex.EncodeToString(b[:hashBytes]), Secret: b[hashBytes : hashBytes+secretBytes],
+		Name: string(b[hashBytes+secretBytes:]),
+	}
+	if !ValidName(t.Name) {
+		return Token{}, ErrToken
+	}
+	return t, nil
+}
+
+// EndedError says that a token was good once. Only who has shown that very token gets to know it.
+type EndedError struct {
+	User User
+	At   time.Time
+	// Renewed says that the user has a later token.
+	Renewed bool
+}
+
+func (e *EndedError) Unwrap() error { return ErrToken }
+
+func (e *EndedError) Error() string {
+	at := e.At.UTC().Format("2006-01-02 15:04 UTC")
+	if e.Renewed {
+		return fmt.Sprintf("this token of user %s expired on %s, after it was renewed: use the new one", e.User.Name, at)
+	}
+	return fmt.Sprintf("the token of user %s expired on %s: an administrator can renew it (`pollux user renew %s`)", e.User.Name, at, textfmt.Shell(e.User.Name))
+}
+
+// Who finds the user that a token belongs to: ErrToken where there is none, and an *EndedError where the token has ended. How long it takes
+// depends on the name in the token, which is no secret, and on nothing of the hashes.
+func (t *Table) Who(token Token, now time.Time) (User, error) {
+	u := t.Users[token.Name]
+	shown := token.hash()
+	is := func(hash string) bool {
+		stored, err := hex.DecodeString(hash)
+		known := err == nil && len(stored) == hashBytes
+		if !known {
+			stored = make([]byte, hashBytes)
+		}
+		return subtle.ConstantTimeCompare(stored, shown) == 1 && known
+	}
+	found := -1
+	all := u.tokens()
+	for i, f := range all {
+		if is(f.Hash) {
+			found = i
+		}
+	}
+	switch {
+	case found < 0:
+		return User{}, ErrToken
+	case !all[found].good(now):
+		return User{}, &EndedError{User: u, At: time.Unix(all[found].ExpiresUnix, 0), Renewed: found > 0}
+	}
+	return u, nil
+}

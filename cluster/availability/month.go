@@ -1,0 +1,106 @@
+package availability
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// In tells how a guest was in a month, which lies between two times, and whether anything is known of it then; o is its objective, or the zero one.
+// Reports, alarms, metrics and pages have their figures from here.
+func (h *History) In(guest, month string, from, to time.Time, o Objective) (c Coverage, known bool) {
+	all := h.Of(guest, from, to)
+	return sum(guest, month, all).with(o), len(all) > 0
+}
+
+// sum adds up what became of a guest in a month.
+func sum(guest, month string, stretches []Stretch) Coverage {
+	c := Coverage{Guest: guest, Month: month, Causes: []Cause{}}
+	disputes := map[string]*Dispute{}
+	disputed, total := map[string]float64{}, 0.0
+	type key struct {
+		code, host string
+		down       bool
+		ran        bool // the cause was on the host that ran the guest: it has other words
+	}
+	causes := map[key]*Cause{}
+	times := map[string]float64{}
+	exact := map[key]float64{}
+	for _, s := range stretches {
+		c.Starting = s.isStart()
+		times[s.State] += s.seconds()
+		if s.State != Stopped && s.State != Unknown {
+			if c.Since.IsZero() {
+				c.Since = s.From
+			}
+			c.Until = s.To
+		}
+		if s.State != Unprotected && s.State != Down {
+			continue
+		}
+		if len(s.Against) > 0 {
+			k := fmt.Sprint(s.State, s.Told, s.Against)
+			disputes[k] = &Dispute{State: s.State, Members: s.Told, Others: s.Against}
+			disputed[k] += s.seconds()
+			total += s.seconds()
+		}
+		k := key{s.Code, s.Host, s.State == Down, s.Host != "" && s.Host == s.Primary}
+		if causes[k] == nil {
+			causes[k] = &Cause{Code: s.Code, Host: s.Host, Down: k.down}
+		}
+		causes[k].Text = s.Text // the newest words
+		exact[k] += s.seconds()
+	}
+	for k, one := range causes {
+		if one.Seconds = whole(exact[k]); one.Seconds > 0 {
+			c.Causes = append(c.Causes, *one)
+			if one.planned() {
+				c.MaintenanceSeconds += one.Seconds
+			}
+		}
+	}
+	slices.SortFunc(c.Causes, func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Text, b.Text))
+	})
+	for k, one := range disputes {
+		if one.Seconds = whole(disputed[k]); one.Seconds > 0 {
+			c.Disputes = append(c.Disputes, *one)
+		}
+	}
+	slices.SortFunc(c.Disputes, func(a, b Dispute) int {
+		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.State, b.State), slices.Compare(a.Members, b.Members), slices.Compare(a.Others, b.Others))
+	})
+	c.DisputedSeconds = whole(total)
+	c.ProtectedSeconds, c.UnprotectedSeconds = whole(times[Protected]), whole(times[Unprotected])
+	c.MirroredSeconds = whole(times[Mirrored])
+	c.DownSeconds, c.UnknownSeconds = whole(times[Down]), whole(times[Unknown])
+	return c
+}
+
+func whole(seconds float64) int64 { return int64(math.Round(seconds)) }
+
+// Spans are stretches as people see them.
+func Spans(stretches []Stretch) []Span {
+	all := make([]Span, 0, len(stretches))
+	stretches = slices.Clone(stretches)
+	for i := range stretches {
+		stretches[i].Told, stretches[i].Against = nil, nil
+	}
+	for _, s := range join(stretches) {
+		all = append(all, Span{From: s.From, To: s.To, State: s.State, Primary: s.Primary, Replica: s.Replica, Text: s.Text})
+	}
+	return all
+}
+
+// Month reads a month, as 2026-12, in a time zone. Nothing is the one of now.
+func Month(text string, now time.Time) (from, to time.Time, err error) {
+	from = time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, now.Location())
+	if text != "" {
+		if from, err = time.ParseInLocation("2006-01", text, now.Location()); err != nil {
+			return from, to, err
+		}
+	}
+	return from, from.AddDate(0, 1, 0), nil
+}

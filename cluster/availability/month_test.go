@@ -1,0 +1,174 @@
+package availability
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+func TestSum(t *testing.T) {
+	stretch := func(from, to int, state, code, host, text string) Stretch {
+		return Stretch{From: at(from), To: at(to), Look: Look{State: state, Code: code, Host: host, Text: text}}
+	}
+	got := sum("g", "2026-12", []Stretch{
+		stretch(0, 100, Protected, "", "", ""), stretch(100, 110, Unprotected, "host-silent", "b", "b is silent"),
+		stretch(110, 111, Unprotected, Filling, "", "filled"), stretch(111, 120, Stopped, "", "", ""), stretch(120, 125, Down, "host-silent", "b", "nobody runs it"),
+		{From: at(125), To: at(125).Add(time.Second / 5), Look: Look{State: Down, Code: InDoubt}}, // too short for a line
+		stretch(125, 127, Unknown, "", "", ""), stretch(127, 130, Unprotected, "host-silent", "b", "b is silent again"),
+	})
+	want := Coverage{
+		Guest: "g", Month: "2026-12", Since: at(0), Until: at(130), ProtectedSeconds: 6000, UnprotectedSeconds: 840, DownSeconds: 300, UnknownSeconds: 120,
+		Causes: []Cause{
+			{Code: "host-silent", Host: "b", Text: "b is silent again", Seconds: 780}, {Code: "host-silent", Host: "b", Text: "nobody runs it", Down: true, Seconds: 300},
+			{Code: Filling, Text: "filled", Seconds: 60},
+		},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v\nwant\n%+v", got, want)
+	}
+}
+
+// A month is one of the reader's calendar: it begins at his midnight, and has an hour more or less where clocks are put forward or back.
+func TestMonths(t *testing.T) {
+	berlin, err := time.LoadLocation("Europe/Berlin")
+	if err != nil {
+		t.Skip("this machine knows no time zones")
+	}
+	now := time.Date(2026, 12, 31, 23, 30, 0, 0, time.UTC) // it is January already in Berlin
+	for _, c := range []struct {
+		text  string
+		zone  *time.Location
+		from  string
+		hours float64
+	}{
+		{"", time.UTC, "2026-12-01T00:00:00Z", 744},
+		{"", berlin, "2027-01-01T00:00:00+01:00", 744},
+		{"2026-02", time.UTC, "2026-02-01T00:00:00Z", 672},
+		{"2026-03", berlin, "2026-03-01T00:00:00+01:00", 743},
+		{"2026-10", berlin, "2026-10-01T00:00:00+02:00", 745},
+	} {
+		from, to, err := Month(c.text, now.In(c.zone))
+		if err != nil || from.Format(time.RFC3339) != c.from || to.Sub(from).Hours() != c.hours {
+			t.Errorf("%q: from %v to %v, %v", c.text, from, to, err)
+		}
+	}
+	for _, text := range []string{"2026-13", "2026", "december", "2026-12-01", "-1"} {
+		if _, _, err := Month(text, now); err == nil {
+			t.Errorf("%q is a month", text)
+		}
+	}
+}
+
+func TestWhatAMemberSees(t *testing.T) {
+	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	pair := raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: a, Replica: b, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
+	ordered := pair
+	ordered.Mode = raftstate.Stopped
+	unheard := pair
+	unheard.Primary.Host = "c"
+	alone := pair
+	alone.Spec.Hosts, alone.Replica = []string{"a"}, raftstate.Party{}
+	reason := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is silent"}, {Code: health.NoMajority}}
+	for name, c := range map[string]struct {
+		guest    raftstate.Assignment
+		health   health.Health
+		member   string
+		majority bool
+		before   string
+		want     string
+	}{
+		"protected":                       {pair, health.Health{State: health.Protected}, "a", true, "", "protected 3"},
+		"from afar":                       {pair, health.Health{State: health.Protected}, "b", true, "", "protected 2"},
+		"alone":                           {pair, health.Health{State: health.Unprotected, Reasons: reason}, "a", false, "", "unprotected 1 host-silent b"},
+		"roles are exchanged":             {pair, health.Health{State: health.Switching}, "a", true, "", "protected 3"},
+		"unprotected":                     {pair, health.Health{State: health.Unprotected, Reasons: reason}, "a", true, "", "unprotected 3 host-silent b"},
+		"no replica":                      {pair, health.Health{State: health.Solo}, "a", true, "", "unprotected 3 no-replica"},
+		"one host":                        {alone, health.Health{State: health.Solo}, "a", true, "", "unprotected 3 one-host"},
+		"filling, whatever else there is": {pair, health.Health{State: health.Syncing, Reasons: reason}, "a", true, "", "unprotected 3 filling"},
+		"down":                            {pair, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 2 host-silent b"},
+		"down where it ran":               {pair, health.Health{State: health.Down, Reasons: reason}, "a", true, "", "down 2 host-silent b"},
+		"missed, and so is its host":      {unheard, health.Health{State: health.Down, Reasons: reason}, "b", true, "", "down 1 host-silent b"},
+		"deciding":                        {pair, health.Health{State: health.Deciding}, "a", true, "", "down 3 deciding"},
+		"ordered to start":                {ordered, health.Health{State: health.Starting}, "a", true, Stopped, "stopped 2 starting"},
+		"unreachable":                     {pair, health.Health{State: health.Protected, Unreachable: &reason[0]}, "a", true, "", "down 3 host-silent b"},
+		"a start that is refused":         {ordered, health.Health{State: health.Starting, Reasons: []health.Reason{{Code: health.NotStarted, Host: "a"}}}, "w", true, Stopped, "stopped 2 not-started a"},
+		"started again":                   {pair, health.Health{State: health.Starting}, "a", true, Protected, "down 3 starting"},
+		"unknown":                         {pair, health.Health{State: health.Unknown, Reasons: reason}, "a", false, "", "unknown 1"},
+	} {
+		l := See(c.guest, c.health, c.member, c.majority, func(member string) bool { return member == "a" }, Look{State: c.before})
+		if got := strings.TrimSpace(strings.Join([]string{l.State, string(rune('0' + l.Sight)), l.Code, l.Host}, " ")); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// Words for the host that ran a guest do not fit the one that was to hold its replica.
+func TestACauseKeepsItsWords(t *testing.T) {
+	c := sum("g", "", []Stretch{
+		{From: at(0), To: at(2), Look: Look{State: Unprotected, Code: "host-silent", Host: "a", Primary: "a", Text: "a, which runs it, is silent"}},
+		{From: at(2), To: at(3), Look: Look{State: Unprotected, Code: "host-silent", Host: "a", Primary: "b", Text: "a, which is to hold the replica, is silent"}},
+	})
+	if len(c.Causes) != 2 || c.Causes[0].Seconds != 120 || c.Causes[0].Text != "a, which runs it, is silent" {
+		t.Errorf("%+v", c.Causes)
+	}
+}
+
+func TestPlannedWorkIsNamed(t *testing.T) {
+	guest := raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Hosts: []string{"a", "b", "c"}}}
+	for _, c := range []struct{ code, host, state, want string }{
+		{health.HostSilent, "b", Unprotected, Maintained}, {health.HostSilent, "c", Unprotected, health.HostSilent}, {NoReplica, "", Unprotected, Maintained},
+		{Filling, "", Unprotected, Filling}, {health.HostSilent, "b", Down, health.HostSilent}, {"", "", Protected, ""},
+	} {
+		l := Look{State: c.state, Code: c.code, Host: c.host, Primary: "a"}
+		if got := l.Planned(guest, func(host string) bool { return host == "b" }); got.Code != c.want {
+			t.Errorf("%+v becomes %+v", c, got)
+		}
+	}
+}
+
+// Planned work is told, and counts against an objective only where somebody wants that. So does the time until the replica is there again.
+func TestPlannedWorkAndTheObjective(t *testing.T) {
+	work := Look{State: Unprotected, Code: Maintained, Host: "b", Text: "b was in maintenance"}
+	again := Look{State: Unprotected, Code: Filling, Text: "its replica was synchronizing"}
+	c := sum("g", "", []Stretch{
+		{From: at(0), To: at(60), Look: work}, {From: at(60), To: at(65), Look: again.After(work)}, {From: at(65), To: at(100), Look: Look{State: Protected}},
+		{From: at(100), To: at(103), Look: again.After(Look{State: Protected})}, {From: at(103), To: at(104), Look: Look{State: Down, Code: Maintained, Host: "b"}},
+	})
+	if c.UnprotectedSeconds != 68*60 || c.MaintenanceSeconds != 65*60 || c.DownSeconds != 60 {
+		t.Errorf("%+v", c)
+	}
+	if left := c.with(Objective{UnprotectedMaxSeconds: 600}); left.LeftSeconds != 360 || left.Counted() != 240 || left.Missed() || !left.Causes[0].Excused {
+		t.Errorf("%+v", left)
+	}
+	if left := c.with(Objective{UnprotectedMaxSeconds: 600, CountMaintenance: true}); left.LeftSeconds != 600-69*60 || !left.Missed() || left.Causes[0].Excused {
+		t.Errorf("it counts: %+v", left)
+	}
+	if c.Causes[0].Excused || c.Counted() != 69*60 {
+		t.Errorf("without an objective nothing is excused: %+v", c)
+	}
+}
+
+func TestWordsAreShort(t *testing.T) {
+	if got := short(strings.Repeat("ü", 1000)); len(got) > textMax || !strings.HasSuffix(got, "ü…") {
+		t.Errorf("%q", got)
+	}
+}
+
+// A guest that was ordered to start a moment ago is meant to run, though nobody knows yet whether that has failed.
+func TestAGuestThatIsBeingStarted(t *testing.T) {
+	for seconds, want := range map[int]struct {
+		starting bool
+		down     int64
+	}{30: {true, 0}, 90: {false, 90}} {
+		until := at(10).Add(time.Duration(seconds) * time.Second)
+		looks := []Entry{{Look: &Look{At: at(0), Guest: "g", State: Stopped, Sight: FromAfar}}, {Look: &Look{At: at(10), Guest: "g", State: Stopped, Code: NotStarted, Text: "it has no bridge", Sight: FromAfar}}}
+		c, _ := Join([]Record{{Member: "a", Entries: looks, Until: until}, {Member: "w", Entries: looks, Until: until}}).In("g", "2026-12", at(0), at(100), Objective{})
+		if c.Starting != want.starting || c.DownSeconds != want.down {
+			t.Errorf("after %d s: %+v", seconds, c)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package availability
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+)
+
+// ObjectiveKind is the kind of the board's documents that keep objectives, each under the guest's name.
+const ObjectiveKind = "objective"
+
+// ObjectiveMax is the longest objective: a month.
+const ObjectiveMax = 31 * 24 * time.Hour
+
+// Objective is how long a guest may be unprotected or down in a month.
+type Objective struct {
+	UnprotectedMaxSeconds int64 `json:"unprotected_max_seconds"`
+	// CountMaintenance has the time count in which the guest lacked protection because a host was in maintenance. Most service levels leave out
+	// planned work, and so does an objective that says nothing. Time in which the guest was down always counts.
+	CountMaintenance bool `json:"count_maintenance,omitempty"`
+}
+
+// Check says why an objective is none.
+func (o Objective) Check() error {
+	if o.UnprotectedMaxSeconds < 1 || o.UnprotectedMaxSeconds > int64(ObjectiveMax/time.Second) {
+		return fmt.Errorf("a guest may be unprotected for 1 s to %d days in a month, not for %d s", int64(ObjectiveMax.Hours()/24), o.UnprotectedMaxSeconds)
+	}
+	return nil
+}
+
+// Objectives reads the documents. What is none is left out: a later version may have posted it.
+func Objectives(documents []docstore.Document) map[string]Objective {
+	all := map[string]Objective{}
+	for _, d := range documents {
+		var o Objective
+		if json.Unmarshal(d.Body, &o) == nil && o.Check() == nil {
+			all[d.Name] = o
+		}
+	}
+	return all
+}
+
+// with adds an objective, unless it is the zero one.
+func (c Coverage) with(o Objective) Coverage {
+	if o.UnprotectedMaxSeconds == 0 {
+		return c
+	}
+	return c.With(o)
+}
+
+// With adds an objective.
+func (c Coverage) With(o Objective) Coverage {
+	c.MaxSeconds = o.UnprotectedMaxSeconds
+	c.Causes = slices.Clone(c.Causes)
+	for i := range c.Causes {
+		c.Causes[i].Excused = !o.CountMaintenance && c.Causes[i].planned()
+	}
+	c.LeftSeconds = c.MaxSeconds - c.Counted()
+	return c
+}
+
+// Counted is how long the guest was unprotected or down, without what its objective excuses.
+func (c Coverage) Counted() int64 {
+	n := c.UnprotectedSeconds + c.DownSeconds
+	for _, x := range c.Causes {
+		if x.Excused {
+			n -= x.Seconds
+		}
+	}
+	return max(n, 0) // each was rounded
+}
+
+func (c Cause) planned() bool { return c.Code == Maintained && !c.Down }
+
+// Missed says that a guest was without protection for longer than its objective allows, and AtRisk that less than a fifth of that time is left.
+func (c Coverage) Missed() bool { return c.MaxSeconds > 0 && c.LeftSeconds < 0 }
+
+// Over is by how much the objective was missed.
+func (c Coverage) Over() int64 { return -c.LeftSeconds }
+
+// AtRisk is described at Missed.
+func (c Coverage) AtRisk() bool {
+	return c.MaxSeconds > 0 && c.LeftSeconds >= 0 && 5*c.LeftSeconds < c.MaxSeconds
+}

@@ -1,0 +1,211 @@
+package observer
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+// Call is the name of the question that members ask each other.
+const Call = "chronicle"
+
+const (
+	// answerMax bounds what a member tells, unpacked, and packedMax what goes over the wire.
+	answerMax = 3 * segmentMax
+	packedMax = 2 << 20
+	askTime   = 5 * time.Second
+	// freshFor is for how long what the members have said is not asked anew, and answersMax for how many questions that is kept.
+	freshFor   = 10 * time.Second
+	answersMax = 16
+)
+
+// question is what a member is asked: for what it saw in a time.
+type question struct {
+	From  time.Time `json:"from"`
+	To    time.Time `json:"to"`
+	Guest string    `json:"guest,omitempty"` // empty: all
+	// Answered, if set, asks for the sealed copies instead, without the current logs of these members.
+	Answered []string `json:"answered,omitempty"`
+}
+
+// answer is a availability.Record with its entries packed.
+type answer struct {
+	Member string    `json:"member"`
+	Until  time.Time `json:"until"`
+	Packed []byte    `json:"packed"` // lines, by gzip
+	// Sealed is the whole answer to a question with Answered.
+	Sealed []availability.Record `json:"sealed,omitempty"`
+}
+
+// own is what this member has written.
+func (c *Availability) own(ctx context.Context, q question) ([]byte, error) {
+	now := c.Now()
+	return fromDisk(ctx, c.reading, func() ([]byte, error) { return c.store.read(q.From, q.To, now, q.Guest) })
+}
+
+// fromDisk runs one read at a time, and returns when ctx ends even if the disk hangs.
+func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, error)) (none T, _ error) {
+	select {
+	case turn <- struct{}{}:
+	case <-ctx.Done():
+		return none, fmt.Errorf("read the availability history: the disk is busy with an earlier query: %w", ctx.Err())
+	}
+	type result struct {
+		value T
+		err   error
+	}
+	found := make(chan result, 1)
+	go func() {
+		defer func() { <-turn }()
+		value, err := read()
+		found <- result{value, err}
+	}()
+	select {
+	case r := <-found:
+		return r.value, r.err
+	case <-ctx.Done():
+		return none, fmt.Errorf("read the availability history: %w", ctx.Err())
+	}
+}
+
+// Answer tells another member what this one saw.
+func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var q question
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("invalid query: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	if len(q.Answered) > 0 {
+		sealed, err := c.fromCopies(ctx, q)
+		return answer{Sealed: sealed}, err
+	}
+	until := c.until()
+	lines, err := c.own(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	var packed bytes.Buffer
+	z := gzip.NewWriter(&packed)
+	if _, err := z.Write(lines); err != nil {
+		return nil, err
+	}
+	if err := z.Close(); err != nil {
+		return nil, err
+	}
+	if packed.Len() > packedMax {
+		return nil, fmt.Errorf("the availability history has %d MiB for that period, which exceeds the response limit", len(lines)>>20)
+	}
+	return answer{Member: c.Host, Until: until, Packed: packed.Bytes()}, nil
+}
+
+func unpack(a answer) (availability.Record, error) {
+	z, err := gzip.NewReader(bytes.NewReader(a.Packed))
+	if err != nil {
+		return availability.Record{}, err
+	}
+	lines, err := io.ReadAll(io.LimitReader(z, answerMax))
+	return availability.Record{Member: a.Member, Entries: parse(lines), Until: a.Until}, err
+}
+
+// answers are what the members have said last, by question.
+type answers struct {
+	turn chan struct{} // holds one token
+	kept map[string]kept
+}
+
+type kept struct {
+	at      time.Duration // since boot
+	history *availability.History
+}
+
+func (a *answers) init() { a.turn, a.kept = make(chan struct{}, 1), map[string]kept{} }
+
+// History is what present and former members know of a time, and of one guest only if one is named. It may be some seconds old.
+func (c *Availability) History(ctx context.Context, from, to time.Time, guest string) (*availability.History, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*askTime)
+	defer cancel()
+	select {
+	case c.answers.turn <- struct{}{}:
+		defer func() { <-c.answers.turn }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("query the members' availability history: %w", ctx.Err())
+	}
+	// Who asks for the time up to now asks for the same a moment later.
+	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest)
+	for k, v := range c.answers.kept {
+		if c.Boot()-v.at > freshFor || len(c.answers.kept) >= answersMax && k != key {
+			delete(c.answers.kept, k)
+		}
+	}
+	if k, ok := c.answers.kept[key]; ok {
+		return k.history, nil
+	}
+	h, err := c.ask(ctx, question{From: from, To: to, Guest: guest})
+	if err != nil {
+		return nil, err
+	}
+	c.answers.kept[key] = kept{c.Boot(), h}
+	return h, nil
+}
+
+// ask asks all members at once. The sealed copies stand in for those that do not answer, and for logs that have ended.
+func (c *Availability) ask(ctx context.Context, q question) (*availability.History, error) {
+	asker := ctx
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	var records []availability.Record
+	for _, member := range c.Others() {
+		wg.Go(func() {
+			var a answer
+			if c.Ask(ctx, member, Call, q, &a) != nil {
+				return
+			}
+			r, err := unpack(a)
+			if err != nil {
+				return
+			}
+			r.Member = member
+			mu.Lock()
+			defer mu.Unlock()
+			records = append(records, r)
+		})
+	}
+	until := c.until()
+	lines, err := c.own(ctx, q)
+	wg.Wait()
+	if err := asker.Err(); err != nil { // members were given up on too early, and others would get what is missing
+		return nil, fmt.Errorf("query the members' availability history: %w", err)
+	}
+	if err != nil && len(records) == 0 {
+		return nil, err
+	}
+	if err == nil { // else the disk that has the copies fails
+		q.Answered = []string{c.Host}
+		for _, r := range records {
+			q.Answered = append(q.Answered, r.Member)
+		}
+		sealed, err := c.sealed(asker, q)
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, sealed...)
+	}
+	for i, now := 0, c.Now(); i < len(records); i++ {
+		if records[i].Until.After(now) { // its clock is ahead
+			records[i].Until = now
+		}
+	}
+	records = append(records, availability.Record{Member: c.Host, Entries: parse(lines), Until: until})
+	return availability.Join(records), nil
+}

@@ -1,0 +1,321 @@
+package observer
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/storage/durable"
+)
+
+const (
+	// segmentMax bounds the file of a month, in bytes. What comes after that is not written, and counts as not seen.
+	segmentMax = 32 << 20
+	// MonthsKept is how many files are kept: six whole years, the month before them, in which the first one begins in some time zones, and the present one.
+	MonthsKept = 6*12 + 2
+	segment    = "2006-01.jsonl"
+	beatName   = "seen"
+)
+
+// store is a directory with a file for each month (by UTC), which only grows, and the time at which this member was last known to look. Each
+// file begins with all that was known then, so that none needs the one before.
+//
+// One goroutine writes. Others may read at the same time: a line that is not whole yet does not count.
+type store struct {
+	dir string
+	f   *os.File
+	// size is that of f, up to its last whole line.
+	size int64
+	full bool
+}
+
+// beat is the content of the file beatName.
+type beat struct {
+	At time.Time `json:"at"`
+}
+
+// lastSeen is when this member looked last; zero: never, as far as it knows. What a clock that was ahead has written does not count.
+func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
+	later := func(at time.Time) {
+		if at.After(last) && !at.After(now) {
+			last = at
+		}
+	}
+	data, err := os.ReadFile(filepath.Join(s.dir, beatName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return last, fmt.Errorf("read when guests were seen last: %w", err)
+	}
+	var b beat
+	if json.Unmarshal(data, &b) == nil { // a damaged one is like none: the last look tells as well
+		later(b.At)
+	}
+	names, err := s.segments()
+	for _, name := range slices.Backward(names) {
+		if data, err = os.ReadFile(filepath.Join(s.dir, name)); err != nil {
+			return last, fmt.Errorf("read the availability history: %w", err)
+		}
+		first, end := ends(data)
+		if name <= now.UTC().Format(segment) {
+			for _, e := range end {
+				later(e.time())
+			}
+			break
+		}
+		for _, e := range first { // the clock was set ahead then
+			if e.Away != nil {
+				later(e.Away.From)
+			}
+		}
+	}
+	return last, err
+}
+
+// ends are the first line and the last two of a file, as far as they can be read.
+func ends(data []byte) (first, last []entry) {
+	data = data[:bytes.LastIndexByte(data, '\n')+1]
+	begin, _, _ := bytes.Cut(data, []byte("\n"))
+	from := len(data)
+	for range 2 {
+		from = bytes.LastIndexByte(data[:max(0, from-1)], '\n') + 1
+	}
+	return entries(begin), entries(data[from:])
+}
+
+// entry is a availability.Entry with its time.
+type entry struct{ availability.Entry }
+
+func (e entry) time() time.Time {
+	if e.Look != nil {
+		return e.Look.At
+	}
+	return e.Away.To
+}
+
+func entries(lines []byte) (all []entry) {
+	for _, e := range parse(lines) {
+		all = append(all, entry{e})
+	}
+	return all
+}
+
+// seen makes all that was written durable, and notes that it holds up to a time.
+func (s *store) seen(at time.Time) error {
+	if s.f == nil {
+		return nil
+	}
+	if err := s.f.Sync(); err != nil {
+		return fmt.Errorf("write the availability history: %w", err)
+	}
+	data, err := json.Marshal(beat{at})
+	if err != nil {
+		return err
+	}
+	return durable.Rewrite(filepath.Join(s.dir, beatName), data, 0o600)
+}
+
+// open opens the file of the month of a time. fresh says that it was not open before.
+func (s *store) open(at time.Time) (fresh bool, err error) {
+	path := filepath.Join(s.dir, at.UTC().Format(segment))
+	if s.f != nil && s.f.Name() == path {
+		return false, nil
+	}
+	s.close()
+	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
+		return false, err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return false, fmt.Errorf("open the availability history: %w", err)
+	}
+	data, err := os.ReadFile(path)
+	if err == nil {
+		s.size = int64(bytes.LastIndexByte(data, '\n') + 1)
+		after := func(e entry) bool { return e.time().After(at) }
+		if first, last := ends(data); len(first) > 0 && !slices.ContainsFunc(append(first, last...), func(e entry) bool { return !after(e) }) {
+			s.size = 0 // a clock that was ahead has begun it
+		}
+		err = f.Truncate(s.size) // the rest was being written when the power went
+	}
+	if err == nil {
+		err = durable.SyncDir(s.dir)
+	}
+	if err != nil {
+		return false, errors.Join(fmt.Errorf("open the availability history: %w", err), f.Close())
+	}
+	s.f, s.full = f, false
+	return true, s.trim()
+}
+
+// trim deletes the oldest files.
+func (s *store) trim() error {
+	names, err := s.segments()
+	if err != nil {
+		return err
+	}
+	for len(names) > MonthsKept {
+		if err := os.Remove(filepath.Join(s.dir, names[0])); err != nil {
+			return fmt.Errorf("delete the oldest availability history: %w", err)
+		}
+		names = names[1:]
+	}
+	return nil
+}
+
+func (s *store) segments() ([]string, error) {
+	all, err := os.ReadDir(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var names []string
+	for _, e := range all {
+		if _, err := time.Parse(segment, e.Name()); err == nil {
+			names = append(names, e.Name())
+		}
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// errFull says that a month has had more changes than are kept.
+var errFull = fmt.Errorf("the availability history has reached its limit of %d MiB this month: the rest counts as unknown", segmentMax>>20)
+
+// write appends entries at a time. A file that is full ends with a line that says so.
+func (s *store) write(entries []availability.Entry, at time.Time) error {
+	if s.full {
+		return errFull
+	}
+	b, err := encode(entries)
+	if err != nil {
+		return err
+	}
+	if s.size+int64(len(b)) <= segmentMax {
+		return s.append(b)
+	}
+	if b, err = encode([]availability.Entry{{Away: &availability.Away{From: at, To: at}}}); err == nil {
+		err = s.append(b)
+	}
+	s.full = err == nil
+	return errors.Join(errFull, err)
+}
+
+func encode(entries []availability.Entry) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	for _, one := range entries {
+		if err := e.Encode(one); err != nil {
+			return nil, fmt.Errorf("write the availability history: %w", err)
+		}
+	}
+	return b.Bytes(), nil
+}
+
+func (s *store) append(b []byte) error {
+	if _, err := s.f.WriteAt(b, s.size); err != nil {
+		// The next lines may be shorter than the part that was written.
+		return errors.Join(fmt.Errorf("write the availability history: %w", err), s.f.Truncate(s.size))
+	}
+	s.size += int64(len(b))
+	return nil
+}
+
+func (s *store) close() {
+	if s.f != nil {
+		s.f.Close()
+		s.f = nil
+	}
+}
+
+// read returns the lines that tell of a time, oldest first, and those of one guest only if one is named. They begin with what held at the
+// beginning of a file, or, if this member was away then, with what it saw last. The file after that time belongs to it, because it says until when
+// this member looked.
+func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
+	names, err := s.segments()
+	if err != nil {
+		return nil, fmt.Errorf("read the availability history: %w", err)
+	}
+	want, err := json.Marshal(guest)
+	if err != nil {
+		return nil, err
+	}
+	want = append([]byte(`"guest":`), want...)
+	var out bytes.Buffer
+	before := ""
+	for _, name := range names {
+		if name < from.UTC().Format(segment) {
+			before = name
+			continue
+		}
+		if name > now.UTC().Format(segment) {
+			break // a clock that was ahead has written it
+		}
+		data, err := os.ReadFile(filepath.Join(s.dir, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // it was deleted just now
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the availability history: %w", err)
+		}
+		data = data[:bytes.LastIndexByte(data, '\n')+1]
+		if first, _ := ends(data); before != "" && len(first) > 0 && first[0].Away != nil && first[0].Away.From.UTC().Format(segment) < name {
+			if err := s.lastLooks(before, guest, &out); err != nil {
+				return nil, err
+			}
+		}
+		before = ""
+		for line := range bytes.Lines(data) {
+			if guest == "" || bytes.HasPrefix(line, []byte(`{"away":`)) || bytes.Contains(line, want) {
+				out.Write(line)
+			}
+		}
+		if name > to.UTC().Format(segment) {
+			break
+		}
+	}
+	return out.Bytes(), nil
+}
+
+// lastLooks writes how the guests were at the end of a file that were meant to run then, or one of them.
+func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
+	data, err := os.ReadFile(filepath.Join(s.dir, name))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read the availability history: %w", err)
+	}
+	last := map[string]availability.Entry{}
+	for _, e := range parse(data) {
+		switch {
+		case e.Away != nil:
+			clear(last)
+		case e.Look.State == availability.Stopped:
+			delete(last, e.Look.Guest)
+		case guest == "" || guest == e.Look.Guest:
+			last[e.Look.Guest] = e
+		}
+	}
+	lines, err := encode(slices.Collect(maps.Values(last)))
+	out.Write(lines)
+	return err
+}
+
+// parse reads lines. One that can't be read is left out: a later version may have written it.
+func parse(lines []byte) (all []availability.Entry) {
+	r := bufio.NewScanner(strings.NewReader(string(lines)))
+	r.Buffer(nil, 1<<20)
+	for r.Scan() {
+		var e availability.Entry
+		if json.Unmarshal(r.Bytes(), &e) == nil && (e.Look != nil || e.Away != nil) {
+			all = append(all, e)
+		}
+	}
+	return all
+}

@@ -1,0 +1,24 @@
+package availability
+
+import (
+	"testing"
+	"time"
+)
+
+// Goes to cluster/availability; fails. Root of the host that runs a guest writes "protected" into that host's record. The witness has seen, and
+// still says, that the guest was unprotected for an hour: the report of all members must not lose that hour.
+func TestOneHostCannotWhitewash(t *testing.T) {
+	at := func(m int) time.Time { return time.Date(2026, 12, 1, 8, m, 0, 0, time.UTC) }
+	look := func(m int, state string, sight Sight) Entry {
+		return Entry{Look: &Look{At: at(m), Guest: "ehr", State: state, Primary: "a", Sight: sight}}
+	}
+	h := Join([]Record{
+		{Member: "a", Until: at(59), Entries: []Entry{look(0, Protected, 3)}}, // was: unprotected
+		{Member: "w", Until: at(59), Entries: []Entry{look(0, Unprotected, 2)}},
+	})
+	for _, s := range h.Of("ehr", at(0), at(59)) {
+		if s.State == Protected {
+			t.Errorf("%v to %v counts as protected on the word of one host; another member says otherwise", s.From, s.To)
+		}
+	}
+}

@@ -1,0 +1,243 @@
+package backupjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/retention"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+// attempt is one of this host to make a planned backup.
+type attempt struct {
+	*Jobs
+	guest  raftstate.Assignment
+	plan   backupplan.Posted // as it was at the beginning
+	day    string
+	claim  backupplan.Claim
+	mount  string // of the plan's directory
+	cancel context.CancelCauseFunc
+	task   *operations.Task
+}
+
+// begin claims a backup and begins it. Guests that share a directory take turns: all at once would be no quicker, and would burden their disks.
+func (j *Jobs) begin(ctx context.Context, d due) {
+	now := time.Now().UTC()
+	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
+	if _, busy := j.p.Desk.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
+		return
+	}
+	t.claim = d.state.Begin(j.p.Config.Name, now)
+	if !j.post(ctx, d.record, d.state.Record) {
+		return
+	}
+	work, cancel := context.WithCancelCause(ctx)
+	t.cancel, t.task = cancel, j.startTask(ctx, d.guest.Guest)
+	j.mu.Lock()
+	j.planned[d.guest.Guest] = t
+	j.mu.Unlock()
+	j.p.Tasks.Begin(func() {
+		t.run(ctx, work)
+		cancel(nil)
+		j.mu.Lock()
+		delete(j.planned, d.guest.Guest)
+		j.mu.Unlock()
+		j.p.Catalog.Refresh(d.guest.Guest)
+	})
+}
+
+func (j *Jobs) writesTo(dir string) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, t := range j.planned {
+		if t.plan.Directory == dir {
+			return true
+		}
+	}
+	return false
+}
+
+// run makes the backup while work lasts, and tells the cluster what has come of it while the daemon does.
+func (t *attempt) run(ctx, work context.Context) {
+	name := t.guest.Guest
+	t.note(name, "begun", map[string]any{"path": t.plan.Directory})
+	b, failure := t.chore.make(t, work)
+	if ctx.Err() != nil {
+		return // the claim stays, and whoever finds it knows that the backup broke off
+	}
+	if failure != nil && work.Err() != nil {
+		failure = context.Cause(work)
+	}
+	switch {
+	case failure == nil:
+		t.note(name, "whole", map[string]any{"path": b.Directory, "number": b.Number, "bytes": b.Bytes, "seconds": b.Seconds, "checked": b.Checked})
+	case errors.Is(failure, errStopped), errors.Is(failure, errReturned):
+		t.note(name, "stopped", map[string]any{})
+	default:
+		t.note(name, "failed", map[string]any{"host": t.claim.Host, "error": failure.Error()})
+	}
+	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
+		switch {
+		case failure == nil && s.Last != nil && s.Last.At.Equal(b.At): // an answer of the cluster was lost
+		case !s.Holds(t.claim):
+			return errClaimLost
+		case failure == nil:
+			s.Succeed(b)
+			if s.Plan != nil && s.Plan.Directory == t.plan.Directory {
+				s.SetMount(t.claim.Host, t.mount)
+			}
+		case errors.Is(failure, errStopped):
+			s.Stop()
+		case errors.Is(failure, errReturned):
+			s.Stop()
+			s.Failure = nil
+		default:
+			s.Fail(failure.Error(), time.Now().UTC())
+		}
+		return nil
+	})
+	t.task.End(failure)
+	if err == nil && failure == nil {
+		undeleted := t.chore.prune(t, ctx)
+		err = t.update(ctx, &t.guest, func(s *backupplan.State) error { s.Pruned(undeleted); return ctx.Err() })
+	}
+	if err != nil {
+		t.p.Log.Info("the result of a scheduled backup could not be recorded", zap.String("guest", name), zap.Error(err))
+	}
+}
+
+// make copies the guest's disks into the folder whose turn it is, and reads them back if the plan says so.
+func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
+	s := t.State(&t.guest)
+	if t.mount = t.mountHere(ctx, t.plan.Directory); t.mount != "" {
+		if err := s.CheckMount(t.claim.Host, t.mount); err != nil {
+			return b, err
+		}
+	}
+	t.p.Catalog.Publish(ctx, t.guest.Guest, t.plan.Directory) // files may have vanished or returned since the last scan
+	if s = t.State(&t.guest); s.Returned() {
+		return b, errReturned
+	}
+	b, folder, err := t.write(ctx, s.NewSeries)
+	if errors.Is(err, backupstore.ErrOtherGuest) { // the guest's UUID has changed since 0.3.0 wrote the series
+		b, folder, err = t.write(ctx, true)
+	}
+	b.Planned, b.Checked = true, t.plan.Check
+	switch {
+	case errors.Is(err, diskjobs.ErrCancelled):
+		return b, errStopped
+	case errors.Is(err, backupstore.ErrDamaged): // unless the folder is known for damaged, each further attempt meets the same
+		return b, cmp.Or(t.readBack(ctx, folder), err)
+	case err == nil && t.plan.Check:
+		return b, t.readBack(ctx, folder)
+	}
+	return b, err
+}
+
+// write makes a backup in the newest series, or in a new one.
+func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, folder string, err error) {
+	folder, err = inFolders(ctx, t, func(f backupstore.Folders) (string, error) {
+		all, err := f.List(ctx)
+		if err != nil {
+			return "", err
+		}
+		broken := t.brokenFolders()
+		if t.plan.Continues(series(all)) {
+			last := all[len(all)-1]
+			if t.plan.Made(last.Name) && (!full || last.Backups == 0) && !slices.Contains(broken, last.Name) && !f.KeyChanged(last.Name) && !f.Blocked(last.Name) {
+				return last.Name, nil
+			}
+		}
+		return f.Add(all, t.day+t.plan.FolderSuffix(), broken...)
+	})
+	if err != nil {
+		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
+	}
+	dir := filepath.Join(t.plan.Directory, folder)
+	run, err := t.p.Desk.BeginBackup(ctx, diskjobs.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
+	if err == nil {
+		b, err = t.await(ctx, dir, run)
+	}
+	return b, folder, err
+}
+
+// readBack checks a folder, and has people see that.
+func (t *attempt) readBack(ctx context.Context, folder string) error {
+	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
+		if !s.Holds(t.claim) {
+			return errClaimLost
+		}
+		s.Claim = &backupplan.Claim{Host: t.claim.Host, Began: t.claim.Began, Checking: true}
+		return nil
+	})
+	if err == nil {
+		_, err = inFolders(ctx, t, func(f backupstore.Folders) (any, error) { return nil, f.Verify(ctx, folder) })
+	}
+	if err != nil {
+		return fmt.Errorf("verify %s: %w", filepath.Join(t.plan.Directory, folder), err)
+	}
+	return nil
+}
+
+// prune deletes the series that the plan does not keep. The plan counts as it is now: somebody may want to keep more than hours ago.
+func (t *attempt) prune(ctx context.Context) error {
+	plan := t.State(&t.guest).Plan
+	if plan == nil || plan.Directory != t.plan.Directory || plan.Policy != t.plan.Policy {
+		return nil
+	}
+	_, err := inFolders(ctx, t, func(f backupstore.Folders) (any, error) {
+		gate := t.p.Catalog.Gate(t.guest.Guest)
+		doomed, err := expired(ctx, f, plan, func(c cut) bool { return gate.Blocks(t.deletion(c)) })
+		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // reading back takes hours, too
+			return nil, err
+		}
+		if len(doomed) > 0 {
+			t.p.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // what was just verified
+		}
+		var errs error
+		for _, old := range doomed {
+			if err := t.p.Catalog.Delete(ctx, t.deletion(old), func() error { return t.remove(ctx, f, old) }); !retention.Vetoed(err) {
+				errs = errors.Join(errs, err)
+			}
+		}
+		return nil, errs
+	})
+	if err != nil && ctx.Err() == nil {
+		err = fmt.Errorf("delete old backups in %s on %s: %w", plan.Directory, t.claim.Host, err)
+		t.note(t.guest.Guest, "undeleted", map[string]any{"error": err.Error()})
+	}
+	return err
+}
+
+// inFolders does something with the guest's folders in the plan's directory. That is never made: where a file server is not mounted it is missing, and
+// the backups must not fill the host's own disk.
+func inFolders[T any](ctx context.Context, t *attempt, do func(backupstore.Folders) (T, error)) (T, error) {
+	return taskgroup.UnlessHung(ctx, func() (none T, err error) {
+		dir, err := t.p.Config.OpenTarget(ctx, t.plan.Directory)
+		if err != nil {
+			return none, err
+		}
+		defer dir.Close()
+		return do(backupstore.Folders{Dir: dir, Keys: t.p.Keyring.Keys(), Owner: backupstore.Owner{Cluster: t.p.Cluster, Guest: t.guest.Guest, Created: t.guest.Created}})
+	})
+}
+
+func series(folders []backupstore.Folder) []backupplan.Series {
+	all := make([]backupplan.Series, len(folders))
+	for i, f := range folders {
+		all[i] = backupplan.Series{Backups: f.Backups, Damaged: f.Damaged || f.Locked || f.Unreadable != nil}
+	}
+	return all
+}

@@ -1,0 +1,289 @@
+// Package backupjobs carries out the plans for backups, and has all members know of each good backup. What is due, and for which host, is decided in
+// package backupplan. Schedules for snapshots are carried out in the same way (snapshots.go).
+//
+// Invariants. A planned backup begins after the cluster has taken this host's claim, and is given up when the claim is gone. Old backups are deleted
+// only after the cluster knows of a new good one, and those that remain have been read back. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
+// end.
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// lookEvery is how often a host tries again to change a record.
+	lookEvery = 500 * time.Millisecond
+	// postTime limits the wait for the cluster where nothing is lost by giving up.
+	postTime = 10 * time.Second
+)
+
+// Parts are what Jobs get from their daemon.
+type Parts struct {
+	Config    *config.Config
+	Cluster   string // its identity
+	Log       *zap.Logger
+	Tasks     *taskgroup.Group
+	Node      *consensus.Node
+	Keyring   *keyring.Keyring
+	Gossip    *gossip.List
+	Peers     *peers.Client
+	Keepers   *supervisor.Host
+	Desk      *diskjobs.Desk
+	Catalog   *catalog.Catalog
+	Operators *operations.Log
+	Records   *eventqueue.Recorder
+	Events    *audit.Log // for what has to be logged before it is done
+}
+
+// Jobs are the backups of a member.
+type Jobs struct {
+	p     Parts
+	chore chore
+	began time.Time
+	// policiesApplied is the log index as of which ApplyPolicies has completed.
+	policiesApplied uint64
+
+	mu      sync.Mutex
+	planned map[string]*attempt // by guest
+	byHand  map[string]int      // how many of a guest are waited for
+}
+
+// chore is what the plans of Jobs make.
+type chore struct {
+	planKind, recordKind string
+	read                 func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State
+	sources              func(*raftstate.Assignment) []string
+	make                 func(*attempt, context.Context) (backupplan.Backup, error)
+	prune                func(*attempt, context.Context) error
+	note                 func(r *eventqueue.Recorder, guest, outcome string, detail map[string]any)
+}
+
+// New makes Jobs.
+func New(p Parts) *Jobs {
+	return newJobs(p, chore{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).make, (*attempt).prune, noteBackup})
+}
+
+func newJobs(p Parts, c chore) *Jobs {
+	return &Jobs{p: p, chore: c, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
+}
+
+// State is what the cluster knows of the backups of a guest.
+func (j *Jobs) State(a *raftstate.Assignment) backupplan.State {
+	s, _ := j.current(a)
+	return s
+}
+
+// current is read, corrected by the catalog.
+func (j *Jobs) current(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
+	if s, record = j.read(a); j.chore.planKind == backupplan.PlanKind {
+		s = s.WithCatalog(j.p.Catalog.Backups(a), time.Now())
+	}
+	return s, record
+}
+
+func (j *Jobs) read(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
+	record = j.p.Node.Document(j.chore.recordKind, a.Guest)
+	return j.chore.read(a, j.p.Node.Document(j.chore.planKind, a.Guest), record), record
+}
+
+// update changes the record of a guest. It tries until that is done or ctx ends, so change may be called again: it has to leave a record as it is
+// that has the change already.
+func (j *Jobs) update(ctx context.Context, a *raftstate.Assignment, change func(*backupplan.State) error) error {
+	for {
+		if now, exists := j.p.Node.Guest(a.Guest); !exists || now.Created != a.Created {
+			return errdefs.ErrNoGuest
+		}
+		s, document := j.read(a)
+		before := s.Record
+		if err := change(&s); err != nil || reflect.DeepEqual(before, s.Record) {
+			return err
+		}
+		if err := j.p.Node.Post(ctx, document, s.Record, ""); err == nil || !throttle.Sleep(ctx, lookEvery) {
+			return err
+		}
+	}
+}
+
+// due is a guest that this host is to back up.
+type due struct {
+	guest  raftstate.Assignment
+	state  backupplan.State
+	record docstore.Document
+}
+
+// StartDue starts the attempts that are due on this host, and fails those whose host is gone.
+func (j *Jobs) StartDue(ctx context.Context) error {
+	var all []due
+	now := time.Now()
+	for _, name := range j.guests() {
+		a, exists := j.p.Node.Guest(name)
+		if !exists {
+			continue
+		}
+		// Before the record is read: an attempt that ends in between must not look like one that broke off.
+		j.mu.Lock()
+		mine := j.planned[name]
+		f := backupplan.Facts{Self: j.p.Config.Name, Now: now, Working: mine != nil || j.byHand[name] > 0}
+		j.mu.Unlock()
+		s, record := j.current(&a)
+		if mine != nil && !s.Holds(mine.claim) {
+			mine.cancel(errClaimLost)
+		}
+		f.Sources = slices.DeleteFunc(j.chore.sources(&a), func(host string) bool { return !j.alive(host) })
+		f.ClaimLost = s.Claim != nil && j.gone(s.Claim.Host)
+		switch s.Decide(f) {
+		case backupplan.Begin:
+			all = append(all, due{a, s, record})
+		case backupplan.BrokeOff:
+			host, why := s.Claim.Host, "its daemon or host stopped before the backup was complete"
+			s.Fail(why, now)
+			if j.post(ctx, record, s.Record) {
+				j.note(name, "failed", map[string]any{"host": host, "error": why})
+				j.startTask(ctx, name).End(fmt.Errorf("%s: %s", host, why))
+			}
+		case backupplan.Wait:
+		}
+	}
+	// Whoever has waited longest goes first.
+	slices.SortStableFunc(all, func(a, b due) int { return a.state.Next(now).Compare(b.state.Next(now)) })
+	for _, d := range all {
+		j.begin(ctx, d)
+	}
+	return ctx.Err()
+}
+
+// guests are those that have a plan or a record: an attempt may outlive its plan.
+func (j *Jobs) guests() (names []string) {
+	for _, d := range append(j.p.Node.Documents(j.chore.planKind), j.p.Node.Documents(j.chore.recordKind)...) {
+		names = append(names, d.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (j *Jobs) alive(host string) bool {
+	return host == j.p.Config.Name || j.p.Gossip.State(host) == gossip.Alive
+}
+
+// gone is not the opposite of alive: a daemon that has only just started has not met the others yet.
+func (j *Jobs) gone(host string) bool {
+	return !j.alive(host) && (j.p.Gossip.State(host) != gossip.Unknown || time.Since(j.began) > j.p.Config.Timeouts.Standby.D())
+}
+
+// post replaces a record, unless another host has been quicker. The next look finds out what has become of it.
+func (j *Jobs) post(ctx context.Context, old docstore.Document, r backupplan.Record) bool {
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	err := j.p.Node.Post(ctx, old, r, "")
+	if err != nil {
+		j.p.Log.Debug("update the backup history", zap.String("guest", old.Name), zap.Error(err))
+	}
+	return err == nil
+}
+
+// startTask starts the task of a planned backup. It returns nil for a snapshot, whose disk job is the task.
+func (j *Jobs) startTask(ctx context.Context, guest string) *operations.Task {
+	if j.chore.planKind != backupplan.PlanKind {
+		return nil
+	}
+	return j.p.Operators.Start(ctx, tasks.PlannedBackup.Task("backup", guest, ""))
+}
+
+// note tells the event log what has come of a plan.
+func (j *Jobs) note(guest, outcome string, detail map[string]any) {
+	j.chore.note(j.p.Records, guest, outcome, detail)
+}
+
+func noteBackup(r *eventqueue.Recorder, guest, outcome string, detail map[string]any) {
+	detail["outcome"] = outcome
+	r.Note(audit.BackupPlan, guest, 0, detail)
+}
+
+// ByHand begins a backup on this host that somebody has ordered. All members hear of it when it is whole.
+func (j *Jobs) ByHand(ctx context.Context, o diskjobs.BackupOrder) error {
+	guest := o.Guest
+	a, err := j.p.Node.Find(guest)
+	if err != nil {
+		return err
+	}
+	run, err := j.p.Desk.BeginBackup(ctx, o)
+	if err != nil {
+		return err
+	}
+	count := func(n int) {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		if j.byHand[guest] += n; j.byHand[guest] == 0 {
+			delete(j.byHand, guest)
+		}
+	}
+	count(1)
+	task := j.p.Operators.Start(ctx, tasks.Backup.Task("backup", guest, ""))
+	j.p.Tasks.Begin(func() {
+		defer count(-1)
+		ctx := j.p.Tasks.Context()
+		b, err := j.await(ctx, o.Directory, run)
+		if task.End(err); err != nil {
+			return // whoever has ordered it hears that from the process or the job
+		}
+		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
+			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
+		}
+	})
+	return nil
+}
+
+// await waits for the end of a backup.
+func (j *Jobs) await(ctx context.Context, dir string, run diskjobs.BackupRun) (backupplan.Backup, error) {
+	began := time.Now()
+	made, err := taskgroup.UnlessHung(ctx, func() (diskjobs.BackupResult, error) { return run(ctx) })
+	return backupplan.Backup{
+		At: made.Time.Truncate(time.Millisecond), Host: j.p.Config.Name, Directory: dir, Number: made.Number, Bytes: made.Bytes, Seconds: time.Since(began).Seconds(),
+		Stopped: made.Stopped, Term: raftstate.Term(made.Term),
+	}, err
+}
+
+// StopHere stops the backup of a guest that this host makes. A planned one is not tried again before its next time.
+func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
+	j.mu.Lock()
+	mine := j.planned[guest]
+	j.mu.Unlock()
+	if mine != nil {
+		mine.cancel(errStopped)
+		return nil
+	}
+	return j.p.Desk.StopBackup(ctx, guest, by)
+}
+
+var (
+	errStopped   = errors.New("cancelled by a user")
+	errReturned  = errors.New("the missing backup has returned")
+	errClaimLost = errors.New("another host has marked the backup as aborted")
+)

@@ -1,0 +1,63 @@
+package backupjobs
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+// MountCall asks a host for the mount point that a backup directory is on.
+const MountCall = "backup-mount"
+
+// AnswerMount answers MountCall.
+func (j *Jobs) AnswerMount(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var dir string
+	if err := json.Unmarshal(body, &dir); err != nil {
+		return nil, err
+	}
+	return j.mountHere(ctx, dir), nil
+}
+
+// mountHere returns the topmost directory on the same file system as dir; "" if that can't be determined.
+func (j *Jobs) mountHere(ctx context.Context, dir string) string {
+	mount, _ := taskgroup.UnlessHung(ctx, func() (string, error) {
+		root, err := j.p.Config.OpenTarget(ctx, dir) // which also triggers an automount
+		if err != nil {
+			return "", err
+		}
+		defer root.Close()
+		return root.MountPoint()
+	})
+	return mount
+}
+
+// recordMounts notes where a plan's directory is mounted on each of the guest's hosts. A host that does not answer
+// notes it with its first backup.
+func (j *Jobs) recordMounts(ctx context.Context, a *raftstate.Assignment, dir string) error {
+	ask, cancel := context.WithTimeout(ctx, directoryTime)
+	defer cancel()
+	var found backupplan.Record
+	for _, host := range a.Spec.Hosts {
+		found.SetMount(host, j.askMount(ask, host, dir))
+	}
+	ctx, cancel = context.WithTimeout(ctx, postTime)
+	defer cancel()
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
+}
+
+// askMount is mountHere on any host.
+func (j *Jobs) askMount(ctx context.Context, host, dir string) (mount string) {
+	ctx, cancel := context.WithTimeout(ctx, directoryTime)
+	defer cancel()
+	if host == j.p.Config.Name {
+		return j.mountHere(ctx, dir)
+	}
+	if !j.alive(host) || j.p.Peers.Ask(ctx, host, MountCall, dir, &mount) != nil {
+		return ""
+	}
+	return mount
+}

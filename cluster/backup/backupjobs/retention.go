@@ -1,0 +1,103 @@
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/backup/retention"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// freshChains is how many of the newest chains are read again before a chain is deleted, which happens once per full
+// backup. For older ones the scheduled verification counts, so that a long retention does not multiply the cost. It
+// also counts when chains are only shortened, which can follow every incremental backup.
+const freshChains = 3
+
+// cut is a folder that loses its backups after a number, or all if that is 0.
+type cut struct {
+	backupstore.Folder
+	after int
+}
+
+func (t *attempt) deletion(c cut) retention.Deletion {
+	return retention.Deletion{Guest: t.guest.Guest, Directory: filepath.Join(t.plan.Directory, c.Name), After: c.after, Points: c.Backups}
+}
+
+// remove logs a cut first: otherwise nobody could tell later why backups are gone.
+func (t *attempt) remove(ctx context.Context, f backupstore.Folders, c cut) error {
+	detail := map[string]any{"outcome": "deleting", "path": filepath.Join(t.plan.Directory, c.Name), "backups": max(0, c.Backups-c.after)}
+	if c.after > 0 {
+		detail["after"] = c.after
+	}
+	if err := t.p.Events.Record(ctx, audit.Event{Kind: audit.BackupPlan, Guest: t.guest.Guest, Actor: "daemon", Detail: detail}); err != nil {
+		return err
+	}
+	return f.RemoveAfter(c.Name, c.after)
+}
+
+// expired returns what a plan does not keep, after verifying what it does. A chain that turns out to be damaged doesn't
+// count, so others stay in its place. Nothing is read for the sake of a cut that is blocked.
+func expired(ctx context.Context, f backupstore.Folders, plan *backupplan.Posted, blocked func(cut) bool) ([]cut, error) {
+	folders, err := f.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	folders = slices.DeleteFunc(folders, func(f backupstore.Folder) bool { return f.Locked || f.Unreadable != nil || !plan.Manages(f.Name) })
+	chains := make([]backupplan.Chain, len(folders))
+	for i, s := range series(folders) {
+		chains[i].Series = s
+		if chains[i].Points, err = f.Points(ctx, folders[i].Name); err != nil {
+			return nil, err
+		}
+		chains[i].Damaged = s.Damaged || slices.ContainsFunc(chains[i].Points, restorepoint.Point.Suspect)
+	}
+	if suspect(chains) {
+		return nil, nil
+	}
+	verified := map[int]bool{}
+decide:
+	for {
+		var cuts []cut
+		verdicts := plan.Retain(chains)
+		for i, v := range verdicts {
+			if c := (cut{folders[i], v.Through}); !v.All && !blocked(c) {
+				cuts = append(cuts, c)
+			}
+		}
+		deletesChain := slices.ContainsFunc(cuts, func(c cut) bool { return c.after == 0 })
+		for i, v := range slices.Backward(verdicts) {
+			if len(cuts) == 0 || !v.All && v.Through == 0 || verified[i] || chains[i].Damaged || ctx.Err() != nil {
+				continue
+			}
+			maxAge := restorepoint.VerifyInterval
+			if deletesChain && len(verified) < freshChains {
+				maxAge = 0
+			}
+			err := f.VerifyOlder(ctx, folders[i].Name, maxAge)
+			if errors.Is(err, fsproxy.ErrUnavailable) { // counted as damaged, the chain could lose its place and be deleted
+				return nil, err
+			}
+			if chains[i].Damaged = err != nil; chains[i].Damaged {
+				continue decide
+			}
+			verified[i] = true
+		}
+		return cuts, ctx.Err()
+	}
+}
+
+// suspect reports whether the newest backup was made from damaged data. Older ones may have the only good copy of it.
+func suspect(chains []backupplan.Chain) bool {
+	for _, c := range slices.Backward(chains) {
+		if n := len(c.Points); n > 0 {
+			return c.Points[n-1].Suspect()
+		}
+	}
+	return false
+}

@@ -1,0 +1,96 @@
+package backupjobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// Snapshots carries out the schedules for snapshots. None has a directory of its own, so a host makes one at a time.
+type Snapshots struct{ jobs *Jobs }
+
+// NewSnapshots makes Snapshots.
+func NewSnapshots(p Parts) *Snapshots {
+	return &Snapshots{newJobs(p, chore{
+		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
+		read: func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State {
+			return snapshotplan.Read(a, plan, record).Rounds
+		},
+		make: func(t *attempt, ctx context.Context) (backupplan.Backup, error) {
+			n, err := p.Desk.MakePlanned(ctx, &t.guest)
+			if errors.Is(err, diskjobs.ErrCancelled) {
+				err = errStopped
+			}
+			return backupplan.Backup{At: n.Time, Host: n.Host, Directory: n.Name, Bytes: int64(n.Bytes), Planned: true}, err
+		},
+		prune: func(*attempt, context.Context) error { return nil }, // each expires by itself
+		note: func(r *eventqueue.Recorder, guest, outcome string, detail map[string]any) {
+			if outcome == "failed" { // the desk tells of the rest
+				detail["what"] = "missed"
+				r.Note(audit.GuestSnapshot, guest, 0, detail)
+			}
+		},
+	})}
+}
+
+// StartDue starts the snapshots that are due on this host.
+func (s *Snapshots) StartDue(ctx context.Context) error { return s.jobs.StartDue(ctx) }
+
+// Forget removes the documents of a guest that was deleted.
+func (s *Snapshots) Forget(ctx context.Context, guest string) error { return s.jobs.Forget(ctx, guest) }
+
+// Status is that of a guest's schedule; nil: it has none.
+func (s *Snapshots) Status(a *raftstate.Assignment) *snapshotplan.Status {
+	return diskjobs.Schedule(s.jobs.p.Node, a).Status(a, time.Now())
+}
+
+// Set gives a guest a schedule in place of the one that it has, and says how things are then. One without times stands for none. A guest that had none
+// gets its first snapshot at once, while somebody is there to see it fail.
+func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, operator string, dryRun bool) (*snapshotplan.Status, error) {
+	j := s.jobs
+	a, err := j.p.Node.Find(guest)
+	if err != nil {
+		return nil, err
+	}
+	old, was := j.p.Node.Document(snapshotplan.PlanKind, guest), diskjobs.Schedule(j.p.Node, &a)
+	if p.When == "" {
+		if dryRun || was.Plan == nil {
+			return nil, nil
+		}
+		return nil, j.unplan(ctx, &a, operator, "unschedule-snapshots")
+	}
+	if p, err = p.Complete(); err != nil {
+		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	if err := j.mayPlan(&a); err != nil {
+		return nil, err
+	}
+	if err := j.p.Desk.CheckSchedule(ctx, &a, p, operations.Name(operator)); err != nil {
+		return nil, err
+	}
+	now := time.Now().UTC()
+	posted := was.Replaced(p, now)
+	next := posted.State(&a, j.p.Node.Document(snapshotplan.RecordKind, guest))
+	next.Rounds.Ordered = next.Rounds.Ordered || was.Plan == nil
+	if dryRun {
+		return next.Status(&a, now), nil
+	}
+	if err := j.p.Operators.Record(ctx, operator, guest, "schedule-snapshots", map[string]any{"plan": p, "before": was.Plan}); err != nil {
+		return nil, err
+	}
+	if err = j.p.Node.Post(ctx, old, posted, operations.Name(operator)); err == nil && was.Plan == nil {
+		err = j.orderRound(ctx, &a)
+	}
+	return next.Status(&a, now), errors.Join(err, j.p.Catalog.ApplyLocks(ctx, guest))
+}

@@ -1,0 +1,74 @@
+package backupjobs
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Locations are the directories in which this host may have backups: those of its guests' plans, and of the last
+// backup, which 0.3.0 may have made.
+func (j *Jobs) Locations() (all []catalog.Location) {
+	self := j.p.Config.Name
+	for _, name := range j.guests() {
+		a, exists := j.p.Node.Guest(name)
+		if !exists {
+			continue
+		}
+		s, _ := j.read(&a)
+		madeHere := s.Last != nil && s.Last.Host == self && s.Last.Number > 0
+		if s.Plan != nil && (madeHere || slices.Contains(a.Spec.Hosts, self)) {
+			all = append(all, catalog.Location{Guest: name, Directory: s.Plan.Directory, Busy: s.Claim != nil || j.writesTo(s.Plan.Directory)})
+		}
+		if madeHere && (s.Plan == nil || filepath.Dir(s.Last.Directory) != s.Plan.Directory) {
+			all = append(all, catalog.Location{Guest: name, Directory: s.Last.Directory})
+		}
+	}
+	return all
+}
+
+// OnDamage starts a new series if the damaged point is in the directory of its guest's plan. A missing point may
+// return, so it is not recorded: see backupplan.State.WithCatalog.
+func (j *Jobs) OnDamage(ctx context.Context, p restorepoint.Point) {
+	a, exists := j.p.Node.Guest(p.Guest)
+	if !exists || p.Status == restorepoint.Missing || p.Kind != restorepoint.Backup || !j.p.Catalog.Owner(a).Owns(p.UUID, p.Capture) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	err := j.update(ctx, &a, func(s *backupplan.State) error {
+		if s.Plan != nil && p.In(s.Plan.Directory) && !p.Suspect() {
+			s.Renew(time.Now().UTC())
+		}
+		return nil
+	})
+	if err != nil {
+		j.p.Log.Warn("record a damaged backup", zap.String("guest", p.Guest), zap.Error(err))
+	}
+}
+
+// brokenFolders returns the folders in the plan's directory that have missing or damaged backups. Nothing is added to
+// them, and their names are not reused, so that missing files can be put back.
+func (t *attempt) brokenFolders() (names []string) {
+	for _, p := range t.p.Catalog.Backups(&t.guest) {
+		if filepath.Dir(p.Directory) == t.plan.Directory && (!p.MissingSince.IsZero() || p.Damage != "" && !p.Suspect()) {
+			names = append(names, filepath.Base(p.Directory))
+		}
+	}
+	return slices.Compact(names)
+}
+
+// StartNewSeries has the plan of a guest make a full backup: at once, but at most once a day, and otherwise at its next time.
+func (j *Jobs) StartNewSeries(ctx context.Context, a *raftstate.Assignment) error {
+	ctx, cancel := context.WithTimeout(ctx, postTime)
+	defer cancel()
+	return j.update(ctx, a, func(s *backupplan.State) error { s.Renew(time.Now().UTC()); return nil })
+}

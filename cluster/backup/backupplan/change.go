@@ -1,0 +1,30 @@
+package backupplan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/backup/retention"
+)
+
+// Level is the cluster level that the plan needs.
+func (p Plan) Level() int { return max(p.Calendar.Level(), retention.LockLevel(p.LockSeconds)) }
+
+// LockText continues a description of the retention.
+func (p Plan) LockText() string { return retention.LockText(p.LockSeconds) }
+
+// RetentionText describes the retention: "14 recent, 10 yearly, locked for 30d".
+func (p Plan) RetentionText() string {
+	return fmt.Sprint(p.Keep, " recent", p.CalendarText(), p.LockText())
+}
+
+// Shortens reports whether a complete plan keeps or locks less than old.
+func (p Plan) Shortens(old Plan) bool {
+	return p.Keep < old.Keep || p.ShorterThan(old.Calendar) || p.LockSeconds < old.LockSeconds
+}
+
+// NeedsConsent reports whether a plan, before Complete, shortens the lock of old, or its retention by omitting a setting.
+func (p Plan) NeedsConsent(old Plan) bool {
+	return p.LockSeconds < old.LockSeconds || p.Keep == 0 && old.Keep > DefaultKeep ||
+		!slices.EqualFunc(p.Rules(), old.Rules(), func(a, b Rule) bool { return *a.Count > 0 || *b.Count == 0 })
+}

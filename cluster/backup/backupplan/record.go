@@ -1,0 +1,146 @@
+package backupplan
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// errorMax bounds what a record keeps of an error.
+const errorMax = 1000
+
+// Record is what has come of the backups of a guest.
+type Record struct {
+	Created uint64  `json:"created"`        // of the guest
+	Last    *Backup `json:"last,omitempty"` // planned or not; see State.WithCatalog
+	// HadCalendar says that a plan of the guest has had a Calendar. Its backups outlive that plan.
+	HadCalendar bool `json:"had_calendar,omitempty"`
+
+	// All that follows is about planned backups. A round is the attempts to make one of them.
+	Planned *Backup   `json:"planned,omitempty"` // the last good one
+	Round   time.Time `json:"round,omitzero"`    // when the last one began
+	Ordered bool      `json:"ordered,omitempty"` // somebody wants one now
+	Claim   *Claim    `json:"claim,omitempty"`   // the attempt under way
+	Failed  int       `json:"failed,omitempty"`  // attempts of a round that is not over
+	Failure *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
+	// Undeleted says why old backups are still there.
+	Undeleted string `json:"undeleted,omitempty"`
+	// NewSeries says that the next backup has to be a full one. Renewed is when damage or loss last started one.
+	NewSeries bool      `json:"new_series,omitempty"`
+	Renewed   time.Time `json:"renewed,omitzero"`
+	// Mounts has, by host, the mount point that the plan's directory is expected on.
+	Mounts map[string]string `json:"mounts,omitempty"`
+}
+
+// Backup is one that is whole.
+type Backup struct {
+	At        time.Time `json:"at"` // it holds every write that was acknowledged before
+	Host      string    `json:"host"`
+	Directory string    `json:"directory"`
+	Number    int       `json:"number,omitempty"` // in the names of its images; 0: it has raw files
+	Bytes     int64     `json:"bytes"`            // that its own files take
+	Seconds   float64   `json:"seconds"`          // that the copying took
+	Planned   bool      `json:"planned,omitempty"`
+	Checked   bool      `json:"checked,omitempty"` // it was read back
+	// Stopped says that the guest did not run, and Term which term it was in.
+	Stopped bool           `json:"stopped,omitempty"`
+	Term    raftstate.Term `json:"term,omitempty"`
+}
+
+// Claim says which host makes a planned backup.
+type Claim struct {
+	Host     string    `json:"host"`
+	Began    time.Time `json:"began"`
+	Checking bool      `json:"checking,omitempty"` // it is being read back
+}
+
+// Failure is an attempt that has made no good backup.
+type Failure struct {
+	At    time.Time `json:"at"`
+	Host  string    `json:"host"`
+	Error string    `json:"error"`
+	InRow int       `json:"in_row"` // so many have failed, this one included
+}
+
+// Holds says that a claim is still the one that counts.
+func (r *Record) Holds(c Claim) bool {
+	return r.Claim != nil && r.Claim.Host == c.Host && r.Claim.Began.Equal(c.Began)
+}
+
+// Begin notes that a host makes an attempt.
+func (s *State) Begin(host string, now time.Time) Claim {
+	if s.due(now) {
+		if s.lost && !s.Ordered {
+			s.Renewed = now
+		}
+		s.Round, s.Ordered, s.Failed = now, false, 0
+	}
+	s.Claim = &Claim{Host: host, Began: now}
+	return *s.Claim
+}
+
+// Succeed ends the round.
+func (r *Record) Succeed(b Backup) {
+	r.Last, r.Planned, r.Claim, r.Failed, r.Failure = &b, &b, nil, 0, nil
+	r.NewSeries = r.NewSeries && b.Number != 1
+}
+
+// renewInterval limits unscheduled full backups: storage that damages each one must not be filled with them.
+const renewInterval = 24 * time.Hour
+
+// Renew makes the next backup a full one, and asks for it now unless a failed attempt is about to be retried.
+func (s *State) Renew(now time.Time) {
+	if s.Plan == nil {
+		return
+	}
+	retries := !s.retry().IsZero() || s.Claim != nil && s.Claim.Checking
+	if s.NewSeries = true; !retries && now.Sub(s.Renewed).Abs() >= renewInterval {
+		s.Ordered, s.Renewed = true, now
+	}
+}
+
+// CheckMount fails if the plan's directory on a host has fallen through to a file system above the expected mount point.
+func (r *Record) CheckMount(host, mount string) error {
+	if want := r.Mounts[host]; want != mount && strings.HasPrefix(want, strings.TrimSuffix(mount, "/")+"/") {
+		return fmt.Errorf("nothing is mounted at %s on %s: mount it, or set the plan again to use the directory as it is", want, host)
+	}
+	return nil
+}
+
+// SetMount records the mount point of the plan's directory on a host; "" if it is unknown.
+func (r *Record) SetMount(host, mount string) {
+	if mount != "" && r.Mounts[host] != mount {
+		mounts := map[string]string{}
+		maps.Copy(mounts, r.Mounts)
+		mounts[host], r.Mounts = mount, mounts
+	}
+}
+
+// Stop ends the round without a backup, as somebody has ordered.
+func (r *Record) Stop() { r.Claim, r.Failed, r.Ordered = nil, 0, false }
+
+// Fail ends the attempt under way.
+func (r *Record) Fail(why string, now time.Time) {
+	f := &Failure{At: now, Host: r.Claim.Host, Error: textfmt.Short(why, errorMax), InRow: 1}
+	if r.Failure != nil {
+		f.InRow += r.Failure.InRow
+	}
+	r.Claim, r.Failure = nil, f
+	r.Failed++
+}
+
+// Pruned notes how deleting old backups has ended.
+func (r *Record) Pruned(err error) {
+	if r.Undeleted = ""; err != nil {
+		r.Undeleted = textfmt.Short(err.Error(), errorMax)
+	}
+}
+
+// Unplan forgets what has come of a plan. An attempt under way comes to its end.
+func (r *Record) Unplan() {
+	*r = Record{Created: r.Created, Last: r.Last, HadCalendar: r.HadCalendar, Claim: r.Claim}
+}

@@ -1,0 +1,221 @@
+package backupstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// Checked is what a check has found out about an image.
+type Checked struct {
+	File      string    `json:"file"`
+	Time      time.Time `json:"time"`             // when its backup was made
+	SizeBytes uint64    `json:"size_bytes"`       // of the disk
+	ReadBytes uint64    `json:"read_bytes"`       // of data that it has
+	Before    string    `json:"before,omitempty"` // the image that has what is not in this one
+	// Error says what is wrong with it; empty: the disk can be restored from it.
+	Error string `json:"error,omitempty"`
+	// MissingKey is the ID of the key without which it could not be checked. Error is no sign of damage then.
+	MissingKey string `json:"missing_key,omitempty"`
+}
+
+// Check reads images back and compares all that they have with their sums. path is a directory, or an image, with which those before it are read. tell
+// hears how many bytes of about how many have been read; nil: nobody listens. What is wrong with an image stands in its result.
+func Check(ctx context.Context, path string, tell func(done, total int64), keys encryption.Keys) ([]Checked, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	at, only := filepath.Dir(path), filepath.Base(path)
+	if info.IsDir() {
+		at, only = path, ""
+	}
+	dir, err := fsproxy.OpenLocal(at)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	c := check{ctx: ctx, dir: dir, keys: keys, known: make(map[string]*checkedImage), tell: tell}
+	if only != "" {
+		if chain, err := openChain(dir, only, keys); err == nil {
+			for _, i := range chain.images {
+				c.expect(i.name)
+			}
+			chain.Close()
+		}
+		c.image(only)
+	} else {
+		files, err := list(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range files {
+			c.expect(f.name)
+		}
+		c.all(files)
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if len(c.order) == 0 {
+		return nil, fmt.Errorf("%s: %w", path, errNone)
+	}
+	all := make([]Checked, len(c.order))
+	for i, name := range c.order {
+		all[i] = c.known[name].Checked
+	}
+	return all, nil
+}
+
+var errNone = errors.New("no backup from `pollux guest backup --to` was found")
+
+// check is one under way.
+type check struct {
+	ctx   context.Context
+	dir   fsproxy.Dir
+	keys  encryption.Keys
+	known map[string]*checkedImage
+	order []string // the names of known
+
+	tell        func(done, total int64)
+	done, total int64
+	// maxAge is how old a recorded verification may be to stand in for reading an image.
+	maxAge time.Duration
+	// outage says that an image was unreadable despite retries. The others get none: there may be hundreds.
+	outage bool
+}
+
+// all reads the images of a directory.
+func (c *check) all(files []found) {
+	slices.SortFunc(files, func(a, b found) int { return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.number, b.number)) })
+	for _, f := range files {
+		c.image(f.name)
+	}
+	c.together(files)
+}
+
+// expect counts what will be read of an image.
+func (c *check) expect(name string) {
+	if info, err := c.dir.Lstat(name); err == nil {
+		c.total += info.Size()
+	}
+}
+
+type checkedImage struct {
+	Checked
+	head
+	parent     string
+	encrypted  bool
+	unreadable bool // Error is no sign of damage
+	depth      int  // so many images it consists of
+	fileBytes  int64
+	verified   time.Time // the oldest verification among them
+}
+
+// image reads an image, after those that it builds on.
+func (c *check) image(name string) *checkedImage {
+	if i := c.known[name]; i != nil {
+		return i
+	}
+	r := &checkedImage{Checked: Checked{File: name}}
+	c.known[name] = r
+	i := &image{name: name, retry: Retrier{noWait: c.outage}}
+	err := i.openIn(c.dir, c.keys)
+	if err == nil {
+		defer i.file.Close()
+		r.head, r.parent, r.encrypted, r.fileBytes = i.head, i.parent, i.key != "", i.fileBytes
+		r.Time, r.SizeBytes, r.Before = i.time, uint64(i.size), i.parent
+		r.depth, err = c.base(i)
+		i.retry.noWait = c.outage
+		err = cmp.Or(c.data(i, r), err)
+		if parent := c.known[i.parent]; parent != nil {
+			r.verified, r.encrypted = earlier(r.verified, parent.verified), r.encrypted && parent.encrypted
+		}
+	}
+	if err != nil {
+		r.Error, r.MissingKey = strings.TrimPrefix(err.Error(), name+": "), string(encryption.Missing(err))
+		r.unreadable = IsUnreadable(err)
+		c.outage = c.outage || errors.Is(err, fsproxy.ErrUnavailable)
+	}
+	c.order = append(c.order, name)
+	return r
+}
+
+// data compares what an image has of its disk with the sums.
+func (c *check) data(i *image, r *checkedImage) error {
+	if last := lastVerification(c.dir, i); c.maxAge == Never || time.Since(last.Time).Abs() < c.maxAge {
+		if r.verified = last.Time; last.Damage != "" {
+			return errors.New(last.Damage)
+		}
+		return nil
+	}
+	// What was written a moment ago would come from this machine's memory, whatever has arrived on the medium.
+	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED)
+	err := i.verify(c.ctx, func(n int64) {
+		r.ReadBytes += uint64(n)
+		if c.done += n; c.tell != nil {
+			c.tell(c.done, max(c.done, c.total))
+		}
+	})
+	if c.ctx.Err() == nil && (err == nil || IsDamage(err)) {
+		r.verified = recordVerification(c.dir, i, err).Time
+	}
+	return err
+}
+
+// base says of how many images a backup consists, and what is wrong with the one before.
+func (c *check) base(i *image) (depth int, err error) {
+	if i.parent == "" {
+		return 1, nil
+	}
+	if filepath.Base(i.parent) != i.parent {
+		return 1, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, i.parent)
+	}
+	if _, err := c.dir.Lstat(i.parent); errors.Is(err, fs.ErrNotExist) {
+		return 1, fmt.Errorf("it depends on %s, which is missing", i.parent)
+	}
+	b := c.image(i.parent)
+	switch depth = b.depth + 1; {
+	case b.MissingKey != "":
+		err = encryption.MissingKey(b.MissingKey)
+	case b.unreadable:
+		err = fmt.Errorf("it depends on %s: %w", i.parent, fsproxy.ErrUnavailable)
+	case b.Error != "":
+		err = fmt.Errorf("it depends on %s, which is unusable", i.parent)
+	case b.root != i.of:
+		err = fmt.Errorf("it depends on a different %s than the one in the directory", i.parent)
+	case depth > MaxChain:
+		err = fmt.Errorf("%w: its chain has more than %d earlier backups", ErrDamaged, MaxChain-1)
+	}
+	return depth, err
+}
+
+// together finds backups that lack a disk, as when power failed while they got their names.
+func (c *check) together(files []found) {
+	type backup struct {
+		guest  string
+		number int
+	}
+	of := func(f found) backup { return backup{f.series[:max(0, strings.LastIndexByte(f.series, '-'))], f.number} }
+	here := make(map[backup]int)
+	for _, f := range files {
+		here[of(f)]++
+	}
+	for _, f := range files {
+		if i := c.known[f.name]; i.Error == "" && here[of(f)] < i.disks {
+			i.Error = fmt.Sprintf("its backup has %d disks, but %d were found", i.disks, here[of(f)])
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package backupstore
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// IsImageName says whether a file is called like the image of a backup.
+func IsImageName(name string) bool { return named.MatchString(name) }
+
+// OpenWholeOf opens the backup of a guest that an image belongs to.
+func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
+	m := named.FindStringSubmatch(filepath.Base(path))
+	if m == nil || !(Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {
+		return nil, fmt.Errorf("it is not a backup image of %s", guest)
+	}
+	number, err := strconv.Atoi(m[2])
+	if err != nil {
+		return nil, err
+	}
+	dir, err := fsproxy.OpenLocal(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return OpenWhole(dir, guest, number, keys)
+}

@@ -1,0 +1,321 @@
+package backupstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// image is one file of a series. It is read by one goroutine at a time.
+type image struct {
+	head
+	name  string
+	file  fsproxy.File
+	begin []uint64 // the first table
+	sums  []digest
+	// now is the table of at that was read last; at is -1 before.
+	now *table
+	at  int
+
+	content   *io.SectionReader    // the qcow2 image
+	key       encryption.PublicKey // "": the file is not encrypted
+	parent    string               // the file of head.before
+	fileBytes int64
+	retry     Retrier
+	damage    error // the last bad sector or checksum mismatch
+}
+
+// openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
+func openImage(dir fsproxy.Dir, name string, keys encryption.Keys) (*image, error) {
+	i := &image{name: name}
+	if err := i.openIn(dir, keys); err != nil {
+		return nil, err
+	}
+	return i, nil
+}
+
+func (i *image) openIn(dir fsproxy.Dir, keys encryption.Keys) (err error) {
+	metadata := &Retrier{noWait: i.retry.noWait}
+	// A pipe would have the opening wait for somebody who writes.
+	if i.file, err = retryWith(metadata, func() (fsproxy.File, error) { return dir.OpenFile(i.name, os.O_RDONLY|unix.O_NONBLOCK, 0) }); err != nil {
+		return err
+	}
+	i.at, i.retry.File = -1, i.file
+	if err = i.retry.Do(func() error { return i.open(keys) }); err == nil {
+		i.parent, err = retryWith(metadata, func() (string, error) { return locate(dir, i.before) })
+	}
+	if err != nil {
+		i.file.Close()
+		return fmt.Errorf("%s: %w", i.name, err)
+	}
+	return nil
+}
+
+func (i *image) open(keys encryption.Keys) error {
+	info, err := i.file.Stat()
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return errors.New("it is not a regular file")
+	}
+	i.fileBytes = info.Size()
+	if err := i.decrypt(keys); err != nil {
+		return err
+	}
+	header := make([]byte, ClusterBytes)
+	if _, err := i.content.ReadAt(header, 0); errors.Is(err, io.EOF) {
+		return ErrNoBackup
+	} else if err != nil {
+		return cause(err)
+	}
+	if i.head, err = decode(header); err != nil {
+		return err
+	}
+	n := tables(i.size)
+	first, sums := make([]byte, 8*n), make([]byte, sha256.Size*n)
+	if err := errors.Join(i.read(first, i.first), i.read(sums, i.head.sums)); err != nil {
+		return err
+	}
+	if rootOf(header, first, sums) != i.root {
+		return fmt.Errorf("%w: checksum mismatch in its tables", ErrDamaged)
+	}
+	i.begin, i.sums = make([]uint64, n), make([]digest, n)
+	room := info.Size()
+	for k := range n {
+		i.begin[k], i.sums[k] = be.Uint64(first[k*8:]), digest(sums[k*sha256.Size:])
+		if i.begin[k] != 0 {
+			room -= tableBytes
+		}
+	}
+	if room < 0 { // a small file could have us read for days
+		return fmt.Errorf("%w: it has more tables than fit in the file", ErrDamaged)
+	}
+	return nil
+}
+
+// cause leaves out the path of a file that a set or a chain has open. It may lead through /proc, and people are told the file's name.
+func cause(err error) error {
+	if p := (*fs.PathError)(nil); errors.As(err, &p) {
+		return p.Err
+	}
+	return err
+}
+
+// read reads what must be there.
+func (i *image) read(b []byte, at int64) error {
+	_, err := i.content.ReadAt(b, at)
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%w: it is truncated before byte %d", ErrDamaged, at+int64(len(b)))
+	}
+	if err != nil {
+		return fmt.Errorf("read at byte %d: %w", at, cause(err))
+	}
+	return nil
+}
+
+// table returns the table for a part of the disk; nil: the image has nothing of it.
+func (i *image) table(part int) (*table, error) {
+	if part >= len(i.begin) || i.begin[part] == 0 {
+		return nil, nil
+	}
+	if i.at == part {
+		return i.now, nil
+	}
+	if i.now == nil {
+		i.now = new(table)
+	}
+	i.at = -1
+	at := int64(i.begin[part] & place)
+	err := i.retry.Do(func() error {
+		err := i.read(i.now[:], at)
+		if err == nil && digest(sha256.Sum256(i.now[:])) != i.sums[part] {
+			err = fmt.Errorf("%w: checksum mismatch in the table at byte %d", ErrDamaged, at)
+		}
+		return err
+	})
+	if err != nil {
+		if err = fmt.Errorf("%s: %w", i.name, err); IsDamage(err) {
+			i.damage = err
+		}
+		return nil, err
+	}
+	i.at = part
+	return i.now, nil
+}
+
+// verify reads all that the image has, and compares it with its sums. tell hears of each cluster of data.
+func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
+	b := make([]byte, ClusterBytes)
+	giveWay, end := cpuyield.Begin()
+	defer end()
+	for part := range i.begin {
+		t, err := i.table(part)
+		if err != nil {
+			return err
+		}
+		if t == nil {
+			continue
+		}
+		for k := range int64(perTable) {
+			if t.entry(k)&^isZero == 0 {
+				continue
+			}
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := i.readData([]location{{i, int64(t.entry(k) & place), [sumBytes]byte(t.sum(k))}}, b); err != nil {
+				return err
+			}
+			tell(ClusterBytes)
+			giveWay()
+		}
+	}
+	return i.retry.Do(i.verifyUnused)
+}
+
+// Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is a Source.
+type Chain struct {
+	images []*image // the newest first
+
+	mu   sync.Mutex    // also guards the tables and the damage of the images
+	maps []*clusterMap // the most recently used first
+}
+
+// Open opens a backup: an image, and those before it, which lie beside it. The error is ErrNoBackup where the image is of somebody else.
+func Open(path string, keys encryption.Keys) (*Chain, error) {
+	dir, err := fsproxy.OpenLocal(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	return openChain(dir, filepath.Base(path), keys)
+}
+
+// OpenIn opens a backup whose image lies in a directory, or below it.
+func OpenIn(dir fsproxy.Dir, path string, keys encryption.Keys) (*Chain, error) {
+	folder, err := dir.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer folder.Close()
+	return openChain(folder, filepath.Base(path), keys)
+}
+
+func openChain(dir fsproxy.Dir, name string, keys encryption.Keys) (_ *Chain, err error) {
+	c := &Chain{}
+	defer func() {
+		if err != nil {
+			c.Close()
+		}
+	}()
+	for name != "" {
+		if len(c.images) == MaxChain {
+			return nil, fmt.Errorf("%s: %w: its chain has more than %d earlier backups", c.images[0].name, ErrDamaged, MaxChain-1)
+		}
+		if filepath.Base(name) != name {
+			return nil, fmt.Errorf("%w: its backing file is in another directory, at %q", ErrDamaged, name)
+		}
+		i, err := openImage(dir, name, keys)
+		if len(c.images) > 0 {
+			after := c.images[len(c.images)-1]
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+				return nil, fmt.Errorf("%s depends on %s, which is missing", after.name, name)
+			case errors.Is(err, ErrNoBackup):
+				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
+			case err == nil && i.root != after.of:
+				i.file.Close()
+				return nil, fmt.Errorf("%s: %w: it is not the image that %s depends on", name, ErrDamaged, after.name)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		c.images = append(c.images, i)
+		name = i.parent
+	}
+	return c, nil
+}
+
+// Close closes all files.
+func (c *Chain) Close() error {
+	var err error
+	for _, i := range c.images {
+		err = errors.Join(err, i.file.Close())
+	}
+	return err
+}
+
+// Size is that of the disk, in bytes.
+func (c *Chain) Size() int64 { return c.images[0].size }
+
+// Time is when the backup was made.
+func (c *Chain) Time() time.Time { return c.images[0].time }
+
+// Files are the images that the backup consists of, the newest first. It must be from Open.
+func (c *Chain) Files() []*os.File {
+	all := make([]*os.File, len(c.images))
+	for k, i := range c.images {
+		all[k] = i.file.(*os.File)
+	}
+	return all
+}
+
+// sums is the newest table for a part of the disk, whose sums are those of all clusters there; nil: the disk has zeros there.
+func (c *Chain) sums(part int) (*table, error) {
+	for _, i := range c.images {
+		if t, err := i.table(part); t != nil || err != nil {
+			return t, err
+		}
+	}
+	return nil, nil
+}
+
+// NextData is the first place from at on where the disk may have data, or its end. With an error, it is where the search has failed.
+func (c *Chain) NextData(at int64) (int64, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for at < c.Size() {
+		n := at / ClusterBytes
+		part := int(n / perTable)
+		if t, err := c.sums(part); err != nil {
+			return at, err
+		} else if t == nil {
+			at = int64(part+1) * perTable * ClusterBytes
+			continue
+		} else if string(t.sum(n%perTable)) != string(zeros[:sumBytes]) {
+			return at, nil
+		}
+		at = (n + 1) * ClusterBytes
+	}
+	return c.Size(), nil
+}
+
+// stretchBytes bounds what DataUntil looks at, so that whoever reads a disk from its beginning to its end does not look at all of the rest each time.
+const stretchBytes = 16 << 20
+
+// DataUntil is the end of the data that begin at a place, or a place within them.
+func (c *Chain) DataUntil(at int64) (int64, error) {
+	for end := min(at+stretchBytes, c.Size()); at < end; {
+		next, err := c.NextData(at)
+		if err != nil || next > at {
+			return at, err
+		}
+		at = min((at/ClusterBytes+1)*ClusterBytes, end)
+	}
+	return at, nil
+}

@@ -1,0 +1,358 @@
+package backupstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// Backups travel to another site as they are, image by image. There they get into Folders, too, but only after they were checked: until then they lie
+// in the directory incoming, under their sums. An image that has its name is never written to or replaced.
+const (
+	incoming = "incoming"
+	// MaxImages bounds those of a Parcel, and MaxSeries the folders of a guest at another site.
+	MaxImages = 64
+	MaxSeries = 1000
+
+	seriesDigits = 16
+	diskNameMax  = 16
+)
+
+// Parcel names the images of one backup.
+type Parcel struct {
+	Guest  string  `json:"guest"`
+	Series string  `json:"series"` // the beginning of the sum of the series' first image
+	Number int     `json:"number"`
+	Images []Piece `json:"images"`
+}
+
+// Piece is an image of a Parcel.
+type Piece struct {
+	Disk  string `json:"disk"`
+	Bytes int64  `json:"bytes"` // of the image, without encryption
+	Sum   string `json:"sum"`   // of its tables, which have the sums of its data
+}
+
+// File is the name of an image in its folder.
+func (p Parcel) File(i Piece) string { return imageName(p.Guest+"-"+i.Disk, p.Number) }
+
+// waiting is the path of an image in transit. Disks with equal content have equal sums.
+func (i Piece) waiting() string { return incoming + "/" + i.Sum + "." + i.Disk }
+
+func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
+
+// Pack describes a backup in a folder.
+func Pack(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (Parcel, error) {
+	p := Parcel{Guest: guest, Number: number}
+	first, err := pieces(dir, guest, 1, keys)
+	if err != nil {
+		return p, err
+	}
+	p.Series = first[0].Sum[:seriesDigits]
+	p.Images, err = pieces(dir, guest, number, keys)
+	return p, err
+}
+
+func pieces(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (all []Piece, err error) {
+	w, err := OpenWhole(dir, guest, number, keys)
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	for _, disk := range slices.Sorted(maps.Keys(w.Disks)) {
+		i := w.Disks[disk].images[0]
+		all = append(all, Piece{disk, i.content.Size(), i.sum()})
+	}
+	return all, nil
+}
+
+// ReadImage reads the plaintext of an image. It keeps no file open: a chain that its plan deletes frees its space at once, and on NFS leaves no folder behind.
+func (p Parcel) ReadImage(dir fsproxy.Dir, piece Piece, data []byte, at int64, keys encryption.Keys) (err error) {
+	i := image{name: stored(dir, p.File(piece))}
+	if i.file, err = dir.Open(i.name); err != nil {
+		return err
+	}
+	defer i.file.Close()
+	if i.fileBytes, err = i.file.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
+	if err := i.decrypt(keys); err != nil {
+		return err
+	}
+	return i.read(data, at)
+}
+
+var hexDigits = regexp.MustCompile(`^[0-9a-f]*$`)
+
+// Check says what is wrong with the form of a parcel. Its texts become parts of paths.
+func (p Parcel) Check() error {
+	switch {
+	case len(p.Series) != seriesDigits || !hexDigits.MatchString(p.Series):
+		return fmt.Errorf("a backup chain's ID has %d hexadecimal digits", seriesDigits)
+	case p.Number < 1 || p.Number > MaxChain:
+		return fmt.Errorf("the backups of a chain are numbered 1 to %d", MaxChain)
+	case len(p.Images) == 0 || len(p.Images) > MaxImages:
+		return fmt.Errorf("a backup has 1 to %d images", MaxImages)
+	}
+	for k, i := range p.Images {
+		switch {
+		case len(i.Disk) > diskNameMax || !diskName.MatchString(i.Disk):
+			return errors.New("a disk is called vars, or disk and a number")
+		case len(i.Sum) != 2*len(digest{}) || !hexDigits.MatchString(i.Sum):
+			return errors.New("an image's checksum must be a SHA-256 in hexadecimal digits")
+		case i.Bytes < ClusterBytes || i.Bytes > 2*MaxBytes:
+			return fmt.Errorf("an image has %d KiB to %d TiB", ClusterBytes>>10, 2*MaxBytes>>40)
+		case slices.ContainsFunc(p.Images[:k], func(o Piece) bool { return o.Disk == i.Disk }):
+			return errors.New("the backup names an image twice")
+		}
+	}
+	return names.Guest(p.Guest)
+}
+
+// Delivery is a Parcel on its way into Folders.
+type Delivery struct {
+	Parcel
+	// Has is how many backups of its series are whole here. Have is how many bytes of each image are here; nil: those before it have to come first.
+	Has  int
+	Have []int64
+
+	folder string // "": the series has none yet
+}
+
+// Missing is how many bytes have yet to come.
+func (d *Delivery) Missing() (n int64) {
+	for k, have := range d.Have {
+		n += d.Images[k].Bytes - have
+	}
+	return n
+}
+
+// Expect finds out how much of a parcel is here. If it is the next one of its series, what has arrived of another one is thrown away.
+func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
+	folders, err := f.List(ctx)
+	if err = cmp.Or(err, f.Keys.CheckCurrent()); err != nil {
+		return nil, err
+	}
+	d := &Delivery{Parcel: p}
+	if k := slices.IndexFunc(folders, func(o Folder) bool { return strings.HasSuffix(o.Name, "."+p.Series) }); k >= 0 {
+		if folders[k].Locked {
+			return nil, fmt.Errorf("%s %w", folders[k].Name, ErrLocked)
+		}
+		if err := folders[k].Unreadable; err != nil {
+			return nil, err
+		}
+		for d.folder = folders[k].Name; folders[k].whole[d.Has+1]; {
+			d.Has++
+		}
+	} else if len(folders) >= MaxSeries {
+		return nil, fmt.Errorf("the guest has reached the limit of %d backup chains here: schedule full backups less often", len(folders))
+	}
+	if p.Number > d.Has+1 {
+		return d, nil
+	}
+	complete := true
+	for _, i := range p.Images {
+		have := i.Bytes
+		if named, err := f.named(d, i); err != nil {
+			return nil, err
+		} else if !named && p.Number <= d.Has {
+			return nil, errOther(p.File(i))
+		} else if !named {
+			complete = false
+			_ = f.Dir.Rename(incoming+"/"+i.Sum, i.waiting()) // resumes a transfer that 0.3.0 began, if there is one
+			have = f.received(i)
+		}
+		d.Have = append(d.Have, have)
+	}
+	if p.Number <= d.Has {
+		return d, nil
+	}
+	if complete { // all its images are here, and yet it does not count
+		return nil, fmt.Errorf("backup %d in %s: %w, so the plan must take a new full backup", p.Number, d.folder, ErrDamaged)
+	}
+	return d, f.keepOnly(p.Images)
+}
+
+// ErrMismatch says that a series can't be continued, because the stored image differs from the sender's.
+var ErrMismatch = errors.New("does not match the backup of that number that is here, and copies are never replaced: the plan must take a new full backup")
+
+// ErrLocked says that a series can't be continued without its key.
+var ErrLocked = errors.New("needs an encryption key that the receiving site lacks: the plan must take a new full backup")
+
+func errOther(file string) error { return fmt.Errorf("%s %w", file, ErrMismatch) }
+
+// named says whether an image has its name already. Another one of that name is an error.
+func (f Folders) named(d *Delivery, p Piece) (bool, error) {
+	if d.folder == "" {
+		return false, nil
+	}
+	i, err := openImage(f.Dir, stored(f.Dir, d.folder+"/"+d.File(p)), f.Keys)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		defer i.file.Close()
+	}
+	if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoBackup) || err == nil && i.sum() != p.Sum {
+		return false, errOther(d.File(p))
+	}
+	return err == nil, err
+}
+
+// keepOnly removes all other images that have not got their names.
+func (f Folders) keepOnly(images []Piece) error {
+	if err := f.Dir.MkdirAll(incoming, 0o700); err != nil {
+		return cause(err)
+	}
+	all, err := fs.ReadDir(f.Dir.FS(), incoming)
+	for _, e := range all {
+		name := incoming + "/" + e.Name()
+		if !slices.ContainsFunc(images, func(i Piece) bool { return name == f.incomingFile(i) || name == fileName(i.waiting(), f.Keys) }) {
+			err = errors.Join(err, f.Dir.Remove(name))
+		}
+	}
+	return err
+}
+
+var errOffset = errors.New("the data does not continue at the expected offset")
+
+// Append makes the next bytes of an image durable. It takes nothing but what is missing, and that in order.
+func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
+	k := 0
+	for k < len(d.Have) && (d.Images[k].Sum != sum || d.Have[k] == d.Images[k].Bytes) { // images with equal sums arrive one after the other
+		k++
+	}
+	if k >= len(d.Have) || at != d.Have[k] || len(data) == 0 || int64(len(data)) > d.Images[k].Bytes-at {
+		return errOffset
+	}
+	file, err := f.Dir.OpenFile(f.incomingFile(d.Images[k]), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return cause(err)
+	}
+	if err = cmp.Or(f.appendTo(file, data, at), file.Close()); err == nil && at == 0 {
+		err = cmp.Or(fsproxy.SyncDir(f.Dir, incoming), fsproxy.SyncDir(f.Dir, "."))
+	}
+	if err == nil {
+		d.Have[k] += int64(len(data))
+	}
+	return cause(err)
+}
+
+// Inspect reads all of a delivery of which nothing is missing. With ErrDamaged it is of no use, and was thrown away.
+func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
+	var about *string
+	for _, p := range d.Images {
+		said, err := f.inspect(ctx, d, p)
+		if err == nil && about != nil && said != *about {
+			err = fmt.Errorf("%w: it is from a different backup than the others", ErrDamaged)
+		}
+		if errors.Is(err, ErrNoBackup) {
+			err = fmt.Errorf("%w: %w", ErrDamaged, ErrNoBackup)
+		}
+		if errors.Is(err, ErrDamaged) || encryption.Missing(err) != "" { // the sender still has it
+			err = errors.Join(err, f.keepOnly(nil))
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", d.File(p), err)
+		}
+		about = &said
+	}
+	return nil
+}
+
+// inspect reads one image, and returns what it says of its guest.
+func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about string, err error) {
+	name := fileName(p.waiting(), f.Keys)
+	if named, err := f.named(d, p); err != nil {
+		return "", err
+	} else if named {
+		name = stored(f.Dir, d.folder+"/"+d.File(p))
+	} else if err := f.unspool(ctx, p); err != nil {
+		return "", cause(err)
+	}
+	i, err := openImage(f.Dir, name, f.Keys)
+	if err != nil {
+		return "", err
+	}
+	defer i.file.Close()
+	switch {
+	case i.sum() != p.Sum || i.disks != len(d.Images):
+		return "", fmt.Errorf("%w: it is not what was announced", ErrDamaged)
+	case json.Unmarshal([]byte(i.about), new(Description)) != nil:
+		return "", fmt.Errorf("%w: it does not contain the guest's configuration", ErrDamaged)
+	case i.before != "":
+		if err := f.checkBase(d, p, i); err != nil {
+			return "", err
+		}
+	}
+	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
+	// Tables that name the same cluster again and again could have us read for days.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	left := p.Bytes
+	err = i.verify(ctx, func(n int64) {
+		if left -= n; left < 0 {
+			cancel()
+		}
+	})
+	if left < 0 {
+		err = fmt.Errorf("%w: it refers to more data than it contains", ErrDamaged)
+	}
+	return i.about, err
+}
+
+// checkBase returns an error unless an image builds on one of its disk in a whole backup of its series.
+func (f Folders) checkBase(d *Delivery, p Piece, i *image) error {
+	for before := (Parcel{Guest: d.Guest, Number: d.Has}); before.Number > 0; before.Number-- {
+		if before.File(p) == i.before {
+			named, err := f.named(&Delivery{Parcel: before, folder: d.folder}, Piece{Disk: p.Disk, Sum: hex.EncodeToString(i.of[:])})
+			if named || IsUnreadable(err) {
+				return err
+			}
+		}
+	}
+	return fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
+}
+
+// Admit gives the images of an inspected delivery their names. If it breaks off, the same parcel can be expected, inspected and admitted again.
+func (f Folders) Admit(ctx context.Context, d *Delivery) error {
+	if d.folder == "" {
+		all, err := f.List(ctx)
+		if err != nil {
+			return err
+		}
+		if d.folder, err = f.Add(all, d.Series); err != nil {
+			return err
+		}
+	}
+	for _, p := range d.Images {
+		named, err := f.named(d, p)
+		if err == nil && !named {
+			now := time.Now() // it has arrived now, however long ago its last byte has
+			from := fileName(p.waiting(), f.Keys)
+			err = cmp.Or(f.Dir.Chtimes(from, now, now), f.Dir.Rename(from, fileName(d.folder+"/"+d.File(p), f.Keys)))
+		}
+		if err != nil {
+			return cause(err)
+		}
+	}
+	f.recordInspection(d)
+	return cause(fsproxy.SyncDir(f.Dir, d.folder))
+}

@@ -1,0 +1,130 @@
+package backupstore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/storage/cbt"
+)
+
+// Receive writes a backup of which a guest's process tells (ipc.BackupDisk), until it has nothing more to say. It has ended then, or the backup is whole,
+// or it was told why there is none.
+func Receive(set *Set, conn *os.File) error {
+	defer set.Close()
+	defer conn.Close()
+	r := ipc.NewBackupReader(conn)
+	giveWay, end := cpuyield.Begin()
+	defer end()
+	for ; ; giveWay() {
+		h, data, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if set.Check != nil {
+			if err := set.Check(); err != nil {
+				return errors.Join(err, r.Answer("", err))
+			}
+		}
+		disk := int(h.Disk)
+		switch h.Kind {
+		case ipc.StreamSize:
+			err = set.Resize(disk, h.Bytes)
+		case ipc.StreamData:
+			err = set.WriteAt(disk, data, h.Offset)
+		case ipc.StreamZeros:
+			err = set.Zero(disk, h.Offset, h.Bytes)
+		case ipc.StreamNear:
+			if set.Near != nil {
+				set.Near()
+			}
+			err = r.Answer("", nil)
+		case ipc.StreamBaseline, ipc.StreamSums:
+			err = set.answerBaseline(r, h)
+		case ipc.StreamInode:
+			err = set.checkInode(disk, uint64(h.Offset))
+		case ipc.StreamClone:
+			err = set.clonePiece(r, h)
+		case ipc.StreamPast:
+			err = set.past(uint64(h.Bytes))
+		case ipc.StreamMoment, ipc.StreamMemory:
+			err = set.takeMemory(h, data)
+		case ipc.StreamSuspect:
+			err = set.markSuspect(string(data))
+		case ipc.StreamEnd:
+			var note string
+			if note, err = set.end(h); err == nil {
+				err = r.Answer(note, nil)
+			}
+		default:
+			err = fmt.Errorf("the process sent a message of kind %d, which this version does not support", h.Kind)
+		}
+		if err != nil {
+			return errors.Join(err, r.Answer("", err))
+		}
+	}
+}
+
+// end handles the end of a disk in the stream.
+func (s *Set) end(h ipc.StreamHeader) (note string, err error) {
+	if h.Offset > 0 && s.about == "" { // a process of an earlier version does not say
+		s.date(time.Unix(h.Offset, 0))
+	}
+	if err := s.past(uint64(h.Bytes)); err != nil {
+		return "", err
+	}
+	return s.Finish(int(h.Disk))
+}
+
+// past handles any message which shows that the point in time has passed.
+func (s *Set) past(epoch uint64) error {
+	if s.Past != nil {
+		s.Past()
+	}
+	confirm := s.Confirm
+	if s.Confirm = nil; confirm == nil {
+		return nil
+	}
+	return confirm(epoch)
+}
+
+func (s *Set) answerBaseline(r *ipc.BackupReader, h ipc.StreamHeader) error {
+	name, baseline := s.baseline(int(h.Disk))
+	if h.Kind == ipc.StreamBaseline {
+		return r.Answer(name, nil)
+	}
+	if baseline == nil || h.Offset < 0 {
+		return ErrUnknown
+	}
+	sums := new(cbt.Sums)
+	if err := baseline(h.Offset, sums); err != nil {
+		return err
+	}
+	return r.AnswerSums(sums[:])
+}
+
+// Memory takes the image of a guest's memory, which is of the same moment as the disks.
+type Memory interface {
+	io.Writer
+	// Moment says that it has just been, and for how long the guest has stood still.
+	Moment(pause time.Duration)
+}
+
+func (s *Set) takeMemory(h ipc.StreamHeader, data []byte) (err error) {
+	switch {
+	case s.Memory == nil:
+		err = errors.New("the process sent the guest's memory, which was not requested")
+	case h.Kind == ipc.StreamMoment:
+		s.Memory.Moment(time.Duration(h.Bytes))
+	default:
+		_, err = s.Memory.Write(data)
+	}
+	return err
+}

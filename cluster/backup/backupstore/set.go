@@ -1,0 +1,399 @@
+package backupstore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+	"github.com/pollux-ha/pollux/storage/reflink"
+)
+
+// suffix is that of an image, behind its number, and partial that of one which is being written.
+const suffix, partial = ".qcow2", ".partial"
+
+var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
+
+// Set is one backup under way: an image for each of a guest's disks. They get their names when all are whole.
+type Set struct {
+	dir    fsproxy.Dir
+	number int
+	disks  []*disk   // nil: that one is left out
+	left   int       // so many are not whole yet
+	about  string    // Describe
+	asOf   time.Time // the time in all of its images; zero: none has ended yet
+	raw    bool      // see BeginRaw
+	named  bool      // all images have their final names
+	// Confirm is called once, when all data has arrived and before any image is finished. An error discards the backup.
+	// Stored is called when the backup is complete, before the process is told so. Both may be nil.
+	Confirm func(epoch uint64) error
+	Stored  func()
+	// Check is called before each message of the stream. An error aborts the backup. It may be nil.
+	Check func() error
+	// Warnings are added to the note of the complete backup.
+	Warnings []string
+	// Near is called when the moment of the backup is near (ipc.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
+	Near, Past func()
+	// Memory takes the guest's memory, where that was asked for.
+	Memory Memory
+
+	keys    encryption.Keys        // when the backup began
+	keysNow func() encryption.Keys // nil without UseKeys
+
+	suspect string            // see markSuspect
+	path    string            // of dir; see AvoidDamaged
+	damaged map[string]string // by restore point ID
+}
+
+type disk struct {
+	name   string // of the series
+	newest int    // the number of its last image; 0: there is none
+	file   fsproxy.File
+	writer *writer
+	why    string // the image is a full copy though there are others
+	whole  bool   // nobody writes to it any more
+	bytes  int64  // of the image, once it is whole
+	rawEnd int64  // end of the data written to a raw file
+
+	writeback fsproxy.Flusher
+	source    *CloneSource // see BeginReflink
+}
+
+// Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
+// set's from now on.
+func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
+	s := &Set{dir: dir, disks: make([]*disk, len(names))}
+	defer func() {
+		if err != nil {
+			s.Close()
+		}
+	}()
+	for i, name := range names {
+		if name == "" {
+			continue
+		}
+		d := &disk{name: name}
+		if d.file, err = lock(dir, name+partial); err != nil {
+			return nil, err
+		}
+		s.disks[i] = d
+		s.left++
+	}
+	// Only now, because somebody else may just have made one.
+	found, err := list(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range s.disks {
+		for _, f := range found {
+			if d != nil && f.series == d.name {
+				d.newest = max(d.newest, f.number)
+			}
+			if d != nil && sameGuest(f.series, d.name) { // a removed disk's images keep their numbers
+				s.number = max(s.number, f.number)
+			}
+		}
+	}
+	s.number++
+	return s, nil
+}
+
+// sameGuest reports whether two series, such as ehr-disk0 and ehr-vars, belong to one guest.
+func sameGuest(a, b string) bool {
+	i := strings.LastIndexByte(a, '-')
+	return a == b || i >= 0 && diskName.MatchString(a[i+1:]) && Folders{Owner: Owner{Guest: a[:i]}}.owns(b)
+}
+
+// lock makes an empty file that nobody else writes to. What a backup has left there that broke off is gone.
+func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
+	for range 100 {
+		f, err := dir.OpenFile(name, os.O_RDWR|os.O_CREATE|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o600)
+		if err != nil {
+			return nil, err
+		}
+		// Not every network file system has locks.
+		if err := fsproxy.Flock(f, unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+			f.Close()
+			return nil, fmt.Errorf("%s is being written by another backup", name)
+		}
+		mine, err := f.Stat()
+		if err == nil && !mine.Mode().IsRegular() {
+			err = fmt.Errorf("%s is not a regular file", name)
+		}
+		if err != nil {
+			f.Close()
+			return nil, err
+		}
+		// Whoever had the lock may have given the file its name by now, and it must stay as it is.
+		if now, err := dir.Lstat(name); err == nil && fsproxy.SameFile(now, mine) {
+			if err := f.Truncate(0); err != nil {
+				f.Close()
+				return nil, err
+			}
+			fsproxy.RemoveIfAbandoned(f)
+			return f, nil
+		}
+		f.Close()
+	}
+	return nil, fmt.Errorf("another program keeps replacing %s", name)
+}
+
+// found is an image of a directory, by its name.
+type found struct {
+	name, series string
+	number       int
+}
+
+func list(dir fsproxy.Dir) (all []found, err error) {
+	files, err := Retry(func() ([]fs.DirEntry, error) { return fs.ReadDir(dir.FS(), ".") })
+	if err != nil {
+		return nil, err
+	}
+	exists := map[string]bool{}
+	for _, f := range files {
+		exists[f.Name()] = true
+	}
+	for _, f := range files {
+		if m := named.FindStringSubmatch(f.Name()); m != nil && !exists[f.Name()+encryptedSuffix] { // not a decrypted copy
+			n, err := strconv.Atoi(m[2])
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, found{f.Name(), m[1], n})
+		}
+	}
+	return all, nil
+}
+
+// ErrUnknown says that the set has no such disk, or not such a place on it.
+var ErrUnknown = errors.New("the backup has no such disk, or it is smaller")
+
+// Resize begins the image of a disk. It is a full copy unless there is one that it can build on.
+func (s *Set) Resize(number int, size int64) error {
+	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer != nil || size <= 0 || size > MaxBytes {
+		return ErrUnknown
+	}
+	d := s.disks[number]
+	var base *Chain
+	if d.newest > 0 {
+		var err error
+		if base, err = openChain(s.dir, s.previous(d), s.keys); err != nil {
+			d.why = err.Error()
+		} else if d.why = cmp.Or(recordedDamage(s.dir, base), s.listedDamage(base), fits(base, size), s.otherKey(base)); d.why != "" {
+			base.Close()
+			base = nil
+		}
+	}
+	d.writer = newWriter(d.file, size, base)
+	if s.raw {
+		return d.wrap(d.file.Truncate(size))
+	}
+	if s.keys.Enabled() {
+		file, err := newEncryptedFile(d.file, s.keys.Current)
+		d.writer.file = file
+		return d.wrap(err)
+	}
+	return nil
+}
+
+// Size returns the size that Resize has given a disk; 0 if none.
+func (s *Set) Size(number int) int64 {
+	d, err := s.disk(number, 0, 0)
+	if err != nil {
+		return 0
+	}
+	return d.writer.size
+}
+
+func imageName(series string, number int) string {
+	return fmt.Sprintf("%s.%d%s", series, number, suffix)
+}
+
+func (s *Set) disk(number int, off, bytes int64) (*disk, error) {
+	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer == nil || s.disks[number].whole || off < 0 || bytes < 0 || off > s.disks[number].writer.size-bytes {
+		return nil, ErrUnknown
+	}
+	return s.disks[number], nil
+}
+
+func (d *disk) wrap(err error) error {
+	if err != nil {
+		return fmt.Errorf("write the backup of %s: %w", d.name, cause(err))
+	}
+	return nil
+}
+
+// WriteAt takes data of a disk.
+func (s *Set) WriteAt(number int, data []byte, off int64) error {
+	d, err := s.disk(number, off, int64(len(data)))
+	if err != nil {
+		return err
+	}
+	if s.raw {
+		err = d.writeRaw(data, off)
+	} else {
+		err = d.writer.WriteAt(data, off)
+	}
+	return d.wrap(cmp.Or(err, d.writeback.Wrote(d.file, len(data))))
+}
+
+// Zero takes a stretch of zeros of a disk.
+func (s *Set) Zero(number int, off, bytes int64) error {
+	d, err := s.disk(number, off, bytes)
+	if err != nil || s.raw {
+		return err
+	}
+	if off%ClusterBytes != 0 || bytes%ClusterBytes != 0 && off+bytes != d.writer.size {
+		return fmt.Errorf("zeros from %d to %d are not aligned to clusters", off, off+bytes)
+	}
+	return d.wrap(d.writer.Zero(off, bytes))
+}
+
+// date gives the backup the earliest time that it hears of. Making an image durable can take minutes, in which the guest writes on.
+func (s *Set) date(t time.Time) {
+	if s.asOf.IsZero() || t.Before(s.asOf) {
+		s.asOf = t
+	}
+}
+
+// Finish makes the image of a disk durable. With the last one all get their names, and note says what they are.
+func (s *Set) Finish(number int) (note string, err error) {
+	d, err := s.disk(number, 0, 0)
+	if err != nil {
+		return "", err
+	}
+	disks := 0
+	for _, d := range s.disks {
+		if d != nil {
+			disks++
+		}
+	}
+	s.date(time.Now())
+	if d.writer.about = cmp.Or(s.about, d.writer.about); s.raw {
+		err = d.file.Sync()
+	} else {
+		err = d.writer.finish(s.asOf, disks)
+	}
+	if err != nil {
+		return "", d.wrap(err)
+	}
+	info, err := d.file.Stat()
+	if err != nil {
+		return "", d.wrap(err)
+	}
+	d.whole, d.bytes = true, info.Size()
+	if st, ok := info.Sys().(*syscall.Stat_t); ok && s.raw {
+		d.bytes = st.Blocks * 512 // it is sparse
+	}
+	if s.left--; s.left > 0 {
+		return "", nil
+	}
+	return s.name()
+}
+
+// name gives all images their names.
+func (s *Set) name() (string, error) {
+	if s.keysNow != nil && !s.keys.Enabled() && s.keysNow().Enabled() {
+		return "", errors.New("encryption was enabled during the backup: run it again")
+	}
+	var notes, done []string
+	for _, d := range s.disks {
+		if d == nil {
+			continue
+		}
+		name := d.name
+		if !s.raw {
+			name = fileName(imageName(d.name, s.number), s.keys)
+			notes = append(notes, d.note(name))
+		}
+		if err := s.rename(d.name+partial, name); err != nil {
+			for _, name := range done {
+				err = errors.Join(err, s.dir.Remove(name))
+			}
+			return "", err
+		}
+		done = append(done, name)
+	}
+	for _, d := range s.disks {
+		if d != nil { // whoever reads the image asks whether somebody writes to it
+			_ = fsproxy.Flock(d.file, unix.LOCK_UN)
+		}
+	}
+	if err := fsproxy.SyncDir(s.dir, "."); err != nil {
+		return "", fmt.Errorf("sync the backup directory: %w", err)
+	}
+	if s.named = true; s.Stored != nil {
+		s.Stored()
+	}
+	return strings.Join(append(notes, s.Warnings...), "\n"), nil
+}
+
+// Made is the number of a backup that is whole, and the size of its images.
+func (s *Set) Made() (number int, bytes int64) {
+	for _, d := range s.disks {
+		if d != nil {
+			bytes += d.bytes
+		}
+	}
+	return s.number, bytes
+}
+
+// rename gives a file a name that none has. Where there are no locks, another host may have made a backup meanwhile.
+func (s *Set) rename(from, to string) error {
+	if _, err := s.dir.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, fmt.Errorf("another backup has created %s meanwhile", to))
+	}
+	return s.dir.Rename(from, to)
+}
+
+// note says what an image is.
+func (d *disk) note(name string) string {
+	text := fmt.Sprintf("%s: %d MiB", name, (d.writer.clusters*ClusterBytes+1<<20-1)>>20)
+	if d.writer.base == nil {
+		text += ", full backup"
+		if d.why != "" {
+			text += ", because " + d.why
+		}
+		return text
+	}
+	text += " that differ from " + d.writer.base.images[0].name
+	if d.writer.damage != nil {
+		text += fmt.Sprintf(". Blocks without readable checksums were also copied: %v", d.writer.damage)
+	}
+	return text
+}
+
+// Close ends the set. Files that have not got their names are removed.
+func (s *Set) Close() error {
+	var errs error
+	for _, d := range s.disks {
+		if d == nil {
+			continue
+		}
+		if d.writer != nil && d.writer.base != nil {
+			errs = errors.Join(errs, d.writer.base.Close())
+		}
+		// The name is this set's for as long as the file is open.
+		if mine, err := d.file.Stat(); err == nil {
+			if now, err := s.dir.Lstat(d.name + partial); err == nil && fsproxy.SameFile(now, mine) {
+				errs = errors.Join(errs, s.dir.Remove(d.name+partial))
+			}
+		}
+		if d.source != nil && !s.named { // a failover may be the reason
+			go reflink.Release(d.file.(*os.File))
+			continue
+		}
+		errs = errors.Join(errs, d.file.Close())
+	}
+	return errors.Join(errs, s.dir.Close())
+}

@@ -1,0 +1,270 @@
+package backupstore
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// writer writes one image. What it is given in any order replaces what the disk had there, at first what the image before has. It has to hear of the
+// whole disk, zeros included.
+type writer struct {
+	file  imageFile
+	size  int64
+	base  *Chain // nil: the image has the whole disk
+	begin []uint64
+	sums  []digest
+	end   int64 // of the file: the next cluster
+	// now is the table for the part at, which is not written yet if it has changed.
+	now     table
+	at      int
+	changed bool
+	// clusters are those of the disk that the image has. damage is what is wrong with the images before it.
+	clusters int64
+	damage   error
+	about    string // for its head
+	buf      [ClusterBytes]byte
+}
+
+func newWriter(f fsproxy.File, size int64, base *Chain) *writer {
+	n := tables(size)
+	return &writer{file: f, size: size, base: base, begin: make([]uint64, n), sums: make([]digest, n), end: ClusterBytes, at: -1}
+}
+
+// take makes a cluster's table the one at hand.
+func (w *writer) take(n int64) error {
+	part := int(n / perTable)
+	if w.at == part {
+		return nil
+	}
+	if err := w.put(); err != nil {
+		return err
+	}
+	w.at = -1
+	if at := int64(w.begin[part] & place); at != 0 {
+		if _, err := w.file.ReadAt(w.now[:], at); err != nil {
+			return err
+		}
+	} else {
+		clear(w.now[:])
+		if w.base != nil {
+			w.known(part)
+		}
+	}
+	w.at = part
+	return nil
+}
+
+// known takes over the sums of the image before. Where they can't be had no cluster seems to be as it was, so that all are written.
+func (w *writer) known(part int) {
+	t, err := w.base.sums(part)
+	switch {
+	case err != nil:
+		w.damage = err
+		for k := ClusterBytes; k < tableBytes; k++ {
+			w.now[k] = 0xff
+		}
+	case t != nil:
+		copy(w.now[ClusterBytes:], t[ClusterBytes:])
+	}
+}
+
+// put writes the table at hand.
+func (w *writer) put() error {
+	if !w.changed {
+		return nil
+	}
+	if w.begin[w.at] == 0 {
+		w.begin[w.at] = uint64(w.end) | inUse
+		w.end += tableBytes
+	}
+	w.sums[w.at] = sha256.Sum256(w.now[:])
+	if _, err := w.file.WriteAt(w.now[:], int64(w.begin[w.at]&place)); err != nil {
+		return err
+	}
+	w.changed = false
+	return nil
+}
+
+// WriteAt takes data of the disk.
+func (w *writer) WriteAt(data []byte, off int64) error {
+	b := w.buf[:]
+	for len(data) > 0 {
+		n, within := off/ClusterBytes, off%ClusterBytes
+		k := min(ClusterBytes-within, int64(len(data)))
+		if err := w.take(n); err != nil {
+			return err
+		}
+		if within > 0 || k < min(ClusterBytes, w.size-off) {
+			if err := w.cluster(n, b); err != nil {
+				return err
+			}
+		} else {
+			clear(b[k:]) // behind the disk's end
+		}
+		copy(b[within:], data[:k])
+		if err := w.set(n%perTable, b, sumOf(b)); err != nil {
+			return err
+		}
+		off, data = off+k, data[k:]
+	}
+	return nil
+}
+
+// Zero takes a stretch of zeros, which begins with a cluster and ends with one, or with the disk.
+func (w *writer) Zero(off, bytes int64) error {
+	for n, end := off/ClusterBytes, (off+bytes+ClusterBytes-1)/ClusterBytes; n < end; n++ {
+		if n%perTable == 0 && w.empty(int(n/perTable)) {
+			n += perTable - 1
+			continue
+		}
+		if err := w.take(n); err != nil {
+			return err
+		}
+		if err := w.set(n%perTable, zeros[:], [sumBytes]byte{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// empty reports whether neither this image nor its base has a table for a part of the disk, which is then all zeros.
+func (w *writer) empty(part int) bool {
+	return w.at != part && w.begin[part] == 0 &&
+		(w.base == nil || !slices.ContainsFunc(w.base.images, func(i *image) bool { return part < len(i.begin) && i.begin[part] != 0 }))
+}
+
+// cluster reads what a cluster of the table at hand holds.
+func (w *writer) cluster(n int64, to []byte) error {
+	switch e := w.now.entry(n % perTable); {
+	case e&place != 0:
+		_, err := w.file.ReadAt(to, int64(e&place))
+		return err
+	case e&isZero == 0 && w.base != nil:
+		return w.base.readClusters(n, to)
+	}
+	clear(to)
+	return nil
+}
+
+// set gives a cluster of the table at hand its content, which has the given sum, unless it has that already.
+func (w *writer) set(k int64, data []byte, sum [sumBytes]byte) error {
+	if string(sum[:]) == string(w.now.sum(k)) {
+		return nil
+	}
+	e := w.now.entry(k)
+	if e&place == 0 {
+		e = isZero
+		if sum != [sumBytes]byte{} {
+			e = uint64(w.end) | inUse
+			w.end += ClusterBytes
+			w.clusters++
+		}
+	}
+	if at := int64(e & place); at != 0 {
+		if _, err := w.file.WriteAt(data, at); err != nil {
+			return err
+		}
+	}
+	w.now.setEntry(k, e)
+	copy(w.now.sum(k), sum[:])
+	w.changed = true
+	return nil
+}
+
+// finish writes the rest, and makes the image durable. disks is how many are copied as of the same moment.
+func (w *writer) finish(now time.Time, disks int) error {
+	if err := w.put(); err != nil {
+		return err
+	}
+	h := head{size: w.size, time: now, disks: disks, first: w.end, about: w.about}
+	if w.base != nil {
+		h.before, h.of = strings.TrimSuffix(w.base.images[0].name, encryptedSuffix), w.base.images[0].root
+	}
+	first, sums := make([]byte, 0, 8*len(w.begin)), make([]byte, 0, sha256.Size*len(w.sums))
+	for k, at := range w.begin {
+		first, sums = be.AppendUint64(first, at), append(sums, w.sums[k][:]...)
+	}
+	h.counts = h.first + clusters(int64(len(first)))*ClusterBytes
+	_, err := w.file.WriteAt(first, h.first)
+	if err != nil {
+		return err
+	}
+	if h.countClusters, h.sums, err = w.count(h.counts); err != nil {
+		return err
+	}
+	header := h.encode()
+	root := rootOf(header, first, sums)
+	copy(header[rootAt:], root[:])
+	for _, piece := range []struct {
+		b  []byte
+		at int64
+	}{{sums, h.sums}, {header, 0}} {
+		if _, err := w.file.WriteAt(piece.b, piece.at); err != nil {
+			return err
+		}
+	}
+	return errors.Join(w.file.Truncate(h.sums+clusters(int64(len(sums)))*ClusterBytes), w.file.Sync())
+}
+
+func clusters(bytes int64) int64 { return (bytes + ClusterBytes - 1) / ClusterBytes }
+
+// count writes the reference counts of all clusters up to their own end: a table at the given place, and blocks of counts. All clusters are used once,
+// but for those with sums, which are free to others.
+func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
+	const perBlock = ClusterBytes / 2
+	before, table, blocks := at/ClusterBytes, int64(1), int64(1)
+	for {
+		n := (before + table + blocks + perBlock - 1) / perBlock
+		if n <= blocks && clusters(8*n) <= table {
+			break
+		}
+		table, blocks = max(table, clusters(8*n)), max(blocks, n)
+	}
+	var free []int64
+	for _, at := range w.begin {
+		for k := int64(1); at != 0 && k < tableBytes/ClusterBytes; k++ {
+			free = append(free, int64(at&place)/ClusterBytes+k)
+		}
+	}
+	slices.Sort(free)
+	places := make([]byte, 0, 8*blocks)
+	for block := range blocks {
+		places = be.AppendUint64(places, uint64(at+(table+block)*ClusterBytes))
+	}
+	if _, err := w.file.WriteAt(places, at); err != nil {
+		return 0, 0, err
+	}
+	b := make([]byte, ClusterBytes)
+	for block := range blocks {
+		clear(b)
+		from := block * perBlock
+		for k := range min(perBlock, before+table+blocks-from) {
+			be.PutUint16(b[2*k:], 1)
+		}
+		for ; len(free) > 0 && free[0] < from+perBlock; free = free[1:] {
+			be.PutUint16(b[2*(free[0]-from):], 0)
+		}
+		lies := at + (table+block)*ClusterBytes
+		if _, err := w.file.WriteAt(b, lies); err != nil {
+			return 0, 0, err
+		}
+	}
+	return int(table), at + (table+blocks)*ClusterBytes, nil
+}
+
+// fits says why an image can't build on those before it; "": it can.
+func fits(base *Chain, size int64) string {
+	switch {
+	case base.Size() > size:
+		return fmt.Sprintf("%s is from a larger disk", base.images[0].name)
+	case len(base.images) == MaxChain:
+		return fmt.Sprintf("%s has reached the limit of %d earlier backups in its chain", base.images[0].name, MaxChain-1)
+	}
+	return ""
+}

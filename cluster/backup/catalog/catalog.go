@@ -1,0 +1,174 @@
+// Package catalog keeps the list of restore points in Raft, so that every member knows them, also while their host is down.
+// The files remain the source of truth: each host scans its directories (scan.go) and reads the data back (verify.go).
+// Every deletion passes through delete.go.
+//
+// A file system that hangs delays other directories by one timeout, and does not delay the daemon's shutdown.
+package catalog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Parts are what a Catalog gets from its daemon.
+type Parts struct {
+	Config  *config.Config
+	Cluster string // its ID
+	Log     *zap.Logger
+	Node    *consensus.Node
+	Keyring *keyring.Keyring
+	Gossip  *gossip.List
+	Records *eventqueue.Recorder
+}
+
+// Location is a directory in which this host looks for restore points of a guest.
+type Location struct {
+	Guest, Directory string
+	Site             string             // that sent the copies in it
+	Snapshot         *hostinfo.Snapshot // if the directory is one
+	Busy             bool               // a job is using it: postpone verification
+}
+
+// Catalog is a member's access to the list.
+type Catalog struct {
+	p Parts
+	// OnDamage is called on the host that finds a point damaged or lost. Set it before Run.
+	OnDamage func(context.Context, restorepoint.Point)
+
+	sources              []func() []Location
+	wakeScan, wakeVerify chan struct{}
+	hung                 sync.Map // directories with an operation that has timed out and not returned
+
+	mu      sync.Mutex
+	cache   map[string]page   // by document name
+	byGuest map[string][]page // as of the log index applied
+	applied uint64
+	backups map[string]ownBackups
+	readers []string            // the directory of each Use
+	stale   map[string][]string // guests to scan again, with directories that may not be listed yet
+}
+
+// New makes a Catalog.
+func New(p Parts) *Catalog {
+	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
+}
+
+// AddSource adds locations to scan. Call it before Run. source must not do I/O.
+func (c *Catalog) AddSource(source func() []Location) { c.sources = append(c.sources, source) }
+
+// Owner identifies a guest of this cluster.
+func (c *Catalog) Owner(a raftstate.Assignment) restorepoint.Owner {
+	return restorepoint.Owner{UUID: supervisor.Describe(c.p.Cluster, a).UUID, Cluster: c.p.Cluster, Created: a.Created}
+}
+
+// List returns the points of a guest with their status, oldest first. The guest need not exist.
+func (c *Catalog) List(guest string) []restorepoint.Point {
+	return c.Judge(guest, pointsOf(c.pages()[guest]))
+}
+
+// All returns the points of all guests.
+func (c *Catalog) All() (all []restorepoint.Point) {
+	pages := c.pages()
+	for _, guest := range slices.Sorted(maps.Keys(pages)) {
+		all = append(all, c.Judge(guest, pointsOf(pages[guest]))...)
+	}
+	return all
+}
+
+// ownBackups caches a result of Backups, which every status needs for every guest.
+type ownBackups struct {
+	pages  []page
+	owner  restorepoint.Owner
+	points []restorepoint.Point
+}
+
+// Backups returns a guest's own backups, oldest first and without Status. The result is shared and read-only.
+func (c *Catalog) Backups(a *raftstate.Assignment) []restorepoint.Point {
+	pages := c.cachedPages()[a.Guest]
+	if pages == nil {
+		return nil
+	}
+	owner := c.Owner(*a)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b := c.backups[a.Guest]; b.owner == owner && samePages(b.pages, pages) {
+		return b.points
+	}
+	points := slices.DeleteFunc(pointsOf(pages), func(p restorepoint.Point) bool {
+		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !owner.Owns(p.UUID, p.Capture)
+	})
+	restorepoint.Sort(points)
+	c.backups[a.Guest] = ownBackups{pages, owner, points}
+	return points
+}
+
+// Faults returns the damaged, lost and unreadable points of existing guests, and such site copies, by guest.
+func (c *Catalog) Faults() (damaged, lost, unreadable map[string][]restorepoint.Point) {
+	damaged, lost, unreadable = map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}, map[string][]restorepoint.Point{}
+	for guest, pages := range c.pages() {
+		if !slices.ContainsFunc(pages, func(p page) bool { return p.faulty }) {
+			continue
+		}
+		points := c.monitored(guest, pointsOf(pages))
+		if found := restorepoint.Lost(points); found != nil {
+			lost[guest] = found
+		}
+		for _, p := range points {
+			if p.Status == restorepoint.Damaged {
+				damaged[guest] = append(damaged[guest], p)
+			} else if p.Status == restorepoint.Unavailable && p.Unreadable != "" {
+				unreadable[guest] = append(unreadable[guest], p)
+			}
+		}
+	}
+	return damaged, lost, unreadable
+}
+
+// monitored is Judge for the points that can raise alarms.
+func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []restorepoint.Point) {
+	_, exists := c.p.Node.Guest(guest)
+	for _, p := range c.Judge(guest, points) {
+		if p.Kind == restorepoint.SiteCopy { // a guest of this site may have the same name
+			kept = append(kept, p.WithStatus(c.reachable))
+		} else if exists {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+// Judge sets the status of a guest's points and sorts them, in place.
+func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoint.Point {
+	a, exists := c.p.Node.Guest(guest)
+	owner := c.Owner(a)
+	for i, p := range points {
+		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && !owner.Owns(p.UUID, p.Capture) {
+			points[i].Status = restorepoint.OtherGuest
+		}
+	}
+	restorepoint.Sort(points)
+	return points
+}
+
+func (c *Catalog) reachable(host string) bool {
+	return host == c.p.Config.Name || c.p.Gossip.State(host) == gossip.Alive && c.isMember(host)
+}
+
+func (c *Catalog) isMember(host string) bool {
+	_, is := c.p.Node.Member(host)
+	return is
+}

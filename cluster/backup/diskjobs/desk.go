@@ -1,0 +1,261 @@
+// Package diskjobs has a host restore a guest's disks, clone a guest, and make and delete snapshots. All of these copy the disks of one moment:
+//
+//	from   a backup in a directory, a snapshot, a guest that is stopped, a guest that runs (by a backup that is thrown away afterwards)
+//	to     a guest that is stopped, a new guest (restore.go), a snapshot (snapshot.go), a backup (backup.go)
+//
+// Each is a job that goes on beside the order. Which host does it, and with which new guest, package guests decides.
+//
+// Invariants. A guest's disks are touched only after the cluster has decided for the new ones, which are whole and durable by then
+// (disks.Staged). No job leaves a lock: the next daemon ends what was decided, and throws the rest away. A job stops before its file system is full.
+package diskjobs
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
+	"github.com/pollux-ha/pollux/cluster/backup/settings"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/guests/guestagent"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/storage/space"
+)
+
+// Call is what members call each other with.
+const Call = "disk-job"
+
+// What an Order wants beside the jobs of package hostinfo.
+const (
+	Look   = "look"            // what the origin holds; nothing changes
+	Cancel = "cancel-disk-job" // the guest's job
+	Forget = "delete-snapshot"
+	Import = "scan-backups" // add the backups in a directory to the restore points
+)
+
+// Origin says which disks of a guest are meant. Without Directory and Snapshot they are those that it has now.
+type Origin struct {
+	Guest     string `json:"guest"`
+	Directory string `json:"directory,omitempty"`
+	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0: the newest
+	Snapshot  string `json:"snapshot,omitempty"`
+	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
+	Point string `json:"point,omitempty"`
+	// Salvage reads zeros where the backup or snapshot is damaged.
+	Salvage bool `json:"salvage,omitempty"`
+}
+
+// Order is an operator's, to the host that has to carry it out.
+type Order struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id,omitempty"` // of the job
+	From Origin `json:"from"`
+	// Guest gets the disks, or the snapshot. Created and Term say how the operator has found it.
+	Guest   string         `json:"guest"`
+	Created uint64         `json:"created,omitempty"`
+	Term    raftstate.Term `json:"term,omitempty"`
+	// Spec is that of a guest that is made when its disks are whole.
+	Spec     *raftstate.Spec `json:"spec,omitempty"`
+	Isolated bool            `json:"isolated,omitempty"`
+	Start    bool            `json:"start,omitempty"`
+	// Settings and StartAfter are for a guest that is recreated. Spec.StartAfter has only guests that exist.
+	Settings   settings.Settings `json:"settings,omitzero"`
+	StartAfter []string          `json:"start_after,omitempty"`
+	// Snapshot is the name of a new one, and the next three are about it.
+	Snapshot string        `json:"snapshot,omitempty"`
+	Note     string        `json:"note,omitempty"`
+	Keep     time.Duration `json:"keep,omitempty"`
+	NoFreeze bool          `json:"no_freeze,omitempty"`
+	// Memory has a snapshot keep the guest's memory, and a revert bring it back.
+	Memory   bool `json:"memory,omitempty"`
+	planned  bool // by the guest's schedule, which this host follows
+	frequent bool // see snapshotstore.Frequent
+
+	// UndoHost keeps the disks that a restore replaces; "": none does.
+	UndoHost  string      `json:"undo_host,omitempty"`
+	UndoNeeds space.Needs `json:"undo_needs,omitempty"`
+	// NewHosts replace the guest's hosts, which don't include the restoring one.
+	NewHosts []string `json:"new_hosts,omitempty"`
+	// Storage is that of a new guest's disks, or where Disk moves to on MoveHosts.
+	Storage   string   `json:"storage,omitempty"`
+	Disk      int      `json:"disk,omitempty"`
+	MoveHosts []string `json:"move_hosts,omitempty"`
+	// Needs is the space that the job claims. UsesReserve exempts a restore that frees space from the budget.
+	Needs       space.Needs `json:"needs,omitempty"`
+	UsesReserve bool        `json:"uses_reserve,omitempty"`
+	// List has a Look return only Found.Points.
+	List   bool   `json:"list,omitempty"`
+	target string // directory of a backup
+	undo   bool   // the snapshot is an undo point
+	held   bool   // a restore on this host holds the guest already
+	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
+	Index    uint64 `json:"index,omitempty"`
+	Operator string `json:"operator,omitempty"`
+}
+
+// Detail is what the event log has of the order.
+func (o Order) Detail() map[string]any {
+	detail := map[string]any{"from": o.From}
+	if o.Spec != nil {
+		detail["hosts"], detail["memory_bytes"], detail["cpus"] = o.Spec.Hosts, o.Spec.MemoryBytes, o.Spec.CPUs
+	}
+	if o.Settings != (settings.Settings{}) {
+		detail["settings"] = o.Settings
+	}
+	if o.Snapshot != "" {
+		detail["snapshot"] = o.Snapshot
+	}
+	if o.Storage != "" {
+		detail["storage"] = o.Storage
+	}
+	if o.Kind == hostinfo.JobMoveDisk {
+		detail["disk"] = strconv.Itoa(o.Disk)
+	}
+	if o.Memory {
+		detail["memory"] = true
+	}
+	if o.Isolated {
+		detail["isolated"] = true
+	}
+	return detail
+}
+
+// Parts are what a Desk gets from its daemon.
+type Parts struct {
+	Config     *config.Config
+	Role       pki.Role // the daemon's own
+	Cluster    string   // its ID
+	Logger     *zap.Logger
+	Tasks      *taskgroup.Group
+	Node       *consensus.Node
+	Keyring    *keyring.Keyring
+	Keepers    *supervisor.Host
+	Agents     *guestagent.Agents
+	Storage    *diskusage.Watch
+	Catalog    *catalog.Catalog
+	Peers      *peers.Client
+	Records    *eventqueue.Recorder
+	Log        *operations.Log
+	Signatures *operations.Signatures
+}
+
+// Desk takes orders for all hosts, and carries out those for this one.
+type Desk struct {
+	p     Parts
+	shelf *snapshotstore.Shelf
+
+	mu      sync.Mutex
+	jobs    map[string]*job   // the last one of each guest
+	subjobs map[string]subjob // likewise
+}
+
+// New makes a Desk, which takes up what an earlier daemon has left. That comes before any guest's process is started.
+func New(p Parts) *Desk {
+	d := &Desk{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
+	var err error
+	if d.shelf, err = snapshotstore.Open(p.Config.Name, p.Config.StateDir); err != nil {
+		d.fault("snapshots can't be read, and are not listed", err)
+	}
+	p.Catalog.AddSource(d.locations)
+	d.recoverVolumes(true)
+	d.resume()
+	p.Tasks.Begin(d.tend)
+	return d
+}
+
+var jobCall = operations.Call[Order]{Name: Call, Roles: func(Order) []auth.Role { return []auth.Role{auth.Administrator} }}
+
+// Give brings an order to a host. It returns when a job has begun. Of Look, the answer is what was found.
+func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err error) {
+	if host == d.p.Config.Name {
+		return d.obey(ctx, o)
+	}
+	if o.Kind != Cancel {
+		o.Index = d.p.Node.Applied()
+	}
+	send := d.p.Peers.Tell
+	if slices.Contains([]string{Look, saveUndo, CheckMove, copyDisk}, o.Kind) {
+		send = d.p.Peers.Ask
+	}
+	err = jobCall.Send(ctx, d.p.Signatures, send, host, o, &f)
+	return f, err
+}
+
+// Answer carries out an order that another member passes on.
+func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	o, g, err := jobCall.Receive(d.p.Signatures, from, body)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains([]string{Look, Import, saveUndo, discardUndo, CheckMove, copyDisk, abortMove}, o.Kind) {
+		if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), o.Kind != Cancel); err != nil {
+			return nil, err
+		}
+	}
+	o.Operator = g.Actor()
+	return d.obey(ctx, o)
+}
+
+func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
+	if d.p.Role != pki.RoleHost {
+		return Found{}, errdefs.ErrNoGuests
+	}
+	if err := o.Check(); err != nil {
+		return Found{}, err
+	}
+	if err := d.p.Node.WaitApplied(ctx, o.Index); err != nil {
+		return Found{}, errdefs.Behind(err)
+	}
+	switch o.Kind {
+	case Look:
+		if o.List {
+			return d.list(ctx, o.From)
+		}
+		return d.look(ctx, o)
+	case Import:
+		if _, err := d.list(ctx, o.From); err != nil {
+			return Found{}, err
+		}
+		err := d.p.Catalog.Import(ctx, o.Guest, o.From.Directory)
+		return Found{Index: d.p.Node.Applied()}, err
+	case saveUndo:
+		return Found{Undo: d.saveUndo(o)}, nil
+	case discardUndo:
+		return Found{}, d.discardUndo(ctx, o)
+	case CheckMove:
+		return taskgroup.UnlessHung(ctx, func() (Found, error) { return d.checkMove(o) })
+	case copyDisk:
+		return Found{Undo: d.runSubjob(o, hostinfo.JobMoveDisk, d.moveHere)}, nil
+	case abortMove:
+		d.stopSubjob(ctx, o)
+		return Found{}, nil
+	case hostinfo.JobMoveDisk:
+		return Found{}, d.begin(ctx, o, d.moveDisk)
+	case Cancel:
+		return Found{}, d.cancel(ctx, o.Guest, o.Operator)
+	case Forget:
+		return Found{}, d.forget(ctx, o)
+	case hostinfo.JobSnapshot:
+		return Found{}, d.begin(ctx, o, d.snapshot)
+	case hostinfo.JobRestore, hostinfo.JobRevert, hostinfo.JobClone:
+		return Found{}, d.begin(ctx, o, d.restore)
+	}
+	return Found{}, errdefs.NoOrder(o.Kind)
+}

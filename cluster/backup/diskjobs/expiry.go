@@ -1,0 +1,121 @@
+package diskjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"sort"
+	"syscall"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/retention"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// tendEvery is how often a host looks for expired snapshots.
+	tendEvery = time.Second
+	// recheckPerPoint spaces out the checks of a guest whose expired snapshots are kept, since each sorts all its points.
+	recheckPerPoint = 20 * time.Millisecond
+)
+
+// Why a snapshot is removed. These texts are stored in events.
+const (
+	deleted  = "deleted"
+	expired  = "expired"
+	evicted  = "deleted to free disk space"
+	setAside = "put aside with its deleted guest"
+)
+
+// forget deletes a snapshot.
+func (d *Desk) forget(ctx context.Context, o Order) error {
+	n, err := d.find(o.Guest, o.From.Snapshot)
+	if err != nil {
+		return err
+	}
+	return d.remove(ctx, n, deleted)
+}
+
+func (d *Desk) deletion(n hostinfo.Snapshot, why string) retention.Deletion {
+	return retention.Deletion{Guest: n.Guest, Directory: d.shelf.Path(n), Snapshot: n.Name, Points: 1, MinAge: n.Expires.Sub(n.Time), Explicit: why != expired}
+}
+
+func (d *Desk) remove(ctx context.Context, n hostinfo.Snapshot, why string) error {
+	return d.p.Catalog.Delete(ctx, d.deletion(n, why), func() error {
+		how := d.shelf.Delete
+		if why == setAside {
+			how = d.shelf.SetAside
+		}
+		err := how(n)
+		if err == nil {
+			d.p.Records.Note(audit.GuestSnapshot, n.Guest, 0, map[string]any{"what": why, "snapshot": n.Name, "bytes": n.Bytes})
+		}
+		return err
+	})
+}
+
+// tend applies the retention to this host's snapshots, and puts those of deleted guests aside.
+func (d *Desk) tend() {
+	ctx, next := d.p.Tasks.Context(), map[string]time.Time{}
+	for said, pause := "", tendEvery; throttle.Sleep(ctx, pause); {
+		maps.DeleteFunc(next, func(_ string, at time.Time) bool { return time.Now().After(at) })
+		var errs error
+		for rest := d.shelf.All(); len(rest) > 0 && d.p.Node.Current(); {
+			guest := rest[0].Guest
+			n := sort.Search(len(rest), func(i int) bool { return rest[i].Guest > guest })
+			if _, waits := next[guest]; !waits {
+				points, err := d.tendGuest(ctx, guest, rest[:n])
+				next[guest], errs = time.Now().Add(time.Duration(points)*recheckPerPoint), errors.Join(errs, err)
+			}
+			rest = rest[n:]
+		}
+		if pause = tendEvery; errs == nil || ctx.Err() != nil || errors.Is(errs, consensus.ErrNoQuorum) {
+			continue
+		}
+		if pause = time.Minute; errs.Error() != said {
+			said = errs.Error()
+			d.fault("a snapshot can't be removed", errs)
+		}
+	}
+}
+
+// tendGuest returns how many points it had to examine.
+func (d *Desk) tendGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
+	a, exists := d.p.Node.Guest(guest)
+	schedule, now := Schedule(d.p.Node, &a), d.p.Config.Now()
+	due := map[string][]hostinfo.Snapshot{}
+	for _, e := range entries {
+		switch n := e.Snapshot; {
+		case !exists || a.Created != n.Created:
+			due[setAside] = append(due[setAside], n)
+		case n.Undo && errors.Is(full(e.Dir), syscall.ENOSPC):
+			due[evicted] = append(due[evicted], n)
+		case schedule.Expires(n).After(n.Expires):
+			errs = cmp.Or(errs, d.shelf.Extend(e, schedule.Expires(n)))
+			d.p.Catalog.Refresh(guest)
+		case !n.Expires.IsZero() && now.After(n.Expires):
+			due[expired] = append(due[expired], n)
+		}
+	}
+	if len(due) == 0 {
+		return 0, errs
+	}
+	gate := d.p.Catalog.Gate(guest)
+	due[expired] = schedule.Expired(due[expired], gate.Points, a.Runs(), now)
+	for why, all := range due {
+		for _, n := range all {
+			if gate.Check(d.deletion(n, why)) != nil || errors.Is(errs, consensus.ErrNoQuorum) {
+				continue
+			}
+			if err := d.remove(ctx, n, why); !retention.Vetoed(err) {
+				errs = errors.Join(errs, err)
+			}
+		}
+	}
+	return len(gate.Points), errs
+}

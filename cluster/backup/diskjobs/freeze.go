@@ -1,0 +1,70 @@
+package diskjobs
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+const (
+	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTime is a backstop beyond the agent client's own limits.
+	freezeLimit = 30 * time.Second
+	agentTime   = qga.SetupTime + qga.Patience + time.Minute
+)
+
+// freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the start of the copy.
+// A nil freeze does nothing.
+type freeze struct {
+	d               *Desk
+	guest, operator string
+	frozen          bool  // by this one
+	whole           bool  // they stayed frozen until the moment was over
+	err             error // why not
+}
+
+func (d *Desk) newFreeze(guest, operator string, disabled bool) *freeze {
+	if disabled {
+		return nil
+	}
+	return &freeze{d: d, guest: guest, operator: operator}
+}
+
+func (f *freeze) order(command string, limit time.Duration) (answer string, err error) {
+	ctx, cancel := context.WithTimeout(f.d.p.Tasks.Context(), agentTime) // a job that is cancelled thaws, too
+	defer cancel()
+	r, err := f.d.p.Agents.Order(ctx, f.guest, command, limit, f.operator)
+	return string(r.Answer), err
+}
+
+// still says why the file systems are not frozen.
+func (f *freeze) still() error {
+	state, err := f.order("freeze-status", 0)
+	if err == nil && state != `"frozen"` {
+		err = errors.New("the guest has thawed its file systems before the copy was done")
+	}
+	return err
+}
+
+func (f *freeze) begin(a raftstate.Assignment) {
+	if f == nil || !f.d.p.Agents.Answers(a) {
+		return
+	}
+	if _, f.err = f.order("freeze", freezeLimit); f.err != nil {
+		return
+	}
+	// A replica acknowledges an epoch before it has passed it to its disks. This answer comes with a later epoch, so the freeze's own is there.
+	f.frozen, f.err = true, f.still()
+}
+
+func (f *freeze) end() {
+	if f == nil || !f.frozen {
+		return
+	}
+	f.err = errors.Join(f.err, f.still())
+	_, err := f.order("thaw", 0)
+	f.err = errors.Join(f.err, err)
+	f.whole = f.err == nil
+}

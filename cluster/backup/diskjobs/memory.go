@@ -1,0 +1,103 @@
+package diskjobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// blocksRoom is what a fork may keep of the disks, in bytes. It needs them only while their last changes are copied.
+const blocksRoom = 256 << 20
+
+// forkRoom is how much a fork may keep of what a guest overwrites, on a host that can spare so much memory. A guest that runs alone is copied whole
+// beside that.
+func forkRoom(a raftstate.Assignment, spare uint64) (int64, error) {
+	size := a.Spec.MemoryBytes
+	copied, least := uint64(0), size/8
+	if a.Mode != raftstate.Protected {
+		copied, least = size, size+blocksRoom/8
+	}
+	if spare < least {
+		return 0, fmt.Errorf("a snapshot with memory may use %s of host memory, but the host can spare %s: free memory there, or snapshot only the disks", admission.Size(least), admission.Size(spare))
+	}
+	return int64(min(spare, size+blocksRoom) - copied), nil
+}
+
+// memory is that of a snapshot that is being made. It is a backupstore.Memory.
+type memory struct {
+	*snapshotstore.NewMemory
+	room int64
+	j    *job
+	of   *hostinfo.Snapshot
+}
+
+func (m *memory) Moment(pause time.Duration) {
+	m.of.Memory, m.of.PauseSeconds = true, pause.Seconds()
+	m.j.enter(hostinfo.CopyMemory, "copies the memory")
+}
+
+// backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.
+func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
+	if err := MayKeepMemory(a, d.p.Config.Name); err != nil {
+		return err
+	}
+	m := &memory{j: j, of: n}
+	if m.room, err = forkRoom(a, d.spareMemory()); err != nil {
+		return err
+	}
+	key := d.p.Keyring.Keys().Current
+	if m.NewMemory, err = snapshotstore.BeginMemory(dir, key); err != nil {
+		return err
+	}
+	defer m.Close()
+	unchanged := func() error {
+		if key == "" && d.p.Keyring.Keys().Enabled() {
+			return errors.New("encryption was enabled meanwhile: run the command again")
+		}
+		if now, _ := d.p.Node.Guest(a.Guest); len(now.Spec.Unlike(a.Spec)) > 0 {
+			return errors.New("the guest's hardware was changed meanwhile: run the command again")
+		}
+		return nil
+	}
+	defer j.watch(ctx, func() error {
+		if d.spareMemory() == 0 {
+			return errors.New("the host is low on memory, which its guests need")
+		}
+		return unchanged()
+	})()
+	c, err := d.backUp(ctx, j, a.Guest, dir, nil, m)
+	if err != nil {
+		return err
+	}
+	n.Time, n.State = c.Time, c.GuestState
+	return errors.Join(unchanged(), m.Finish())
+}
+
+// spareMemory is what this host can spare, in bytes. One that does not say has enough.
+func (d *Desk) spareMemory() uint64 {
+	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory("")).Spare(); known {
+		return spare
+	}
+	return 1 << 62
+}
+
+// stageMemory writes the memory of a snapshot beside the disks of a revert.
+func (d *Desk) stageMemory(ctx context.Context, j *job, s raftstate.Spec, from *opened, staged *disks.Staged) error {
+	if err := from.FitsMemory(s); err != nil {
+		return err
+	}
+	j.step("writing the memory")
+	if err := staged.WriteMemory(func(to io.Writer) error { return from.memory.Restore(ctx, to, d.p.Keyring.Keys(), j.tell) }); err != nil {
+		return fmt.Errorf("copy the snapshot's memory: %w; %s", err, disksAlone)
+	}
+	return nil
+}

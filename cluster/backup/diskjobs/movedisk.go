@@ -1,0 +1,226 @@
+package diskjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/volume"
+)
+
+// A disk move has a subjob on each host. All of them copy, then the job changes the guest's spec, and each host switches
+// to its copy when it sees that. A host that fails in between keeps its old file, which is just as good.
+
+// Orders for one host's part of a disk move.
+const (
+	CheckMove = "check-disk-move" // Found.Named is empty if the host has nothing to move
+	copyDisk  = "copy-disk"
+	abortMove = "abort-disk-move"
+)
+
+// MoveCommand is what the cluster has to accept for a disk move.
+func (o Order) MoveCommand() raftstate.Command {
+	return raftstate.Command{Kind: raftstate.SetStorage, Guest: o.Guest, Term: o.Term, Disk: o.Disk, Storage: o.Storage, Operator: o.Operator}
+}
+
+// movable returns the guest if it is still as the operator found it.
+func (d *Desk) movable(o Order) (raftstate.Assignment, error) {
+	a, _, err := d.target(o)
+	if _, why := a.Preview(o.MoveCommand()); err == nil && why != "" {
+		err = errors.New(why)
+	}
+	return a, err
+}
+
+func (d *Desk) newMove(o Order) (*disks.Move, error) {
+	a, err := d.movable(o)
+	if err != nil {
+		return nil, err
+	}
+	return disks.NewMove(d.p.Config, a, o.Disk, o.Storage)
+}
+
+func (d *Desk) checkMove(o Order) (f Found, err error) {
+	m, err := d.newMove(o)
+	if m != nil && err == nil {
+		f.Named, err = space.Needs{m.Need}, m.Need.Takes(m.Need.Bytes)
+		if m.Keeps != "" {
+			f.Warnings = []string{fmt.Sprintf("the disk on %s is a link to %s: delete that file yourself after the move", d.p.Config.Name, textfmt.Text(m.Keeps))}
+		}
+	}
+	if err != nil {
+		return f, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	return f, nil
+}
+
+// moveDisk is the job.
+func (d *Desk) moveDisk(ctx context.Context, j *job) error {
+	j.step(fmt.Sprintf("copying disk %d to storage %s", j.Disk, j.Storage))
+	err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Final || s.Done })
+	if err == nil {
+		_, err = d.movable(j.Order)
+	}
+	if err == nil {
+		err = j.commit(ctx)
+	}
+	if err == nil {
+		ask, cancel := context.WithTimeout(ctx, askTime)
+		defer cancel()
+		_, err = d.p.Node.Commit(ask, j.MoveCommand())
+	}
+	if err != nil {
+		d.askMovers(d.p.Tasks.Context(), j, abortMove) // otherwise their leases expire
+		return err
+	}
+	j.step("deleting the old files")
+	if err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Done }); err != nil {
+		return fmt.Errorf("%w; the disk is intact: run the command again to finish the move", err)
+	}
+	return nil
+}
+
+type moverAnswer struct {
+	hostinfo.DiskJob
+	err error
+}
+
+// askMovers sends an order to all hosts of a move in parallel.
+func (d *Desk) askMovers(ctx context.Context, j *job, kind string) []moverAnswer {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	o, answers := j.Order, make([]moverAnswer, len(j.MoveHosts))
+	o.Kind = kind
+	var wg sync.WaitGroup
+	for i, host := range j.MoveHosts {
+		wg.Go(func() {
+			f, err := d.Give(ctx, host, o)
+			answers[i] = moverAnswer{f.Undo, err}
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+// awaitMoves runs the subjobs until all have reached a state.
+func (d *Desk) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.DiskJob) bool) error {
+	heard := slices.Repeat([]time.Time{time.Now()}, len(j.MoveHosts))
+	for {
+		var done, all int64
+		waiting := false
+		for i, s := range d.askMovers(ctx, j, copyDisk) {
+			if s.err == nil {
+				heard[i] = time.Now()
+			}
+			if s.Error != "" || time.Since(heard[i]) > subjobLease {
+				return fmt.Errorf("%s: %w", j.MoveHosts[i], cmp.Or(s.err, errors.New(s.Error)))
+			}
+			done, all, waiting = done+s.Bytes, all+s.OfBytes, waiting || !reached(s.DiskJob)
+		}
+		if j.tell(done, all); !waiting || !throttle.Sleep(ctx, 2*watchEvery) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// moveHere is the subjob. It holds the guest for as long as it touches the disk, even if that hangs.
+func (d *Desk) moveHere(ctx context.Context, j *job) error {
+	release, err := d.hold(ctx, j, j.Guest)
+	if err != nil {
+		return err
+	}
+	_, err = taskgroup.UnlessHung(ctx, func() (any, error) {
+		defer release()
+		m, err := d.newMove(j.Order)
+		if m == nil || err != nil {
+			return nil, err
+		}
+		return nil, errors.Join(d.copyAndSwitch(ctx, j, m), m.Clean())
+	})
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
+	unclaim, err := j.claim(ctx, space.Needs{m.Need}, m.CopyPath())
+	if err != nil {
+		return err
+	}
+	end := j.watch(ctx, func() error { _, err := d.movable(j.Order); return err })
+	err = m.Copy(ctx, j.tell)
+	if end(); m.Mismatches > 0 {
+		d.fault(cbt.MismatchFault+" of "+j.Guest, fmt.Errorf("%d KiB of disk %d do not match their checksums on %s: they are repaired from the other host when the guest starts",
+			m.Mismatches*cbt.BlockBytes>>10, j.Disk, d.p.Config.Name))
+	}
+	if unclaim(); err == nil {
+		err = j.commit(ctx)
+	}
+	for err == nil {
+		var a raftstate.Assignment
+		if a, err = d.movable(j.Order); err == nil && a.Spec.Disks[j.Disk].StorageName() == j.Storage {
+			return m.Switch()
+		}
+		if !throttle.Sleep(ctx, watchEvery) {
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// StorageChanged follows a storage directory that has become available or unavailable.
+func (d *Desk) StorageChanged() {
+	d.recoverVolumes(false)
+	for _, e := range d.shelf.All() {
+		d.p.Catalog.Refresh(e.Guest)
+	}
+}
+
+// recoverVolumes follows storage directories whose path has changed, and removes what interrupted moves have left.
+// starting says that the daemon has started no process yet.
+func (d *Desk) recoverVolumes(starting bool) {
+	cfg := d.p.Config
+	roots := cfg.StorageRoots()
+	var err error
+	if roots != nil {
+		for _, e := range d.shelf.All() {
+			err = errors.Join(err, volume.Relocate(e.Dir, roots, false))
+		}
+	}
+	guests, _ := os.ReadDir(cfg.GuestsDir()) // a new host has none
+	for _, e := range guests {
+		dir := cfg.GuestDir(e.Name())
+		if err = errors.Join(err, volume.Relocate(dir, roots, starting)); disks.LeftByMoves(dir) != nil {
+			go d.cleanMoves(e.Name()) // nobody waits for it: the storage may hang
+		}
+	}
+	if err != nil {
+		d.fault("links to a storage directory can't be updated", err)
+	}
+}
+
+func (d *Desk) cleanMoves(guest string) {
+	release, err := d.p.Keepers.Hold(d.p.Tasks.Context(), guest, "an interrupted disk move is being cleaned up")
+	if err != nil {
+		return
+	}
+	defer release()
+	if err := disks.CleanMoves(d.p.Config.GuestDir(guest)); err != nil {
+		d.fault("the files of an interrupted disk move can't be removed", err)
+	}
+}

@@ -1,0 +1,350 @@
+package diskjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/encryption"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+	"github.com/pollux-ha/pollux/storage/space"
+)
+
+// countTime is for how long the data of disks are counted. Of very large ones fewer are found than there are: the job stops when the room runs out.
+const countTime = 10 * time.Second
+
+// opened are the disks of an Origin.
+type opened struct {
+	Found
+	disks     map[string]backupstore.Source // by disks.Name
+	memory    *snapshotstore.Memory         // nil: none
+	snapshot  *snapshotstore.Reflink        // nil unless the disks are those of one
+	encrypted bool
+	close     func()
+	guest     raftstate.Assignment // whose present disks they are
+	// path is the directory of a backup or snapshot, in which recordDamage notes what reading has run into.
+	path         string
+	recordDamage func() bool
+}
+
+// each does something with all disks, and tells how far all of it is.
+func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.Source, tell func(at int64)) error) error {
+	var done, all int64
+	for _, d := range o.disks {
+		all += d.Size()
+	}
+	for i, d := range s.AllDisks() {
+		if d.ReadOnly {
+			continue
+		}
+		from := o.disks[o.sourceName(s, i)]
+		if from == nil {
+			from = backupstore.Raw{}
+		}
+		if err := do(i, from, func(at int64) { j.tell(done+at, all) }); err != nil {
+			return fmt.Errorf("copy %s: %w", disks.Name(s, i), err)
+		}
+		done += from.Size()
+	}
+	return nil
+}
+
+// copyTo writes the disks into a set, and closes that.
+func (o *opened) copyTo(ctx context.Context, j *job, set *backupstore.Set) error {
+	defer set.Close()
+	if err := set.Describe(*o.Description); err != nil {
+		return err
+	}
+	j.step("copying the disks")
+	return o.each(j, o.Description.Spec, func(i int, disk backupstore.Source, tell func(int64)) error { return set.Take(ctx, i, disk, tell) })
+}
+
+// reportDamage marks a restore point as damaged if reading it has found damage.
+func (d *Desk) reportDamage(ctx context.Context, guest string, o *opened) {
+	if o.recordDamage != nil && o.recordDamage() {
+		d.p.Catalog.Publish(ctx, guest, o.path)
+	}
+}
+
+// list finds the backups in the directory of an origin.
+func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
+	points, err := d.p.Catalog.Scan(ctx, from.Guest, from.Directory)
+	if err != nil {
+		return Found{}, fmt.Errorf("%w: open the directory of the backup: %w", errdefs.ErrRefused, err)
+	}
+	return Found{Points: points, KnowsPoints: true}, nil
+}
+
+// look finds out what an origin holds.
+func (d *Desk) look(ctx context.Context, order Order) (Found, error) {
+	from := order.From
+	f, err := taskgroup.UnlessHung(ctx, func() (f Found, err error) {
+		o, err := d.open(from)
+		if err != nil {
+			return f, err
+		}
+		defer o.close()
+		d.route(o, order)
+		f = o.Found
+		count, end := context.WithTimeout(ctx, countTime)
+		defer end()
+		why := d.checkReflink(o)
+		if f.Reflink = why == nil; why != nil && o.path == "" {
+			f.FullCopyReason = why.Error()
+		}
+		for name, disk := range o.disks {
+			var n int64
+			if !f.Reflink || !disks.Shareable(name) {
+				n, err = backupstore.DataBytes(count, disk)
+			}
+			if err != nil && count.Err() == nil {
+				d.reportDamage(ctx, from.Guest, o)
+				return f, err
+			}
+			if err = d.count(&f, name, uint64(n)); err != nil {
+				return f, err
+			}
+		}
+		if f.Restores, err = space.Of(disks.StagingDir(d.p.Config)); err != nil {
+			return f, err
+		}
+		f.Snapshots, err = space.Of(d.shelf.Dir())
+		return f, err
+	})
+	if err != nil && !errors.Is(err, errdefs.ErrRefused) {
+		err = fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	return f, err
+}
+
+// open opens the disks of an origin. The guest's present ones are of one moment only while it is held (holdStopped).
+func (d *Desk) open(from Origin) (*opened, error) {
+	o, err := d.openByName(from)
+	if err == nil && from.Point != "" && o.Point != from.Point {
+		o.close()
+		return nil, fmt.Errorf("restore point %s has been replaced by another one: choose again from the list", textfmt.Shell(from.Point))
+	}
+	if err == nil && from.Salvage && o.path != "" {
+		return o, o.salvage()
+	}
+	return o, err
+}
+
+func (d *Desk) openByName(from Origin) (*opened, error) {
+	switch {
+	case from.Directory != "":
+		dir, err := backupstore.Retry(func() (*fsproxy.Remote, error) { return d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory) })
+		if err != nil {
+			return nil, fmt.Errorf("open the directory of the backup: %w", err)
+		}
+		return openBackup(dir, from.Directory, from.Guest, from.Backup, d.p.Keyring.Keys())
+	case from.Snapshot != "":
+		n, err := d.find(from.Guest, from.Snapshot)
+		if err != nil {
+			return nil, err
+		}
+		return d.openSnapshot(n)
+	}
+	a, err := d.p.Node.Find(from.Guest)
+	if err != nil {
+		return nil, err
+	}
+	return d.openPresent(a)
+}
+
+// find finds a snapshot on this host.
+func (d *Desk) find(guest, name string) (hostinfo.Snapshot, error) {
+	a, err := d.p.Node.Find(guest)
+	if err != nil {
+		return hostinfo.Snapshot{}, err
+	}
+	all := d.snapshotsOf(a)
+	if i := slices.IndexFunc(all, func(n hostinfo.Snapshot) bool { return n.Name == name }); i >= 0 {
+		return all[i], nil
+	}
+	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", errdefs.ErrRefused, d.p.Config.Name, textfmt.Shell(name))
+}
+
+// openSnapshot opens one of this host's. Its disks are of use also where its memory can't be read.
+func (d *Desk) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
+	o, err := openOwn(d.shelf.Path(n), n.Guest)
+	if err != nil || !n.Memory {
+		return o, err
+	}
+	o.Memory, o.Time = true, n.Time
+	if m, err := snapshotstore.OpenMemory(d.shelf.Path(n)); err == nil {
+		files := o.close
+		o.memory, o.MemoryBytes, o.close = m, uint64(m.Bytes), func() { files(); m.Close() }
+	}
+	return o, nil
+}
+
+// openOwn opens the backup in one of the daemon's own directories.
+func openOwn(path, guest string) (*opened, error) {
+	dir, err := fsproxy.OpenLocal(path)
+	if err != nil {
+		return nil, err
+	}
+	o, err := openBackup(dir, path, guest, 0, encryption.Keys{})
+	if err == nil {
+		o.Backup = 0 // its number says nothing
+	}
+	return o, err
+}
+
+// openBackup opens a backup in the directory at path. dir is closed with the result.
+func openBackup(dir fsproxy.Dir, path, guest string, number int, keys encryption.Keys) (*opened, error) {
+	if snapshotstore.IsReflink(dir) && number <= 1 {
+		return openReflink(dir, path, guest)
+	}
+	w, err := backupstore.OpenWhole(dir, guest, number, keys)
+	if err != nil {
+		dir.Close()
+		return nil, err
+	}
+	o := newOpened(Found{Backup: w.Number, Time: w.Time, Description: w.Description, Point: w.ID(path)}, func() { w.Close(); dir.Close() })
+	o.path, o.recordDamage = path, func() bool { return w.RecordDamage(dir) }
+	for name, c := range w.Disks {
+		o.add(name, c)
+		o.encrypted = o.encrypted || c.Encrypted()
+	}
+	return o, nil
+}
+
+func newOpened(f Found, end func()) *opened {
+	f.Disks, f.KnowsPoints = map[string]uint64{}, true
+	return &opened{Found: f, disks: map[string]backupstore.Source{}, close: end}
+}
+
+func (o *opened) add(name string, disk backupstore.Source) {
+	o.disks[name], o.Disks[name] = disk, uint64(disk.Size())
+}
+
+// openPresent opens this host's copy of a guest's disks.
+func (d *Desk) openPresent(a raftstate.Assignment) (*opened, error) {
+	if !a.Runs() {
+		if why := (reconcile.View{Host: d.p.Config.Name, Guest: a, Disk: disks.Read(d.p.Config, a)}).Bars(); why != "" {
+			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", errdefs.ErrRefused, d.p.Config.Name, why)
+		}
+	}
+	var files []fsproxy.File
+	about := d.describe(a)
+	o := newOpened(Found{Description: &about}, func() {
+		for _, f := range files {
+			f.Close()
+		}
+	})
+	o.guest = a
+	for i, disk := range a.Spec.AllDisks() {
+		if disk.ReadOnly {
+			continue
+		}
+		raw, err := disks.Open(d.p.Config, a, i)
+		if err == nil && raw.File != nil {
+			if files = append(files, raw.File); !a.Runs() {
+				err = raw.File.Sync() // an image may just have been put there
+			}
+		}
+		if err != nil {
+			o.close()
+			return nil, err
+		}
+		o.add(disks.Name(a.Spec, i), raw)
+	}
+	o.routeTo(a.Spec)
+	return o, nil
+}
+
+// hold keeps a guest that does not run from starting on this host, and waits until its last process here has ended.
+func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
+	if j.held {
+		return func() {}, nil
+	}
+	j.step("waiting for the disks of " + guest)
+	release, err = d.p.Keepers.Hold(ctx, guest, Busy(j.now()).Error())
+	if err != nil {
+		return nil, err
+	}
+	defer j.watch(ctx, func() error {
+		if a, exists := d.p.Node.Guest(guest); exists && slices.ContainsFunc(a.Parties(), func(p raftstate.Party) bool { return !a.IsGone(p) }) {
+			return errStarted
+		}
+		return nil
+	})()
+	if err := d.p.Keepers.Quiet(ctx, guest); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+var errStarted = errors.New("the guest was started meanwhile")
+
+// holdStopped opens the disks of a guest that is stopped. It does not start on this host until they are closed.
+func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
+	release, err := d.hold(ctx, j, guest)
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now().UTC()
+	a, err := d.p.Node.ReadGuest(ctx, guest) // it may have been started elsewhere while this host was cut off
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), d.unconfirmed(err))
+	} else if a.Runs() {
+		err = errStarted
+	}
+	if err == nil {
+		o, err = d.openPresent(a)
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	o.Description.Capture = d.now(a, hostinfo.WasStopped)
+	if o.Description.Time = began; a.Suspended.Stands() {
+		o.Description.GuestState = hostinfo.WasRunning
+	}
+	files := o.close
+	o.close = func() { files(); release() }
+	return o, nil
+}
+
+// take opens the disks of a job's origin as of one moment.
+func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
+	if j.From.Directory != "" || j.From.Snapshot != "" {
+		return d.open(j.From)
+	}
+	a, err := d.p.Node.Find(j.From.Guest)
+	if err != nil {
+		return nil, err
+	}
+	if !a.Runs() {
+		return d.holdStopped(ctx, j, a.Guest)
+	}
+	dir, err := d.shelf.Begin()
+	if err != nil {
+		return nil, err
+	}
+	var o *opened
+	if _, err = d.backUp(ctx, j, a.Guest, dir, nil, nil); err == nil {
+		o, err = openOwn(dir, a.Guest)
+	}
+	if err != nil {
+		return nil, errors.Join(err, snapshotstore.Discard(dir))
+	}
+	files := o.close
+	o.close = func() { files(); _ = snapshotstore.Discard(dir) } // the next daemon removes what is left
+	return o, nil
+}

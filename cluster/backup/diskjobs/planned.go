@@ -1,0 +1,94 @@
+package diskjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// Schedule is what a member knows of a guest's planned snapshots.
+func Schedule(node *consensus.Node, a *raftstate.Assignment) snapshotplan.State {
+	return snapshotplan.Read(a, node.Document(snapshotplan.PlanKind, a.Guest), node.Document(snapshotplan.RecordKind, a.Guest))
+}
+
+// MakePlanned makes the snapshot that a guest's schedule wants of this host, as a job like any other, and returns when that is over. The error is
+// ErrCancelled if somebody has stopped it, or taken the schedule back.
+func (d *Desk) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n hostinfo.Snapshot, err error) {
+	p := Schedule(d.p.Node, a).Plan
+	if p == nil {
+		return n, ErrCancelled
+	}
+	o := Order{
+		Kind: hostinfo.JobSnapshot, ID: consensus.NewID(), Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: "schedule",
+		Snapshot: snapshotplan.Name(time.Now()), Keep: p.Keep(), NoFreeze: p.NoFreeze, Memory: p.TakesMemory(a), planned: true,
+	}
+	if p.Memory && a.Mirrored {
+		o.Note = "disks only: the guest was mirrored"
+	}
+	f, err := d.look(ctx, o) // finding out by writing would take the guests' disk space again and again
+	if err == nil {
+		o.Needs = f.SnapshotNeeds(o, a.Spec)
+		err = o.Needs.Check()
+	}
+	if err != nil {
+		return n, err
+	}
+	o.frequent = f.Reflink && !o.Memory
+	over := make(chan error, 1)
+	err = d.begin(ctx, o, func(work context.Context, j *job) error {
+		defer context.AfterFunc(ctx, func() { j.stop(context.Cause(ctx)) })()
+		err := d.snapshot(work, j)
+		over <- err
+		return err
+	})
+	if err != nil {
+		return n, err
+	}
+	select {
+	case err = <-over:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		return n, err
+	}
+	return d.find(a.Guest, o.Snapshot)
+}
+
+// SavesMemory reports whether this host is taking a snapshot with a guest's memory.
+func (d *Desk) SavesMemory(guest string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	j := d.jobs[guest]
+	return j != nil && j.Kind == hostinfo.JobSnapshot && j.Memory && !j.now().Done
+}
+
+// CheckSchedule refuses a schedule that needs reflinks if a host with a current copy of the guest can't make them.
+func (d *Desk) CheckSchedule(ctx context.Context, a *raftstate.Assignment, p snapshotplan.Plan, operator string) error {
+	if !p.KeepsMoreThan(snapshotplan.Most) {
+		return nil
+	}
+	for _, host := range backupplan.Sources(a) {
+		f, err := d.Give(ctx, host, Order{Kind: Look, Guest: a.Guest, From: Origin{Guest: a.Guest}, Operator: operator})
+		if err != nil {
+			return fmt.Errorf("check whether %s supports reflinks: %w", host, err)
+		}
+		if !f.Reflink {
+			return fmt.Errorf("%w: that would keep more than %d snapshots, each a full copy on %s, because %s: take them less often, or shorten the retention",
+				errdefs.ErrRefused, snapshotplan.Most, host, cmp.Or(f.FullCopyReason, "it runs an earlier version"))
+		}
+	}
+	return d.p.Node.CheckLevel(reflinkLevel)
+}
+
+// ErrCancelled ends a job that somebody has stopped.
+var ErrCancelled = errors.New("it was cancelled")

@@ -1,0 +1,270 @@
+package diskjobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// againAfter is the pause before a restore that is whole asks the cluster again, or tries again to put its disks in their place.
+	againAfter = time.Second
+	// askTime is how long the cluster has for one answer.
+	askTime = 10 * time.Second
+)
+
+// restore gives a guest the disks of an origin. A guest that is new is made when they are whole.
+func (d *Desk) restore(ctx context.Context, j *job) error {
+	release, err := d.hold(ctx, j, j.Guest)
+	if err != nil {
+		return err
+	}
+	defer release()
+	a, c, err := d.target(j.Order)
+	if err != nil {
+		return err
+	}
+	if err := disks.CheckPlaces(ctx, d.p.Config, a); err != nil {
+		return err
+	}
+	staged, err := disks.Stage(d.p.Config, c)
+	if err != nil {
+		return err
+	}
+	staged.Hosts, staged.Settings = j.NewHosts, j.Settings
+	unclaim := func() {}
+	if !j.UsesReserve {
+		if unclaim, err = j.claim(ctx, j.Needs, staged.Dir()); err != nil {
+			return errors.Join(unchanged(err), staged.Remove())
+		}
+	}
+	end := j.watch(ctx, func() error {
+		if _, _, err := d.target(j.Order); err != nil || j.UsesReserve {
+			return err
+		}
+		return full(staged.Dir())
+	})
+	err = d.stageWithUndo(ctx, j, func() error {
+		_, err := taskgroup.UnlessHung(ctx, func() (any, error) { return nil, d.stage(ctx, j, a.Spec, staged) })
+		return err
+	})
+	if err == nil {
+		err = d.confirmDiscard(ctx, j)
+	}
+	end()
+	unclaim()
+	if err == nil || ctx.Err() != nil {
+		err = j.commit(ctx) // which says why it was stopped
+	}
+	if err == nil {
+		err = staged.Seal()
+	}
+	if err != nil {
+		d.abandonUndo(j)
+		return errors.Join(unchanged(err), staged.Remove())
+	}
+	return d.finish(j, staged)
+}
+
+// unchanged says that a restore has failed in time.
+func unchanged(err error) error { return fmt.Errorf("%w; nothing was changed", err) }
+
+// target is the guest that an order is for, and the command that gives it its disks.
+func (d *Desk) target(o Order) (a raftstate.Assignment, c raftstate.Command, err error) {
+	host := d.p.Config.Name
+	c = raftstate.Command{Kind: raftstate.RestoreDisks, Guest: o.Guest, ID: o.ID, Term: o.Term, Operator: o.Operator}
+	a, exists := d.p.Node.Guest(o.Guest)
+	switch {
+	case o.Spec != nil && exists:
+		return a, c, fmt.Errorf("a guest %s was created meanwhile", o.Guest)
+	case o.Spec != nil:
+		a, c.Kind, c.Spec = raftstate.Assignment{Guest: o.Guest, Spec: *o.Spec}, raftstate.Create, o.Spec
+	case !exists || a.Created != o.Created:
+		return a, c, errors.New("the guest was deleted meanwhile")
+	case a.Term != o.Term || a.Desired != raftstate.DesiredStopped:
+		return a, c, errors.New("the guest was started or restored meanwhile")
+	case o.discards():
+		if err := d.p.Catalog.CheckDiscard(o.Guest); err != nil {
+			return a, c, err
+		}
+	}
+	if o.Start {
+		c.Desired = raftstate.DesiredRunning
+	}
+	c.Restoration = &raftstate.Restoration{Host: host, DiskBytes: a.Spec.DiskBytes(), Created: a.Created, Isolated: o.Isolated}
+	if o.Memory {
+		c.Restoration.MemoryOf = &a.Spec
+	}
+	if o.Spec != nil && len(o.StartAfter) > 0 {
+		d.withStartOrder(&c, o.StartAfter)
+	}
+	return a, c, nil
+}
+
+// stage writes all disks of a guest beside those that it has.
+func (d *Desk) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disks.Staged) error {
+	from, err := d.take(ctx, j)
+	if err != nil {
+		return err
+	}
+	defer from.close()
+	defer d.p.Catalog.Use(from.path)()
+	if _, err := from.Fits(s); err != nil && j.From.Directory == "" && j.From.Snapshot == "" {
+		return errDisksChanged // since the clone was planned
+	} else if err != nil {
+		return err
+	}
+	if from.routeTo(s); j.UsesReserve {
+		if err := d.checkReflink(from); err != nil {
+			return err
+		}
+	}
+	if err := d.verifySource(ctx, j, from); err != nil {
+		return suggestSalvage(err)
+	}
+	if from.encrypted && !d.p.Keyring.Keys().Enabled() {
+		if err := d.p.Catalog.NoteEncrypted(ctx, j.Guest); err != nil {
+			return fmt.Errorf("record that the guest's backups were encrypted: %w", err)
+		}
+	}
+	if j.Memory {
+		if err := d.stageMemory(ctx, j, s, from, staged); err != nil {
+			return err
+		}
+	}
+	j.enter(hostinfo.WriteDisks, "writes the disks")
+	err = from.each(j, s, func(i int, disk backupstore.Source, tell func(int64)) error {
+		return staged.Write(ctx, s, i, disk, tell)
+	})
+	d.reportDamage(ctx, j.From.Guest, from)
+	if lost := from.lost(); lost != nil {
+		j.set(func(t *hostinfo.DiskJob) { t.Lost = &lost })
+	}
+	return suggestSalvage(err)
+}
+
+// propose asks the cluster to accept staged disks. A host that is not among the guest's joins them first, and another
+// one can only leave afterwards, when it no longer has the current disks. Calling it again changes nothing.
+func (d *Desk) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdict, error) {
+	self, guest := d.p.Config.Name, s.Command.Guest
+	setHosts := func(a raftstate.Assignment, hosts []string) error {
+		if s.Hosts == nil || a.Created != s.Command.Restoration.Created || slices.Equal(hosts, a.Spec.Hosts) {
+			return nil
+		}
+		_, err := d.p.Node.Propose(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: guest, ID: consensus.NewID(), Term: a.Term, Hosts: hosts, Operator: s.Command.Operator})
+		return err // after a refusal the restore is refused too, or the guest keeps a spare host
+	}
+	if s.Hosts != nil && !d.p.Node.Current() {
+		return raftstate.Verdict{}, consensus.ErrNoQuorum
+	}
+	before, _ := d.p.Node.Guest(guest)
+	joins := before.Term == s.Command.Term && !slices.Contains(before.Spec.Hosts, self)
+	if joins {
+		if err := setHosts(before, append(slices.Clone(before.Spec.Hosts), self)); err != nil {
+			return raftstate.Verdict{}, err
+		}
+	}
+	v, err := d.p.Node.Propose(ctx, s.Command)
+	switch {
+	case err != nil:
+		return v, err
+	case v.Applied:
+		err = setHosts(v.Assignment, s.Hosts)
+	case joins:
+		err = setHosts(v.Assignment, before.Spec.Hosts)
+	}
+	return v, cmp.Or(err, d.p.Node.WaitApplied(ctx, v.Index))
+}
+
+// finish asks the cluster whether it wants disks that are whole, and puts them in their place if it does. It does not give up: the guest may have
+// neither its old disks nor the new ones yet. If the daemon ends, the next one goes on (resume).
+func (d *Desk) finish(j *job, s *disks.Staged) error {
+	ctx := d.p.Tasks.Context()
+	j.step("waiting for the cluster to commit")
+	var v raftstate.Verdict
+	for {
+		ask, end := context.WithTimeout(ctx, askTime)
+		var err error
+		v, err = d.propose(ask, s)
+		end()
+		if err == nil && d.p.Node.Current() {
+			break
+		}
+		if !throttle.Sleep(ctx, againAfter) {
+			return ctx.Err()
+		}
+	}
+	d.restoreSettings(ctx, s)
+	j.step("moving the disks into place")
+	for said := ""; ; {
+		a, exists := d.p.Node.Guest(j.Guest)
+		if !exists || !s.Wanted(a) {
+			why := errors.New("the guest was deleted or restored once more meanwhile")
+			if !v.Applied && s.Term == 0 {
+				d.abandonUndo(j)
+				why = unchanged(errors.New(v.Reason))
+			}
+			return errors.Join(why, s.Remove())
+		}
+		err := d.p.Keepers.Quiet(ctx, j.Guest)
+		if err == nil {
+			err = s.Install(ctx, d.p.Config, a, j.tell)
+		}
+		if err == nil || errors.Is(err, disks.ErrGivenUp) || ctx.Err() != nil {
+			return err
+		}
+		if said != err.Error() {
+			said = err.Error()
+			j.step("retrying to move the disks into place: " + said)
+			d.fault("the restored disks of "+j.Guest+" can't be moved into place yet", err)
+		}
+		if !throttle.Sleep(ctx, againAfter) {
+			return ctx.Err()
+		}
+	}
+}
+
+// resume goes on with the restores whose disks were whole when the last daemon ended, and says that the others have failed.
+func (d *Desk) resume() {
+	all, err := disks.Left(d.p.Config)
+	if err != nil {
+		d.fault("an interrupted restore can't be resumed", err)
+	}
+	// A guest has one job, and it must be the one that has something to do.
+	slices.SortStableFunc(all, func(a, b *disks.Staged) int { return len(b.Files) - len(a.Files) })
+	for _, s := range all {
+		c := s.Command
+		o := Order{Kind: hostinfo.JobRestore, ID: c.ID, Guest: c.Guest, From: Origin{Guest: c.Guest}, Operator: c.Operator}
+		held := make(chan struct{})
+		err := d.begin(d.p.Tasks.Context(), o, func(ctx context.Context, j *job) error {
+			if len(s.Files) == 0 {
+				close(held)
+				return unchanged(errors.New("the daemon stopped before the disks were complete"))
+			}
+			_ = j.commit(ctx) // which fails only if the daemon ends
+			release, err := d.p.Keepers.Hold(ctx, j.Guest, "its disks are being restored")
+			close(held)
+			if err != nil {
+				return err
+			}
+			defer release()
+			return d.finish(j, s)
+		})
+		if err != nil {
+			d.fault("an interrupted restore can't be resumed", err)
+			continue
+		}
+		<-held
+	}
+}

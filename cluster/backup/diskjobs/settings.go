@@ -1,0 +1,71 @@
+package diskjobs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/backup/settings"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// settingsRefusals is how often the cluster may refuse a setting. A concurrent change passes, a full board does not.
+const settingsRefusals = 5
+
+// describe returns what a restore point records about a guest.
+func (d *Desk) describe(a raftstate.Assignment) backupstore.Description {
+	about := supervisor.Describe(d.p.Cluster, a)
+	about.Settings, about.Stopped = settings.Read(&a, d.p.Node.Document), a.StoppedByOperator()
+	return about
+}
+
+// withStartOrder gives a guest that a restore creates its whole start order, including guests that are restored later.
+func (d *Desk) withStartOrder(c *raftstate.Command, after []string) {
+	spec := c.Spec.Clone()
+	spec.StartAfter = slices.DeleteFunc(slices.Clone(after), func(guest string) bool { _, exists := d.p.Node.Guest(guest); return !exists })
+	if len(spec.StartAfter) < len(after) && d.p.Node.CheckLevel(raftstate.AnyOrderLevel) == nil { // until level 6
+		spec.StartAfter, c.Restoration.AnyOrder = after, true
+	}
+	c.Spec = &spec
+}
+
+// restoreSettings gives a recreated guest its settings. It runs again after a crash, and keeps what an operator has set meanwhile.
+func (d *Desk) restoreSettings(ctx context.Context, s *disks.Staged) {
+	for refusals := 0; ; {
+		err := d.postSettings(ctx, s)
+		if errors.Is(err, errdefs.ErrRefused) {
+			refusals++
+		}
+		if refusals == settingsRefusals {
+			d.fault("the settings of "+s.Command.Guest+" can't be restored", err)
+			return
+		}
+		if err == nil || !throttle.Sleep(ctx, againAfter) {
+			return
+		}
+	}
+}
+
+func (d *Desk) postSettings(ctx context.Context, s *disks.Staged) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	a, exists := d.p.Node.Guest(s.Command.Guest)
+	if !exists || !s.Wanted(a) {
+		return nil
+	}
+	now := time.Now().UTC()
+	for _, next := range s.Settings.Documents(a.Created, now) {
+		old := d.p.Node.Document(next.Kind, a.Guest)
+		set := settings.Read(&a, d.p.Node.Document).Documents(a.Created, now)
+		if !slices.ContainsFunc(set, func(o settings.Document) bool { return o.Kind == next.Kind }) {
+			err = errors.Join(err, d.p.Node.Post(ctx, old, next.Body, s.Command.Operator))
+		}
+	}
+	return err
+}

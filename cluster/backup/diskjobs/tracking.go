@@ -1,0 +1,72 @@
+package diskjobs
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/storage/cbt"
+)
+
+// RefreshCall asks a host to update the changed block tracking of a guest.
+const RefreshCall = "refresh-tracking"
+
+// RefreshTracking has both hosts of a guest update their changed block tracking, so that either can make the next
+// backup from the changed blocks alone. A host that misses it only reads more then.
+func (d *Desk) RefreshTracking(guest string) {
+	a, _ := d.p.Node.Guest(guest)
+	for _, party := range a.Parties() {
+		if party.Host == d.p.Config.Name {
+			d.refreshHere(guest)
+			continue
+		}
+		d.p.Tasks.Begin(func() {
+			ctx, cancel := context.WithTimeout(d.p.Tasks.Context(), askTime)
+			defer cancel()
+			_ = d.p.Peers.Ask(ctx, party.Host, RefreshCall, guest, &struct{}{})
+		})
+	}
+}
+
+// AnswerRefresh answers RefreshCall.
+func (d *Desk) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+	var guest string
+	if err := json.Unmarshal(body, &guest); err != nil {
+		return nil, err
+	}
+	d.refreshHere(guest)
+	return struct{}{}, nil
+}
+
+func (d *Desk) refreshHere(guest string) {
+	if p, err := d.p.Keepers.Keeper(guest).CopyHolder(); err == nil && p.Follows(ipc.BackupTracking) {
+		p.Order(ipc.OrderRefreshTracking)
+	}
+}
+
+// noteDamage makes a snapshot of a stopped guest say that its disks were damaged.
+func (o *opened) noteDamage() {
+	for _, disk := range o.disks {
+		if raw, _ := disk.(backupstore.Raw); o.Description.Suspect == "" {
+			o.Description.Suspect = raw.KnownDamage()
+		}
+	}
+}
+
+// copyTracked writes the disks of a stopped guest into a backup, and closes that.
+func (d *Desk) copyTracked(ctx context.Context, j *job, from *opened, set *backupstore.Set) error {
+	defer set.Close()
+	if err := set.Describe(*from.Description); err != nil {
+		return err
+	}
+	j.step("copying the disks")
+	return from.each(j, from.Description.Spec, func(i int, disk backupstore.Source, progress func(int64)) error {
+		mismatches, err := set.TakeTracked(ctx, i, disk, progress)
+		if mismatches > 0 {
+			d.fault(cbt.MismatchFault+" of "+j.Guest, cbt.MismatchError(mismatches))
+		}
+		return err
+	})
+}

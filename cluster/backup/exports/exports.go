@@ -1,0 +1,166 @@
+// Package exports connects a reader on this host with a moment of a guest's disks, which the guest's replica keeps for as long as the connection lasts.
+// The daemon passes the bytes on and understands none of them. Points does the same for restore points and their files.
+//
+// Invariants. An export begins only after the event log has it, and only while the host has memory to spare. Nothing is kept of it but in the
+// replica's process, whose status tells of it.
+package exports
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// Defaults and limits of an export's room, in bytes, and of its time.
+const (
+	DefaultRoom, minRoom, maxRoom = 1 << 30, 1 << 20, 1 << 40
+	DefaultTime, MaxTime          = 12 * time.Hour, 7 * 24 * time.Hour
+)
+
+const (
+	// memoryEvery is how often the host's memory is looked at.
+	memoryEvery = 100 * time.Millisecond
+	// grace is for how long after its time an export waits for a replica that hangs.
+	grace = 30 * time.Second
+)
+
+// Exports are this host's.
+type Exports struct {
+	Host    string
+	Node    *consensus.Node
+	Keepers *supervisor.Host
+	Log     *operations.Log
+	// RefreshTracking is called after an export that may have used changed block tracking.
+	RefreshTracking func(guest string)
+}
+
+// Limits fills in the defaults for what is 0, and says what is wrong.
+func Limits(roomBytes, seconds int64) (ipc.ForkLimits, error) {
+	l := ipc.ForkLimits{RoomBytes: cmp.Or(roomBytes, DefaultRoom), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
+	switch {
+	case l.RoomBytes < minRoom || l.RoomBytes > maxRoom:
+		return l, fmt.Errorf("an export's buffer must be between 1 MiB and 1 TiB, not %d bytes", roomBytes)
+	case seconds < 0 || seconds > int64(MaxTime/time.Second):
+		return l, fmt.Errorf("an export's time limit must be between 1 second and %d days", MaxTime/(24*time.Hour))
+	}
+	return l, nil
+}
+
+// check says why a host can't export a guest's disks.
+func check(host string, a raftstate.Assignment, l ipc.ForkLimits, memory diagnosis.Memory) error {
+	switch spare, known := memory.Spare(); {
+	case !a.Spec.KeepsState():
+		return fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
+	case a.Mode != raftstate.Protected:
+		return fmt.Errorf("%w: it is %s, and an export needs its replica; `pollux guest backup` does not", errdefs.ErrUnprotected, a.Mode)
+	case a.Replica.Host != host:
+		return fmt.Errorf("%w: the guest's replica is on %s: run this command there", errdefs.ErrRefused, a.Replica.Host)
+	case known && spare < uint64(l.RoomBytes):
+		return fmt.Errorf("%w: the export may use %d MiB of memory, but %s can spare %d MiB: reduce the buffer (--room), or free memory there", errdefs.ErrRefused, l.RoomBytes>>20, host, spare>>20)
+	}
+	return nil
+}
+
+// Export is one that has begun. Carry or Close has to follow.
+type Export struct {
+	// Disks are the names of all that the guest has; "": that one is read-only.
+	Disks []string
+
+	replica *process.Process
+	socket  *os.File
+	task    *operations.Task
+	time    time.Duration
+	after   func()
+}
+
+// Check says why Begin would be refused.
+func (e *Exports) Check(guest string, l ipc.ForkLimits) error {
+	a, err := e.Node.Find(guest)
+	if err == nil {
+		err = check(e.Host, a, l, sensors.ReadMemory("/proc"))
+	}
+	if err == nil {
+		_, err = e.Keepers.Exportable(a)
+	}
+	return err
+}
+
+// Begin has a guest's replica keep its disks as they are now.
+func (e *Exports) Begin(ctx context.Context, guest string, l ipc.ForkLimits, operator string) (*Export, error) {
+	a, err := e.Node.Find(guest)
+	if err != nil {
+		return nil, err
+	}
+	x := &Export{time: l.Time, after: func() { e.RefreshTracking(guest) }}
+	if x.replica, err = e.Keepers.Exportable(a); err != nil {
+		return nil, err
+	}
+	if err := e.Log.Record(ctx, operator, guest, ipc.OrderExport, map[string]any{"room_bytes": l.RoomBytes, "seconds": l.Time.Seconds()}); err != nil {
+		return nil, err
+	}
+	for i, d := range a.Spec.AllDisks() {
+		if x.Disks = append(x.Disks, ""); !d.ReadOnly {
+			x.Disks[i] = disks.Name(a.Spec, i)
+		}
+	}
+	if x.socket, err = x.replica.Export(l); err == nil {
+		x.task = e.Log.Start(ctx, tasks.Export.Task(ipc.OrderExport, guest, ""))
+	}
+	return x, err
+}
+
+// Close ends the export.
+func (x *Export) Close() {
+	x.task.End(errors.New("the connection to the reader was lost"))
+	x.socket.Close()
+}
+
+// Carry connects the reader with the replica, until one of them or ctx has ended. It closes both.
+func (x *Export) Carry(ctx context.Context, reader net.Conn) {
+	ctx, cancel := context.WithTimeout(ctx, x.time+grace)
+	defer cancel()
+	var both sync.WaitGroup
+	both.Go(func() {
+		_, _ = io.Copy(reader, x.socket)
+		x.task.End(errors.New("it ended before the reader was done; its guest-export event has the reason"))
+		cancel()
+	})
+	both.Go(func() {
+		// A replica that has gone has left its reason, which the reader is still to hear. So only the reader's end counts here.
+		_, _ = io.Copy(x.socket, reader)
+		_, _ = io.Copy(io.Discard, reader)
+		x.task.End(x.task.Err())
+		cancel()
+	})
+	for told := false; throttle.Sleep(ctx, memoryEvery); {
+		if spare, known := sensors.ReadMemory("/proc").Spare(); known && spare == 0 && !told {
+			x.replica.Give(ipc.Order{Kind: ipc.OrderExportStop, Why: "the host is low on memory, which its guests need"})
+			told = true
+		}
+	}
+	x.Close()
+	reader.Close()
+	both.Wait()
+	if x.after != nil {
+		x.after()
+	}
+}

@@ -1,0 +1,312 @@
+// Package snapshotstore keeps the snapshots of guests on this host. A snapshot is a directory with one whole backup (package backups):
+//
+//	snapshots/ehr.17/before-upgrade/   17 tells the guest from others of its name
+//	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
+//	    memory.img  memory.sum         if it has the guest's memory
+//
+// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images. The files of disks on
+// named storage are links to volumes there.
+//
+// Invariants. No snapshot needs another one's files, or the guest's. Its directory has its name only while it is whole and durable.
+package snapshotstore
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/space"
+	"github.com/pollux-ha/pollux/storage/volume"
+)
+
+const (
+	// Most is how many snapshots of a guest a host keeps, besides MostFrequent that are Frequent.
+	Most, MostFrequent = 32, 1100
+	// reported is how many Frequent snapshots of a guest are in the host's status.
+	reported = 6
+)
+
+// Frequent reports whether a snapshot is of the cheap kind of which a schedule may keep hundreds.
+func Frequent(n hostinfo.Snapshot) bool { return n.Planned && n.Reflink && !n.Memory }
+
+// Entry is a snapshot with its directory. It never changes.
+type Entry struct {
+	hostinfo.Snapshot
+	Dir string `json:"-"`
+	// VolumeBytes is the part of Bytes that is in each storage directory.
+	VolumeBytes map[string]uint64 `json:"volume_bytes,omitempty"`
+}
+
+const (
+	noteFile = "snapshot.json"
+	// partial begins the name of a directory that is being written or removed. No guest's name has a dot.
+	partial = ".partial"
+	// removeWait is how long Discard waits for the space. Freeing a fragmented file can take minutes.
+	removeWait = 3 * time.Second
+)
+
+// Shelf has the snapshots of a host.
+type Shelf struct {
+	host, dir, deleted string
+
+	mu     sync.Mutex          // never held during I/O: whoever asks the host how it is, asks for the list
+	all    []*Entry            // by guest and time; replaced on every change
+	report []hostinfo.Snapshot // nil: not computed yet
+}
+
+// Open finds the snapshots in a host's state directory, and removes what was left half done. An error names those that can't be read; the shelf has
+// the others.
+func Open(host, stateDir string) (*Shelf, error) {
+	s := &Shelf{host: host, dir: filepath.Join(stateDir, "snapshots"), deleted: filepath.Join(stateDir, "deleted")}
+	guests, err := os.ReadDir(s.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	for _, g := range guests {
+		dir := filepath.Join(s.dir, g.Name())
+		if strings.HasPrefix(g.Name(), partial) {
+			err = errors.Join(err, Discard(dir))
+			continue
+		}
+		names, failed := os.ReadDir(dir)
+		err = errors.Join(err, failed)
+		for _, n := range names {
+			err = errors.Join(err, s.load(filepath.Join(dir, n.Name())))
+		}
+	}
+	slices.SortStableFunc(s.all, compareEntries)
+	return s, err
+}
+
+func (s *Shelf) load(dir string) error {
+	var n Entry
+	b, err := os.ReadFile(filepath.Join(dir, noteFile))
+	if err == nil {
+		err = json.Unmarshal(b, &n)
+	}
+	if err == nil && s.Path(n.Snapshot) != dir {
+		err = errors.New("it was moved there")
+	}
+	if err != nil {
+		return fmt.Errorf("read the snapshot in %s: %w", dir, err)
+	}
+	s.all = append(s.all, s.entry(n))
+	return nil
+}
+
+func (s *Shelf) entry(n Entry) *Entry {
+	n.Host, n.Dir = s.host, s.Path(n.Snapshot)
+	return &n
+}
+
+func compareEntries(a, b *Entry) int {
+	return cmp.Or(cmp.Compare(a.Guest, b.Guest), a.Time.Compare(b.Time))
+}
+
+func (s *Shelf) add(n Entry) {
+	e := s.entry(n)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := sort.Search(len(s.all), func(i int) bool { return compareEntries(s.all[i], e) > 0 })
+	s.all, s.report = slices.Insert(slices.Clip(s.all), i, e), nil
+}
+
+func (s *Shelf) drop(n hostinfo.Snapshot) {
+	dir := s.Path(n)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all, s.report = slices.DeleteFunc(slices.Clone(s.all), func(e *Entry) bool { return e.Dir == dir }), nil
+}
+
+// Dir is where all snapshots lie.
+func (s *Shelf) Dir() string { return s.dir }
+
+// Path is the directory of a snapshot.
+func (s *Shelf) Path(n hostinfo.Snapshot) string {
+	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
+}
+
+// All are the snapshots of all guests, by guest and time. The result is read-only.
+func (s *Shelf) All() []*Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.all
+}
+
+// Report is All with only the newest Frequent snapshots of each guest.
+func (s *Shelf) Report() []hostinfo.Snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.report != nil {
+		return slices.Clone(s.report)
+	}
+	guest, count, oldest := "", 0, 0
+	for _, e := range slices.Backward(s.all) {
+		if e.Guest != guest {
+			guest, count = e.Guest, 0
+		}
+		if Frequent(e.Snapshot) {
+			if count++; count > reported {
+				s.report[oldest].Older++
+				continue
+			}
+			oldest = len(s.report)
+		}
+		s.report = append(s.report, e.Snapshot)
+	}
+	slices.Reverse(s.report)
+	return slices.Clone(s.report)
+}
+
+// Begin makes an empty directory for a backup that may become a snapshot. The caller removes it.
+func (s *Shelf) Begin() (dir string, err error) {
+	if err = durable.MkdirAll(s.dir, 0o700); err == nil {
+		dir, err = os.MkdirTemp(s.dir, partial)
+	}
+	if err != nil {
+		return "", fmt.Errorf("create the directory for a snapshot: %w", err)
+	}
+	return dir, nil
+}
+
+// Keep makes a snapshot of the durable backup in a directory of Begin, and returns it with the room that it takes.
+func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return n, err
+	}
+	e := Entry{VolumeBytes: map[string]uint64{}}
+	for _, f := range files {
+		n.Reflink = n.Reflink || f.Name() == manifestFile
+		path := filepath.Join(dir, f.Name())
+		info, err := os.Stat(path)
+		if err != nil {
+			return n, err
+		}
+		if strings.HasSuffix(path, ".raw") && disks.Shareable(path) {
+			n.SharedBytes += space.Allocated(info)
+			continue
+		}
+		n.Bytes += space.Allocated(info)
+		if v, owns := volume.Of(path); owns {
+			e.VolumeBytes[v.Root] += space.Allocated(info)
+		}
+	}
+	e.Snapshot = n
+	b, err := json.Marshal(e)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(dir, noteFile), b, 0o600)
+	}
+	if err == nil {
+		err = durable.MkdirAll(filepath.Dir(s.Path(n)), 0o700)
+	}
+	if err == nil {
+		err = durable.Rename(dir, s.Path(n))
+	}
+	if err != nil {
+		return n, fmt.Errorf("save the snapshot %s: %w", n.Name, err)
+	}
+	s.add(e)
+	return n, nil
+}
+
+// Extend postpones the expiry of a snapshot.
+func (s *Shelf) Extend(e *Entry, expires time.Time) error {
+	next := *e
+	next.Expires = expires
+	b, err := json.Marshal(next)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(e.Dir, noteFile), b, 0o600)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // it may just have been deleted
+		return fmt.Errorf("extend the retention of the snapshot %s of %s: %w", e.Name, e.Guest, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.Index(s.all, e); i >= 0 {
+		s.all, s.report = slices.Clone(s.all), nil
+		s.all[i] = &next
+	}
+	return nil
+}
+
+// Delete removes a snapshot. Whoever has opened it can read it to its end.
+func (s *Shelf) Delete(n hostinfo.Snapshot) error {
+	to := filepath.Join(s.dir, partial+rand.Text())
+	if err := s.move(n, to); err != nil {
+		return err
+	}
+	return Discard(to)
+}
+
+// Discard removes a directory that is not on the shelf. Its space may be freed later.
+func Discard(dir string) error {
+	removed := make(chan error, 1)
+	go func() { removed <- remove(dir) }()
+	select {
+	case err := <-removed:
+		return err
+	case <-time.After(removeWait):
+		return nil
+	}
+}
+
+// remove is volume.RemoveAll that frees reflinked disks gradually.
+func remove(dir string) error {
+	files, _ := fs.Glob(os.DirFS(dir), "*.raw")
+	for _, name := range files {
+		path := filepath.Join(dir, name)
+		if v, owns := volume.Of(path); owns {
+			path = v.Path()
+		}
+		if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_NOFOLLOW, 0); err == nil {
+			defer reflink.Release(f)
+		}
+	}
+	return volume.RemoveAll(dir)
+}
+
+// SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no
+// other guest can go on from it, and it has this one's secrets.
+func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
+	for _, name := range []string{memoryFile, sumFile} {
+		if err := os.Remove(filepath.Join(s.Path(n), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	dir := filepath.Join(s.deleted, fmt.Sprintf("%s-%d.snapshots", n.Guest, n.Created))
+	if err := durable.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := s.move(n, filepath.Join(dir, n.Name)); err != nil {
+		return err
+	}
+	return volume.SetAside(filepath.Join(dir, n.Name), filepath.Base(dir))
+}
+
+// move takes a snapshot off the shelf. Somebody may have removed it by hand.
+func (s *Shelf) move(n hostinfo.Snapshot, to string) error {
+	if err := volume.CheckIn(s.Path(n)); err != nil { // its volumes would be left behind
+		return err
+	}
+	if err := durable.Rename(s.Path(n), to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove the snapshot %s of %s: %w", n.Name, n.Guest, err)
+	}
+	s.drop(n)
+	return nil
+}

@@ -1,0 +1,154 @@
+package clusterview
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/snapshotplan"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/guests/labels"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/placement/replicamove"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+)
+
+// Guest is one with what is known of it.
+type Guest struct {
+	raftstate.Assignment
+	Health    health.Health
+	Processes []Process
+	Unfit     map[string]string // why hosts of it can't run it
+	Forced    string            // why it was stopped by force the last time, until it starts again
+	OldCopies []OldCopy
+	Snapshots []hostinfo.Snapshot // the oldest first
+	DiskJobs  []hostinfo.DiskJob
+	Backups   *backupplan.Status      // nil: it has neither a plan nor a backup
+	Objective *availability.Objective // nil: it has none
+	Rule      *placement.Rule         // nil: its hosts are fixed
+	Drill     *drill.Status           // nil: it has had none, and none is planned
+	Move      *replicamove.Status     // of its replica; nil: there is none
+	Labels    labels.Labels
+
+	SnapshotSchedule *snapshotplan.Status // nil: it has none
+}
+
+// Process is a process of a guest, on one of its hosts.
+type Process struct {
+	Host string
+	peers.ProcessInfo
+}
+
+// OldCopy is what a guest has left on a host that is none of its own any more.
+type OldCopy struct{ Host, Path string }
+
+// Told is what the members say, by guest: there may be thousands.
+type Told struct {
+	hosts     map[string]peers.HostInfo
+	names     []string // of hosts with old copies
+	processes map[string]map[string][]peers.ProcessInfo
+	snapshots map[string][]hostinfo.Snapshot
+	jobs      map[string][]hostinfo.DiskJob
+}
+
+// Sort makes Told of what the members say.
+func Sort(hosts map[string]peers.HostInfo) Told {
+	t := Told{hosts: hosts, processes: map[string]map[string][]peers.ProcessInfo{}}
+	t.snapshots, t.jobs = map[string][]hostinfo.Snapshot{}, map[string][]hostinfo.DiskJob{}
+	for _, name := range slices.Sorted(maps.Keys(hosts)) {
+		for _, n := range hosts[name].Snapshots {
+			if !n.Undo {
+				t.snapshots[n.Guest] = append(t.snapshots[n.Guest], n)
+			}
+		}
+		for _, j := range hosts[name].DiskJobs {
+			if t.jobs[j.Guest] = append(t.jobs[j.Guest], j); j.Of != "" {
+				t.jobs[j.Of] = append(t.jobs[j.Of], j)
+			}
+		}
+		if len(hosts[name].OldCopies) > 0 {
+			t.names = append(t.names, name)
+		}
+		guests := map[string][]peers.ProcessInfo{}
+		for _, p := range hosts[name].Processes {
+			guests[p.Guest] = append(guests[p.Guest], p)
+		}
+		t.processes[name] = guests
+	}
+	return t
+}
+
+// Guest puts together what the cluster has decided about a guest, how it is, and what its hosts say.
+func (t *Told) Guest(a raftstate.Assignment, h health.Health) Guest {
+	g := Guest{Assignment: a, Health: h, Snapshots: hostinfo.SnapshotsOf(t.snapshots[a.Guest], a.Guest, a.Created), DiskJobs: t.jobs[a.Guest]}
+	for _, host := range a.Spec.Hosts {
+		for _, p := range t.processes[host][a.Guest] {
+			g.Processes = append(g.Processes, Process{host, p})
+		}
+	}
+	for _, host := range t.names {
+		if path := t.hosts[host].OldCopies[a.Guest]; path != "" {
+			g.OldCopies = append(g.OldCopies, OldCopy{host, path})
+		}
+	}
+	if a.Mode == raftstate.Stopped {
+		g.Forced = t.hosts[a.Primary.Host].Forced[a.Guest]
+	}
+	return g
+}
+
+// KnowBackups puts together what the cluster knows of the guest's backups, and what its processes say of one under way.
+func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
+	var copying *backupplan.Running
+	for _, p := range g.Processes {
+		if p.Status == nil || p.Status.Backup == nil || p.Status.Backup.Done {
+			continue
+		}
+		if b := p.Status.Backup; copying == nil || s.Claim != nil && s.Claim.Host == p.Host { // one may have been ordered on the other host, too
+			copying = &backupplan.Running{Host: p.Host, Bytes: b.Bytes, Of: b.Of}
+		}
+	}
+	for _, j := range g.DiskJobs {
+		if j.Kind == hostinfo.JobBackup && !j.Done {
+			copying = &backupplan.Running{Host: j.Host, Bytes: j.Bytes, Of: j.OfBytes}
+		}
+	}
+	g.Backups = s.Status(now, copying)
+}
+
+// KnowMove puts together the document of the guest's move, and what its primary says of the copy.
+func (g *Guest) KnowMove(d docstore.Document) {
+	m, is := replicamove.Of(d, &g.Assignment)
+	if !is {
+		return
+	}
+	g.Move = &replicamove.Status{From: m.From, To: m.To, Hosts: m.Hosts, GivenUp: m.GivenUp}
+	for _, p := range g.Processes {
+		if p.Party == g.Primary && p.Status != nil && m.GivenUp == "" {
+			g.Move.Copy = p.Status.Ahead
+		}
+	}
+}
+
+// filling is how far the guest's replica is, as its primary tells; nil: none is being filled.
+func (g *Guest) filling(now time.Time) *readiness.Filling {
+	for _, p := range g.Processes {
+		if !g.Runs() || p.Host != g.Primary.Host || p.Status == nil || p.Status.Role != ipc.RolePrimary || p.Status.SyncTotal == 0 {
+			continue
+		}
+		f := &readiness.Filling{Done: p.Status.SyncDone, Total: p.Status.SyncTotal, Sync: p.Status.Sync}
+		if i := slices.IndexFunc(p.Status.Facts, func(o ipc.Fact) bool { return o.Kind == ipc.FactStream }); i >= 0 {
+			f.For = now.Sub(p.Status.Facts[i].Since.Time)
+		}
+		return f
+	}
+	return nil
+}

@@ -1,0 +1,265 @@
+// Package drillrunner runs drills of the guests whose replicas are on this host, by an order or by their plans.
+//
+// Invariants. A host runs one drill at a time, and only while it has memory to spare. A drill that has begun gets an outcome on the board and an
+// event; from the next daemon if this one ends, unless another host has drilled the guest by then. Nothing waits for a drill but whoever has ordered it.
+package drillrunner
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+// Parts are what Drills get from their daemon.
+type Parts struct {
+	Config    *config.Config
+	Log       *zap.Logger
+	Tasks     *taskgroup.Group
+	Node      *consensus.Node
+	Keepers   *supervisor.Host
+	Records   *eventqueue.Recorder
+	Operators *operations.Log
+	// SavesMemory reports a running snapshot with memory, which a drill would abort.
+	SavesMemory func(guest string) bool
+}
+
+// Drills are this host's.
+type Drills struct {
+	p Parts
+
+	mu      sync.Mutex
+	current *run // nil: none is under way
+}
+
+// New makes Drills.
+func New(p Parts) *Drills { return &Drills{p: p} }
+
+// Status is what a member knows of a guest's drills; nil: there were none, and none is planned.
+func Status(node *consensus.Node, a *raftstate.Assignment) *drill.Status {
+	return drill.Of(a, node.Document(drill.RecordKind, a.Guest), node.Document(drill.PlanKind, a.Guest), time.Now())
+}
+
+// Check says why a guest can't be drilled, as far as every member can tell.
+func Check(a raftstate.Assignment, r drill.Request) (drill.Setup, error) {
+	s, err := r.For(a.Spec)
+	if err != nil {
+		return s, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	if a.Mode != raftstate.Protected {
+		return s, fmt.Errorf("%w: it is %s, and a drill needs its replica", errdefs.ErrUnprotected, a.Mode)
+	}
+	if a.Mirrored && r.CompareSeconds > 0 {
+		return s, fmt.Errorf("%w: the guest is mirrored, so a drill boots it and can't compare its responses: omit --compare, or try again when it is protected in checkpoints mode", errdefs.ErrRefused)
+	}
+	return s, nil
+}
+
+// Begin begins a drill. When it returns, the board has it.
+func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) error {
+	a, err := d.p.Node.Find(guest)
+	if err != nil {
+		return err
+	}
+	if last := d.underWay(); last != nil && last.ctx.Err() != nil { // whoever has just heard of its outcome may order the next one
+		select {
+		case <-last.over:
+		case <-ctx.Done():
+		}
+	}
+	r, err := d.claim(a, id, q)
+	if err != nil {
+		return err
+	}
+	if r.setup, err = d.check(a, q); err != nil {
+		d.release(r)
+		return err
+	}
+	return d.start(ctx, r, nil)
+}
+
+// Stop breaks a guest's drill off, and returns when it is over.
+func (d *Drills) Stop(ctx context.Context, guest, operator string) error {
+	r := d.underWay()
+	if r == nil || r.guest.Guest != guest {
+		return fmt.Errorf("%w: no drill of the guest is in progress on %s", errdefs.ErrRefused, d.p.Config.Name)
+	}
+	r.stop(fmt.Errorf("%s %w", operator, errStopped))
+	select {
+	case <-r.over:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (d *Drills) underWay() *run {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.current
+}
+
+// claim makes a drill this host's one, until release.
+func (d *Drills) claim(a raftstate.Assignment, id string, q drill.Request) (*run, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.current != nil {
+		return nil, fmt.Errorf("%w: %s runs one drill at a time, and that of %s is in progress", errdefs.ErrRefused, d.p.Config.Name, d.current.guest.Guest)
+	}
+	r := &run{d: d, guest: a, over: make(chan struct{}), result: drill.Result{ID: id, Host: d.p.Config.Name, Request: q, Began: time.Now(), State: drill.Copying, Booted: a.Mirrored}}
+	r.ctx, r.stop = context.WithCancelCause(d.p.Tasks.Context())
+	d.current = r
+	return r, nil
+}
+
+func (d *Drills) release(r *run) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r.stop(nil)
+	d.current = nil
+	close(r.over)
+}
+
+// check adds to Check what only this host knows.
+func (d *Drills) check(a raftstate.Assignment, q drill.Request) (drill.Setup, error) {
+	s, err := Check(a, q)
+	if err != nil {
+		return s, err
+	}
+	host, commands := d.p.Config.Name, d.p.Config.Drills.Commands
+	if a.Replica.Host != host {
+		return s, fmt.Errorf("%w: the guest's replica is no longer on %s: run the command again", errdefs.ErrRefused, host)
+	}
+	for _, p := range s.Probes {
+		if p.Command != "" && commands[p.Command] == nil {
+			return s, fmt.Errorf("%w: the configuration of %s has no command %q under [drills.commands]; it has [%s]",
+				errdefs.ErrRefused, host, p.Command, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
+		}
+	}
+	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
+		return s, fmt.Errorf("%w: the drill may use %d MiB of memory (mostly the guest's, plus twice its buffer), but %s can spare %d MiB: reduce the buffer (--room), or free memory there",
+			errdefs.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
+	}
+	_, err = d.p.Keepers.Forkable(a)
+	return s, err
+}
+
+// start posts a drill that was claimed, and has it run. With unfit it is broken off at once, for that reason.
+func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
+	err := d.closeLeft(ctx, &r.guest, d.last(&r.guest))
+	if err == nil {
+		err = d.post(ctx, &r.guest, r.result, true)
+	}
+	if err == nil {
+		r.task = d.p.Operators.Start(ctx, tasks.Drill.Task("drill", r.guest.Guest, ""))
+	}
+	if unfit != nil {
+		r.stop(unfit)
+	}
+	if err == nil && !d.p.Tasks.Begin(r.toItsEnd) {
+		err = errdefs.ErrEnding
+	}
+	if err != nil {
+		d.release(r)
+	}
+	return err
+}
+
+// last is a guest's last drill as its host has posted it; nil: there was none.
+func (d *Drills) last(a *raftstate.Assignment) *drill.Result {
+	return drill.RecordOf(a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
+}
+
+// closeLeft gives a drill that this daemon does not run its outcome, if an earlier daemon of this host has left it without one.
+func (d *Drills) closeLeft(ctx context.Context, a *raftstate.Assignment, last *drill.Result) error {
+	if last == nil || last.Host != d.p.Config.Name || last.Over() {
+		return nil
+	}
+	last.State, last.Reason = drill.BrokenOff, "the daemon of that host has stopped"
+	err := d.post(ctx, a, *last, false)
+	if err == nil {
+		d.note(a, *last, "")
+		if last.Attempt > 0 { // a manual drill is listed by its order
+			d.p.Operators.Start(context.Background(), tasks.Drill.Task("drill", a.Guest, "")).End(errors.New(last.Reason))
+		}
+	}
+	return err
+}
+
+// post has all members know how far a drill is. Only a first word replaces another drill's.
+func (d *Drills) post(ctx context.Context, a *raftstate.Assignment, r drill.Result, first bool) error {
+	old := d.p.Node.Document(drill.RecordKind, a.Guest)
+	record := drill.RecordOf(a, old)
+	if !first && (record.Last == nil || record.Last.ID != r.ID || record.Last.Over()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.p.Config.Timeouts.Propose.D())
+	defer cancel()
+	return d.p.Node.Post(ctx, old, record.With(r, time.Now()), "")
+}
+
+// StartDue starts the drills that are due here, closes those that an earlier daemon left, and forgets those of deleted guests.
+func (d *Drills) StartDue(ctx context.Context) (err error) {
+	for _, document := range slices.Concat(d.p.Node.Documents(drill.RecordKind), d.p.Node.Documents(drill.PlanKind)) {
+		if a, exists := d.p.Node.Guest(document.Name); exists {
+			err = d.look(ctx, a)
+		} else {
+			err = d.p.Node.Post(ctx, document, nil, "")
+		}
+		if err != nil {
+			return fmt.Errorf("guest %s: %w", document.Name, err)
+		}
+	}
+	return nil
+}
+
+// look does what a guest's drills need of this host. While another drill is under way here, that has to wait.
+func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
+	host := d.p.Config.Name
+	d.mu.Lock() // no drill begins or ends meanwhile
+	busy, last := d.current != nil, d.last(&a)
+	d.mu.Unlock()
+	if busy {
+		return nil
+	}
+	if err := d.closeLeft(ctx, &a, last); err != nil {
+		return err
+	}
+	s := Status(d.p.Node, &a)
+	if a.Mode != raftstate.Protected || a.Replica.Host != host || !s.Due(time.Now()) || d.p.SavesMemory(a.Guest) {
+		return nil
+	}
+	possible := s.Plan.Request
+	if a.Mirrored {
+		possible.CompareSeconds = 0 // the result says so
+	}
+	setup, unfit := d.check(a, possible)
+	if errors.Is(unfit, errdefs.ErrUnreachable) || errors.Is(unfit, supervisor.ErrExported) {
+		return nil // the daemon has only just started, or the export comes first
+	}
+	r, err := d.claim(a, rand.Text(), s.Plan.Request)
+	if err != nil {
+		return err // somebody has just ordered one
+	}
+	r.setup, r.result.Attempt, r.result.Tenure = setup, s.NextAttempt(), a.Tenure
+	return d.start(ctx, r, unfit)
+}

@@ -1,0 +1,160 @@
+package drillrunner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus/consensustest"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+func TestOutcome(t *testing.T) {
+	unanswered, runs := errors.New("the probe has not succeeded"), ipc.ForkState{Runs: true}
+	for _, c := range []struct {
+		unanswered, cause error
+		fork              ipc.ForkState
+		want              string
+	}{
+		{nil, nil, runs, "passed: <nil>"},
+		{nil, errForkOver, ipc.ForkState{Runs: true, Over: "dropped after the last answer"}, "passed: <nil>"},
+		{unanswered, errTime, runs, "failed: within 1m0s the probe has not succeeded"},
+		{unanswered, errForkOver, ipc.ForkState{Runs: true, Over: "crashed", Broken: true}, "failed: crashed"},
+		{unanswered, errForkOver, ipc.ForkState{Runs: true, Over: "no room"}, "broken-off: no room"},
+		{unanswered, errMemory, runs, "broken-off: the host is low on memory"},
+		{unanswered, errTime, ipc.ForkState{Copied: 40}, "broken-off: 1m0s were not enough to copy"},
+	} {
+		state, why := outcome(c.unanswered, c.cause, c.fork, time.Minute)
+		if got := fmt.Sprintf("%s: %v", state, why); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s; want %s", got, c.want)
+		}
+	}
+}
+
+func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
+	sofar := ipc.Comparison{Seconds: 2, Answers: 3, Bytes: 40, Connections: 1}
+	const same = "the responses of guest and fork matched for 2.000 s (responses: 3, bytes: 40, new connections: 1)"
+	for _, c := range []struct {
+		fork  ipc.ForkState
+		cause error
+		want  string
+	}{
+		{ipc.ForkState{Comparison: sofar.Ended(ipc.Same, ""), Over: "over"}, errForkOver, same},
+		{ipc.ForkState{Comparison: sofar.Ended(ipc.Different, "port 1: it")}, errTakesOver, same + ", then they differed at port 1: it"},
+		{ipc.ForkState{Comparison: sofar, Over: "crashed", Broken: true}, errForkOver, same + ", then the comparison ended without a difference: crashed"},
+		{ipc.ForkState{Comparison: sofar}, errTime, same + ", then the comparison ended without a difference: the drill timed out"},
+		{ipc.ForkState{}, errNoReplica, "no responses were compared: the replica has exited"},
+	} {
+		if got := compared(c.fork, c.cause); got.Words() != c.want || got.Outcome == "" {
+			t.Errorf("%s: %s; want %s", got.Outcome, got.Words(), c.want)
+		}
+	}
+}
+
+func TestMustEnd(t *testing.T) {
+	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	for _, c := range []struct {
+		primary, replica raftstate.Party
+		memory           diagnosis.Memory
+		want             error
+	}{
+		{a, b, diagnosis.Memory{Total: 1000, Available: 61}, nil},
+		{a, b, diagnosis.Memory{}, nil},
+		{a, b, diagnosis.Memory{Total: 1000, Available: 59}, errMemory},
+		{b, a, diagnosis.Memory{}, errTakesOver},
+		{a, raftstate.Party{Host: "b", Incarnation: 3}, diagnosis.Memory{}, errNoReplica},
+	} {
+		if got := mustEnd(b, raftstate.Assignment{Primary: c.primary, Replica: c.replica}, c.memory); !errors.Is(got, c.want) {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}
+
+// replicaHost is the host b, which has the replica of the guest g by the log, and no processes.
+func replicaHost(t *testing.T, memory uint64) (*Drills, raftstate.Assignment) {
+	ctx, cancel := context.WithCancel(t.Context())
+	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}
+	p.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
+	p.Keepers = supervisor.New(supervisor.Parts{Config: p.Config, Log: p.Log, Tasks: p.Tasks})
+	p.SavesMemory = func(string) bool { return false }
+	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
+	p.Config.Timeouts.Propose = config.Duration(time.Minute)
+	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: memory, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
+	consensustest.Guest(t, p.Node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a}, raftstate.Command{Kind: raftstate.Protect, By: a, Other: b, Epoch: 1})
+	g, _ := p.Node.Guest("g")
+	return New(p), g
+}
+
+func TestADrillOfAMirrorComparesNothing(t *testing.T) {
+	g := raftstate.Assignment{Mode: raftstate.Protected, Mirrored: true, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{}}}}
+	q := drill.Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, CompareSeconds: 1}
+	if _, err := Check(g, q); !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "omit --compare") {
+		t.Errorf("on request: %v", err)
+	}
+	scheduled := drill.Result{Request: q, State: drill.Passed, Booted: true}
+	if got := scheduled.Words(); !strings.Contains(got, "booted from the mirrored disks, so responses were not compared") {
+		t.Error(got)
+	}
+}
+
+func TestAHostWithoutTheMemoryRefuses(t *testing.T) {
+	d, g := replicaHost(t, 64<<20)
+	err := d.Begin(t.Context(), "g", "id", drill.Request{Address: "10.0.0.5/24", Probes: []string{"tcp:1"}, RoomBytes: 1 << 40})
+	if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), "can spare") || d.underWay() != nil || Status(d.p.Node, &g) != nil {
+		t.Errorf("a drill of 2 TiB: %v", err)
+	}
+}
+
+// A drill of a plan is begun once, and one that the host can't run is not passed over in silence.
+func TestAPlanIsFollowed(t *testing.T) {
+	d, g := replicaHost(t, 64<<20)
+	plan := drill.Plan{Created: g.Created, Schedule: "every 366d", Since: time.Now().AddDate(-3, 0, 0), Request: drill.Request{Address: "10.0.0.5/24", Probes: []string{"command:sql"}}}
+	if err := d.p.Node.Post(t.Context(), d.p.Node.Document(drill.PlanKind, "g"), plan, ""); err != nil {
+		t.Fatal(err)
+	}
+	look := func() *drill.Status {
+		if err := d.look(t.Context(), g); err != nil {
+			t.Fatal(err)
+		}
+		if r := d.underWay(); r != nil {
+			<-r.over
+		}
+		return Status(d.p.Node, &g)
+	}
+	d.p.Config.Name = "a"
+	if s := look(); s.Last != nil {
+		t.Fatalf("the primary's host drills: %+v", s.Last)
+	}
+	d.p.Config.Name = "b"
+	saving := true
+	d.p.SavesMemory = func(string) bool { return saving }
+	if s := look(); s.Last != nil {
+		t.Fatalf("a drill began during a snapshot with memory: %+v", s.Last)
+	}
+	saving = false
+	s := look()
+	if s.Last == nil || s.Last.State != drill.BrokenOff || !strings.Contains(s.Last.Reason, `no command "sql"`) || s.Overdue.IsZero() {
+		t.Fatalf("%+v, overdue since %v", s.Last, s.Overdue)
+	}
+	if all := d.p.Operators.Tasks(); len(all) != 1 || all[0].Outcome != operations.Failed || s.Last.Attempt != 1 {
+		t.Errorf("attempt %d has the tasks %+v", s.Last.Attempt, all)
+	}
+	if again := look(); again.Last.ID != s.Last.ID {
+		t.Error("the drill is begun again before its next time")
+	}
+}

@@ -1,0 +1,258 @@
+package drillrunner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/drill"
+	"github.com/pollux-ha/pollux/cluster/drill/probes"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// memoryEvery is how often the host's memory is looked at during a drill, and postEvery how often the board may hear how far it is.
+	memoryEvery = 100 * time.Millisecond
+	postEvery   = time.Second
+	// forkGrace is how much longer than its drill a replica serves a fork, and how long a fork that was killed is waited for.
+	forkGrace = 30 * time.Second
+)
+
+// Why a drill ends.
+var (
+	errTime      = errors.New("it timed out")
+	errStopped   = errors.New("stopped it")
+	errForkOver  = errors.New("the fork has exited")
+	errMemory    = errors.New("the host is low on memory, which its guests need")
+	errTakesOver = errors.New("the guest is failing over to this host, which takes priority")
+	errNoReplica = errors.New("the replica has exited")
+)
+
+// run is a drill under way.
+type run struct {
+	d     *Drills
+	guest raftstate.Assignment
+	setup drill.Setup
+	task  *operations.Task
+	ctx   context.Context // its cause is why the drill has to end
+	stop  context.CancelCauseFunc
+	over  chan struct{} // closed when the host is free for the next one
+
+	mu          sync.Mutex
+	result      drill.Result
+	confinement string // of the fork's process
+}
+
+// toItsEnd runs the drill, and tells its outcome.
+func (r *run) toItsEnd() {
+	defer r.d.release(r)
+	state, why := r.drill()
+	defer r.task.End(why)
+	if r.stop(nil); errors.Is(context.Cause(r.ctx), errStopped) {
+		r.result.Attempt = 0
+	}
+	if r.result.State = state; why != nil {
+		r.result.Reason = why.Error()
+	}
+	ctx := r.d.p.Tasks.Context()
+	if ctx.Err() != nil {
+		return // the next daemon finds it on the board
+	}
+	r.d.note(&r.guest, r.result, r.confinement)
+	for {
+		err := r.d.post(ctx, &r.guest, r.result, false)
+		if err == nil || !throttle.Sleep(ctx, postEvery) {
+			return
+		}
+		r.d.p.Log.Info("a drill's outcome can't be recorded yet", zap.String("guest", r.guest.Guest), zap.Error(err))
+	}
+}
+
+// drill returns the outcome once nothing is left of the fork.
+func (r *run) drill() (drill.State, error) {
+	began, q := time.Now(), r.result.Request
+	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTime)
+	defer cancel()
+	unanswered := errForkOver // if there is none
+	f, cause := r.withFork(ctx, 0, r.noteCopy, func(ctx context.Context, f *process.Fork) { unanswered = r.probe(ctx, f, began) })
+	state, why := outcome(unanswered, cause, f, q.Timeout())
+	if state == drill.Passed && q.Compare() > 0 && !f.Boots {
+		r.compare(ctx)
+	}
+	return state, why
+}
+
+// withFork has a fork for as long as use takes, whose context ends when the fork is over or has to be. note hears now and then what the fork says. It returns
+// once nothing is left of the fork: with its last words, and with why it had to end if it had.
+func (r *run) withFork(ctx context.Context, compare time.Duration, note func(ipc.ForkState), use func(context.Context, *process.Fork)) (ipc.ForkState, error) {
+	if ctx.Err() != nil {
+		return ipc.ForkState{}, context.Cause(ctx)
+	}
+	q := r.result.Request
+	f, err := r.d.p.Keepers.Fork(r.guest, ipc.ForkConfig{
+		Limits: ipc.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace, Compare: compare}, Neighbour: r.setup.From, Card: q.Card,
+	})
+	if err != nil {
+		return ipc.ForkState{}, err
+	}
+	ctx, end := context.WithCancelCause(ctx)
+	var beside sync.WaitGroup
+	beside.Go(func() { end(r.guard(ctx, f)) })
+	beside.Go(func() { r.tell(ctx, f, note) })
+	use(ctx, f)
+	cause, state := context.Cause(ctx), f.State()
+	end(nil)
+	f.Close()
+	beside.Wait()
+	select {
+	case <-f.Done():
+	case <-r.d.p.Tasks.Context().Done():
+	case <-time.After(forkGrace):
+	}
+	note(state)
+	return state, cause
+}
+
+// outcome judges a drill by the probe that has not succeeded, by why the drill had to end, and by what the fork had said until then.
+func outcome(unanswered, cause error, f ipc.ForkState, limit time.Duration) (drill.State, error) {
+	switch {
+	case unanswered == nil:
+		return drill.Passed, nil
+	case f.Broken:
+		return drill.Failed, errors.New(f.Over)
+	case f.Over != "":
+		return drill.BrokenOff, errors.New(f.Over)
+	case !errors.Is(cause, errTime):
+		return drill.BrokenOff, cause
+	case !f.Runs:
+		return drill.BrokenOff, fmt.Errorf("%v were not enough to copy the guest's memory: give the drill more time", limit)
+	}
+	if f.Boots {
+		return drill.Failed, fmt.Errorf("within %v, which include the guest's boot, %w", limit, unanswered)
+	}
+	return drill.Failed, fmt.Errorf("within %v %w", limit, unanswered)
+}
+
+// probe waits for the fork to run, and for each probe to succeed. The error is there only once ctx has ended.
+func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error {
+	select {
+	case <-f.Runs():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	started := time.Now()
+	r.change(func(s *drill.Result) { s.State, s.CopySeconds = drill.Probing, started.Sub(began).Seconds() })
+	t := probes.Target{Guest: r.guest.Guest, Network: f.Network, Address: r.setup.Guest, Commands: r.d.p.Config.Drills.Commands}
+	for _, p := range r.setup.Probes {
+		if err := t.Await(ctx, p); err != nil {
+			if c, is := errors.AsType[probes.CommandError](err); is {
+				r.change(func(s *drill.Result) { s.Said = c.Said })
+			}
+			return fmt.Errorf("the probe %s has not succeeded: %w", p.Text, err)
+		}
+		r.change(func(s *drill.Result) { s.AnswerSeconds = append(s.AnswerSeconds, time.Since(started).Seconds()) })
+	}
+	return nil
+}
+
+// guard returns when the fork is over, or has to be, and says why.
+func (r *run) guard(ctx context.Context, f *process.Fork) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-f.Done():
+			return errForkOver
+		case <-time.After(memoryEvery):
+			now, _ := r.d.p.Node.Guest(r.guest.Guest)
+			if why := mustEnd(r.guest.Replica, now, sensors.ReadMemory("/proc")); why != nil {
+				return why
+			}
+		}
+	}
+}
+
+// mustEnd says why the drill of a replica can't go on; nil: it can. A fork that hangs does not notice that its replica has dropped it.
+func mustEnd(replica raftstate.Party, now raftstate.Assignment, memory diagnosis.Memory) error {
+	switch spare, known := memory.Spare(); {
+	case now.Primary == replica:
+		return errTakesOver
+	case now.Replica != replica:
+		return errNoReplica
+	case known && spare == 0:
+		return errMemory
+	}
+	return nil
+}
+
+// tell has the board know how far the drill is. A word that gets lost is said again.
+func (r *run) tell(ctx context.Context, f *process.Fork, note func(ipc.ForkState)) {
+	for told := ""; throttle.Sleep(ctx, postEvery); {
+		note(f.State())
+		now := r.now()
+		if words := fmt.Sprint(now.Words(), now.ComparedPercent()); words != told && r.d.post(ctx, &r.guest, now, false) == nil {
+			told = words
+		}
+	}
+}
+
+func (r *run) change(fn func(*drill.Result)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	fn(&r.result)
+}
+
+// noteCopy takes what the fork says that the probes ask.
+func (r *run) noteCopy(f ipc.ForkState) {
+	r.change(func(s *drill.Result) {
+		s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
+		if f.Runs {
+			s.Booted = f.Boots // the mode may have changed since the drill began
+		}
+	})
+}
+
+// now is the result so far.
+func (r *run) now() drill.Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := r.result
+	now.AnswerSeconds = slices.Clone(now.AnswerSeconds)
+	return now
+}
+
+// note writes the event of a drill that is over.
+func (d *Drills) note(a *raftstate.Assignment, r drill.Result, confinement string) {
+	detail := map[string]any{"id": r.ID, "outcome": string(r.State), "probes": r.Request.Probes}
+	if r.Epoch != 0 {
+		detail["epoch"] = uint64(r.Epoch)
+	}
+	if confinement != "" {
+		detail["confinement"] = confinement
+	}
+	if r.State == drill.Passed {
+		detail["copy_seconds"], detail["answer_seconds"] = r.CopySeconds, r.Answered()
+	} else {
+		detail["reason"] = r.Reason
+	}
+	if r.Booted && r.Epoch != 0 {
+		detail["booted"], detail["text"] = true, r.BootWords()
+	}
+	if c := r.Compared(); c != nil {
+		detail["comparison"], detail["same_seconds"], detail["same_answers"], detail["same_bytes"] = c.Outcome, c.Seconds, c.Answers, c.Bytes
+		detail["text"] = c.Words()
+	}
+	d.p.Records.Note(audit.Drill, a.Guest, a.Term, detail)
+}

@@ -1,0 +1,111 @@
+package drill
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// State is how far a drill is.
+type State string
+
+// The states of a drill. The last three are its outcomes.
+const (
+	Copying   State = "copying"    // the fork gets its memory
+	Probing   State = "probing"    // the fork runs
+	Comparing State = "comparing"  // the probes have succeeded, and a second fork gets the guest's frames
+	Passed    State = "passed"     // every probe has succeeded
+	Failed    State = "failed"     // a probe has not succeeded in time, or the guest has stopped in the fork
+	BrokenOff State = "broken-off" // it has ended for a reason that says nothing of the guest
+)
+
+// Result is one drill, also while it is under way.
+type Result struct {
+	ID      string          `json:"id"`
+	Host    string          `json:"host"`
+	Request Request         `json:"request"`
+	Began   time.Time       `json:"began"`
+	State   State           `json:"state"`
+	Epoch   raftstate.Epoch `json:"epoch,omitempty"` // that the fork is of
+	// Attempt counts the tries of a scheduled drill from 1; 0: it is never retried. Tenure is the guest's when it began.
+	Attempt int            `json:"attempt,omitempty"`
+	Tenure  raftstate.Term `json:"tenure,omitempty"`
+	// Booted says that the guest was mirrored: the fork boots from its disks, and no responses are compared.
+	Booted bool `json:"booted,omitempty"`
+	// CopiedPercent is how much of its memory the fork has.
+	CopiedPercent int `json:"copied_percent"`
+	// CopySeconds is the time until the fork ran. A takeover does not need it.
+	CopySeconds float64 `json:"copy_seconds,omitempty"`
+	// AnswerSeconds has, for each probe that has succeeded, the time from the fork's start until then.
+	AnswerSeconds []float64 `json:"answer_seconds,omitempty"`
+	Reason        string    `json:"reason,omitempty"` // why it has not passed
+	// Said is the end of what a command has written to its standard error when it failed last.
+	Said string `json:"said,omitempty" see:"operator"`
+	// Comparison is there once it has begun. The drill passes whatever comes of it.
+	Comparison *ipc.Comparison `json:"comparison,omitempty"`
+}
+
+// Over says that the drill has its outcome.
+func (r *Result) Over() bool { return r.State != Copying && r.State != Probing && r.State != Comparing }
+
+// Answered is how long after the fork's start the last probe has succeeded, in seconds; 0: none has.
+func (r *Result) Answered() float64 {
+	if len(r.AnswerSeconds) == 0 {
+		return 0
+	}
+	return r.AnswerSeconds[len(r.AnswerSeconds)-1]
+}
+
+// Compared is what has come of the comparison; nil: there was none, or it has not ended.
+func (r *Result) Compared() *ipc.Comparison {
+	if r.Comparison == nil || r.Comparison.Outcome == "" {
+		return nil
+	}
+	return r.Comparison
+}
+
+// ComparedPercent is how much of its time the comparison has behind it.
+func (r *Result) ComparedPercent() int {
+	if r.Comparison == nil || r.Request.CompareSeconds == 0 {
+		return 0
+	}
+	return int(100 * r.Comparison.Seconds / float64(r.Request.CompareSeconds))
+}
+
+// BootWords describe a drill that is Booted.
+func (r *Result) BootWords() string {
+	const booted = "the fork booted from the mirrored disks"
+	if r.Request.CompareSeconds > 0 {
+		return booted + ", so responses were not compared"
+	}
+	return booted
+}
+
+// Words say how the drill is, for people.
+func (r *Result) Words() string {
+	where := "on " + r.Host
+	if r.Epoch != 0 {
+		where = fmt.Sprintf("with epoch %d %s", r.Epoch, where)
+	}
+	switch {
+	case r.Booted && r.State == Copying:
+		return fmt.Sprintf("running %s: the fork is about to boot", where)
+	case r.Booted && r.State == Passed:
+		return fmt.Sprintf("passed %s: the application responded after %.3f s; %s", where, r.Answered(), r.BootWords())
+	}
+	switch r.State {
+	case Copying:
+		return fmt.Sprintf("running %s: %d %% of the memory is copied", where, r.CopiedPercent)
+	case Probing:
+		return fmt.Sprintf("running %s: %d of %d probes have succeeded", where, len(r.AnswerSeconds), len(r.Request.Probes))
+	case Comparing:
+		return fmt.Sprintf("running %s: the probes have succeeded, and responses are compared for %v", where, r.Request.Compare())
+	case Passed:
+		return fmt.Sprintf("passed %s: the application responded %.3f s after the fork's start (copying its memory took %.3f s)", where, r.Answered(), r.CopySeconds)
+	case Failed:
+		return fmt.Sprintf("failed %s: %s", where, r.Reason)
+	}
+	return fmt.Sprintf("aborted %s: %s", where, r.Reason)
+}

@@ -1,0 +1,173 @@
+package cosign
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/audit/archive"
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+const (
+	// cosignTime is how long an archive waits for cosignatures of what it has just had written.
+	cosignTime = 10 * time.Second
+	// confirmedMax is how many heads fit into the event with which a member confirms an archive.
+	confirmedMax = 250
+)
+
+// wish is that for an archive.
+type wish struct {
+	ID       string `json:"id"`
+	For      string `json:"for"`
+	Operator string `json:"operator"`
+}
+
+// Export gathers an archive of all logs. First each member that is there records the auditor's words, and the heads that it holds. So nobody can
+// hand out an earlier state, and this member can leave nothing out.
+func (n *Notary) Export(ctx context.Context, words, operator string) (*archive.Contents, error) {
+	w := wish{ID: rand.Text(), For: words, Operator: operator}
+	if err := n.ready(ctx); err != nil {
+		return nil, err
+	}
+	n.scrub(ctx)
+	if _, err := n.confirm(ctx, n.Member, w); err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var failed error
+	n.withEach(func(member string) {
+		var a headsAnswer
+		if n.ask(ctx, member, ConfirmCall, w, &a) != nil {
+			return // the archive shows that it has not confirmed
+		}
+		if err := n.takeAll(ctx, member, slices.Concat(a.Own, a.Copies), true); err != nil && !isOfOther(err) {
+			mu.Lock()
+			defer mu.Unlock()
+			failed = err
+		}
+	})
+	if failed != nil {
+		return nil, fmt.Errorf("copy the logs of the other members: %w", failed)
+	}
+	n.awaitCosigned(ctx)
+	n.withEach(func(member string) { // for the cosignatures that they have given each other
+		var a headsAnswer
+		if n.ask(ctx, member, HeadsCall, headsQuestion{Key: n.key.String(), All: true}, &a) == nil {
+			_ = n.takeAll(ctx, member, slices.Concat(a.Own, a.Copies), false)
+		}
+	})
+	c := &archive.Contents{ID: w.ID, Signer: n.key, Keys: n.cosigners()}
+	for _, b := range n.shelf() {
+		l, err := n.pack(ctx, b, c.Keys)
+		if err != nil {
+			return nil, fmt.Errorf("read the heads of %s: %w", b.name.Dir(), err)
+		}
+		c.Logs = append(c.Logs, l)
+	}
+	return c, ctx.Err()
+}
+
+// withEach does something for all other members that are there, at once.
+func (n *Notary) withEach(do func(member string)) {
+	var all sync.WaitGroup
+	for _, o := range n.Others() {
+		if o.Alive {
+			all.Go(func() { do(o.Name) })
+		}
+	}
+	all.Wait()
+}
+
+// awaitCosigned waits a while until somebody has cosigned all that this member has sealed by now.
+func (n *Notary) awaitCosigned(ctx context.Context) {
+	if !slices.ContainsFunc(n.Others(), func(o Other) bool { return o.Alive }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cosignTime)
+	defer cancel()
+	for _, o := range n.feeds {
+		n.mu.Lock()
+		b := n.own[o.kind].book
+		n.mu.Unlock()
+		if b != nil {
+			size := b.state().size()
+			n.await(ctx, func() bool { return b.state().seen.IsCosigned() && b.state().seen.Size >= size })
+		}
+	}
+}
+
+func (n *Notary) pack(ctx context.Context, b *book, keys []seal.Key) (archive.Log, error) {
+	kept, err := b.kept()
+	s := b.state()
+	bySize := map[int64]seal.Head{}
+	for _, h := range append(kept, s.seen, s.head) {
+		if err := ctx.Err(); err != nil {
+			return archive.Log{}, err
+		}
+		if h.Log != b.name || h.Size > s.size() || !b.key.HasSigned(h.Signed) {
+			continue
+		}
+		h, _ = h.Cosigners(keys)
+		if earlier, has := bySize[h.Size]; has && earlier.Point == h.Point {
+			h = earlier.With(h.Sigs...)
+		}
+		bySize[h.Size] = h
+	}
+	heads := slices.SortedFunc(maps.Values(bySize), func(a, b seal.Head) int { return cmp.Compare(a.Size, b.Size) })
+	return archive.Log{Key: b.key, Heads: heads, Bytes: s.end.offset, Records: b.records(s, 0)}, err
+}
+
+// AnswerConfirm answers ConfirmCall.
+func (n *Notary) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	var w wish
+	if err := json.Unmarshal(body, &w); err != nil {
+		return nil, fmt.Errorf("invalid query: %w", err)
+	}
+	if len(w.For) > TextMax || len(w.ID) > TextMax {
+		return nil, fmt.Errorf("an archive's label is limited to %d bytes", TextMax)
+	}
+	return n.confirm(ctx, from.Name, w)
+}
+
+// confirm records a wish for an archive, seals that, and returns all heads.
+func (n *Notary) confirm(ctx context.Context, via string, w wish) (*headsAnswer, error) {
+	if err := n.ready(ctx); err != nil {
+		return nil, err
+	}
+	// What was done to the files a moment ago is to be in the archive, too.
+	for _, o := range n.feeds {
+		if err := n.feed(ctx, o, true); err != nil {
+			return nil, err
+		}
+	}
+	var heads []string
+	all := n.shelf()
+	for _, current := range []bool{true, false} {
+		for _, b := range all {
+			if n.isCurrent(b) == current && len(heads) < confirmedMax {
+				heads = append(heads, b.state().head.Point.String())
+			}
+		}
+	}
+	detail := map[string]any{"what": seal.Exported, "archive": w.ID, "for": w.For, "heads": heads}
+	err := n.record(ctx)
+	if err == nil {
+		err = n.Events.Append(ctx, n.ordered(ctx, audit.LogUsed, via, w.Operator, detail))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("no archive was created, because the event log of %s can't be written; another member may do it: %w", n.Member, err)
+	}
+	if err := n.feed(ctx, n.feeds[0], false); err != nil {
+		return nil, err
+	}
+	return n.heads(via, true), nil
+}

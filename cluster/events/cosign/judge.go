@@ -1,0 +1,260 @@
+package cosign
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/operations/origin"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// What a member may be found to have done to a log.
+const (
+	shorter      = "shorter"
+	otherRecords = "other-records"
+	givenUp      = "given-up"
+	wentBack     = "went-back"
+	otherKey     = "other-key"
+	countsLost   = "counts-lost"
+)
+
+// found raises an alarm about a log's owner and records why, with heads that he has signed as proof.
+func (n *Notary) found(log seal.Name, what, text string, proof ...seal.Head) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.foundLocked(log, what, text, proof...)
+}
+
+func (n *Notary) foundLocked(log seal.Name, what, text string, proof ...seal.Head) {
+	id := log.Dir() + " " + what
+	if slices.ContainsFunc(n.memory.Findings, func(f Finding) bool { return f.ID == id }) {
+		return
+	}
+	n.memory.Findings = bounded(n.memory.Findings, Finding{ID: id, Member: log.Member, Text: text, At: time.Now()})
+	n.Log.Error("a member's log contradicts its signed head", zap.String("what", text))
+	detail := map[string]any{"member": log.Member, "reason": text}
+	var heads []string
+	for _, h := range proof {
+		bare, _ := h.Cosigners(nil)
+		heads = append(heads, string(bare.Bytes()))
+		detail["heads"] = heads
+	}
+	n.noteLocked(seal.Rewritten, detail)
+}
+
+func (n *Notary) foundOther(b *book, shown seal.Head) {
+	if s := b.state(); s != nil {
+		n.found(b.name, otherRecords, fmt.Sprintf("%s has signed other records of %s than the %d that %s holds", b.name.Member, b.name.Dir(), s.size(), n.Member), s.head, shown)
+	}
+}
+
+// goesOn notes which log a member writes. It reports false if that is one which the member had given up.
+func (n *Notary) goesOn(log seal.Name) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	m := n.memory.Members[log.Member]
+	was := m.current(log.Kind)
+	switch {
+	case log == was:
+		return true
+	case log.Number < was.Number:
+		n.foundLocked(was, wentBack, fmt.Sprintf("%s has gone back from %s to an earlier log", log.Member, was.Dir()))
+		return false
+	case was.Number > 0:
+		var proof []seal.Head
+		var size int64
+		if b := n.books[was]; b != nil && b.state() != nil {
+			proof, size = append(proof, b.state().head), b.state().size()
+		}
+		n.foundLocked(was, givenUp, fmt.Sprintf("the %s of %s are no longer what it had signed: it has abandoned %s, whose %d records are kept, and has started number %d",
+			log.Kind, log.Member, was.Dir(), size, log.Number), proof...)
+	}
+	if m.Logs[log.Kind], n.dirty = log.Number, true; log.Kind == seal.Events {
+		m.Counts = nil
+	}
+	return true
+}
+
+// sumBefore is how far before the end of a log the sum of a count may be while the count is still shown, in bytes: a crash can come between
+// writing the one and removing the other.
+const sumBefore = 1 << 20
+
+// judgeCounts sees to it that each event that a member had counted is still counted, or is summed up in a record of its log.
+func (n *Notary) judgeCounts(ctx context.Context, b *book, shown []seal.Count) error {
+	n.mu.Lock()
+	m := n.memory.Members[b.name.Member]
+	before := m.Counts
+	n.mu.Unlock()
+	s := b.state()
+	var now, gone []count
+	for _, c := range shown {
+		now = append(now, count{c, s.end.offset})
+	}
+	from := s.end.offset
+	for _, old := range before {
+		if i := slices.IndexFunc(now, func(c count) bool { return c.Covers(old.Count) }); i >= 0 {
+			now[i].Offset = old.Offset
+		} else {
+			gone, from = append(gone, old), min(from, old.Offset)
+		}
+	}
+	if len(gone) > 0 {
+		for record, err := range b.read(max(0, from-sumBefore), s.end.offset) {
+			if err != nil {
+				return err
+			}
+			if sum, is := seal.SumOf(record); is {
+				gone = slices.DeleteFunc(gone, func(c count) bool { return sum.Covers(c.Count) })
+			}
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	// A watch is ended under this lock before the next one begins, which may have judged a later answer by now.
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if len(gone) > 0 {
+		var events uint64
+		for _, c := range gone {
+			events += c.Count.Count
+		}
+		c := gone[0]
+		n.foundLocked(b.name, fmt.Sprint(countsLost, " ", c.First.UnixNano()), fmt.Sprintf("%s had counted %d repeated events that its log does not summarize: %d of the kind %s since %s",
+			b.name.Member, events, c.Count.Count, textfmt.Short(c.Kind, 40), c.First.UTC().Format(time.RFC3339)))
+	}
+	if !slices.EqualFunc(before, now, func(a, b count) bool { return a.Covers(b.Count) && b.Covers(a.Count) }) {
+		m.Counts, n.dirty = now, true
+	}
+	return nil
+}
+
+// TextMax bounds what an operator says about an archive or a finding, in bytes.
+const TextMax = 500
+
+// acceptance is an operator's word on what a member has done.
+type acceptance struct {
+	Member   string `json:"member"`
+	Reason   string `json:"reason"`
+	Operator string `json:"operator"`
+}
+
+// Accepted tells how many findings about a member are no alarm any more, and which members were not reached. These keep theirs.
+type Accepted struct {
+	Findings int
+	Away     []string
+}
+
+// Accept ends the alarms about what a member has done to its logs so far, at all members that are there. The records stay.
+func (n *Notary) Accept(ctx context.Context, member, reason, operator string) (all Accepted, err error) {
+	a := acceptance{member, reason, operator}
+	if all.Findings, err = n.accept(ctx, n.Member, a); err != nil {
+		return all, err
+	}
+	for _, o := range n.Others() {
+		var findings int
+		if o.Name != member && (!o.Alive || n.ask(ctx, o.Name, AcceptCall, a, &findings) != nil) {
+			all.Away = append(all.Away, o.Name)
+		}
+		all.Findings += findings
+	}
+	return all, nil
+}
+
+// AnswerAccept answers AcceptCall.
+func (n *Notary) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	var a acceptance
+	if err := json.Unmarshal(body, &a); err != nil {
+		return nil, fmt.Errorf("invalid request: %w", err)
+	}
+	return n.accept(ctx, from.Name, a)
+}
+
+// WouldAccept is the dry run of Accept. It counts only this member's findings.
+func (n *Notary) WouldAccept(ctx context.Context, member string) (all Accepted, err error) {
+	open, err := n.unaccepted(ctx, n.Member, member)
+	if all.Findings = len(open); err == nil && n.hasWithheld(ctx, member) {
+		all.Findings++
+	}
+	return all, err
+}
+
+// unaccepted lists the findings about a member that an order given at via would accept.
+func (n *Notary) unaccepted(ctx context.Context, via, member string) ([]string, error) {
+	if via == member {
+		return nil, fmt.Errorf("%w: a member can't clear the alarms about its own log: run this command on another one", errdefs.ErrRefused)
+	}
+	if err := n.ready(ctx); err != nil {
+		return nil, err
+	}
+	var open []string
+	n.mu.Lock()
+	for _, f := range n.memory.Findings {
+		if f.Member == member && !f.Accepted {
+			open = append(open, f.ID)
+		}
+	}
+	n.mu.Unlock()
+	return open, nil
+}
+
+func (n *Notary) accept(ctx context.Context, via string, a acceptance) (int, error) {
+	open, err := n.unaccepted(ctx, via, a.Member)
+	if err != nil {
+		return 0, err
+	}
+	err = n.record(ctx) // the findings come before what is said of them
+	findings := len(open)
+	if n.hasWithheld(ctx, a.Member) {
+		findings++
+	}
+	if findings == 0 {
+		return 0, nil
+	}
+	if err == nil {
+		err = n.Events.Append(ctx, n.ordered(ctx, audit.LogSeal, via, a.Operator, map[string]any{"what": seal.Accepted, "name": a.Member, "reason": textfmt.Short(a.Reason, 4*TextMax)}))
+	}
+	if err != nil {
+		return 0, fmt.Errorf("not done, because the event log of %s can't be written: %w", n.Member, err)
+	}
+	n.mu.Lock()
+	for i, f := range n.memory.Findings {
+		n.memory.Findings[i].Accepted = f.Accepted || slices.Contains(open, f.ID)
+	}
+	n.dirty = true
+	n.mu.Unlock()
+	return findings, n.save(ctx)
+}
+
+// hasWithheld reports whether this member has recorded that another one withheld its heads, and nobody has explained that since. The alarm ends by
+// itself, but the note stays in every archive.
+func (n *Notary) hasWithheld(ctx context.Context, member string) bool {
+	last := audit.Query{Filter: audit.Filter{Kinds: []audit.Kind{audit.LogSeal}}, Newest: 1, Keep: func(e audit.Event) bool {
+		return e.Detail["what"] == seal.Withheld && e.Detail["member"] == member || e.Detail["what"] == seal.Accepted && e.Detail["name"] == member
+	}}
+	for e, err := range n.History.Events(ctx, last) {
+		if err == nil { // a log that can't be read has its own alarm
+			return e.Detail["what"] == seal.Withheld
+		}
+	}
+	return false
+}
+
+// ordered is the event of what an operator has asked for at a member. Of another member's operator there is only that member's word.
+func (n *Notary) ordered(ctx context.Context, kind audit.Kind, via, operator string, detail map[string]any) audit.Event {
+	origin.Of(ctx).Tell(detail)
+	if via != n.Member {
+		detail["member"], detail["operator"], operator = via, textfmt.Short(operator, TextMax), auth.MemberPrefix+via
+	}
+	return audit.Event{Kind: kind, Actor: operator, Detail: detail}
+}

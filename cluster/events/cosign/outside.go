@@ -1,0 +1,109 @@
+package cosign
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"golang.org/x/mod/sumdb/tlog"
+
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// Outside is a witness that others run, by c2sp.org/tlog-witness. It learns sizes and hashes, and no record.
+type Outside struct {
+	URL    string // its submission prefix
+	Key    seal.Key
+	Client *http.Client
+}
+
+// witnessAnswerMax bounds what is read of its answer.
+const witnessAnswerMax = 16 << 10
+
+// showOutside has the witness cosign all logs that are written, also those of other members: so no member can keep its own log from it.
+func (n *Notary) showOutside(ctx context.Context) {
+	shown := map[seal.Name]int64{}
+	for rest := n.Pace.Keep / 120; throttle.Sleep(ctx, rest); {
+		var errs []error
+		for _, b := range n.shelf() {
+			if s := b.state(); n.isCurrent(b) && s.size() > shown[b.name] {
+				size, err := n.witness(ctx, b, s, shown[b.name])
+				if err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", b.name, err))
+					continue
+				}
+				shown[b.name] = size
+			}
+		}
+		if rest = n.Pace.Keep; len(errs) > 0 {
+			rest /= 12
+		}
+		if ctx.Err() == nil {
+			n.Unsent("the witness "+n.Outside.Key.Name, errors.Join(errs...))
+		}
+	}
+}
+
+// witness has the head of a state cosigned, and keeps that. old is the size that the witness is thought to know; it returns the one that it knows.
+func (n *Notary) witness(ctx context.Context, b *book, s *state, old int64) (int64, error) {
+	bare, _ := s.head.Cosigners(nil)
+	for range 3 { // other members show it the same log
+		body := fmt.Appendf(nil, "old %d\n", old)
+		if old > 0 && old < bare.Size {
+			proof, err := tlog.ProveTree(bare.Size, old, seal.Hashes(b.records(s, 0)))
+			if err != nil {
+				return 0, err
+			}
+			for _, h := range proof {
+				body = fmt.Appendln(body, h)
+			}
+		}
+		status, answer, err := n.Outside.post(ctx, append(append(body, '\n'), bare.Bytes()...))
+		if err != nil {
+			return 0, err
+		}
+		switch size, bad := strconv.ParseInt(strings.TrimSpace(string(answer)), 10, 64); {
+		case status == http.StatusOK:
+			h, err := seal.ParseHead(append(bare.Bytes(), answer...))
+			if err == nil {
+				h, _ = h.Cosigners([]seal.Key{n.Outside.Key})
+			}
+			if err != nil || !h.IsCosigned() {
+				return 0, errors.New("its response has no cosignature by events.witness_key")
+			}
+			return h.Size, b.keep(h)
+		case status == http.StatusNotFound, status == http.StatusForbidden:
+			return 0, fmt.Errorf("it does not know this log: send its operator the name, and the key %s", b.key)
+		case status != http.StatusConflict || bad != nil || size < 0 || size == old:
+			return 0, fmt.Errorf("it returns %d %s; if this persists, it has seen other records of this log", status, textfmt.Short(strings.TrimSpace(string(answer)), 100))
+		case size > bare.Size:
+			return 0, fmt.Errorf("it has seen %d records, and %s holds %d", size, n.Member, bare.Size)
+		default:
+			old = size
+		}
+	}
+	return 0, errors.New("it reports a different size each time")
+}
+
+func (o *Outside) post(ctx context.Context, body []byte) (status int, answer []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, strings.TrimSuffix(o.URL, "/")+"/add-checkpoint", bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	resp, err := o.Client.Do(r)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer resp.Body.Close()
+	answer, err = io.ReadAll(io.LimitReader(resp.Body, witnessAnswerMax))
+	return resp.StatusCode, answer, err
+}

@@ -1,0 +1,174 @@
+package cosign
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// failure is something of this member's own that keeps going wrong.
+type failure struct {
+	text   string
+	lasted time.Duration
+}
+
+// tell notes whether something has failed, and returns the error.
+func (n *Notary) tell(what string, err error) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if err == nil {
+		delete(n.failing, what)
+		return nil
+	}
+	if n.failing[what] == nil {
+		n.failing[what] = &failure{}
+		n.Log.Warn("seal logs", zap.Error(err))
+	}
+	n.failing[what].text = err.Error()
+	return err
+}
+
+func (n *Notary) heard(member string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if w := n.watches[member]; w != nil {
+		w.silent, w.why, w.told = 0, "", false
+	}
+}
+
+func (n *Notary) unheard(w *watch, why error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	w.why = textfmt.Short(why.Error(), TextMax)
+}
+
+// Troubles are the alarms about sealed logs that this member raises. The daemon asks every few seconds, and that is the clock of those which
+// need patience: a daemon that has stood still blames nobody for that time.
+func (n *Notary) Troubles() (all []alarms.Trouble) {
+	add := func(code, subject, format string, a ...any) {
+		all = append(all, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
+	}
+	others := n.Others()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var passed time.Duration
+	if !n.ticked.IsZero() {
+		passed = min(time.Since(n.ticked), n.Pace.Silence/10)
+	}
+	n.ticked = time.Now()
+
+	told := map[string]bool{}
+	for _, f := range slices.Backward(n.memory.Findings) {
+		if !f.Accepted && !told[f.Member] {
+			told[f.Member] = true
+			add(alarms.LogRewritten, f.Member, "%s. If you know the cause, such as a restore from a backup, accept it on a member other than %s: `%s`",
+				f.Text, f.Member, textfmt.Shell("pollux", "events", "accept", f.Member, "--reason", "TEXT"))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.watches)) {
+		w := n.watches[name]
+		if w.silent += passed; w.silent < n.Pace.Silence {
+			continue
+		}
+		if w.why == "" {
+			w.why = "no response was received, or the disk of " + n.Member + " hangs"
+		}
+		text := fmt.Sprintf("%s is reachable, but has published no log head for %v (%s)", name, n.Pace.Silence, w.why)
+		add(alarms.LogWithheld, name, "%s: its newer records could be changed undetected. Check its alarms and its disk", text)
+		if !w.told {
+			w.told = true
+			n.noteLocked(seal.Withheld, map[string]any{"member": name, "reason": text})
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(n.failing)) {
+		f := n.failing[what]
+		f.lasted += passed
+		if to, leaves := strings.CutPrefix(what, unsent); leaves && f.lasted >= n.Pace.Alone {
+			add(alarms.HeadsUnsent, to, "the log heads can't be sent to %s: %s", to, textfmt.Short(f.text, TextMax))
+		} else if !leaves && f.lasted >= n.Pace.Silence {
+			add(alarms.LogUnsealed, what, "logs can't be sealed or copied here: %s", textfmt.Short(f.text, TextMax))
+		}
+	}
+	var s *state
+	if b := n.own[seal.Events].book; b != nil {
+		s = b.state()
+	}
+	if s == nil || len(others) == 0 || s.seen.Size == s.size() || s.seen.Size != n.aloneAt {
+		if n.alone = 0; s != nil {
+			n.aloneAt = s.seen.Size
+		}
+	} else if n.alone += passed; n.alone >= n.Pace.Alone {
+		add(alarms.LogUnsealed, "alone", "no other member has cosigned the newest %d events for %v: root on this member could change them undetected. Bring another member back",
+			s.size()-s.seen.Size, n.Pace.Alone)
+	}
+	return all
+}
+
+// Status is what a member holds.
+type Status struct {
+	Logs     []LogStatus
+	Findings []Finding // oldest first
+}
+
+// LogStatus is one sealed log.
+type LogStatus struct {
+	Head  seal.Point
+	Key   seal.Key
+	Bytes int64
+	// Current says that its owner writes it, or did when this member heard of him last.
+	Current bool
+	// Cosigned is how many of the records Cosigners have vouched for.
+	Cosigned  int64
+	Cosigners []seal.Cosigner
+}
+
+// Status is empty until the notary has read its files.
+func (n *Notary) Status() (all Status) {
+	if !n.isOpen() {
+		return all
+	}
+	keys := n.cosigners()
+	for _, b := range n.shelf() {
+		s := b.state()
+		l := LogStatus{Head: s.head.Point, Key: b.key, Bytes: s.end.offset, Current: n.isCurrent(b)}
+		if s.seen.IsCosigned() {
+			l.Cosigned = s.seen.Size
+			_, l.Cosigners = s.seen.Cosigners(keys)
+		}
+		all.Logs = append(all.Logs, l)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all.Findings = slices.Clone(n.memory.Findings)
+	return all
+}
+
+func (n *Notary) isCurrent(b *book) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.own[b.name.Kind].book == b || n.memory.Members[b.name.Member].current(b.name.Kind) == b.name
+}
+
+// Cosigned has the newest cosigned head of each log that has records, as a checkpoint.
+func (n *Notary) Cosigned() (all []string) {
+	for _, b := range n.shelf() {
+		if h := b.state().seen; h.IsCosigned() && h.Size > 0 {
+			all = append(all, string(h.Bytes()))
+		}
+	}
+	return all
+}
+
+// Unsent notes why heads do not reach somebody outside the cluster; nil: they do, or need not any more. If that lasts it is an alarm.
+func (n *Notary) Unsent(to string, err error) { _ = n.tell(unsent+to, err) }
+
+// unsent begins the name of such a failure.
+const unsent = "heads for "

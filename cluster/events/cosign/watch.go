@@ -1,0 +1,311 @@
+package cosign
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// askTime is how long a member may take for an answer, beyond its wait for a new head.
+	askTime = 15 * time.Second
+	// logsMax bounds the logs that a member takes on the word of a third one. It takes four times as many from their owners.
+	logsMax = 512
+	// retryMax is how many looks are left out at most after a question has failed.
+	retryMax = 16
+)
+
+// watch is this member's look at another one that is there.
+type watch struct {
+	cancel context.CancelFunc
+	asked  chan struct{} // it has put a question, so it answers again
+	// silent is for how long it has shown no head that this member could take, and why is the reason. Only time counts in which this daemon ran.
+	silent time.Duration
+	why    string
+	told   bool // the event log has that
+}
+
+// keepers returns what says whether a member keeps copies of all logs.
+func (n *Notary) keepers() func(member string) bool {
+	var some []string
+	if n.Keepers != nil {
+		some = n.Keepers()
+	}
+	return func(member string) bool { return some == nil || slices.Contains(some, member) }
+}
+
+// startWatches has each member watched that is there, and whose logs this one keeps or that keeps this one's.
+func (n *Notary) startWatches(ctx context.Context, work *sync.WaitGroup) {
+	keeps, wanted := n.keepers(), map[string]bool{}
+	for _, o := range n.Others() {
+		if o.Alive && (keeps(n.Member) || keeps(o.Name)) {
+			wanted[o.Name] = true
+		}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for name, w := range n.watches {
+		if !wanted[name] {
+			w.cancel()
+			delete(n.watches, name)
+			delete(n.failing, "copy of "+name)
+		}
+	}
+	for name := range wanted {
+		if n.watches[name] == nil {
+			ctx, cancel := context.WithCancel(ctx)
+			w := &watch{cancel: cancel, asked: make(chan struct{}, 1)}
+			n.watches[name] = w
+			work.Go(func() { n.watch(ctx, name, w) })
+		}
+	}
+}
+
+// errOfOther marks a failure that another member has caused, as against one of this member's disk.
+type errOfOther struct{ error }
+
+func (e errOfOther) Unwrap() error { return e.error }
+
+func (n *Notary) watch(ctx context.Context, member string, w *watch) {
+	var known string
+	var spread time.Time
+	for rest := n.Pace.Look; throttle.Sleep(ctx, n.Pace.Look/10); {
+		keeps := n.keepers()
+		all := time.Since(spread) > n.Pace.Spread && keeps(n.Member) && keeps(member)
+		state, err := n.exchange(ctx, member, headsQuestion{Key: n.key.String(), Known: known, All: all, Mine: !keeps(n.Member)})
+		if ctx.Err() != nil {
+			return
+		}
+		var other errOfOther
+		if known = state; errors.As(err, &other) {
+			n.unheard(w, other)
+		} else {
+			n.heard(member)
+			_ = n.tell("copy of "+member, err)
+		}
+		if err == nil {
+			if rest = n.Pace.Look; all {
+				spread = time.Now()
+			}
+			continue
+		}
+		throttle.Sleep(ctx, n.Pace.Look) // two members that both fail would wake each other without a pause
+		select {
+		case <-time.After(rest - n.Pace.Look):
+		case <-w.asked:
+		case <-ctx.Done():
+		}
+		rest = min(2*rest, retryMax*n.Pace.Look)
+	}
+}
+
+func (n *Notary) ask(ctx context.Context, member, what string, in, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait+askTime)
+	defer cancel()
+	if err := n.Ask(ctx, member, what, in, out); err != nil {
+		return errOfOther{err}
+	}
+	return nil
+}
+
+// exchange asks a member for its heads once, takes what is new, and judges it. It returns the state of an answer that needs nothing further.
+func (n *Notary) exchange(ctx context.Context, member string, q headsQuestion) (state string, err error) {
+	// By the time of the answer a third member may have brought more. So the answer is held against what was here before the question.
+	before := map[seal.Name]seal.Head{}
+	for _, b := range n.shelfOf(member) {
+		before[b.name] = b.state().head
+	}
+	var a headsAnswer
+	if err := n.ask(ctx, member, HeadsCall, q, &a); err != nil {
+		return "", err
+	}
+	// Third members' logs come first for this member's own sake: they may show that it has lost records. They tell nothing about that member.
+	_ = n.takeAll(ctx, member, a.Copies, false)
+	if q.Mine {
+		return a.State, nil
+	}
+	var errs []error
+	kinds := map[seal.Kind]bool{}
+	for _, s := range a.Own[:min(len(a.Own), len(n.feeds))] {
+		key, head, err := s.open(n.find)
+		if err == nil && !n.hasMet(member, key) {
+			err = errors.New("it signs with a key that it has not shown")
+		}
+		if err != nil {
+			return "", errOfOther{err}
+		}
+		kinds[head.Log.Kind] = true
+		errs = append(errs, n.takeOwn(ctx, key, head, before[head.Log], a.Counts))
+	}
+	switch err := errors.Join(errs...); {
+	case err != nil:
+		return "", err
+	case a.Stuck != "":
+		return a.State, errOfOther{errors.New(a.Stuck)}
+	case len(kinds) < len(n.feeds):
+		return a.State, errOfOther{errors.New("it does not show all of its logs")}
+	}
+	return a.State, nil
+}
+
+// takeOwn takes and judges a head that its owner shows as that of his present log. had is the head that this member had of it before.
+func (n *Notary) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head, counts []seal.Count) error {
+	member := head.Log.Member
+	if !n.goesOn(head.Log) {
+		return errOfOther{fmt.Errorf("it has gone back to %s", head.Log.Dir())}
+	}
+	if head.Size < had.Size {
+		n.found(head.Log, shorter, fmt.Sprintf("%s shows %d records of %s, and had signed %d", member, head.Size, head.Log.Dir(), had.Size), had, head)
+		return errOfOther{errors.New("its log is shorter than it was")}
+	}
+	if n.count() >= 4*logsMax && n.find(head.Log) == nil {
+		return fmt.Errorf("%s has reached the limit of %d logs", n.Member, n.count())
+	}
+	b := n.book(head.Log, key)
+	err := n.take(ctx, member, b, key, head)
+	if errors.Is(err, errOtherRecords) {
+		n.foundOther(b, head)
+	}
+	if err != nil || head.Log.Kind != seal.Events {
+		return err
+	}
+	return n.judgeCounts(ctx, b, counts[:min(len(counts), countsMax)])
+}
+
+func (n *Notary) count() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.books)
+}
+
+// takeAll takes what a member holds of logs that it does not write. Unless it is urgent, it leaves out new records that their owner will bring:
+// a member that gives them slowly could keep them from being taken at all.
+func (n *Notary) takeAll(ctx context.Context, member string, all []signed, urgent bool) error {
+	var errs []error
+	for _, s := range all[:min(len(all), 4*logsMax)] {
+		key, head, err := s.open(n.find)
+		if err != nil || head.Log.Cluster != n.Cluster {
+			continue
+		}
+		b := n.find(head.Log)
+		more := b == nil || head.Size > b.state().size()
+		switch {
+		case key == n.key.Key && n.writes(head):
+			continue
+		case more && !urgent && n.isComing(head.Log), b == nil && n.count() >= logsMax:
+			continue
+		case b == nil:
+			b = n.book(head.Log, key)
+		}
+		err = n.take(ctx, member, b, key, head)
+		switch {
+		case !errors.Is(err, errOtherRecords) || b.state() == nil:
+		case key == n.key.Key && !b.state().head.IsCosigned(): // what this member had signed after it had lost records; its next log has that
+			n.discardIf(fmt.Errorf("%w: the others hold what this member had signed before", errDamaged), b)
+		case key != n.key.Key && !more: // else it may be the records that are false, and not the head
+			n.foundOther(b, head)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// writes says whether a head of this member's key is of the log that it writes, or of a later one. It takes care of such a head.
+func (n *Notary) writes(head seal.Head) bool {
+	n.mu.Lock()
+	b := n.own[head.Log.Kind].book
+	n.mu.Unlock()
+	if b == nil || head.Log.Number < b.name.Number {
+		return b == nil
+	}
+	if has, _ := b.has(b.state(), head.Point); !has || head.Log != b.name { // feed finds out whether the copy is damaged
+		n.show(head)
+		return true
+	}
+	n.takeCosignatures(b, head)
+	return true
+}
+
+// takeCosignatures checks those that the book would keep. Each member shows all that it has again and again, and checking them each time would be
+// a tenth of what a busy daemon does.
+func (n *Notary) takeCosignatures(b *book, head seal.Head) {
+	if head, good := b.state().unseen(head).Cosigners(n.cosigners()); len(good) > 0 {
+		b.cosigned(head)
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.wakeAll()
+	}
+}
+
+var errOtherRecords = errOfOther{errors.New("its records are not those that were signed before")}
+
+// take makes a book have the records of a head, which a member holds, and cosigns it.
+func (n *Notary) take(ctx context.Context, member string, b *book, key seal.Key, head seal.Head) (err error) {
+	defer func() { n.discardIf(err, b) }()
+	if b.key != key {
+		return errOfOther{fmt.Errorf("%s is signed by another key", head.Log.Dir())}
+	}
+	if s := b.state(); s == nil || head.Size > s.size() {
+		err = b.grow(ctx, func(was *state, add func([]byte) error) error { return n.fetch(ctx, member, head, was.size(), add) }, func(t *seal.Tree) (seal.Head, error) {
+			if t.Root() != head.Root {
+				return head, errOtherRecords
+			}
+			bare, _ := head.Cosigners(nil)
+			if b.name.Member == n.Member {
+				return bare, nil
+			}
+			return bare.With(n.key.Cosign(head, time.Now())), nil
+		})
+		if err != nil {
+			return err
+		}
+		n.mu.Lock()
+		n.wakeAll()
+		n.mu.Unlock()
+	}
+	switch has, err := b.has(b.state(), head.Point); {
+	case err != nil:
+		return err
+	case !has:
+		return errOtherRecords
+	}
+	n.takeCosignatures(b, head)
+	return nil
+}
+
+// fetch adds the records of a head from one on.
+func (n *Notary) fetch(ctx context.Context, member string, head seal.Head, from int64, add func([]byte) error) error {
+	for from < head.Size {
+		var a recordsAnswer
+		if err := n.ask(ctx, member, RecordsCall, recordsQuestion{head.Log.String(), from, head.Size}, &a); err != nil {
+			return err
+		}
+		for record, err := range seal.Records(bytes.NewReader(a.Lines)) {
+			if from++; err != nil || from > head.Size {
+				return errOfOther{errors.New("it sent other records than were requested")}
+			}
+			if err := add(record); err != nil {
+				return err
+			}
+		}
+		if from < head.Size && len(a.Lines) < batchBytes {
+			return errOfOther{errors.New("it sent fewer records than were requested")}
+		}
+		if from < head.Size && member == head.Log.Member {
+			n.heard(member) // years of records take their time
+		}
+	}
+	return nil
+}
+
+func isOfOther(err error) bool {
+	var other errOfOther
+	return errors.As(err, &other)
+}

@@ -1,0 +1,140 @@
+package eventqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// assignmentsMax bounds the decisions that wait for the event log. A witness that catches up gets thousands at once.
+	assignmentsMax = 100_000
+	// assignmentsPause is the time from a write that has failed to the next.
+	assignmentsPause = time.Second
+	// bySnapshot is the change of an assignment that came with a snapshot of Raft's state.
+	bySnapshot = "snapshot"
+)
+
+// Assignments is the witness's record of who may run each guest. It has no part in any guest, so its word is impartial. Raft never waits for it.
+type Assignments struct {
+	cluster string // its ID: entries of another one have the same numbers
+	log     *zap.Logger
+	more    chan struct{}
+
+	mu      sync.Mutex
+	waiting []audit.Event
+}
+
+// NewAssignments makes the record of a cluster's witness.
+func NewAssignments(cluster string, log *zap.Logger) *Assignments {
+	return &Assignments{cluster: cluster, log: log, more: make(chan struct{}, 1)}
+}
+
+// Take takes a decision that Raft has applied. It does not block.
+func (r *Assignments) Take(d consensus.Decision) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.waiting) >= assignmentsMax {
+		r.log.Error("the event log does not keep up; the record of an assignment is lost", zap.Uint64("index", d.Index))
+		return
+	}
+	r.waiting = append(r.waiting, r.event(&d))
+	select {
+	case r.more <- struct{}{}:
+	default:
+	}
+}
+
+func (r *Assignments) event(d *consensus.Decision) audit.Event {
+	detail := map[string]any{"cluster": r.cluster, "index": d.Index, "change": cmp.Or(string(d.Command.Kind), bySnapshot)}
+	set := func(key string, value any, is bool) {
+		if is {
+			detail[key] = value
+		}
+	}
+	set("mode", string(d.Is.ReportedMode()), d.Is.Guest != "")
+	set("primary", d.Is.Primary.String(), d.Is.Runs())
+	set("replica", d.Is.Replica.String(), d.Is.Mode == raftstate.Protected)
+	set("restarted", true, d.Is.Restarts() && d.Is.Restarted == d.Is.Term)
+	set("from_mode", string(d.Was.ReportedMode()), d.Was.Guest != "")
+	set("from_term", uint64(d.Was.Term), d.Was.Guest != "")
+	set("from_primary", d.Was.Primary.String(), d.Was.Runs())
+	set("asked_by", d.Command.By.String(), !d.Command.By.IsZero())
+	set("epoch", uint64(d.Command.Epoch), d.Command.Epoch != 0)
+	set("reason", d.Command.Reason, d.Command.Reason != "")
+	set("accepted_loss", d.Command.AcceptLoss, d.Command.AcceptLoss != "")
+	set("decided", d.At.UTC(), !d.At.IsZero())
+	if d.Is.Guest == "" {
+		detail["change"] = string(raftstate.Delete)
+	}
+	return audit.Event{Time: time.Now(), Kind: audit.Assignment, Guest: cmp.Or(d.Is.Guest, d.Was.Guest), Term: uint64(d.Is.Term), Actor: "daemon", Detail: detail}
+}
+
+// Run writes decisions until ctx ends. It leaves out those that the log has already. What is left at the end comes again at the next start,
+// from Raft's log.
+func (r *Assignments) Run(ctx context.Context, to *audit.Log, history *audit.History) {
+	through, _ := r.newest(ctx, history, "")
+	for {
+		select {
+		case <-r.more:
+		case <-ctx.Done():
+			return
+		}
+		r.mu.Lock()
+		events := r.waiting
+		r.waiting = nil
+		r.mu.Unlock()
+		for _, e := range events {
+			index, _ := e.Detail["index"].(uint64)
+			known := index <= through
+			if e.Detail["change"] == bySnapshot { // it has all guests under one number, and most of them as they were
+				newest, term := r.newest(ctx, history, e.Guest)
+				known = newest >= index || newest > 0 && term == e.Term
+			}
+			if !known && !r.write(ctx, to, e) {
+				return
+			}
+		}
+	}
+}
+
+// write waits for a log that can't be written. It returns false if ctx has ended first.
+func (r *Assignments) write(ctx context.Context, to *audit.Log, e audit.Event) bool {
+	for {
+		err := to.Append(ctx, e)
+		switch {
+		case ctx.Err() != nil:
+			return false
+		case err == nil:
+			return true
+		case to.Unwritable() == nil:
+			r.log.Error("an event can't be written", zap.String("kind", string(e.Kind)), zap.Any("detail", e.Detail), zap.Error(err))
+			return true
+		}
+		if !throttle.Sleep(ctx, assignmentsPause) {
+			return false
+		}
+	}
+}
+
+// newest is the entry and the term of the last record of a guest, or of any; 0: there is none that can be read.
+func (r *Assignments) newest(ctx context.Context, history *audit.History, guest string) (index, term uint64) {
+	for e, err := range history.Events(ctx, audit.Query{Filter: audit.Filter{Guest: guest, Kinds: []audit.Kind{audit.Assignment}}, Newest: 1}) {
+		if n, is := e.Detail["index"].(float64); is && e.Detail["cluster"] == r.cluster {
+			return uint64(n), e.Term
+		}
+		if err != nil && !errors.As(err, new(*audit.Broken)) {
+			break
+		}
+	}
+	return 0, 0
+}

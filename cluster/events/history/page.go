@@ -1,0 +1,205 @@
+package history
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/audit/eventtext"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/incident/evidence"
+)
+
+const (
+	// pageBytes is about how much of a log one answer has, and pageDamages how many changed lines it names.
+	pageBytes   = 2 << 20
+	pageDamages = 100
+)
+
+// Selection says which events are wanted. Its zero value is for all.
+type Selection struct {
+	Guest string       `json:"guest,omitempty"`
+	Actor string       `json:"actor,omitempty"`
+	Kinds []audit.Kind `json:"kinds,omitempty"`
+	Since time.Time    `json:"since,omitzero"`
+	Until time.Time    `json:"until,omitzero"`
+	Topic string       `json:"topic,omitempty"` // of eventtext.Topics
+	Order string       `json:"order,omitempty"` // an order_id
+	// Evidence, in place of a topic, leaves out what the evidence for Guest has no use for. Version 0.3.0 ignores it.
+	Evidence bool `json:"evidence,omitempty"`
+	// Incidents does the same for incidents. Version 0.4.0 ignores it.
+	Incidents bool `json:"incidents,omitempty"`
+}
+
+// question asks one log for its next page.
+type question struct {
+	Selection
+	After uint64 `json:"after,omitempty"`
+	// AfterHash, if given, is that of the line After. A log that does not have that line is read from its beginning.
+	AfterHash string `json:"after_hash,omitempty"`
+	Before    uint64 `json:"before,omitempty"`
+	Newest    int    `json:"newest,omitempty"` // 0: all
+
+	// These are for copies on this machine.
+	lags bool   // the asker may have seen more of the log than the copy has
+	only []span // the lines that no other log has; nil: all
+}
+
+// page is the oldest part of what a question asks for.
+type page struct {
+	Lines   [][]byte `json:"lines,omitempty"` // as they are in the log
+	Damaged []string `json:"damaged,omitempty"`
+	More    bool     `json:"more,omitempty"`
+	// Count is how many lines there are on all pages, and Older says that more would be without Newest. Both only with Newest.
+	Count int  `json:"count,omitempty"`
+	Older bool `json:"older,omitempty"`
+	// Through is the newest line that counts for the question, and Hash its hash if that is the end of the log.
+	Through uint64 `json:"through"`
+	Hash    string `json:"hash,omitempty"`
+	// Oldest is the first line that the log still has; 0: unknown.
+	Oldest uint64 `json:"oldest,omitempty"`
+}
+
+// sieve is a selection as a log takes it.
+type sieve struct {
+	query audit.Query
+	none  bool // no event can fit
+}
+
+func (s *Selection) sieve() (sieve, error) {
+	v := sieve{query: audit.Query{Filter: audit.Filter{Guest: s.Guest, Actor: s.Actor, Kinds: s.Kinds, Since: s.Since, Until: s.Until}, Order: s.Order}}
+	topic, known := eventtext.TopicNamed(s.Topic)
+	switch {
+	case s.Topic != "" && !known:
+		return v, fmt.Errorf("this version does not support the topic %q", s.Topic)
+	case len(topic.Kinds) > 0 && len(s.Kinds) > 0:
+		v.query.Kinds = slices.DeleteFunc(slices.Clone(topic.Kinds), func(k audit.Kind) bool { return !slices.Contains(s.Kinds, k) })
+		v.none = len(v.query.Kinds) == 0
+	case len(topic.Kinds) > 0:
+		v.query.Kinds = topic.Kinds
+	}
+	switch {
+	case known:
+		v.query.Keep, v.query.MayKeep = topic.Has, topic.MayHave
+	case s.Incidents:
+		v.query.MayKeep = incident.Matters
+	case s.Evidence:
+		v.query.Keep, v.query.MayKeep = func(e audit.Event) bool { return evidence.Matters(s.Guest, &e) }, evidence.MayMatter
+	}
+	return v, nil
+}
+
+// read answers a question from a log on this machine.
+func read(ctx context.Context, log *audit.History, q question) (p page, err error) {
+	v, err := q.sieve()
+	if err != nil {
+		return p, err
+	}
+	if p.Through, p.Hash, err = log.Head(ctx); err != nil {
+		return p, err
+	}
+	if q.lags && q.After > p.Through {
+		return page{Through: q.After}, nil
+	}
+	if q.After > p.Through || q.AfterHash != "" && hashOf(ctx, log, q.After) != q.AfterHash {
+		q.After = 0 // the log has begun anew
+	}
+	p.Oldest = log.Oldest()
+	if q.Before != 0 && q.Before <= p.Through {
+		p.Through, p.Hash = q.Before-1, ""
+	}
+	wanted := v.query
+	wanted.After, wanted.Before = q.After, p.Through+1
+	if v.none || q.After >= p.Through {
+		return p, nil
+	}
+	if q.Newest > 0 {
+		last := wanted
+		last.Newest = q.Newest + 1
+		numbers, err := newest(linesIn(ctx, log, last, q.only), last.Newest)
+		if err != nil {
+			return p, err
+		}
+		if p.Count, p.Older = min(len(numbers), q.Newest), len(numbers) > q.Newest; p.Older {
+			wanted.After = numbers[1] - 1
+		}
+	}
+	err = p.fill(linesIn(ctx, log, wanted, q.only))
+	return p, err
+}
+
+// linesIn runs a query on each span of a log; nil: on all of it.
+func linesIn(ctx context.Context, log *audit.History, q audit.Query, spans []span) iter.Seq2[[]byte, error] {
+	if spans == nil {
+		return log.Lines(ctx, q)
+	}
+	return func(yield func([]byte, error) bool) {
+		for _, s := range spans {
+			part := q
+			if part.After, part.Before = max(q.After, s.first-1), min(q.Before, s.last+1); part.After+1 >= part.Before {
+				continue
+			}
+			for line, err := range log.Lines(ctx, part) {
+				if !yield(line, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// fill puts the first lines that a query selects on a page.
+func (p *page) fill(lines iter.Seq2[[]byte, error]) error {
+	size := 0
+	for line, err := range lines {
+		switch broken := (*audit.Broken)(nil); {
+		case errors.As(err, &broken):
+			if len(p.Damaged) < pageDamages {
+				p.Damaged = append(p.Damaged, broken.Error())
+			}
+		case err != nil:
+			return err
+		case size >= pageBytes:
+			p.More = true
+			return nil
+		default:
+			p.Lines, size = append(p.Lines, slices.Clone(line)), size+len(line)
+		}
+	}
+	return nil
+}
+
+// newest are the numbers of the last n lines.
+func newest(lines iter.Seq2[[]byte, error], n int) (numbers []uint64, _ error) {
+	for line, err := range lines {
+		if err == nil {
+			numbers = append(numbers, number(line))
+		} else if !errors.As(err, new(*audit.Broken)) {
+			return nil, err
+		}
+	}
+	return numbers[max(0, len(numbers)-n):], nil
+}
+
+// number is that of a line of a log; 0: it has none.
+func number(line []byte) uint64 {
+	digits, _, _ := bytes.Cut(bytes.TrimPrefix(line, []byte(`{"seq":`)), []byte(","))
+	n, _ := strconv.ParseUint(string(digits), 10, 64)
+	return n
+}
+
+// hashOf is the hash of a line; "": the log does not have it whole.
+func hashOf(ctx context.Context, log *audit.History, seq uint64) string {
+	for e, err := range log.Events(ctx, audit.Query{After: seq - 1, Before: seq + 1}) {
+		if err == nil {
+			return e.Hash
+		}
+	}
+	return ""
+}

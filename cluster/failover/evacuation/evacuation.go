@@ -1,0 +1,258 @@
+// Package evacuation has the guests of a host leave it before its daemon ends, or the whole machine.
+//
+// Who calls whom. The daemon makes one Evacuation.
+//
+//	the end of the daemon         -> Leave
+//	the API's host-shutdown       -> ShutDown
+//	whoever switches a guest over -> Bars: can the replica's host take it? Then SwitchOver
+//
+// Invariants. A guest goes to its replica by a switchover, so it is protected all the way. A guest that can't go stays when only the daemon
+// ends. When the machine ends, the replica of one that is slow to go takes over; one without a replica shuts down as if its power button was
+// pressed, and stays wanted. A mirrored guest is never killed: it shuts down, and restarts on its mirror.
+package evacuation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/failover/stonith"
+	"github.com/pollux-ha/pollux/cluster/failover/switchover"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	switchAgain = 3 * time.Second // a switchover that has not come about is ordered again
+	look        = 20 * time.Millisecond
+	asks        = 3 // questions to a host, because a connection that was kept may have died unnoticed
+)
+
+// Parts are what an Evacuation gets from its daemon.
+type Parts struct {
+	Config     *config.Config
+	Role       pki.Role // the daemon's own
+	Log        *zap.Logger
+	Records    *eventqueue.Recorder
+	Operators  *operations.Log
+	Tasks      *taskgroup.Group
+	Node       *consensus.Node
+	Keepers    *supervisor.Host
+	Quarantine *quarantine.Quarantine
+
+	// Ask returns what a host's daemon says of itself now, or an error if there is no answer.
+	Ask func(ctx context.Context, host string) (peers.HostInfo, error)
+}
+
+// Evacuation is the end of a host's guests on that host.
+type Evacuation struct {
+	p     Parts
+	begun atomic.Bool
+
+	once  sync.Once // ShutDown
+	done  chan struct{}
+	mu    sync.Mutex
+	fates map[string]string // what has become of the guests since ShutDown, for people
+
+	switchovers []*Switchover // in progress
+}
+
+// New makes an evacuation that has not begun.
+func New(p Parts) *Evacuation {
+	return &Evacuation{p: p, done: make(chan struct{}), fates: map[string]string{}}
+}
+
+// Begun reports whether this host gives its guests away, and should get none.
+func (e *Evacuation) Begun() bool { return e.begun.Load() }
+
+// Leave gives the guests that this host runs to their replicas before the daemon ends, if the configuration says so, and within its time. A guest
+// that can't be given away stays: its process goes on without the daemon. If the whole machine shuts down nothing can stay, and Leave is
+// ShutDown.
+func (e *Evacuation) Leave() {
+	if e.p.Role != pki.RoleHost {
+		return
+	}
+	ctx := e.p.Tasks.Context()
+	stops, err := stonith.ShutsDown(ctx)
+	if err != nil {
+		e.p.Log.Warn("guests that can't be switched over stay on this host", zap.Error(err))
+	}
+	if stops || e.p.Keepers.ShutsDown() {
+		if _, err := e.ShutDown(ctx, "daemon"); err != nil {
+			e.p.Log.Error("the host shuts down", zap.Error(err))
+		}
+		return
+	}
+	e.giveAll(ctx)
+	e.withdrawAll()
+}
+
+// giveAll gives all guests away that can go, if the configuration says so.
+func (e *Evacuation) giveAll(ctx context.Context) {
+	if e.p.Config.Shutdown.Guests != config.ShutdownSwitchover || !e.p.Node.Current() {
+		return
+	}
+	e.begun.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, e.p.Config.Shutdown.Within.D())
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, a := range e.p.Node.Guests() {
+		if !a.Runs() || a.Primary.Host != e.p.Config.Name {
+			continue
+		}
+		wg.Go(func() {
+			what := "given away before the daemon's end"
+			if err := e.giveAway(ctx, a); err != nil {
+				what = "stays here after the daemon's end: " + err.Error()
+			}
+			e.p.Log.Info(what, zap.String("guest", a.Guest))
+			e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": what})
+		})
+	}
+	wg.Wait()
+}
+
+// giveAway switches one guest over.
+func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error {
+	for {
+		if why := e.Bars(ctx, a, e.purpose()); why != "" {
+			return errors.New(why)
+		}
+		if a.Mirrored || a.Spec.Mode == raftstate.Mirror {
+			return e.giveMirrored(ctx, a)
+		}
+		if err := e.p.Keepers.Keeper(a.Guest).Switchover(ctx); err != nil {
+			e.p.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
+		}
+		for ordered := time.Now(); time.Since(ordered) < switchAgain; {
+			is, exists := e.p.Node.Guest(a.Guest)
+			if !exists || !is.Runs() || is.Primary.Host != e.p.Config.Name {
+				e.settle(ctx, a.Primary)
+				return nil
+			}
+			if !throttle.Sleep(ctx, look) {
+				return fmt.Errorf("its switchover was not done within %v", e.p.Config.Shutdown.Within)
+			}
+			a = is
+		}
+	}
+}
+
+// giveMirrored moves a mirrored guest live, if its memory is copied by the deadline of ctx.
+func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) error {
+	err := errTooSlow
+	if deadline, _ := ctx.Deadline(); !e.Forecasts()[a.Guest].Restarts() {
+		err = e.await(ctx, a.Guest, Request{Budget: switchover.Within(time.Until(deadline))})
+	}
+	if err != nil && !errors.Is(err, ErrRestarted) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), 2*switchAgain)
+	defer cancel()
+	e.settle(ctx, a.Primary)
+	e.awaitMirror(ctx, a.Guest)
+	return nil
+}
+
+// purpose is what guests go to other hosts for.
+func (e *Evacuation) purpose() eligibility.Purpose {
+	if e.p.Keepers.ShutsDown() {
+		return eligibility.LastResort
+	}
+	return eligibility.Departure
+}
+
+// Bars says why a guest can't go to its replica for a purpose, or "". Two hosts that are both about to end don't pass their guests to and fro.
+func (e *Evacuation) Bars(ctx context.Context, a raftstate.Assignment, purpose eligibility.Purpose) string {
+	if a.Mode != raftstate.Protected {
+		return fmt.Sprintf("it is %s", a.Mode)
+	}
+	if why := e.p.Quarantine.Bars(a, a.Replica.Host, purpose); why != "" {
+		return why // the host need not be asked
+	}
+	p := e.Place(ctx, a, a.Replica.Host)
+	return p.Bars(purpose)
+}
+
+// Place is what is known of a host as the place of a guest, by the host's own word too.
+func (e *Evacuation) Place(ctx context.Context, a raftstate.Assignment, host string) eligibility.Place {
+	says, err := e.ask(ctx, host)
+	untested := func(n raftstate.NetSpec) bool { return says.Networks[n.Network()].Peers[a.Primary.Host] == "" }
+	if err == nil && a.Runs() && slices.ContainsFunc(a.Spec.Connected(), untested) {
+		if primary, err := e.p.Ask(ctx, a.Primary.Host); err == nil {
+			says = says.SeenFrom(primary, a)
+		}
+	}
+	return e.place(a, host, says, err)
+}
+
+func (e *Evacuation) place(a raftstate.Assignment, host string, says peers.HostInfo, err error) eligibility.Place {
+	p := e.p.Quarantine.Place(a, host)
+	if err != nil {
+		p.Silent = fmt.Sprintf("the daemon of host %s is not responding (%v)", host, err)
+		return p
+	}
+	p.Ends = says.Leaving
+	if lost := says.CutOff(a); len(lost) > 0 {
+		p.CutOff = lost[0].Text
+	}
+	return p
+}
+
+func (e *Evacuation) ask(ctx context.Context, host string) (says peers.HostInfo, err error) {
+	for range asks {
+		if says, err = e.p.Ask(ctx, host); err == nil || !throttle.Sleep(ctx, look) {
+			break
+		}
+	}
+	return says, err
+}
+
+// settle waits until a process that was the primary has taken note: it hears it from this daemon alone.
+func (e *Evacuation) settle(ctx context.Context, p raftstate.Party) {
+	for _, k := range e.p.Keepers.Keepers() {
+		o := k.Process(p)
+		for o != nil && k.Process(p) == o {
+			if _, s, said := o.Said(); said && s.Role != ipc.RolePrimary || !throttle.Sleep(ctx, look) {
+				return
+			}
+		}
+	}
+}
+
+// awaitMirror waits until a guest in mirror mode is mirrored again after its switchover. The replica here learns that term only from this daemon.
+func (e *Evacuation) awaitMirror(ctx context.Context, guest string) {
+	ctx, cancel := context.WithTimeout(ctx, switchAgain)
+	defer cancel()
+	for {
+		a, _ := e.p.Node.Guest(guest)
+		if a.Spec.Mode != raftstate.Mirror {
+			return
+		}
+		p := e.p.Keepers.Keeper(guest).Process(a.Replica)
+		if p == nil {
+			return
+		}
+		if _, s, _ := p.Said(); s.Mode == ipc.ModeMirrored || !throttle.Sleep(ctx, look) {
+			return
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package evacuation
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/failover/switchover"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+const shuttingDown = "the guest is already shutting down"
+
+// restart presses the power button once the guest is mirrored and will stay so.
+func (s *Switchover) restart(a raftstate.Assignment) error {
+	s.lease(ipc.OrderRestart, restartLease)
+	s.progress(0, 0, "preparing to restart it on "+a.Replica.Host)
+	if first := !s.prepared; first || !a.Mirrored { // a change of mode may be in flight
+		s.prepared = true
+		return nil
+	}
+	if err := s.commit(shuttingDown); err != nil {
+		return err
+	}
+	s.e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": "the guest shuts down to restart on its mirror", "to": a.Replica.Host, "reason": s.reason()})
+	s.keeper.HandOver(supervisor.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fault: s.request.Fault, Fit: func() bool {
+		return s.e.Bars(s.e.p.Tasks.Context(), a, s.request.Purpose) == ""
+	}})
+	return s.followShutdown(a)
+}
+
+func (s *Switchover) reason() string { return cmp.Or(s.request.Why, "an operator requested it") }
+
+// followShutdown keeps the guest mirrored until it is off. A task that has not asked for the restart only waits.
+func (s *Switchover) followShutdown(a raftstate.Assignment) error {
+	s.task.Commit(shuttingDown)
+	s.progress(0, 0, "shutting it down to restart on "+a.Replica.Host)
+	if s.prepared {
+		s.lease(ipc.OrderRestart, restartLease)
+	}
+	if _, status, _ := s.process.Said(); status.Off == "" && s.keeper.Forced() == "" && s.keeper.Process(a.Primary) != nil {
+		s.copying = time.Now() // the keeper limits the guest's time
+	} else if time.Since(s.copying) > switchLimit {
+		return errors.New("the guest is off, and the cluster has not decided where it restarts: check the quorum")
+	}
+	return nil
+}
+
+// memoryLeft estimates the bytes that a mirrored guest's switchover still has to copy.
+func memoryLeft(p *process.Process, s *ipc.Status) uint64 {
+	used, _ := p.Usage() // zero if it has just exited
+	if s.SyncTotal == 0 {
+		return used.MemoryBytes
+	}
+	return min(used.MemoryBytes, s.SyncTotal-min(s.SyncDone, s.SyncTotal))
+}
+
+// Forecasts says what a shutdown would do with each mirrored guest that runs here.
+func (e *Evacuation) Forecasts() map[string]switchover.Forecast {
+	all := map[string]switchover.Forecast{}
+	for _, p := range e.p.Keepers.Processes() {
+		if _, s, _ := p.Said(); s.Role == ipc.RolePrimary && s.Mode == ipc.ModeMirrored {
+			all[p.Guest] = switchover.Forecast{Bytes: memoryLeft(p, &s), Within: e.p.Config.Shutdown.Within.D()}
+		}
+	}
+	return all
+}
+
+// restartOnMirror is for a mirrored guest that could not move live before its host shuts down. It returns the guest's fate, or "" if it is still here.
+func (e *Evacuation) restartOnMirror(k *supervisor.Keeper, p *process.Process) string {
+	a, _ := e.p.Node.Guest(k.Guest)
+	if !losesMemory(a, p) || !e.p.Node.Current() || e.Bars(e.p.Tasks.Context(), a, e.purpose()) != "" {
+		return ""
+	}
+	e.awaitFollowers(k.Guest)
+	if e.await(e.p.Tasks.Context(), k.Guest, Request{Restart: true}) != nil { // its task has the error
+		if now, _ := e.p.Node.Guest(k.Guest); !now.Runs() || now.Primary.Host == e.p.Config.Name {
+			return ""
+		}
+	}
+	if a, _ = e.p.Node.Guest(k.Guest); !k.HandsOver(p.Party) {
+		return moved(a)
+	}
+	return cmp.Or(k.Forced(), "it has shut down") + ", and restarts on " + a.Primary.Host
+}
+
+// losesMemory reports that the end of a guest's process would be a power cut to it, now or in a moment.
+func losesMemory(a raftstate.Assignment, p *process.Process) bool {
+	return a.Mirrored || a.Spec.Mode == raftstate.Mirror && p.Follows(ipc.OrderMemory)
+}
+
+// moved is the fate of a guest that no longer runs here.
+func moved(a raftstate.Assignment) string {
+	switch {
+	case !a.Runs():
+		return "it has ended by itself"
+	case a.Restarts():
+		return "it restarts on " + a.Primary.Host
+	}
+	return "it goes on on " + a.Primary.Host
+}

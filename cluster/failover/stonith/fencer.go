@@ -1,0 +1,253 @@
+package stonith
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	pollEvery = 500 * time.Millisecond
+	// permitWithin limits how long the cluster is asked for permission. It refuses until the loser's other guests have been taken over.
+	permitWithin = time.Minute
+	// releaseWithin limits the attempts to let a host in again after an operator's order.
+	releaseWithin = time.Minute
+)
+
+// Loser is a former primary whose guest was taken over.
+type Loser struct {
+	Guest string
+	Term  raftstate.Term // of the takeover
+	Party raftstate.Party
+}
+
+// Fencer powers off hosts that have lost a guest and don't confirm that they have stopped it.
+type Fencer struct {
+	p       Parts
+	devices map[string]device // by host
+	reports reports
+	probes  probes
+
+	mu     sync.Mutex
+	active map[string][]Loser // by host
+}
+
+// New makes a fencer. It logs which configured devices can't be used, before anybody needs them.
+func New(p Parts) *Fencer {
+	f := &Fencer{p: p, devices: map[string]device{}, active: map[string][]Loser{}}
+	for host, c := range p.Config.Hosts {
+		if _, err := open(c); err != nil {
+			p.Log.Error("a fence device can't be used", zap.String("host", host), zap.Error(err))
+		}
+		f.devices[host] = device(c)
+	}
+	return f
+}
+
+// Lost is told that this host has taken over a guest. It does not block.
+func (f *Fencer) Lost(l Loser) {
+	host := l.Party.Host
+	device, ok := f.devices[host]
+	if !ok || f.p.Config.When != config.FenceAfterDecision {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.active[host] = append(f.active[host], l)
+	if len(f.active[host]) > 1 {
+		return // a fencing of this host is under way
+	}
+	if !f.p.Tasks.Begin(func() { f.run(f.p.Tasks.Context(), host, device) }) {
+		delete(f.active, host)
+	}
+}
+
+// losers lists the former primaries on a host whose fencing is under way.
+func (f *Fencer) losers(host string) []Loser {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.active[host])
+}
+
+// finished ends a host's fencing, unless it has more losers than were seen.
+func (f *Fencer) finished(host string, seen int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.active[host]) > seen {
+		return false
+	}
+	delete(f.active, host)
+	return true
+}
+
+func (f *Fencer) run(ctx context.Context, host string, device device) {
+	begun := time.Now()
+	first := f.losers(host)[0]
+	tell := func(stage hostinfo.FenceStage, detail string) { f.tell(host, stage, first, detail) }
+	tell(hostinfo.FenceWaiting, "")
+	for ctx.Err() == nil {
+		seen := len(f.losers(host))
+		why, needed := f.needed(ctx, host)
+		if !needed {
+			if f.finished(host, seen) {
+				tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
+				return
+			}
+			continue // another guest was taken over from this host
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		f.shoot(ctx, host, device, begun, why, tell)
+		f.finished(host, math.MaxInt) // the shot covers losers that were added meanwhile
+		return
+	}
+}
+
+// needed waits for the losers to stop. It reports that a fencing is needed when their daemon has been silent for the configured patience, or
+// when it answers and the losers still run after the time in which it should have killed them. why says which.
+func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bool) {
+	patience := f.p.Config.Patience.D()
+	limit := patience + 2*f.p.Grace // the loser's daemon kills it earlier
+	begun := time.Now()
+	for heard := begun; ; {
+		runs, err := f.holdout(ctx, host)
+		switch {
+		case err != nil:
+			why = "its daemon is not responding: " + err.Error()
+			if time.Since(heard) >= patience {
+				return why, true
+			}
+		case runs == "":
+			return "", false
+		default:
+			why, heard = runs, time.Now()
+		}
+		if time.Since(begun) >= limit || !throttle.Sleep(ctx, pollEvery) {
+			return why, true
+		}
+	}
+}
+
+// holdout asks a host's daemon which loser still runs its guest. It returns "" if none does, and an error if there is no answer.
+func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
+	acting, err := f.p.Acting(ctx, host)
+	if err != nil {
+		return "", err
+	}
+	for _, l := range f.losers(host) {
+		if slices.Contains(acting, l.Party) {
+			return fmt.Sprintf("%v still runs guest %s", l.Party, l.Guest), nil
+		}
+	}
+	return "", nil
+}
+
+// shoot powers a host off that has lost its guests since begun. Guests of one host may have gone to several others, and each of these wants it off. The
+// second must not cut its power again while it boots.
+func (f *Fencer) shoot(ctx context.Context, host string, device device, begun time.Time, why string, tell func(hostinfo.FenceStage, string)) {
+	asked := false // the cluster may have given permission, and then it keeps the host out until release
+	defer func() {
+		if asked {
+			f.release(ctx, host)
+		}
+	}()
+	for begun := time.Now(); ; {
+		refused, err := f.permit(ctx, host, why)
+		asked = asked || err != nil || refused == ""
+		if err == nil && refused == "" {
+			break
+		}
+		if time.Since(begun) >= permitWithin || !throttle.Sleep(ctx, pollEvery) {
+			if err != nil {
+				refused = err.Error()
+			}
+			tell(hostinfo.FenceRefused, refused)
+			return
+		}
+		if runs, err := f.holdout(ctx, host); err == nil && runs == "" {
+			tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
+			return
+		}
+	}
+	if by := f.p.Fenced(ctx, host, time.Since(begun)); by != "" {
+		tell(hostinfo.FenceNeedless, by+" has switched it off")
+		return
+	}
+	tell(hostinfo.FenceShooting, why)
+	var off bool
+	var err error
+	if device.reboots() {
+		off, err = device.Cycle(ctx)
+	} else {
+		err = device.Cut(ctx)
+		off = err == nil
+	}
+	switch {
+	case !off:
+		tell(hostinfo.FenceFailed, err.Error())
+	case !device.cutsPower():
+		tell(hostinfo.FenceCutOff, "its agent does not switch power: the host may still run")
+	case err != nil:
+		tell(hostinfo.FenceOff, "it was powered off, but could not be powered on again: "+err.Error())
+	default:
+		tell(hostinfo.FenceOff, "")
+	}
+}
+
+// permit asks the cluster for permission to power a host off. The cluster keeps the host out until release. refused is the cluster's reason
+// against it.
+func (f *Fencer) permit(ctx context.Context, host, reason string) (refused string, err error) {
+	v, err := f.p.Propose(ctx, f.command(raftstate.KeepOut, host, reason))
+	return v.Reason, err
+}
+
+// release lets a host in again after a fencing. It tries until the cluster has answered or ctx ends.
+func (f *Fencer) release(ctx context.Context, host string) {
+	for {
+		_, err := f.p.Propose(ctx, f.command(raftstate.Readmit, host, "the fencing has ended"))
+		if err == nil || !throttle.Sleep(ctx, pollEvery) { // a refusal is no error: an operator has let the host in already
+			return
+		}
+	}
+}
+
+func (f *Fencer) command(kind raftstate.Kind, host, reason string) raftstate.Command {
+	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.Party{Host: f.p.Host}, Other: raftstate.Party{Host: host}, Reason: reason}
+}
+
+// tell logs a stage, also in the event log, and keeps it for the reports.
+func (f *Fencer) tell(host string, stage hostinfo.FenceStage, l Loser, detail string) {
+	f.reports.note(hostinfo.FenceReport{Host: host, Stage: string(stage), Guest: l.Guest, Time: time.Now(), Detail: detail})
+	f.p.Log.Warn("fencing", zap.String("host", host), zap.String("stage", string(stage)), zap.String("guest", l.Guest), zap.String("detail", detail))
+	event := map[string]any{"target": host, "agent": agents(f.p.Config.Hosts[host]), "stage": string(stage), "reason": detail}
+	if stage == hostinfo.FenceOff {
+		event[incident.Key] = incident.MarkFenced
+	}
+	f.p.Records.Note(audit.Fence, l.Guest, l.Term, event)
+}
+
+// EndLeftovers lets hosts in again that an earlier daemon of this host was fencing when it ended. Whether they were powered off is unknown. out
+// lists the hosts that are kept out.
+func (f *Fencer) EndLeftovers(out []raftstate.Out) {
+	for _, o := range out {
+		if o.Kind != raftstate.OutFencing || o.By != f.p.Host || len(f.losers(o.Host)) > 0 {
+			continue
+		}
+		f.p.Records.Note(audit.Fence, "", 0, map[string]any{"target": o.Host, "stage": string(hostinfo.FenceFailed), "reason": "the daemon stopped while fencing; it is unknown whether the host was powered off"})
+		f.release(f.p.Tasks.Context(), o.Host)
+	}
+}

@@ -1,0 +1,144 @@
+package stonith
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/watchdog"
+	"github.com/pollux-ha/pollux/internal/cached"
+)
+
+// Watchdog is the kernel's watchdog. It resets this host when the loop of a guest's keeper hangs. A write to its device can block for as long as
+// a management controller takes, so only Run writes. The methods of a nil Watchdog do nothing.
+type Watchdog struct {
+	dog    *watchdog.Dog
+	path   string // of the device
+	sysDir string
+	state  *cached.Value[watchdog.State]
+
+	wake chan struct{} // capacity 1
+	once sync.Once     // takeUp
+
+	mu    sync.Mutex
+	turns map[string]turn // the newest of each keeper, by guest
+}
+
+type turn struct {
+	duty bool
+	word any
+}
+
+// farewell limits how long Close waits for the device.
+const farewell = 5 * time.Second
+
+// NewWatchdog makes the watchdog that the configuration names. It returns nil if there is none.
+func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Watchdog {
+	path := c.Fencing.Watchdog
+	if path == "" {
+		return nil
+	}
+	dog := watchdog.New(func() (watchdog.File, error) { return watchdog.Open(path) }, c.Fencing.WatchdogTimeout.D(), fencing.Boot, func(what string, err error) {
+		log.Info("kernel watchdog", zap.String("device", path), zap.String("what", what), zap.Error(err))
+		detail := map[string]any{"agent": path, "target": c.Name, "what": what}
+		if err != nil {
+			detail["reason"] = err.Error()
+		}
+		events.Note(audit.Fence, "", 0, detail)
+	})
+	return &Watchdog{dog: dog, path: path, sysDir: c.SysDir, state: cached.New(dog.State), wake: make(chan struct{}, 1), turns: map[string]turn{}}
+}
+
+// Turn notes that the loop of a guest's keeper has completed a turn. duty says that the guest needs the watchdog. word is the newest sign of
+// life from the guest's process; a turn counts only if it has changed. Turn does not block.
+func (w *Watchdog) Turn(guest string, duty bool, word any) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	w.turns[guest] = turn{duty, word}
+	w.mu.Unlock()
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// pass gives the device's driver the turns since the last time.
+func (w *Watchdog) pass() {
+	w.mu.Lock()
+	all := w.turns
+	w.turns = map[string]turn{}
+	w.mu.Unlock()
+	for guest, t := range all {
+		w.dog.Turn(guest, t.duty, t.word)
+	}
+}
+
+// takeUp sees to a watchdog that an earlier daemon may have left armed.
+func (w *Watchdog) takeUp() {
+	w.once.Do(func() {
+		if watchdog.MayRun(w.sysDir, w.path) {
+			w.dog.Resume()
+		}
+	})
+}
+
+// Run feeds the device until ctx ends. It also takes care of a watchdog that an earlier daemon has left armed, or that can't be disarmed. It may
+// return late, when the device hangs.
+func (w *Watchdog) Run(ctx context.Context) {
+	if w == nil {
+		return
+	}
+	w.takeUp()
+	t := time.NewTicker(time.Second)
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.wake:
+			w.pass()
+		case <-t.C:
+			w.dog.Idle()
+		}
+	}
+}
+
+// Close disarms the watchdog, also one that an earlier daemon has left armed where this one has not come to Run. It gives up if the device does not
+// answer.
+func (w *Watchdog) Close() {
+	if w == nil {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.takeUp()
+		w.dog.Close()
+	}()
+	select {
+	case <-done:
+	case <-time.After(farewell):
+	}
+}
+
+// Info describes the watchdog by the device's last answer.
+func (w *Watchdog) Info() hostinfo.Watchdog {
+	if w == nil {
+		return hostinfo.Watchdog{}
+	}
+	s, _ := w.state.Get()
+	i := hostinfo.Watchdog{Device: w.path, Armed: s.Armed, Identity: s.Identity}
+	if s.Err != nil {
+		i.Error = s.Err.Error()
+	}
+	return i
+}

@@ -1,0 +1,194 @@
+// Package dispatch brings an operator's order about a guest to the host that has to carry it out, and has the guest's keeper carry it out there.
+//
+// Invariants. An order that another member passes on is checked here again: who has signed it, what that user may do, and whether the event log
+// has to have it first. A host obeys an order only once its own log has come to where the order was given.
+package dispatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit/opinfo"
+	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/drill/drillrunner"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// Parts are what a Desk gets from its daemon.
+type Parts struct {
+	Config     *config.Config
+	Role       pki.Role // the daemon's own
+	Node       *consensus.Node
+	Keepers    *supervisor.Host
+	Evacuation *evacuation.Evacuation
+	Backups    *backupjobs.Jobs
+	Drills     *drillrunner.Drills
+	Peers      *peers.Client
+	Log        *operations.Log
+	Signatures *operations.Signatures
+	Done       <-chan struct{} // closed when the daemon ends
+}
+
+// Desk takes orders for the guests of all hosts.
+type Desk struct{ p Parts }
+
+// New makes a Desk.
+func New(p Parts) *Desk { return &Desk{p} }
+
+var orderCall = operations.Call[Order]{Name: "order", Roles: Order.roles}
+
+// Give brings an order to a host. It returns when the host has taken the order; some orders are done by then, others only begun.
+func (d *Desk) Give(ctx context.Context, host string, o Order) error {
+	if host == d.p.Config.Name {
+		return d.obey(ctx, o)
+	}
+	if a, exists := d.p.Node.Guest(o.Guest); exists {
+		o.Term = a.Term
+	}
+	err := orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
+	if m, ok := d.p.Node.Member(host); ok && err != nil && m.Level < 3 { // until level 3
+		err = fmt.Errorf("%w (it runs an earlier version, which may not support the operation: upgrade it first)", err)
+	}
+	return err
+}
+
+// Answer carries out an order that another member passes on.
+func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	o, g, err := orderCall.Receive(d.p.Signatures, from, body)
+	if err != nil {
+		return nil, err
+	}
+	info := opinfo.Of(o.Kind)
+	if !info.Is(opinfo.Forwarded) {
+		return nil, errdefs.NoOrder(o.Kind)
+	}
+	if err := d.ready(ctx, o); err != nil {
+		return nil, err
+	}
+	if _, err := d.p.Node.Find(o.Guest); err != nil {
+		return nil, err
+	}
+	if err := d.p.Log.RecordFor(ctx, g, o.Guest, o.Kind, o.Detail(), !info.Is(opinfo.Urgent)); err != nil {
+		return nil, err
+	}
+	o.Operator = g.Actor()
+	return struct{}{}, d.obey(ctx, o)
+}
+
+// ready waits until this host can carry the order out.
+func (d *Desk) ready(ctx context.Context, o Order) error {
+	if d.p.Role != pki.RoleHost {
+		return errdefs.ErrNoGuests
+	}
+	err := d.p.Node.WaitApplied(ctx, o.Index)
+	if err == nil {
+		err = d.p.Node.WaitTerm(ctx, o.Guest, o.Term)
+	}
+	if err != nil {
+		return errdefs.Behind(err)
+	}
+	return nil
+}
+
+func (d *Desk) obey(ctx context.Context, o Order) error {
+	if err := d.ready(ctx, o); err != nil {
+		return err
+	}
+	k := d.p.Keepers.Keeper(o.Guest)
+	switch o.Kind {
+	case Start:
+		k.Start(reconcile.Order{Loss: o.Loss, Operator: o.Operator, Inconsistent: o.Inconsistent})
+	case Stop:
+		k.Stop(o.Force, time.Duration(o.AfterSeconds*float64(time.Second)), o.Operator)
+	case StartNow:
+		k.StartNow()
+		k.Retry()
+	case Protect:
+		k.Retry()
+	case Switchover:
+		_, err := d.p.Evacuation.SwitchOver(ctx, o.Guest, evacuation.Request{Task: o.Task, Restart: o.Restart, Purpose: eligibility.Switchover})
+		return err
+	case Drill:
+		if o.Drill == nil {
+			return errdefs.NoOrder(o.Kind)
+		}
+		return d.p.Drills.Begin(ctx, o.Guest, o.DrillID, *o.Drill)
+	case StopDrill:
+		d.p.Log.Stopping(ctx, o.Guest, o.Operator, Drill)
+		return d.p.Drills.Stop(ctx, o.Guest, o.Operator)
+	case Balloon:
+		return k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderBalloon, MemoryBytes: o.MemoryBytes})
+	case ipc.OrderDump:
+		return d.dump(ctx, k, o.Path)
+	case ipc.OrderReset, ipc.OrderRelease, ipc.OrderSuspend:
+		return k.TellPrimary(ctx, ipc.Order{Kind: o.Kind, Path: o.Path})
+	case ipc.OrderBackup, BackupSeries:
+		return d.p.Backups.ByHand(ctx, diskjobs.BackupOrder{Guest: o.Guest, Directory: o.Path, Raw: o.Kind != BackupSeries, NoFreeze: o.NoFreeze, AllowUnencrypted: o.AllowUnencrypted, Job: o.Job, Operator: o.Operator})
+	case ipc.OrderBackupStop:
+		d.p.Log.Stopping(ctx, o.Guest, o.Operator, ipc.OrderBackup)
+		return d.p.Backups.StopHere(ctx, o.Guest, o.Operator)
+	case ipc.OrderExportStop:
+		d.p.Log.Stopping(ctx, o.Guest, o.Operator, ipc.OrderExport)
+		return k.TellCopy(ctx, ipc.Order{Kind: o.Kind, Why: "it was cancelled by a user"})
+	case ipc.OrderDamage, ipc.OrderDiskFault, ipc.OrderLinkFault:
+		if o.Damage == nil && o.DiskFault == nil && o.LinkFault == nil {
+			return errdefs.NoOrder(o.Kind)
+		}
+		if o.LinkFault != nil {
+			if err := o.LinkFault.Check(len(d.p.Config.ReplicationAddresses)); err != nil {
+				return fmt.Errorf("%w: %s: %w", errdefs.ErrRefused, d.p.Config.Name, err)
+			}
+		}
+		return k.TellCopy(ctx, ipc.Order{Kind: o.Kind, Damage: o.Damage, DiskFault: o.DiskFault, LinkFault: o.LinkFault})
+	case ipc.OrderProcessFault:
+		if o.ProcessFault == nil {
+			return errdefs.NoOrder(o.Kind)
+		}
+		if err := o.ProcessFault.Check(); err != nil {
+			return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+		}
+		return k.BreakProcess(ctx, *o.ProcessFault)
+	default:
+		return errdefs.NoOrder(o.Kind)
+	}
+	return nil
+}
+
+// dump starts a memory dump, and follows it as a task.
+func (d *Desk) dump(ctx context.Context, k *supervisor.Keeper, path string) error {
+	p, err := k.CopyHolder()
+	if err == nil {
+		err = k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: path})
+	}
+	if err != nil {
+		return err
+	}
+	d.p.Log.Start(ctx, tasks.Dump.Task(ipc.OrderDump, k.Guest, "")).Follow(d.p.Done, func() (bool, error) {
+		switch _, s, _ := p.Said(); {
+		case s.Dump != nil && s.Dump.Path != path:
+			return false, fmt.Errorf("%w: the next dump began before the result was seen", errdefs.ErrTimeout)
+		case s.Dump != nil && s.Dump.Error != "":
+			return false, errors.New(s.Dump.Error)
+		case s.Dump != nil && s.Dump.Done:
+			return true, nil
+		case k.Process(p.Party) == nil:
+			return false, errors.New("the guest's process has exited")
+		}
+		return false, nil
+	})
+	return nil
+}

@@ -1,0 +1,180 @@
+// Package guestagent asks the agents in guests, whatever host the guests run on.
+//
+// The host on which a guest runs asks its agent by the guest's process. Any other member asks that host.
+package guestagent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/host/qga"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+const (
+	// bootTime is when a guest without an agent counts as up, from its start.
+	bootTime = ipc.BootTime
+	// upTime is how long IsUp waits for each answer.
+	upTime = 3 * time.Second
+)
+
+// Parts are what Agents get from their daemon.
+type Parts struct {
+	Host       string // this one
+	Role       pki.Role
+	Tasks      *taskgroup.Group // IsUp ends with them
+	Node       *consensus.Node
+	Keepers    *supervisor.Host
+	Peers      *peers.Client
+	Reports    *peers.Reports
+	Log        *operations.Log
+	Signatures *operations.Signatures
+}
+
+// Agents are those in all guests.
+type Agents struct{ p Parts }
+
+// New makes Agents.
+func New(p Parts) *Agents { return &Agents{p} }
+
+// question is what one daemon has the agent of another's guest do.
+type question struct {
+	Guest   string `json:"guest"`
+	Command string `json:"command"`
+	LimitMS int64  `json:"limit_ms,omitempty"` // of a freeze; 0: process.DefaultFreeze
+	// Whole asks for a process.AgentReply. Until level 2: without it the answer is the agent's alone.
+	Whole bool `json:"whole,omitempty"`
+	// Term is the guest's, as the other member knows it.
+	Term     raftstate.Term `json:"term,omitempty"`
+	Operator string         `json:"operator,omitempty"`
+}
+
+var agentCall = operations.Call[question]{Name: "agent"}
+
+// Check says why a guest's agent can't be asked. limit is that of a freeze, 0 for the default.
+func (g *Agents) Check(guest, command string, limit time.Duration) (raftstate.Assignment, error) {
+	if err := qga.Check(command); err != nil {
+		return raftstate.Assignment{}, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	if err := process.CheckFreeze(command, limit); err != nil {
+		return raftstate.Assignment{}, err
+	}
+	return g.p.Node.FindRunning(guest)
+}
+
+// Order has the agent in a guest do something, as an operator wants it, and returns its answer.
+func (g *Agents) Order(ctx context.Context, guest, command string, limit time.Duration, operator string) (r process.AgentReply, err error) {
+	a, err := g.Check(guest, command, limit)
+	if err != nil {
+		return r, err
+	}
+	var detail map[string]any
+	if limit != 0 {
+		detail = map[string]any{"limit_seconds": limit.Seconds()}
+	}
+	if err := g.p.Log.Record(ctx, operator, guest, "agent "+command, detail); err != nil {
+		return r, err
+	}
+	return g.ask(ctx, a, question{Guest: guest, Command: command, LimitMS: limit.Milliseconds(), Operator: operator})
+}
+
+// ask asks the agent of a guest that runs, on whatever host.
+func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r process.AgentReply, err error) {
+	host := a.Primary.Host
+	if host == g.p.Host {
+		return g.askHere(ctx, q)
+	}
+	m, ok := g.p.Node.Member(host)
+	if !ok {
+		return r, errdefs.NoMember(host)
+	}
+	var into any = &r.Answer
+	if q.Whole = m.Level >= 2; q.Whole {
+		into = &r
+	}
+	q.Term = a.Term
+	if err := agentCall.Send(ctx, g.p.Signatures, g.p.Peers.Tell, host, q, into); err != nil {
+		return r, fmt.Errorf("query %s: %w", host, err)
+	}
+	return r, nil
+}
+
+// Answer asks an agent on this host for another member.
+func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	q, giver, err := agentCall.Receive(g.p.Signatures, from, body)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.p.Node.WaitTerm(ctx, q.Guest, q.Term); err != nil {
+		return nil, errdefs.Behind(err)
+	}
+	if _, err := g.Check(q.Guest, q.Command, 0); err != nil {
+		return nil, err
+	}
+	switch q.Command {
+	case "freeze", "thaw", "shutdown": // the others only look, some of them every few seconds
+		if err := g.p.Log.RecordFor(ctx, giver, q.Guest, "agent "+q.Command, map[string]any{}, q.Command == "freeze"); err != nil {
+			return nil, err
+		}
+	}
+	r, err := g.askHere(ctx, q)
+	if err != nil || q.Whole {
+		return r, err
+	}
+	return r.Answer, nil
+}
+
+// askHere asks the agent of a guest that runs on this host.
+func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply, err error) {
+	if g.p.Role != pki.RoleHost {
+		return r, errdefs.ErrNoGuests
+	}
+	a, err := g.p.Node.FindRunning(q.Guest)
+	if err != nil {
+		return r, err
+	}
+	p := g.p.Keepers.Keeper(q.Guest).Process(a.Primary)
+	if a.Primary.Host != g.p.Host || p == nil || !p.Ready() {
+		return r, fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
+	}
+	return p.Agent(ctx, q.Command, time.Duration(q.LimitMS)*time.Millisecond)
+}
+
+// IsUp finds out whether a guest has booted: its agent answers, or it has run for a while. watched is for how long it has been seen to run.
+func (g *Agents) IsUp(a raftstate.Assignment, watched time.Duration) bool {
+	return g.Answers(a) || g.age(a, watched) >= bootTime
+}
+
+// Answers says whether the agent in a guest does.
+func (g *Agents) Answers(a raftstate.Assignment) bool {
+	ctx, cancel := context.WithTimeout(g.p.Tasks.Context(), upTime)
+	defer cancel()
+	_, err := g.ask(ctx, a, question{Guest: a.Guest, Command: "ping"})
+	return err == nil
+}
+
+// age is how long a guest's process has lived, or at least has been watched: 0 where its host does not answer,
+// and during a restart in a process that was its mirror.
+func (g *Agents) age(a raftstate.Assignment, watched time.Duration) time.Duration {
+	info, err := g.p.Reports.Of(g.p.Tasks.Context(), a.Primary.Host, upTime)
+	if err != nil {
+		return 0
+	}
+	for _, p := range info.Processes {
+		if p.Party == a.Primary && p.Status != nil && p.Status.Role == ipc.RolePrimary && !health.Restarts(&a, p.Status) {
+			return max(watched, time.Duration(p.AgeSeconds*float64(time.Second)))
+		}
+	}
+	return 0
+}

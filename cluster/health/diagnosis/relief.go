@@ -1,0 +1,229 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+)
+
+const (
+	// A switchover that has not happened is ordered again after a time that doubles between these two.
+	reliefAgain    = 10 * time.Second
+	reliefAgainMax = 10 * time.Minute
+)
+
+// Trigger is the kind of reason for a move.
+type Trigger int
+
+// The values of Trigger.
+const (
+	NetworkDown Trigger = iota + 1
+	Maintenance
+	FailingMemory
+	DiskFull
+	SlowHost
+)
+
+// Reason says why a guest should leave its host. The zero value means that it should stay.
+type Reason struct {
+	Trigger Trigger
+	Cause   raftstate.Cause // "" for Maintenance, which is no fault
+	Why     string
+}
+
+// Condition is the state of a host, as far as it matters to guests.
+type Condition struct {
+	Networks map[string]Network
+	Cards    map[string][]Card // those with a problem, by guest
+	Failing  string            // why the host's hardware is about to fail, or ""
+	Emptied  string            // why all guests are to leave the host, or ""
+	Shut     bool              // no guest may move there
+	// Refuge says that guests may move there all the same if their host is Emptied.
+	Refuge bool
+	// NoRoom says, by guest, what waits for room on a disk there. Lacked names the guests for which something did a short while ago.
+	NoRoom map[string]string
+	Lacked map[string]bool
+	// Slow says, by guest, why it would run faster on its replica.
+	Slow map[string]Reason
+	Free uint64 // bytes on the file system of its state directory
+}
+
+// Well reports that no guest has a reason to leave.
+func (c Condition) Well() bool {
+	for _, n := range c.Networks {
+		if n.State == fencing.Lost {
+			return false
+		}
+	}
+	for _, cards := range c.Cards {
+		if slices.ContainsFunc(cards, func(i Card) bool { return i.State == fencing.Lost }) {
+			return false
+		}
+	}
+	return c.Failing == "" && c.Emptied == "" && len(c.NoRoom) == 0 && len(c.Slow) == 0
+}
+
+// of returns the condition for one guest, to which a network is no better than its card there.
+func (c Condition) of(guest string) Condition {
+	if len(c.Cards[guest]) == 0 {
+		return c
+	}
+	networks := map[string]Network{}
+	maps.Copy(networks, c.Networks)
+	c.Networks = networks
+	for _, i := range c.Cards[guest] {
+		if n := c.Networks[i.Network]; rank(i.State) < rank(n.State) {
+			n.State, n.Reason = i.State, i.Reason
+			c.Networks[i.Network] = n
+		}
+	}
+	return c
+}
+
+// betterOff returns why a guest would be better off there than here. A guest never moves to a host on which one of its networks is worse.
+// So at most one of two hosts is the better one, and no guest moves to and fro. A lost network is an outage and failing hardware only a warning:
+// a guest moves to failing hardware for the sake of a network. A host that is emptied is about to be switched off, which is worse than both.
+func betterOff(nets []raftstate.NetSpec, here, there Condition) Reason {
+	if !open(here, there) {
+		return Reason{}
+	}
+	why := ""
+	for _, n := range nets {
+		is, would := here.Networks[n.Network()], there.Networks[n.Network()]
+		switch {
+		case rank(would.State) < rank(is.State):
+			return Reason{}
+		case is.State == fencing.Lost && would.State == fencing.Works && why == "":
+			why = fmt.Sprintf("the network %s is down here (%s: %s) and up there", n.Network(), is.Bridge, is.Reason)
+		}
+	}
+	switch {
+	case why != "":
+		return Reason{NetworkDown, raftstate.CauseNetwork, why}
+	case here.Emptied != "":
+		return Reason{Maintenance, "", here.Emptied}
+	case here.Failing != "" && there.Failing == "":
+		return Reason{FailingMemory, raftstate.CauseMemory, here.Failing}
+	}
+	return Reason{}
+}
+
+// open reports whether guests may move from here to there at all.
+func open(here, there Condition) bool { return !there.Shut || there.Refuge && here.Emptied != "" }
+
+func rank(s fencing.Standing) int {
+	switch s {
+	case fencing.Lost:
+		return 0
+	case fencing.Works:
+		return 2
+	}
+	return 1
+}
+
+// Move is a guest that should be switched over, and why.
+type Move struct {
+	Guest raftstate.Assignment
+	Reason
+	// Outage says that the guest can't serve its clients here, and could there.
+	Outage bool
+}
+
+// Judge compares a guest's host with that of its replica. The guest should stay if Why is empty.
+func Judge(a raftstate.Assignment, here, there Condition) Move {
+	from, to := here.of(a.Guest), there.of(a.Guest)
+	if losesVLAN(a, from, to) {
+		return Move{Guest: a}
+	}
+	why, full := betterOff(a.Spec.Connected(), from, to), roomier(a, from, to)
+	if why.Trigger == NetworkDown {
+		return Move{a, why, true}
+	}
+	return Move{a, cmp.Or(full, why, faster(a, from, to)), full.Trigger == DiskFull}
+}
+
+// Relief decides which guests leave this host because it can't serve them, or soon can't.
+type Relief struct {
+	// Busy reports that a move needs no new order; nil: none is known.
+	Busy func(Move) bool
+
+	tried map[string]try // by guest
+}
+
+type try struct {
+	next, wait time.Duration
+	outage     bool
+}
+
+// Plan returns the guests that should leave now, of those that run on this host. there has the conditions of the replicas' hosts, by host, as far
+// as they have answered.
+func (r *Relief) Plan(now time.Duration, guests []raftstate.Assignment, here Condition, there map[string]Condition) []Move {
+	var moves []Move
+	tried := map[string]try{}
+	for _, a := range guests {
+		t, again := r.tried[a.Guest]
+		c, answers := there[a.Replica.Host]
+		if !answers {
+			if again {
+				tried[a.Guest] = t // a missing answer changes nothing
+			}
+			continue
+		}
+		m := Judge(a, here, c)
+		if m.Why == "" {
+			continue
+		}
+		if m.Outage && !t.outage { // it does not wait for a lesser reason's pause
+			t = try{outage: true}
+		}
+		if now >= t.next && (r.Busy == nil || !r.Busy(m)) {
+			t.wait = min(max(2*t.wait, reliefAgain), reliefAgainMax)
+			t.next = now + t.wait
+			moves = append(moves, m)
+		}
+		tried[a.Guest] = t
+	}
+	r.tried = tried
+	return moves
+}
+
+// roomier returns why a guest would be better off there because its disk can't grow here. A host that had no room for it a short while ago
+// is no better.
+func roomier(a raftstate.Assignment, here, there Condition) Reason {
+	why := here.NoRoom[a.Guest]
+	if why == "" || there.Shut || there.Lacked[a.Guest] || there.Free < hostinfo.LittleRoom || losesNetwork(a, here, there) {
+		return Reason{}
+	}
+	return Reason{DiskFull, raftstate.CauseDisk, why + "; the other host has free space"}
+}
+
+// faster returns why a guest should leave a slow host. Every other reason for a move outweighs speed.
+func faster(a raftstate.Assignment, here, there Condition) Reason {
+	if there.Shut || there.Failing != "" || there.Lacked[a.Guest] || losesNetwork(a, here, there) {
+		return Reason{}
+	}
+	return here.Slow[a.Guest]
+}
+
+func losesNetwork(a raftstate.Assignment, here, there Condition) bool {
+	return slices.ContainsFunc(a.Spec.Connected(), func(n raftstate.NetSpec) bool {
+		return rank(there.Networks[n.Network()].State) < rank(here.Networks[n.Network()].State)
+	})
+}
+
+// losesVLAN reports that test frames speak against a move, in a network that may still work here. It takes either host's word, because a
+// daemon that has just started knows nothing.
+func losesVLAN(a raftstate.Assignment, here, there Condition) bool {
+	return slices.ContainsFunc(a.Spec.Connected(), func(n raftstate.NetSpec) bool {
+		own := here.Networks[n.Network()]
+		theirs, _ := there.Networks[n.Network()].Obstacle(a.Primary.Host)
+		r := own.Peers[a.Replica.Host]
+		return own.State != fencing.Lost && (theirs.Fails() || r == Separated || r == MissingThere)
+	})
+}

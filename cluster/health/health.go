@@ -1,0 +1,607 @@
+// Package health decides how a guest is: which state it is in, why, since when, and what to do about that.
+//
+// It is pure, and the only place that decides this. Whoever shows a guest or raises an alarm for one (the API, the command line, the
+// event log) collects Facts and repeats the answer. The facts are processes that live, machines that answer, and what both know
+// (ipc.Fact, Host.Note). What the cluster has assigned says who may run a guest, and never that somebody does.
+//
+// "Protected" means that a takeover would succeed now. To add a cause for which it would fail: where one host is the cause, put a
+// Reason into Host.Hindrances; else add a fact to Facts and a check to spoils. Either gets a row in the table test. Something that a process knows is a kind of ipc.Fact, with its words in told.go.
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// The states of a guest, for people and scripts.
+const (
+	Stopped     = "stopped"
+	Stopping    = "stopping"
+	Suspending  = "suspending"     // it stands still, and its memory is being saved
+	Suspended   = "suspended"      // a host has its memory in a file, and can resume it
+	Starting    = "starting"       // it should run, and a host is about to start it
+	Solo        = "solo"           // it runs, and has no replica
+	Syncing     = "syncing"        // solo, while a replica is being filled
+	Deciding    = "deciding"       // it waits for Raft's word
+	Switching   = "switching"      // the roles are being exchanged
+	Protected   = "protected"      // it runs, and a takeover would succeed now
+	Mirrored    = ipc.ModeMirrored // it runs, and a takeover would now restart it from the replica's disks
+	Unprotected = "unprotected"    // it runs and has a replica, and a takeover would fail now
+	Crashed     = "crashed"        // it is paused after a crash, or crashes at every boot; only in Health.Reported
+	Down        = "down"           // it should run, and nobody that answers runs it or is about to
+	Lost        = "lost"           // the same, and no disk copy that answers is known to be the current one
+	Unknown     = "unknown"        // nobody that answers runs it, and this member is cut off from the majority: others may know better
+)
+
+// States are all of them.
+var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Mirrored, Unprotected, Crashed, Down, Lost, Unknown}
+
+// Reason is one cause for which a guest is not as it should be.
+type Reason struct {
+	Code   string `json:"code"`           // for programs; stable
+	Host   string `json:"host,omitempty"` // where the cause is; empty: not on one host
+	Text   string `json:"text"`
+	Remedy string `json:"remedy,omitempty"` // what to do about it
+	// Since is when it began, by the clock of the host that tells of it; missing: nobody knows.
+	Since ipc.Moment `json:"since,omitzero"`
+}
+
+// text is the reason in one line of words, with what to do about it if that is wanted.
+func (r Reason) text(remedy bool) string {
+	r.Text = strings.ReplaceAll(r.Text, "\n", "; ")
+	var more []string
+	if !r.Since.IsZero() {
+		more = append(more, "since "+r.Since.String())
+	}
+	if remedy && r.Remedy != "" {
+		more = append(more, r.Remedy)
+	}
+	if len(more) == 0 {
+		return r.Text
+	}
+	return r.Text + " (" + strings.Join(more, "; ") + ")"
+}
+
+// Codes of reasons.
+const (
+	NoMajority   = "no-majority"    // without the guest's host too few voters are left to decide a takeover
+	HostSilent   = "host-silent"    // a host's daemon does not answer
+	ReplicaEnded = "replica-ended"  // the process that holds the copy does not live
+	HostEnds     = "host-ends"      // a host is being shut down
+	NetworkLost  = "network-lost"   // the replica's host has lost a network of the guest
+	VLANMissing  = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
+	CardSilent   = "card-silent"    // on the replica's host a network card of the guest reaches nobody
+	NoRoom       = "no-room"        // the replica's disks, or a Raft log that a failover needs, are out of space
+	ReplicaLag   = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged
+	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest does not live, or can't be asked
+	NoCopy       = "no-copy"        // a host answers, and says what keeps it from holding the guest's replica
+	NoDisk       = "no-disk"        // the current disk copy is on a host that does not answer
+	NoMemory     = "no-memory"      // the saved memory is on hosts that do not answer
+	NotStarted   = "not-started"    // the host that is to start the guest says what keeps it from that
+	NoStream     = "no-stream"      // the primary can't reach the replica, or is refused by it
+	ReplicaOff   = "replica-off"    // the replica was slow or given up, and is left alone for a while
+	Undecided    = "undecided"      // the guest waits for Raft's decision
+	HostFault    = "host-fault"     // the guest's host can't run it any more
+	PageLost     = "page-lost"      // a damaged page of the guest's memory keeps it from being mirrored
+	HostFenced   = "host-fenced"    // the replica's host is being switched off by another member
+	NoMedium     = "no-medium"      // the replica's host has not got the medium that is in the guest's drive
+	Unfit        = "unfit"          // the replica's host could not go on with the guest
+	Restarting   = "restarting"     // the guest has failed over to its mirror, and is not up yet
+	CrashPaused  = "crash-paused"   // the guest is paused after a crash
+	CrashLoop    = "crash-loop"     // the guest fails at every boot
+	OneHost      = "one-host"       // the guest has no second host
+)
+
+// Facts are what one member knows of one guest at one moment.
+type Facts struct {
+	Guest raftstate.Assignment
+	// Hosts are the machines that answer, by name. One that was silent for a moment only is among them, with what it said last.
+	Hosts map[string]Host
+	// Silent is since when machines that do not answer have been silent, as far as it is known.
+	Silent map[string]ipc.Moment
+	// Voters are those who decide, whether they answer or not.
+	Voters []string
+}
+
+// Host is what a machine's daemon says, as far as it matters to the guest.
+type Host struct {
+	Processes []Process // of the guest, that live there
+	// Older says that the daemon may have said this before the guest's last change: a process that is not in it may live.
+	Older bool
+	// Note is what keeps the guest from being where it should be there, and NoteSince since when. Until level 2: the time may be missing.
+	Note      string
+	NoteSince ipc.Moment
+	// Forced says why the guest was stopped by force there.
+	Forced string
+	// Ends says that the machine shuts down, and sees to its guests.
+	Ends bool
+	// LogFull says that its Raft log can't be written for lack of disk space.
+	LogFull bool
+	// Hindrances are reasons for which the guest could not go on there if it were taken over now.
+	Hindrances []Reason
+	// Missing says why a disk file there is not the copy that the host has recorded.
+	Missing string
+	// Inconsistent is set while its copy of the disks is.
+	Inconsistent *Inconsistent
+}
+
+// Process is a data-plane process. Status is nil while it has not said anything.
+type Process struct {
+	Party   raftstate.Party
+	Status  *ipc.Status
+	Mirrors bool // it supports mirror mode
+}
+
+// IsDown says of a state that nobody runs the guest, as far as the member knows that was asked, and that nobody is about to.
+func IsDown(state string) bool { return state == Down || state == Lost || state == Unknown }
+
+// Health is how a guest is.
+type Health struct {
+	State string
+	// Detail says in one sentence why the guest is not as it should be, since when, or what it waits for.
+	Detail string
+	// Reasons are causes for which the guest doesn't run, or would not be taken over now. Those that weigh most come first.
+	Reasons []Reason
+	// Against are all reasons for which a takeover would fail now, at once. A guest without a replica has more of them than those that keep
+	// the replica away: what would spoil the takeover afterwards is among them.
+	Against []Reason
+	// Restart is set from a failover to a mirror until the guest is up again.
+	Restart *Reason
+	// Unreachable is set while the guest runs on a host that has lost one of its networks.
+	Unreachable *Reason
+	// Crash is set while the guest is paused after a crash, or crashes at every boot.
+	Crash *Reason
+	// Copy is set while a mirrored guest's memory is being copied.
+	Copy *MemoryCopy
+
+	doing string // what happens now, where there is no reason to tell
+}
+
+// life is what is known of a process.
+type life int
+
+const (
+	ended  life = iota
+	silent      // its host does not answer
+	lives
+)
+
+func (f *Facts) life(p raftstate.Party) life {
+	h, answers := f.Hosts[p.Host]
+	switch {
+	case p.IsZero() || f.Guest.IsGone(p):
+		return ended
+	case !answers:
+		return silent
+	case h.Older || f.process(p) != nil:
+		return lives
+	}
+	return ended
+}
+
+func (f *Facts) process(p raftstate.Party) *Process {
+	ps := f.Hosts[p.Host].Processes
+	if i := slices.IndexFunc(ps, func(o Process) bool { return o.Party == p }); i >= 0 {
+		return &ps[i]
+	}
+	return nil
+}
+
+// says is what a process says that it does in the guest's present term; "": nothing.
+func (f *Facts) says(p raftstate.Party) string {
+	if o := f.process(p); o != nil && o.Status != nil && o.Status.Term == f.Guest.Term {
+		return o.Status.Mode
+	}
+	return ""
+}
+
+// votes are those of the voters while one host does not answer.
+func (f *Facts) votes(without string) eligibility.Votes {
+	all := make(eligibility.Votes, 0, len(f.Voters))
+	for _, v := range f.Voters {
+		_, answers := f.Hosts[v]
+		all = append(all, eligibility.Vote{Name: v, Answers: answers})
+	}
+	return all.Without(without)
+}
+
+// majority says whether enough voters answer, not counting one host.
+func (f *Facts) majority(without string) bool { return f.votes(without).Decide() }
+
+// Judge decides.
+func Judge(f Facts) Health {
+	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy()}
+	switch h.State {
+	case Protected, Mirrored:
+		if h.Reasons = f.spoils(); len(h.Reasons) > 0 {
+			h.State = Unprotected
+		}
+	case Solo:
+		h.Reasons = f.causes(f.nobodyElse())
+	case Syncing, Switching:
+		h.Reasons = f.causes(nil)
+	case Deciding:
+		if !f.majority("") {
+			h.Reasons = []Reason{f.noMajority("")}
+		}
+		h.Reasons = f.causes(h.Reasons)
+	case Starting:
+		h.Reasons = f.blocked()
+	case Down, Lost, Unknown:
+		h.Reasons = f.down(h.State)
+	case Stopping:
+		if f.life(f.Guest.Primary) == silent {
+			h.Reasons = []Reason{f.hostSilent(f.Guest.Primary.Host, "which ran the guest last")}
+		}
+	}
+	if host := f.Guest.Primary.Host; f.life(f.Guest.Primary) == lives && f.Guest.Runs() && f.Hosts[host].Ends {
+		h.Reasons = append([]Reason{{Code: HostEnds, Host: host, Text: host + " is shutting down: the guest moves to its replica, or stops"}}, h.Reasons...)
+	}
+	if len(h.Reasons) == 0 {
+		h.doing = f.doing(h.State)
+	}
+	h.Detail = f.detail(h)
+	h.Against = f.against(h)
+	return h
+}
+
+// state is one word for all of it, but for what would spoil a takeover.
+func (f *Facts) state() string {
+	a := f.Guest
+	primary, replica := f.life(a.Primary), f.life(a.Replica)
+	switch {
+	case a.Suspended.Stands():
+		return f.suspendedState()
+	case a.Mode == raftstate.Stopped && a.Desired != raftstate.DesiredRunning:
+		return Stopped
+	case a.Mode == raftstate.Stopped, primary == ended && replica == ended && a.Desired == raftstate.DesiredRunning:
+		return f.starts()
+	case primary == ended && a.Mode == raftstate.Protected && replica == lives:
+		return Deciding
+	case a.Desired == raftstate.DesiredStopped, a.Reboot && primary == lives:
+		return Stopping
+	case primary == ended, primary == silent && replica != lives:
+		// A replica whose daemon is away takes over when that is back. Until then nobody runs the guest.
+		if !f.majority("") {
+			return Unknown
+		}
+		return Down
+	case f.knows(ipc.FactAwaitsBoot) != nil:
+		return Starting
+	case f.says(a.Replica) == Deciding:
+		return Deciding // the replica has lost its primary, and asks for the guest
+	}
+	// A replica that does not miss its primary has a living one, whatever that one's daemon does.
+	switch mode := f.says(a.Primary); mode {
+	case Syncing, Deciding, Switching:
+		return mode
+	}
+	return string(a.ReportedMode())
+}
+
+// starts is the state of a guest that has no processes and is meant to run: the host with its current disk is about to start it.
+func (f *Facts) starts() string {
+	a := f.Guest
+	if !f.majority("") {
+		return Unknown
+	}
+	if f.missingHost() != "" {
+		return Lost
+	}
+	if _, answers := f.Hosts[a.Booter(f.answers)]; answers {
+		return Starting
+	}
+	refused, answer := false, false
+	for _, name := range a.Spec.Hosts {
+		h, answers := f.Hosts[name]
+		answer = answer || answers
+		refused = refused || h.Note != ""
+	}
+	if refused || !answer {
+		return Lost
+	}
+	return Starting
+}
+
+// spoils are the reasons for which a takeover would fail now.
+func (f *Facts) spoils() []Reason {
+	a := f.Guest
+	var all []Reason
+	if !f.majority(a.Primary.Host) {
+		all = append(all, f.noMajority(a.Primary.Host))
+	}
+	switch f.life(a.Replica) {
+	case silent:
+		all = append(all, f.hostSilent(a.Replica.Host, "which holds the guest's replica"))
+	case ended:
+		all = append(all, Reason{
+			Code: ReplicaEnded, Host: a.Replica.Host, Text: fmt.Sprintf("the guest's replica on %s has exited", a.Replica.Host),
+			Remedy: fmt.Sprintf("%s starts a new one automatically; if it does not, check its daemon's log", a.Replica.Host),
+		})
+	}
+	if p := f.process(a.Replica); p != nil && p.Status != nil && p.Status.NoRoom != "" {
+		all = append(all, Reason{
+			Code: NoRoom, Host: a.Replica.Host, Text: fmt.Sprintf("a failover to %s would wait for disk space: %s", a.Replica.Host, p.Status.NoRoom), Remedy: "free up disk space there",
+		})
+	}
+	if p := f.process(a.Replica); p != nil && p.Status != nil {
+		for _, t := range hear(p.Status) {
+			if t.Code == ReplicaLag {
+				all = append(all, t.Reason)
+			}
+			if t.Code == NoMedium {
+				if len(images.InDrives(a.Spec.CDROM)) > 0 {
+					t.Remedy = "wait for the copy, whose progress `pollux image list` shows"
+				}
+				t.Remedy += fmt.Sprintf(", or empty the drive with `pollux guest cdrom %s --eject`", textfmt.Shell(a.Guest))
+				if a.Spec.CDROM.Second.Medium != "" {
+					t.Remedy += " (for the second drive, add --drive 1)"
+				}
+				all = append(all, t.Reason)
+			}
+		}
+	}
+	if f.life(a.Primary) == silent {
+		// It would take an answer of that daemon for the guest to go on without its replica.
+		all = append(all, f.hostSilent(a.Primary.Host, "on which the guest runs"))
+	}
+	return slices.Concat(all, f.fullLogs(), f.Hosts[a.Replica.Host].Hindrances)
+}
+
+// fullLogs names the members whose Raft log a failover would wait for: the replica's host, and voters that the quorum needs.
+func (f *Facts) fullLogs() (all []Reason) {
+	a := f.Guest
+	var full []string
+	for name, h := range f.Hosts {
+		if h.LogFull && name != a.Primary.Host {
+			full = append(full, name)
+		}
+	}
+	slices.Sort(full)
+	for _, name := range full {
+		if name == a.Replica.Host || slices.Contains(f.Voters, name) && !f.votes(a.Primary.Host).Without(full...).Decide() {
+			all = append(all, Reason{
+				Code: NoRoom, Host: name, Text: fmt.Sprintf("a failover would wait for disk space for the Raft log on %s", name), Remedy: "free up space in its state_dir",
+			})
+		}
+	}
+	return all
+}
+
+// against are the reasons of a guest that has a replica, else these and what would spoil a takeover once it has one.
+func (f *Facts) against(h Health) []Reason {
+	a := f.Guest
+	if CanFailOver(h.State) || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
+		return h.Reasons
+	}
+	all := slices.Clone(h.Reasons)
+	add := func(more ...Reason) {
+		for _, r := range more {
+			if !slices.ContainsFunc(all, func(o Reason) bool { return o.Code == r.Code && o.Host == r.Host }) {
+				all = append(all, r)
+			}
+		}
+	}
+	if a.Primary.Host != "" && !f.majority(a.Primary.Host) {
+		add(f.noMajority(a.Primary.Host))
+	}
+	var hindered []Reason
+	for _, name := range a.Spec.Hosts {
+		o, answers := f.Hosts[name]
+		switch {
+		case name == a.Primary.Host || !answers:
+		case len(o.Hindrances) == 0 && o.Note == "":
+			return all // there is one that could take over
+		default:
+			hindered = append(hindered, o.Hindrances...)
+		}
+	}
+	add(hindered...)
+	return all
+}
+
+// nobodyElse says why none of the guest's other hosts can hold its replica; nil: one is about to.
+func (f *Facts) nobodyElse() (all []Reason) {
+	a := f.Guest
+	if len(a.Spec.Hosts) < 2 {
+		return []Reason{{Code: OneHost, Text: "it has no second host"}}
+	}
+	for _, name := range a.Spec.Hosts {
+		if name == a.Primary.Host {
+			continue
+		}
+		if h, answers := f.Hosts[name]; answers {
+			if h.Note == "" {
+				return nil
+			}
+			all = append(all, Reason{Code: NoCopy, Host: name, Text: name + ": " + h.Note, Since: h.NoteSince})
+			continue
+		}
+		r := f.hostSilent(name, "which is to hold the guest's replica")
+		r.Remedy += fmt.Sprintf(", or give the guest another host (`pollux guest hosts %s %s,NEW`)", textfmt.Shell(a.Guest), textfmt.Shell(a.Primary.Host))
+		all = append(all, r)
+	}
+	return all
+}
+
+func (f *Facts) hostSilent(host, what string) Reason {
+	return Reason{
+		Code: HostSilent, Host: host, Since: f.Silent[host], Text: fmt.Sprintf("the daemon of %s, %s, is not responding", host, what),
+		Remedy: fmt.Sprintf("start it on %s (`systemctl start pollux`), or repair that host or its network", host),
+	}
+}
+
+func (f *Facts) noMajority(without string) Reason {
+	votes := f.votes(without)
+	there := votes.Who(true)
+	r := Reason{Code: NoMajority, Remedy: "bring the missing voters back"}
+	who := "none"
+	if len(there) > 0 {
+		who = "only " + strings.Join(there, " and ")
+	}
+	r.Text = fmt.Sprintf("quorum needs %d of %d voters, and %s would remain", votes.Needed(), len(votes), who)
+	if without != "" {
+		r.Text = fmt.Sprintf("without %s there is no quorum: %s", without, r.Text)
+	}
+	if len(f.Voters) < 3 {
+		r.Remedy = "add a witness (`pollux token NAME --role witness`)"
+	}
+	return r
+}
+
+// down says why nobody runs a guest that should run, and which order starts it.
+func (f *Facts) down(state string) []Reason {
+	a := f.Guest
+	var all []Reason
+	if !f.majority("") {
+		all = append(all, f.noMajority(""))
+	}
+	if s := a.Suspended; s.Stands() {
+		if !slices.ContainsFunc(s.Keepers(), f.answers) {
+			all = append(all, f.unreachedMemory())
+		}
+		return all
+	}
+	if host := f.missingHost(); host != "" && state == Lost {
+		return append(all, f.missingCopy(host))
+	}
+	if a.Runs() {
+		for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+			did := map[bool]string{true: "ran it last", false: "held its replica"}[p == a.Primary]
+			switch {
+			case p.IsZero():
+			case f.life(p) == silent:
+				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s and is not responding", p.Host, did), Since: f.Silent[p.Host]})
+			case f.life(p) == ended:
+				all = append(all, Reason{Code: NobodyRunsIt, Host: p.Host, Text: fmt.Sprintf("%s %s, and its process has exited", p.Host, did)})
+			}
+		}
+	}
+	if _, answers := f.Hosts[a.Booter(f.answers)]; !answers && a.CurrentDisk.Host != "" && (state == Lost || !a.Runs()) {
+		all = append(all, Reason{
+			Code: NoDisk, Host: a.CurrentDisk.Host, Text: fmt.Sprintf("its current disk is on %s, which is not responding", a.CurrentDisk.Host), Since: f.Silent[a.CurrentDisk.Host],
+		})
+	}
+	if i := slices.IndexFunc(all, func(r Reason) bool { return r.Code != NoMajority }); i >= 0 && state != Unknown {
+		all[i].Remedy = f.order()
+	}
+	return all
+}
+
+// order says how a guest that is down gets going: by itself when a host is back, or by an order, and what that may lose.
+func (f *Facts) order() string {
+	a := f.Guest
+	var off, here []string
+	for _, name := range a.Spec.Hosts {
+		if _, answers := f.Hosts[name]; answers {
+			here = append(here, name)
+		} else {
+			off = append(off, name)
+		}
+	}
+	if len(off) == 0 {
+		return ""
+	}
+	back := fmt.Sprintf("bring %s back, daemon included: the guest then continues automatically", strings.Join(off, " and "))
+	if len(here) == 0 {
+		return back
+	}
+	host := here[max(0, slices.IndexFunc(here, func(name string) bool { return !f.Hosts[name].Inconsistent.unusable() }))]
+	if slices.Contains(here, a.CurrentDisk.Host) {
+		host = a.CurrentDisk.Host
+	}
+	if f.Hosts[host].Inconsistent.unusable() {
+		return fmt.Sprintf("%s. If that is impossible, restore a backup: the disk copy on %s is inconsistent, so --accept-loss alone does not start it. "+
+			"Adding --accept-inconsistent does, with blocks from different times", back, host)
+	}
+	if a.CanStartWithoutMirror(host) {
+		back = fmt.Sprintf("%s starts it without its mirror after %v, if its disks are current and all members are upgraded. Otherwise %s", host, raftstate.MirrorPrecedence, back)
+	}
+	order := []string{"pollux", "guest", "start", a.Guest, "--host", host}
+	for _, p := range a.Parties() {
+		if p.Host != host && !p.IsZero() && !a.IsGone(p) {
+			order = append(order, "--host-off", p.Host)
+		}
+	}
+	return fmt.Sprintf("%s. If that is impossible and %s is certainly powered off: `%s --accept-loss REASON` starts it from the disk of %s, and %s",
+		back, strings.Join(off, " and "), textfmt.Shell(order...), host, f.loss(host))
+}
+
+// loss is what a start from a host's disk may lose.
+func (f *Facts) loss(host string) string {
+	a := f.Guest
+	switch {
+	case !a.Spec.KeepsState():
+		return "the guest keeps nothing on its disks"
+	case f.Hosts[host].Inconsistent != nil:
+		return f.Hosts[host].Inconsistent.Loss(host)
+	case f.Hosts[host].Missing != "":
+		return fmt.Sprintf("everything that the guest wrote after the date of the file on %s is lost", host)
+	case host == a.CurrentDisk.Host && len(a.Unproven) == 0:
+		return "no flushed write is lost"
+	case a.Mode == raftstate.Protected:
+		return "what the guest wrote in the last moments before the outage may be lost"
+	}
+	return fmt.Sprintf("everything that the guest wrote since %s held its replica is lost", host)
+}
+
+// Sentence says why the guest is not as it should be, since when, and what to do; empty: all is well.
+func (h Health) Sentence() string {
+	var texts []string
+	for _, r := range h.Reasons {
+		texts = append(texts, r.text(true))
+	}
+	return strings.Join(texts, "; ") + h.doing
+}
+
+// Alarm is what somebody should do something about; "": nothing.
+func (h Health) Alarm(a raftstate.Assignment) string {
+	what, why := h.wrong(a), h.Sentence()
+	if what == "" || why == "" {
+		return what
+	}
+	return what + ": " + why
+}
+
+// Words are the same in two: what is wrong and why, and what to do.
+func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
+	var whys, remedies []string
+	for _, r := range h.Reasons {
+		whys = append(whys, Reason{Text: r.Text}.text(false))
+		if r.Remedy != "" && !slices.Contains(remedies, r.Remedy) {
+			remedies = append(remedies, r.Remedy)
+		}
+	}
+	text = h.wrong(a)
+	if why := strings.Join(whys, "; ") + h.doing; text != "" && why != "" {
+		text += ": " + why
+	}
+	return text, strings.Join(remedies, "; ")
+}
+
+// wrong says that a guest that should run does not, or would not survive the loss of its host; "": neither.
+func (h Health) wrong(a raftstate.Assignment) string {
+	switch {
+	case a.Desired != raftstate.DesiredRunning:
+		return ""
+	case h.State == Lost:
+		return fmt.Sprintf("guest %s can't be started automatically", a.Guest)
+	case h.State == Down:
+		return fmt.Sprintf("guest %s is down", a.Guest)
+	case h.State == Unknown:
+		return fmt.Sprintf("the state of guest %s is unknown to this member", a.Guest)
+	case AsConfigured(&a, h.State):
+	case a.Spec.Mode == raftstate.Mirror && len(a.Spec.Hosts) > 1:
+		return fmt.Sprintf("guest %s is not mirrored (%s)", a.Guest, h.State)
+	case len(a.Spec.Hosts) > 1, h.State == Starting && len(h.Reasons) > 0:
+		return fmt.Sprintf("guest %s is not protected (%s)", a.Guest, h.State)
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Inconsistent describes a disk copy that a sync has partly overwritten.
+type Inconsistent struct {
+	// Previous is the time of the state to which it can be rolled back; zero: none was kept.
+	Previous ipc.Moment `json:"previous,omitzero"`
+}
+
+// unusable may be called on nil.
+func (i *Inconsistent) unusable() bool { return i != nil && i.Previous.IsZero() }
+
+// Loss says what a start from this copy means.
+func (i *Inconsistent) Loss(host string) string {
+	if i.unusable() {
+		return fmt.Sprintf("the disk copy on %s is inconsistent: its blocks are from different times", host)
+	}
+	return fmt.Sprintf("the interrupted resync on %s is rolled back: everything that the guest wrote after %v is lost", host, i.Previous)
+}
+
+// secondCopy says what a host's inconsistent disks would be worth if the primary were lost.
+func (f *Facts) secondCopy(host string) string {
+	switch i := f.Hosts[host].Inconsistent; {
+	case i == nil || f.Guest.Mode != raftstate.Solo || host == f.Guest.Primary.Host:
+		return ""
+	case i.unusable():
+		return fmt.Sprintf("there is no usable second copy on %s until its disks are synchronized", host)
+	default:
+		return fmt.Sprintf("%s keeps its disk copy of %v until the new one is usable", host, i.Previous)
+	}
+}

@@ -1,0 +1,41 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// missingHost returns the host that should have the only current disk copy, if it has found another file or none instead.
+func (f *Facts) missingHost() string {
+	a := f.Guest
+	host := a.CurrentDisk.Host
+	if n := len(a.Unproven); n > 0 {
+		host = a.Unproven[n-1].Party.Host
+	}
+	if second := a.SecondDisk(); f.Hosts[host].Missing == "" || second != "" && f.Hosts[second].Missing == "" {
+		return ""
+	}
+	return host
+}
+
+// missingCopy is the reason for missingHost. It offers the other host's copy if that is intact.
+func (f *Facts) missingCopy(host string) Reason {
+	from := host
+	if i := slices.IndexFunc(f.Guest.Spec.Hosts, func(name string) bool {
+		h, answers := f.Hosts[name]
+		return answers && h.Missing == "" && !h.Inconsistent.unusable()
+	}); i >= 0 {
+		from = f.Guest.Spec.Hosts[i]
+	}
+	r := Reason{
+		Code: NoDisk, Host: host, Since: f.Hosts[host].NoteSince, Text: fmt.Sprintf("its current disk copy is not on %s any more: %s", host, f.Hosts[host].Missing),
+		Remedy: fmt.Sprintf("mount the right storage on %s: the guest then starts automatically. If that is impossible, restore a backup", host),
+	}
+	if !f.Hosts[from].Inconsistent.unusable() {
+		r.Remedy += fmt.Sprintf(", or start it from the disk of %s with `%s --accept-loss REASON`: %s",
+			from, textfmt.Shell("pollux", "guest", "start", f.Guest.Guest, "--host", from), f.loss(from))
+	}
+	return r
+}

@@ -1,0 +1,212 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/failover/evacuation"
+	"github.com/pollux-ha/pollux/cluster/failover/switchover"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const reliefEvery = time.Second
+
+// Relief switches guests over that are better off on their replicas' hosts. diagnosis.Relief decides which.
+type Relief struct {
+	Host       string // this one
+	Log        *zap.Logger
+	Events     *audit.Log
+	Node       *consensus.Node
+	Keepers    *supervisor.Host
+	Reports    *peers.Reports
+	Evacuation *evacuation.Evacuation
+	Quarantine *quarantine.Quarantine
+
+	tasks map[relieved]*evacuation.Switchover
+}
+
+// relieved identifies a task. An outage gets one of its own, because it has a deadline.
+type relieved struct {
+	guest  string
+	outage bool
+}
+
+// busy reports that a move is in progress, or that a user has cancelled it since the host was last well.
+func (r *Relief) busy(m diagnosis.Move) bool {
+	s := r.tasks[relieved{m.Guest.Guest, m.Outage}]
+	if s == nil {
+		return false
+	}
+	over, err := s.Result()
+	return !over || errors.Is(err, evacuation.ErrCancelled)
+}
+
+func (r *Relief) forgetEnded() {
+	for key, s := range r.tasks {
+		if over, _ := s.Result(); over {
+			delete(r.tasks, key)
+		}
+	}
+}
+
+// Run looks after the guests that run here until ctx ends.
+func (r *Relief) Run(ctx context.Context) {
+	decided := diagnosis.Relief{Busy: r.busy}
+	r.tasks = map[relieved]*evacuation.Switchover{}
+	maintained := false
+	for throttle.Sleep(ctx, reliefEvery) {
+		if _, is := r.Quarantine.Maintenance(r.Host); is != maintained {
+			r.forgetEnded()
+			maintained, decided = is, diagnosis.Relief{Busy: r.busy} // an operator's order does not wait for pauses that were made before it
+		}
+		if !r.Node.Current() || r.Evacuation.Begun() || len(r.Keepers.Processes()) == 0 {
+			continue
+		}
+		here := r.condition(r.Reports.Own())
+		if here.Well() {
+			r.forgetEnded()
+			continue
+		}
+		guests := movable(r.Node.Guests(), r.Host)
+		for _, m := range decided.Plan(fencing.Boot(), guests, here, r.conditions(ctx, guests)) {
+			if err := r.move(ctx, m, here); err != nil {
+				r.Log.Error("can't evacuate a guest to its replica's host", zap.String("guest", m.Guest.Guest), zap.Error(err))
+			}
+		}
+	}
+}
+
+// movable returns the guests that run on a host and have a replica.
+func movable(guests []raftstate.Assignment, host string) (all []raftstate.Assignment) {
+	for _, a := range guests {
+		if a.Mode == raftstate.Protected && a.Primary.Host == host && a.Desired == raftstate.DesiredRunning && !a.IsGone(a.Primary) && !a.IsGone(a.Replica) {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// conditions asks the hosts of these guests' replicas for their present condition. Hosts that don't answer are missing.
+func (r *Relief) conditions(ctx context.Context, guests []raftstate.Assignment) map[string]diagnosis.Condition {
+	all := map[string]diagnosis.Condition{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	asked := map[string]bool{}
+	for _, a := range guests {
+		host := a.Replica.Host
+		if asked[host] {
+			continue
+		}
+		asked[host] = true
+		wg.Go(func() {
+			info, err := r.Reports.Of(ctx, host, peers.AnswerTime)
+			if err != nil {
+				return
+			}
+			c := r.condition(info)
+			mu.Lock()
+			defer mu.Unlock()
+			all[host] = c
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Condition) error {
+	a := m.Guest
+	request := evacuation.Request{Why: m.Why, Purpose: eligibility.Relief, Fault: m.Cause, Check: r.recheck(m)}
+	if m.Outage {
+		request.Budget, request.Fallback = switchover.Outage(a.Spec), true
+	}
+	r.Log.Warn("evacuating a guest to its replica's host", zap.String("guest", a.Guest), zap.String("to", a.Replica.Host), zap.String("reason", m.Why))
+	kind, detail := audit.Fault, map[string]any{"what": "the guest is better off on its replica's host", "to": a.Replica.Host, "reason": m.Why}
+	if a.MayMirror() {
+		detail["mirrored"] = true // as in evidence.Order
+	}
+	if work, _ := r.Quarantine.Maintenance(r.Host); m.Trigger == diagnosis.Maintenance {
+		kind = audit.RoleChange // nothing is broken
+		work.Name = r.Host      // it may just have ended
+		request.Why, _ = work.Words()
+		request.Unstoppable = r.Host + " is in maintenance; ending that cancels the switchover"
+	}
+	if err := r.Events.Record(ctx, audit.Event{Kind: kind, Guest: a.Guest, Term: uint64(a.Term), Actor: "daemon", Detail: detail}); err != nil {
+		return fmt.Errorf("the event log can't be written: %w", err)
+	}
+	if place := r.Quarantine.Place(a, a.Replica.Host); here.Emptied != "" && place.Bars(eligibility.Relief) != "" {
+		request.Purpose = eligibility.Departure
+	}
+	s, err := r.Evacuation.SwitchOver(ctx, a.Guest, request)
+	if s != nil {
+		r.tasks[relieved{a.Guest, m.Outage}] = s
+	}
+	return err
+}
+
+// recheck returns the check that a guest is still better off on its replica's host. Reports of a slow host come and go.
+func (r *Relief) recheck(m diagnosis.Move) func(raftstate.Assignment, peers.HostInfo) error {
+	return func(a raftstate.Assignment, target peers.HostInfo) error {
+		switch now := diagnosis.Judge(a, r.condition(r.Reports.Own()), r.condition(target)); {
+		case now.Why != "" && (now.Outage || !m.Outage):
+			return nil
+		case m.Trigger == diagnosis.SlowHost:
+			return fmt.Errorf("%w: %s is no longer slower than %s", evacuation.ErrUnsure, r.Host, a.Replica.Host)
+		}
+		return fmt.Errorf("%w: the reason to move to %s no longer holds", operations.ErrWithdrawn, a.Replica.Host)
+	}
+}
+
+// condition is a host's. One in maintenance is left by all guests, and gets none.
+func (r *Relief) condition(info peers.HostInfo) diagnosis.Condition {
+	return condition(info, r.Quarantine.Place(raftstate.Assignment{}, info.Name))
+}
+
+// condition combines what a host says of itself with what the cluster has decided about it.
+func condition(info peers.HostInfo, p eligibility.Place) diagnosis.Condition {
+	p.Ends = info.Leaving
+	c := diagnosis.Condition{
+		Networks: info.Networks, Cards: info.Cards, Shut: p.Bars(eligibility.Relief) != "", Refuge: p.Bars(eligibility.Departure) == "",
+		NoRoom: map[string]string{}, Lacked: map[string]bool{}, Slow: map[string]diagnosis.Reason{},
+	}
+	if p.Maintenance != nil {
+		c.Emptied = p.Maintenance.Text()
+	}
+	if info.FreeBytes != nil {
+		c.Free = *info.FreeBytes
+	}
+	for _, p := range info.Processes {
+		if p.Status != nil && p.Status.NoRoom != "" {
+			c.NoRoom[p.Guest] = p.Status.NoRoom
+		}
+		if f := ipc.Evacuation(p.Status); f.Text != "" { // until level 6: a process may give no cause
+			c.Slow[p.Guest] = diagnosis.Reason{Trigger: diagnosis.SlowHost, Cause: cmp.Or(raftstate.Cause(f.Cause), incident.CauseOfText(f.Text)), Why: f.Text}
+		}
+		if p.Status != nil && p.Status.LackedRoom {
+			c.Lacked[p.Guest] = true
+		}
+	}
+	for _, o := range p.Out {
+		if o.Kind == raftstate.OutFailing {
+			c.Failing = o.Reason
+		}
+	}
+	return c
+}

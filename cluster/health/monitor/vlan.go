@@ -1,0 +1,41 @@
+package monitor
+
+import (
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/host/taps"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// retag moves NICs into their guests' new VLANs. A tap leaves its bridge before the process gets the order, and stays off it until the process
+// reports the new VLAN. Until then the NIC is returned as disconnected, so the network watch reconnects and announces it afterwards. A process
+// of an earlier version never reports a filter that it lacks, so its NIC stays disconnected.
+func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
+	for _, p := range l.p.Keepers.Processes() {
+		i := slices.IndexFunc(guests, func(a raftstate.Assignment) bool { return a.Guest == p.Guest })
+		_, status, said := p.Said()
+		if i < 0 || !said {
+			continue
+		}
+		spec := &guests[i].Spec
+		stale, safe := false, true
+		for nic, n := range spec.Nets {
+			if ipc.VLANOf(status.VLANs, nic) == n.Filter() {
+				continue
+			}
+			spec.Nets = slices.Clone(spec.Nets) // they belong to the replicated state
+			spec.Nets[nic].Pulled, stale = true, true
+			if err := taps.Disconnect(p.Guest, nic); err != nil {
+				l.p.Log.Error("cannot change the VLAN of a NIC", zap.String("guest", p.Guest), zap.Error(err))
+				safe = false
+			}
+		}
+		if stale && safe && p.Follows(ipc.OrderVLANs) { // until level 4
+			p.Give(ipc.Order{Kind: ipc.OrderVLANs, VLANs: spec.VLANs()})
+		}
+	}
+	return guests
+}

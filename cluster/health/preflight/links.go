@@ -1,0 +1,192 @@
+package preflight
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/host/inventory"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/net/linkspeed"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/connlimit"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+const (
+	// gaugeTime is how long a link may take to be measured; the other host listens for so long.
+	gaugeTime = time.Minute
+	// gaugesMax bounds the links that are measured at a time.
+	gaugesMax = 16
+	// gaugeConns bounds connections that have not shown a certificate yet.
+	gaugeConns     = 8
+	gaugeHandshake = 5 * time.Second
+	// usualMTU is assumed for an interface whose MTU is unknown.
+	usualMTU = 1500
+)
+
+type gaugeRequest struct {
+	Link int `json:"link"`
+}
+
+type gaugeAnswer struct {
+	Address string `json:"address"` // where the host listens
+	MTU     int    `json:"mtu"`     // of its interface; 0: nobody knows
+}
+
+// CheckGauge says why a link can't be measured.
+func (s *Preflight) CheckGauge(host string, link int) error {
+	switch {
+	case s.p.Role != pki.RoleHost:
+		return fmt.Errorf("%w: a witness has no replication links", errdefs.ErrRefused)
+	case host == s.p.Config.Name:
+		return fmt.Errorf("%w: %s is this host", errdefs.ErrRefused, host)
+	case link < 0 || link >= len(s.p.Config.ReplicationAddresses):
+		return fmt.Errorf("%w: link %d not found: %s has %d, numbered from 0", errdefs.ErrRefused, link, s.p.Config.Name, len(s.p.Config.ReplicationAddresses))
+	}
+	return nil
+}
+
+// Gauge measures a link from this host to another.
+func (s *Preflight) Gauge(ctx context.Context, host string, link int) (hostinfo.LinkGauge, error) {
+	g := hostinfo.LinkGauge{Link: link}
+	if err := s.CheckGauge(host, link); err != nil {
+		return g, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, gaugeTime)
+	defer cancel()
+	var there gaugeAnswer
+	if err := s.ask(ctx, host, "gauge", gaugeRequest{link}, &there); err != nil {
+		return g, err
+	}
+	g.From = s.p.Config.ReplicationAddresses[link]
+	g.To, _, _ = net.SplitHostPort(there.Address)
+	g.MTU = there.MTU
+	if mtu := interfaceMTU(g.From); mtu > 0 && (g.MTU == 0 || mtu < g.MTU) {
+		g.MTU = mtu
+	}
+	if g.MTU == 0 {
+		g.MTU = usualMTU
+	}
+	by := ""
+	r, err := linkspeed.Measure(ctx, g.MTU, func(ctx context.Context, segment int) (net.Conn, error) {
+		c, err := s.dial(ctx, host, there.Address, segment)
+		if err == nil {
+			by, _, _ = net.SplitHostPort(c.LocalAddr().String())
+		}
+		return c, err
+	})
+	if by != g.From {
+		g.By = by
+	}
+	g.RoundTrip, g.PacketBytes, g.OutBytes, g.InBytes = inventory.Summarize(r.RoundTrips), r.Packet, r.Out, r.In
+	if err != nil {
+		g.Problem = err.Error()
+	}
+	return g, nil
+}
+
+func interfaceMTU(address string) int {
+	ends, err := inventory.Ends([]string{address})
+	if err != nil {
+		return 0
+	}
+	return ends[0].MTU
+}
+
+func (s *Preflight) dial(ctx context.Context, host, address string, segment int) (net.Conn, error) {
+	c, err := rpc.DialSmall(ctx, address, segment)
+	if err != nil {
+		return nil, err
+	}
+	t := tls.Client(c, s.p.Identity.ClientConfig(host, pki.ALPNGauge))
+	if err := t.HandshakeContext(ctx); err != nil {
+		c.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// Listen has this host listen on a link for another one that measures it.
+func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, error) {
+	var q gaugeRequest
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	refuse := func(format string, a ...any) (any, error) {
+		return nil, &rpc.RPCError{Status: http.StatusConflict, Code: "refused", Message: fmt.Sprintf(format, a...)}
+	}
+	if q.Link < 0 || q.Link >= len(s.p.Config.ReplicationAddresses) {
+		return refuse("%s has %d replication links, but %s has more: give both the same number of replication_addresses, in the same order", s.p.Config.Name, len(s.p.Config.ReplicationAddresses), from.Name)
+	}
+	if s.open.Add(1) > gaugesMax {
+		s.open.Add(-1)
+		return refuse("%s is already measuring %d links: try again in a minute", s.p.Config.Name, gaugesMax)
+	}
+	address := s.p.Config.ReplicationAddresses[q.Link]
+	l, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
+	if err != nil {
+		s.open.Add(-1)
+		return refuse("%s can't listen on its link %d: %v", s.p.Config.Name, q.Link, err)
+	}
+	if !s.p.Tasks.Begin(func() { s.serve(l, from.Name) }) {
+		s.open.Add(-1)
+		l.Close()
+		return nil, errdefs.ErrEnding
+	}
+	return gaugeAnswer{Address: l.Addr().String(), MTU: interfaceMTU(address)}, nil
+}
+
+// serve serves one host for a while, and nobody else.
+func (s *Preflight) serve(l net.Listener, host string) {
+	defer s.open.Add(-1)
+	ctx, cancel := context.WithTimeout(s.p.Tasks.Context(), gaugeTime)
+	defer cancel()
+	lobby := connlimit.New(gaugeConns)
+	stop := context.AfterFunc(ctx, func() {
+		l.Close()
+		lobby.Close()
+	})
+	defer stop()
+	config := s.p.Identity.ServerConfig(pki.ALPNGauge)
+	lobby.Receive(l, func(err error) { s.p.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
+		if !s.p.Tasks.Begin(func() {
+			if s.serveConn(ctx, tls.Server(c, config), host, leave) {
+				cancel()
+			}
+		}) {
+			leave()
+			c.Close()
+		}
+	})
+}
+
+// serveConn serves a connection. It reports that all has been measured.
+func (s *Preflight) serveConn(ctx context.Context, c *tls.Conn, host string, leave func()) (over bool) {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()
+	shake, cancel := context.WithTimeout(ctx, gaugeHandshake)
+	err := c.HandshakeContext(shake)
+	cancel()
+	leave()
+	if err == nil {
+		var peer pki.Peer
+		if peer, err = pki.PeerOf(c.ConnectionState()); err == nil && peer.Name != host {
+			err = fmt.Errorf("%s measures this link, not %s", host, peer.Name)
+		}
+	}
+	if err == nil {
+		over, err = linkspeed.Serve(c)
+	}
+	if err != nil {
+		s.p.Log.Debug("link measurement connection", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+	}
+	return over
+}

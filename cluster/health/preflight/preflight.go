@@ -1,0 +1,128 @@
+// Package preflight finds out what hosts are like, and the replication links between them, for whoever judges whether they can protect guests.
+//
+// Who calls whom. The daemon makes one Preflight. The API asks it for a Survey or a Gauge, and it asks the other host's, which
+// answers by Answer and Listen.
+package preflight
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests/cpumodel"
+	"github.com/pollux-ha/pollux/cluster/host/inventory"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+const (
+	surveyTime = 20 * time.Second
+	clockTime  = 10 * time.Second
+)
+
+// Parts are what a Preflight gets from its daemon.
+type Parts struct {
+	Config   *config.Config
+	Role     pki.Role
+	Version  string
+	Identity *pki.Identity
+	Log      *zap.Logger
+	Tasks    *taskgroup.Group
+	Node     *consensus.Node
+	Peers    *peers.Client
+	CPU      cpumodel.Own
+}
+
+// Preflight looks at this host, and asks others to look at themselves.
+type Preflight struct {
+	p    Parts
+	open atomic.Int32 // links that others measure to this host now
+}
+
+// New makes a Preflight.
+func New(p Parts) *Preflight { return &Preflight{p: p} }
+
+// surveyRequest is what a host is asked for. Until level 2: it may tell everything all the same.
+type surveyRequest struct {
+	Brief bool `json:"brief,omitempty"` // without what takes time
+}
+
+// Brief has a host tell of itself what it knows at once: its disk is not measured, and its clock not compared.
+func (s *Preflight) Brief(ctx context.Context, host string) (hostinfo.Survey, error) {
+	if host == s.p.Config.Name {
+		return s.own(ctx, true), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTime)
+	defer cancel()
+	there := hostinfo.Survey{Host: host}
+	err := s.ask(ctx, host, "survey", surveyRequest{Brief: true}, &there)
+	return there, err
+}
+
+// Survey has a host tell of itself, and compares its clock with this one's. clockOnly leaves out all else.
+func (s *Preflight) Survey(ctx context.Context, host string, clockOnly bool) (hostinfo.Survey, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTime+clockTime)
+	defer cancel()
+	there := hostinfo.Survey{Host: host}
+	if host == s.p.Config.Name {
+		if clockOnly {
+			return there, nil
+		}
+		return s.own(ctx, false), nil
+	}
+	if !clockOnly {
+		if err := s.ask(ctx, host, "survey", surveyRequest{}, &there); err != nil {
+			return there, err
+		}
+	}
+	var err error
+	there.Clock, err = inventory.Compare(ctx, func(ctx context.Context) (r inventory.Reading, err error) {
+		return r, s.ask(ctx, host, "clock", struct{}{}, &r)
+	})
+	return there, err
+}
+
+// Answer has this host tell another member of itself.
+func (s *Preflight) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+	var q surveyRequest
+	if len(body) > 0 {
+		if err := json.Unmarshal(body, &q); err != nil {
+			return nil, fmt.Errorf("read the request: %w", err)
+		}
+	}
+	return s.own(ctx, q.Brief), nil
+}
+
+func (s *Preflight) own(ctx context.Context, brief bool) hostinfo.Survey {
+	own := inventory.Take(ctx, s.p.Config, s.p.Version, brief)
+	own.NoGuests = s.p.CPU.Problem()
+	return own
+}
+
+// ask asks a host what daemons have not always known.
+func (s *Preflight) ask(ctx context.Context, host, what string, in, out any) error {
+	m, ok := s.p.Node.Member(host)
+	if !ok {
+		return errdefs.NoMember(host)
+	}
+	err := s.p.Peers.Ask(ctx, host, what, in, out)
+	var remote *rpc.RPCError
+	switch {
+	case err == nil || errors.As(err, &remote):
+		return err
+	case m.Version != s.p.Version:
+		return fmt.Errorf("%w: %s runs version %s, this host %s: install the same version on both (%w)", errdefs.ErrUnreachable, host, m.Version, s.p.Version, err)
+	}
+	return fmt.Errorf("%w: %w", errdefs.ErrUnreachable, err)
+}

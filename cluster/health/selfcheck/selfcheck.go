@@ -1,0 +1,160 @@
+// Package selfcheck finds what a daemon lacks to do its work: a writable event log, a fast disk, room, files that only root can change.
+//
+// The daemon makes one Check. It tells the other members the troubles and what Files has found, and they become alarms.
+package selfcheck
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/health/monitor"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/net/discovery"
+	"github.com/pollux-ha/pollux/cluster/net/pathmtu"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/cached"
+	"github.com/pollux-ha/pollux/internal/logging"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/durable"
+)
+
+const (
+	troubleEvery = 2 * time.Second
+	// slowDisk is the time for a write to the logs above which people are warned.
+	slowDisk = 500 * time.Millisecond
+)
+
+// Parts are what a Check gets from its daemon.
+type Parts struct {
+	Config  *config.Config
+	Log     *zap.Logger
+	Records *eventqueue.Recorder
+	Tasks   *taskgroup.Group
+	// EventLog is what is wrong with the event log.
+	EventLog  *eventqueue.Condition
+	Pace      *durable.Pace   // of the writes to the event log and Raft's
+	Memory    *sensors.Memory // of this host
+	Node      *consensus.Node
+	Keepers   *supervisor.Host
+	Monitor   *monitor.Monitor
+	Discovery *discovery.Discovery
+	Paths     *pathmtu.Paths
+	Site      *pki.Site // may be nil
+	// Seals are the troubles with sealed logs; may be nil.
+	Seals func() []alarms.Trouble
+	// Keys are the troubles with encryption keys; may be nil.
+	Keys func() []alarms.Trouble
+	// Storage are the troubles with named storage; may be nil.
+	Storage func() []alarms.Trouble
+	// Busy says what of this host is nearly all in use; may be nil.
+	Busy func() []alarms.Trouble
+}
+
+// Check looks at one daemon and at what it stands on.
+type Check struct {
+	p           Parts
+	last        atomic.Pointer[[]alarms.Trouble]
+	files       *cached.Value[Files]
+	permissions *cached.Value[permissions]
+	degraded    *cached.Value[[]alarms.Trouble]
+}
+
+// New makes a check that has not looked yet.
+func New(p Parts) *Check {
+	c := &Check{p: p}
+	c.files, c.permissions = cached.New(c.lookAtFiles), cached.New(c.lookAtPermissions)
+	c.degraded = cached.New(func() []alarms.Trouble { return sensors.Degraded(os.DirFS("/sys")) })
+	return c
+}
+
+// Begin has the check look until the daemon ends.
+func (c *Check) Begin() { c.p.Tasks.Begin(c.watch) }
+
+// Troubles are what the daemon lacks. Nobody may change them.
+func (c *Check) Troubles() []alarms.Trouble {
+	if all := c.last.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// watch looks for troubles again and again, and logs new ones.
+func (c *Check) watch() {
+	var troubles diagnosis.Troubles
+	for ; c.p.Tasks.Context().Err() == nil; throttle.Sleep(c.p.Tasks.Context(), troubleEvery) {
+		for _, o := range troubles.Take(fencing.Boot(), c.look()) {
+			c.p.Log.Warn("trouble", zap.String("what", o.Text))
+			c.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": o.Text})
+		}
+		all := troubles.List()
+		c.last.Store(&all)
+	}
+}
+
+// look returns all troubles of this moment.
+func (c *Check) look() []alarms.Trouble {
+	degraded, _ := c.degraded.Get()
+	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles(), degraded)
+	for _, more := range []func() []alarms.Trouble{c.p.Seals, c.p.Keys, c.p.Busy, c.p.Storage} {
+		if more != nil {
+			seen = append(seen, more()...)
+		}
+	}
+	add := func(code, subject, text string) {
+		if text != "" {
+			seen = append(seen, alarms.Trouble{Code: code, Subject: subject, Text: text})
+		}
+	}
+	for file, took := range c.p.Pace.Slow(slowDisk) {
+		add(alarms.DiskSlow, file, fmt.Sprintf("the disk under %s is slow, a write took %v: guests keep running, but cluster decisions and failovers are delayed", file, took.Round(10*time.Millisecond)))
+	}
+	wrong, _ := c.permissions.Get()
+	for dir, text := range wrong.open {
+		add(alarms.FilesOpen, "who may write to "+dir, text)
+	}
+	for guest, why := range wrong.barred {
+		add(alarms.BootFileBarred, "boot files of "+guest, fmt.Sprintf("guest %s would be unable to restart or get a new replica here: %s", guest, why))
+	}
+	add(alarms.FilesShort, "descriptors", sensors.Descriptors())
+	if err := c.p.Memory.Protect(); err != nil {
+		add(alarms.MemoryUnsafe, "guest memory", "no guest or replica can start here: "+strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
+	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
+	if reserved := c.p.Keepers.ReservedMemory(""); reserved > 0 {
+		add(alarms.MemoryShort, "memory for restarts", sensors.ReadMemory("/proc").ShortOf(reserved))
+	}
+	if why := logging.Stderr().Trouble(); why != "" {
+		add(alarms.LogLost, "log", "this daemon's log can't be written: "+why+"; check where its standard error goes, usually journald. Failovers are not delayed")
+	}
+	for _, f := range c.p.Monitor.FileSystems() {
+		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // whoever is asked tells of that
+			add(alarms.RoomShort, alarms.FileSystemSubject(f.Path), f.Trouble())
+		}
+	}
+	for _, p := range c.p.Keepers.Processes() {
+		_, said, _ := p.Said()
+		add(alarms.PartlyConfined, "confinement of "+p.Guest, confinedInPart(said, c.p.Config.DataPlane.Without))
+		add(alarms.DiskSlow, "disks of "+p.Guest, diagnosis.SlowDisks(said))
+		if said.LogTrouble != "" {
+			add(alarms.LogLost, "log of "+p.Guest, fmt.Sprintf("the log of guest %s's process, %s, can't be written: %s", p.Guest, p.LogPath(), said.LogTrouble))
+		}
+		add(alarms.GuestWaits, alarms.WaitingGuestSubject(p.Guest), diagnosis.NoRoom(said))
+	}
+	return seen
+}

@@ -1,0 +1,172 @@
+package health
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// running is what the process that runs the guest has said in the guest's present term; nil: nothing. What it said before is over.
+func (f *Facts) running() *ipc.Status {
+	if f.says(f.Guest.Primary) == "" {
+		return nil
+	}
+	return f.process(f.Guest.Primary).Status
+}
+
+// knows is a fact of that process; nil: it does not tell one of that kind.
+func (f *Facts) knows(kind string) *ipc.Fact { return f.running().Fact(kind) }
+
+// causes adds to reasons what the guest's processes know of why it is not protected. A host that is named already has a weightier reason than
+// that no stream leads to it: whoever has no kernel for the guest takes no stream either.
+func (f *Facts) causes(reasons []Reason) []Reason {
+	add := func(s *ipc.Status, kinds ...string) {
+		if s == nil {
+			return
+		}
+		for _, t := range hear(s) {
+			named := slices.ContainsFunc(reasons, func(r Reason) bool { return r.Host == t.Host })
+			if t.cause && (len(kinds) == 0 || slices.Contains(kinds, t.Code)) && !(t.Code == NoStream && (named || f.lacks(t.Host))) {
+				reasons = append(reasons, t.Reason)
+			}
+		}
+	}
+	for _, p := range f.copies() {
+		add(p.Status, Unfit)
+	}
+	add(f.running())
+	return reasons
+}
+
+// lacks says that a host answers, and has no process of the guest's any more.
+func (f *Facts) lacks(host string) bool {
+	h, answers := f.Hosts[host]
+	return answers && !h.Older && len(h.Processes) == 0
+}
+
+// copies are the processes on the guest's other hosts that hold its copy, or are to hold it.
+func (f *Facts) copies() (all []Process) {
+	for _, name := range f.Guest.Spec.Hosts {
+		if name != f.Guest.Primary.Host {
+			all = append(all, f.Hosts[name].Processes...)
+		}
+	}
+	return all
+}
+
+// blocked is what keeps the host that is to start the guest from that. The others only say that it is not theirs to start.
+func (f *Facts) blocked() []Reason {
+	host := Starter(f.Guest, f.answers)
+	if f.knows(ipc.FactAwaitsBoot) != nil {
+		host = f.Guest.Primary.Host
+	}
+	if h := f.Hosts[host]; h.Note != "" {
+		return []Reason{{Code: NotStarted, Host: host, Text: host + ": " + h.Note, Since: h.NoteSince}}
+	}
+	return nil
+}
+
+// doing says what happens to a guest that nothing hinders, and that is not as it should be yet.
+func (f *Facts) doing(state string) string {
+	a := f.Guest
+	if state == Mirrored {
+		return f.mirrored()
+	}
+	if s := f.running(); s != nil && s.Facts == nil && s.Detail != "" {
+		return s.Detail // until level 2: a process may tell no facts, but a sentence
+	}
+	switch state {
+	case Solo:
+		if len(a.Spec.Hosts) < 2 {
+			return ""
+		}
+		if to := f.knows(ipc.FactNoStream); to != nil && !f.lacks(to.Host) {
+			return "the replica on " + to.Host + " is about to synchronize"
+		}
+		others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), func(h string) bool { return h == a.Primary.Host })
+		return "the guest is waiting for a replica on " + strings.Join(others, " or ")
+	case Syncing:
+		if to := f.knows(ipc.FactStream); to != nil {
+			return Reason{Text: "the replica on " + to.Host + " is synchronizing", Since: to.Since}.text(false) + f.running().Sync.Pace()
+		}
+		return "the replica is synchronizing"
+	case Switching:
+		return "the guest is about to move to " + a.Replica.Host
+	case Deciding:
+		return "the cluster is deciding which host runs the guest"
+	case Starting:
+		if a.Suspended.Stands() {
+			return "it is about to be resumed"
+		}
+		if a.CurrentDisk.Host != "" && f.restart() == nil {
+			return a.Booter(f.answers) + " is about to start it"
+		}
+	}
+	return ""
+}
+
+// detail is the sentence for people: the reasons, or what happens; then what else the hosts and the guest's process say.
+func (f *Facts) detail(h Health) string {
+	if f.Guest.Halted != "" && h.State == Stopped {
+		return "it " + f.Guest.Halted.Text()
+	}
+	if why := f.Hosts[f.Guest.Primary.Host].Forced; why != "" && f.Guest.Mode == raftstate.Stopped && f.Guest.Suspended.Term == 0 {
+		return why
+	}
+	var all []string
+	add := func(text string) {
+		if text != "" && !slices.Contains(all, text) {
+			all = append(all, text)
+		}
+	}
+	for _, r := range h.Reported().Reasons {
+		add(r.text(false))
+	}
+	if h.Unreachable != nil {
+		add("the guest is unreachable: " + h.Unreachable.text(false))
+	}
+	add(h.doing)
+	if h.Restart != nil {
+		add(h.Restart.text(false))
+	}
+	add(f.pendingMirror())
+	add(f.pendingRestart())
+	for _, text := range f.savedMemory() {
+		add(text)
+	}
+	for _, name := range f.Guest.Spec.Hosts {
+		add(f.secondCopy(name))
+		told := slices.ContainsFunc(h.Reasons, func(r Reason) bool { return r.Host == name && (r.Code == NoCopy || r.Code == NotStarted) })
+		if o := f.Hosts[name]; o.Note != "" && !told && h.State != Starting && !Rests(h.State) {
+			add(Reason{Text: name + ": " + o.Note, Since: o.NoteSince}.text(false))
+		}
+	}
+	p := f.process(f.Guest.Primary)
+	switch {
+	case p == nil || p.Status == nil || f.Guest.Suspended.Stands():
+	case p.Status.Facts == nil:
+		add(p.Status.Detail) // until level 2
+	default:
+		for _, text := range beside(p.Status) {
+			add(text)
+		}
+		for _, t := range hear(p.Status) {
+			if !t.cause {
+				add(t.text(false))
+			}
+		}
+	}
+	for _, c := range f.copies() {
+		if c.Status == nil {
+			continue
+		}
+		for _, fact := range c.Status.Facts {
+			if fact.Kind == ipc.FactAsks { // what else a copy tells is of that process alone
+				add(tell(fact, c.Party.Host).text(false))
+			}
+		}
+	}
+	return strings.Join(all, "; ")
+}

@@ -1,0 +1,100 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Rests says of a state that nobody runs the guest, and nobody is meant to.
+func Rests(state string) bool { return state == Stopped || state == Suspending || state == Suspended }
+
+func (f *Facts) answers(host string) bool {
+	_, answers := f.Hosts[host]
+	return answers
+}
+
+// suspendedState is that of a guest whose memory some host has, or may have.
+func (f *Facts) suspendedState() string {
+	s := f.Guest.Suspended
+	writes := slices.ContainsFunc(s.Writing, func(p raftstate.Party) bool { return f.answers(p.Host) })
+	switch {
+	case f.Guest.Desired != raftstate.DesiredRunning && (writes || len(s.Hosts) == 0):
+		return Suspending
+	case f.Guest.Desired != raftstate.DesiredRunning:
+		return Suspended
+	case !f.majority(""):
+		return Unknown
+	case slices.ContainsFunc(s.Keepers(), f.answers):
+		return Starting
+	}
+	return Down
+}
+
+// Starter is the host that is to start or to resume a guest, as far as it is known which hosts answer; "": none can.
+func Starter(a raftstate.Assignment, answers func(host string) bool) string {
+	if a.Suspended.Stands() {
+		return a.Resumer(answers)
+	}
+	return a.Booter(answers)
+}
+
+// unreachedMemory is why nobody resumes a guest.
+func (f *Facts) unreachedMemory() Reason {
+	hosts := f.Guest.Suspended.Keepers()
+	return Reason{
+		Code: NoMemory, Host: hosts[0], Since: f.Silent[hosts[0]],
+		Text: fmt.Sprintf("it is suspended, and no host with its saved memory is responding (%s)", strings.Join(hosts, ", ")),
+		Remedy: fmt.Sprintf("bring one of them back: the guest then continues automatically. `pollux guest discard-memory %s` discards the saved memory",
+			textfmt.Shell(f.Guest.Guest)),
+	}
+}
+
+// savedMemory says where the memory of a guest is that was suspended, and what is being done with it.
+func (f *Facts) savedMemory() (all []string) {
+	s := f.Guest.Suspended
+	if len(s.Hosts) > 0 {
+		all = append(all, "its memory is saved on "+strings.Join(slices.Sorted(slices.Values(s.Hosts)), " and "))
+	} else if len(s.Lost) > 0 && !s.Stands() {
+		all = append(all, "it was suspended, and its memory is lost: its next start is a boot")
+	}
+	for _, host := range s.Keepers() {
+		m := f.memory(host)
+		switch {
+		case s.Has(host) && m == nil:
+		case s.Has(host):
+			all = append(all, fmt.Sprintf("%s has read %d %% of it", host, percent(m)))
+		case !f.answers(host):
+			all = append(all, fmt.Sprintf("%s is not responding, and may not have saved its memory", host))
+		case m != nil && m.NoRoom:
+			all = append(all, fmt.Sprintf("%s has no disk space to save its memory, and keeps it in RAM meanwhile: free up disk space there", host))
+		default:
+			all = append(all, fmt.Sprintf("%s has saved %d %% of its memory", host, percent(m)))
+		}
+	}
+	for _, l := range s.Lost {
+		all = append(all, l.Host+": "+l.Reason)
+	}
+	return all
+}
+
+// memory is how far a host's process is with an image; nil: there is none, or it does not say.
+func (f *Facts) memory(host string) *ipc.Memory {
+	for _, p := range f.Hosts[host].Processes {
+		if p.Status != nil && p.Status.Memory != nil {
+			return p.Status.Memory
+		}
+	}
+	return nil
+}
+
+func percent(m *ipc.Memory) uint64 {
+	if m == nil || m.Of == 0 {
+		return 0
+	}
+	return min(m.Bytes, m.Of) * 100 / m.Of
+}

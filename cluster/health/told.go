@@ -1,0 +1,137 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// weights are the kinds of facts, the weightiest first. A kind that is not among them comes from a later version and is told last.
+var weights = []string{
+	ipc.FactEnded, ipc.FactFault, ipc.FactDoubt, ipc.FactPageLost, ipc.FactUnfit, ipc.FactMedium, ipc.FactLag, ipc.FactAsks, ipc.FactReplicaOff, ipc.FactNoStream,
+	ipc.FactLeaving, ipc.FactCatchUp, ipc.FactNotice, ipc.FactStream,
+}
+
+// told is what one fact comes to.
+type told struct {
+	Reason
+	// cause says that the guest is without protection for it. Anything else is told beside the causes.
+	cause bool
+}
+
+// hear words the facts of a process, the weightiest first.
+func hear(s *ipc.Status) (all []told) {
+	facts := slices.Clone(s.Facts)
+	weight := func(f ipc.Fact) int {
+		if i := slices.Index(weights, f.Kind); i >= 0 {
+			return i
+		}
+		return len(weights)
+	}
+	slices.SortStableFunc(facts, func(a, b ipc.Fact) int { return weight(a) - weight(b) })
+	for _, f := range facts {
+		if t := tell(f, s.Party.Host); t.Text != "" {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// tell is a fact of a process on a host in words, with where and since when.
+func tell(f ipc.Fact, on string) told {
+	t := word(f, on)
+	if t.Host == "" {
+		t.Host = on
+	}
+	t.Since = f.Since
+	return t
+}
+
+// word says in words what a fact of a process on a host is. An empty text: people need not be told.
+func word(f ipc.Fact, on string) told {
+	cause := func(code, remedy, format string, a ...any) told {
+		return told{Reason{Code: code, Text: fmt.Sprintf(format, a...), Remedy: remedy}, true}
+	}
+	also := func(format string, a ...any) told { return told{Reason: Reason{Text: fmt.Sprintf(format, a...)}} }
+	switch f.Kind {
+	case ipc.FactFault:
+		return cause(HostFault, "see the log of "+on, "%s can no longer run the guest: %s", on, f.Text)
+	case ipc.FactDoubt:
+		return cause(Undecided, "", "the cluster is deciding whether %s still runs the guest: %s", on, f.Text)
+	case ipc.FactPageLost:
+		return cause(PageLost, "replace the memory module; once the guest has been stopped and started it can be protected again",
+			"%s, which the guest has not accessed since: it keeps running, but can't be protected on %s", f.Text, on)
+	case ipc.FactReplicaOff:
+		return at(f.Host, cause(ReplicaOff, "", "%s: the guest continues without one until %v", f.Text, f.Until))
+	case ipc.FactNoStream:
+		if f.Text == "" {
+			return told{} // it is about to be called
+		}
+		remedy := ""
+		if f.Cause == ipc.CauseUnreachable {
+			remedy = fmt.Sprintf("check the replication link between %s and %s", on, f.Host)
+		}
+		return at(f.Host, cause(NoStream, remedy, "no checkpoint stream to the replica on %s: %s", f.Host, f.Text))
+	case ipc.FactLeaving:
+		if f.Text == "" {
+			return at(f.Host, cause(Undecided, "", "the cluster is deciding whether the guest may continue without its replica"))
+		}
+		return at(f.Host, cause(Undecided, "", "the cluster is deciding whether the guest may continue without its replica: %s", f.Text))
+	case ipc.FactUnfit:
+		return cause(Unfit, "", "%s would be unable to run the guest: %s", on, f.Text)
+	case ipc.FactMedium:
+		return cause(NoMedium, "copy the same image there", "%s lacks the ISO image in the guest's drive: %s", on, f.Text)
+	case ipc.FactLag:
+		return cause(ReplicaLag, "check the storage of "+on+", or move the replica", "the replica on %s is lagging, which would delay a failover: %s", on, f.Text)
+	case ipc.FactAsks:
+		return also("%s is requesting a failover: %s", on, f.Text)
+	case ipc.FactCatchUp:
+		return also("the guest is waiting for the replica to catch up")
+	case ipc.FactStream, ipc.FactEvacuate:
+		return told{}
+	case ipc.FactMemoryCopy, ipc.FactSwitchover, ipc.FactRestart, ipc.FactFallback, ipc.FactNoMirror, ipc.FactAwaitsBoot, ipc.FactBooting:
+		return told{} // see mirror.go
+	}
+	return also("%s", f.Text)
+}
+
+func at(host string, t told) told {
+	t.Host = host
+	return t
+}
+
+// beside are the things that a process tells in fields of their own, and that people want to read in the same sentence.
+func beside(s *ipc.Status) (all []string) {
+	if s.NoRoom != "" {
+		all = append(all, s.NoRoom)
+	}
+	if s.Kept != "" {
+		all = append(all, pausedText(s.Kept))
+	}
+	if s.Freeze != nil && !s.Freeze.Until.IsZero() {
+		all = append(all, "the guest's file systems are frozen for a backup or snapshot, until "+ipc.At(s.Freeze.Until).String()+" at the latest")
+	}
+	if s.Freeze != nil && s.Freeze.FullBackup != "" {
+		all = append(all, fullBackupText(s.Freeze.FullBackup))
+	}
+	return all
+}
+
+func fullBackupText(why ipc.FullBackup) string {
+	const risk = "freezes may count as full backups in Windows, and break SQL Server's differential backups: "
+	if why == ipc.OldAgent {
+		return risk + "install the guest agent of virtio-win 0.1.262 or later"
+	}
+	return risk + fmt.Sprintf("allow guest-exec in the agent, or set the DWORD %s to %d in %s", ipc.VSSOption, ipc.VSSCopyOnly, ipc.VSSKey)
+}
+
+// Told is what a process says of itself, as one sentence: Status.Detail, for whoever looks at one process. Until level 2: for daemons, too.
+func Told(s *ipc.Status) string {
+	all := beside(s)
+	for _, t := range hear(s) {
+		all = append(all, t.text(false))
+	}
+	return strings.Join(all, "; ")
+}

@@ -1,0 +1,145 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// Summarize makes Times of samples.
+func Summarize(samples []time.Duration) hostinfo.Times {
+	if len(samples) == 0 {
+		return hostinfo.Times{}
+	}
+	sorted := slices.Sorted(slices.Values(samples))
+	ms := func(d time.Duration) float64 { return float64(d.Round(time.Microsecond)) / float64(time.Millisecond) }
+	return hostinfo.Times{P50: ms(sorted[len(sorted)/2]), Worst: ms(sorted[len(sorted)-1]), Samples: len(sorted)}
+}
+
+// Take looks at this host. A brief look writes nothing to its disk.
+func Take(ctx context.Context, cfg *config.Config, version string, brief bool) hostinfo.Survey {
+	memory := fields("/proc/meminfo", ":")
+	s := hostinfo.Survey{
+		Host: cfg.Name, Version: version, Machine: machine(), StateDir: cfg.StateDir,
+		MemoryBytes: kib(memory["MemTotal"]), MemoryAvailableBytes: kib(memory["MemAvailable"]),
+		SilenceMs: float64(cmp.Or(cfg.Timeouts.Silence.D(), ipc.DefaultSilence)) / float64(time.Millisecond), Synchronized: synchronized(),
+	}
+	s.StateDevice = device(cfg.StateDir)
+	var room unix.Statfs_t
+	err := unix.Statfs(cfg.StateDir, &room)
+	if err == nil {
+		s.StateFreeBytes = room.Bavail * uint64(room.Bsize)
+		if !brief {
+			s.Flush, err = flushes(ctx, cfg.StateDir)
+		}
+	}
+	if err != nil {
+		s.Problem = err.Error()
+	}
+	var errs [2]error
+	s.Networks, errs[0] = networks(cfg)
+	s.Links, errs[1] = Ends(cfg.ReplicationAddresses)
+	if err := errors.Join(errs[:]...); err != nil {
+		s.Problem = strings.TrimPrefix(s.Problem+"; "+err.Error(), "; ")
+	}
+	return s
+}
+
+// device is the block device that a directory lies on; "": none that the kernel names.
+func device(dir string) string {
+	var st unix.Stat_t
+	if unix.Stat(dir, &st) != nil {
+		return ""
+	}
+	at := fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
+	return cmp.Or(text(at+"/dm/name"), fields(at+"/uevent", "=")["DEVNAME"])
+}
+
+const (
+	flushMost = 60
+	flushTime = 2 * time.Second
+	flushFile = ".survey-*"
+)
+
+// flushes measures how long a small write takes until it is durable, as those of the cluster's log. It is little enough for a
+// disk that guests use.
+func flushes(ctx context.Context, dir string) (t hostinfo.Times, err error) {
+	f, err := os.CreateTemp(dir, flushFile)
+	if err != nil {
+		return t, err
+	}
+	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
+	block := make([]byte, 4096)
+	var samples []time.Duration
+	for begun := time.Now(); len(samples) < flushMost && (time.Since(begun) < flushTime || len(samples) == 0) && ctx.Err() == nil; {
+		start := time.Now()
+		if _, err := f.Write(block); err != nil {
+			return t, err
+		}
+		if err := f.Sync(); err != nil {
+			return t, fmt.Errorf("flush %s: %w", f.Name(), err)
+		}
+		samples = append(samples, time.Since(start))
+	}
+	return Summarize(samples), nil
+}
+
+func machine() hostinfo.Machine {
+	id := func(name string) string { return text(filepath.Join("/sys/class/dmi/id", name)) }
+	m := hostinfo.Machine{
+		Vendor: id("sys_vendor"), Product: id("product_name"), Serial: id("product_serial"),
+		Firmware: strings.TrimSpace(id("bios_vendor") + " " + id("bios_version")), Kernel: text("/proc/sys/kernel/osrelease"),
+		OperatingSystem: strings.Trim(fields("/etc/os-release", "=")["PRETTY_NAME"], `"`),
+	}
+	for line := range strings.Lines(text("/proc/cpuinfo")) {
+		switch key, value, _ := strings.Cut(line, ":"); strings.TrimSpace(key) {
+		case "processor":
+			m.Processors++
+		case "model name":
+			m.Processor = strings.TrimSpace(value)
+		}
+	}
+	return m
+}
+
+// text is a file's, without the white space around it; "" where it can't be read.
+func text(path string) string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(b))
+}
+
+// fields reads a file's lines of a name and a value.
+func fields(path, separator string) map[string]string {
+	m := map[string]string{}
+	for line := range strings.Lines(text(path)) {
+		if key, value, ok := strings.Cut(line, separator); ok {
+			m[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		}
+	}
+	return m
+}
+
+// kib reads a size of /proc/meminfo.
+func kib(value string) uint64 {
+	n, err := strconv.ParseUint(strings.TrimSuffix(value, " kB"), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n << 10
+}

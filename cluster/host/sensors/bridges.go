@@ -1,0 +1,222 @@
+package sensors
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/uplink"
+)
+
+// answerWithin limits the wait for an answer from behind a bridge.
+const answerWithin = 500 * time.Millisecond
+
+// A look starts from the host's interfaces, and from the states of its bridges' ports by interface index.
+type (
+	links  = []netlink.Link
+	states = map[int]uplink.State
+)
+
+// segment is a VLAN of a bridge, or its untagged traffic.
+type segment struct {
+	bridge   int // interface index
+	vlan     int
+	filtered bool // the bridge filters VLANs; a probe is made anew when that changes
+}
+
+// bridges tests whether frames of guests leave the host. It has a port of its own on each segment that leads out.
+type bridges struct {
+	cfg    *config.Config
+	clock  fencing.Clock
+	probes map[segment]*uplink.Probe
+	paths  map[string]uplink.Path // of the networks that led out of the host at the last look
+
+	mu  sync.Mutex // never held while the kernel is asked
+	are *diagnosis.Networks
+}
+
+// look tests the networks with these names (raftstate.NetSpec.Network). Its results are those of diagnosis.Networks.Take.
+func (b *bridges) look(links links, states states, names []string, elsewhere map[string]string) (changed map[string]diagnosis.Network, back []string, err error) {
+	sights := make([]diagnosis.NetworkSight, len(names))
+	found := make([]uplink.Bridge, len(names))
+	segments := make([]segment, len(names))
+	kept := map[segment]bool{}
+	members := sync.OnceValues(netlink.BridgeVlanList)
+	b.paths = map[string]uplink.Path{}
+	var errs []error
+	for i, name := range names {
+		var nic raftstate.NetSpec
+		errs = append(errs, nic.MoveTo(name))
+		found[i] = uplink.Find(links, b.cfg.Bridge(nic.Bridge))
+		sights[i] = diagnosis.NetworkSight{Bridge: b.cfg.Bridge(nic.Bridge), Cabled: len(found[i].Ports) > 0, Reason: cmp.Or(found[i].Cut(), found[i].Waits(states)), Sure: true}
+		if sights[i].Reason == "" {
+			var vlans map[int32][]*nl.BridgeVlanInfo
+			var err error
+			if uplink.FiltersVLANs(found[i].Link) {
+				vlans, err = members()
+			}
+			if errs = append(errs, err); err == nil && nic.VLAN != 0 {
+				sights[i].Reason = found[i].BlocksVLAN(links, vlans, nic.VLAN)
+			}
+			if sights[i].Reason == "" {
+				b.paths[name] = found[i].Path(links, states, vlans, nic.VLAN)
+			}
+		}
+		if sights[i].Reason == "" {
+			segments[i] = segment{found[i].Link.Attrs().Index, nic.VLAN, uplink.FiltersVLANs(found[i].Link)}
+			kept[segments[i]] = true
+		}
+	}
+	for index, p := range b.probes {
+		if !kept[index] {
+			errs = append(errs, p.Close())
+			delete(b.probes, index)
+		}
+	}
+	for i := range names {
+		if sights[i].Reason == "" {
+			errs = append(errs, b.fit(links, found[i].Link, segments[i]))
+		}
+	}
+	var wg sync.WaitGroup
+	for i, name := range names {
+		if sights[i].Reason == "" {
+			wg.Go(func() { b.try(found[i].Link, segments[i], states, b.cfg.Network.Probe[name]).tell(&sights[i]) })
+		}
+	}
+	wg.Wait()
+	all := map[string]diagnosis.NetworkSight{}
+	for i, name := range names {
+		s := &sights[i]
+		if sign := b.leadsOut(name, found[i], elsewhere); !s.Cabled && sign != "" {
+			if s.Told = true; s.Reason == uplink.NoCable {
+				s.Reason += "; one is expected, since " + sign + ": was its NIC renamed?"
+			}
+		}
+		all[name] = *s
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	changed, back = b.are.Take(b.clock(), all)
+	return changed, back, errors.Join(errs...)
+}
+
+// info returns the state of each network.
+func (b *bridges) info() map[string]diagnosis.Network {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.are.Info(b.clock())
+}
+
+// fit puts a probe on a bridge that has none, and gives it the MTU of the other ports.
+func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
+	index := bridge.Attrs().Index
+	p := b.probes[s]
+	if p != nil && !slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == p.Index() && l.Attrs().MasterIndex == index }) {
+		p.Close() // somebody has taken the probe off the bridge, or deleted it
+		p = nil
+	}
+	if p == nil {
+		delete(b.probes, s)
+		var err error
+		if p, err = uplink.OpenVLANProbe(bridge, s.vlan); err != nil {
+			return err
+		}
+		b.probes[s] = p
+	}
+	mtu := 0
+	for _, l := range links {
+		if a := l.Attrs(); a.MasterIndex == index && !strings.HasPrefix(a.Name, uplink.ProbePrefix) && (mtu == 0 || a.MTU < mtu) {
+			mtu = a.MTU
+		}
+	}
+	return p.FitMTU(cmp.Or(mtu, bridge.Attrs().MTU))
+}
+
+// trial is the result of test frames that were sent the way of guests' frames.
+type trial struct {
+	dropped []uplink.Traffic // kinds of frames that did not cross the bridge
+	filter  string           // what drops these frames, and what to do
+	whose   netip.Addr       // the address that was asked for an answer; invalid if there is none
+	answers bool
+	alone   bool // the address answers the host but not its guests
+	err     error
+}
+
+// try sends test frames over a bridge. whose is the address that should answer, if there is one.
+func (b *bridges) try(bridge netlink.Link, s segment, states states, whose netip.Addr) (t trial) {
+	t.whose = whose
+	p := b.probes[s]
+	tried := false // the port may be new and still waiting for the spanning tree
+	if p != nil && states[p.Index()] == uplink.Forwarding {
+		from, to := uplink.Strangers(bridge, whose)
+		dropped, err := p.Dropped(from, to, answerWithin)
+		t.dropped, tried = dropped, err == nil // a failure of the probe says nothing about the network
+	}
+	if len(t.dropped) > 0 {
+		t.filter = uplink.Filter(bridge.Attrs().Name, t.dropped[0])
+	}
+	switch {
+	case !whose.IsValid() || t.cutsOff():
+	case tried:
+		t.answers, t.alone, t.err = p.Ask(bridge, whose, answerWithin)
+	case s.vlan != 0:
+		t.whose = netip.Addr{} // only the probe reaches the VLAN
+	default:
+		t.answers, t.err = uplink.Ask(bridge, whose, answerWithin)
+	}
+	return t
+}
+
+// cutsOff reports that guests are cut off by what is dropped. Most guests can do without IPv6.
+func (t trial) cutsOff() bool { return len(t.dropped) > 0 && t.dropped[0] != uplink.IPv6 }
+
+// tell adds the result to what a look has shown.
+func (t trial) tell(s *diagnosis.NetworkSight) {
+	switch {
+	case t.cutsOff():
+		s.Reason, s.Sure = t.filter, false
+		return
+	case !t.whose.IsValid():
+	case t.err != nil:
+		s.Reason, s.Sure = t.err.Error(), false
+	case t.alone:
+		s.Reason, s.Sure = fmt.Sprintf("%v responds to the host but not to its guests: their frames are dropped between the bridge and its uplink", t.whose), false
+	case !t.answers:
+		s.Reason, s.Sure = fmt.Sprintf("%v is not responding", t.whose), false
+	}
+	s.Warning = t.filter // of IPv6
+}
+
+// leadsOut returns the sign by which a bridge without a cable should have one, or "": it may be for this host's guests alone.
+func (b *bridges) leadsOut(name string, is uplink.Bridge, elsewhere map[string]string) string {
+	switch {
+	case b.cfg.Network.Probe[name].IsValid():
+		return fmt.Sprintf("%v should be reachable through it ([network] probe)", b.cfg.Network.Probe[name])
+	case elsewhere[name] != "":
+		return "this network has one on " + elsewhere[name]
+	case is.Link != nil && len(is.Ports) == 0 && uplink.Routed(is.Link):
+		return "this host's default route goes there"
+	}
+	return ""
+}
+
+// close removes the probes.
+func (b *bridges) close() {
+	for _, p := range b.probes {
+		p.Close() // an error does no harm: the port ends with this process
+	}
+	clear(b.probes)
+}

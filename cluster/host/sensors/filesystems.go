@@ -1,0 +1,233 @@
+package sensors
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/storage/durable"
+	"github.com/pollux-ha/pollux/storage/reflink"
+	"github.com/pollux-ha/pollux/storage/volume"
+)
+
+const (
+	roomPatience = 2 * time.Second // for the kernel's answer
+	// trendsFile keeps the trends for the next daemon.
+	trendsFile  = "room.json"
+	trendsSaved = time.Hour
+	// restsFor is how long the kernel's answer about a place counts to which nobody writes.
+	restsFor = 5 * time.Minute
+)
+
+// Place is a file or directory that needs room.
+type Place struct {
+	Path string
+	Use  string // for people
+	// Rests says that nobody writes to it: a host may have the disks of very many guests that do not run.
+	Rests bool
+	// Storage says that it is a storage directory, which counts only while it is mounted.
+	Storage bool
+}
+
+// found is the kernel's answer about the file system of a place.
+type found struct {
+	device  uint64
+	fs      hostinfo.FileSystem
+	wants   uint64 // by which the file at the place can still grow
+	shared  uint64 // of the file, see sharing
+	reflink bool   // the file may share blocks
+}
+
+// FileSystems watches the file systems that the product uses on a host. One that hangs holds nobody up.
+type FileSystems struct {
+	file string // keeps the trends
+
+	mu     sync.Mutex
+	asked  map[Place]bool // the kernel has not answered yet
+	known  map[Place]found
+	when   map[Place]time.Time // it was asked last
+	all    []hostinfo.FileSystem
+	trends map[string]diagnosis.Trend // by path
+	saved  time.Time
+	shared map[Place]sharing
+
+	counting atomic.Bool // countShared runs
+}
+
+// NewFileSystems makes the watch, with the trends that an earlier daemon has stored in stateDir.
+func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
+	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now(), shared: map[Place]sharing{}}
+	if b, err := os.ReadFile(r.file); err == nil {
+		if err := json.Unmarshal(b, &r.trends); err != nil {
+			log.Warn("the disk usage history is lost", zap.String("file", r.file), zap.Error(err))
+			r.trends = nil
+		}
+	}
+	if r.trends == nil {
+		r.trends = map[string]diagnosis.Trend{}
+	}
+	return r
+}
+
+// Look updates the file systems of these places. It waits for the kernel's answers, but not for long. relieved reports that one that was full has
+// room again.
+func (r *FileSystems) Look(places []Place) (relieved bool) {
+	relieved = r.look(places, roomPatience, time.Now())
+	if r.counting.CompareAndSwap(false, true) {
+		go r.countShared(places)
+	}
+	r.save()
+	return relieved
+}
+
+func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time) (relieved bool) {
+	answered := make(chan struct{}, len(places))
+	r.mu.Lock()
+	wanted := make(map[Place]bool, len(places))
+	for _, p := range places {
+		wanted[p] = true
+	}
+	maps.DeleteFunc(r.known, func(p Place, _ found) bool { return !wanted[p] })
+	maps.DeleteFunc(r.when, func(p Place, _ time.Time) bool { return !wanted[p] })
+	maps.DeleteFunc(r.shared, func(p Place, _ sharing) bool { return !wanted[p] })
+	waits := 0
+	for _, p := range places {
+		if last, asked := r.when[p]; r.asked[p] || asked && p.Rests && now.Sub(last) < restsFor {
+			continue
+		}
+		r.asked[p], r.when[p] = true, now
+		waits++
+		go func() {
+			f, err := findRoom(p.Path)
+			if err == nil && p.Storage {
+				err = volume.CheckMounted(p.Path)
+			}
+			r.mu.Lock()
+			delete(r.asked, p)
+			if delete(r.known, p); err == nil {
+				r.known[p] = f
+			}
+			r.mu.Unlock()
+			answered <- struct{}{}
+		}()
+	}
+	r.mu.Unlock()
+	late := time.After(patience)
+	for ; waits > 0; waits-- {
+		select {
+		case <-answered:
+		case <-late:
+			waits = 1
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for p, s := range r.shared {
+		if f := r.known[p]; f.reflink {
+			f.shared = s.bytes
+			r.known[p] = f
+		}
+	}
+	before := r.all
+	r.all = together(places, r.known)
+	for i := range r.all {
+		f := &r.all[i]
+		trend := r.trends[f.Path]
+		trend.Follow(now.Unix(), f)
+		r.trends[f.Path] = trend
+		relieved = relieved || !f.IsFull() && slices.ContainsFunc(before, func(b hostinfo.FileSystem) bool { return b.Path == f.Path && b.IsFull() })
+	}
+	return relieved
+}
+
+// findRoom asks the kernel about the file system of a path. A disk that is a device needs none.
+func findRoom(path string) (f found, err error) {
+	var file unix.Stat_t
+	if err := unix.Stat(path, &file); err != nil {
+		return f, fmt.Errorf("inspect %s: %w", path, err)
+	}
+	dir := path
+	switch file.Mode & unix.S_IFMT {
+	case unix.S_IFDIR:
+	case unix.S_IFREG:
+		dir = filepath.Dir(path)
+		f.wants, f.reflink = uint64(max(0, file.Size-file.Blocks*512)), reflink.Supported(path)
+	default:
+		return f, fmt.Errorf("%s is not a file", path)
+	}
+	var st unix.Statfs_t
+	if err := unix.Statfs(path, &st); err != nil {
+		return f, fmt.Errorf("check the free space in %s: %w", path, err)
+	}
+	size := uint64(st.Bsize)
+	f.device = file.Dev
+	f.fs = hostinfo.FileSystem{Path: dir, TotalBytes: st.Blocks * size, FreeBytes: st.Bavail * size, Inodes: st.Files, FreeInodes: st.Ffree}
+	return f, nil
+}
+
+// FreeBytes returns the room in a directory for processes that are not root's.
+func FreeBytes(dir string) (uint64, error) {
+	f, err := findRoom(dir)
+	return f.fs.FreeBytes, err
+}
+
+// together merges the places on each file system. Its room is that of the first place to which somebody writes, if there is one.
+func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem) {
+	at, old := map[uint64]int{}, map[uint64]bool{}
+	for _, p := range places {
+		f, ok := known[p]
+		if !ok {
+			continue
+		}
+		i, ok := at[f.device]
+		if !ok {
+			i = len(all)
+			at[f.device], old[f.device] = i, p.Rests
+			all = append(all, f.fs)
+		}
+		if old[f.device] && !p.Rests {
+			old[f.device] = false
+			all[i].TotalBytes, all[i].FreeBytes, all[i].Inodes, all[i].FreeInodes = f.fs.TotalBytes, f.fs.FreeBytes, f.fs.Inodes, f.fs.FreeInodes
+		}
+		// The places of one use follow each other.
+		if n := len(all[i].For); n == 0 || all[i].For[n-1] != p.Use {
+			all[i].For = append(all[i].For, p.Use)
+		}
+		all[i].PromisedBytes += f.wants + f.shared
+		all[i].SharedBytes += f.shared
+	}
+	return all
+}
+
+// Info returns the file systems as the last look has found them.
+func (r *FileSystems) Info() []hostinfo.FileSystem {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.all)
+}
+
+// save stores the trends from time to time. An error does no harm: the next daemon finds them anew.
+func (r *FileSystems) save() {
+	r.mu.Lock()
+	if time.Since(r.saved) < trendsSaved {
+		r.mu.Unlock()
+		return
+	}
+	r.saved = time.Now()
+	b, err := json.Marshal(r.trends)
+	r.mu.Unlock()
+	if err == nil {
+		_ = durable.Rewrite(r.file, b, 0o600)
+	}
+}

@@ -1,0 +1,152 @@
+package sensors
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"github.com/prometheus/procfs/blockdevice"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// sectorBytes is the unit of /proc/diskstats, whatever a disk's own is.
+const sectorBytes = 512
+
+// Load watches how busy this host is. One goroutine looks; whoever asks gets its last result, and waits for nothing.
+type Load struct {
+	proc, sys string
+	began     int64
+	last      atomic.Pointer[loadLook]
+
+	disks, cards devices
+	processes    map[raftstate.Party]hostinfo.Usage // as the kernel had them at the last look
+}
+
+type loadLook struct {
+	host      hostinfo.Load
+	processes map[raftstate.Party]*hostinfo.Usage
+	saturated bool
+}
+
+// saturatedPercent is from how much of all processors' time on threads wait for one more than now and then.
+const saturatedPercent = 85
+
+// Saturated reports that the processors were about all busy between the last two looks, unless the last was before a time.
+func (l *Load) Saturated(since time.Duration) bool {
+	last := l.last.Load()
+	return last != nil && last.host.AtMs >= since.Milliseconds() && last.saturated
+}
+
+// NewLoad makes a watch that has not looked yet. proc and sys are where /proc and /sys are mounted.
+func NewLoad(proc, sys string) *Load {
+	return &Load{proc: proc, sys: sys, began: time.Now().UnixNano()}
+}
+
+// Last returns what the last look has found, unless that was before a time. Processes count from their first look. Nobody may change it.
+func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.Party]*hostinfo.Usage) {
+	last := l.last.Load()
+	if last == nil || last.host.AtMs < since.Milliseconds() {
+		return nil, nil
+	}
+	return &last.host, last.processes
+}
+
+// Look reads the kernel's counters. It keeps processes, which is what the guests' processes have taken until now.
+func (l *Load) Look(now time.Duration, processes map[raftstate.Party]hostinfo.Usage) error {
+	fs, err := procfs.NewFS(l.proc)
+	if err != nil {
+		return fmt.Errorf("inspect this host's load: %w", err)
+	}
+	stat, err := fs.Stat()
+	if err != nil {
+		return fmt.Errorf("read this host's CPU time: %w", err)
+	}
+	c, memory := stat.CPUTotal, ReadMemory(l.proc)
+	busy := c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal // User includes guests
+	h := hostinfo.Load{
+		Began: l.began, AtMs: now.Milliseconds(), CPUs: len(stat.CPU), BusyMs: int64(busy*1000 + 0.5), AllMs: int64((busy+c.Idle+c.Iowait)*1000 + 0.5),
+		MemoryBytes: memory.Total << 10, AvailableBytes: memory.Available << 10, Disk: l.disks.add(l.readDisks()), Net: l.cards.add(l.readCards(fs)),
+	}
+	if pressure, err := fs.PSIStatsForResource("cpu"); err == nil && pressure.Some != nil {
+		h.WaitMs = new(int64(pressure.Some.Total / 1000))
+	}
+	last := l.last.Load()
+	if last == nil {
+		last = &loadLook{}
+	}
+	h.GuestsMs, h.OverheadMs = last.host.GuestsMs, last.host.OverheadMs
+	told := make(map[raftstate.Party]*hostinfo.Usage, len(processes))
+	for party, is := range processes {
+		u := &hostinfo.Usage{MemoryBytes: is.MemoryBytes}
+		if was, known := l.processes[party]; known {
+			// The kernel measures all of the time, and estimates the guest's part by where its ticks fall: that may be more than all.
+			all := is.AllMs - was.AllMs
+			guest := min(is.GuestMs-was.GuestMs, all)
+			u.AllMs, u.GuestMs = last.processes[party].AllMs+all, last.processes[party].GuestMs+guest
+			h.GuestsMs, h.OverheadMs = h.GuestsMs+guest, h.OverheadMs+all-guest
+		}
+		told[party] = u
+	}
+	l.processes = processes
+	all := h.AllMs - last.host.AllMs
+	l.last.Store(&loadLook{h, told, last.host.AllMs != 0 && all > 0 && 100*(h.BusyMs-last.host.BusyMs) >= saturatedPercent*all})
+	return nil
+}
+
+// isPhysical says whether an entry of /sys is a device of the machine. Bridges, bonds, taps, volumes, arrays and partitions are not: their
+// bytes would count twice.
+func (l *Load) isPhysical(class, name string) bool {
+	to, err := os.Readlink(filepath.Join(l.sys, class, name))
+	return err == nil && !strings.Contains(to, "/devices/virtual/")
+}
+
+func (l *Load) readDisks() map[string]hostinfo.Bytes {
+	fs, err := blockdevice.NewFS(l.proc, l.sys)
+	if err != nil {
+		return nil
+	}
+	disks, _ := fs.ProcDiskstats() // nothing is known of those that are missing
+	all := map[string]hostinfo.Bytes{}
+	for _, d := range disks {
+		if l.isPhysical("block", strings.ReplaceAll(d.DeviceName, "/", "!")) {
+			all[d.DeviceName] = hostinfo.Bytes{In: d.ReadSectors * sectorBytes, Out: d.WriteSectors * sectorBytes}
+		}
+	}
+	return all
+}
+
+func (l *Load) readCards(fs procfs.FS) map[string]hostinfo.Bytes {
+	cards, _ := fs.NetDev() // as above
+	all := map[string]hostinfo.Bytes{}
+	for name, c := range cards {
+		if l.isPhysical("class/net", name) {
+			all[name] = hostinfo.Bytes{In: c.RxBytes, Out: c.TxBytes}
+		}
+	}
+	return all
+}
+
+// devices adds up what several devices have moved, so that the sum does not jump when one comes, goes, is renamed or begins anew.
+type devices struct {
+	last map[string]hostinfo.Bytes
+	sum  hostinfo.Bytes
+}
+
+func (d *devices) add(now map[string]hostinfo.Bytes) *hostinfo.Bytes {
+	for name, is := range now {
+		if was, known := d.last[name]; known && is.In >= was.In && is.Out >= was.Out {
+			d.sum.In += is.In - was.In
+			d.sum.Out += is.Out - was.Out
+		}
+	}
+	if d.last = now; len(now) == 0 {
+		return nil
+	}
+	return new(d.sum)
+}

@@ -1,0 +1,56 @@
+package sensors
+
+import (
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/edac"
+)
+
+// Modules watches the errors of this host's memory modules.
+type Modules struct {
+	sysDir string
+	log    *zap.Logger
+
+	// Of the goroutine that looks:
+	last   []edac.Errors
+	failed string // the last error that was logged
+
+	mu  sync.Mutex
+	are *diagnosis.Modules
+}
+
+// NewModules makes the watch, with the configured limits.
+func NewModules(cfg *config.Config, log *zap.Logger) *Modules {
+	return &Modules{sysDir: cfg.SysDir, log: log, are: diagnosis.NewModules(cfg.Predict)}
+}
+
+// Look returns the errors that the kernel has counted since the last look. The first look returns none: they may be from long ago.
+func (m *Modules) Look() (fresh []edac.Errors) {
+	all, err := edac.Read(m.sysDir)
+	if err != nil && err.Error() != m.failed {
+		m.failed = err.Error()
+		m.log.Error("errors of this host's memory are not counted", zap.Error(err))
+	}
+	fresh, m.last = edac.Since(m.last, all), all
+	return fresh
+}
+
+// Count adds new errors. It returns why the host's memory is about to fail, or "". While the host is kept out for that nothing counts, so that
+// the count begins anew when an operator lets it in again.
+func (m *Modules) Count(fresh []edac.Errors, keptOut bool) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if keptOut {
+		m.are.Forget()
+		return ""
+	}
+	for _, e := range fresh {
+		m.log.Warn("memory errors", zap.String("module", e.Module), zap.Uint64("corrected", e.Corrected), zap.Uint64("uncorrected", e.Uncorrected))
+	}
+	return m.are.Count(fencing.Boot(), fresh)
+}

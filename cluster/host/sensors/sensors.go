@@ -1,0 +1,148 @@
+// Package sensors looks at a host for the signs that package diagnosis judges: the bridges and taps of guests, file systems, and memory.
+//
+// It repairs one thing: it puts a tap back that has lost its bridge. One goroutine looks at the networks, another one at the file systems. Anybody
+// may ask for their last results at any time, without waiting for the kernel.
+package sensors
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/fencing/uplink"
+)
+
+// Networks watches the networks of guests, and their cards.
+type Networks struct {
+	// Peers tests the networks that Look has found working. Its rounds need a goroutine of their own.
+	Peers *PeerTest
+
+	cfg     *config.Config
+	log     *zap.Logger
+	records *eventqueue.Recorder
+
+	bridges bridges
+	taps    guestTaps
+	bonds   activeNICs
+	failed  string // the last error that was logged
+	used    bool   // a guest had a card at the last look
+}
+
+// NewNetworks makes the watch. It logs what changes to log, and to events.
+func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Networks {
+	patience := cfg.Network.Patience.D()
+	return &Networks{
+		Peers: newPeerTest(), cfg: cfg, log: log, records: events,
+		bridges: bridges{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewNetworks(patience), probes: map[segment]*uplink.Probe{}},
+		taps:    guestTaps{cfg: cfg, clock: fencing.Boot, are: diagnosis.NewCards(patience), held: map[string]held{}, seen: map[string]guestTap{}},
+	}
+}
+
+// Look checks the networks and cards of the guests that this host may run. runs has the guests with a process here. elsewhere names, for each
+// network, another host on which its bridge has a cable. Look returns the guests that should announce their addresses because a network or card has
+// come back, or a bond has failed over: until then switches may send their frames to the wrong port.
+func (w *Networks) Look(guests []raftstate.Assignment, runs map[string]bool, elsewhere map[string]string) (announce []string) {
+	cards := slices.ContainsFunc(guests, func(a raftstate.Assignment) bool { return len(a.Spec.Nets) > 0 })
+	if !cards && !w.used {
+		return nil
+	}
+	w.used = cards // the look after the last card releases what this watch holds
+	links, err := uplink.Links()
+	states, err2 := uplink.States()
+	if err = errors.Join(err, err2); err == nil {
+		var back []string
+		announce, err = w.lookAtTaps(links, states, guests, runs)
+		if !w.cfg.Network.Off {
+			back, err2 = w.lookAtBridges(links, states, guests, elsewhere)
+			err = errors.Join(err, err2)
+		}
+		w.Peers.networks.Store(new(w.testable(guests)))
+		failedOver := w.bonds.update(links)
+		for _, a := range guests {
+			if !slices.Contains(announce, a.Guest) && slices.ContainsFunc(a.Spec.Connected(), func(n raftstate.NetSpec) bool { return failedOver || slices.Contains(back, n.Network()) }) {
+				announce = append(announce, a.Guest)
+			}
+		}
+	}
+	if err != nil && err.Error() != w.failed {
+		w.failed = err.Error()
+		w.log.Error("guest network monitoring has failed", zap.Error(err))
+	}
+	return announce
+}
+
+func (w *Networks) lookAtTaps(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back []string, err error) {
+	returned, back, err := w.taps.look(links, states, guests, runs)
+	for _, guest := range slices.Sorted(maps.Keys(returned)) {
+		const what = "a guest's network card was on no bridge, and is back"
+		w.log.Warn(what, zap.String("guest", guest), zap.String("bridge", returned[guest]))
+		w.records.Note(audit.Fault, guest, 0, map[string]any{"what": what, "bridge": returned[guest]})
+		back = append(back, guest)
+	}
+	return back, err
+}
+
+func (w *Networks) lookAtBridges(links links, states states, guests []raftstate.Assignment, elsewhere map[string]string) (back []string, err error) {
+	var names []string
+	for _, a := range guests {
+		for _, nic := range a.Spec.Connected() {
+			if !slices.Contains(names, nic.Network()) {
+				names = append(names, nic.Network())
+			}
+		}
+	}
+	changed, back, err := w.bridges.look(links, states, names, elsewhere)
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		i, what := changed[name], "a network of guests is lost"
+		if i.State == fencing.Works {
+			what = "a network of guests works again"
+		}
+		w.log.Warn(what, zap.String("network", name), zap.String("bridge", i.Bridge), zap.String("reason", i.Reason))
+		w.records.Note(audit.Fault, "", 0, map[string]any{"what": what, "network": name, "bridge": i.Bridge, "reason": i.Reason})
+	}
+	return back, err
+}
+
+// testable returns the networks for the peer test. One that is down on this host has an alarm already.
+func (w *Networks) testable(guests []raftstate.Assignment) map[string]testedNetwork {
+	all, local := map[string]testedNetwork{}, w.bridges.info()
+	for _, a := range guests {
+		for _, nic := range a.Spec.Connected() {
+			name := nic.Network()
+			path := w.bridges.paths[name]
+			if path.MAC == nil || local[name].State == fencing.Lost || slices.Contains(w.cfg.Network.SkipPeerTest, name) {
+				continue
+			}
+			for _, host := range a.Spec.Hosts {
+				if peers := all[name].peers; host != w.cfg.Name && !slices.Contains(peers, host) {
+					all[name] = testedNetwork{path, nic.VLAN == 0, append(peers, host)}
+				}
+			}
+		}
+	}
+	return all
+}
+
+// Info returns the networks, by the guests' names for them, and the cards that have a problem, by guest.
+func (w *Networks) Info() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
+	networks, results := w.bridges.info(), w.Peers.Results()
+	for name, n := range networks {
+		n.Peers = results[name]
+		networks[name] = n
+	}
+	return networks, w.taps.info()
+}
+
+// Close removes this watch's own ports from bridges, and releases the guests' taps.
+func (w *Networks) Close() {
+	w.bridges.close()
+	w.taps.close()
+}

@@ -1,0 +1,31 @@
+package supervisor
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// ErrExported says that a replica can't be forked before an export is over.
+var ErrExported = fmt.Errorf("%w: %w", errdefs.ErrRefused, ipc.ErrExported)
+
+// Exportable is Forkable for an export.
+func (h *Host) Exportable(a raftstate.Assignment) (*process.Process, error) {
+	p, err := h.replica(a)
+	if err == nil && !p.Follows(ipc.OrderExport) {
+		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, process.ErrNoExport)
+	}
+	return p, err
+}
+
+// replica finds the process that is a guest's replica on this host.
+func (h *Host) replica(a raftstate.Assignment) (*process.Process, error) {
+	p := h.Keeper(a.Guest).Process(a.Replica)
+	if p == nil || !p.Ready() {
+		return nil, fmt.Errorf("%w: the replica's process on %s", errdefs.ErrUnreachable, h.Config.Name)
+	}
+	return p, nil
+}

@@ -1,0 +1,35 @@
+package supervisor
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// Forkable finds the process that is a guest's replica on this host, or says why there is none that could be forked.
+func (h *Host) Forkable(a raftstate.Assignment) (*process.Process, error) {
+	p, err := h.replica(a)
+	if err != nil {
+		return nil, err
+	}
+	switch _, status, _ := p.Said(); {
+	case status.Export != nil:
+		return nil, ErrExported
+	case !p.Follows(ipc.OrderFork):
+		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, process.ErrNoFork)
+	}
+	return p, nil
+}
+
+// Fork starts a fork of a guest's replica on this host. c has its limits and its network.
+func (h *Host) Fork(a raftstate.Assignment, c ipc.ForkConfig) (*process.Fork, error) {
+	p, err := h.Forkable(a)
+	if err != nil {
+		return nil, err
+	}
+	c.BootFiles = h.bootFiles(a)
+	return h.processes.Fork(p, c, a.Spec)
+}

@@ -1,0 +1,98 @@
+package supervisor
+
+import (
+	"context"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Handover is the order to shut a guest down and restart it on its mirror.
+type Handover struct {
+	From raftstate.Party
+	To   raftstate.Party
+	Why  string
+	// Fault is the cause of an evacuation; "": the move is planned.
+	Fault raftstate.Cause
+	// Fit asks the mirror's host, once the guest is off. If it is not fit, the guest starts again as after any other stop.
+	Fit func() bool
+}
+
+// HandOver begins a handover. It lasts as long as the process From runs the guest.
+func (k *Keeper) HandOver(h Handover) {
+	k.handover.Store(&h)
+	k.Nudge()
+}
+
+// HandsOver reports that a process's guest is shutting down for a handover.
+func (k *Keeper) HandsOver(p raftstate.Party) bool {
+	h := k.handover.Load()
+	return h != nil && h.From == p
+}
+
+// restartsAfterStop also holds for a handover that the previous daemon began. Its guest must not stay off.
+func (k *Keeper) restartsAfterStop(by raftstate.Party) bool {
+	if p := k.Process(by); p != nil {
+		if _, s, _ := p.Said(); s.Fact(ipc.FactRestart) != nil {
+			return true
+		}
+	}
+	return k.HandsOver(by)
+}
+
+// surrender returns the command that takes the place of a Stop in a handover. A process asks to stop only after the mirror has
+// acknowledged its last write, unless the guest was forced off. The term ensures that the replica is still a mirror, and boots the guest.
+func (h *Handover) surrender(stop raftstate.Command, a raftstate.Assignment) (raftstate.Command, bool) {
+	if stop.Kind != raftstate.Stop || stop.Suspend || stop.By != h.From || stop.Term != a.Term {
+		return stop, false
+	}
+	c := raftstate.Command{Kind: raftstate.Surrender, ID: stop.ID + "-h", Guest: stop.Guest, Term: stop.Term, By: stop.By, Reason: h.Why, Planned: true}
+	if h.Fault != "" {
+		c = incident.AsEvacuation(c, h.Fault, h.Why)
+	}
+	return c, a.Mirrored && a.Replica == h.To && a.Desired == raftstate.DesiredRunning && h.Fit()
+}
+
+// evacuationValid is how long after its order a switchover counts as that evacuation.
+const evacuationValid = time.Minute
+
+// evacuation is why a switchover was ordered, which its process does not know.
+type evacuation struct {
+	tenure raftstate.Term
+	cause  raftstate.Cause
+	why    string
+	at     time.Time
+}
+
+// Evacuates gives the reason for the switchover that is about to be ordered. All members then learn that it was not planned.
+func (k *Keeper) Evacuates(a *raftstate.Assignment, cause raftstate.Cause, why string) {
+	k.evacuation.Store(&evacuation{a.Tenure, cause, why, time.Now()})
+}
+
+// submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.
+func (k *Keeper) submit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
+	node := k.host.node.Load()
+	propose := func(c raftstate.Command) (raftstate.Verdict, error) {
+		if node.CheckLevel(6) != nil { // until level 6
+			c.Cause, c.Evacuation = "", false
+		}
+		return node.Propose(ctx, c)
+	}
+	if e := k.evacuation.Load(); e != nil && c.Kind == raftstate.Switchover && time.Since(e.at) < evacuationValid {
+		if a, _ := k.host.guest(k.Guest); a.Tenure == e.tenure {
+			c = incident.AsEvacuation(c, e.cause, e.why)
+		}
+	}
+	if h := k.handover.Load(); h != nil {
+		a, _ := k.host.guest(k.Guest)
+		if instead, ok := h.surrender(c, a); ok {
+			instead.Planned = node.CheckLevel(5) == nil // until level 5
+			if v, err := propose(instead); err != nil {
+				return v, err
+			}
+		}
+	}
+	return propose(c)
+}

@@ -1,0 +1,74 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+)
+
+func newHost(t *testing.T) (h *Host, end func()) {
+	dir := t.TempDir()
+	ctx, cancel := context.WithCancel(t.Context())
+	h = New(Parts{Config: &config.Config{Name: "c", StateDir: dir, RunDir: dir}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Records: eventqueue.New(zap.NewNop())})
+	end = func() {
+		cancel()
+		h.Tasks.Wait()
+	}
+	t.Cleanup(end)
+	return h, end
+}
+
+// A host has a keeper for guests that have something to do with it, and for no others.
+func TestAHostKeepsItsOwnGuests(t *testing.T) {
+	h, _ := newHost(t)
+	elsewhere := raftstatetest.Guest(raftstatetest.Protected)
+	if h.Changed(elsewhere, true) || len(h.Keepers()) != 0 {
+		t.Errorf("a guest of a and b has a keeper on c: %v", h.Keepers())
+	}
+	here := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Guest, a.Spec.Hosts = "h", []string{"b", "c"} })
+	if !h.Changed(here, true) || len(h.Keepers()) != 1 || h.Keeper("h") != h.Keepers()[0] {
+		t.Errorf("a guest of b and c has no keeper on c: %v", h.Keepers())
+	}
+	here.Spec.Hosts = []string{"a", "b"}
+	if !h.Changed(here, true) {
+		t.Error("its keeper does not hear that the guest has left the host")
+	}
+}
+
+// Orders get an answer before the daemon has heard from the cluster, and after its end.
+func TestOrdersAreAlwaysAnswered(t *testing.T) {
+	h, end := newHost(t)
+	reset := ipc.Order{Kind: ipc.OrderReset}
+	k := h.Keeper("g")
+	if err := k.TellPrimary(t.Context(), reset); err == nil || errors.Is(err, errdefs.ErrEnding) {
+		t.Errorf("before the daemon knows the guest: %v", err)
+	}
+	end()
+	for name, k := range map[string]*Keeper{"the same keeper": k, "one that is made at the end": h.Keeper("late")} {
+		if err := errors.Join(k.Switchover(t.Context()), k.TellCopy(t.Context(), reset)); !errors.Is(err, errdefs.ErrEnding) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// An order may take long, as that of a dump to a file system that hangs. It does not hold up the keeper's loop, nor does the loop hold it up.
+func TestOrdersAreNoPartOfTheLoop(t *testing.T) {
+	h, _ := newHost(t)
+	k := newKeeper(h, "g") // without a loop
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	if err := k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: "/x"}); err == nil || ctx.Err() != nil {
+		t.Errorf("%v", err)
+	}
+}

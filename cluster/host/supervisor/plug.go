@@ -1,0 +1,117 @@
+package supervisor
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/host/taps"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/volume"
+)
+
+// supplyEvery is the pause before a process gets a device again that it still wants.
+const supplyEvery = 5 * time.Second
+
+// supplies is what a keeper does for devices that come or go while its guest runs.
+type supplies struct {
+	// busy is held by whoever makes or removes a file or a tap, beside the loop: a file system can hang.
+	busy  sync.Mutex
+	sent  map[uint32]time.Time // by raftstate.Place.Plug
+	cards int                  // how many taps the guest may have had at the last look
+}
+
+// supply gives the guest's process the files that it wants, and removes the taps of cards that are gone.
+func (k *Keeper) supply(a raftstate.Assignment) {
+	s := &k.supplies
+	devices, cards := a.Spec.Placed(), len(a.Spec.Nets)
+	for _, step := range a.Steps() {
+		if devices = append(devices, step.Device); step.Card != nil && !step.Remove {
+			cards++
+		}
+	}
+	if cards >= s.cards || k.beside(func() { k.removeTaps(cards) }) {
+		s.cards = cards
+	}
+	for _, p := range k.Processes() {
+		_, status, _ := p.Said()
+		if status.Plugging == nil || !slices.Contains(a.Parties(), p.Party) {
+			s.sent = nil
+			continue
+		}
+		for _, d := range devices {
+			id := d.Place().Plug
+			if id == 0 || !slices.Contains(status.Plugging.Wants, id) || time.Since(s.sent[id]) < supplyEvery || !k.beside(func() { k.host.send(p, a, d) }) {
+				continue
+			}
+			if s.sent == nil {
+				s.sent = map[uint32]time.Time{}
+			}
+			s.sent[id] = time.Now()
+		}
+	}
+}
+
+// beside begins a job unless the one before is still under way.
+func (k *Keeper) beside(job func()) bool {
+	busy := &k.supplies.busy
+	return busy.TryLock() && k.host.Tasks.Begin(func() {
+		defer k.Nudge()
+		defer busy.Unlock()
+		job()
+	})
+}
+
+func (k *Keeper) removeTaps(from int) {
+	if err := taps.RemoveFrom(k.Guest, from); err != nil {
+		k.log.Warn("remove the tap of a NIC that is gone", zap.Error(err))
+	}
+}
+
+// send opens the files of a device for a process, or tells it why there are none.
+func (h *Host) send(p *process.Process, a raftstate.Assignment, d raftstate.Device) {
+	o := ipc.Order{Kind: ipc.OrderPlug, Plug: d.Place().Plug}
+	var files []*os.File
+	var err error
+	if d.Card != nil {
+		o.Path = taps.Name(a.Guest, d.Number)
+		files, err = taps.Open(h.Config, a, d.Number, *d.Card)
+	} else {
+		files, err = h.openDisk(p, a, d, &o)
+	}
+	if err != nil {
+		o.Lacks = err.Error()
+	}
+	p.GiveFiles(o, files)
+}
+
+// openDisk returns the files of a new disk as ipc.OrderPlug lists them, and completes the order.
+func (h *Host) openDisk(p *process.Process, a raftstate.Assignment, d raftstate.Device, o *ipc.Order) ([]*os.File, error) {
+	f, err := disks.OpenNew(h.Config, h.Config.GuestDir(a.Guest), d.Number, *d.Disk)
+	if err != nil {
+		return nil, err
+	}
+	var generation []*os.File
+	if err = volume.Stamp(f.Name(), disks.Owner(h.Config, h.cluster, a)); err == nil && p.Follows(ipc.AdvancesGenerations) {
+		generation, err = volume.OpenGeneration(f.Name())
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	o.Path, o.Generation = f.Name(), generation != nil
+	files := append([]*os.File{f}, generation...)
+	if p.Follows(ipc.BackupTracking) {
+		if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk
+			files = append(files, cache)
+		}
+	}
+	return files, nil
+}

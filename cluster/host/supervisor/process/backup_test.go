@@ -1,0 +1,61 @@
+package process
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	"go.uber.org/zap/zaptest"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+func TestOneBackupAtATime(t *testing.T) { synctest.Test(t, oneBackupAtATime) }
+
+func oneBackupAtATime(t *testing.T) {
+	dir := t.TempDir()
+	p := &Process{
+		path: filepath.Join(t.TempDir(), "g"+configSuffix), log: zaptest.NewLogger(t), events: func(any) {},
+		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Follows: []string{ipc.BackupStreams}},
+	}
+	names := []string{"g-disk0", "", "g-vars"}
+	order := func() (*BackupJob, error) {
+		job, conn, err := p.Stream(dir, names, ipc.StreamOptions{})
+		if err == nil {
+			conn.Close()
+		}
+		return job, err
+	}
+	failsWith := func(want string, end func()) {
+		t.Helper()
+		job, err := order()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := order(); err == nil {
+			t.Error("two backups at once")
+		}
+		end()
+		if err := job.Wait(t.Context()); err == nil || err.Error() != want {
+			t.Errorf("%v, want %s", err, want)
+		}
+		synctest.Wait()
+	}
+	failsWith("no room", func() {
+		if b := p.backedUp(&ipc.Backup{Path: dir, Done: true, Error: "the one before", Turn: 0}); b.Done {
+			t.Errorf("people are told of %+v while the next one is begun", b)
+		}
+		p.backedUp(&ipc.Backup{Path: dir, Turn: 1})
+		p.backedUp(&ipc.Backup{Path: dir, Done: true, Error: "no room", Turn: 1})
+	})
+	later := ipc.Status{Backup: &ipc.Backup{Path: "/other", Done: true}, RecentBackups: p.recentBackups}
+	if b := later.BackupInto(dir); b == nil || b.Error != "no room" {
+		t.Errorf("after the next backup, its outcome is %+v", b)
+	}
+	failsWith(backupCutOff, func() { p.dropOrders(p.orders[2:]) }) // the process does not read
+	failsWith(backupCutOff, func() { p.ended(1) })
+	if _, err := order(); !errors.Is(err, errEnded) {
+		t.Errorf("a backup by a process that has ended: %v", err)
+	}
+}

@@ -1,0 +1,64 @@
+package process
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// BackupJob is a backup that a process has been ordered to make.
+type BackupJob struct {
+	Dir     string
+	process *Process
+	done    chan struct{} // closed when err is set
+	err     error
+}
+
+func (p *Process) newBackupJob(dir string) *BackupJob {
+	return &BackupJob{Dir: dir, process: p, done: make(chan struct{})}
+}
+
+// finish is called once, by whoever takes the job out of Process.backup. why is "" if the backup is whole.
+func (j *BackupJob) finish(why string) {
+	if j == nil {
+		return
+	}
+	if why != "" {
+		j.err = errors.New(why)
+	}
+	close(j.done)
+}
+
+// Wait returns when the process has reported the end of the backup, and accepts the next one.
+func (j *BackupJob) Wait(ctx context.Context) error {
+	select {
+	case <-j.done:
+		return j.err
+	case <-j.process.exited:
+		return errors.New(backupCutOff)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+const backupCutOff = "the guest's process exited or became unreachable before the backup was complete"
+
+// Stop has the process give the backup up, unless it is over.
+func (j *BackupJob) Stop() error {
+	select {
+	case <-j.done:
+		return nil
+	default:
+		return j.process.StopBackup()
+	}
+}
+
+// StopBackup has the process give up the backup that it makes.
+func (p *Process) StopBackup() error {
+	if !p.Follows(ipc.OrderBackupStop) {
+		return errors.New("the guest's process runs an earlier version, which can't stop a backup")
+	}
+	p.Order(ipc.OrderBackupStop)
+	return nil
+}

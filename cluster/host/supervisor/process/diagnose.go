@@ -1,0 +1,37 @@
+package process
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// Diagnose asks the process to describe its machine. After an error it returns what has arrived.
+func (p *Process) Diagnose(ctx context.Context, guestData bool) (string, error) {
+	switch {
+	case !p.Ready():
+		return "", errors.New("the guest's process has not connected to the daemon")
+	case !p.Follows(ipc.OrderDiagnose):
+		return "", errors.New("the guest's process runs an earlier version without diagnostics: upgrade it with `pollux guest renew`")
+	}
+	theirs, mine, err := forkSockets()
+	if err != nil {
+		return "", err
+	}
+	defer mine.Close()
+	defer context.AfterFunc(ctx, func() { mine.Close() })()
+	order := ipc.Order{Kind: ipc.OrderDiagnose}
+	if guestData {
+		order.Kind = ipc.OrderDiagnoseGuestData
+	}
+	p.orderFork(order, theirs)
+	text, err := io.ReadAll(io.LimitReader(mine, ipc.DiagnosticsMax))
+	if err != nil || len(text) == 0 {
+		err = fmt.Errorf("the guest's process has not responded: %w", cmp.Or(ctx.Err(), err, io.EOF))
+	}
+	return string(text), err
+}

@@ -1,0 +1,83 @@
+package process
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// mediumEvery is the pause before a medium is looked for again that this host has not got.
+const mediumEvery = 10 * time.Second
+
+// drive is the medium that the process was told of last.
+type drive struct {
+	raftstate.Disc
+	number int
+	turn   int // counts the changes
+	retry  chan struct{}
+}
+
+// Insert has the process put media into its guest's drives, each unless it was the last one already. open may take long: a file system can hang.
+func (p *Process) Insert(ctx context.Context, c raftstate.CDROM, open func(raftstate.Disc) (*os.File, error)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, disc := range c.Discs() {
+		if d := &p.drives[i]; d.turn == 0 || d.Disc != disc {
+			*d = drive{disc, i, d.turn + 1, make(chan struct{}, 1)}
+			go p.insert(ctx, *d, open)
+		}
+	}
+}
+
+// insert sends the file, or why there is none, and then looks for it again. It ends when it is there, or another one is wanted.
+func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc) (*os.File, error)) {
+	for told := ""; ; {
+		o := ipc.Order{Kind: ipc.OrderMedium, Path: d.Medium, Drive: d.number}
+		var file *os.File
+		if d.Medium != "" {
+			var err error
+			if file, err = open(d.Disc); err != nil {
+				o.Lacks = err.Error()
+			}
+		}
+		p.mu.Lock()
+		wanted := p.drives[d.number].turn == d.turn
+		if wanted && (o.Lacks == "" || o.Lacks != told) {
+			p.orders = append(p.orders, ipc.Message{Order: &o, File: file})
+		}
+		p.mu.Unlock()
+		if !wanted {
+			if file != nil {
+				file.Close()
+			}
+			return
+		}
+		p.wake()
+		if told = o.Lacks; told == "" {
+			return
+		}
+		select {
+		case <-p.exited:
+			return
+		case <-ctx.Done():
+			return
+		case <-d.retry:
+		case <-time.After(mediumEvery):
+		}
+	}
+}
+
+// RetryMedia looks for missing media now.
+func (p *Process) RetryMedia() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, d := range p.drives {
+		select {
+		case d.retry <- struct{}{}:
+		default:
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package process
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// AskScreen puts a question to the screen of the process's guest. After an error nobody knows what has come of it.
+func (p *Process) AskScreen(ctx context.Context, q ipc.ScreenQuestion) (a ipc.ScreenAnswer, err error) {
+	theirs, mine, err := forkSockets()
+	if err != nil {
+		return a, err
+	}
+	defer mine.Close()
+	defer context.AfterFunc(ctx, func() { mine.Close() })()
+	p.orderFork(ipc.Order{Kind: ipc.OrderScreen, Screen: &q}, theirs)
+	if err := json.NewDecoder(io.LimitReader(mine, ipc.ScreenAnswerMax)).Decode(&a); err != nil {
+		return a, fmt.Errorf("the guest's process has not responded: %w", err)
+	}
+	return a, nil
+}

@@ -1,0 +1,114 @@
+package process
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap/zaptest"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+// The process tells the daemon what its disks hold, and hears what has become of it. Nothing that is not whole keeps a name.
+func TestSeriesOfAProcess(t *testing.T) {
+	dir := t.TempDir()
+	p := &Process{
+		path: filepath.Join(t.TempDir(), "g"+configSuffix), log: zaptest.NewLogger(t), events: func(any) {},
+		poke: make(chan struct{}, 1), exited: make(chan struct{}), hello: &ipc.Hello{Follows: []string{ipc.OrderBackup}},
+	}
+	order := func() error {
+		names := []string{"g-disk0", "", "g-vars"}
+		_, conn, err := p.Stream(dir, names, ipc.StreamOptions{})
+		if err != nil {
+			return err
+		}
+		root, err := fsproxy.OpenLocal(dir)
+		if err != nil {
+			return err
+		}
+		set, err := backupstore.Begin(root, names)
+		if err == nil {
+			go func() { _ = backupstore.Receive(set, conn) }() // the process hears the error
+		}
+		return err
+	}
+	if err := order(); !errors.Is(err, ErrNoSeries) {
+		t.Errorf("a process of an earlier version: %v", err)
+	}
+	p.hello.Follows = append(p.hello.Follows, ipc.BackupStreams)
+	turn := 0
+	// begin gives the order, and takes its files as the process does.
+	begin := func() (disks []*ipc.BackupDisk) {
+		t.Helper()
+		if err := order(); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range p.orders {
+			if m.File == nil || !m.Order.Stream || m.Order.Files != 2 || m.Order.Kind != ipc.OrderBackup || m.Order.Path != dir {
+				t.Fatalf("order %+v with %v", m.Order, m.File)
+			}
+			disks = append(disks, &ipc.BackupDisk{Conn: m.File, Number: m.Order.Disk})
+		}
+		p.orders = nil
+		return disks
+	}
+	end := func(disks []*ipc.BackupDisk) {
+		for _, d := range disks {
+			d.Conn.Close()
+		}
+		turn++
+		p.backedUp(&ipc.Backup{Path: dir, Done: true, Turn: turn})
+		for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+			if left, err := filepath.Glob(filepath.Join(dir, "*.partial")); err == nil && len(left) == 0 {
+				return
+			} else if time.Now().After(end) {
+				t.Fatalf("%v is left, %v", left, err)
+			}
+		}
+	}
+	disks := begin()
+	if err := order(); err == nil || !strings.Contains(err.Error(), "already") {
+		t.Errorf("two backups at once: %v", err)
+	}
+	for _, d := range disks {
+		if err := errors.Join(d.Truncate(3<<20), d.Data(make([]byte, 2<<20), 0), d.Data([]byte("data"), 2<<20)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, d := range disks {
+		if err := d.Sync(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := disks[1].Note; !strings.Contains(n, "g-disk0.1.qcow2") || !strings.Contains(n, "g-vars.1.qcow2") {
+		t.Errorf("told is %q", n)
+	}
+	end(disks)
+
+	// It ends in the midst of it, or says what can't be. The next one is whole.
+	disks = begin()
+	if err := disks[0].Truncate(1 << 20); err != nil {
+		t.Fatal(err)
+	}
+	end(disks)
+	disks = begin()
+	err := disks[0].Truncate(1 << 20)
+	for range 100 { // the answer comes while the process still writes
+		if err == nil {
+			err = disks[0].Data(make([]byte, 1<<20), 1<<19)
+		}
+	}
+	if err == nil || !strings.Contains(err.Error(), backupstore.ErrUnknown.Error()) {
+		t.Errorf("the process hears %v", err)
+	}
+	end(disks)
+	if all, err := os.ReadDir(dir); err != nil || len(all) != 2 {
+		t.Errorf("there are %v, %v", all, err)
+	}
+}

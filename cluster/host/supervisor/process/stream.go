@@ -1,0 +1,69 @@
+package process
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+)
+
+// ErrNoSeries says that a process can't tell the daemon what its disks hold. Until level 3: there are such processes.
+var ErrNoSeries = errors.New("the guest's process runs an earlier version without incremental backups: upgrade it with `pollux guest renew`")
+
+// Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backupstore.Receive). names say which disks;
+// "": that one is left out. path stands for the copy in the process's status and in its event. The process waits shortly before that moment
+// (ipc.StreamNear).
+func (p *Process) Stream(path string, names []string, options ipc.StreamOptions) (*BackupJob, *os.File, error) {
+	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions = &options })
+}
+
+// StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are ipc.Order's MemoryRoom and Alone.
+func (p *Process) StreamWithMemory(path string, names []string, options ipc.StreamOptions, room int64, alone bool) (*BackupJob, *os.File, error) {
+	if !p.Follows(ipc.BackupMemory) { // until level 3
+		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
+	}
+	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions, o.MemoryRoom, o.Alone = &options, room, alone })
+}
+
+func (p *Process) stream(path string, names []string, complete func(*ipc.Order)) (job *BackupJob, conn *os.File, err error) {
+	if !p.Follows(ipc.BackupStreams) {
+		return nil, nil, ErrNoSeries
+	}
+	job = p.newBackupJob(path)
+	err = p.orderBackup(job, func() (orders []ipc.Message, err error) {
+		conn, orders, err = connect(names)
+		for _, m := range orders {
+			complete(m.Order)
+		}
+		return orders, err
+	})
+	if err != nil && conn != nil {
+		conn.Close()
+	}
+	return job, conn, err
+}
+
+// connect makes a connection, and an order with its other end for each disk.
+func connect(names []string) (mine *os.File, orders []ipc.Message, err error) {
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, nil, fmt.Errorf("connect the process with the backup: %w", err)
+	}
+	defer unix.Close(ends[1])
+	mine = os.NewFile(uintptr(ends[0]), "backup")
+	for i, name := range names {
+		if name == "" {
+			continue
+		}
+		fd, err := unix.FcntlInt(uintptr(ends[1]), unix.F_DUPFD_CLOEXEC, 0)
+		if err != nil {
+			mine.Close()
+			return nil, orders, fmt.Errorf("connect the process with the backup: %w", err)
+		}
+		orders = append(orders, ipc.Message{Order: &ipc.Order{Disk: i, Stream: true, Near: true}, File: os.NewFile(uintptr(fd), name)})
+	}
+	return mine, orders, nil
+}

@@ -1,0 +1,125 @@
+package supervisor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// say proposes what only this host can say. Each is proposed once at a time, and again while it is true.
+func (k *Keeper) say(ctx context.Context, cmds []raftstate.Command) {
+	for _, c := range cmds {
+		key := fmt.Sprint(c.Kind, c.By, c.Term, c.NoMarker)
+		if k.saying[key] || len(k.saying) > 8 {
+			continue
+		}
+		k.saying[key] = true
+		c.ID = consensus.NewID()
+		k.propose(ctx, key, c)
+	}
+}
+
+func (k *Keeper) propose(ctx context.Context, key string, c raftstate.Command) {
+	k.host.Tasks.Begin(func() {
+		v, err := k.submit(ctx, c)
+		if err == nil && !v.Applied {
+			k.log.Info("a command was refused", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.String("reason", v.Reason))
+			throttle.Sleep(ctx, lookEvery) // it would be refused again at once
+		}
+		k.tell(said{key, v, err})
+	})
+}
+
+const startKey = "start"
+
+// heard takes the outcome of what was proposed.
+func (k *Keeper) heard(s said) {
+	if s.key != startKey || errors.Is(s.err, consensus.ErrUnknown) {
+		return // an unknown outcome: the same command is proposed again
+	}
+	k.startID = ""
+	if s.err == nil && s.v.Applied {
+		k.started, k.booted = s.v.Assignment.Term, time.Now()
+	}
+	if s.err == nil && !s.v.Applied {
+		k.SetNote("the start was refused: " + s.v.Reason)
+		k.starts.failed(time.Now(), "") // the cluster's state goes on
+	}
+}
+
+// ask proposes what a process asks for, and gives it the answer.
+func (k *Keeper) ask(p *process.Process, c raftstate.Command) {
+	if why := mayAsk(p, c); why != "" {
+		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.Party), zap.String("kind", string(c.Kind)), zap.String("reason", why))
+		p.Answer(ipc.Answer{ID: c.ID, Unknown: why})
+		return
+	}
+	if k.host.node.Load() == nil {
+		p.Answer(ipc.Answer{ID: c.ID, Unknown: "the daemon is starting"})
+		return
+	}
+	k.mu.Lock()
+	if k.asking[c.ID] || len(k.asking) >= askingMax {
+		k.mu.Unlock()
+		return // its answer is on the way, or it will ask again
+	}
+	k.asking[c.ID] = true
+	k.mu.Unlock()
+	if c.Kind == raftstate.Stop && !c.Suspend { // a suspended guest would resume at once
+		c.Desired = k.afterStop(c.By)
+		level, _ := k.host.node.Load().Level()
+		c = classifyStop(c, c.Desired != "" || p.AskedToShutDown(updatesTake), level)
+	}
+	ok := k.host.Tasks.Begin(func() {
+		begun := time.Now()
+		if a, _ := k.host.guest(k.Guest); competesWithFailover(c, a) {
+			k.yieldIfLossy()
+		}
+		v, err := k.submit(k.host.Tasks.Context(), c)
+		if err != nil {
+			p.Answer(ipc.Answer{ID: c.ID, Unknown: err.Error()})
+		} else {
+			p.Answer(ipc.Answer{ID: c.ID, Verdict: &v})
+		}
+		k.log.Info("proposal", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.Uint64("term", uint64(c.Term)),
+			zap.Bool("applied", v.Applied), zap.String("refused", v.Reason), zap.Duration("took", time.Since(begun)), zap.Error(err))
+		k.mu.Lock()
+		delete(k.asking, c.ID)
+		k.mu.Unlock()
+		k.Nudge()
+	})
+	if !ok {
+		p.Answer(ipc.Answer{ID: c.ID, Unknown: "the daemon is stopping"})
+	}
+}
+
+const askingMax = 64
+
+// mayAsk: a process speaks for itself, of its own guest, about its own role.
+func mayAsk(p *process.Process, c raftstate.Command) string {
+	switch {
+	case c.Guest != p.Guest:
+		return fmt.Sprintf("guest %q is not its own", c.Guest)
+	case c.By != p.Party:
+		return fmt.Sprintf("%v is not itself", c.By)
+	case c.ID == "":
+		return "the proposal has no ID"
+	case c.Operator != "" || c.AcceptLoss != "" || c.NoMarker || c.Planned || c.Halt != "":
+		return "it is not authorized to propose that"
+	}
+	switch c.Kind {
+	case raftstate.Stop, raftstate.Protect, raftstate.Promote, raftstate.GoSolo, raftstate.Surrender, raftstate.Switchover, raftstate.Cancel, raftstate.Mark, raftstate.Confirm, raftstate.SetClock, raftstate.Plug,
+		raftstate.DropMemory, raftstate.ProtectMemory:
+		return ""
+	}
+	return fmt.Sprintf("a process may not propose %q", c.Kind)
+}

@@ -1,0 +1,175 @@
+package supervisor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// StartPatience is how long a guest waits for those that it starts after. Their hosts may come back later than its own.
+	StartPatience = 10 * time.Minute
+	upEvery       = time.Second
+)
+
+// queue knows for which other guests those wait that are to start here.
+type queue struct {
+	mu      sync.Mutex
+	waiting map[string]waiting // guests that wait
+	up      map[string]tenure  // guests that others wait for and that are up
+	looking map[tenure]bool    // those that are being looked at
+}
+
+// tenure is a guest under one primary. The next one may have to boot it again.
+type tenure struct {
+	guest   string
+	created uint64
+	began   raftstate.Term
+}
+
+func tenureOf(a raftstate.Assignment) tenure { return tenure{a.Guest, a.Created, a.Tenure} }
+
+// recheck forgets that these guests were up.
+func (q *queue) recheck(guests []string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, guest := range guests {
+		delete(q.up, guest)
+	}
+}
+
+// waiting is a guest that may start as soon as others are up.
+type waiting struct {
+	created uint64
+	term    raftstate.Term
+	since   time.Time
+	told    bool // it has waited long enough, and the event log has it
+}
+
+// waitsFor says for which others a guest waits that could start here now; "": for none, or it has waited long enough.
+func (h *Host) waitsFor(a raftstate.Assignment) string {
+	if len(a.Spec.StartAfter) == 0 || a.Desired != raftstate.DesiredRunning || a.Runs() && !a.IsGone(a.Primary) {
+		return ""
+	}
+	return h.dependencies(a)
+}
+
+// dependencies is waitsFor for a guest that is known to be about to boot here.
+func (h *Host) dependencies(a raftstate.Assignment) string {
+	var missing []string
+	for _, name := range a.Spec.StartAfter {
+		// One that was deleted, or is meant to be off, is not waited for.
+		if o, ok := h.guest(name); ok && o.Desired == raftstate.DesiredRunning && !h.isUp(o) {
+			missing = append(missing, fmt.Sprintf("%s (%s)", name, describe(o)))
+		}
+	}
+	left, over := h.queue.patience(a, len(missing) > 0, time.Now())
+	names := strings.Join(missing, ", ")
+	if over {
+		h.Log.Warn("a guest starts before its dependencies", zap.String("guest", a.Guest), zap.String("missing", names))
+		h.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": fmt.Sprintf("it has waited %v for other guests, and starts without them", StartPatience), "missing": names})
+	}
+	if left <= 0 {
+		return ""
+	}
+	return fmt.Sprintf("it starts after %s, or in %v at the latest", names, max(left.Round(time.Minute), time.Minute))
+}
+
+// patience returns how long a guest goes on waiting while others are missing, and whether that time has just run out.
+func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (left time.Duration, over bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !missing {
+		delete(q.waiting, a.Guest)
+		return 0, false
+	}
+	w, ok := q.waiting[a.Guest]
+	if !ok || w.created != a.Created || w.term != a.Term {
+		w = waiting{created: a.Created, term: a.Term, since: now}
+	}
+	left = StartPatience - now.Sub(w.since)
+	over = left <= 0 && !w.told
+	w.told = w.told || over
+	q.waits(a.Guest, w)
+	return left, over
+}
+
+// StartNow has the guest wait for no others if it is to start here.
+func (k *Keeper) StartNow() {
+	if a, ok := k.host.guest(k.Guest); ok && len(a.Spec.StartAfter) > 0 {
+		q := &k.host.queue
+		q.mu.Lock()
+		q.waits(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartPatience), told: true})
+		q.mu.Unlock()
+	}
+	k.Nudge()
+}
+
+func (q *queue) waits(guest string, w waiting) {
+	if q.waiting == nil {
+		q.waiting = map[string]waiting{}
+	}
+	q.waiting[guest] = w
+}
+
+// describe says what has become so far of a guest for which others wait.
+func describe(a raftstate.Assignment) string {
+	if !a.Runs() || a.IsGone(a.Primary) {
+		return "not started yet; its current disk is on " + a.CurrentDisk.Host
+	}
+	return "boots on " + a.Primary.Host
+}
+
+// isUp says whether a guest is known to be up. If it is not, somebody begins to look.
+func (h *Host) isUp(a raftstate.Assignment) bool {
+	h.queue.mu.Lock()
+	defer h.queue.mu.Unlock()
+	if !a.Runs() || a.IsGone(a.Primary) {
+		delete(h.queue.up, a.Guest)
+		return false
+	}
+	t := tenureOf(a)
+	if h.queue.up[a.Guest] == t {
+		return true
+	}
+	if !h.queue.looking[t] {
+		if h.queue.looking == nil {
+			h.queue.looking, h.queue.up = map[tenure]bool{}, map[string]tenure{}
+		}
+		h.queue.looking[t] = h.Tasks.Begin(func() { h.lookUp(a) })
+	}
+	return false
+}
+
+// lookUp waits until a guest is up, or does not run any more.
+func (h *Host) lookUp(a raftstate.Assignment) {
+	began := time.Now()
+	up := false
+	for !up {
+		now, ok := h.guest(a.Guest)
+		if !ok || tenureOf(now) != tenureOf(a) || !now.Runs() || now.IsGone(now.Primary) {
+			break
+		}
+		up = h.IsUp(now, time.Since(began))
+		if !up && !throttle.Sleep(h.Tasks.Context(), upEvery) {
+			break
+		}
+	}
+	h.queue.mu.Lock()
+	delete(h.queue.looking, tenureOf(a))
+	if up {
+		h.queue.up[a.Guest] = tenureOf(a)
+	}
+	waiting := slices.Collect(maps.Keys(h.queue.waiting))
+	h.queue.mu.Unlock()
+	h.NudgeBusy(waiting)
+}

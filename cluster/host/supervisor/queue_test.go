@@ -1,0 +1,31 @@
+package supervisor
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// A guest waits for others that can't start, and not for ever. The next time it waits anew.
+func TestPatienceWithOtherGuests(t *testing.T) {
+	var q queue
+	a := raftstate.Assignment{Guest: "app", Created: 7, Term: 3}
+	now := time.Now()
+	is := func(after time.Duration, missing bool, left time.Duration, over bool) {
+		t.Helper()
+		if l, o := q.patience(a, missing, now.Add(after)); l != left || o != over {
+			t.Errorf("after %v: %v left, over %v; want %v, %v", after, l, o, left, over)
+		}
+	}
+	is(0, true, StartPatience, false)
+	is(time.Minute, true, StartPatience-time.Minute, false)
+	is(2*time.Minute, false, 0, false) // they are up
+	is(3*time.Minute, true, StartPatience, false)
+	is(13*time.Minute, true, 0, true)
+	is(14*time.Minute, true, -time.Minute, false) // that is told once
+	a.Term = 4
+	is(15*time.Minute, true, StartPatience, false)
+	q.waits("app", waiting{created: 7, term: 4, since: now, told: true}) // an operator has ordered this very guest
+	is(15*time.Minute, true, -5*time.Minute, false)
+}

@@ -1,0 +1,33 @@
+package reconcile
+
+import (
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Fate is what becomes of disks that were copied to a host ahead of a move, if it has any.
+type Fate int
+
+const (
+	Undecided Fate = iota
+	Growing        // the move is under way
+	Kept           // the host has one of the guest's two copies
+	Discarded      // the guest has no use for them
+)
+
+// Fate says that. While the guest lacks a replica they stay: they are the quickest way to one.
+func (v View) Fate() Fate {
+	a := v.Guest
+	switch {
+	case !v.Exists:
+		return Undecided
+	case a.Runs() && (a.Primary.Host == v.Host || a.Replica.Host == v.Host):
+		return Kept
+	case v.Ahead:
+		return Growing
+	case len(v.Processes) == 0 && (a.Mode == raftstate.Protected && len(a.Gone) == 0 || !slices.Contains(a.Spec.Hosts, v.Host)):
+		return Discarded
+	}
+	return Undecided
+}

@@ -1,0 +1,43 @@
+package reconcile
+
+import (
+	"cmp"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// hasCleanStop reports that this host's disks are as the guest's clean stop left them.
+func (v View) hasCleanStop() bool {
+	d := v.Disk
+	return d.State == "current" && d.Term == v.Guest.CleanStop.Term && !d.Lost && !d.Modified
+}
+
+// diskNews is what this host has to report about its disks after a clean stop.
+func (v View) diskNews() []raftstate.Command {
+	a, stop := v.Guest, v.Guest.CleanStop
+	if stop.Term == 0 {
+		return nil
+	}
+	first, second := v.Host == a.CurrentDisk.Host, v.Host == stop.Replica.Host
+	c := raftstate.Command{Kind: raftstate.DiskChanged, Guest: a.Guest, Term: a.Term, By: raftstate.Party{Host: v.Host}}
+	switch {
+	case v.Disk.Unread != "" && (!first || a.Desired != raftstate.DesiredRunning): // it may pass, and no start waits for it
+		return nil
+	case second && !stop.Synced && v.hasCleanStop():
+		c.Kind, c.By, c.MarkerTerm = raftstate.DiskSynced, stop.Replica, v.Disk.Term
+	case first && v.Disk.Modified, second && stop.Synced && !v.hasCleanStop():
+	case first && stop.Synced && v.Bars() != "":
+		c.NoMarker = true
+	default:
+		return nil
+	}
+	return []raftstate.Command{c}
+}
+
+// yields says why this host leaves the start to the other one with current disks; "": it does not.
+func (v View) yields() string {
+	if booter := cmp.Or(v.Booter, v.Guest.CurrentDisk.Host); v.Guest.SecondDisk() != "" && booter != v.Host {
+		return booter + " starts it"
+	}
+	return ""
+}

@@ -1,0 +1,80 @@
+package reconcile
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Image is what this host knows of its image of a suspended guest's memory.
+type Image struct {
+	Whole bool // its file is there
+	// Unread says that nobody could look whether it is, or that the files are not the keeper's just now.
+	Unread bool
+	// Unusable is why the process that wrote or read it has failed; "": none has.
+	Unusable string
+}
+
+// suspended: some host has the guest's memory, in a file or still in a process.
+func (v View) suspended(p *Steps) {
+	a, s := v.Guest, v.Guest.Suspended
+	if p.Say = v.imageNews(); len(p.Say) > 0 {
+		return
+	}
+	wanted := a.Desired == raftstate.DesiredRunning && s.Has(v.Host)
+	switch {
+	case !wanted || !v.Resumes:
+	case v.Ending:
+		p.Blocked = v.Host + " is shutting down; the guest is resumed when it is back"
+	case v.Disk.Unread != "":
+		p.Blocked = "the state of this host's disk copy can't be read: " + v.Disk.Unread
+	case v.Disk.Missing != "":
+		p.Blocked = v.Bars()
+	default:
+		p.Blocked = cmp.Or(v.Unfit, v.Waits)
+	}
+	for _, o := range v.Processes {
+		switch {
+		case s.Writes(o.Party): // it has all the time that it needs
+		case !wanted || o.Resumes != s.Term || v.Ending && !o.Loaded:
+			// One that reads the image stays, also if another host is preferred by now: its Start may be on the way, and would end the suspension.
+			p.Abandon = append(p.Abandon, o.Party)
+		case o.Ready && o.Loaded:
+			p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: o.Party, Resume: true}
+		}
+	}
+	if wanted && v.Resumes && p.Blocked == "" && len(v.Processes) == 0 {
+		p.Spawn, p.Resumes = true, s.Term
+	}
+}
+
+// imageNews is what this host owes the cluster about its image.
+func (v View) imageNews() []raftstate.Command {
+	a, s := v.Guest, v.Guest.Suspended
+	c := raftstate.Command{Kind: raftstate.ImageLost, Guest: a.Guest, Term: a.Term, By: raftstate.Party{Host: v.Host}}
+	writer := slices.IndexFunc(s.Writing, func(p raftstate.Party) bool { return p.Host == v.Host && !v.lives(p) })
+	switch {
+	case v.Image.Unread, writer < 0 && !s.Has(v.Host):
+		return nil
+	case writer >= 0 && v.Image.Whole:
+		c.Kind, c.By = raftstate.Saved, s.Writing[writer]
+	case v.Image.Unusable != "":
+		c.Reason = v.Image.Unusable
+	case writer >= 0:
+		c.Reason = "the guest's process exited before its memory was saved"
+	case !v.Image.Whole:
+		c.Reason = "the file with the saved memory is gone"
+	case v.Disk.Missing != "":
+		// The right storage may return. Only the preferred host makes way for the other, so that both never give up their images at once.
+		if a.Desired != raftstate.DesiredRunning || len(s.Hosts) == 1 || a.Resumer(s.Has) != v.Host {
+			return nil
+		}
+		c.Reason = v.Disk.Missing
+	case v.Disk.State == "inconsistent":
+		c.Reason = "a disk or its state file is missing or damaged"
+	default:
+		return nil
+	}
+	return []raftstate.Command{c}
+}

@@ -1,0 +1,129 @@
+package supervisor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+)
+
+// The power button is pressed again and again until the guest's time is over, which may be said anew meanwhile.
+func TestStopping(t *testing.T) {
+	at := func(s float64) time.Time { return time.Unix(1000, 0).Add(time.Duration(s * float64(time.Second))) }
+	type look struct {
+		at      float64
+		allowed time.Duration
+		want    stopStep
+	}
+	for name, c := range map[string]struct {
+		begin stopping
+		looks []look
+	}{
+		"its own time": {looks: []look{
+			{0, time.Minute, stopPresses}, {1, time.Minute, stopWaits}, {9.9, time.Minute, stopWaits}, {10, time.Minute, stopPresses}, {11, time.Minute, stopWaits},
+			{20.5, time.Minute, stopPresses}, {30.1, time.Minute, stopAsks}, {30.2, time.Minute, stopWaits}, {59.9, time.Minute, stopPresses}, {60, time.Minute, stopKills}, {61, time.Minute, stopWaits}, {63, time.Minute, stopInsists},
+		}},
+		"longer, said meanwhile":     {looks: []look{{0, time.Second, stopPresses}, {5, time.Minute, stopWaits}, {60, time.Minute, stopKills}}},
+		"an operator's word":         {stopping{force: at(3)}, []look{{0, time.Minute, stopPresses}, {3, time.Minute, stopKills}}},
+		"an operator who can't wait": {stopping{byForce: true, force: at(0)}, []look{{0, time.Minute, stopKills}, {1, time.Minute, stopWaits}, {2.5, time.Minute, stopInsists}}},
+	} {
+		s := c.begin
+		for _, l := range c.looks {
+			if got := s.next(at(l.at), l.allowed); got != l.want {
+				t.Errorf("%s, after %v s: step %d, want %d", name, l.at, got, l.want)
+			}
+		}
+	}
+}
+
+// A guest that installs updates while it shuts down is left to it, and one that hangs is not. A time that somebody has given counts as it is.
+func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
+	at := func(s int) time.Time { return time.Unix(1000, 0).Add(time.Duration(s) * time.Second) }
+	const allowed = 3 * time.Minute
+	for name, c := range map[string]struct {
+		begin  stopping
+		until  int // s for which it works
+		mib    int // that it writes in each 10 s
+		load   float64
+		killed int // s
+	}{
+		"it hangs":                     {stopping{extends: true}, 0, 0, 0, 180},
+		"it idles":                     {stopping{extends: true}, 3600, 0, 0.05, 180},
+		"it is done in time":           {stopping{extends: true}, 100, 5, 1, 180},
+		"it installs updates":          {stopping{extends: true}, 1000, 0, 0.5, 1060},
+		"it writes its memory":         {stopping{extends: true}, 600, 10, 0, 660},
+		"its time was given":           {stopping{}, 3600, 5, 1, 180},
+		"an operator has said 4 min":   {stopping{extends: true, force: at(240)}, 3600, 5, 1, 240},
+		"an operator does not want it": {stopping{extends: true, byForce: true}, 3600, 5, 1, 0},
+	} {
+		s, processor, written := c.begin, time.Duration(0), uint64(0)
+		for now := 0; ; now++ {
+			if s.effort.due(at(now)) {
+				s.effort.take(at(now), processor, written)
+			}
+			step := s.next(at(now), allowed)
+			if overdue := now >= 180 && step != stopKills && c.begin.force.IsZero(); s.overdue(at(now), allowed) != overdue {
+				t.Fatalf("%s: after %d s people are told: %t", name, now, !overdue)
+			}
+			if step == stopKills {
+				if now != c.killed {
+					t.Errorf("%s: stopped by force after %d s, want %d", name, now, c.killed)
+				}
+				break
+			}
+			if now < c.until {
+				processor += time.Duration(c.load * float64(time.Second))
+				written += uint64(c.mib) << 20 / 10
+			}
+		}
+	}
+}
+
+// Status says of a guest that has longer why, and how to end that, for as long as it has.
+func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
+	h, _ := newHost(t)
+	k := newKeeper(h, "g") // without a loop
+	k.tellOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)
+	if note, _ := k.Noted(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
+		t.Errorf("it says: %s", note)
+	}
+	k.tellOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, false)
+	if note, _ := k.Noted(); note != "" {
+		t.Errorf("afterwards it says: %s", note)
+	}
+}
+
+// Windows has half an hour for its updates, also when its host shuts down. One that never ends does not keep the host for ever.
+func TestUpdatesOfWindows(t *testing.T) {
+	plain, given := config.Config{}.WithDefaults(), config.Config{Shutdown: config.Shutdown{Stop: config.Duration(3 * time.Minute)}}.WithDefaults()
+	windows := raftstate.Spec{CPU: raftstate.CPUSpec{HyperV: true}}
+	for name, c := range map[string]struct {
+		cfg           config.Config
+		spec          raftstate.Spec
+		hostEnds      bool
+		works, killed time.Duration
+	}{
+		"an operator stops it":          {plain, windows, false, 90 * time.Minute, 91 * time.Minute},
+		"its host shuts down":           {plain, windows, true, 30 * time.Minute, 31 * time.Minute},
+		"it spins":                      {plain, windows, true, 24 * time.Hour, time.Hour},
+		"the host has a time, as a UPS": {given, windows, true, 30 * time.Minute, 3 * time.Minute},
+		"it has a time of its own":      {plain, raftstate.Spec{CPU: windows.CPU, StopMS: 600_000}, true, 30 * time.Minute, 10 * time.Minute},
+		"it is no Windows":              {plain, raftstate.Spec{}, true, 30 * time.Minute, 3 * time.Minute},
+	} {
+		var s stopping
+		s.extends, s.most = extension(&c.cfg, c.spec, c.hostEnds)
+		began, since := time.Unix(1000, 0), time.Duration(0)
+		for ; ; since += effortEvery {
+			s.effort.take(began.Add(since), min(since, c.works), 0)
+			if s.next(began.Add(since), endTime(&c.cfg, raftstate.Assignment{Spec: c.spec})) == stopKills {
+				break
+			}
+		}
+		if since != c.killed {
+			t.Errorf("%s: stopped by force after %v, want %v", name, since, c.killed)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package supervisor
+
+import (
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/raftstatetest"
+)
+
+// A process that was started for a cold start has run the guest, and followed another primary after a switchover. That one's host
+// is lost, and an operator orders the start here: from this process's memory nobody could start.
+func TestAnOrderNeedsABlankProcess(t *testing.T) {
+	p := raftstate.Party{Host: "a", Incarnation: 1}
+	k := &Keeper{known: map[raftstate.Party]*known{p: {cold: true}}}
+	lost := raftstatetest.Guest(func(a *raftstate.Assignment) {
+		a.Term, a.Mode, a.Primary = 5, raftstate.Solo, raftstate.Party{Host: "b", Incarnation: 2}
+		a.Gone = []raftstate.Party{a.Primary}
+		a.CurrentDisk = raftstate.DiskCopy{Host: "b", Term: 3}
+	})
+	decided := func() reconcile.Steps {
+		return reconcile.Decide(reconcile.View{
+			Host: "a", Guest: lost, Exists: true, Disk: reconcile.Disk{State: "outdated", Term: 1}, Order: &reconcile.Order{Loss: "the last hour", Operator: "o"},
+			Processes: []reconcile.Process{{Party: p, Ready: true, Cold: k.known[p].cold}},
+		})
+	}
+	for _, role := range []ipc.Role{ipc.RoleWaiting, ipc.RoleReplica, ipc.RoleWaiting} {
+		k.used(p, role)
+		if role == ipc.RoleWaiting && k.known[p].cold && decided().Start == nil {
+			t.Error("a blank process does not start the guest")
+		}
+	}
+	if d := decided(); d.Start != nil || len(d.Abandon) != 1 {
+		t.Errorf("a process that has been a replica is to start the guest from the disks: %+v", d)
+	}
+}
+
+// An operator accepts a loss for the state that he knows. Once the guest has run since, or is meant to be stopped, his order is over.
+func TestAnOrderIsForOneStart(t *testing.T) {
+	h, _ := newHost(t)
+	before := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Term = 5 })
+	for name, c := range map[string]struct {
+		change func(*raftstate.Assignment)
+		stays  bool
+	}{
+		"nothing has happened":      {func(*raftstate.Assignment) {}, true},
+		"its host was disclaimed":   {func(a *raftstate.Assignment) { a.Gone = []raftstate.Party{raftstatetest.A1} }, true},
+		"it runs on another host":   {func(a *raftstate.Assignment) { a.Term, a.Mode, a.Primary = 6, raftstate.Solo, raftstatetest.A1 }, false},
+		"it is meant to be stopped": {func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredStopped }, false},
+	} {
+		k := newKeeper(h, before.Guest)
+		k.last, k.order = before, &reconcile.Order{Loss: "the last hour", Operator: "o"}
+		now := before
+		c.change(&now)
+		if k.transition(now, true); (k.order != nil) != c.stays {
+			t.Errorf("%s: the order is there: %v", name, k.order != nil)
+		}
+	}
+}
+
+// A process may end before its keeper has heard of its start. Then nothing waits for its end: the guest could not be started again.
+func TestAProcessThatEndsAtOnce(t *testing.T) {
+	h, _ := newHost(t)
+	h.Config.Program = []string{"true"}
+	k := newKeeper(h, "g")
+	ended := make(chan any, 1)
+	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", Party: raftstate.Party{Host: "c", Incarnation: 1}}, func(e any) {
+		if _, is := e.(process.Ended); is {
+			ended <- e
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	k.take(t.Context(), <-ended)
+	k.take(t.Context(), spawnedOne{p: p})
+	if all := k.Processes(); len(all) != 0 {
+		t.Errorf("%v has ended, and counts as living", all[0].Party)
+	}
+}

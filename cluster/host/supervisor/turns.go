@@ -1,0 +1,32 @@
+package supervisor
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/process"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// turnSilence is when a process that hangs loses its turn.
+const turnSilence = 20 * time.Second
+
+// withStages adds to a primary's peer how and when that is synchronized.
+func (k *Keeper) withStages(primary *process.Process, peer ipc.Peer) ipc.Peer {
+	peer.Staged = peer.Mirrors && k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Protect, Mirrored: true}) == nil // until level 4
+	if _, s, _ := primary.Said(); s.Sync == nil {
+		return peer
+	}
+	var all []reconcile.Syncing
+	for _, p := range k.host.Processes() {
+		if _, s, _ := p.Said(); s.Sync != nil && (p == primary || p.StatusAge() < turnSilence) {
+			all = append(all, reconcile.Syncing{Guest: p.Guest, Sync: *s.Sync, Switchover: s.Fact(ipc.FactSwitchover) != nil})
+		}
+	}
+	peer.Wait = reconcile.AwaitsTurn(k.Guest, all, func(guest string) []string {
+		a, _ := k.host.guest(guest)
+		return a.Spec.StartAfter
+	})
+	return peer
+}

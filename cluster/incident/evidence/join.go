@@ -1,0 +1,373 @@
+package evidence
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Report is the evidence for one guest.
+type Report struct {
+	Guest   string  `json:"guest"`
+	Entries []Entry `json:"entries"` // the newest first
+	// Tested says when the plan for the loss of a host was last tested, and LastTest is that time.
+	Tested   string    `json:"tested"`
+	LastTest time.Time `json:"last_test,omitzero"`
+	Remarks  []string  `json:"remarks"` // where the records are from, and which may be missing
+}
+
+// Kind is what an entry is.
+type Kind string
+
+// The kinds of entries.
+const (
+	Takeover      Kind = "takeover"
+	Switchover    Kind = "switchover"
+	Drill         Kind = "drill"
+	Qualification Kind = "qualification"
+)
+
+// Entry is a takeover, a switchover or a test.
+type Entry struct {
+	Kind Kind      `json:"kind"`
+	At   time.Time `json:"at"`
+	// Test says that it was a test of the plan for the loss of a host, and Passed that it went well.
+	Test   bool `json:"test"`
+	Passed bool `json:"passed"`
+
+	Outcome string   `json:"outcome"`           // in a few words
+	Summary string   `json:"summary,omitempty"` // in a sentence
+	Move    *Move    `json:"move,omitempty"`    // of a takeover or a switchover that was carried out
+	Facts   []Fact   `json:"facts,omitempty"`
+	Records []Record `json:"records"`
+}
+
+// Fact is the answer to one question about a move.
+type Fact struct {
+	About string `json:"about"`
+	Text  string `json:"text"`
+}
+
+// Record names a line of a member's event log.
+type Record struct {
+	Of     string    `json:"of"` // whose word it is
+	Member string    `json:"member"`
+	Seq    uint64    `json:"seq"`
+	Time   time.Time `json:"time"`
+	Hash   string    `json:"hash"`
+}
+
+// Basis is what the claim rests on that nothing was lost which anybody outside has seen.
+type Basis string
+
+// The bases of that claim.
+const (
+	Measured     Basis = "measured"     // the records of both hosts
+	Rule         Basis = "rule"         // that a primary lets out nothing unacknowledged: a record is missing
+	Unknown      Basis = "unknown"      // nothing: no record says that the guest went on
+	Contradicted Basis = "contradicted" // nothing: the records contradict the claim, or each other
+)
+
+// Move is a guest's way from one host to the other.
+type Move struct {
+	Term  raftstate.Term `json:"term"`           // that it began
+	From  string         `json:"from,omitempty"` // host
+	To    string         `json:"to"`
+	Basis Basis          `json:"basis"`
+	// Restarted says that the guest was mirrored and lost its memory. Basis then covers only its disks, and GapUS is not its downtime.
+	Restarted bool `json:"restarted,omitempty"`
+	// GapUS is the sum of the phases that were measured.
+	GapUS          int64    `json:"gap_us,omitempty"`
+	Drill          string   `json:"drill,omitempty"`
+	Contradictions []string `json:"contradictions,omitempty"`
+
+	// What each has recorded; nil: nothing.
+	Survivor *Survivor `json:"survivor,omitempty"`
+	Loser    *Loser    `json:"loser,omitempty"`
+	Decision *Decision `json:"decision,omitempty"`
+}
+
+// Logs is what evidence is made of.
+type Logs struct {
+	Events []audit.Event // of all members, in any order. Those that do not matter are ignored
+	Read   []string      // the members whose logs were read
+	// Remarks say where they are from, and what is missing of them.
+	Remarks []string
+}
+
+// near is how far apart the times of two records of one move may be where nothing else tells it from one of an earlier guest of that name, whose
+// terms had the same numbers. Records that name processes need no clock.
+const near = time.Hour
+
+// move is a Move with the events that it is made of.
+type move struct {
+	Move
+	kind Kind
+	at   time.Time
+	// The events; nil: there is none.
+	ran, survivor, loser, decision, order, surrender, ended *audit.Event
+	others                                                  []*audit.Event // that contradict these
+}
+
+// Join makes the evidence for a guest.
+func Join(guest string, logs Logs) *Report {
+	var events []*audit.Event
+	for i := range logs.Events {
+		if e := &logs.Events[i]; Matters(guest, e) {
+			events = append(events, e)
+		}
+	}
+	slices.SortStableFunc(events, func(a, b *audit.Event) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Seq, b.Seq))
+	})
+	j := joint{byTerm: map[raftstate.Term][]*move{}, byLoser: map[tenure][]*move{}, used: map[*audit.Event]bool{}}
+	// Each step builds on what those before it have found.
+	for _, step := range []func(*audit.Event){j.survivor, j.decision, j.ran, j.loser, j.cause} {
+		for _, e := range events {
+			step(e)
+		}
+	}
+	r := &Report{Guest: guest, Entries: []Entry{}, Remarks: append([]string{}, logs.Remarks...)}
+	for _, m := range j.moves {
+		m.judge()
+		r.Entries = append(r.Entries, m.entry(guest, logs.Read))
+	}
+	for _, e := range events {
+		if entry, is := test(e); is && !j.used[e] {
+			r.Entries = append(r.Entries, entry)
+		}
+	}
+	slices.SortStableFunc(r.Entries, func(a, b Entry) int { return b.At.Compare(a.At) })
+	r.Tested, r.LastTest = tested(r.Entries)
+	return r
+}
+
+// tenure is one time of a process as the primary.
+type tenure struct {
+	process string
+	since   raftstate.Term
+}
+
+// joint holds the moves that were found so far.
+type joint struct {
+	moves   []*move
+	byTerm  map[raftstate.Term][]*move
+	byLoser map[tenure][]*move
+	used    map[*audit.Event]bool // orders that were carried out
+}
+
+func (j *joint) add(m *move) *move {
+	j.moves, j.byTerm[m.Term] = append(j.moves, m), append(j.byTerm[m.Term], m)
+	return m
+}
+
+// find is the move of a term that fits; nil: there is none.
+func (j *joint) find(term raftstate.Term, fits func(*move) bool) *move {
+	if i := slices.IndexFunc(j.byTerm[term], fits); i >= 0 {
+		return j.byTerm[term][i]
+	}
+	return nil
+}
+
+func (m *move) near(e *audit.Event) bool { return e.Time.Sub(m.at).Abs() < near }
+
+func (m *move) contradicted(by *audit.Event, format string, a ...any) {
+	m.Contradictions = append(m.Contradictions, fmt.Sprintf(format, a...))
+	if by != nil {
+		m.others = append(m.others, by)
+	}
+}
+
+func kindOf(mode raftstate.Mode) Kind {
+	if mode == raftstate.Protected {
+		return Switchover
+	}
+	return Takeover
+}
+
+func (j *joint) survivor(e *audit.Event) {
+	if e.Kind != audit.Evidence || text(e, "role") != survivor {
+		return
+	}
+	s, ok := read[Survivor](e)
+	if !ok {
+		return
+	}
+	from := tenure{s.From, s.FromTenure}
+	if earlier := j.byLoser[from]; len(earlier) > 0 {
+		m := earlier[0]
+		if reflect.DeepEqual(*m.Survivor, s) && m.survivor.Host == e.Host {
+			return // a process writes a record again if it does not know whether it is there
+		}
+		if m.Term == s.Term {
+			m.contradicted(e, "Two records disagree on where the guest resumed in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
+			return
+		}
+	}
+	m := j.add(&move{Move: Move{Term: s.Term, From: hostOf(s.From), To: e.Host, Survivor: &s}, kind: kindOf(s.Mode), at: e.Time, survivor: e})
+	j.byLoser[from] = append(j.byLoser[from], m)
+	if hostOf(s.Process) != e.Host {
+		m.contradicted(nil, "The survivor's record is in the log of %s, but names a process of %s.", e.Host, hostOf(s.Process))
+	}
+}
+
+// decision takes the witness's word. Where no survivor has spoken, that alone makes a move.
+func (j *joint) decision(e *audit.Event) {
+	if e.Kind != audit.Assignment {
+		return
+	}
+	d, ok := read[Decision](e)
+	if !ok {
+		return
+	}
+	term := raftstate.Term(e.Term)
+	m := j.find(term, func(m *move) bool {
+		return m.Survivor != nil && (m.Survivor.Process == d.Primary || m.Survivor.From == d.From) || m.Decision != nil && m.Decision.Primary == d.Primary
+	})
+	switch {
+	case m == nil && d.moves():
+		m = j.add(&move{Move: Move{Term: term, From: hostOf(d.From), To: hostOf(d.Primary)}, kind: kindOf(d.Mode), at: e.Time})
+	case m == nil:
+		return
+	}
+	switch {
+	case m.Decision == nil:
+		m.Decision, m.decision = &d, e
+	case m.Decision.Primary != d.Primary:
+		m.contradicted(e, "%s recorded that term %d assigns the guest to %s, and %s that it assigns it to %s.", m.decision.Host, term, m.Decision.Primary, e.Host, d.Primary)
+	}
+}
+
+// ran takes the line that a process writes as soon as the guest runs. Of an earlier version's takeover there is no other.
+func (j *joint) ran(e *audit.Event) {
+	if e.Kind != audit.Takeover && e.Kind != audit.Switchover {
+		return
+	}
+	// It has the term of the moment of its writing, which may be the next one already.
+	term := raftstate.Term(e.Term)
+	fits := func(m *move) bool {
+		return m.To == e.Host && m.ran == nil && m.near(e) && string(m.kind) == string(e.Kind)
+	}
+	m := cmp.Or(j.find(term, fits), j.find(term-1, fits))
+	switch {
+	case m == nil && e.Detail["count"] != nil: // the sum of repeated lines stands for no single move
+		return
+	case m == nil:
+		m = j.add(&move{Move: Move{Term: term, To: e.Host}, kind: Kind(e.Kind)})
+	case e.Detail["count"] != nil:
+		return
+	}
+	m.ran, m.at = e, e.Time
+}
+
+func (j *joint) loser(e *audit.Event) {
+	if e.Kind != audit.Evidence || text(e, "role") != loser {
+		return
+	}
+	l, ok := read[Loser](e)
+	moves := j.byLoser[tenure{l.Process, l.Tenure}]
+	if !ok || len(moves) == 0 {
+		return
+	}
+	switch m := moves[0]; {
+	case hostOf(l.Process) != e.Host:
+		m.contradicted(e, "The log of %s has a record in the name of the process of %s that lost the guest.", e.Host, hostOf(l.Process))
+	case m.Loser == nil:
+		m.Loser, m.loser = &l, e
+	case *m.Loser != l:
+		m.contradicted(e, "%s has two conflicting records of its released output: up to epoch %d, or up to epoch %d.", e.Host, m.Loser.Released, l.Released)
+	}
+}
+
+// ordered finds the switchover that e has requested in a term. Up to two mode changes precede that of a mirrored guest.
+func (j *joint) ordered(e *audit.Event, term raftstate.Term, fits func(*move) bool) *move {
+	if e.Detail["mirrored"] != true {
+		return j.find(term+1, fits)
+	}
+	return cmp.Or(j.find(term+1, fits), j.find(term+2, fits), j.find(term+3, fits))
+}
+
+// cause takes what has led to a move. Of several orders the last one counts: those before it have failed.
+func (j *joint) cause(e *audit.Event) {
+	term := raftstate.Term(e.Term)
+	switch {
+	case e.Kind == audit.Operator:
+		o, _ := read[Order](e)
+		if m := j.ordered(e, o.Term, func(m *move) bool { return m.kind == Switchover && m.To == o.To && m.near(e) }); m != nil {
+			delete(j.used, m.order)
+			m.order, m.Drill, j.used[e] = e, o.Drill, true
+		}
+	case movesGuest(e):
+		if m := j.ordered(e, term, func(m *move) bool { return m.kind == Switchover && m.From == e.Host && m.near(e) }); m != nil && m.order == nil {
+			m.order = e
+		}
+	case e.Kind == audit.Surrender:
+		if m := j.find(term, func(m *move) bool { return m.To == hostOf(text(e, "to")) && m.near(e) }); m != nil {
+			m.surrender = e
+		}
+	case endsProcess(e):
+		for _, t := range []raftstate.Term{term, term + 1} { // the daemon may have seen the end before the takeover, or after it
+			if m := j.find(t, func(m *move) bool { return m.Survivor != nil && m.Survivor.From == text(e, "process") }); m != nil && m.From == e.Host {
+				m.ended = e
+			}
+		}
+	}
+}
+
+// judge sets the records beside each other.
+func (m *move) judge() {
+	s, l, d := m.Survivor, m.Loser, m.Decision
+	m.Restarted = s != nil && s.Restarted || d != nil && d.Restarted || m.ran != nil && m.ran.Detail["restarted"] == true
+	if s != nil {
+		if s.Epoch != s.Acked {
+			m.contradicted(nil, "%s had acknowledged epoch %d, but resumed from epoch %d.", m.To, s.Acked, s.Epoch)
+		}
+		for _, us := range []*int64{s.DetectUS, s.DecideUS, s.ActivateUS, s.AnnounceUS} {
+			if us != nil {
+				m.GapUS += *us
+			}
+		}
+	}
+	if s != nil && l != nil {
+		if l.Released > s.Epoch {
+			m.contradicted(nil, "%s had released output of epoch %d, but %s resumed from epoch %d: clients may have seen state that the guest has lost.", m.From, l.Released, m.To, s.Epoch)
+		}
+		if l.Agreed > s.Epoch+1 || l.Agreed > s.Epoch && !s.Ran {
+			m.contradicted(nil, "%s had released output of epoch %d in lockstep, but %s did not resume from the run that produced the same output: clients may have seen state that the guest has lost.", m.From, l.Agreed, m.To)
+		}
+		if l.Acked > s.Acked {
+			m.contradicted(nil, "%s received the acknowledgement of epoch %d, but %s acknowledged none after epoch %d.", m.From, l.Acked, m.To, s.Acked)
+		}
+		if s.Epoch > l.Captured {
+			m.contradicted(nil, "%s resumed from epoch %d, but %s captured none after epoch %d.", m.To, s.Epoch, m.From, l.Captured)
+		}
+	}
+	if s != nil && d != nil {
+		if d.Primary != s.Process || d.Mode != s.Mode {
+			m.contradicted(nil, "%s reports that term %d assigns the guest to %s (%s), and %s that it assigns it to %s (%s).", m.decision.Host, m.Term, d.Primary, d.Mode, m.To, s.Process, s.Mode)
+		}
+		if d.Epoch > s.Epoch {
+			m.contradicted(nil, "%s reports that the guest was assigned as of epoch %d, but %s resumed from epoch %d.", m.decision.Host, d.Epoch, m.To, s.Epoch)
+		}
+	}
+	switch {
+	case len(m.Contradictions) > 0:
+		m.Basis = Contradicted
+	case s != nil && l != nil:
+		m.Basis = Measured
+	case s != nil || m.ran != nil:
+		m.Basis = Rule
+	default:
+		m.Basis = Unknown
+	}
+}
+
+// Knows says whether any record names the guest. Qualifications are on the list of every guest, also of one that never was.
+func (r *Report) Knows() bool {
+	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.Kind != Qualification })
+}

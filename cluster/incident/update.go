@@ -1,0 +1,61 @@
+package incident
+
+import (
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// Present is what the event log can't tell of a guest.
+type Present struct {
+	Assignment raftstate.Assignment // zero: the guest does not exist
+	Crashed    bool                 // it is down because it crashed
+	// ReplicaCutOff says that its replica's host lacks one of its networks.
+	ReplicaCutOff bool
+}
+
+// Update corrects incidents, newest first, by the present state. downOn returns the guests that are down with a host. It changes none of its arguments.
+func Update(all []Incident, now func(guest string) Present, downOn func(host string) []string) []Incident {
+	all = slices.Clone(all)
+	crashedLater, failedLater := map[string]bool{}, map[string]bool{}
+	for n := range all {
+		i := &all[n]
+		var pending []string
+		for _, e := range i.Effects {
+			if (e.Outcome != Crashed || !crashedLater[e.Guest]) && i.lasts(e, now) {
+				pending = append(pending, e.Guest)
+			}
+			crashedLater[e.Guest] = crashedLater[e.Guest] || e.Outcome == Crashed
+		}
+		if i.Cause == Unreachable && !failedLater[i.Host] {
+			for _, guest := range downOn(i.Host) {
+				i.Effects = append(slices.Clip(i.Effects), Effect{Guest: guest, Outcome: Down, At: i.At, Host: i.Host, Cause: i.Cause, Count: 1})
+				pending = append(pending, guest)
+			}
+			i.Impact, i.Loss = i.impact(), i.loss()
+		}
+		failedLater[i.Host] = true
+		slices.Sort(pending)
+		if i.Pending = slices.Compact(pending); i.Cause == Unreachable && !i.Open() {
+			i.Explanation = "Host " + i.Host + " stopped responding. The cause is unknown."
+			i.Action = "These guests no longer need " + i.Host + ". Repair or replace it, unless that is done."
+		}
+	}
+	return all
+}
+
+// lasts reports that a guest has not recovered from an effect.
+func (i Incident) lasts(e Effect, now func(guest string) Present) bool {
+	_, unrecorded := slices.BinarySearch(i.Pending, e.Guest)
+	switch {
+	case e.Outcome == Crashed:
+		return now(e.Guest).Crashed
+	case !unrecorded && e.Cause != Network:
+		return false
+	}
+	p := now(e.Guest)
+	if a := &p.Assignment; unrecorded && (!recovered(a) || a.Guest != "" && a.Term < e.Term) {
+		return true
+	}
+	return p.ReplicaCutOff && p.Assignment.Tenure == e.Term
+}

@@ -1,0 +1,53 @@
+package ipc
+
+import "github.com/pollux-ha/pollux/cluster/raftstate"
+
+// ReadsPatches is in Hello.Follows of a process that, as a replica, reads the stream's section of patches. Version 0.3.0 does not.
+const ReadsPatches = "read-patches"
+
+// ReadsBulk is in Hello.Follows of a process that, as a replica, accepts lanes and frames that refer to pages. Version 0.4.0 does not.
+const ReadsBulk = "read-bulk"
+
+const (
+	pageBytes   = 4096
+	PagesPerMiB = 1 << 20 / pageBytes
+	// MinCachePages and maxCachePages bound the default size of the delta cache, which is an eighth of the guest's memory.
+	MinCachePages = 32 * PagesPerMiB
+	maxCachePages = 1024 * PagesPerMiB
+	// serverCachePages is the minimum for a guest with twice as much memory. It holds what a hundred database connections write.
+	serverCachePages = 256 * PagesPerMiB
+	// budgetPages is each vCPU's part of the dirty budget, for up to budgetCPUs of them. Their threads share the work of a pause.
+	budgetPages, budgetCPUs = 4096, 4
+	// maxBurstPages is what three epochs of the largest size add to the usual ones.
+	maxBurstPages = 384 * PagesPerMiB
+)
+
+// Sizes are the limits of a primary's buffers, in pages.
+type Sizes struct {
+	Cache       int // copies of what was sent last
+	Hot         int // not write-protected, and compared with the cache in each pause instead
+	DirtyBudget int // dirty pages that end an epoch
+	Burst       int // for epochs beyond that, and for a memory copy
+}
+
+// SizesFor sizes a guest's buffers. cachePages is the configured size of the delta cache; 0: the default.
+func SizesFor(s *raftstate.Spec, cachePages int) Sizes {
+	if cachePages == 0 {
+		cachePages = min(int(s.MemoryBytes/pageBytes/8), maxCachePages)
+		if s.MemoryBytes >= 2*serverCachePages*pageBytes {
+			cachePages = max(cachePages, serverCachePages)
+		}
+	}
+	cache := max(min(cachePages, int(s.MemoryBytes/pageBytes)), MinCachePages)
+	budget := min(cache/2, budgetPages*min(max(s.CPUs, 1), budgetCPUs))
+	// Every pause compares all hot pages, or copies them if it can't make patches.
+	return Sizes{Cache: cache, Hot: min(cache/2, 4*budget), DirtyBudget: budget, Burst: min(int(s.MemoryBytes/pageBytes/2), maxBurstPages)}
+}
+
+// Sizes are those of the process.
+func (c ProcessConfig) Sizes() Sizes { return SizesFor(&c.Spec, c.CachePages) }
+
+// ExtraBytes is about how much more memory the buffers take than those of the smallest guest. The epochs in flight take 7/4 dirty budgets.
+func (s Sizes) ExtraBytes() int64 {
+	return int64(s.Cache-MinCachePages+(s.DirtyBudget-budgetPages)*7/4+s.Burst) * pageBytes
+}

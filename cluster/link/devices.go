@@ -1,4 +1,0 @@
-package link
-
-// EmulatesDevices is in Hello.Follows if the process can hot plug SATA disks and e1000 NICs.
-const EmulatesDevices = "sata-e1000"

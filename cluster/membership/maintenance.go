@@ -1,0 +1,177 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// CheckMaintenance says what becomes of the guests of a host that is to be left alone for planned work. An error says that it can't be: which guest
+// would lose its last good copy, or that the cluster needs the host's vote.
+func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintenance.Fate, error) {
+	if err := m.isHost(name); err != nil {
+		return nil, err
+	}
+	hosts := m.p.Reports.All(ctx, peers.AnswerTime)
+	if err := m.canDecideWithout(hosts, name); err != nil {
+		return nil, err
+	}
+	fates := maintenance.Judge(maintenance.Facts{
+		Host: name, Guests: m.p.Node.Guests(), Pooled: m.p.Pool.Elsewhere(ctx, name),
+		Answers: func(host string) bool { _, answers := hosts[host]; return answers },
+		Spoilt: func(a raftstate.Assignment) string {
+			if h := m.p.Reports.Health(a); !health.CanFailOver(h.State) {
+				return h.Sentence()
+			}
+			return ""
+		},
+		Bars: func(a raftstate.Assignment, host string) string { return m.p.Hosting.Bars(ctx, a, host) },
+		Closed: func(host string) string {
+			return m.p.Quarantine.Bars(raftstate.Assignment{}, host, eligibility.Departure)
+		},
+	})
+	if all := problems(fates); all != "" {
+		return fates, fmt.Errorf("%w: %s has the last good copy of a guest that should run. %s", errdefs.ErrRefused, name, all)
+	}
+	for other := range hosts { // one in maintenance may be switched off at any moment
+		if _, worked := m.p.Quarantine.Maintenance(other); worked && other != name {
+			delete(hosts, other)
+		}
+	}
+	return fates, m.canDecideWithout(hosts, name)
+}
+
+// problemsMax is how many guests a refusal names: a host may have thousands.
+const problemsMax = 10
+
+// problems are the guests that would lose their last good copy, for people; "": there are none.
+func problems(fates []maintenance.Fate) string {
+	var all []string
+	more := 0
+	for _, f := range fates {
+		switch {
+		case f.Problem == "":
+		case len(all) == problemsMax:
+			more++
+		default:
+			all = append(all, fmt.Sprintf("guest %s: %s", f.Guest, f.Problem))
+		}
+	}
+	if more > 0 {
+		all = append(all, fmt.Sprintf("The same is true of %d more", more))
+	}
+	return strings.Join(all, ". ")
+}
+
+func (m *Members) isHost(name string) error {
+	is, ok := m.p.Node.Member(name)
+	switch {
+	case !ok:
+		return errdefs.NoMember(name)
+	case is.Role != pki.RoleHost:
+		return fmt.Errorf("%w: %s is a witness and runs no guests: it may be switched off as long as the cluster has quorum without it", errdefs.ErrRefused, name)
+	}
+	return nil
+}
+
+// canDecideWithout refuses to leave a host alone whose vote the others need. hosts has the members that answer.
+func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string) error {
+	var votes eligibility.Votes
+	for _, v := range m.p.Node.Status().Voters {
+		if _, answers := hosts[v.Name]; v.Voter {
+			votes = append(votes, eligibility.Vote{Name: v.Name, Answers: answers || v.Name == name})
+		}
+	}
+	silent := votes.Who(false)
+	switch {
+	case votes.Without(name).Decide():
+		return nil
+	case len(silent) > 0:
+		return fmt.Errorf("%w: while %s is off there is no quorum, because %s is not responding or is in maintenance: bring that back first", errdefs.ErrRefused, name, strings.Join(silent, ", "))
+	}
+	return fmt.Errorf("%w: while %s is off there is no quorum: add a witness first (`pollux token NAME --role witness`)", errdefs.ErrRefused, name)
+}
+
+// Maintain has the guests leave a host, and keeps them away until EndMaintenance. It does not wait for them. Ordered again, it changes the note,
+// and takes away the end that a window has given it.
+func (m *Members) Maintain(ctx context.Context, name, note, operator string) ([]maintenance.Fate, error) {
+	fates, err := m.CheckMaintenance(ctx, name)
+	if err != nil {
+		return fates, err
+	}
+	if err := m.p.Operators.Record(ctx, operator, "", begins, map[string]any{"name": name, "note": note}); err != nil {
+		return nil, err
+	}
+	m.p.Operators.Concerns(ctx, operator, guestsOf(fates), begins, map[string]any{"name": name, "note": note})
+	return fates, m.p.Node.Post(ctx, m.p.Node.Document(maintenance.Kind, name), maintenance.Order{Note: note}, operations.Name(operator))
+}
+
+func guestsOf(fates []maintenance.Fate) (guests []string) {
+	for _, f := range fates {
+		guests = append(guests, f.Guest)
+	}
+	return guests
+}
+
+// CheckEndMaintenance says why there is nothing to end.
+func (m *Members) CheckEndMaintenance(name string) error {
+	if _, is := m.p.Quarantine.Maintenance(name); is {
+		return nil // also where the host was removed meanwhile
+	}
+	if _, ok := m.p.Node.Member(name); !ok {
+		return errdefs.NoMember(name)
+	}
+	if out := m.p.Quarantine.Bars(raftstate.Assignment{}, name, eligibility.NewReplica); out != "" {
+		return fmt.Errorf("%w: %s is not in maintenance. But %s", errdefs.ErrRefused, name, out)
+	}
+	return fmt.Errorf("%w: %s is not in maintenance", errdefs.ErrRefused, name)
+}
+
+// EndMaintenance lets a host have guests again.
+func (m *Members) EndMaintenance(ctx context.Context, name, operator string) error {
+	if err := m.CheckEndMaintenance(name); err != nil {
+		return err
+	}
+	if err := m.p.Operators.Record(ctx, operator, "", ends, map[string]any{"name": name}); err != nil {
+		return err
+	}
+	work := m.p.Node.Document(maintenance.Kind, name)
+	if err := m.closeWindow(ctx, name); err != nil {
+		return err
+	}
+	err := m.p.Node.Post(ctx, work, nil, operations.Name(operator))
+	if _, still := m.p.Quarantine.Maintenance(name); !still && (errors.Is(err, errdefs.ErrRefused) || errors.Is(err, errdefs.ErrOutdated)) {
+		return nil // the leader has found the window gone, and was quicker
+	}
+	return err
+}
+
+// Leaves names the guests that still run on a host.
+func (m *Members) Leaves(name string) (guests []string) {
+	for a := range m.p.Node.EachGuest() {
+		if a.Runs() && a.Primary.Host == name && !a.IsGone(a.Primary) {
+			guests = append(guests, textfmt.Text(a.Guest))
+		}
+	}
+	return guests
+}
+
+// Evacuated reports whether all guests have left a host. It fails if the maintenance ends before that.
+func (m *Members) Evacuated(name string) (bool, error) {
+	empty := len(m.Leaves(name)) == 0
+	if _, is := m.p.Quarantine.Maintenance(name); !is && !empty {
+		return false, operations.ErrSuperseded
+	}
+	return empty, nil
+}

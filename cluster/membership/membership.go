@@ -1,0 +1,280 @@
+// Package membership decides who may join a cluster, and takes members out of it: one that is not needed any more, one that was stolen or broken into,
+// and a host in whose place another one comes.
+//
+// Who calls whom. The daemon makes one Members. The API calls a check before each order, which an operator can read without giving the order.
+//
+//	a token is issued or used -> Token, Admit
+//	an operator's order       -> Remove, Revoke, Replace, Readmit
+//
+// Invariants. Nobody takes the place of a member that lives. Remove loses no guest's only copy, no majority and no key. Lost restore points, and
+// what Revoke and an operator's word may lose, are named before.
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/guests"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// guestsPerEvent keeps an event far below audit.MaxLine.
+const guestsPerEvent = 40
+
+// Parts are what Members get from their daemon.
+type Parts struct {
+	Host       string // the daemon's own
+	Address    string // at which machines join
+	Issuer     *pki.Issuer
+	Events     *audit.Log
+	Operators  *operations.Log
+	Node       *consensus.Node
+	Gossip     *gossip.List
+	Client     *rpc.Client
+	Reports    *peers.Reports
+	Quarantine *quarantine.Quarantine
+	Hosting    *admission.Hosts
+	Control    *guests.Control
+	Places     *guests.Places
+	Pool       Pool
+	Backups    *backupjobs.Jobs
+	Catalog    *catalog.Catalog
+
+	// Others lists the other members at their newest addresses.
+	Others func() []pki.Seed
+}
+
+// Pool knows of the guests whose hosts the cluster chooses: package placer.
+type Pool interface {
+	// Elsewhere says which guests would get a copy on another host if one were left.
+	Elsewhere(ctx context.Context, host string) func(guest string) bool
+	// Instead says for one guest after the other which host it gets where one is replaced by another.
+	Instead(ctx context.Context, old, by string) func(guest string) string
+	// Replacing waits for a move that is under way, and has no other one begin until done is called.
+	Replacing(ctx context.Context, host string) (done func(), err error)
+}
+
+// Members changes who belongs to the cluster.
+type Members struct{ p Parts }
+
+// New makes Members.
+func New(p Parts) *Members { return &Members{p} }
+
+// CheckRemove says why a member can't be removed.
+func (m *Members) CheckRemove(ctx context.Context, name string) error {
+	if _, ok := m.p.Node.Member(name); !ok {
+		return errdefs.NoMember(name)
+	}
+	all := m.p.Node.Guests()
+	for _, a := range all {
+		if a.Runs() && (a.Primary.Host == name && !a.IsGone(a.Primary) || a.Replica.Host == name && !a.IsGone(a.Replica)) {
+			return fmt.Errorf("%w: %s holds a copy of guest %s (%s): %s. If the machine is permanently lost, run `pollux member revoke %s`", errdefs.ErrRefused, name, a.Guest, a.ReportedMode(), wayOff(a, name), textfmt.Shell(name))
+		}
+	}
+	for _, a := range all {
+		if why, out := m.onlyThere(ctx, a, name); why != "" {
+			return fmt.Errorf("%w: guest %s: %s. %s. If %s is permanently lost, run `pollux member revoke %s`", errdefs.ErrRefused, a.Guest, why, out, name, textfmt.Shell(name))
+		}
+	}
+	hosts := m.p.Reports.All(ctx, peers.AnswerTime)
+	if onlyKey(hosts, name) {
+		return fmt.Errorf("%w: %s has the CA's key, and no copy is confirmed: without it no member can join; "+
+			"save a copy (see `pollux cert confirm`), or, if the machine is permanently lost, run `pollux member revoke %s`",
+			errdefs.ErrRefused, name, textfmt.Shell(name))
+	}
+	return m.keepsMajority(hosts, name)
+}
+
+// wayOff says how a running guest gets rid of a host that holds a copy of it.
+func wayOff(a raftstate.Assignment, host string) string {
+	others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), func(h string) bool { return h == host })
+	if len(others) == 0 {
+		return fmt.Sprintf("give it another host first (`pollux guest hosts %s %s,NEW`)", textfmt.Shell(a.Guest), textfmt.Shell(host))
+	}
+	leave := fmt.Sprintf("remove the host from it (`pollux guest hosts %s %s`), or replace the host for all guests (`pollux member replace %s NEW`)",
+		textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(others, ",")), textfmt.Shell(host))
+	if a.Primary.Host == host {
+		leave = fmt.Sprintf("switch it over (`pollux guest switchover %s`), then ", textfmt.Shell(a.Guest)) + leave
+	}
+	return leave
+}
+
+// onlyThere returns what a host has of a guest that no other host has, and how that is changed, or "".
+func (m *Members) onlyThere(ctx context.Context, a raftstate.Assignment, host string) (why, wayOut string) {
+	leaves := func(h string) bool { return h == host }
+	switch {
+	case !slices.Contains(a.Spec.Hosts, host):
+		return "", ""
+	case len(a.Spec.Hosts) == 1:
+		why = host + " is its only host"
+	default:
+		why = raftstate.Holds(a, leaves)
+	}
+	if why != "" && (a.Runs() || a.Term > 0 && a.Spec.KeepsState()) {
+		return why, m.p.Hosting.WayOut(a, leaves)
+	}
+	if only := m.p.Hosting.OnlyImage(ctx, a, leaves); only != "" {
+		return "it was never started, and its initial image may exist only on " + only, "Copy that to another of its hosts, or delete the guest"
+	}
+	if why == "" && a.CurrentDisk.Host == host && !a.Runs() {
+		why = "it starts on " + host
+	}
+	if why == "" {
+		return "", ""
+	}
+	others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), leaves)
+	if len(others) == 0 {
+		others = []string{"HOST"}
+	}
+	return why, fmt.Sprintf("Nothing is lost if it gets other hosts: `pollux guest hosts %s %s`", textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(others, ",")))
+}
+
+// onlyKey reports whether nobody else can sign certificates once a member is gone, as far as those say that answer.
+func onlyKey(hosts map[string]peers.HostInfo, member string) bool {
+	if c := hosts[member].Certificate; c == nil || !c.Issuer {
+		return false
+	}
+	for name, h := range hosts {
+		if c := h.Certificate; c != nil && (c.Copy != nil || c.Issuer && name != member) {
+			return false
+		}
+	}
+	return true
+}
+
+// keepsMajority refuses to take out a member whose vote the others need. hosts has the members that answer.
+func (m *Members) keepsMajority(hosts map[string]peers.HostInfo, name string) error {
+	voters, silent := votersWithout(m.p.Node.Status().Voters, hosts, name)
+	switch {
+	case voters == 0 && len(m.p.Node.Members()) > 1:
+		return fmt.Errorf("%w: %s is the only voter, and the others can't continue without it: add one more member first, so that all three vote", errdefs.ErrRefused, name)
+	case voters == 0 || voters-len(silent) > voters/2:
+		return nil
+	}
+	return fmt.Errorf("%w: without %s there is no quorum: %s, whose vote would be needed, is not responding. Switch it on, or, if it is permanently lost, run `pollux member remove %s` first",
+		errdefs.ErrRefused, name, strings.Join(silent, ", "), textfmt.Shell(silent[0]))
+}
+
+// votersWithout returns how many voters are left without a member, and those of them that don't answer.
+func votersWithout(all []consensus.Voter, hosts map[string]peers.HostInfo, name string) (voters int, silent []string) {
+	for _, v := range all {
+		if !v.Voter || v.Name == name {
+			continue
+		}
+		voters++
+		if _, answers := hosts[v.Name]; !answers {
+			silent = append(silent, v.Name)
+		}
+	}
+	return voters, silent
+}
+
+// Remove takes a member out of the cluster for good.
+func (m *Members) Remove(ctx context.Context, name, operator string) error {
+	if err := m.CheckRemove(ctx, name); err != nil {
+		return err
+	}
+	return m.takeOut(ctx, name, "remove a member", operator, m.LostPoints(ctx, name))
+}
+
+// CheckRevoke says why a member's certificates can't be revoked, or what is lost with it, for people.
+func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string, err error) {
+	if _, ok := m.p.Node.Member(name); !ok {
+		return nil, errdefs.NoMember(name)
+	}
+	if name == m.p.Host {
+		return nil, fmt.Errorf("%w: run the command on another member to revoke this one", errdefs.ErrRefused)
+	}
+	for _, a := range m.p.Node.Guests() {
+		if a.Mode == raftstate.Protected && len(a.Gone) == 0 {
+			continue // its other copy goes on
+		}
+		if why, _ := m.onlyThere(ctx, a, name); why != "" {
+			losses = append(losses, fmt.Sprintf("guest %s: %s", a.Guest, why))
+		}
+	}
+	return append(losses, m.LostPoints(ctx, name)...), m.keepsMajority(m.p.Reports.All(ctx, peers.AnswerTime), name)
+}
+
+// Revoke takes a member out at once, whatever it runs, and revokes all its certificates. It is for a machine that was stolen, or that somebody has
+// broken into. To its guests that is the loss of the host.
+func (m *Members) Revoke(ctx context.Context, name, operator string) error {
+	losses, err := m.CheckRevoke(ctx, name)
+	if err != nil {
+		return err
+	}
+	return m.takeOut(ctx, name, "revoke a member", operator, losses)
+}
+
+func (m *Members) takeOut(ctx context.Context, name, what, operator string, losses []string) error {
+	detail := map[string]any{"name": name}
+	if len(losses) > 0 {
+		detail["lost_with_it"] = losses[:min(len(losses), guestsPerEvent)]
+	}
+	if err := m.p.Operators.Record(ctx, operator, "", what, detail); err != nil {
+		return err
+	}
+	v, err := m.p.Node.Remove(ctx, name, operator)
+	if err != nil {
+		return err
+	}
+	if !v.Applied && m.p.Node.WaitApplied(ctx, v.Index) == nil {
+		// Where the leader's answer was lost, the order was sent again, and the second one finds no such member.
+		if _, still := m.p.Node.Member(name); !still {
+			return nil
+		}
+	}
+	if err := m.p.Node.Settle(ctx, v); err != nil {
+		return err
+	}
+	if work := m.p.Node.Document(maintenance.Kind, name); work.Version != 0 {
+		// A machine that takes the name later is not the one that was worked on. Where this fails an alarm tells of it.
+		_ = m.p.Node.Post(ctx, work, nil, operations.Name(operator))
+	}
+	return nil
+}
+
+// CheckReadmit returns what a host is kept out for, or an error if it is not.
+func (m *Members) CheckReadmit(name string) ([]raftstate.Out, error) {
+	if all := m.p.Quarantine.On(name); len(all) > 0 {
+		return all, nil
+	}
+	if _, ok := m.p.Node.Member(name); !ok {
+		return nil, errdefs.NoMember(name)
+	}
+	return nil, fmt.Errorf("%w: %s is not quarantined", errdefs.ErrRefused, name)
+}
+
+// Readmit lets a host in again, whatever it is kept out for.
+func (m *Members) Readmit(ctx context.Context, name, operator string) error {
+	all, err := m.CheckReadmit(name)
+	if err != nil {
+		return err
+	}
+	if err := m.p.Operators.Record(ctx, operator, "", "reset a member that is kept out", map[string]any{"name": name}); err != nil {
+		return err
+	}
+	for _, o := range all {
+		readmit := raftstate.Command{Kind: raftstate.Readmit, Out: o.Kind, By: raftstate.Party{Host: m.p.Host}, Other: raftstate.Party{Host: name}, Operator: operations.Name(operator)}
+		if _, err := m.p.Node.Commit(ctx, readmit); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,92 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// A machine that joins under the name of a member takes its place, and the old one is out. That is how a burnt machine is replaced, and must not
+// happen to one that lives. So this is checked when the token is issued, and again when it is used.
+
+const (
+	// PlaceWait limits the time to find out that a member is dead. Gossip needs some seconds for one that has died just now.
+	PlaceWait  = 7 * time.Second
+	placeAgain = 200 * time.Millisecond
+)
+
+// CheckToken says why a machine can't get a token.
+func (m *Members) CheckToken(ctx context.Context, name string) error {
+	if err := m.p.Issuer.Ready(); err != nil {
+		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
+	}
+	return m.free(ctx, name)
+}
+
+// Token issues a token with which a machine can join.
+func (m *Members) Token(ctx context.Context, name string, role pki.Role, valid time.Duration, operator string) (pki.Token, time.Time, error) {
+	if err := m.CheckToken(ctx, name); err != nil {
+		return pki.Token{}, time.Time{}, err
+	}
+	if err := m.p.Operators.Record(ctx, operator, "", "issue a join token", map[string]any{"name": name, "role": string(role), "valid_seconds": valid.Seconds()}); err != nil {
+		return pki.Token{}, time.Time{}, err
+	}
+	return m.p.Issuer.Issue(name, role, m.p.Address, valid)
+}
+
+// free refuses a machine the place of a member that lives.
+func (m *Members) free(ctx context.Context, name string) error {
+	if name == m.p.Host {
+		return fmt.Errorf("%w: %s is this host", errdefs.ErrRefused, name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, PlaceWait)
+	defer cancel()
+	how := "is responding"
+	for {
+		all := m.p.Others()
+		i := slices.IndexFunc(all, func(s pki.Seed) bool { return s.Name == name })
+		if i < 0 {
+			return nil
+		}
+		if m.lives(ctx, all[i]) {
+			break
+		}
+		if m.p.Gossip.State(name) != gossip.Alive {
+			return nil
+		}
+		if !throttle.Sleep(ctx, placeAgain) {
+			how = "is reachable from other members"
+			break
+		}
+	}
+	return fmt.Errorf("%w: %s is a member and %s; another machine would replace it. Remove it first: `pollux member remove %s`, or `pollux member replace %s NEW` for a host with another name",
+		errdefs.ErrRefused, name, how, textfmt.Shell(name), textfmt.Shell(name))
+}
+
+// lives reports whether a member takes a connection, even if it does not get to an answer.
+func (m *Members) lives(ctx context.Context, s pki.Seed) bool {
+	ctx, cancel := context.WithTimeout(ctx, peers.AnswerTime)
+	defer cancel()
+	return !errors.Is(m.p.Client.Ask(ctx, rpc.At(s.Name, s.ClusterAddress), "host", struct{}{}, &peers.HostInfo{}), rpc.ErrNotSent)
+}
+
+// Admit records that a machine is let in, before it gets its certificate. An error refuses it.
+func (m *Members) Admit(ctx context.Context, name string, role pki.Role) error {
+	if err := m.free(ctx, name); errors.Is(err, errdefs.ErrRefused) {
+		return fmt.Errorf("%w: %w", pki.ErrTaken, err)
+	} else if err != nil {
+		return err
+	}
+	return m.p.Events.Append(ctx, audit.Event{Kind: audit.Membership, Actor: "daemon", Detail: map[string]any{"member": name, "role": string(role), "state": "let in by its token"}})
+}

@@ -1,0 +1,110 @@
+package rotation
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// Raft's log brings a new key for gossip after somebody was taken out (consensus.Node.GossipKey). Each member takes it at once, uses it when
+// all others take it, and drops the old one when all use it. So those that live hear each other throughout. A member that was off, or is restarted
+// meanwhile, begins with the key that it has kept, and has the new one as soon as it has caught up.
+
+const (
+	keyEvery = time.Second
+	// keyPatience is how long a member is waited for that does not answer although gossip has it alive: a member that was taken out can still say
+	// that with the old key.
+	keyPatience = time.Minute
+)
+
+// GossipKey changes the key by which members encrypt their gossip, together with all other members.
+type GossipKey struct {
+	node    *consensus.Node
+	gossip  *gossip.List
+	reports *peers.Reports
+	log     *zap.Logger
+	others  func() []pki.Seed
+	keep    func(key []byte) error
+}
+
+// NewGossipKey makes a GossipKey. others lists the other members. keep stores the key for the daemon's next start.
+func NewGossipKey(node *consensus.Node, gossip *gossip.List, reports *peers.Reports, log *zap.Logger, others func() []pki.Seed, keep func(key []byte) error) *GossipKey {
+	return &GossipKey{node, gossip, reports, log, others, keep}
+}
+
+func keyMark(key []byte) string {
+	sum := sha256.Sum256(append([]byte("pollux gossip key mark 1\x00"), key...))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Own describes the keys that this member has.
+func (g *GossipKey) Own() *peers.GossipKey {
+	used := g.gossip.Key()
+	k := &peers.GossipKey{Takes: keyMark(used), Uses: keyMark(used)}
+	if newest := g.node.GossipKey(); newest != nil && g.gossip.Takes(newest) {
+		k.Takes = keyMark(newest)
+	}
+	return k
+}
+
+// lacksKey returns a member that has to be waited for before a key is used, or, with used, before all other keys are dropped. It returns "" if there
+// is none. states are the other members', as gossip has them.
+func lacksKey(mark string, used bool, states map[string]gossip.State, hosts map[string]peers.HostInfo, waited time.Duration) string {
+	for name, state := range states {
+		h, answers := hosts[name]
+		switch k := h.Gossip; {
+		case answers && k != nil && (k.Uses == mark || !used && k.Takes == mark):
+		case answers, state == gossip.Alive && waited < keyPatience:
+			return name
+		}
+	}
+	return ""
+}
+
+// Follow brings this member's gossip to the key in Raft's log, step by step, until ctx ends.
+func (g *GossipKey) Follow(ctx context.Context) {
+	var step string // which is waited for, and since when
+	var since time.Time
+	for ; ctx.Err() == nil; throttle.Sleep(ctx, keyEvery) {
+		key := g.node.GossipKey()
+		if key == nil || g.gossip.Settled(key) {
+			continue
+		}
+		if err := g.gossip.Take(key); err != nil {
+			g.log.Error("the gossip key in the log is invalid", zap.Error(err))
+			continue
+		}
+		used, mark := bytes.Equal(g.gossip.Key(), key), keyMark(key)
+		if now := mark + map[bool]string{true: " is used"}[used]; now != step {
+			step, since = now, time.Now()
+		}
+		states := map[string]gossip.State{}
+		for _, m := range g.others() {
+			states[m.Name] = g.gossip.State(m.Name)
+		}
+		if name := lacksKey(mark, used, states, g.reports.All(ctx, peers.AnswerTime), time.Since(since)); name != "" {
+			g.log.Debug("gossip keeps its old key for now", zap.String("waits_for", name))
+			continue
+		}
+		var err error
+		if !used {
+			err = g.gossip.Use(key)
+		} else if err = g.keep(key); err == nil {
+			err = g.gossip.Drop()
+			g.log.Info("the gossip key was rotated, and the old one is no longer accepted")
+		}
+		if err != nil {
+			g.log.Error("rotate the gossip key", zap.Error(err))
+		}
+	}
+}

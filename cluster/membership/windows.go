@@ -1,0 +1,202 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/maintenance/maintenanceplan"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+const (
+	// windowLevel is that of members which keep to windows when they lead. Until level 3.
+	windowLevel = 3
+	// windowStep bounds one step.
+	windowStep = 30 * time.Second
+	// problemBytes bounds what a window keeps of a refusal.
+	problemBytes = 2000
+
+	begins, ends = "maintenance of a host begins", "maintenance of a host ends"
+)
+
+// CheckWindow says why maintenance can't be planned for a host, and otherwise what may keep it from beginning.
+func (m *Members) CheckWindow(ctx context.Context, name string, w maintenanceplan.Window) (warnings []string, err error) {
+	if err := m.keepsTimes(name); err != nil {
+		return nil, err
+	}
+	if work, is := m.p.Quarantine.Maintenance(name); is && work.Timed {
+		return nil, fmt.Errorf("%w: a host has one window at a time, and that of %s is open; `pollux host maintenance on %s --until TIME` moves its end",
+			errdefs.ErrRefused, name, textfmt.Shell(name))
+	}
+	if _, err := m.CheckMaintenance(ctx, name); err != nil {
+		warnings = append(warnings, "it could not start now: "+reason(err))
+	}
+	for _, d := range m.p.Node.Documents(maintenanceplan.WindowKind) {
+		if other := maintenanceplan.WindowOf(d); other != nil && d.Name != name && other.Overlaps(&w) {
+			warnings = append(warnings, fmt.Sprintf("maintenance of %s is planned %s: if the cluster can't spare both hosts, one waits for the other", d.Name, other.Span()))
+		}
+	}
+	return append(warnings, m.PlanWarningsWithout(ctx, name)...), nil
+}
+
+func (m *Members) keepsTimes(name string) error {
+	if err := m.p.Node.CheckLevel(windowLevel); err != nil {
+		return err
+	}
+	return m.isHost(name)
+}
+
+func reason(err error) string {
+	return textfmt.Short(strings.TrimPrefix(err.Error(), errdefs.ErrRefused.Error()+": "), problemBytes)
+}
+
+// PlanWindow gives a host a window, in place of the one that it has.
+func (m *Members) PlanWindow(ctx context.Context, name string, w maintenanceplan.Window) error {
+	old := m.p.Node.Document(maintenanceplan.WindowKind, name)
+	detail := map[string]any{"name": name, "note": w.Note, "begins": w.From.UTC().Format(time.RFC3339), "ends": w.Until.UTC().Format(time.RFC3339), "before": old.Body}
+	if err := m.p.Operators.Record(ctx, w.By, "", "plan maintenance", detail); err != nil {
+		return err
+	}
+	return m.p.Node.Post(ctx, old, w, w.By)
+}
+
+// CheckEndAt says why the maintenance that a host is about to get can't have an end.
+func (m *Members) CheckEndAt(name string) error {
+	if w := maintenanceplan.WindowOf(m.p.Node.Document(maintenanceplan.WindowKind, name)); w != nil && time.Now().Before(w.From) {
+		return fmt.Errorf("%w: a host has one window at a time, and that of %s is planned %s; `pollux host maintenance cancel %s` cancels it",
+			errdefs.ErrRefused, name, w.Span(), textfmt.Shell(name))
+	}
+	return m.keepsTimes(name)
+}
+
+// EndAt has the maintenance that a host is in end with a window. After an error it has no end.
+func (m *Members) EndAt(ctx context.Context, name string, w maintenanceplan.Window) error {
+	work := m.p.Node.Document(maintenance.Kind, name)
+	if err := m.PlanWindow(ctx, name, w); err != nil {
+		return err
+	}
+	return m.p.Node.Post(ctx, work, maintenance.Order{Note: w.Note, Timed: true}, w.By)
+}
+
+// CheckCallOff returns the window of a host, or says why there is none to call off.
+func (m *Members) CheckCallOff(name string) (*maintenanceplan.Window, error) {
+	w := maintenanceplan.WindowOf(m.p.Node.Document(maintenanceplan.WindowKind, name))
+	switch work, is := m.p.Quarantine.Maintenance(name); {
+	case w == nil:
+		return nil, fmt.Errorf("%w: no maintenance of %s is planned", errdefs.ErrRefused, name)
+	case is && work.Timed:
+		return nil, fmt.Errorf("%w: the maintenance of %s has started, and work may be in progress; `pollux host maintenance off %s` ends it",
+			errdefs.ErrRefused, name, textfmt.Shell(name))
+	}
+	return w, nil
+}
+
+// CallOff removes a window that has not begun.
+func (m *Members) CallOff(ctx context.Context, name, operator string) error {
+	old := m.p.Node.Document(maintenanceplan.WindowKind, name)
+	if err := m.p.Operators.Record(ctx, operator, "", "call maintenance off", map[string]any{"name": name, "before": old.Body}); err != nil {
+		return err
+	}
+	return m.p.Node.Post(ctx, old, nil, operations.Name(operator))
+}
+
+// closeWindow removes the window that would begin a host's maintenance again as soon as somebody has ended it. One that is ahead stays.
+func (m *Members) closeWindow(ctx context.Context, name string) error {
+	d := m.p.Node.Document(maintenanceplan.WindowKind, name)
+	work, _ := m.p.Quarantine.Maintenance(name)
+	if w := maintenanceplan.WindowOf(d); w == nil || !work.Timed && !w.Due(time.Now()) {
+		return nil
+	}
+	return m.p.Node.Post(ctx, d, nil, "")
+}
+
+// AdvanceWindows begins and ends the maintenance that is due, if this member leads.
+func (m *Members) AdvanceWindows(ctx context.Context) (err error) {
+	hosts := map[string]bool{}
+	for _, d := range append(m.p.Node.Documents(maintenanceplan.WindowKind), m.p.Node.Documents(maintenance.Kind)...) {
+		if !hosts[d.Name] && m.p.Node.Status().Leader == m.p.Host {
+			hosts[d.Name], err = true, errors.Join(err, m.keepWindow(ctx, d.Name))
+		}
+	}
+	return err
+}
+
+// keepWindow takes the next step for a host. Each post replaces the document that the step was decided by, so it is refused if an operator or
+// another leader has been quicker.
+func (m *Members) keepWindow(ctx context.Context, name string) error {
+	quit := ctx.Done()
+	ctx, cancel := context.WithTimeout(ctx, windowStep)
+	defer cancel()
+	// In this order: whoever makes maintenance timed has posted its window before.
+	working := m.p.Node.Document(maintenance.Kind, name)
+	planned := m.p.Node.Document(maintenanceplan.WindowKind, name)
+	w := maintenanceplan.WindowOf(planned)
+	var work *maintenance.Host
+	if h, is := maintenance.Of(working); is {
+		work = &h
+	}
+	step := maintenanceplan.Decide(w, work, time.Now())
+	if _, member := m.p.Node.Member(name); !member && w != nil {
+		step = maintenanceplan.Forget
+	}
+	switch step {
+	case maintenanceplan.Begin:
+		return m.beginWindow(ctx, quit, *w, planned, working)
+	case maintenanceplan.End:
+		return m.p.Operators.AsPlanned(ctx, work.By, ends, map[string]any{"name": name}, operations.Done, func(ctx context.Context) error {
+			if w != nil {
+				if err := m.p.Node.Post(ctx, planned, nil, ""); err != nil {
+					return err
+				}
+			}
+			return m.p.Node.Post(ctx, working, nil, "")
+		})
+	case maintenanceplan.Miss:
+		w.Missed = true
+		if err := m.p.Node.Post(ctx, planned, w, ""); err != nil {
+			return err
+		}
+		m.p.Operators.NotAsPlanned(w.By, begins, map[string]any{"name": name}, operations.Failed, "its window has ended: "+w.Trouble(time.Now()))
+	case maintenanceplan.Forget:
+		return m.p.Node.Post(ctx, planned, nil, "")
+	case maintenanceplan.Wait:
+	}
+	return nil
+}
+
+// beginWindow puts a host into maintenance by the same rules as an operator's order, or has everybody know why not.
+func (m *Members) beginWindow(ctx context.Context, quit <-chan struct{}, w maintenanceplan.Window, planned, working docstore.Document) error {
+	name := planned.Name
+	detail := map[string]any{"name": name, "note": w.Note}
+	fates, err := m.CheckMaintenance(ctx, name)
+	if err == nil {
+		if m.p.Node.Document(maintenanceplan.WindowKind, name).Version != planned.Version {
+			return nil // it was called off or moved while the hosts were asked
+		}
+		err = m.p.Operators.AsPlanned(ctx, w.By, begins, detail, operations.Begun, func(ctx context.Context) error {
+			m.p.Operators.Concerns(ctx, m.p.Operators.Self(), guestsOf(fates), begins, detail)
+			err := m.p.Node.Post(ctx, working, maintenance.Order{Note: w.Note, Timed: true}, w.By)
+			if err == nil {
+				task := m.p.Operators.Start(ctx, tasks.Maintenance.Task(begins, "", name))
+				task.Follow(quit, func() (bool, error) { return m.Evacuated(name) })
+			}
+			return err
+		})
+	}
+	if err == nil || w.Problem == reason(err) {
+		return err
+	}
+	first := w.Problem == ""
+	if w.Problem = reason(err); m.p.Node.Post(ctx, planned, w, "") == nil && first {
+		m.p.Operators.NotAsPlanned(w.By, begins, detail, operations.Refused, w.Problem)
+	}
+	return err
+}

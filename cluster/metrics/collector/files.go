@@ -1,0 +1,97 @@
+package collector
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/metrics/timeseries"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/durable"
+)
+
+const (
+	// saveEvery is how much a daemon loses that does not end in order.
+	saveEvery = 10 * time.Minute
+	// lastSaveWithin is how long a daemon that ends waits for its disk.
+	lastSaveWithin = 3 * time.Second
+	// spareBytes are left to Raft's log and the guests, which need them more.
+	spareBytes = 2 * hostinfo.LittleRoom
+)
+
+// Keep takes what an earlier daemon has saved, and saves what changes: now and then, and when ctx ends. Nothing else waits for the disk.
+func (r *Recorder) Keep(ctx context.Context) {
+	restored, err := taskgroup.UnlessHung(ctx, func() (*timeseries.Store, error) { return r.restore(), nil })
+	if err != nil {
+		return // what was heard meanwhile must not take the place of the files
+	}
+	r.mu.Lock()
+	r.store = restored
+	r.mu.Unlock()
+
+	patience, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	context.AfterFunc(ctx, func() { time.AfterFunc(lastSaveWithin, giveUp) })
+	unsaved, failed := map[string][]byte{}, false
+	for goOn := true; goOn && patience.Err() == nil; {
+		goOn = throttle.Sleep(ctx, saveEvery)
+		r.mu.Lock()
+		maps.Copy(unsaved, r.store.Changed())
+		r.mu.Unlock()
+		_, err := taskgroup.UnlessHung(patience, func() (any, error) { return nil, r.save(unsaved) })
+		if err != nil && !failed {
+			r.p.Log.Warn("the load history can't be saved; it is kept in memory meanwhile", zap.Error(err))
+		}
+		failed = err != nil
+	}
+}
+
+// restore reads the files. One that is of no use leaves a gap.
+func (r *Recorder) restore() *timeseries.Store {
+	store := timeseries.NewStore()
+	for _, name := range store.Files() {
+		path := filepath.Join(r.p.Dir, name)
+		file, err := os.ReadFile(path)
+		if err == nil {
+			err = store.Restore(name, file)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			r.p.Log.Warn("part of the load history is lost", zap.String("file", path), zap.Error(err))
+		}
+	}
+	entries, _ := os.ReadDir(r.p.Dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") { // of a daemon that ended while it wrote
+			_ = os.Remove(filepath.Join(r.p.Dir, e.Name()))
+		}
+	}
+	return store
+}
+
+// save writes files, and takes those from the map that it has written.
+func (r *Recorder) save(files map[string][]byte) error {
+	for name, file := range files {
+		if err := durable.MkdirAll(r.p.Dir, 0o700); err != nil {
+			return err
+		}
+		if free, err := sensors.FreeBytes(r.p.Dir); err == nil && free < spareBytes {
+			return fmt.Errorf("only %d MiB are left in %s", free>>20, r.p.Dir)
+		}
+		if err := durable.WriteFile(filepath.Join(r.p.Dir, name), file, 0o600); err != nil {
+			return err
+		}
+		delete(files, name)
+	}
+	return nil
+}

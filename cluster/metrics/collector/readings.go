@@ -1,0 +1,94 @@
+package collector
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/metrics/timeseries"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+func guestOf(a raftstate.Assignment) timeseries.Guest {
+	return timeseries.Guest{Name: a.Guest, Created: a.Created}
+}
+
+// readings are what a host has said of itself and its processes. What an earlier version does not tell is left out. heard is the time in
+// seconds by this member's steady clock: processes tell their counters without one.
+func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, bool), heard float64) []timeseries.Reading {
+	all := make([]timeseries.Reading, 0, 1+len(host.Processes))
+	var replicaBytes float64
+	for _, p := range host.Processes {
+		a, exists := guest(p.Guest)
+		if !exists || p.Status == nil {
+			continue
+		}
+		// A process that becomes the primary again counts anew, and has another term then.
+		r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Replica, Host: host.Name, Guest: guestOf(a)}, Source: fmt.Sprint(p.Party, " ", p.Status.Term)}
+		if p.Status.Role == ipc.RolePrimary {
+			r.Kind = timeseries.Primary
+			readStatus(&r, p.Status, heard)
+		}
+		if u := p.Usage; u != nil && host.Load != nil {
+			r.Source += fmt.Sprint(" ", host.Load.Began)
+			ms, overhead, memory := float64(host.Load.AtMs), timeseries.ReplicaCores, timeseries.ReplicaMemory
+			if r.Kind == timeseries.Primary {
+				overhead, memory = timeseries.OverheadCores, timeseries.Memory
+				r.Amounts[timeseries.GuestCores] = timeseries.Counted(float64(u.GuestMs), ms)
+				r.Amounts[timeseries.CPU] = timeseries.Counted(float64(u.GuestMs), ms*float64(a.Spec.CPUs))
+			} else {
+				replicaBytes += float64(u.MemoryBytes)
+			}
+			r.Amounts[overhead], r.Amounts[memory] = timeseries.Counted(float64(u.AllMs-u.GuestMs), ms), timeseries.Level(float64(u.MemoryBytes))
+		}
+		all = append(all, r)
+	}
+	if host.Load != nil {
+		all = append(all, readHost(host.Name, host.Load, replicaBytes))
+	}
+	return all
+}
+
+func readStatus(r *timeseries.Reading, s *ipc.Status, heard float64) {
+	count := func(l timeseries.Line, n uint64) { r.Amounts[l] = timeseries.Counted(float64(n), heard) }
+	count(timeseries.Epochs, s.Epochs)
+	count(timeseries.Dirty, s.DirtyBytes)
+	count(timeseries.Stream, s.WireBytes)
+	for l, name := range map[timeseries.Line]string{timeseries.Pause: ipc.HistogramPause, timeseries.Latency: ipc.HistogramLatency} {
+		h := s.Histograms[name]
+		r.Amounts[l] = timeseries.Counted(h.SumUs/1000, float64(h.Total()))
+	}
+	if t := s.Traffic; t != nil {
+		count(timeseries.DiskRead, t.DiskRead)
+		count(timeseries.DiskWritten, t.DiskWritten)
+		count(timeseries.NetReceived, t.NetReceived)
+		count(timeseries.NetSent, t.NetSent)
+	}
+	// A guest's caches are in use for its host, and to be had for its programs.
+	if b := s.Balloon; b != nil && b.Available > 0 && b.Available <= b.Total {
+		r.Amounts[timeseries.MemoryInGuest] = timeseries.Level(float64(b.Total - b.Available))
+	}
+}
+
+func readHost(name string, h *hostinfo.Load, replicaBytes float64) timeseries.Reading {
+	r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Host, Host: name}, Source: fmt.Sprint(h.Began)}
+	ms := float64(h.AtMs)
+	r.Amounts[timeseries.CPU], r.Amounts[timeseries.CPUs] = timeseries.Counted(float64(h.BusyMs), float64(h.AllMs)), timeseries.Level(float64(h.CPUs))
+	r.Amounts[timeseries.GuestCores], r.Amounts[timeseries.OverheadCores] = timeseries.Counted(float64(h.GuestsMs), ms), timeseries.Counted(float64(h.OverheadMs), ms)
+	if h.WaitMs != nil {
+		r.Amounts[timeseries.CPUWait] = timeseries.Counted(float64(*h.WaitMs), ms)
+	}
+	if h.MemoryBytes > 0 {
+		r.Amounts[timeseries.Memory] = timeseries.Level(float64(h.MemoryBytes - min(h.AvailableBytes, h.MemoryBytes)))
+		r.Amounts[timeseries.MemoryTotal], r.Amounts[timeseries.ReplicaMemory] = timeseries.Level(float64(h.MemoryBytes)), timeseries.Level(replicaBytes)
+	}
+	both := func(in, out timeseries.Line, b *hostinfo.Bytes) {
+		if b != nil {
+			r.Amounts[in], r.Amounts[out] = timeseries.Counted(float64(b.In), ms/1000), timeseries.Counted(float64(b.Out), ms/1000)
+		}
+	}
+	both(timeseries.DiskRead, timeseries.DiskWritten, h.Disk)
+	both(timeseries.NetReceived, timeseries.NetSent, h.Net)
+	return r
+}

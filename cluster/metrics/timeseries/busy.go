@@ -1,0 +1,72 @@
+package timeseries
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+const (
+	// BusySeconds is the time over which a host is judged: what is over sooner is no reason to move guests.
+	BusySeconds = 15 * 60
+	// The shares above which a host is nearly full, and by how much it has to be below them until it is not any more.
+	busyCPU, busyMemory, busyMargin = 0.85, 0.90, 0.05
+	// culpritsMax is how many guests are named.
+	culpritsMax = 3
+)
+
+// Busy says in words what of a host is nearly all in use, and by whom; "": it is not.
+type Busy struct{ CPU, Memory string }
+
+// Next judges a host anew. load is that of this host alone, over BusySeconds.
+func (was Busy) Next(load Load) (is Busy) {
+	if len(load.Hosts) != 1 || load.Hosts[0].Seconds < 0.8*BusySeconds {
+		return is
+	}
+	above := func(share, limit float64, before string) bool {
+		return share >= limit || before != "" && share >= limit-busyMargin
+	}
+	const minutes = BusySeconds / 60
+	host := load.Hosts[0].Values
+	if share := host[CPU.String()]; above(share, busyCPU, was.CPU) {
+		all := host[CPUs.String()]
+		is.CPU = fmt.Sprintf("its CPUs were %.0f %% busy in the last %d minutes%s: this slows guests down and would delay a failover",
+			100*share, minutes, culprits(load.Guests, share, func(g Figures) float64 { return g.Cores / all }))
+	}
+	if all := host[MemoryTotal.String()]; all > 0 {
+		if share := host[Memory.String()] / all; above(share, busyMemory, was.Memory) {
+			is.Memory = fmt.Sprintf("%.0f %% of its memory was in use in the last %d minutes%s: little is left for guests that grow",
+				100*share, minutes, culprits(load.Guests, share, func(g Figures) float64 {
+					return max(g.Values[Memory.String()], g.Values[ReplicaMemory.String()]) / all // it has been one of the two at a time
+				}))
+		}
+	}
+	return is
+}
+
+// culprits names those who have the largest shares of a host, of which used is in use. What is no guest counts as one of them.
+func culprits(guests []Figures, used float64, shareOf func(Figures) float64) string {
+	type culprit struct {
+		name  string
+		share float64
+	}
+	all := make([]culprit, 0, len(guests)+1)
+	for _, g := range guests {
+		name := g.Name
+		if len(g.Hosts) == 0 {
+			name = "the replica of " + name
+		}
+		all = append(all, culprit{name, shareOf(g)})
+		used -= shareOf(g)
+	}
+	all = append(all, culprit{"the host's own processes", used})
+	slices.SortStableFunc(all, func(a, b culprit) int { return cmp.Compare(b.share, a.share) })
+	var said []string
+	for i, c := range all[:min(len(all), culpritsMax)] {
+		if i == 0 || c.share >= 0.05 {
+			said = append(said, fmt.Sprintf("%s %.0f %%", c.name, 100*c.share))
+		}
+	}
+	return " (" + strings.Join(said, ", ") + ")"
+}

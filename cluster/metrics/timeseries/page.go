@@ -1,0 +1,141 @@
+package timeseries
+
+import "math"
+
+// A value is kept as its logarithm in two bytes, to 0.1 %: 0 stands for "not known", 1 for zero or next to nothing.
+type code uint16
+
+const (
+	perOctave = 1000
+	smallest  = 1e-4
+	largest   = code(math.MaxUint16)
+)
+
+func encode(v float64) code {
+	if !(v >= smallest) { // NaN too
+		return 1
+	}
+	return code(min(2+math.Round(math.Log2(v/smallest)*perOctave), float64(largest)))
+}
+
+func (c code) value() float64 {
+	if c < 2 {
+		return 0
+	}
+	return smallest * math.Exp2(float64(c-2)/perOctave)
+}
+
+// pagePoints is how many steps a page has.
+const pagePoints = 12
+
+// point is what is known of one step: for how many seconds of it there were readings, and then the lines of its kind.
+type point []code
+
+func (p point) seconds() float64 { return p[0].value() }
+
+// addTo adds the point to the means of a longer time. step is its own length.
+func (p point) addTo(m *means, kind Kind, step int64) (seconds float64) {
+	seconds = min(p.seconds(), float64(step)) // more after a clock was set back
+	for i, l := range linesOf[kind] {
+		if c := p[1+i]; c != 0 {
+			m.add(l, c.value(), seconds)
+		}
+	}
+	return seconds
+}
+
+func (p point) set(m *means, kind Kind, seconds float64) {
+	p[0] = encode(seconds)
+	for i, l := range linesOf[kind] {
+		if v := m.of(l); v >= 0 {
+			p[1+i] = encode(v)
+		}
+	}
+}
+
+// row is the points of one key in a page.
+type row []code
+
+func newRow(kind Kind) row { return make(row, pagePoints*(1+len(linesOf[kind]))) }
+
+func (r row) at(i int64) point {
+	n := int64(len(r) / pagePoints)
+	return point(r[i*n : (i+1)*n])
+}
+
+// page has some steps of everybody. It is what is saved as a file, and what is forgotten at once.
+type page struct {
+	number  int64 // of pages since 1970
+	rows    map[Key]row
+	bytes   int  // that the rows take in its file
+	changed bool // since it was saved
+}
+
+// row is that of a key, a new one if need be; nil: the page is full. Guests leave room for hosts.
+func (p *page) row(k Key) row {
+	r := p.rows[k]
+	if r != nil {
+		return r
+	}
+	limit, bytes := guestBytesMax, rowBytes(k)
+	if k.Kind == Host {
+		limit = PageBytesMax - frameBytes
+	}
+	if p.bytes+bytes > limit || len(k.Host) > nameMax || len(k.Guest.Name) > nameMax {
+		return nil
+	}
+	r = newRow(k.Kind)
+	p.rows[k], p.bytes = r, p.bytes+bytes
+	return r
+}
+
+// ring has the pages of some time. Each page says which time it is of, so a clock that is wrong for a while spoils only the pages that are
+// written meanwhile.
+type ring struct {
+	name  string
+	step  int64 // seconds
+	pages []*page
+}
+
+func newRing(name string, step, span int64) ring {
+	return ring{name, step, make([]*page, span/step/pagePoints+1)}
+}
+
+// span is how many seconds back it has all steps.
+func (r *ring) span() int64 { return int64(len(r.pages)-1) * pagePoints * r.step }
+
+func (r *ring) slot(number int64) int { return int(uint64(number) % uint64(len(r.pages))) }
+
+// open returns the page of a step for writing. It takes the place of one of another time.
+func (r *ring) open(step int64) *page {
+	number := step / pagePoints
+	p := &r.pages[r.slot(number)]
+	if *p == nil || (*p).number != number {
+		*p = &page{number: number, rows: map[Key]row{}}
+	}
+	(*p).changed = true
+	return *p
+}
+
+// each calls visit for the points that are known of wanted keys, from one step to before another.
+func (r *ring) each(from, to int64, wanted func(Key) bool, visit func(k Key, step int64, p point)) {
+	for _, p := range r.pages {
+		if p == nil {
+			continue
+		}
+		first := p.number * pagePoints
+		if first >= to || first+pagePoints <= from {
+			continue
+		}
+		for k, row := range p.rows {
+			if !wanted(k) {
+				continue
+			}
+			for step := max(from, first); step < min(to, first+pagePoints); step++ {
+				if point := row.at(step - first); point[0] != 0 {
+					visit(k, step, point)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/net/addressbook"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// A daemon tells each member where it listens, and hears from each whom else that one knows to have moved. It goes on until it has met
+// them all. From then on it only waits: who moves has to start anew, and then comes by itself.
+
+const (
+	meetFirst = time.Second // between two rounds while somebody is missing, at first
+	meetMax   = 30 * time.Second
+	meetWait  = 2 * time.Second // for an answer
+	// meetHelpers is how many members are asked in a round that have been met.
+	meetHelpers = 3
+)
+
+// meet finds the other members.
+func (f *Discovery) meet() {
+	met := map[string]uint64{} // who knows this member's addresses, by the number of its card
+	wait := meetFirst
+	for f.p.Tasks.Context().Err() == nil {
+		if len(f.missing(met)) > 0 && f.meetAll(met) {
+			wait = meetFirst
+		}
+		missing := f.missing(met) // fewer also where one has been removed from the cluster
+		f.unmet.Store(&missing)
+		if len(missing) == 0 {
+			wait = meetFirst
+			throttle.Sleep(f.p.Tasks.Context(), findEvery)
+			continue
+		}
+		throttle.Sleep(f.p.Tasks.Context(), wait)
+		wait = min(2*wait, meetMax)
+	}
+}
+
+// Unmet are the members that have not answered since this daemon's start, wherever they were looked for.
+func (f *Discovery) Unmet() []string {
+	if names := f.unmet.Load(); names != nil {
+		return *names
+	}
+	return nil
+}
+
+// missing are the members that do not know this one's addresses yet.
+func (f *Discovery) missing(met map[string]uint64) (names []string) {
+	for _, m := range f.Others() {
+		if met[m.Name] != f.p.Book.Number() {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// meetAll asks all members once that have not been met, and some of the others, who may have heard of those. It reports that there was news.
+func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
+	q, err := f.p.Book.Ask()
+	if err != nil {
+		f.p.Log.Error("announce this member's addresses", zap.Error(err))
+		return false
+	}
+	number, helpers := f.p.Book.Number(), meetHelpers
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	// ask asks whoever is at an address, or nobody but the member of a name. It reports that somebody has answered.
+	ask := func(name, address string) bool {
+		ctx, cancel := context.WithTimeout(f.p.Tasks.Context(), meetWait)
+		defer cancel()
+		var a addressbook.Answer
+		err := f.node.Load().Heard(rpc.At(name, address), f.p.Client.Ask(ctx, rpc.At(name, address), "contacts", q, &a))
+		if errors.Is(err, rpc.ErrNotSent) || ctx.Err() != nil {
+			return false
+		}
+		// Until level 2: a member may have no answer. It finds this one by Raft's log.
+		fresh, err := f.p.Book.Learn(a)
+		if err != nil {
+			f.p.Log.Debug("invalid addresses", zap.String("from", address), zap.Error(err))
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if name = cmp.Or(a.Name, name); name != "" {
+			news = news || fresh || met[name] != number
+			met[name] = number
+		}
+		return true
+	}
+	others := f.Others()
+	for _, i := range rand.Perm(len(others)) {
+		m := others[i]
+		mu.Lock()
+		known := met[m.Name] == number
+		mu.Unlock()
+		if known && helpers == 0 {
+			continue
+		}
+		if known {
+			helpers--
+		}
+		wg.Go(func() {
+			if !ask(m.Name, m.ClusterAddress) && m.ClusterAddress != f.p.Config.ClusterAddress {
+				ask("", m.ClusterAddress) // another member may have its address now
+			}
+		})
+	}
+	for _, address := range f.p.Config.Peers {
+		if address != f.p.Config.ClusterAddress {
+			wg.Go(func() { ask("", address) })
+		}
+	}
+	wg.Wait()
+	return news || f.p.Book.Number() != number // somebody knew a later card of this member
+}
+
+// Answer answers a member that says where it is.
+func (f *Discovery) Answer(_ context.Context, who pki.Peer, body []byte) (any, error) {
+	var q addressbook.Query
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	was := f.p.Book.At(who.Name)
+	a, err := f.p.Book.Reply(q)
+	if is := f.p.Book.At(who.Name); was != "" && is != was {
+		f.hasMoved(who, was, is)
+	}
+	return a, err
+}

@@ -1,2 +1,0 @@
-// Package lobby bounds the connections of those who have not shown yet who they are.
-package lobby

@@ -1,0 +1,73 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+// Who comes with a revoked certificate hears that, whatever it asks, and nothing else. However many come and say nothing, members get through,
+// and so does the next one that has to hear it.
+func TestARevokedMemberIsTold(t *testing.T) {
+	s := open(t, "a")
+	b, c := s.member(t, "b"), s.member(t, "c")
+	server := s.port.Serve(map[string]Handler{"who": func(_ context.Context, p pki.Peer, _ []byte) (any, error) {
+		if p.Name == "b" {
+			t.Error("a handler has heard b")
+		}
+		return p.Name, nil
+	}})
+	defer server.Close()
+	if err := pki.StoreRevoked(s.Dir, []string{b.Serial()}); err != nil {
+		t.Fatal(err)
+	}
+	at := At("a", s.port.Addr().String())
+	for range 2 * outcastsMax {
+		conn, err := tls.Dial("tcp", s.port.Addr().String(), b.ClientConfig("a", pki.ALPNRPC))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	outcast, member := NewClient(b), NewClient(c)
+	defer outcast.Close()
+	defer member.Close()
+	for _, question := range []string{"who", "nothing"} {
+		for {
+			var got string
+			err := outcast.Call(ctx, at, question, "x", &got)
+			var told *RPCError
+			if errors.As(err, &told) {
+				if told.Code != CodeRevoked || told.Serial != b.Serial() {
+					t.Errorf("%s: %+v", question, told)
+				}
+				break
+			}
+			if err == nil || ctx.Err() != nil { // it may have had to make room for one that came later
+				t.Fatalf("%s: %q %v", question, got, err)
+			}
+		}
+	}
+	var got string
+	if err := member.Call(ctx, at, "who", nil, &got); err != nil || got != "c" {
+		t.Errorf("a member: %q %v", got, err)
+	}
+	streams := (&Port{id: b}).Raft(limit)
+	conn, err := streams.Dial(raft.ServerAddress(at), limit)
+	if err == nil {
+		_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
+		conn.Close()
+	}
+	var alert *net.OpError
+	if !errors.As(err, &alert) {
+		t.Errorf("a revoked member takes part in Raft: %v", err)
+	}
+}

@@ -1,0 +1,320 @@
+// Package rpc is the one TCP port of the control plane. Everything on it is TLS 1.3; the protocol that
+// a connection is for is negotiated in the handshake (ALPN): Raft, RPC between daemons, or joining.
+//
+// A stranger who can reach the port gets nothing and stops nothing: handshakes and joins are bounded in
+// time and number, and where there are too many, those that have waited longest are cut off, the ones from
+// the busiest address first. Only the join protocol is open to machines without a certificate.
+package rpc
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/connlimit"
+)
+
+const (
+	handshakeTimeout = 5 * time.Second
+	// outcastBytesMax bounds the request of a member that is turned away.
+	outcastBytesMax = 64 << 10
+	// pendingMax bounds the connections in their handshake; a member's takes milliseconds.
+	pendingMax = 128
+	// joinsMax bounds the joins under way, outcastsMax the members under way that are told why they are turned away.
+	joinsMax    = 8
+	outcastsMax = 16
+	keepAlive   = 5 * time.Second
+	// dialLimit bounds a call to a machine that is not there, where a router keeps that to itself.
+	dialLimit = 3 * time.Second
+)
+
+// Port is the open port.
+type Port struct {
+	id     *pki.Identity
+	issuer *pki.Issuer
+	// Allowed is asked about each member that connects; an error turns it away.
+	allowed func(pki.Peer) error
+	log     *zap.Logger
+	// DialVia, where set, makes Raft's connections to others.
+	DialVia DialFunc
+	// Find, where set, knows of members that have moved.
+	Find FindFunc
+	// Mute, where set, is told of members that don't answer.
+	Mute MuteFunc
+
+	listener net.Listener
+	tls      *tls.Config
+	raft     *queue
+	rpc      *queue
+	// pending are in their handshake, joins have no certificate to show, and that of outcasts counts no more.
+	pending, joins, outcasts *connlimit.Lobby
+
+	mu      sync.Mutex
+	members map[*memberConn]struct{} // handed out, and open
+	closed  bool
+	wg      sync.WaitGroup
+}
+
+// Listen opens the port. issuer is nil where nobody can join.
+func Listen(address string, id *pki.Identity, issuer *pki.Issuer, allowed func(pki.Peer) error, log *zap.Logger) (*Port, error) {
+	l, err := net.Listen("tcp", address)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("cluster_address %s is in use: another Pollux daemon runs here, or another program has the port (`ss -ltnp` shows which)", address)
+	}
+	if errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return nil, fmt.Errorf("cluster_address %s is not an address of this machine", address)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open cluster_address %s: %w", address, err)
+	}
+	p := &Port{
+		id: id, issuer: issuer, allowed: allowed, log: log, listener: l,
+		tls:  id.MuxConfig(func() bool { return issuer != nil && issuer.Ready() == nil }, pki.ALPNRaft, pki.ALPNRPC),
+		raft: newQueue(l.Addr()), rpc: newQueue(l.Addr()),
+		joins: connlimit.New(joinsMax), outcasts: connlimit.New(outcastsMax), pending: connlimit.New(pendingMax), members: map[*memberConn]struct{}{},
+	}
+	p.wg.Go(p.accept)
+	return p, nil
+}
+
+// Addr is the address that the port really has.
+func (p *Port) Addr() net.Addr { return p.listener.Addr() }
+
+// RPC gives the connections of the RPC protocol, handshake done.
+func (p *Port) RPC() net.Listener { return p.rpc }
+
+// Close closes the port and all connections that came in through it.
+func (p *Port) Close() error {
+	err := p.listener.Close()
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.pending.Close()
+	p.joins.Close()
+	p.outcasts.Close()
+	p.raft.Close()
+	p.rpc.Close()
+	for _, m := range p.open() {
+		m.Close()
+	}
+	p.wg.Wait()
+	return err
+}
+
+func (p *Port) accept() {
+	p.pending.Receive(p.listener, func(err error) { p.log.Warn("accept on the cluster port", zap.Error(err)) },
+		func(conn net.Conn, leave func()) {
+			if t, ok := conn.(*net.TCPConn); ok {
+				_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive, Count: 3})
+			}
+			p.wg.Go(func() { p.handshake(conn, leave) })
+		})
+}
+
+func (p *Port) handshake(c net.Conn, leave func()) {
+	conn := tls.Server(c, p.tls)
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
+	err := conn.HandshakeContext(ctx)
+	cancel()
+	leave()
+	if errors.Is(err, pki.ErrRevoked) {
+		p.log.Warn("a member was rejected", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		c.Close()
+		return
+	}
+	if err != nil {
+		p.log.Debug("handshake refused", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		c.Close()
+		return
+	}
+	state := conn.ConnectionState()
+	if state.NegotiatedProtocol == pki.ALPNJoin {
+		p.join(conn)
+		return
+	}
+	peer, err := pki.PeerOf(state)
+	if err == nil {
+		err = p.admits(peer)
+	}
+	if err != nil {
+		p.log.Warn("a member was rejected", zap.Stringer("from", c.RemoteAddr()), zap.Error(err))
+		var told *RPCError
+		if errors.As(err, &told) && state.NegotiatedProtocol == pki.ALPNRPC {
+			p.tell(conn, told)
+		}
+		c.Close()
+		return
+	}
+	q := p.rpc
+	if state.NegotiatedProtocol == pki.ALPNRaft {
+		q = p.raft
+	}
+	m := &memberConn{Conn: conn, peer: peer, port: p}
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		conn.Close()
+		return
+	}
+	p.members[m] = struct{}{}
+	p.mu.Unlock()
+	if !q.put(m) {
+		m.Close()
+	}
+}
+
+// admits says why a member is turned away. One that may be told gets an *RPCError.
+func (p *Port) admits(peer pki.Peer) error {
+	if p.allowed != nil {
+		if err := p.allowed(peer); err != nil {
+			return err
+		}
+	}
+	if err := p.id.Current(peer); err != nil {
+		return &RPCError{Status: http.StatusForbidden, Code: CodeRevoked, Serial: peer.Serial, Message: "the certificate of " + peer.Name + " was revoked"}
+	}
+	return nil
+}
+
+// Recheck closes the connections of members who are not allowed any more.
+func (p *Port) Recheck() {
+	for _, m := range p.open() {
+		if p.admits(m.peer) != nil {
+			m.Close()
+		}
+	}
+}
+
+func (p *Port) open() []*memberConn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	all := make([]*memberConn, 0, len(p.members))
+	for m := range p.members {
+		all = append(all, m)
+	}
+	return all
+}
+
+func (p *Port) join(conn *tls.Conn) {
+	leave, ok := p.joins.Enter(conn.NetConn())
+	if !ok {
+		return
+	}
+	defer leave()
+	if err := p.issuer.Serve(conn); err != nil {
+		p.log.Warn("a machine could not join", zap.Error(err))
+	}
+}
+
+// tell answers the one request of a member that is turned away with the reason, whatever it asks. No handler sees it.
+func (p *Port) tell(conn *tls.Conn, why *RPCError) {
+	leave, ok := p.outcasts.Enter(conn.NetConn())
+	if !ok {
+		return
+	}
+	defer leave()
+	defer conn.Close()
+	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return
+	}
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, outcastBytesMax)))
+	if err == nil && r.Header.Get("Expect") == "" { // otherwise the client holds the body back
+		_, err = io.Copy(io.Discard, r.Body) // what is left unread would have the answer thrown away
+	}
+	body, merr := json.Marshal(why)
+	if errors.Join(err, merr) != nil {
+		return
+	}
+	answer := http.Response{
+		StatusCode: why.Status, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{"Content-Type": {"application/json"}},
+		Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)), Close: true,
+	}
+	_ = answer.Write(conn) // it asks again
+}
+
+// memberConn is a connection of a member. It hides that it is a *tls.Conn: net/http would take the
+// negotiated protocol for one that it should know.
+type memberConn struct {
+	net.Conn
+	peer pki.Peer
+	port *Port
+}
+
+func (m *memberConn) Close() error {
+	m.port.mu.Lock()
+	delete(m.port.members, m)
+	m.port.mu.Unlock()
+	return m.Conn.Close()
+}
+
+// queue is a listener that is fed with connections.
+type queue struct {
+	addr net.Addr
+	c    chan net.Conn
+	done chan struct{}
+	once sync.Once
+}
+
+func newQueue(addr net.Addr) *queue {
+	return &queue{addr: addr, c: make(chan net.Conn), done: make(chan struct{})}
+}
+
+func (q *queue) put(c net.Conn) bool {
+	select {
+	case q.c <- c:
+		return true
+	case <-q.done:
+		return false
+	}
+}
+
+func (q *queue) Accept() (net.Conn, error) {
+	select {
+	case c := <-q.c:
+		return c, nil
+	case <-q.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (q *queue) Close() error {
+	q.once.Do(func() { close(q.done) })
+	return nil
+}
+
+func (q *queue) Addr() net.Addr { return q.addr }
+
+// lent is a queue that can be closed without ending it for others.
+type lent struct {
+	*queue
+	done chan struct{}
+	once sync.Once
+}
+
+func (l *lent) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.queue.c:
+		return c, nil
+	case <-l.done:
+	case <-l.queue.done:
+	}
+	return nil, net.ErrClosed
+}
+
+func (l *lent) Close() error {
+	l.once.Do(func() { close(l.done) })
+	return nil
+}

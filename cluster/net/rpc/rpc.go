@@ -1,0 +1,292 @@
+package rpc
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/operations/origin"
+	"github.com/pollux-ha/pollux/cluster/pki"
+)
+
+const (
+	// MaxBodyBytes bounds a request between daemons.
+	MaxBodyBytes = 4 << 20
+	// MaxAnswerBytes bounds an answer. What a host tells of itself grows with its guests, and a member whose answer can't be read counts as
+	// silent.
+	MaxAnswerBytes = 64 << 20
+	// idleMax is the size of the connection pool for each member.
+	idleMax = 4
+)
+
+// RPCError is an error that the other daemon's handler gave.
+type RPCError struct {
+	Status  int    `json:"-"`
+	Code    string `json:"code"`
+	Message string `json:"message"`
+	// Serial is the certificate of the caller that the error is about, where it is about one.
+	Serial string `json:"serial,omitempty"`
+}
+
+// CodeRevoked says that the certificate which the caller has shown was revoked.
+const CodeRevoked = "revoked"
+
+func (e *RPCError) Error() string { return e.Message }
+
+// ErrNotSent says that the other side has certainly not got the request.
+var ErrNotSent = errors.New("not sent")
+
+// Handler answers one call of a member. Its answer is encoded as JSON.
+type Handler func(ctx context.Context, from pki.Peer, body []byte) (any, error)
+
+type peerKey struct{}
+
+// originHeader has the origin of the order that a call is made for. Members of earlier versions ignore it.
+const originHeader = "Pollux-Origin"
+
+// Server answers calls: POST /<name> with a JSON body.
+type Server struct {
+	http *http.Server
+	done chan struct{}
+}
+
+// Serve begins to answer calls on the port.
+func (p *Port) Serve(handlers map[string]Handler) *Server { return p.serve(p.rpc, handlers) }
+
+// Meanwhile answers calls until it is ended, before Serve does.
+func (p *Port) Meanwhile(handlers map[string]Handler) (end func()) {
+	s := p.serve(&lent{queue: p.rpc, done: make(chan struct{})}, handlers)
+	return func() { _ = s.Close() }
+}
+
+// writeTimeout limits the sending of an answer.
+const writeTimeout = time.Minute
+
+func (p *Port) serve(l net.Listener, handlers map[string]Handler) *Server {
+	mux := http.NewServeMux()
+	for name, h := range handlers {
+		mux.HandleFunc("POST /"+name, func(w http.ResponseWriter, r *http.Request) { p.answer(w, r, h) })
+	}
+	s := &Server{done: make(chan struct{}), http: &http.Server{
+		Handler:           mux,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       30 * time.Second,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    16 << 10,
+		ErrorLog:          zap.NewStdLog(p.log),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			if m, ok := c.(*memberConn); ok {
+				return context.WithValue(ctx, peerKey{}, m.peer)
+			}
+			return ctx
+		},
+	}}
+	go func() {
+		defer close(s.done)
+		_ = s.http.Serve(l)
+	}()
+	return s
+}
+
+// Close ends the server and its connections.
+func (s *Server) Close() error {
+	err := s.http.Close()
+	<-s.done
+	return err
+}
+
+func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
+	reply := func(status int, v any) {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // the handler may have taken longer
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		_ = json.NewEncoder(w).Encode(v)
+	}
+	fail := func(err error) {
+		e := &RPCError{Status: http.StatusInternalServerError, Code: "failed", Message: err.Error()}
+		var given *RPCError
+		if errors.As(err, &given) {
+			e = given
+		}
+		reply(e.Status, e)
+	}
+	peer, ok := r.Context().Value(peerKey{}).(pki.Peer)
+	if !ok {
+		fail(&RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: "the connection is not a member's"})
+		return
+	}
+	if err := p.admits(peer); err != nil { // it may have been removed since it connected
+		var told *RPCError
+		if !errors.As(err, &told) {
+			told = &RPCError{Status: http.StatusForbidden, Code: "forbidden", Message: err.Error()}
+		}
+		fail(told)
+		return
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBodyBytes))
+	if err != nil {
+		fail(&RPCError{Status: http.StatusBadRequest, Code: "invalid", Message: err.Error()})
+		return
+	}
+	ctx := r.Context()
+	if text := r.Header.Get(originHeader); text != "" {
+		ctx = origin.With(ctx, origin.Decode(text))
+	}
+	v, err := h(ctx, peer, body)
+	if err != nil {
+		fail(err)
+		return
+	}
+	reply(http.StatusOK, v)
+}
+
+// Client calls other daemons. Connections are kept for the next call.
+type Client struct {
+	id *pki.Identity
+	// DialVia, where set, makes the connections.
+	DialVia DialFunc
+	// Find, where set, knows of members that have moved.
+	Find FindFunc
+	// Mute, where set, is told of members that don't answer.
+	Mute MuteFunc
+
+	turns turns
+	mu    sync.Mutex
+	peers map[string]*http.Client // by At
+}
+
+// NewClient makes a client.
+func NewClient(id *pki.Identity) *Client { return &Client{id: id, peers: map[string]*http.Client{}} }
+
+// Close drops the kept connections.
+func (c *Client) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, h := range c.peers {
+		h.CloseIdleConnections()
+	}
+	clear(c.peers)
+}
+
+func (c *Client) peer(at string) *http.Client {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, ok := c.peers[at]
+	if !ok {
+		h = &http.Client{Transport: &http.Transport{
+			DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				conn, err := dialer{c.id, c.DialVia.orTCP(), c.Find, c.Mute, pki.ALPNRPC, c.turns.take}.dial(ctx, at)
+				if err != nil {
+					return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
+				}
+				return conn, nil
+			},
+			MaxIdleConnsPerHost:   idleMax,
+			ExpectContinueTimeout: time.Minute,
+			IdleConnTimeout:       time.Minute,
+			DisableCompression:    true,
+		}}
+		c.peers[at] = h
+	}
+	return h
+}
+
+// Forget drops the kept connections to a member, by its name: after it has started anew they are dead, and the next call on one
+// would fail.
+func (c *Client) Forget(member string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for at, h := range c.peers {
+		if name, _ := Split(at); name == member {
+			h.CloseIdleConnections()
+		}
+	}
+}
+
+// Ask is Call for questions, which change nothing at the member: where a kept connection turns out to be dead, the question is put
+// again on another one. An answer that comes too late does not cost the connection.
+func (c *Client) Ask(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, ask)
+}
+
+// Tell is Call for orders, which must not run twice. At the cost of one more round trip it survives dead connections: see deliver.
+func (c *Client) Tell(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, tell)
+}
+
+// Call sends a member, in the form of At, one request and leaves retries to the caller. An error that wraps ErrNotSent says that it
+// was not reached; an *RPCError is its answer; after any other one nobody knows what it has done.
+func (c *Client) Call(ctx context.Context, at, name string, in, out any) error {
+	return c.call(ctx, at, name, in, out, once)
+}
+
+// callKind selects the retry behavior of Call, Ask or Tell.
+type callKind int
+
+const (
+	once callKind = iota
+	ask
+	tell
+)
+
+func (c *Client) call(ctx context.Context, at, name string, in, out any, kind callKind) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return fmt.Errorf("%w: encode %s: %w", ErrNotSent, name, err)
+	}
+	// Until there is a connection nothing has been sent, also where the caller's patience ends first.
+	var connected atomic.Bool
+	over := make(chan struct{})
+	defer close(over)
+	traced := httptrace.WithClientTrace(context.WithValue(ctx, wantedKey{}, (<-chan struct{})(over)), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	req, err := http.NewRequestWithContext(traced, http.MethodPost, "https://member/"+name, bytes.NewReader(body))
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNotSent, err)
+	}
+	if o := origin.Of(ctx); o.Order != "" {
+		req.Header.Set(originHeader, o.Encode())
+	}
+	var r response
+	switch kind {
+	case ask:
+		req.Header["Idempotency-Key"] = nil // net/http repeats a request with this header, and does not send it where it has no value
+		r = linger(c.peer(at), req, connected.Load)
+	case tell:
+		r = deliver(c.peer(at), req, body)
+	case once:
+		r = exchange(c.peer(at), req)
+	}
+	if err := r.err; err != nil {
+		if !connected.Load() && !errors.Is(err, ErrNotSent) {
+			err = fmt.Errorf("%w: %w", ErrNotSent, err)
+		}
+		return fmt.Errorf("%s to %s: %w", name, at, err)
+	}
+	if len(r.body) > MaxAnswerBytes {
+		return fmt.Errorf("%s to %s: the response has more than %d MiB", name, at, MaxAnswerBytes>>20)
+	}
+	if r.status != http.StatusOK {
+		e := &RPCError{}
+		if json.Unmarshal(r.body, e) != nil || e.Code == "" {
+			return fmt.Errorf("%s to %s: returned %d %s", name, at, r.status, http.StatusText(r.status))
+		}
+		e.Status = r.status
+		return e
+	}
+	if err := json.Unmarshal(r.body, out); err != nil {
+		return fmt.Errorf("%s to %s: decode the response: %w", name, at, err)
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/operations/origin"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Outcomes of orders, as the event log has them.
+const (
+	Done    = "done"
+	Begun   = "begun" // nobody has waited for what follows from it
+	Refused = "refused"
+	Failed  = "failed"
+	Stopped = "stopped" // only tasks
+	Unknown = "unknown"
+)
+
+// Self is this member's name as an actor.
+func (l *Log) Self() string { return auth.MemberPrefix + l.member }
+
+// AsPlanned records an order that this member gives because somebody has planned it, has it carried out, and records its outcome: good, Failed or Unknown.
+// The planner is not there to sign it, so his name stands beside the member's.
+func (l *Log) AsPlanned(ctx context.Context, planner, what string, detail map[string]any, good string, do func(context.Context) error) error {
+	var t Trail
+	defer t.End()
+	ctx = origin.With(t.Follow(ctx), origin.Origin{Order: origin.NewOrder()})
+	detail["operator"] = planner
+	if err := l.Record(ctx, l.Self(), "", what, maps.Clone(detail)); err != nil {
+		return err
+	}
+	err := do(ctx)
+	outcome, reason := outcomeOf(err, good)
+	l.outcome(ctx, what, detail, outcome, reason)
+	return err
+}
+
+func outcomeOf(err error, good string) (outcome, reason string) {
+	switch outcome = Failed; {
+	case err == nil:
+		return good, ""
+	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrWithdrawn):
+		outcome = Stopped
+	case errors.Is(err, consensus.ErrUnknown), errors.Is(err, errdefs.ErrTimeout): // it may be committed, or is
+		outcome = Unknown
+	}
+	return outcome, textfmt.Short(err.Error(), detailBytes)
+}
+
+// NotAsPlanned records that an order which somebody has planned was not given. It does not block.
+func (l *Log) NotAsPlanned(planner, what string, detail map[string]any, outcome, reason string) {
+	detail["operator"] = planner
+	l.outcome(context.Background(), what, detail, outcome, reason)
+}
+
+func (l *Log) outcome(ctx context.Context, what string, detail map[string]any, outcome, reason string) {
+	e := event(ctx, l.Self(), "", what, maps.Clone(detail))
+	if e.Kind, e.Detail["outcome"] = audit.OrderOutcome, outcome; reason != "" {
+		e.Detail["reason"] = reason
+	}
+	l.records.Add(e)
+}

@@ -1,0 +1,75 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/blockdev"
+)
+
+// Hosts on one storage network can see the same volume, and each would take it for its own: the copy that is made there would destroy what it is
+// made from. No lock of a host keeps another one from that.
+
+// devicesHere are what other hosts that see them know the devices of a guest's disks by.
+func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
+	known := make([]string, len(s.AllDisks()))
+	for i, disk := range s.AllDisks() {
+		if disk.ReadOnly {
+			continue // as many as like may read it
+		}
+		// What is wrong with a device is said where it is to be used.
+		if d, err := blockdev.Find(disks.Path(cfg.GuestDir(guest), s, i)); err == nil && d != nil {
+			known[i] = d.Everywhere()
+		}
+	}
+	if !slices.ContainsFunc(known, func(id string) bool { return id != "" }) {
+		return nil
+	}
+	return known
+}
+
+// CheckDevices refuses a new guest with a disk for which two of its hosts have the same device. Hosts that don't answer are not counted.
+func (h *Hosts) CheckDevices(ctx context.Context, guest string, s raftstate.Spec) error {
+	return h.checkDevices(ctx, imageQuestion{Guest: guest, Spec: s})
+}
+
+func (h *Hosts) checkDevices(ctx context.Context, q imageQuestion) error {
+	all := make([][]string, len(q.Spec.Hosts))
+	var wg sync.WaitGroup
+	for i, host := range q.Spec.Hosts {
+		if !h.answers(host) {
+			continue
+		}
+		wg.Go(func() {
+			if there, err := h.images(ctx, host, q); err == nil {
+				all[i] = there.Devices
+			}
+		})
+	}
+	wg.Wait()
+	for i, one := range all {
+		for k, other := range all[:i] {
+			if why := sameDevice(q.Spec.Hosts[k], other, q.Spec.Hosts[i], one); why != "" {
+				return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
+			}
+		}
+	}
+	return nil
+}
+
+// sameDevice says that two hosts have a disk of a guest on the same device; "": they have not, as far as anybody knows.
+func sameDevice(a string, onA []string, b string, onB []string) string {
+	for i, id := range onA {
+		if id != "" && slices.Contains(onB, id) {
+			return fmt.Sprintf("disk %d of the guest is on the same device on %s and on %s (%s), and the copy would destroy the original: each host needs a device of its own", i, a, b, textfmt.Text(id))
+		}
+	}
+	return ""
+}

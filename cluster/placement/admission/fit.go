@@ -1,0 +1,224 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// What a guest is to have is compared with what its hosts have before it is made, or gets more. Nothing is refused for the sake of a host that does
+// not answer. One of the version before tells what it lacks, and not how much it has.
+
+// fit is how a host suits a guest.
+type fit struct {
+	never []string // why it can't run the guest, however little else it has to do
+	later []string // what it lacks now, and people put there: the guest starts by itself as soon as it is there
+	tight []string // why the guest may run worse there than it could
+	field string   // that the first of never concerns
+}
+
+// fits judges a host by what it has said of itself.
+func (r room) fits(s raftstate.Spec) fit {
+	f := fit{never: slices.Concat(r.Nets, r.Storage, r.Large)}
+	for _, lack := range r.Lacks {
+		if !slices.Contains(f.never, lack) {
+			f.later = append(f.later, lack)
+		}
+	}
+	over, tight := r.over(s)
+	if f.field = r.Field; len(f.never) == 0 && len(over) > 0 {
+		f.field = "memory_bytes"
+	}
+	f.never, f.tight = append(f.never, over...), tight
+	return f
+}
+
+// over says what a guest is to have that is more than all that the host has, and what is more than it has left. Disks are sparse and processors are
+// shared: they may be promised more than once.
+func (r room) over(s raftstate.Spec) (never, tight []string) {
+	const choose = "reduce the guest's size, or choose other hosts"
+	switch memory := s.MemoryBytes; {
+	case r.TotalBytes > 0 && memory > r.TotalBytes:
+		never = append(never, fmt.Sprintf("the guest needs %s of memory, but this host has %s: %s", Size(memory), Size(r.TotalBytes), choose))
+	case r.AvailableBytes > 0 && memory > r.MemoryBytes+r.AvailableBytes:
+		tight = append(tight, fmt.Sprintf("the guest needs %s of memory, but %s are available now: if memory runs out, the kernel kills guests", Size(memory), Size(r.MemoryBytes+r.AvailableBytes)))
+	}
+	all := s.AllDisks()
+	size := func(i int) uint64 {
+		if i >= len(all) || all[i].ReadOnly {
+			return 0
+		}
+		return all[i].SizeBytes
+	}
+	allocated := r.needs(func(i int) uint64 { return min(size(i), r.Disks[i].Bytes) })
+	for i, n := range r.needs(size) {
+		if left := allocated[i].Bytes + n.FreeBytes; r.TotalBytes > 0 && n.Bytes > left {
+			tight = append(tight, fmt.Sprintf("the guest's disks can grow to %s, but %s are left in %s: the guest pauses when that is full", Size(n.Bytes), Size(left), n.Path))
+		}
+	}
+	if r.CPUs > 0 && s.CPUs > r.CPUs {
+		tight = append(tight, fmt.Sprintf("the guest has %d vCPUs, but this host has %d CPUs: it runs slower than with %d", s.CPUs, r.CPUs, r.CPUs))
+	}
+	return never, tight
+}
+
+// CheckFit refuses a guest that can't run on any of its hosts, or that is to start at once on one that can't run it. Where it can run, and not have
+// all that it is promised, warnings say so. a is the guest as it would be; what is missing in its spec is not looked at.
+func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool) (warnings []string, err error) {
+	fits, zones := make([]fit, len(a.Spec.Hosts)), make([]string, len(a.Spec.Hosts))
+	var wg sync.WaitGroup
+	for i, host := range a.Spec.Hosts {
+		if !h.answers(host) {
+			continue
+		}
+		wg.Go(func() {
+			if there, err := h.room(ctx, host, a); err == nil {
+				fits[i], zones[i] = there.fits(a.Spec), there.Zone
+			}
+		})
+	}
+	wg.Wait()
+	starts := ""
+	if start {
+		s := a.Spec.Clone()
+		h.StartAtImage(ctx, a.Guest, a.Created, &s)
+		starts = s.Hosts[0]
+	}
+	warnings, refused := weigh(a.Spec.Hosts, fits, starts)
+	if refused != "" {
+		return nil, errdefs.At(fits[max(0, slices.Index(a.Spec.Hosts, starts))].field, fmt.Errorf("%w: %s", errdefs.ErrRefused, refused))
+	}
+	return append(warnings, otherZones(a.Spec, zones)...), nil
+}
+
+// CheckWarm says why a guest that runs can't have these disks and network cards now. a.Spec has those only that change.
+func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
+	for _, p := range a.Parties() {
+		there, err := h.room(ctx, p.Host, a)
+		if err != nil {
+			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
+		}
+		never := slices.Concat(there.Nets, there.Storage, there.Large)
+		if len(a.Spec.Disks) > 0 && there.Fixed != "" {
+			never = append(never, there.Fixed)
+		}
+		if there.NoVLANs && a.Spec.VLANs() != nil {
+			never = append(never, "the guest's process there runs an earlier version without VLANs: upgrade it with `pollux guest renew`")
+		}
+		if there.NoUntagged && slices.Contains(a.Spec.VLANs(), raftstate.UntaggedOnly) {
+			never = append(never, "the guest's process there runs an earlier version that would pass all VLANs to the NIC: upgrade it with `pollux guest renew`")
+		}
+		if len(never) > 0 {
+			return errdefs.At(there.Field, fmt.Errorf("%w: %s: %s", errdefs.ErrRefused, p.Host, strings.Join(never, "; ")))
+		}
+	}
+	return nil
+}
+
+// CheckEmulation refuses to hot plug a SATA disk or an e1000 NIC into a process that would make it a virtio device.
+func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) error {
+	for _, p := range a.Parties() {
+		there, err := h.room(ctx, p.Host, a)
+		if err != nil {
+			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
+		}
+		if there.NoEmulation {
+			return fmt.Errorf("%w: %s: the guest's process there runs an earlier version without this device: upgrade it with `pollux guest renew`", errdefs.ErrRefused, p.Host)
+		}
+	}
+	return nil
+}
+
+// Waits warns of the hardware that a guest does not have before its next stop.
+func Waits(a raftstate.Assignment) (warnings []string) {
+	later := a.Plugged()
+	if waits := later.Waits(Size); len(waits) > 0 {
+		warnings = append(later.NeedStop(), "pending until the guest is stopped and started: "+strings.Join(waits, ", "))
+	}
+	if coming := a.Plugs(Size); len(coming) > 0 {
+		warnings = append(warnings, "pending until hot plug succeeds or the guest is stopped: "+strings.Join(coming, ", "))
+	}
+	return warnings
+}
+
+// weigh decides what comes of an order for a guest with these hosts. starts is the one that is to start it at once; "": none.
+func weigh(hosts []string, fits []fit, starts string) (warnings []string, refused string) {
+	never, later, tight := make([][]string, len(hosts)), make([][]string, len(hosts)), make([][]string, len(hosts))
+	able := 0
+	for i, f := range fits {
+		never[i], later[i], tight[i] = f.never, f.later, f.tight
+		if len(f.never) == 0 {
+			able++
+		}
+	}
+	if able == 0 {
+		return nil, strings.Join(together(hosts, never), "\n")
+	}
+	if i := slices.Index(hosts, starts); i >= 0 && len(never[i]) > 0 {
+		return nil, fmt.Sprintf("%s would start the guest, but can't: %s. List another host first to start the guest there", starts, strings.Join(never[i], "; "))
+	}
+	for _, text := range together(hosts, never) {
+		if able < 2 {
+			text = "the guest is unprotected until this is fixed: " + text
+		}
+		warnings = append(warnings, text)
+	}
+	for _, text := range together(hosts, later) {
+		warnings = append(warnings, "before the guest runs there: "+text)
+	}
+	return append(warnings, together(hosts, tight)...), ""
+}
+
+// together are texts about hosts, each once, with the hosts that it is about.
+func together(hosts []string, texts [][]string) (all []string) {
+	var order []string
+	about := map[string][]string{}
+	for i, host := range hosts {
+		for _, text := range texts[i] {
+			if about[text] == nil {
+				order = append(order, text)
+			}
+			about[text] = append(about[text], host)
+		}
+	}
+	for _, text := range order {
+		all = append(all, strings.Join(about[text], " and ")+": "+text)
+	}
+	return all
+}
+
+// Hinders says why the host that is to start a guest can't do that until somebody does something about it; "": it can, or it tries, or nobody knows.
+func (h *Hosts) Hinders(ctx context.Context, a raftstate.Assignment, host string) string {
+	if why := h.p.Processors.Unfit(a, host); why != "" {
+		return why
+	}
+	there, err := h.room(ctx, host, a)
+	if err != nil {
+		return ""
+	}
+	if there.Fails != "" && len(there.Lacks) == 0 { // what it lacks is why
+		there.Lacks = []string{there.Fails}
+	}
+	if len(there.Lacks) == 0 {
+		return ""
+	}
+	return host + ": " + strings.Join(there.Lacks, "; ")
+}
+
+// Size is a number of bytes as people say it.
+func Size(n uint64) string {
+	for _, unit := range []struct {
+		name  string
+		shift uint
+	}{{"TiB", 40}, {"GiB", 30}} {
+		if n >= 1<<unit.shift {
+			return fmt.Sprintf("%.4g %s", float64(n)/float64(uint64(1)<<unit.shift), unit.name)
+		}
+	}
+	return fmt.Sprintf("%d MiB", n>>20)
+}

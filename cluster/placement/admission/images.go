@@ -1,0 +1,235 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/images"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// A guest that was never started starts on the host where its image lies. Hosts are asked whether they have one.
+//
+// What a guest boots from lies on its hosts as well, and each host decides by its own configuration whether the guest may have it
+// (hostfile.Rules). The guest's process judges the file that it reads. The host is asked before, so that somebody hears of it who can do something
+// about it.
+
+// imageTime is how long the other hosts have to say whether they have images.
+const imageTime = 3 * time.Second
+
+// imageQuestion asks a host whether it has images for a guest that is about to be made.
+type imageQuestion struct {
+	Guest string         `json:"guest"`
+	Spec  raftstate.Spec `json:"spec"`
+	// Created tells the guest from an earlier one of its name, where it is made already.
+	Created uint64 `json:"created,omitempty"`
+}
+
+type imageAnswer struct {
+	Has bool `json:"has"`
+	// Forbidden says why the guest may not boot there from the files that it is to boot from.
+	Forbidden string `json:"forbidden,omitempty"`
+	// NoMedium says why the host can't put the medium into the guest's drive.
+	NoMedium string `json:"no_medium,omitempty"`
+	// NoFirmware says why the guest can't get its firmware there.
+	NoFirmware string `json:"no_firmware,omitempty"`
+	// NoSecureBoot says why that firmware can't enforce the guest's Secure Boot.
+	NoSecureBoot string `json:"no_secure_boot,omitempty"`
+	// Devices are what other hosts that see the block devices under the guest's disks know them by; "": none do, or it is a file.
+	Devices []string `json:"devices,omitempty"`
+}
+
+// AnswerImages tells another member whether this host has images for a guest.
+func (h *Hosts) AnswerImages(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+	var q imageQuestion
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	return h.imagesHere(q)
+}
+
+func (h *Hosts) imagesHere(q imageQuestion) (imageAnswer, error) {
+	if !raftstate.ValidGuestName(q.Guest) {
+		return imageAnswer{}, badName(q.Guest)
+	}
+	var answer imageAnswer
+	if err := supervisor.Forbidden(h.p.Config, q.Guest, q.Spec); err != nil {
+		answer.Forbidden = err.Error()
+	}
+	if err := missingFirmware(h.p.Config.Firmware, q.Spec); err != nil {
+		answer.NoFirmware = err.Error()
+	}
+	if err := missingSecureBoot(h.p.Config.Firmware, q.Spec); err != nil {
+		answer.NoSecureBoot = err.Error()
+	}
+	answer.NoMedium = h.missingMediaHere(q.Guest, q.Spec.CDROM)
+	// What an earlier guest of this name has left is no image: it is moved away before the new one starts.
+	if created, err := disks.Created(h.p.Config.GuestDir(q.Guest)); err != nil || created != 0 && created != q.Created {
+		return answer, err
+	}
+	answer.Devices = devicesHere(h.p.Config, q.Guest, q.Spec)
+	list, err := disks.Images(h.p.Config, q.Guest, q.Spec)
+	answer.Has = len(list) > 0
+	return answer, err
+}
+
+// images asks a host whether it has images for a guest that was never started.
+func (h *Hosts) images(ctx context.Context, host string, q imageQuestion) (a imageAnswer, err error) {
+	if host == h.p.Config.Name {
+		return h.imagesHere(q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, imageTime)
+	defer cancel()
+	err = h.p.Peers.Ask(ctx, host, "images", q, &a)
+	return a, err
+}
+
+// StartAtImage puts the host first that has the guest's images, if the first one has none: there the guest starts. Of a host that
+// does not answer, or is too old to know the question, nothing is known. created is 0 for a guest that is not made yet.
+func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, s *raftstate.Spec) {
+	q := imageQuestion{Guest: guest, Spec: *s, Created: created}
+	has := make([]bool, len(s.Hosts))
+	var wg sync.WaitGroup
+	for i, host := range s.Hosts { // all at once: one that is silent takes nobody's time
+		wg.Go(func() {
+			there, err := h.images(ctx, host, q)
+			if err != nil {
+				h.p.Log.Warn("can't check whether a host has an image for a new guest", zap.String("guest", guest), zap.String("host", host), zap.Error(err))
+			}
+			has[i] = there.Has
+		})
+	}
+	wg.Wait()
+	if i := slices.Index(has, true); i > 0 {
+		s.Hosts = inFront(s.Hosts[i], s.Hosts)
+	}
+}
+
+// inFront are a guest's hosts with one of them before the others.
+func inFront(host string, hosts []string) []string {
+	return append([]string{host}, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })...)
+}
+
+// OnlyImage names a host that leaves and may have the only image of a guest that was never started; "": there is none.
+func (h *Hosts) OnlyImage(ctx context.Context, a raftstate.Assignment, leaves func(host string) bool) string {
+	if a.Term > 0 || !a.Spec.KeepsState() {
+		return ""
+	}
+	var only string
+	for _, host := range a.Spec.Hosts {
+		var there imageAnswer
+		err := errdefs.ErrUnreachable
+		if h.answers(host) {
+			there, err = h.images(ctx, host, imageQuestion{Guest: a.Guest, Created: a.Created, Spec: a.Spec})
+		}
+		switch {
+		case !leaves(host):
+			if there.Has {
+				return ""
+			}
+		case there.Has, err != nil && host == a.CurrentDisk.Host: // the host with the image was put first when the guest was created
+			only = host
+		}
+	}
+	return only
+}
+
+// HasBootFiles says whether a guest boots from files of its hosts.
+func HasBootFiles(s raftstate.Spec) bool { return len(supervisor.BootFiles(s)) > 0 }
+
+// CheckBootFiles asks the hosts of a new guest whether it may have there what it boots from. Those that don't answer judge when they come
+// to it.
+func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s raftstate.Spec) error {
+	if !HasBootFiles(s) {
+		return nil
+	}
+	return errdefs.At("kernel", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.Forbidden }))
+}
+
+// CheckFirmware says why a guest that was never started would not boot: the host that is to start it has no firmware for it. From the first boot on
+// the guest has its own, and any of its hosts can start it.
+func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error {
+	host := a.CurrentDisk.Host
+	if a.Spec.Firmware == "" || a.Term > 0 || !h.answers(host) {
+		return nil
+	}
+	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
+	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // of a host that does not say, nothing is known
+		return errdefs.At("firmware", fmt.Errorf("%w: %s would start the guest: %s", errdefs.ErrRefused, host, why))
+	}
+	return nil
+}
+
+// CheckImage says why a guest that was never started would start without its image, which was put on another host after the guest had been
+// created, or would lose its disk to its own copy (checkDevices).
+func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
+	first := a.CurrentDisk.Host
+	if a.Term > 0 || !a.Spec.KeepsState() || !h.answers(first) {
+		return nil
+	}
+	q := imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created}
+	if err := h.checkDevices(ctx, q); err != nil {
+		return err
+	}
+	if there, err := h.images(ctx, first, q); err != nil || there.Has {
+		return nil //nolint:nilerr // of a host that does not say, nothing is known
+	}
+	for _, host := range a.Spec.Hosts {
+		if host == first || !h.answers(host) {
+			continue
+		}
+		if there, err := h.images(ctx, host, q); err == nil && there.Has {
+			return fmt.Errorf("%w: the guest would start on %s with empty disks, but %s has an image for it: run `pollux guest hosts %s %s` to start it there, or remove the image to start without it",
+				errdefs.ErrRefused, first, host, textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(inFront(host, a.Spec.Hosts), ",")))
+		}
+	}
+	return nil
+}
+
+// CheckMedium asks the hosts of a guest whether they have the media that are to be in its drives. Of those that don't answer nothing is known.
+func (h *Hosts) CheckMedium(ctx context.Context, guest string, s raftstate.Spec) error {
+	if s.CDROM.Medium == "" && s.CDROM.Second.Medium == "" {
+		return nil
+	}
+	for _, name := range images.InDrives(s.CDROM) {
+		if err := h.p.Library.CheckISO(name); err != nil {
+			return errdefs.At("cdrom", err)
+		}
+	}
+	return errdefs.At("cdrom", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium }))
+}
+
+// objections asks the hosts of a guest that answer, all at once, and returns what they have against it.
+func (h *Hosts) objections(ctx context.Context, guest string, s raftstate.Spec, of func(imageAnswer) string) error {
+	why := make([]string, len(s.Hosts))
+	var wg sync.WaitGroup
+	for i, host := range s.Hosts {
+		if !h.answers(host) {
+			continue
+		}
+		wg.Go(func() {
+			if a, err := h.images(ctx, host, imageQuestion{Guest: guest, Spec: s}); err == nil && of(a) != "" {
+				why[i] = host + ": " + of(a)
+			}
+		})
+	}
+	wg.Wait()
+	why = slices.DeleteFunc(why, func(text string) bool { return text == "" })
+	if len(why) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s", errdefs.ErrRefused, strings.Join(why, "; "))
+}

@@ -1,0 +1,255 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/sensors"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor"
+	"github.com/pollux-ha/pollux/cluster/host/taps"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/storage/space"
+)
+
+// roomQuestion asks a host whether it could hold a copy of a guest.
+type roomQuestion struct {
+	Guest   string         `json:"guest"`
+	Created uint64         `json:"created"`
+	Spec    raftstate.Spec `json:"spec"`
+}
+
+// room is what a host has for a copy of a guest.
+type room struct {
+	Lacks []string `json:"lacks,omitempty"` // for people
+	// Nets are those of Lacks that are about network cards. The others are about files.
+	Nets []string `json:"nets,omitempty"`
+	// Large are disks for which this host's file system has no files that are large enough. They are among Lacks, too.
+	Large []string `json:"large,omitempty"`
+	// Field is what the first of Nets and Large concerns, for errdefs.At.
+	Field string `json:"field,omitempty"`
+	// Storage are those of Lacks that are about named storage.
+	Storage []string `json:"storage,omitempty"`
+	// Fixed is why the guest's disks can't become larger while a process of this host has them.
+	Fixed string `json:"fixed,omitempty"`
+	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
+	NoVLANs bool `json:"no_vlans,omitempty"`
+	// NoUntagged says the same of NICs that carry only untagged frames (until level 6).
+	NoUntagged bool `json:"no_untagged,omitempty"`
+	// NoEmulation says the same of SATA disks and e1000 NICs (until level 5).
+	NoEmulation bool `json:"no_emulation,omitempty"`
+	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
+	Plugging *ipc.Plugging `json:"plugging,omitempty"`
+	NoPlugs  bool          `json:"no_plugs,omitempty"`
+	// Suspends says that the guest's processes here can save its memory, and ImageBytes is the room in its directory.
+	Suspends   bool   `json:"suspends,omitempty"`
+	ImageBytes uint64 `json:"image_bytes,omitempty"`
+	// Fails is why the guest's processes can't live here, where that has been so several times in a row.
+	Fails string `json:"fails,omitempty"`
+	// Disks are the bytes that each disk of a copy takes here already; a device of its own has no need of any.
+	Disks     []diskRoom `json:"disks"`
+	FreeBytes uint64     `json:"free_bytes"`
+	StateDir  string     `json:"state_dir"`
+	// MemoryBytes are what the guest's processes take here, and AvailableBytes what others could still have; 0: not known.
+	MemoryBytes    uint64 `json:"memory_bytes,omitempty"`
+	AvailableBytes uint64 `json:"available_bytes,omitempty"`
+	// TotalBytes are the host's memory, and CPUs its processors; 0: not known.
+	TotalBytes uint64 `json:"total_bytes,omitempty"`
+	CPUs       int    `json:"cpus,omitempty"`
+	// Zone is the host's time zone (zoneOf); "": not known.
+	Zone string `json:"zone,omitempty"`
+	// Devices are as in imageAnswer.
+	Devices []string `json:"devices,omitempty"`
+}
+
+type diskRoom struct {
+	Bytes  uint64 `json:"bytes,omitempty"`
+	Device bool   `json:"device,omitempty"`
+	// Budget is that of the file system where the disk is or will be, unless the host has NoStorage for it.
+	Budget    space.Budget `json:"budget,omitzero"`
+	NoStorage bool         `json:"no_storage,omitempty"`
+}
+
+// room asks a host what it has for a copy of a guest.
+func (h *Hosts) room(ctx context.Context, host string, a raftstate.Assignment) (there room, err error) {
+	q := roomQuestion{Guest: a.Guest, Created: a.Created, Spec: a.Spec}
+	if host == h.p.Config.Name {
+		return h.roomHere(q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, peers.AnswerTime)
+	defer cancel()
+	err = h.p.Peers.Ask(ctx, host, "hold", q, &there)
+	return there, err
+}
+
+// AnswerRoom tells another member what this host has for a copy of a guest.
+func (h *Hosts) AnswerRoom(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+	var q roomQuestion
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	return h.roomHere(q)
+}
+
+func (h *Hosts) roomHere(q roomQuestion) (room, error) {
+	if !raftstate.ValidGuestName(q.Guest) {
+		return room{}, badName(q.Guest)
+	}
+	if h.p.Role != pki.RoleHost {
+		return room{}, errdefs.ErrNoGuests
+	}
+	cfg := h.p.Config
+	here := room{StateDir: cfg.StateDir, Zone: zoneOf(time.Now())}
+	lacks := func(err error) {
+		if err != nil {
+			here.Lacks = append(here.Lacks, err.Error())
+		}
+	}
+	lacks(h.p.Keepers.Memory.Protect())
+	for _, file := range supervisor.BootFiles(q.Spec) {
+		err := cfg.BootFiles(q.Guest, q.Spec.UserFiles).Check(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w: copy the file to every host of the guest", err)
+		}
+		lacks(err)
+	}
+	for i, n := range q.Spec.Nets {
+		if _, err := taps.FindBridge(cfg.Bridge(n.Bridge), n); err != nil {
+			lack := fmt.Sprintf("NIC %d: %v", i, err)
+			here.Lacks, here.Nets = append(here.Lacks, lack), append(here.Nets, lack)
+			here.Field = cmp.Or(here.Field, raftstate.NetField(i, "bridge"))
+		}
+	}
+	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
+	for _, p := range h.p.Keepers.Processes() {
+		here.NoVLANs = here.NoVLANs || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.OrderVLANs)
+		here.NoUntagged = here.NoUntagged || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.DropsTags)
+		here.NoEmulation = here.NoEmulation || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.EmulatesDevices)
+	}
+	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
+	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
+	memory := sensors.ReadMemory("/proc").Without(h.p.Keepers.ReservedMemory(q.Guest))
+	here.AvailableBytes, here.TotalBytes = memory.Available<<10, memory.Total<<10
+	here.MemoryBytes = h.resident(q.Guest)
+	dir := cfg.GuestDir(q.Guest)
+	created, err := disks.Created(dir)
+	lacks(err)
+	ours := created == 0 || created == q.Created // what an earlier guest has left is moved away, and goes on taking room
+	now, _ := h.p.Node.Guest(q.Guest)
+	if err := checkTotalSize(now.Spec, q.Spec); err != nil {
+		here.Lacks, here.Large = append(here.Lacks, err.Error()), append(here.Large, err.Error())
+	}
+	for i, disk := range q.Spec.AllDisks() {
+		var has diskRoom
+		number, _ := q.Spec.DiskNumber(i)
+		path := disks.Path(dir, q.Spec, i)
+		home, err := h.storageDir(disk.StorageName())
+		if err != nil {
+			lack := fmt.Sprintf("disk %d: %v", number, err)
+			here.Lacks, here.Storage, here.Disks = append(here.Lacks, lack), append(here.Storage, lack), append(here.Disks, diskRoom{NoStorage: true})
+			here.Field = cmp.Or(here.Field, raftstate.DiskField(number, "storage"))
+			continue
+		}
+		if file, err := filepath.EvalSymlinks(path); err == nil && ours {
+			home = filepath.Dir(file)
+		}
+		has.Budget, err = space.Of(home)
+		lacks(err)
+		if ours {
+			device, err := disks.Device(cfg, q.Guest, q.Spec, i)
+			lacks(err)
+			has.Device = device != nil
+		}
+		if !has.Device && !disk.ReadOnly {
+			if err := disks.Possible(home, disk.SizeBytes); err != nil {
+				lack := fmt.Sprintf("disk %d: %v", number, err)
+				here.Lacks, here.Large = append(here.Lacks, lack), append(here.Large, lack)
+				here.Field = cmp.Or(here.Field, raftstate.DiskField(number, "size_bytes"))
+			}
+		}
+		if info, err := os.Stat(path); err == nil && ours {
+			has.Bytes = space.Allocated(info)
+		} else if disk.ReadOnly {
+			lacks(fmt.Errorf("the read-only disk %d is missing: copy its image to %s", number, path))
+		}
+		here.Disks = append(here.Disks, has)
+	}
+	if ours {
+		here.Devices = devicesHere(cfg, q.Guest, q.Spec)
+	}
+	if q.Spec.Firmware != "" && here.Disks[q.Spec.FirmwareIndex()].Bytes == 0 {
+		lacks(missingFirmware(cfg.Firmware, q.Spec))
+		lacks(missingSecureBoot(cfg.Firmware, q.Spec))
+	}
+	if q.Spec.Trust.TPM {
+		_, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
+		lacks(err)
+	}
+	free, err := sensors.FreeBytes(cfg.StateDir)
+	lacks(err)
+	here.FreeBytes = free
+	beside, _ := space.Of(dir) // otherwise nothing is free
+	here.ImageBytes = beside.Above(space.Floor)
+	return here, nil
+}
+
+// fixed says why a guest's disks can't become larger on this host while it runs; "": they can, or there is no process that has them.
+func (h *Hosts) fixed(guest string) string {
+	for _, p := range h.p.Keepers.Processes() {
+		if p.Guest == guest && !p.Follows(ipc.GrowsDisks) {
+			return "the guest's process there runs an earlier version, or has a block device as a disk: stop the guest first, or try `pollux guest renew`"
+		}
+	}
+	return ""
+}
+
+func badName(guest string) error {
+	return fmt.Errorf("%w: %q is not a valid guest name", errdefs.ErrRefused, guest)
+}
+
+// short says what a copy needs besides what it has, and the host has not got; source is the one that is copied.
+func (r room) short(source room) (lacks []string) {
+	missing := func(i int) uint64 {
+		if i >= len(source.Disks) {
+			return 0
+		}
+		return source.Disks[i].Bytes - min(source.Disks[i].Bytes, r.Disks[i].Bytes)
+	}
+	for _, n := range r.needs(missing) {
+		if n.Bytes > n.FreeBytes {
+			lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", (n.Bytes+1<<20-1)>>20, n.FreeBytes>>20, n.Path))
+		}
+	}
+	// Where memory runs out the kernel ends processes, and those may be other guests'.
+	if memory := source.MemoryBytes; memory > r.MemoryBytes+r.AvailableBytes && r.AvailableBytes > 0 {
+		lacks = append(lacks, fmt.Sprintf("the guest needs %d MiB of memory, but %d are available", memory>>20, (r.MemoryBytes+r.AvailableBytes)>>20))
+	}
+	return lacks
+}
+
+// resident is the memory that a guest's processes take on this host.
+func (h *Hosts) resident(guest string) (bytes uint64) {
+	for _, p := range h.p.Keepers.Processes() {
+		if p.Guest != guest {
+			continue
+		}
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.PID())) // one that has just ended takes none
+		var size, pages uint64
+		if _, err := fmt.Sscan(string(text), &size, &pages); err == nil {
+			bytes += pages * uint64(os.Getpagesize())
+		}
+	}
+	return bytes
+}

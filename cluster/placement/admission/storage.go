@@ -1,0 +1,68 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/diskusage"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/storage/space"
+)
+
+// Storage lists that of all hosts. One that does not answer has a single entry, with the problem.
+func (h *Hosts) Storage(ctx context.Context) []hostinfo.Storage {
+	ctx, cancel := context.WithTimeout(ctx, diskusage.Patience+peers.AnswerTime)
+	defer cancel()
+	members := h.p.Node.Members()
+	found := make([][]hostinfo.Storage, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		if m.Role == pki.RoleHost {
+			wg.Go(func() { found[i] = h.storageOf(ctx, m) })
+		}
+	}
+	wg.Wait()
+	all := append([]hostinfo.Storage{}, slices.Concat(found...)...)
+	slices.SortStableFunc(all, func(a, b hostinfo.Storage) int { return cmp.Compare(a.Host, b.Host) })
+	return all
+}
+
+func (h *Hosts) storageOf(ctx context.Context, m consensus.Member) (all []hostinfo.Storage) {
+	problem := "the host is not responding"
+	switch {
+	case m.Name == h.p.Config.Name:
+		return h.p.Storage.Measure(ctx)
+	case m.Level < 5: // until level 5
+		problem = "the host runs an earlier version, which does not report its storage"
+	case h.answers(m.Name) && h.p.Peers.Ask(ctx, m.Name, diskusage.Call, struct{}{}, &all) == nil:
+		return all
+	}
+	return []hostinfo.Storage{{Host: m.Name, Name: raftstate.DefaultStorage, Problem: problem}}
+}
+
+// storageDir is Config.StorageDir, but does not touch storage that is known to hang.
+func (h *Hosts) storageDir(name string) (string, error) {
+	if err := h.p.Storage.Hung(name); err != nil {
+		return "", err
+	}
+	return h.p.Config.StorageDir(name)
+}
+
+// needs adds up what the disks of a copy need on each file system.
+func (r room) needs(bytes func(disk int) uint64) (all space.Needs) {
+	for i, disk := range r.Disks {
+		if disk.Budget.Path == "" { // until level 5
+			disk.Budget = space.Budget{Path: r.StateDir, FreeBytes: r.FreeBytes}
+		}
+		if !disk.Device && !disk.NoStorage {
+			all = all.With(space.Need{Budget: disk.Budget, Bytes: bytes(i)})
+		}
+	}
+	return all
+}

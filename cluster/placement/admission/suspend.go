@@ -1,0 +1,51 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// imageSpare is the room that is asked for beside that of the guest's memory, in bytes: for its machine's state. The host has deducted space.Floor.
+const imageSpare = 64 << 20
+
+// CheckSuspend says why a host with a copy of a running guest could not save its memory.
+func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error {
+	for _, p := range a.Parties() {
+		if a.Mirrored && p == a.Replica {
+			continue
+		}
+		there, err := h.room(ctx, p.Host, a)
+		if err != nil {
+			return fmt.Errorf("the guest keeps running: check whether %s can save its memory: %w", p.Host, err)
+		}
+		if why := there.lacksForImage(a.Spec); why != "" {
+			return fmt.Errorf("%w: the guest keeps running: %s: %s", errdefs.ErrRefused, p.Host, why)
+		}
+	}
+	return nil
+}
+
+// lacksForImage counts all of the guest's memory: until it stands still it can fill it with what does not compress.
+func (r room) lacksForImage(s raftstate.Spec) string {
+	switch need := s.MemoryBytes + imageSpare; {
+	case !r.Suspends:
+		return "the guest's process there runs an earlier version, which can't save its memory: `pollux guest renew` replaces it"
+	case r.ImageBytes < need:
+		return fmt.Sprintf("the guest's memory may need %s, but %s are left beside its disks in %s: free up disk space there", Size(need), Size(r.ImageBytes), r.StateDir)
+	}
+	return ""
+}
+
+// suspends says whether this host's processes of a guest can save its memory.
+func (h *Hosts) suspends(guest string) bool {
+	for _, p := range h.p.Keepers.Processes() {
+		if p.Guest == guest && (!p.Follows(ipc.OrderSuspend) || h.p.Keepers.Encrypts() && !p.Follows(ipc.EncryptsMemory)) {
+			return false
+		}
+	}
+	return true
+}

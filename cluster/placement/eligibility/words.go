@@ -1,0 +1,22 @@
+package eligibility
+
+import (
+	"fmt"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// KeptOut says that a host is kept out, why, and what to do.
+func KeptOut(o raftstate.Out) string {
+	text, remedy := KeptOutWords(o)
+	return text + "; " + remedy
+}
+
+// KeptOutWords are the two halves of it: what it is kept out for, and what to do.
+func KeptOutWords(o raftstate.Out) (text, remedy string) {
+	if o.Kind == raftstate.OutFencing {
+		return fmt.Sprintf("%s is quarantined while %s fences it (%s)", o.Host, o.By, o.Reason), fmt.Sprintf("if that host is gone, `pollux member reset %s` ends the quarantine", textfmt.Shell(o.Host))
+	}
+	return fmt.Sprintf("%s is quarantined: %s", o.Host, o.Reason), fmt.Sprintf("repair it, then: `pollux member reset %s`", textfmt.Shell(o.Host))
+}

@@ -1,0 +1,157 @@
+package placement
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// PlanMax is how many steps a plan has at most.
+const PlanMax = 50
+
+// Plan is what would be done from now on, if no host came back and nothing else happened.
+type Plan struct {
+	Steps []Step `json:"steps"`
+	// More says that further steps follow those.
+	More bool `json:"more,omitempty"`
+	// Waits says what holds steps back now.
+	Waits []string `json:"waits,omitempty"`
+}
+
+// Look makes the plan of a pool.
+func Look(p *Pool) Plan {
+	plan := Plan{Steps: []Step{}, Waits: newLedger(p).waitsFor(p)}
+	later := Pool{Hosts: slices.Clone(p.Hosts), Guests: slices.Clone(p.Guests)}
+	for h := range later.Hosts {
+		later.Hosts[h].Awaited = false
+	}
+	for {
+		later.finish()
+		s, due := Next(&later)
+		if !due || len(plan.Steps) == PlanMax {
+			plan.More = due
+			return plan
+		}
+		plan.Steps = append(plan.Steps, s)
+		g := &later.Guests[later.Find(s.Guest)]
+		to := later.Host(s.To)
+		if s.Do == Switch {
+			g.Primary, g.Replica = g.Replica, g.Primary
+		} else {
+			g.Hosts = []int{g.Primary, to}
+			later.complete(g, to)
+		}
+	}
+}
+
+// finish has all that is under way come to its end.
+func (p *Pool) finish() {
+	l := newLedger(p)
+	for i := range p.Guests {
+		g, e := &p.Guests[i], &l.guests[i]
+		switch g.Rests = false; {
+		case g.Coming != None:
+			g.Hosts = []int{g.Primary, g.Coming}
+			p.complete(g, g.Coming)
+		case g.State == Solo && e.replica != None && !e.homeless:
+			p.complete(g, e.replica)
+		}
+	}
+}
+
+// complete has a guest protected by a host.
+func (p *Pool) complete(g *Guest, host int) {
+	p.Hosts[host].Disk -= g.needs(host)
+	p.Hosts[host].Named = p.Hosts[host].Named.after(g, host, 1)
+	g.Has = append([]Copy{{host, g.Disk, g.Named}}, g.Has...)
+	g.State, g.Replica, g.Coming = Protected, host, None
+}
+
+// UnderWay says that a guest of the pool is moving its replica, or is getting one.
+func UnderWay(p *Pool) bool {
+	return slices.ContainsFunc(newLedger(p).guests, func(e entry) bool {
+		return e.Pooled && (e.Coming != None || e.State == Solo && e.replica != None && !e.Barred.Has(e.replica))
+	})
+}
+
+func (l *ledger) waitsFor(p *Pool) (all []string) {
+	var awaited []string
+	for h := range l.hosts {
+		if l.hosts[h].Awaited {
+			awaited = append(awaited, l.hosts[h].Name)
+		}
+	}
+	if len(awaited) > 0 {
+		all = append(all, "still waiting for "+some(awaited)+", because a host that returns needs only a short resync")
+	}
+	if p.Replacing {
+		all = append(all, "a host is being replaced")
+	}
+	if g, _ := l.lacking(); g != None {
+		all = append(all, "no replica moves while guest "+l.guests[g].Name+" has none")
+	}
+	for i := range l.guests {
+		if e := &l.guests[i]; e.Coming != None {
+			return append(all, "the replica of guest "+e.Name+" is moving to "+l.hosts[e.Coming].Name)
+		}
+	}
+	return all
+}
+
+// Choose finds the two hosts of a new guest, which is among the pool's as one that is stopped. It starts on the first. If it has a Primary, that one is
+// the first whatever its room: the guest's image lies there.
+func Choose(p *Pool, guest int) (first, second int, err error) {
+	l := newLedger(p)
+	e := &l.guests[guest]
+	for i := range l.guests { // those that it is to be apart from may be as new as itself
+		if o := &l.guests[i]; o.State == Stopped && i != guest && len(o.Hosts) > 1 {
+			o.primary, o.replica = o.Hosts[0], o.Hosts[1]
+		}
+	}
+	given := e.Primary != None
+	if e.primary = e.Primary; !given {
+		e.primary = l.best(e, func(h int) bool { return !e.rooms || l.hosts[h].Room != "" })
+	}
+	if e.primary == None {
+		e.primary = l.best(e, nil)
+	}
+	if e.primary == None {
+		return None, None, fmt.Errorf("no host is eligible: %s", l.hindrances(e))
+	}
+	if first, second = e.primary, l.best(e, nil); second == None {
+		return None, None, fmt.Errorf("it needs two hosts, and only %s is left: %s", l.hosts[first].Name, l.hindrances(e))
+	}
+	a, b := &l.hosts[first], &l.hosts[second]
+	here, _ := l.beside(e, first)
+	there, _ := l.beside(e, second)
+	if !given && (there < here || there == here && (b.cpus+e.CPUs)*max(a.CPUs, 1) < (a.cpus+e.CPUs)*max(b.CPUs, 1)) {
+		first, second = second, first
+	}
+	return first, second, nil
+}
+
+// hindrances says why no further host can have a copy of a guest.
+func (l *ledger) hindrances(e *entry) string {
+	var hosts [noDisk + 1][]string
+	for h := range l.hosts {
+		why := l.hindrance(e, h)
+		hosts[why] = append(hosts[why], l.hosts[h].Name)
+	}
+	var all []string
+	for why, words := range [...]string{
+		closed: "unreachable or quarantined", outside: "excluded by its rule", barred: "missing a required resource", noMemory: "not enough memory", noDisk: "not enough disk space",
+	} {
+		if words != "" && len(hosts[why]) > 0 {
+			all = append(all, words+" ("+some(hosts[why])+")")
+		}
+	}
+	if len(all) == 0 {
+		return "there is no other host"
+	}
+	return strings.Join(all, "; ")
+}
+
+// some names the first few.
+func some(names []string) string { return textfmt.Some(names, 3) }

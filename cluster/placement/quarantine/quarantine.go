@@ -1,0 +1,160 @@
+// Package quarantine keeps replicas away from hosts that can't be trusted with one: a host that has lost guests again and again, or whose hardware is
+// about to fail. An operator resets it. Hosts that are being fenced are kept out in the same way, by package power. Replicas keep away from hosts in
+// maintenance, too, until that is over.
+//
+// Who calls whom. The daemon makes one Quarantine, a witness's too, and asks it where replicas may go.
+//
+//	an applied entry        -> Follow, which counts faults and may propose to keep a host out
+//	too many memory errors  -> KeepOut
+//	the daemon's loop       -> Tell, which writes to the event log who is kept out
+//	whoever gives a guest to a host -> Place, Bars: package judge answers
+//
+// The cluster decides who is kept out. A Quarantine only proposes it.
+package quarantine
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/health/diagnosis"
+	"github.com/pollux-ha/pollux/cluster/maintenance"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// proposeAgain is the pause after a proposal that has not reached a quorum.
+const proposeAgain = 250 * time.Millisecond
+
+// Parts are what a Quarantine gets from its daemon.
+type Parts struct {
+	Host     string // the daemon's own
+	Flapping config.Flapping
+	Log      *zap.Logger
+	Records  *eventqueue.Recorder
+	Tasks    *taskgroup.Group
+
+	// Out lists the hosts that are kept out, as this member's log has it.
+	Out func() []raftstate.Out
+	// Unfit says why a host's processor can't run a guest, or "".
+	Unfit func(a raftstate.Assignment, host string) string
+	// Document returns a document of the board, as this member's log has it.
+	Document func(kind, name string) docstore.Document
+	// Propose submits a command to Raft and returns the verdict.
+	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
+}
+
+// Quarantine is one member's part in keeping hosts out. Every member counts faults, and the first to count enough proposes.
+type Quarantine struct {
+	p Parts
+
+	mu      sync.Mutex
+	faults  *diagnosis.Faults
+	telling map[reason]bool // proposals under way
+}
+
+type reason struct {
+	host string
+	kind raftstate.OutKind
+}
+
+// New makes a Quarantine.
+func New(p Parts) *Quarantine {
+	return &Quarantine{p: p, faults: diagnosis.NewFaults(p.Flapping), telling: map[reason]bool{}}
+}
+
+// Follow takes the next assignment of a guest that Raft has applied, and returns the one before. lost is the host that has just lost the guest by a
+// fault, or "". Follow proposes to keep a host out that does so too often. Only live entries count. It does not block.
+func (c *Quarantine) Follow(a raftstate.Assignment, exists, live bool) (was raftstate.Assignment, lost string) {
+	c.mu.Lock()
+	was, lost, flapping := c.faults.Take(fencing.Boot(), a, exists, live)
+	c.mu.Unlock()
+	if flapping {
+		c.KeepOut(raftstate.OutFlapping, lost, fmt.Sprintf("it lost guests in %d faults within %v", c.p.Flapping.Faults, c.p.Flapping.Within))
+	}
+	return was, lost
+}
+
+// KeepOut proposes to keep a host out, until the cluster has decided. It does not block. It returns false if the same proposal is under way.
+func (c *Quarantine) KeepOut(kind raftstate.OutKind, host, why string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	about := reason{host, kind}
+	if c.telling[about] {
+		return false
+	}
+	c.telling[about] = c.p.Tasks.Begin(func() {
+		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.Party{Host: c.p.Host}, Other: raftstate.Party{Host: host}, Reason: why})
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.telling, about)
+	})
+	return true
+}
+
+func (c *Quarantine) propose(cmd raftstate.Command) {
+	for ctx := c.p.Tasks.Context(); ; {
+		_, err := c.p.Propose(ctx, cmd)
+		if err == nil || !throttle.Sleep(ctx, proposeAgain) {
+			return
+		}
+		c.p.Log.Warn("propose to quarantine a host", zap.String("host", cmd.Other.Host), zap.String("why", string(cmd.Out)), zap.Error(err))
+	}
+}
+
+// Tell writes to the event log which hosts are kept out since the last call, and which are let in again. It reports whether there are any.
+func (c *Quarantine) Tell() (changed bool) {
+	out := c.p.Out()
+	c.mu.Lock()
+	come, gone := c.faults.KeptOut(out)
+	c.mu.Unlock()
+	for _, o := range come {
+		c.p.Log.Warn("a host is quarantined", zap.String("host", o.Host), zap.String("why", string(o.Kind)), zap.String("by", o.By), zap.String("reason", o.Reason))
+		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "kept out: " + string(o.Kind), "by": o.By, "reason": o.Reason})
+	}
+	for _, o := range gone {
+		c.p.Log.Info("a host was released from quarantine", zap.String("host", o.Host), zap.String("why", string(o.Kind)))
+		c.p.Records.Note(audit.Membership, "", 0, map[string]any{"member": o.Host, "state": "not kept out any more: " + string(o.Kind)})
+	}
+	return len(come)+len(gone) > 0
+}
+
+// On returns the entries by which a host is kept out.
+func (c *Quarantine) On(host string) []raftstate.Out {
+	return slices.DeleteFunc(slices.Clone(c.p.Out()), func(o raftstate.Out) bool { return o.Host != host })
+}
+
+// Maintenance returns the work for which a host is to be left alone, if there is any.
+func (c *Quarantine) Maintenance(host string) (maintenance.Host, bool) {
+	return maintenance.Of(c.p.Document(maintenance.Kind, host))
+}
+
+// Place is what this member knows of a host as the place of a guest, without a question to the host. The zero assignment stands for any guest.
+func (c *Quarantine) Place(a raftstate.Assignment, host string) eligibility.Place {
+	p := eligibility.Place{Host: host, Out: c.On(host)}
+	if c.p.Unfit != nil {
+		p.Unfit = c.p.Unfit(a, host)
+	}
+	if m, is := c.Maintenance(host); is {
+		p.Maintenance = &m
+	}
+	return p
+}
+
+// Bars says why a host is not good enough for a purpose, by what Place knows, or "".
+func (c *Quarantine) Bars(a raftstate.Assignment, host string, purpose eligibility.Purpose) string {
+	p := c.Place(a, host)
+	return p.Bars(purpose)
+}

@@ -1,0 +1,139 @@
+package placement
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/names"
+)
+
+// Limits of a rule.
+const (
+	RuleHostsMax = 128
+	LabelsMax    = 16
+	ApartMax     = 16
+)
+
+// Rule says where a guest of the pool may be. Hosts and Labels are never broken. Apart and Rooms give way where the guest would have no copy otherwise.
+type Rule struct {
+	// Hosts are the only ones that it may have; none: all.
+	Hosts []string `json:"hosts,omitempty"`
+	// Labels are those that a host must have, all of them.
+	Labels []string `json:"labels,omitempty"`
+	// Apart are guests with which it does not run on one host. They need no rule of their own, and need not exist yet.
+	Apart []string `json:"apart,omitempty"`
+	// Rooms is 2 where its two copies are to be in different rooms.
+	Rooms int `json:"rooms,omitempty"`
+}
+
+// RuleKind is the kind of the board's documents that hold a PostedRule under each guest's name.
+const RuleKind = "placement"
+
+// PostedRule is a rule as the board has it.
+type PostedRule struct {
+	Created uint64 `json:"created"` // of the guest: it does not apply to a later one of that name
+	Rule    *Rule  `json:"rule"`
+}
+
+// Check says what is wrong with the rule of a guest.
+func (r *Rule) Check(guest string) error {
+	var errs []error
+	list := func(what string, all []string, most int, check func(string) error) {
+		if len(all) > most {
+			errs = append(errs, fmt.Errorf("the rule has %d %s; the limit is %d", len(all), what, most))
+			return
+		}
+		for i, name := range all {
+			if err := check(name); err != nil {
+				errs = append(errs, fmt.Errorf("the rule's %s: %w", what, err))
+			} else if slices.Contains(all[:i], name) {
+				errs = append(errs, fmt.Errorf("the rule has %s twice among its %s", name, what))
+			}
+		}
+	}
+	list("hosts", r.Hosts, RuleHostsMax, names.Machine)
+	list("labels", r.Labels, LabelsMax, names.Label)
+	list("anti-affinity guests", r.Apart, ApartMax, names.Guest)
+	if len(r.Hosts) == 1 {
+		errs = append(errs, errors.New("the rule has one host, but a guest of the pool needs two: add another, or give the guest fixed hosts"))
+	}
+	if slices.Contains(r.Apart, guest) {
+		errs = append(errs, errors.New("a guest can't be apart from itself"))
+	}
+	if r.Rooms < 0 || r.Rooms > 2 {
+		errs = append(errs, fmt.Errorf("a guest has two hosts, so it spans 1 or 2 server rooms, not %d", r.Rooms))
+	}
+	return errors.Join(errs...)
+}
+
+// String is the rule for people.
+func (r *Rule) String() string {
+	parts := []string{"any host"}
+	if len(r.Hosts) > 0 {
+		parts[0] = "any of " + strings.Join(r.Hosts, ", ")
+	}
+	if len(r.Labels) > 0 {
+		parts[0] += " with " + strings.Join(r.Labels, " and ")
+	}
+	if len(r.Apart) > 0 {
+		parts = append(parts, "apart from "+strings.Join(r.Apart, " and "))
+	}
+	if r.Rooms == 2 {
+		parts = append(parts, "in two server rooms")
+	}
+	return strings.Join(parts, "; ")
+}
+
+// Allows says whether a host is within the rule.
+func (r *Rule) Allows(h *Host) bool {
+	return (len(r.Hosts) == 0 || slices.Contains(r.Hosts, h.Name)) &&
+		!slices.ContainsFunc(r.Labels, func(l string) bool { return !slices.Contains(h.Labels, l) })
+}
+
+// Apply completes a pool with the rules of its guests, in their order. A fixed guest has nil.
+func (p *Pool) Apply(rules []*Rule) {
+	for i := range p.Guests {
+		g := &p.Guests[i]
+		g.Pooled, g.outside, g.named, g.rooms, g.apart = rules[i] != nil, nil, false, false, nil
+	}
+	for i, r := range rules {
+		if r == nil {
+			continue
+		}
+		g := &p.Guests[i]
+		g.named, g.rooms = len(r.Hosts) > 0, r.Rooms == 2
+		if len(r.Hosts)+len(r.Labels) > 0 {
+			g.outside = make(Set, len(p.Hosts))
+			for h := range p.Hosts {
+				g.outside[h] = !r.Allows(&p.Hosts[h])
+			}
+		}
+		for _, name := range r.Apart {
+			if o := p.Find(name); o != None && o != i && !slices.Contains(g.apart, o) {
+				g.apart, p.Guests[o].apart = append(g.apart, o), append(p.Guests[o].apart, i)
+			}
+		}
+	}
+}
+
+// Find is the position of a guest, or None.
+func (p *Pool) Find(guest string) int {
+	at, found := sort.Find(len(p.Guests), func(i int) int { return strings.Compare(guest, p.Guests[i].Name) })
+	if !found {
+		return None
+	}
+	return at
+}
+
+// Host is the position of a host, or None.
+func (p *Pool) Host(name string) int {
+	return slices.IndexFunc(p.Hosts, func(h Host) bool { return h.Name == name })
+}
+
+// excludes says that a host is outside the guest's rule. One that is yet to be bought has all labels, and is in no list.
+func (g *Guest) excludes(host int) bool {
+	return g.outside.Has(host) || g.named && host >= len(g.outside)
+}

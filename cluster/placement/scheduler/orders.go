@@ -1,0 +1,191 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// level is that of members which tell of their room, and go on placing when they become the leader.
+const level = 3
+
+// The limits of the patience.
+const (
+	PatienceLeast = time.Second
+	PatienceMost  = 7 * 24 * time.Hour
+)
+
+// Set switches placement on or off. A move that is under way goes on.
+func (s *Placer) Set(ctx context.Context, c Settings, operator string) error {
+	old := s.p.Node.Document(Kind, SettingsName)
+	if c == s.Settings() {
+		return nil
+	}
+	what := map[bool]string{true: "placement on", false: "placement off"}[c.On]
+	if err := s.p.Log.Record(ctx, operator, "", what, map[string]any{"patience_seconds": c.PatienceSeconds}); err != nil {
+		return err
+	}
+	return s.p.Node.Post(ctx, old, c, operations.Name(operator))
+}
+
+// CheckRule refuses a rule that can't be meant: one with a host that there is not, or with labels that no two hosts have.
+func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
+	if err := s.p.Node.CheckLevel(level); err != nil { // until level 3
+		return err
+	}
+	pool, err := s.pool(s.look(ctx))
+	if err != nil {
+		return err
+	}
+	for _, name := range r.Hosts {
+		if pool.Host(name) == placement.None {
+			return fmt.Errorf("%w: the rule names %s, which is not a host of this cluster: see `pollux host list`", errdefs.ErrRefused, name)
+		}
+	}
+	within := 0
+	for i := range pool.Hosts {
+		if h := &pool.Hosts[i]; !h.Answers || r.Allows(h) {
+			within++
+		}
+	}
+	if within < 2 {
+		return fmt.Errorf("%w: a guest of the pool needs two hosts, and the rule (%s) allows %d: `pollux placement plan` shows the hosts with their labels", errdefs.ErrRefused, r, within)
+	}
+	return nil
+}
+
+// SetRule puts a guest into the pool, or changes its rule. Without one its hosts are fixed as they are.
+func (s *Placer) SetRule(ctx context.Context, a raftstate.Assignment, r *placement.Rule, operator string) error {
+	old, was := s.p.Node.Document(placement.RuleKind, a.Guest), s.Rule(&a)
+	if reflect.DeepEqual(was, r) {
+		return nil
+	}
+	if err := s.p.Log.Record(ctx, operator, a.Guest, "set-placement", map[string]any{"placement": words(r), "before": words(was)}); err != nil {
+		return err
+	}
+	if r == nil {
+		return s.p.Node.Post(ctx, old, nil, operations.Name(operator))
+	}
+	return s.p.Node.Post(ctx, old, placement.PostedRule{Created: a.Created, Rule: r}, operations.Name(operator))
+}
+
+func words(r *placement.Rule) string {
+	if r == nil {
+		return "fixed"
+	}
+	return "pool: " + r.String()
+}
+
+// Forget removes the rule of a guest that was deleted.
+func (s *Placer) Forget(ctx context.Context, guest string) error {
+	if old := s.p.Node.Document(placement.RuleKind, guest); old.Version != 0 {
+		return s.p.Node.Post(ctx, old, nil, "")
+	}
+	return nil
+}
+
+// Replacing has the leader keep still, and keep guests away from a host, until done is called. It returns when what the leader has begun is over.
+func (s *Placer) Replacing(ctx context.Context, host string) (done func(), err error) {
+	done = s.memory.replacing(host)
+	for began := time.Now(); s.Settings().On; {
+		if s.p.Node.Document(Kind, turnName).Version == 0 || time.Since(began) > turnTime {
+			if pool, err := s.pool(s.look(ctx)); err != nil || !placement.UnderWay(pool) {
+				break
+			}
+		}
+		if !throttle.Sleep(ctx, s.p.Config.Timeouts.Standby.D()/10) {
+			done()
+			return nil, fmt.Errorf("%w: a guest of the pool needs its new replica first: `pollux placement plan` shows which", errdefs.ErrTimeout)
+		}
+	}
+	return done, nil //nolint:nilerr // without a pool no step is under way
+}
+
+// Choosing lets one guest after the other be placed: the caller has his turn until he calls done, once the guest is made.
+func (s *Placer) Choosing() (done func()) {
+	s.choosing.Lock()
+	return s.choosing.Unlock
+}
+
+// Choose finds two hosts for a new guest, and a processor that as many others can give it as possible. The hosts are asked whether they can have it.
+func (s *Placer) Choose(ctx context.Context, name string, spec raftstate.Spec, r *placement.Rule) (hosts []string, cpu raftstate.CPUSpec, err error) {
+	a := raftstate.Assignment{Guest: name, Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: spec}
+	a.Spec.Hosts = nil
+	pool, err := s.pool(with(s.look(ctx), clusterview.Guest{Assignment: a, Rule: r}))
+	if err != nil {
+		return nil, cpu, err
+	}
+	var within []string
+	for i := range pool.Hosts {
+		if h := &pool.Hosts[i]; h.Answers && r.Allows(h) {
+			within = append(within, h.Name)
+		}
+	}
+	at := pool.Find(name)
+	g := &pool.Guests[at]
+	g.Primary = pool.Host(s.p.Hosts.WithImage(ctx, name, spec, within))
+	var whole int64
+	for _, d := range spec.AllDisks() {
+		whole += int64(d.SizeBytes)
+	}
+	var said []string
+	for {
+		g.Disk = whole // disks are sparse: room for all of them is better, and not needed
+		first, second, err := placement.Choose(pool, at)
+		if err != nil {
+			g.Disk = 0
+			first, second, err = placement.Choose(pool, at)
+		}
+		if err != nil {
+			return nil, cpu, fmt.Errorf("%w: %s. Use --hosts to create it anyway", errdefs.ErrRefused, strings.Join(append([]string{err.Error()}, said[:min(len(said), 2)]...), ". "))
+		}
+		hosts = []string{pool.Hosts[first].Name, pool.Hosts[second].Name}
+		bad, why := s.objects(ctx, a, hosts)
+		switch {
+		case why == nil:
+			return hosts, s.widest(spec.CPU, hosts, within), nil
+		case pool.Host(bad) == g.Primary:
+			return nil, cpu, fmt.Errorf("%w: its image is on %s: %w", errdefs.ErrRefused, bad, why)
+		}
+		g.Barred, said = g.Barred.With(pool.Host(bad)), append(said, why.Error())
+	}
+}
+
+// objects names the first of a new guest's hosts that can't have it, and why.
+func (s *Placer) objects(ctx context.Context, a raftstate.Assignment, hosts []string) (host string, why error) {
+	for i, host := range hosts {
+		if why := s.p.Hosts.Bars(ctx, a, host); why != "" {
+			return host, errors.New(why)
+		}
+		if _, err := s.p.Processors.Choose(a.Spec.CPU, hosts[:i+1]); err != nil {
+			return host, errors.New(strings.TrimPrefix(err.Error(), errdefs.ErrRefused.Error()+": "))
+		}
+	}
+	return "", nil
+}
+
+// widest is the processor for a guest's two hosts and for those of the others that go with them.
+func (s *Placer) widest(asked raftstate.CPUSpec, hosts, others []string) raftstate.CPUSpec {
+	others = slices.DeleteFunc(slices.Clone(others), func(h string) bool { return slices.Contains(hosts, h) })
+	if cpu, err := s.p.Processors.Choose(asked, slices.Concat(hosts, others)); err == nil {
+		return cpu
+	}
+	cpu, _ := s.p.Processors.Choose(asked, hosts) // objects has tried it
+	for _, h := range others {
+		if wider, err := s.p.Processors.Choose(asked, append(slices.Clip(hosts), h)); err == nil {
+			cpu, hosts = wider, append(slices.Clip(hosts), h)
+		}
+	}
+	return cpu
+}

@@ -1,0 +1,279 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/health/readiness"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/placement/admission"
+	"github.com/pollux-ha/pollux/cluster/placement/eligibility"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+)
+
+// survey is a picture on its way to a pool.
+type survey struct {
+	*Placer
+	pic     *clusterview.Picture
+	pool    *placement.Pool
+	at      map[string]int // the hosts' positions
+	places  []eligibility.Place
+	refused map[string][]string
+	copies  map[string][]placement.Copy
+	barred  map[[3]string]placement.Set // by processor, needs and media
+	cut     []int                       // hosts that have lost a network
+}
+
+// pool is a picture as package placement wants it. An error says why nothing can be said.
+func (s *Placer) pool(pic *clusterview.Picture) (*placement.Pool, error) {
+	settings := s.Settings()
+	v := &survey{
+		Placer: s, pic: pic, pool: &placement.Pool{On: settings.On}, at: map[string]int{},
+		refused: map[string][]string{}, copies: map[string][]placement.Copy{}, barred: map[[3]string]placement.Set{},
+	}
+	if err := v.hosts(settings.patience()); err != nil {
+		return nil, err
+	}
+	v.pool.Guests = make([]placement.Guest, len(pic.Guests))
+	rules := make([]*placement.Rule, len(pic.Guests))
+	for i := range pic.Guests {
+		v.pool.Guests[i], rules[i] = v.guest(&pic.Guests[i]), pic.Guests[i].Rule
+	}
+	v.pool.Apply(rules)
+	return v.pool, nil
+}
+
+func (v *survey) hosts(patience time.Duration) error {
+	var replaced []string
+	var votes eligibility.Votes
+	for _, m := range v.pic.Members {
+		info, answers := v.pic.Hosts[m.Name]
+		if p := info.Placing; p != nil {
+			replaced = append(replaced, p.Replaces...)
+			for guest, hosts := range p.Refused {
+				v.refused[guest] = append(v.refused[guest], hosts...)
+			}
+		}
+		if m.Voter {
+			votes = append(votes, eligibility.Vote{Name: m.Name, Answers: answers})
+		}
+		v.pool.Stirred = v.pool.Stirred || m.Version != v.pic.Members[0].Version // an upgrade has guests leave one host after the other
+	}
+	v.pool.Replacing = len(replaced) > 0
+	members := slices.SortedFunc(slices.Values(v.pic.Members), func(a, b clusterview.Member) int { return strings.Compare(a.Name, b.Name) })
+	for _, m := range members {
+		if m.Role != pki.RoleHost {
+			continue
+		}
+		info, answers := v.pic.Hosts[m.Name]
+		if answers && info.Offer == nil { // until level 3
+			return fmt.Errorf("%w: %s does not report its capacity: upgrade it first", errdefs.ErrRefused, m.Name)
+		}
+		place := v.p.Quarantine.Place(raftstate.Assignment{}, m.Name)
+		decided := place.Bars(eligibility.NewReplica) != "" // by the cluster, and not for a moment
+		place.Ends = info.Leaving || info.Ending
+		h := placement.Host{Name: m.Name, Answers: answers, Shut: place.Bars(eligibility.NewReplica), Leave: decided, Decisive: !votes.Without(m.Name).Decide()}
+		if h.Shut == "" && slices.Contains(replaced, m.Name) {
+			h.Shut = m.Name + " is being replaced"
+		}
+		h.Awaited = !decided && (place.Ends || !answers && v.silentFor(m) < patience)
+		if answers {
+			v.offer(&h, &info)
+		}
+		v.at[m.Name], v.places, v.pool.Hosts = len(v.pool.Hosts), append(v.places, place), append(v.pool.Hosts, h)
+	}
+	return nil
+}
+
+// silentFor is for how long a member that does not answer is known not to have done so.
+func (v *survey) silentFor(m clusterview.Member) time.Duration {
+	switch {
+	case !m.Silent.IsZero():
+		return v.pic.Now.Sub(m.Silent)
+	case v.p.Reports.Hears(m.Name):
+		return 0
+	}
+	return v.pic.Now.Sub(v.began)
+}
+
+// offer completes the next host with what it says of itself.
+func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
+	o, at := info.Offer, len(v.pool.Hosts)
+	h.Room, h.Labels, h.Memory, h.CPUs = o.Room, o.Labels, int64(min(o.MemoryBytes, 1<<50)), o.CPUs
+	if info.FreeBytes != nil {
+		h.Disk = int64(min(*info.FreeBytes, 1<<60)) - hostinfo.LittleRoom
+	}
+	h.Named = placement.Storage{}
+	for _, s := range info.Storage {
+		if s.Name != raftstate.DefaultStorage && s.Problem == "" {
+			h.Named[s.Name] = int64(min(s.FreeBytes, 1<<60)) - hostinfo.LittleRoom
+		}
+	}
+	for guest, bytes := range o.Copies {
+		v.copies[guest] = append(v.copies[guest], placement.Copy{Host: at, Bytes: int64(min(bytes, 1<<50)), Named: named(o.NamedCopies[guest])})
+	}
+	for _, n := range info.Networks {
+		if n.State == fencing.Lost || n.LosesFrames() {
+			v.cut = append(v.cut, at)
+			break
+		}
+	}
+}
+
+func named(bytes map[string]uint64) placement.Storage {
+	if len(bytes) == 0 {
+		return nil
+	}
+	all := placement.Storage{}
+	for storage, n := range bytes {
+		all[storage] = int64(min(n, 1<<50))
+	}
+	return all
+}
+
+// lacksStorage does not wait for a host's next offer, which knows nothing of a guest that is being created.
+func lacksStorage(h *placement.Host, s *raftstate.Spec) bool {
+	return h.Answers && slices.ContainsFunc(s.Disks, func(d raftstate.DiskSpec) bool {
+		_, has := h.Named[d.Storage]
+		return d.OnNamedStorage() && !has
+	})
+}
+
+// position is that of a host, or None.
+func (v *survey) position(host string) int {
+	if at, is := v.at[host]; is {
+		return at
+	}
+	return placement.None
+}
+
+func (v *survey) guest(p *clusterview.Guest) placement.Guest {
+	a := &p.Assignment
+	g := placement.Guest{
+		Name: a.Guest, Memory: int64(a.Spec.MemoryBytes) + placement.ProcessBytes + ipc.SizesFor(&a.Spec, 0).ExtraBytes(), CPUs: a.Spec.CPUs, Alone: readiness.IsAlone(a), Has: v.copies[a.Guest],
+		Primary: v.position(a.CurrentDisk.Host), Replica: placement.None, Coming: placement.None, Barred: v.unable(a),
+	}
+	for _, name := range a.Spec.Hosts {
+		if at := v.position(name); at != placement.None {
+			g.Hosts = append(g.Hosts, at)
+		}
+	}
+	if a.Runs() {
+		g.Primary, g.Replica = v.position(a.Primary.Host), v.position(a.Replica.Host)
+	}
+	if m := p.Move; m != nil && m.GivenUp == "" {
+		g.Coming = v.position(m.To)
+	}
+	for _, c := range g.Has { // an old copy may be larger than the guest is now
+		if g.Named == nil || c.Host == g.Primary {
+			g.Named = c.Named
+		}
+		if g.Disk = max(g.Disk, c.Bytes); c.Host == g.Primary {
+			g.Disk = c.Bytes
+			break
+		}
+	}
+	if b := p.Backups; b != nil && b.Plan != nil {
+		g.Pinned = g.Pinned.With(v.position(b.Plan.Host))
+	}
+	g.State = state(p, &g)
+	failed := v.refused[a.Guest]
+	for _, name := range a.Spec.Hosts {
+		if g.State == placement.Solo && name != a.Primary.Host && v.p.Reports.Unable(*a, name) != "" {
+			failed = append(slices.Clip(failed), name)
+		}
+	}
+	for _, name := range failed {
+		g.Barred = g.Barred.With(v.position(name))
+	}
+	for _, at := range v.cut {
+		if len(v.pic.Hosts[v.pool.Hosts[at].Name].CutOff(*a)) > 0 {
+			g.Poor = g.Poor.With(at)
+		}
+	}
+	v.processes(p, &g)
+	return g
+}
+
+func state(p *clusterview.Guest, g *placement.Guest) placement.State {
+	a := &p.Assignment
+	switch {
+	case !readiness.Counts(a):
+		return placement.Stopped
+	case !a.Runs() || a.IsGone(a.Primary) || g.Primary == placement.None:
+		return placement.Down
+	case a.Mode == raftstate.Solo && raftstate.Holds(*a, func(host string) bool { return host != a.Primary.Host }) != "":
+		return placement.Down // for the moment in which a new primary has not marked its disk: its list can't change
+	case a.Mode == raftstate.Solo:
+		return placement.Solo
+	case g.Replica != placement.None && (health.CanFailOver(p.Health.State) || p.Health.State == health.Switching):
+		return placement.Protected
+	}
+	return placement.Spoilt
+}
+
+// unable are the hosts whose processors can't run a guest, or that lack what it needs.
+func (v *survey) unable(a *raftstate.Assignment) (hosts placement.Set) {
+	needs, media := admission.Needs(a), admission.MediaNeeds(a)
+	key := [3]string{a.Spec.CPU.Model, needs, media}
+	if known, is := v.barred[key]; is {
+		return known
+	}
+	for at := range v.pool.Hosts {
+		name := v.pool.Hosts[at].Name
+		place := eligibility.Place{Unfit: v.p.Processors.Unfit(*a, name)}
+		if o := v.pic.Hosts[name].Offer; place.Bars(eligibility.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
+			o != nil && (slices.Contains(o.Lacks, needs) || slices.Contains(o.Lacks, media)) {
+			hosts = hosts.With(at)
+		}
+	}
+	v.barred[key] = hosts
+	return hosts
+}
+
+// processes completes a guest with what its processes do. Work that a switchover or a move would break off is left to end.
+func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
+	g.Rests = p.Health.State == health.Switching || p.Health.Copy != nil || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
+	for _, o := range p.Processes {
+		if o.Status == nil {
+			continue
+		}
+		if g.State == placement.Solo && peers.IsFilled(*o.Status) {
+			g.Replica = v.position(o.Host)
+		}
+		g.Rests = g.Rests || o.Status.Export != nil || o.Status.Backup != nil && !o.Status.Backup.Done
+		// It has left that host for want of room, and would do so again.
+		g.Stays = g.Stays || o.Host == p.Replica.Host && (o.Status.NoRoom != "" || o.Status.LackedRoom)
+	}
+	if g.State != placement.Protected {
+		return
+	}
+	// Only where an operator could send it, and where it would not be sent away from again.
+	place := v.places[g.Replica]
+	if lost := v.pic.Hosts[place.Host].CutOff(p.Assignment); len(lost) > 0 {
+		place.CutOff = lost[0].Text
+	}
+	g.Stays = g.Stays || g.Barred.Has(g.Replica) || place.Bars(eligibility.Switchover) != "" || place.Bars(eligibility.Relief) != ""
+}
+
+// with is a picture that has a guest as it would be after an order. The guest need not be in it yet.
+func with(pic *clusterview.Picture, g clusterview.Guest) *clusterview.Picture {
+	after := *pic
+	i, there := slices.BinarySearchFunc(pic.Guests, g.Guest, func(o clusterview.Guest, name string) int { return strings.Compare(o.Guest, name) })
+	after.Guests = slices.Concat(pic.Guests[:i], []clusterview.Guest{g})
+	if there {
+		i++
+	}
+	after.Guests = append(after.Guests, pic.Guests[i:]...)
+	return &after
+}

@@ -1,0 +1,106 @@
+package scheduler
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/clusterview"
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/cluster/peers"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+var noon = time.Unix(1_800_000_000, 0)
+
+func TestTheTurn(t *testing.T) {
+	var seen turn
+	for i, c := range []struct {
+		version uint64
+		own     bool
+		after   time.Duration
+		free    bool
+	}{
+		{0, false, 0, true},
+		{5, true, 0, true},
+		{7, false, time.Hour, false},
+		{7, false, time.Hour + stepTime, false}, // its step may still be under way
+		{9, false, time.Hour + turnTime, false}, // it has taken another one
+		{9, false, time.Hour + 2*turnTime, true},
+	} {
+		if free := seen.free(c.version, c.own, noon.Add(c.after)); free != c.free {
+			t.Errorf("%d: %v", i, free)
+		}
+	}
+}
+
+func TestAHostIsShunnedForLongerEachTime(t *testing.T) {
+	var m memory
+	now := noon
+	for _, long := range []time.Duration{30 * time.Second, 2 * time.Minute, 8 * time.Minute, 32 * time.Minute, time.Hour, time.Hour} {
+		m.shun("g", "c", now)
+		now = now.Add(long)
+		if before, after := m.told(now.Add(-time.Second)), m.told(now); before == nil || !reflect.DeepEqual(before.Refused["g"], []string{"c"}) || after != nil {
+			t.Errorf("after %v: %+v, then %+v", long, before, after)
+		}
+	}
+	if m.told(now.Add(2 * shunMost)); len(m.shunned) > 0 {
+		t.Errorf("never forgotten: %v", m.shunned)
+	}
+}
+
+func TestWhatTheLeaderRemembers(t *testing.T) {
+	var m memory
+	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
+	look := func(after time.Duration, coming int) *placement.Pool {
+		pool := &placement.Pool{Hosts: []placement.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Guests: []placement.Guest{{Coming: coming}}}
+		m.follow(&clusterview.Picture{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
+		return pool
+	}
+	is := func(what string, p *placement.Pool, rests, stirred, barred bool) {
+		t.Helper()
+		if g := p.Guests[0]; g.Rests != rests || p.Stirred != stirred || g.Barred.Has(2) != barred {
+			t.Errorf("%s: %+v", what, p)
+		}
+	}
+	is("a new leader knows nothing", look(0, placement.None), true, true, false)
+	is("after a minute", look(time.Minute, placement.None), true, false, false)
+	is("after the patience", look(10*time.Minute, placement.None), false, false, false)
+	a.Term++
+	is("a switchover", look(11*time.Minute, placement.None), true, false, false)
+	m.sent("g", "c")
+	a.Spec.Hosts = []string{"a", "c", "b"}
+	is("a move", look(time.Hour, 2), true, true, false)
+	a.Spec.Hosts = []string{"a", "b"}
+	is("that was given up", look(2*time.Hour, placement.None), true, true, true)
+}
+
+// A forecast is made anew when something has changed, and not for each who asks.
+func TestFingerprint(t *testing.T) {
+	made := func() *clusterview.Picture {
+		free := uint64(1)
+		return &clusterview.Picture{
+			Index: 7, Members: []clusterview.Member{{Name: "a"}}, Guests: []clusterview.Guest{{Health: health.Health{State: health.Protected}}},
+			Hosts: map[string]peers.HostInfo{"a": {FreeBytes: &free, Offer: &hostinfo.Offer{}, Placing: &hostinfo.Placing{}}},
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*clusterview.Picture)
+		same   bool
+	}{
+		"later":               {func(p *clusterview.Picture) { p.Now = noon }, true},
+		"disks grow":          {func(p *clusterview.Picture) { *p.Hosts["a"].FreeBytes = 0 }, true},
+		"an entry":            {func(p *clusterview.Picture) { p.Index++ }, false},
+		"a host is silent":    {func(p *clusterview.Picture) { clear(p.Hosts) }, false},
+		"a host lacks a file": {func(p *clusterview.Picture) { p.Hosts["a"].Offer.Lacks = []string{"x"} }, false},
+		"a host has refused":  {func(p *clusterview.Picture) { p.Hosts["a"].Placing.Refused = map[string][]string{"g": {"b"}} }, false},
+		"a guest is spoilt":   {func(p *clusterview.Picture) { p.Guests[0].Health.State = health.Unprotected }, false},
+	} {
+		p := made()
+		if c.change(p); (fingerprint(p) == fingerprint(made())) != c.same {
+			t.Errorf("%s: the same: %v", name, !c.same)
+		}
+	}
+}

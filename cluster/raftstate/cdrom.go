@@ -1,0 +1,140 @@
+package raftstate
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pollux-ha/pollux/internal/names"
+)
+
+// CDROM is the guest's drive for images of CDs and DVDs. On BusSATA there are two.
+type CDROM struct {
+	Drive bool `json:"drive"` // the guest has one
+	// Medium is the path of the image that is in it, on every host of the guest. Empty: none.
+	Medium string `json:"medium,omitempty"`
+	// UserFile says of Medium what Spec.UserFiles does of Kernel.
+	UserFile bool `json:"user_file,omitempty"`
+	Bus      Bus  `json:"bus,omitempty" level:"3"`
+	// Second is what is in drive 1.
+	Second Disc `json:"second,omitzero" level:"3"`
+}
+
+// Disc is what is in a drive, as CDROM says it of drive 0.
+type Disc struct {
+	Medium   string `json:"medium,omitempty"`
+	UserFile bool   `json:"user_file,omitempty"`
+}
+
+// MaxDrives is how many a guest can have.
+const MaxDrives = 2
+
+// Discs has an entry for each drive.
+func (c CDROM) Discs() []Disc {
+	switch first := (Disc{c.Medium, c.UserFile}); {
+	case !c.Drive:
+		return nil
+	case c.Bus == BusSATA:
+		return []Disc{first, c.Second}
+	default:
+		return []Disc{first}
+	}
+}
+
+// Empty is the drives without their media.
+func (c CDROM) Empty() CDROM { return CDROM{Drive: c.Drive, Bus: c.Bus.short()} }
+
+// For is the drives of a new guest. Where nobody has named a bus they are on SATA if there are two media, and for Windows, whose setup can read no others.
+func (c CDROM) For(windows bool) CDROM {
+	if c.Drive && c.Bus == "" && (windows || c.Second.Medium != "") {
+		c.Bus = BusSATA
+	}
+	return c
+}
+
+// NamedBy notes who has named the media: a user of the API, or root on one of the hosts.
+func (c CDROM) NamedBy(user bool) CDROM {
+	c.UserFile, c.Second.UserFile = user && c.Medium != "", user && c.Second.Medium != ""
+	return c
+}
+
+func (c CDROM) check() error {
+	if len(c.Medium) > MaxTextBytes || len(c.Second.Medium) > MaxTextBytes {
+		return fmt.Errorf("the medium's path is longer than %d bytes", MaxTextBytes)
+	}
+	return c.Bus.CheckDrives()
+}
+
+// validate is the drives' part of Spec.Validate.
+func (c CDROM) validate() (errs []error) {
+	if c.Medium != "" && !c.Drive {
+		errs = append(errs, errors.New("cdrom: a medium needs a drive, drive = true"))
+	}
+	if c.Bus != "" && !c.Drive {
+		errs = append(errs, errors.New("cdrom: a bus is given, and no drive: name a medium, or none"))
+	}
+	if c.Second != (Disc{}) && c.Bus != BusSATA {
+		errs = append(errs, errors.New("cdrom: a second medium needs the bus sata, for virtio has one drive"))
+	}
+	for _, medium := range []string{c.Medium, c.Second.Medium} {
+		if medium != "" {
+			errs = append(errs, CheckMedium(medium))
+		}
+	}
+	return errs
+}
+
+// CheckMedium says what is wrong with the path of a medium that is given.
+func CheckMedium(path string) error {
+	if err := names.File(path); err != nil {
+		return fmt.Errorf("medium: %w", err)
+	}
+	return nil
+}
+
+// with is the drives after an order about one of them, whose bus counts if it has one.
+func (c CDROM) with(order CDROM, drive int) CDROM {
+	if c.Drive = order.Drive; order.Bus != "" {
+		c.Bus = order.Bus.short()
+	}
+	if drive == 0 {
+		c.Medium, c.UserFile = order.Medium, order.UserFile
+	} else {
+		c.Second = Disc{order.Medium, order.UserFile}
+	}
+	return c
+}
+
+// WithCDROM returns the guest's drives after a SetCDROM, or says why it can't have that. Drives are a part of the machine, and a machine gets no
+// others while it runs.
+func (a Assignment) WithCDROM(order CDROM, drive int) (_ CDROM, refused string) {
+	was, c := a.Spec.CDROM, a.Spec.CDROM.with(order, drive)
+	off := a.Mode == Stopped && a.Desired == DesiredStopped
+	switch err := order.check(); {
+	case !order.Drive:
+		refused = "it names no drive"
+	case err != nil:
+		refused = err.Error()
+	case drive < 0 || drive >= MaxDrives:
+		refused = fmt.Sprintf("no guest has a drive %d: there are 0 and 1", drive)
+	case c.Bus != BusSATA && drive > 0:
+		refused = "only a guest with drives on the bus sata has a drive 1"
+	case c.Bus != BusSATA && c.Second != Disc{}:
+		refused = "virtio has one drive: take the medium out of drive 1 first"
+	case !was.Drive && !off:
+		refused = "the guest has no drive, and gets one only while it is stopped"
+	case c.Empty() != was.Empty() && !off:
+		refused = "the guest's drives move to another bus only while it is stopped"
+	case c.Empty() != was.Empty():
+		refused = a.KeepsMachine()
+	}
+	return c, refused
+}
+
+// setCDROM changes the medium in one of the guest's drives, and gives a guest that is stopped drives.
+func setCDROM(a *Assignment, cmd Command) string {
+	c, refused := a.WithCDROM(cmd.CDROM, cmd.Drive)
+	if refused == "" {
+		a.Spec.CDROM = c
+	}
+	return refused
+}

@@ -1,0 +1,80 @@
+package raftstate
+
+import (
+	"fmt"
+	"slices"
+)
+
+// CleanStop records that a protected guest stopped after its replica had acknowledged the final epoch.
+//
+// An acknowledgement only proves that the epoch is in the replica's memory. The replica then flushes its disks and writes
+// a marker of Term, and its host commits DiskSynced. From then on either host may start the guest.
+type CleanStop struct {
+	Term    Term  `json:"term"` // of the Stop; 0: there was no clean stop
+	Replica Party `json:"replica"`
+	Epoch   Epoch `json:"epoch"` // the final one
+	Synced  bool  `json:"synced,omitempty"`
+}
+
+// SecondDisk is the host whose disks are as current as CurrentDisk's; "": none.
+func (a Assignment) SecondDisk() string {
+	if !a.CleanStop.Synced {
+		return ""
+	}
+	return a.CleanStop.Replica.Host
+}
+
+// Booter is the host that is to boot a stopped guest: that of CurrentDisk, unless only that of SecondDisk is able to.
+// It is a preference. If members disagree on who is able, the first Start wins.
+func (a Assignment) Booter(able func(host string) bool) string {
+	if second := a.SecondDisk(); second != "" && !able(a.CurrentDisk.Host) && able(second) {
+		return second
+	}
+	return a.CurrentDisk.Host
+}
+
+// cleanStop is the record for a Stop that is about to raise the term.
+func cleanStop(a *Assignment, final Epoch) CleanStop {
+	if final == 0 || a.Mode != Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || !marked(a) {
+		return CleanStop{}
+	}
+	return CleanStop{Term: a.Term + 1, Replica: a.Replica, Epoch: final}
+}
+
+// expireCleanStop runs after every command, with the spec from before it. Starts, restores and reverts raise the term.
+func (a *Assignment) expireCleanStop(before Spec) {
+	same := func(x, y DiskSpec) bool {
+		return x.SizeBytes == y.SizeBytes && x.ReadOnly == y.ReadOnly && x.Since == y.Since && x.Plug == y.Plug
+	}
+	c := a.CleanStop
+	if c.Term != a.Term || !slices.Contains(a.Spec.Hosts, c.Replica.Host) || !slices.EqualFunc(before.AllDisks(), a.Spec.AllDisks(), same) {
+		a.CleanStop = CleanStop{}
+	}
+}
+
+func diskSynced(a *Assignment, cmd Command) string {
+	if c := a.CleanStop; c.Term == 0 || cmd.By != c.Replica || cmd.MarkerTerm != c.Term {
+		return fmt.Sprintf("%v was not the replica at a clean stop in term %d", cmd.By, cmd.MarkerTerm)
+	}
+	a.CleanStop.Synced = true
+	return ""
+}
+
+// diskChanged leaves one current copy: the last primary's, or the replica's if that is lost. In that case the hosts change
+// places: the lost disks may only be unmounted, and count again after a DiskSynced.
+func diskChanged(a *Assignment, cmd Command) string {
+	c, host := a.CleanStop, cmd.By.Host
+	if c.Term == 0 || host != a.CurrentDisk.Host && host != c.Replica.Host {
+		return fmt.Sprintf("%s has no disks of a clean stop", host)
+	}
+	if cmd.NoMarker && !c.Synced && host == c.Replica.Host {
+		return "" // a host repeats its report until its own log has applied it
+	}
+	if cmd.NoMarker && c.Synced && host == a.CurrentDisk.Host {
+		a.CurrentDisk = DiskCopy{Host: c.Replica.Host, Term: c.Term}
+		a.CleanStop.Replica, a.CleanStop.Synced = Party{Host: host}, false
+		return ""
+	}
+	a.CleanStop = CleanStop{}
+	return ""
+}

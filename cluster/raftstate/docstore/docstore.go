@@ -1,0 +1,202 @@
+// Package docstore is what all members know beside guests, members and users: small documents, each under a kind and a name. Who has
+// acknowledged an alarm, whom to tell of one, how long a guest may be without protection. It is pure: Raft replicates the table and orders
+// the changes.
+//
+// The board does not know what a document means. The package that owns a kind says so, checks what it posts, and takes whatever else it
+// finds there for absent: a later version may have posted it.
+package docstore
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"unicode/utf8"
+)
+
+// Document is one entry of the board.
+type Document struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// Version is the index of the log entry that posted it. It never comes again, whatever is removed and posted anew.
+	Version uint64          `json:"version"`
+	Body    json.RawMessage `json:"body"`
+	// By is who has ordered it, and AtUnix when, by the clock of the member that proposed it.
+	By     string `json:"by,omitempty"`
+	AtUnix int64  `json:"at_unix,omitempty"`
+	// Seen is the index that the table had reached when a member read it there. It is no part of the document.
+	Seen uint64 `json:"-"`
+}
+
+// Change posts, replaces or removes one document.
+type Change struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// Replaces is the version that the proposer has seen, 0 where there was no such document: whoever changes what somebody else has changed
+	// meanwhile is refused.
+	Replaces uint64 `json:"replaces,omitempty"`
+	// Seen is the index that the proposer's own table had reached. A late copy of a change does not bring back what was removed after it.
+	Seen uint64 `json:"seen,omitempty"`
+	// Body is the new content; missing: the document is removed.
+	Body   json.RawMessage `json:"body,omitempty"`
+	By     string          `json:"by,omitempty"`
+	AtUnix int64           `json:"at_unix,omitempty"`
+}
+
+const (
+	// BodyMax bounds a document, and documentsMax the documents of a kind.
+	BodyMax      = 16 << 10
+	documentsMax = 4096
+	kindsMax     = 64
+	nameMax      = 200
+	byMax        = 200
+	// bytesMax bounds the bodies of all documents: the whole table is in each snapshot.
+	bytesMax = 16 << 20
+)
+
+var kindSyntax = regexp.MustCompile(`^[a-z][a-z0-9-]{0,30}$`)
+
+// Table is the whole board. Its zero value is empty, and usable.
+type Table struct {
+	// Documents are by kind, and then by name.
+	Documents map[string]map[string]Document `json:"documents,omitempty"`
+	// Removed is, by kind, the index of the last entry that has removed a document.
+	Removed map[string]uint64 `json:"removed,omitempty"`
+}
+
+// Apply carries out a change that stands in the log at an index, or says why it is refused. A copy of a change that was applied counts as
+// applied as long as the document is still its result.
+func (t *Table) Apply(c Change, index uint64) (refused string) {
+	if b, err := json.Marshal(c.Body); err == nil && len(c.Body) > 0 {
+		// As a snapshot writes it. Otherwise members that were restored from one would compare with other bytes than the rest.
+		c.Body = b
+	}
+	if err := c.check(); err != nil {
+		return err.Error()
+	}
+	old, there := t.Documents[c.Kind][c.Name]
+	remove := len(c.Body) == 0
+	switch {
+	case there && !remove && old.Version > c.Seen && old.same(c), !there && remove && t.Removed[c.Kind] > c.Seen:
+		return ""
+	case old.Version != c.Replaces:
+		return fmt.Sprintf("%s %q was changed by somebody else at the same moment; look at it again", c.Kind, c.Name)
+	case remove && !there:
+		return fmt.Sprintf("there is no %s %q", c.Kind, c.Name)
+	case remove:
+		delete(t.Documents[c.Kind], c.Name)
+		if len(t.Documents[c.Kind]) == 0 {
+			delete(t.Documents, c.Kind)
+		}
+		if len(t.Documents) == 0 {
+			t.Documents = nil // as it is after a snapshot
+		}
+		if t.Removed == nil {
+			t.Removed = map[string]uint64{}
+		}
+		t.Removed[c.Kind] = index
+		return ""
+	case !there && t.Removed[c.Kind] > c.Seen:
+		return fmt.Sprintf("a %s was removed at the same moment; try again", c.Kind)
+	case !there && len(t.Documents[c.Kind]) >= documentsMax:
+		return fmt.Sprintf("there are %d documents of the kind %s already", documentsMax, c.Kind)
+	case !t.knows(c.Kind) && t.kinds() >= kindsMax:
+		return fmt.Sprintf("there are %d kinds of documents already", kindsMax)
+	case t.bytes()-len(old.Body)+len(c.Body) > bytesMax:
+		return fmt.Sprintf("the documents have %d MiB already, which is the most that is kept", bytesMax>>20)
+	}
+	if t.Documents == nil {
+		t.Documents = map[string]map[string]Document{}
+	}
+	if t.Documents[c.Kind] == nil {
+		t.Documents[c.Kind] = map[string]Document{}
+	}
+	t.Documents[c.Kind][c.Name] = Document{Kind: c.Kind, Name: c.Name, Version: index, Body: c.Body, By: c.By, AtUnix: c.AtUnix}
+	return ""
+}
+
+func (t *Table) knows(kind string) bool {
+	_, removed := t.Removed[kind]
+	return removed || t.Documents[kind] != nil
+}
+
+func (t *Table) kinds() int {
+	n := len(t.Removed)
+	for kind := range t.Documents {
+		if _, removed := t.Removed[kind]; !removed {
+			n++
+		}
+	}
+	return n
+}
+
+func (t *Table) bytes() (n int) {
+	for _, documents := range t.Documents {
+		for _, d := range documents {
+			n += len(d.Body)
+		}
+	}
+	return n
+}
+
+func (d Document) same(c Change) bool {
+	return bytes.Equal(d.Body, c.Body) && d.By == c.By && d.AtUnix == c.AtUnix
+}
+
+func (c Change) check() error {
+	switch {
+	case !kindSyntax.MatchString(c.Kind):
+		return fmt.Errorf("%q can't be a kind of documents", c.Kind)
+	case c.Name == "" || len(c.Name) > nameMax || !utf8.ValidString(c.Name):
+		return fmt.Errorf("the name of a %s has 1 to %d bytes of UTF-8, not %d", c.Kind, nameMax, len(c.Name))
+	case len(c.Body) > BodyMax:
+		return fmt.Errorf("%s %q has %d bytes; at most %d are possible", c.Kind, c.Name, len(c.Body), BodyMax)
+	case len(c.Body) > 0 && !json.Valid(c.Body):
+		return fmt.Errorf("%s %q is no JSON", c.Kind, c.Name)
+	case len(c.By) > byMax || !utf8.ValidString(c.By):
+		return fmt.Errorf("who changes %s %q has a name of %d bytes; at most %d are possible", c.Kind, c.Name, len(c.By), byMax)
+	}
+	return nil
+}
+
+// Get finds a document.
+func (t *Table) Get(kind, name string) (Document, bool) {
+	d, ok := t.Documents[kind][name]
+	return d, ok
+}
+
+// LastRemoval is the index of the last entry that has removed a document of a kind; 0: none has.
+func (t *Table) LastRemoval(kind string) uint64 { return t.Removed[kind] }
+
+// List returns all documents of a kind, by name.
+func (t *Table) List(kind string) []Document {
+	all := make([]Document, 0, len(t.Documents[kind]))
+	for _, d := range t.Documents[kind] {
+		all = append(all, d)
+	}
+	slices.SortFunc(all, func(a, b Document) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// Check says what is wrong with a table that was read from somewhere.
+func (t *Table) Check() error {
+	if t.kinds() > kindsMax {
+		return fmt.Errorf("%d kinds of documents; at most %d are kept", t.kinds(), kindsMax)
+	}
+	for kind, documents := range t.Documents {
+		if len(documents) > documentsMax {
+			return fmt.Errorf("%d documents of the kind %s; at most %d are kept", len(documents), kind, documentsMax)
+		}
+		for name, d := range documents {
+			if d.Kind != kind || d.Name != name || len(d.Body) == 0 {
+				return fmt.Errorf("%s %q is filed under %s %q, or empty", d.Kind, d.Name, kind, name)
+			}
+			if err := (Change{Kind: d.Kind, Name: d.Name, Body: d.Body, By: d.By}).check(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,263 @@
+package raftstate
+
+import (
+	"fmt"
+	"slices"
+)
+
+func (s *State) create(cmd Command, index uint64) Verdict {
+	refuse := func(format string, args ...any) Verdict {
+		return Verdict{Reason: fmt.Sprintf(format, args...), Index: index}
+	}
+	if g, ok := s.guests[cmd.Guest]; ok {
+		v := Verdict{Assignment: g.Assignment.Clone(), Index: index}
+		if m, ok := recall(g.Recent, cmd.ID); ok && m.Kind == Create && m.Index == g.Assignment.Created {
+			v.Applied, v.Index = true, m.Index
+			return v
+		}
+		v.Reason = fmt.Sprintf("there is a guest %q already", cmd.Guest)
+		return v
+	}
+	if m, ok := recall(s.lives, cmd.ID); ok {
+		return refuse("the ID %s belongs to a %s of guest %q, which has been deleted since", cmd.ID, m.Kind, m.Guest)
+	}
+	if !ValidGuestName(cmd.Guest) {
+		return refuse("%q can't be a guest's name: lower-case letters, digits and hyphens, at most 63, a letter or digit first and last", cmd.Guest)
+	}
+	if cmd.Spec == nil {
+		return refuse("the new guest has no spec")
+	}
+	if err := cmd.Spec.check(); err != nil {
+		return refuse("%v", err)
+	}
+	after := cmd.Spec.StartAfter
+	if r := cmd.Restoration; r != nil && r.AnyOrder {
+		after = slices.DeleteFunc(slices.Clone(after), func(name string) bool { return s.guests[name] == nil && name != cmd.Guest })
+	}
+	if why := s.mayFollow(cmd.Guest, after); why != "" {
+		return refuse("%s", why)
+	}
+	desired := cmd.Desired
+	if desired == "" {
+		desired = DesiredStopped
+	}
+	if !desired.valid() {
+		return refuse("a guest can't be desired %q", cmd.Desired)
+	}
+	g := &record{Assignment: Assignment{
+		Guest: cmd.Guest, Mode: Stopped, Spec: cmd.Spec.Clone(), Desired: desired, Created: index,
+		CurrentDisk: DiskCopy{Host: cmd.Spec.Hosts[0]},
+	}}
+	if cmd.Restoration != nil {
+		g.Assignment.Desired = DesiredStopped
+		if why := restore(&g.Assignment, cmd, s.floor); why != "" {
+			return refuse("%s", why)
+		}
+	}
+	g.Recent = remember(nil, memory{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, recentMax)
+	// The Create's ID is also kept here, because many later commands can push it out of Recent. Otherwise a late
+	// duplicate could bring a deleted guest back.
+	s.lives = remember(s.lives, memory{ID: cmd.ID, Kind: Create, Guest: cmd.Guest, Index: index}, livesMax)
+	s.guests[cmd.Guest] = g
+	return Verdict{Applied: true, Assignment: g.Assignment.Clone(), Index: index}
+}
+
+func (s *State) delete(cmd Command, index uint64) Verdict {
+	g, ok := s.guests[cmd.Guest]
+	if m, dup := recall(s.lives, cmd.ID); dup && m.Kind == Delete && m.Guest == cmd.Guest {
+		if ok {
+			return Verdict{Reason: fmt.Sprintf("it was applied at index %d; the guest %q is a later one", m.Index, cmd.Guest), Assignment: g.Assignment.Clone(), Index: index}
+		}
+		return Verdict{Applied: true, Index: m.Index}
+	}
+	if !ok {
+		return Verdict{Reason: fmt.Sprintf("there is no guest %q", cmd.Guest), Index: index}
+	}
+	a := &g.Assignment
+	refuse := func(format string, args ...any) Verdict {
+		return Verdict{Reason: fmt.Sprintf(format, args...), Assignment: a.Clone(), Index: index}
+	}
+	if cmd.Term != 0 && cmd.Term != a.Term {
+		return refuse("it names term %d, the guest is at term %d", cmd.Term, a.Term)
+	}
+	// If every process that could stop the guest has ended, it is enough that the guest is meant to be stopped.
+	if slices.ContainsFunc(a.Parties(), func(p Party) bool { return !a.IsGone(p) }) || a.Runs() && a.Desired != DesiredStopped {
+		return refuse("the guest is %s; stop it first", a.Mode)
+	}
+	s.floor = max(s.floor, a.Term)
+	delete(s.guests, cmd.Guest)
+	s.lives = remember(s.lives, memory{ID: cmd.ID, Kind: Delete, Guest: cmd.Guest, Index: index, Term: a.Term}, livesMax)
+	return Verdict{Applied: true, Assignment: a.Clone(), Index: index}
+}
+
+func setDesired(a *Assignment, cmd Command) string {
+	if !cmd.Desired.valid() {
+		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
+	}
+	if why := a.CanReboot(); cmd.Reboot && why != "" {
+		return why
+	}
+	a.Reboot = a.Reboot || cmd.Reboot
+	a.Desired, a.Suspended.ResumeOn = cmd.Desired, ""
+	a.Halted = ""
+	return ""
+}
+
+// setCPU gives the guest another processor. A running guest can't change its processor, and a process that waits for
+// its start has the old one already. So the guest must be stopped, and not about to start.
+func setCPU(a *Assignment, cmd Command) string {
+	switch {
+	case a.Mode != Stopped:
+		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
+	case a.Desired != DesiredStopped:
+		return "the guest is about to start; stop it first"
+	case a.Suspended.Stands():
+		return a.KeepsMachine()
+	case cmd.CPU == nil:
+		return "it names no CPU"
+	}
+	if err := cmd.CPU.check(); err != nil {
+		return err.Error()
+	}
+	a.Spec.CPU = *cmd.CPU
+	return ""
+}
+
+// start is the cold start: from a disk that is proven to be the current one, or on an operator's order.
+func start(a *Assignment, cmd Command, floor Term) string {
+	by := cmd.By
+	withoutMirror := cmd.WithoutMirror && a.CanStartWithoutMirror(by.Host) && proves(a, by.Host, cmd.MarkerTerm) == ""
+	switch {
+	case by.Host == "" || by.Incarnation == 0:
+		return "it does not name the process that is to run the guest"
+	case !slices.Contains(a.Spec.Hosts, by.Host):
+		return fmt.Sprintf("%s is not among the guest's hosts %v", by.Host, a.Spec.Hosts)
+	case by == a.Primary || by == a.Replica:
+		return fmt.Sprintf("%v is not a new process; a cold start needs one", by)
+	case a.Runs() && !a.IsGone(a.Primary):
+		return fmt.Sprintf("the primary %v may still run the guest; its host, or an operator for it, must say first that it is gone", a.Primary)
+	case a.Mode == Protected && !a.IsGone(a.Replica) && !withoutMirror:
+		return fmt.Sprintf("the replica %v may still hold the guest's memory and is to take over; its host, or an operator for it, must say first that it is gone", a.Replica)
+	case a.Suspended.Stands() || cmd.Resume:
+		return resume(a, cmd)
+	}
+	unproven := proves(a, by.Host, cmd.MarkerTerm)
+	if unproven != "" && cmd.AcceptLoss == "" {
+		return unproven
+	}
+	if unproven != "" && cmd.Operator == "" {
+		return "the order to accept a loss does not name the operator who gives it"
+	}
+	if unproven == "" {
+		a.CurrentDisk = DiskCopy{Host: by.Host, Term: cmd.MarkerTerm}
+		a.Unproven = nil
+	} else {
+		keepProven(a, by.Host, cmd.MarkerTerm)
+	}
+	a.Term = max(a.Term, floor)
+	install(a, by)
+	if unproven != "" {
+		a.Rewound = a.Term
+	}
+	a.Mode, a.Replica = Solo, Party{}
+	a.Base, a.BaseTerm = 0, 0
+	return ""
+}
+
+// keepProven records what a host's marker proves when the host starts the guest by an operator's order and was not the
+// last primary. The start replaces the host's old claim with a new one, for which a marker may never be written.
+// Without the record, an older copy could then pass for the current one.
+func keepProven(a *Assignment, host string, marker Term) {
+	i := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == host })
+	if i < 0 || marker < a.Unproven[i].Term || marker > a.Term {
+		return
+	}
+	a.CurrentDisk = DiskCopy{Host: host, Term: marker}
+	a.Unproven = slices.Delete(a.Unproven, 0, i+1)
+}
+
+// proves says why a host's disk copy with a durable marker of the given term is not known to be
+// current; "" if it is.
+func proves(a *Assignment, host string, marker Term) string {
+	if !a.Spec.KeepsState() {
+		return ""
+	}
+	if marker > a.Term {
+		return fmt.Sprintf("the disk on %s bears a marker of term %d, the guest is at term %d: it is not this guest's disk, or Raft's log was lost", host, marker, a.Term)
+	}
+	for _, c := range slices.Backward(a.Unproven) {
+		if c.Party.Host != host {
+			return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; it must say first that it has no durable marker", c.Party.Host, c.Term)
+		}
+		if marker >= c.Term {
+			return ""
+		}
+		// The host's own marker is older, so its disk has none of that tenure.
+	}
+	if host == a.SecondDisk() && marker == a.CleanStop.Term {
+		return ""
+	}
+	if a.CurrentDisk.Host != host {
+		return fmt.Sprintf("the current disk is on %s (term %d)", a.CurrentDisk.Host, a.CurrentDisk.Term)
+	}
+	if marker < a.CurrentDisk.Term {
+		return fmt.Sprintf("the disk on %s bears a marker of term %d; the current one bears %d: it was replaced or restored from an old copy", host, marker, a.CurrentDisk.Term)
+	}
+	return ""
+}
+
+// stop ends the guest. The command comes from the primary. If no process is left that could hold the guest's memory,
+// the primary's host sends it in the primary's name.
+func stop(a *Assignment, cmd Command) string {
+	switch {
+	case !a.Runs():
+		return fmt.Sprintf("the guest is %s", a.Mode)
+	case cmd.By != a.Primary:
+		return fmt.Sprintf("%v is not the primary, %v is", cmd.By, a.Primary)
+	case a.IsGone(a.Primary) && a.Mode == Protected && !a.IsGone(a.Replica):
+		return fmt.Sprintf("the primary %v is gone and the replica %v is to take over; stop the guest then", a.Primary, a.Replica)
+	}
+	desired := cmd.Desired
+	if desired == "" {
+		desired = DesiredStopped
+	}
+	if !desired.valid() {
+		return fmt.Sprintf("a guest can't be desired %q", cmd.Desired)
+	}
+	if cmd.Suspend {
+		a.Suspended = suspension(a)
+	} else {
+		a.CleanStop = cleanStop(a, cmd.FinalEpoch)
+	}
+	if a.Reboot && !cmd.Suspend {
+		desired = DesiredRunning
+	} else if cmd.Halt != "" && a.Desired == DesiredRunning { // an order to stop that was committed first wins
+		a.Halted = cmd.Halt
+		if cmd.Halt == HaltPoweroff && a.Spec.OnPoweroff == PoweroffRestart {
+			desired = DesiredRunning
+		}
+	}
+	a.Term++
+	a.Mode, a.Replica, a.Gone = Stopped, Party{}, nil
+	a.Base, a.BaseTerm = 0, 0
+	a.Desired = desired
+	return ""
+}
+
+// install makes p the primary of a new tenure under the next term. Until it has committed a Mark, the
+// disk that was current remains the current one.
+func install(a *Assignment, p Party) {
+	a.Term++
+	a.Primary, a.Tenure, a.Gone = p, a.Term, nil
+	if len(a.Unproven) == 0 && a.CurrentDisk.Host == p.Host {
+		return
+	}
+	if n := len(a.Unproven); n > 0 && a.Unproven[n-1].Party.Host == p.Host {
+		// Nobody came between its two tenures: a marker of either is proof.
+		a.Unproven[n-1].Party = p
+		return
+	}
+	// A host has one disk copy, so it has one claim; the later one needs the newer marker.
+	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == p.Host })
+	a.Unproven = append(a.Unproven, Claim{Party: p, Term: a.Term})
+}

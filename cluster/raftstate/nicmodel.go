@@ -1,0 +1,101 @@
+package raftstate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// NICModel is the kind of NIC that a guest sees. Empty is NICVirtio.
+type NICModel string
+
+const (
+	NICVirtio NICModel = "virtio"
+	NICE1000  NICModel = "e1000" // Intel 82574L
+)
+
+const (
+	// MaxE1000MTU is what all drivers of that model support.
+	MaxE1000MTU = 9000
+	// The range of NetSpec.SlotNumber. Lower numbers belong to the slots for hot plug.
+	MinSlotNumber, MaxSlotNumber = 32, 16383
+)
+
+// ParseNICModel also accepts e1000e, which is what other hypervisors call the 82574L.
+func ParseNICModel(text string) (NICModel, error) {
+	switch m := NICModel(text); m {
+	case NICVirtio, NICE1000:
+		return m, nil
+	case "e1000e":
+		return NICE1000, nil
+	}
+	return "", errors.New("expected virtio or e1000")
+}
+
+// Short is the form for a NetSpec, in which virtio needs no cluster level.
+func (m NICModel) Short() NICModel {
+	if m == NICVirtio {
+		return ""
+	}
+	return m
+}
+
+func (n NetSpec) checkModel() error {
+	switch {
+	case n.Model.Short() != "" && n.Model != NICE1000:
+		return fmt.Errorf("model = %.64q: use virtio or e1000", string(n.Model))
+	case n.Model == NICE1000 && n.MTU > MaxE1000MTU:
+		return fmt.Errorf("mtu = %d: at most %d with the model e1000", n.MTU, MaxE1000MTU)
+	case n.SlotNumber != 0 && (n.SlotNumber < MinSlotNumber || n.SlotNumber > MaxSlotNumber):
+		return fmt.Errorf("slot_number = %d: between %d and %d, or none", n.SlotNumber, MinSlotNumber, MaxSlotNumber)
+	}
+	return nil
+}
+
+// NICChange gives a NIC another model or MAC address. Unlike a CardChange it waits for a stop.
+type NICChange struct {
+	Card  int      `json:"card"`
+	Model NICModel `json:"model,omitempty"`
+	MAC   string   `json:"mac,omitempty"`
+}
+
+func (c NICChange) apply(n NetSpec) NetSpec {
+	if n.MAC = cmp.Or(c.MAC, n.MAC); c.Model != "" {
+		n.Model = c.Model.Short()
+	}
+	return n
+}
+
+func (s *Spec) changeNICs(changes []NICChange) (refused string) {
+	for _, c := range changes {
+		if c.Card < 0 || c.Card >= len(s.Nets) {
+			return fmt.Sprintf("the guest has %d NICs, and no NIC %d", len(s.Nets), c.Card)
+		}
+		s.Nets[c.Card] = c.apply(s.Nets[c.Card])
+	}
+	return ""
+}
+
+// hasNICs says that changeNICs would change nothing.
+func (s Spec) hasNICs(changes []NICChange) bool {
+	next := s.Clone()
+	return next.changeNICs(changes) == "" && slices.Equal(next.Nets, s.Nets)
+}
+
+// otherNICs is what changeNICs needs to make next of now.
+func otherNICs(now, next []NetSpec) (changes []NICChange) {
+	for i, n := range next {
+		c := NICChange{Card: i}
+		if n.Model.Short() != now[i].Model.Short() {
+			c.Model = cmp.Or(n.Model, NICVirtio)
+		}
+		if n.MAC != now[i].MAC {
+			c.MAC = n.MAC
+		}
+		if c != (NICChange{Card: i}) {
+			changes = append(changes, c)
+		}
+	}
+	return changes
+}

@@ -1,0 +1,101 @@
+package raftstate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// Limits of a guest's settings for its start and end.
+const (
+	MinStopMS     = 1000
+	MaxStopMS     = 24 * 60 * 60 * 1000
+	MaxStartAfter = 16
+)
+
+// CheckStop says what is wrong with a Spec's StopMS.
+func CheckStop(ms uint32) error {
+	if ms != 0 && (ms < MinStopMS || ms > MaxStopMS) {
+		return fmt.Errorf("stop_ms = %d: between %d and %d, or 0 for what the host's configuration says", ms, MinStopMS, MaxStopMS)
+	}
+	return nil
+}
+
+// checkNames looks at a Spec's StartAfter alone.
+func checkNames(after []string) error {
+	if len(after) > MaxStartAfter {
+		return fmt.Errorf("start_after names %d guests; at most %d are possible", len(after), MaxStartAfter)
+	}
+	for i, name := range after {
+		if !ValidGuestName(name) {
+			return fmt.Errorf("start_after: %q is no guest's name", name)
+		}
+		if slices.Contains(after[:i], name) {
+			return fmt.Errorf("start_after names guest %q twice", name)
+		}
+	}
+	return nil
+}
+
+// CheckStartAfter says what is wrong with the guests that a guest is to start after. find returns the StartAfter of
+// another guest, and whether that guest exists.
+func CheckStartAfter(guest string, after []string, find func(name string) ([]string, bool)) error {
+	if err := checkNames(after); err != nil {
+		return err
+	}
+	for _, name := range after {
+		if name == guest {
+			return errors.New("start_after: a guest can't start after itself")
+		}
+		if _, ok := find(name); !ok {
+			return fmt.Errorf("start_after: there is no guest %q", name)
+		}
+	}
+	// Guests that were deleted may still be named. One of them may be this one, which is being created again.
+	seen := map[string]bool{}
+	var leads func(name string) []string
+	leads = func(name string) []string {
+		if name == guest {
+			return []string{name}
+		}
+		if seen[name] {
+			return nil
+		}
+		seen[name] = true
+		next, _ := find(name)
+		for _, n := range next {
+			if way := leads(n); way != nil {
+				return append(way, name)
+			}
+		}
+		return nil
+	}
+	for _, name := range after {
+		if way := leads(name); way != nil {
+			slices.Reverse(way)
+			return fmt.Errorf("start_after: a circle, in which nobody could start first: %s after %v", guest, way)
+		}
+	}
+	return nil
+}
+
+// mayFollow is CheckStartAfter among the guests of the state.
+func (s *State) mayFollow(guest string, after []string) string {
+	err := CheckStartAfter(guest, after, func(name string) ([]string, bool) {
+		g, ok := s.guests[name]
+		if !ok {
+			return nil, false
+		}
+		return g.Assignment.Spec.StartAfter, true
+	})
+	if err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// setStartAfter changes which guests the guest starts after. State.Apply has looked at them.
+func setStartAfter(a *Assignment, cmd Command) string {
+	a.Spec.StartAfter = slices.Clone(cmd.StartAfter)
+	return ""
+}

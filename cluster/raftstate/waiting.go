@@ -1,0 +1,184 @@
+package raftstate
+
+import (
+	"fmt"
+	"slices"
+)
+
+// What a machine can't get while it runs, or while its memory is saved, waits in Assignment.Waiting. It becomes part of the Spec with the entry after
+// which nobody holds the guest's memory any more, so every process that is started from then on has it.
+
+// holdsMemory reports that a process or a file may have the guest's memory, which fits only the machine that it has now.
+func (a Assignment) holdsMemory() bool { return a.Mode != Stopped || a.Suspended.Stands() }
+
+// Next is the guest's spec once it has got what waits.
+func (a Assignment) Next() Spec {
+	s, _ := a.Spec.with(a.Waiting, a.Term) // it was tried when it began to wait
+	return s
+}
+
+// With returns the guest with other hardware, or says why it can't have that.
+func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
+	if h.Devices() || h.TakeBack && a.Waiting.Devices() {
+		a.Plugging = Plugging{Turn: a.Plugging.Turn + 1}
+	}
+	if h.TakeBack {
+		a.Waiting = Hardware{}
+	}
+	if h, refused = a.splitDrops(h); refused != "" {
+		return a, refused
+	}
+	if h, refused = a.place(h); refused != "" {
+		return a, refused
+	}
+	if !a.holdsMemory() {
+		if h.cold(a.Spec) && a.Desired != DesiredStopped {
+			return a, "the guest is about to start; stop it first"
+		}
+		refused = a.fit(h.unplugged())
+		return a, refused
+	}
+	if a.Suspended.Stands() && !a.Spec.has(Hardware{DiskBytes: h.DiskBytes}) {
+		return a, a.KeepsMachine()
+	}
+	if refused = a.fit(Hardware{DiskBytes: h.DiskBytes, Cards: h.Cards}); refused != "" {
+		return a, refused
+	}
+	h.DiskBytes, h.Cards = nil, nil
+	if n := max(len(h.DiskBuses), len(h.PhysicalBlocks)) - 1; n >= len(a.Spec.Disks)-len(a.Waiting.RemoveDisks) { // a host may be making it ready for hot plug
+		return a, fmt.Sprintf("the guest has no disk %d yet, or is about to lose it", n)
+	}
+	for _, c := range h.NICs {
+		if c.Card >= len(a.Spec.Nets)-len(a.Waiting.RemoveCards) {
+			return a, fmt.Sprintf("the guest has no NIC %d yet, or is about to lose it", c.Card)
+		}
+	}
+	before := a.Numbered()
+	w := Hardware{
+		DropCards: pendingDrops(a.Waiting.DropCards, h.DropCards, h.RemoveCards),
+		DropDisks: pendingDrops(a.Waiting.DropDisks, h.DropDisks, h.RemoveDisks),
+	}
+	h.DropCards, h.DropDisks = nil, nil
+	next, refused := before.with(h, a.Term)
+	if refused == "" {
+		_, refused = next.with(w, a.Term)
+	}
+	if refused != "" {
+		return a, refused
+	}
+	if next.MemoryBytes != a.Spec.MemoryBytes {
+		w.MemoryBytes = next.MemoryBytes
+	}
+	if next.CPUs != a.Spec.CPUs {
+		w.CPUs = next.CPUs
+	}
+	if next.Clock != a.Spec.Clock {
+		w.Clock = next.Clock
+	}
+	if next.Screen != a.Spec.Screen {
+		w.Screen = &next.Screen
+	}
+	if next.Identity != a.Spec.Identity {
+		w.Identity = &next.Identity
+	}
+	if next.Trust != a.Spec.Trust {
+		w.Trust = &next.Trust
+	}
+	if next.Firmware != a.Spec.Firmware {
+		w.Firmware = next.Firmware
+	}
+	if !a.Spec.hasBootDisk(next.BootDisk) {
+		w.BootDisk = next.BootDisk
+	}
+	disks := min(len(a.Spec.Disks)-len(a.Waiting.RemoveDisks), len(before.Disks)-len(h.RemoveDisks))
+	cards := min(len(a.Spec.Nets)-len(a.Waiting.RemoveCards), len(before.Nets)-len(h.RemoveCards))
+	w.DiskBuses = otherBuses(a.Spec.Disks, next.Disks[:disks])
+	w.PhysicalBlocks, w.NICs = otherPhysicalBlocks(a.Spec.Disks, next.Disks[:disks]), otherNICs(a.Spec.Nets, next.Nets[:cards])
+	w.RemoveDisks, w.AddDisks = exchange(a.Spec.Disks, next.Disks, disks)
+	w.RemoveCards, w.AddCards = exchange(a.Spec.Nets, next.Nets, cards)
+	a.Waiting = w
+	return a, ""
+}
+
+// exchange says which devices go and come, where so many of them stay.
+func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
+	for n := stay; n < len(now); n++ {
+		remove = append(remove, n)
+	}
+	return remove, append(add, next[stay:]...)
+}
+
+// fit gives the guest other hardware at once.
+func (a *Assignment) fit(h Hardware) (refused string) {
+	s, refused := a.Spec.with(h, a.Term)
+	if refused != "" {
+		return refused
+	}
+	if !a.Spec.KeepsState() && s.KeepsState() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) { // nobody has a copy of its disks yet, whatever the markers of the time before say
+		a.CurrentDisk.Term, a.Unproven = 0, nil
+	}
+	a.Spec = s
+	return ""
+}
+
+// endWaiting gives the guest what waits, if it can have it now.
+func (a *Assignment) endWaiting() {
+	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting.unplugged()) == "" {
+		a.Waiting = Hardware{}
+	}
+}
+
+// clone shares identity and trust, which nobody changes.
+func (h Hardware) clone() Hardware {
+	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
+	h.DiskBuses, h.PhysicalBlocks, h.NICs = slices.Clone(h.DiskBuses), slices.Clone(h.PhysicalBlocks), slices.Clone(h.NICs)
+	h.RemoveDisks, h.RemoveCards, h.DropCards = slices.Clone(h.RemoveDisks), slices.Clone(h.RemoveCards), slices.Clone(h.DropCards)
+	h.AddDisks, h.AddCards, h.DropDisks = slices.Clone(h.AddDisks), slices.Clone(h.AddCards), slices.Clone(h.DropDisks)
+	return h
+}
+
+// Waits names for people what waits. size puts a number of bytes into words.
+func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
+	w := a.Waiting
+	add := func(is bool, format string, args ...any) {
+		if is {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	add(w.MemoryBytes != 0, "memory %s instead of %s", size(w.MemoryBytes), size(a.Spec.MemoryBytes))
+	add(w.CPUs != 0, "vCPUs %d instead of %d", w.CPUs, a.Spec.CPUs)
+	for n, bus := range w.DiskBuses {
+		add(bus != "", "disk %d on the bus %s", n, bus)
+	}
+	for n, bytes := range w.PhysicalBlocks {
+		add(bytes != 0, "disk %d with physical sectors of %d bytes", n, bytes)
+	}
+	for _, c := range w.NICs {
+		add(c.Model != "", "NIC %d of model %s", c.Card, c.Model)
+		add(c.MAC != "", "NIC %d with MAC address %s", c.Card, c.MAC)
+	}
+	add(w.Firmware != "", "firmware %s", w.Firmware)
+	if w.BootDisk != nil {
+		add(true, "boot from disk %d", *w.BootDisk)
+	}
+	for _, n := range slices.Concat(w.DropDisks, w.RemoveDisks) {
+		add(true, "disk %d is removed", n)
+	}
+	for i, d := range w.AddDisks {
+		add(true, "a new disk %d of %s", len(a.Spec.Disks)-len(w.RemoveDisks)+i, size(d.SizeBytes))
+	}
+	for _, n := range slices.Concat(w.DropCards, w.RemoveCards) {
+		add(true, "NIC %d is removed", n)
+	}
+	for i, n := range w.AddCards {
+		add(true, "a new NIC %d on %s", len(a.Spec.Nets)-len(w.RemoveCards)+i, n.Network())
+	}
+	add(w.Screen != nil && *w.Screen, "a screen")
+	add(w.Screen != nil && !*w.Screen, "no screen")
+	add(w.Clock != "", "clock %s", w.Clock)
+	add(w.Identity != nil, "another identity")
+	if w.Trust != nil {
+		add(true, "firmware with %s", w.Trust.Words())
+	}
+	return all
+}

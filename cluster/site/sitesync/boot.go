@@ -1,0 +1,66 @@
+package sitesync
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/cluster/site"
+)
+
+// contact is what this host has heard from a site that it sends to, since the daemon started. Sites.mu guards it.
+type contact struct {
+	since     time.Time // Site.Since, which tells sites of the same name apart
+	began     time.Time
+	reply     site.Reply
+	unchecked map[string]bool // guests that booted without a reply, until that is in their records
+}
+
+// withContact calls do with Sites.mu held.
+func (s *Sites) withContact(t *site.Site, do func(*contact)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c := s.contacts[t.Name]; c == nil || !c.since.Equal(t.Since) {
+		s.contacts[t.Name] = &contact{since: t.Since, began: time.Now(), unchecked: map[string]bool{}}
+	}
+	do(s.contacts[t.Name])
+}
+
+// covers reports whether a site could take over a guest: the guest is sent there, or was sent there earlier.
+func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
+	return t.To != nil && (slices.Contains(t.To.Guests, a.Guest) || len(t.To.Guests) == 0 && s.p.Backups.State(a).Plan != nil ||
+		s.record(t, a.Guest).Created == a.Created)
+}
+
+// BootHold is called when this host is about to boot or resume a guest. It returns why the guest must wait, or "". It does not block.
+func (s *Sites) BootHold(a raftstate.Assignment) string {
+	var silent []site.Site
+	for _, t := range s.all() {
+		if !s.covers(&t, &a) {
+			continue
+		}
+		var boot site.Boot
+		r := s.record(&t, a.Guest)
+		s.withContact(&t, func(c *contact) { boot = site.DecideBoot(r, c.reply, time.Since(c.began)) })
+		if why := boot.Reason(t.Name); why != "" {
+			return why
+		}
+		if boot == site.BootUnchecked {
+			silent = append(silent, t)
+		}
+	}
+	for _, t := range silent {
+		s.withContact(&t, func(c *contact) { c.unchecked[a.Guest] = true })
+	}
+	return ""
+}
+
+// Blocked returns why no host boots a guest after a recorded takeover, or "". Any member can answer.
+func (s *Sites) Blocked(a raftstate.Assignment) string {
+	for _, t := range s.all() {
+		if s.covers(&t, &a) && s.record(&t, a.Guest).TakenOver {
+			return site.BootBlocked.Reason(t.Name)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,93 @@
+package sitesync
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/site"
+)
+
+// seed opens a disk of this host that may have much in common with one that arrives. Nothing is taken from it but what has the sum that the sender
+// names, so it does not matter what was written to it since the sites have parted. It is open for one request only: it may be deleted at any time.
+type seed func() (opened, error)
+
+type opened interface {
+	io.ReaderAt
+	io.Closer
+}
+
+// seeds finds those of a parcel, by the sums of its images. Only the first backup of a series has any: later ones hold what is new.
+func (s *Sites) seeds(t *site.Site, p backupstore.Parcel) map[string][]seed {
+	if p.Number != 1 {
+		return nil
+	}
+	byDisk := map[string][]seed{}
+	for _, dir := range []string{filepath.Join(directory(t), p.Guest), t.From.ReuseBackups} {
+		for disk, open := range s.backedUp(dir, p.Guest) {
+			byDisk[disk] = append(byDisk[disk], open)
+		}
+	}
+	if t.From.ReuseDisks {
+		for disk, path := range disks.Deleted(s.p.Config, p.Guest) {
+			byDisk[disk] = append(byDisk[disk], func() (opened, error) { return os.Open(path) })
+		}
+	}
+	all := map[string][]seed{}
+	for _, i := range p.Images {
+		if found := byDisk[i.Disk]; found != nil {
+			all[i.Sum] = append(all[i.Sum], found...)
+		}
+	}
+	return all
+}
+
+// backedUp are the disks of a guest's newest backup in a directory, by their names.
+func (s *Sites) backedUp(path, guest string) map[string]seed {
+	if path == "" {
+		return nil
+	}
+	dir, err := s.openTarget(path)
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	all := map[string]seed{}
+	for disk, image := range backupstore.Newest(dir, guest, s.p.Keyring.Keys()) {
+		all[disk] = func() (opened, error) {
+			dir, err := s.openTarget(path)
+			if err != nil {
+				return nil, err
+			}
+			defer dir.Close()
+			return backupstore.OpenIn(dir, image, s.p.Keyring.Keys())
+		}
+	}
+	return all
+}
+
+// findsDirectory says why a directory, if one is given, can't be opened.
+func (s *Sites) findsDirectory(path string) error {
+	if path == "" {
+		return nil
+	}
+	dir, err := s.openTarget(path)
+	if err != nil {
+		return err
+	}
+	return dir.Close()
+}
+
+// follow follows a recipe with those seeds that can be opened. What the others would have had is sent.
+func follow(r backupstore.Recipe, at int64, seeds []seed) (data []byte, lacks []bool) {
+	var all []io.ReaderAt
+	for _, open := range seeds {
+		if disk, err := open(); err == nil {
+			defer disk.Close()
+			all = append(all, disk)
+		}
+	}
+	return r.Follow(at, all)
+}

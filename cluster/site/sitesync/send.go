@@ -1,0 +1,378 @@
+package sitesync
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/storage/fsproxy"
+)
+
+const (
+	// ChunkMax is the most that one request carries.
+	ChunkMax = 1 << 20
+	// chunksPerSecond is in how many requests the bytes of a second leave under a rate, so that others get their turn on the line.
+	chunksPerSecond = 8
+	// requestGap keeps a sender below what the API lets an address ask.
+	requestGap  = 25 * time.Millisecond
+	requestTime = 2 * time.Minute
+	answerMax   = 4 << 20
+	// After a failure a guest waits for pauseMin, then twice as long each time, up to pauseMax.
+	pauseMin, pauseMax = time.Second, time.Minute
+	tellEvery          = 10 * time.Second
+)
+
+var (
+	errGone    = errors.New("it can't be read")
+	errNotMine = errors.New("this host is no longer responsible for sending it")
+)
+
+// turnedDown is an Answer that refuses.
+type turnedDown struct{ Answer }
+
+func (e turnedDown) Error() string { return "the other site refuses: " + e.Refused }
+
+// line is this host's way to a site. Each guest's transfer has a goroutine, and they take turns request by request.
+type line struct {
+	*Sites
+	to      *site.Site
+	http    *http.Client
+	active  sync.Map    // names of the guests that have a goroutine
+	changed atomic.Bool // a transfer has ended since the last heartbeat
+
+	turn chan struct{} // held during a request, and guards free
+	free time.Time     // when the next request may leave
+}
+
+type wait struct {
+	until time.Time
+	pause time.Duration
+}
+
+// longer is the wait after one more failure.
+func (w wait) longer() wait {
+	pause := min(max(2*w.pause, pauseMin), pauseMax)
+	return wait{time.Now().Add(pause), pause}
+}
+
+func newLine(s *Sites, t *site.Site) *line {
+	c, _ := parseCredential(t.Secret) // nobody passes for the receiver of one that can't be read
+	return &line{Sites: s, to: t, turn: make(chan struct{}, 1), http: &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: askTime, IdleConnTimeout: askTime},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Timeout:       requestTime,
+	}}
+}
+
+// ask sends one request, when the rate allows it.
+func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err error) {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return a, ctx.Err()
+	}
+	if !throttle.Sleep(ctx, time.Until(l.free)) {
+		return a, ctx.Err()
+	}
+	gap := requestGap
+	if rate := l.rate(); rate > 0 {
+		gap = max(gap, time.Duration(len(body))*time.Second/time.Duration(rate))
+	}
+	l.free = time.Now().Add(gap)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+l.to.To.Address+"/api/v1/deposit/"+path, bytes.NewReader(body))
+	if err != nil {
+		return a, err
+	}
+	r.Header.Set("Authorization", "Bearer "+l.to.Secret)
+	answer, err := l.http.Do(r)
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		err = u.Err
+	}
+	if err != nil {
+		return a, fmt.Errorf("%s can't reach the other site at %s: %w", l.p.Config.Name, l.to.To.Address, err)
+	}
+	defer answer.Body.Close()
+	var said struct {
+		Answer
+		Message string `json:"message"` // of an error of the API
+	}
+	text, err := io.ReadAll(io.LimitReader(answer.Body, answerMax))
+	switch err = cmp.Or(err, json.Unmarshal(text, &said)); {
+	case answer.StatusCode != http.StatusOK:
+		return a, turnedDown{Answer{Refused: cmp.Or(said.Message, answer.Status)}}
+	case err != nil:
+		return a, fmt.Errorf("read the response of the other site: %w", err)
+	case said.Refused != "":
+		return a, turnedDown{said.Answer}
+	}
+	return said.Answer, nil
+}
+
+// rate is this host's share of the site's; 0: there is no limit.
+func (l *line) rate() int64 {
+	if l.to.To.RateBytes == 0 {
+		return 0
+	}
+	hosts := map[string]bool{l.p.Config.Name: true}
+	for _, guest := range l.recorded(l.to) {
+		if b := l.record(l.to, guest).Sending; b != nil {
+			hosts[cmp.Or(l.sender(guest, b), l.p.Config.Name)] = true
+		}
+	}
+	return l.to.To.RateBytes / int64(len(hosts))
+}
+
+// sender is the host that sends a guest's backup; "": none.
+func (l *line) sender(guest string, b *backupplan.Backup) string {
+	a, exists := l.p.Node.Guest(guest)
+	if !exists {
+		return ""
+	}
+	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive })
+}
+
+// round starts a transfer for each guest that needs one.
+func (l *line) round(ctx context.Context) {
+	for _, guest := range l.guests(l.to) {
+		if l.pending(guest) == nil {
+			continue
+		}
+		if _, active := l.active.LoadOrStore(guest, nil); !active {
+			go func() {
+				defer l.active.Delete(guest)
+				task := l.p.Operators.Start(ctx, tasks.SiteCopy.Task("send-to-site", guest, l.to.Name))
+				task.End(l.transfer(ctx, task, guest))
+				l.changed.Store(true)
+			}()
+		}
+	}
+}
+
+// pending returns the backup of a guest that this host has to send, or nil.
+func (l *line) pending(guest string) *backupplan.Backup {
+	a, exists := l.p.Node.Guest(guest)
+	if !exists {
+		return nil
+	}
+	r := l.record(l.to, guest)
+	if b := r.Next(l.p.Backups.State(&a).Planned); b != nil && l.mine(guest, b) {
+		return b
+	}
+	return nil
+}
+
+// transfer sends a guest's pending backup, and retries with backoff.
+func (l *line) transfer(ctx context.Context, task *operations.Task, guest string) (err error) {
+	for retry := (wait{}); throttle.Sleep(ctx, retry.pause); retry = retry.longer() {
+		b := l.pending(guest)
+		if b == nil || !slices.Contains(l.guests(l.to), guest) {
+			return cmp.Or(err, errNotMine)
+		}
+		err = l.send(ctx, task, guest, b)
+		if err == nil || ctx.Err() != nil || errors.Is(err, errNotMine) {
+			return err
+		}
+		task.Progress(0, 0, "retrying: "+err.Error())
+		l.fail(ctx, guest, b, err)
+	}
+	return ctx.Err()
+}
+
+// fail tells the cluster why a backup has not arrived.
+func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
+	var refusal turnedDown
+	errors.As(why, &refusal)
+	damaged := refusal.Damaged || errors.Is(why, backupstore.ErrDamaged) // decryption finds it before the receiver can
+	err := l.update(ctx, l.to, guest, func(r *site.Record) {
+		text := textfmt.Short(why.Error(), errorMax)
+		if r.Error == "" || refusal.TakenOver && !r.TakenOver {
+			l.note(l.to, guest, "failed", map[string]any{"error": text})
+		}
+		r.Error, r.TakenOver = text, r.TakenOver || refusal.TakenOver
+		if damaged {
+			r.Done = b.At
+		}
+		if refusal.Damaged || errors.Is(why, errGone) { // the plan's next backup takes its place
+			r.Sending, r.Bytes, r.OfBytes = nil, 0, 0
+		}
+	})
+	if err == nil && damaged {
+		err = l.renew(ctx, guest, func(last *backupplan.Backup) bool { return last.Directory == b.Directory })
+	}
+	if err != nil {
+		l.p.Log.Info("a failed site copy could not be recorded", zap.String("guest", guest), zap.NamedError("why", why), zap.Error(err))
+	}
+}
+
+// send brings a backup to the site, after those of its series that the site lacks.
+func (l *line) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
+	gone := func(err error) error {
+		if backupstore.IsUnreadable(err) {
+			return err
+		}
+		return fmt.Errorf("%s on %s: %w: %w", b.Directory, l.p.Config.Name, errGone, err)
+	}
+	dir, err := l.p.Config.OpenTarget(ctx, b.Directory)
+	if err != nil {
+		return gone(err)
+	}
+	defer dir.Close()
+	defer func() { err = cmp.Or(dir.Err(), err) }() // the backup is neither gone nor damaged then
+	var busy time.Duration
+	for number := b.Number; ; {
+		if !l.mine(guest, b) {
+			return errNotMine
+		}
+		p, err := backupstore.Pack(dir, guest, number, l.p.Keyring.Keys())
+		if err != nil {
+			return gone(err)
+		}
+		offer, err := json.Marshal(p)
+		if err != nil {
+			return err
+		}
+		a, err := l.ask(ctx, "offer", offer)
+		if a.Busy { // a large copy takes hours to inspect: leave the line to the other guests
+			throttle.Sleep(ctx, busy)
+			busy = min(2*busy+requestGap, turnTime)
+			continue
+		}
+		switch busy = 0; {
+		case err != nil:
+		case a.Has >= number:
+			if err = l.arrived(ctx, b, p, a.Newest); err == nil && number == b.Number {
+				return nil
+			}
+			number = min(a.Has, b.Number-1) + 1
+		case a.Has >= 0 && a.Has < number-1:
+			number = a.Has + 1
+		default:
+			err = l.upload(ctx, task, dir, b, p, a)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (l *line) mine(guest string, b *backupplan.Backup) bool {
+	return l.stands(l.to) && l.sender(guest, b) == l.p.Config.Name
+}
+
+// arrived tells the cluster of a whole copy, which is b or one before it.
+func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.Parcel, newest time.Time) error {
+	guest, number := p.Guest, p.Number
+	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
+	a, _ := l.p.Node.Guest(guest)
+	return l.update(ctx, l.to, guest, func(r *site.Record) {
+		if *r = (site.Record{Since: r.Since, Created: a.Created, Series: p.Series, Time: newest, Sending: b, Ran: r.Ran}); number == b.Number {
+			r.Sending, r.Done = nil, b.At
+		}
+	})
+}
+
+// upload sends what the site lacks of a parcel, until it has all or wants to be asked again.
+func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Dir, b *backupplan.Backup, p backupstore.Parcel, offered Answer) error {
+	var done, all int64
+	have := offered.Have
+	for k, i := range p.Images {
+		if len(have) != len(p.Images) || have[k] < 0 || have[k] > i.Bytes {
+			return errors.New("the other site requests data that the backup does not contain")
+		}
+		done, all = done+have[k], all+i.Bytes
+	}
+	var told time.Time
+	for k, i := range p.Images {
+		next := l.asBytes(dir, p, i)
+		if offered.Seeded {
+			next = l.asRecipes(dir, p, i)
+		}
+		for at := have[k]; at < i.Bytes; {
+			if !l.mine(p.Guest, b) {
+				return errNotMine
+			}
+			if err := l.checkEncrypts(offered); err != nil {
+				return err
+			}
+			a, err := next(ctx, at, int(min(cmp.Or(l.rate()/chunksPerSecond, ChunkMax), ChunkMax)))
+			if err != nil || a.Busy {
+				return err
+			}
+			at, done = at+a.Made, done+a.Made
+			task.Progress(done, all, fmt.Sprintf("sending backup %d of %s", p.Number, p.Guest))
+			if time.Since(told) > tellEvery {
+				// Without a majority nobody sees how far it is, and it goes on all the same.
+				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
+				told = time.Now()
+			}
+		}
+	}
+	return nil
+}
+
+// carrier sends up to room bytes of an image, of which the site has at. Made in the answer is how much more it has then.
+type carrier func(ctx context.Context, at int64, room int) (Answer, error)
+
+// asBytes sends all of an image.
+func (l *line) asBytes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
+	return func(ctx context.Context, at int64, room int) (Answer, error) {
+		data := make([]byte, min(int64(room), i.Bytes-at))
+		if err := p.ReadImage(dir, i, data, at, l.p.Keyring.Keys()); err != nil {
+			return Answer{}, fmt.Errorf("%s: %w: %w", p.File(i), errGone, err)
+		}
+		a, err := l.ask(ctx, fmt.Sprintf("bytes/%s/%s/%d", p.Guest, i.Sum, at), data)
+		a.Made = int64(len(data))
+		return a, err
+	}
+}
+
+// asRecipes sends those clusters of an image that the site does not find among what it has.
+func (l *line) asRecipes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
+	var book *backupstore.Cookbook
+	return func(ctx context.Context, at int64, room int) (a Answer, err error) {
+		if book == nil {
+			book, err = backupstore.NewCookbook(dir, p, i, at, l.p.Keyring.Keys())
+		}
+		var r backupstore.Recipe
+		if err == nil {
+			r, err = book.Next(min(room, ChunkMax-backupstore.RecipeBytes))
+		}
+		if err != nil {
+			return a, fmt.Errorf("%w: %w", errGone, err)
+		}
+		if a, err = l.ask(ctx, fmt.Sprintf("sums/%s/%s/%d", p.Guest, i.Sum, at), r.Encode()); err != nil || a.Busy {
+			return a, err
+		}
+		return a, book.Heard(r, a.Made, a.Lacks)
+	}
+}
+
+// checkEncrypts refuses a receiver that would store this cluster's data in plaintext. Images travel decrypted, inside TLS.
+func (s *Sites) checkEncrypts(a Answer) error {
+	if s.p.Keyring.Keys().Enabled() && !a.Encrypts {
+		return errors.New("the other site would store the copies unencrypted: run `pollux encryption enable` there")
+	}
+	return nil
+}

@@ -1,0 +1,397 @@
+// Package sitesync sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), partly from what is here
+// already (seeds.go), and has guests restored from them (takeover.go). A heartbeat (heartbeat.go) keeps a site that was taken over from
+// booting its guests (boot.go). Both sites list the copies as restore points (points.go), and the receiver deletes old ones (retention.go).
+// Package site decides.
+//
+// Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
+// that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
+package sitesync
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/backup/backupjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/catalog"
+	"github.com/pollux-ha/pollux/cluster/backup/diskjobs"
+	"github.com/pollux-ha/pollux/cluster/backup/keyring"
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/events/eventqueue"
+	"github.com/pollux-ha/pollux/cluster/net/gossip"
+	"github.com/pollux-ha/pollux/cluster/operations"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/internal/taskgroup"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	lookEvery = 500 * time.Millisecond
+	// askTime limits the wait for the cluster, and for what is asked while somebody waits for the answer to an order.
+	askTime  = 20 * time.Second
+	errorMax = 1000
+)
+
+// Parts are what Sites get from their daemon.
+type Parts struct {
+	Config    *config.Config
+	Identity  *pki.Identity
+	Log       *zap.Logger
+	Tasks     *taskgroup.Group
+	Node      *consensus.Node
+	Keyring   *keyring.Keyring
+	Gossip    *gossip.List
+	Backups   *backupjobs.Jobs
+	Catalog   *catalog.Catalog
+	DiskJobs  *diskjobs.Desk
+	Operators *operations.Log
+	Records   *eventqueue.Recorder
+	Events    *audit.Log // for what has to be logged before it is done
+}
+
+// Sites are the other sites of a member.
+type Sites struct {
+	p Parts
+
+	mu        sync.Mutex
+	tended    map[string]bool // sites for which a task runs
+	contacts  map[string]*contact
+	depots    map[string]*depot
+	takeovers map[string][]site.Taken
+}
+
+// New makes Sites.
+func New(p Parts) *Sites {
+	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
+}
+
+func (s *Sites) all() []site.Site { return s.p.Catalog.Sites() }
+
+// Find finds a site.
+func (s *Sites) Find(name string) (site.Site, error) {
+	t, is := site.Of(s.p.Node.Document(site.Kind, name))
+	if !is {
+		return t, errdefs.Errorf("there is no site %s: `pollux site list` shows them", textfmt.Shell(name))
+	}
+	return t, nil
+}
+
+// stands says that nobody has changed or removed a site.
+func (s *Sites) stands(t *site.Site) bool {
+	now, err := s.Find(t.Name)
+	return err == nil && reflect.DeepEqual(&now, t)
+}
+
+// Status is that of all sites.
+func (s *Sites) Status(now time.Time) []site.Status {
+	all := []site.Status{}
+	for _, t := range s.all() {
+		records := map[string]site.Record{}
+		for _, guest := range s.guests(&t) {
+			records[guest] = s.record(&t, guest)
+		}
+		for _, guest := range s.recorded(&t) { // a guest that is no longer sent can still run twice
+			if r := s.record(&t, guest); r.TakenOver || r.Unchecked {
+				if a, exists := s.p.Node.Guest(guest); exists && s.covers(&t, &a) {
+					records[guest] = r
+				}
+			}
+		}
+		st := t.Status(records, now)
+		if !t.TakenOver.IsZero() {
+			s.mu.Lock()
+			st.Takeover = slices.Clone(s.takeovers[t.Name])
+			s.mu.Unlock()
+		}
+		all = append(all, st)
+	}
+	return all
+}
+
+// guests are those that are sent to a site, or have come from it.
+func (s *Sites) guests(t *site.Site) (names []string) {
+	if t.From != nil {
+		return s.recorded(t)
+	}
+	if len(t.To.Guests) > 0 {
+		return t.To.Guests
+	}
+	for a := range s.p.Node.EachGuest() {
+		names = append(names, a.Guest)
+	}
+	return slices.DeleteFunc(names, func(guest string) bool {
+		a, exists := s.p.Node.Guest(guest)
+		return !exists || s.p.Backups.State(&a).Plan == nil
+	})
+}
+
+// recorded are the guests that have a record at a site.
+func (s *Sites) recorded(t *site.Site) (names []string) {
+	for _, d := range s.p.Node.Documents(site.RecordKind) {
+		if guest, is := strings.CutPrefix(d.Name, t.RecordName("")); is {
+			names = append(names, guest)
+		}
+	}
+	return names
+}
+
+func (s *Sites) record(t *site.Site, guest string) site.Record {
+	return t.Record(s.p.Node.Document(site.RecordKind, t.RecordName(guest)))
+}
+
+// update changes the record of a guest, unless its site was changed meanwhile.
+func (s *Sites) update(ctx context.Context, t *site.Site, guest string, change func(*site.Record)) error {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	for {
+		d := s.p.Node.Document(site.RecordKind, t.RecordName(guest))
+		r := t.Record(d)
+		before := r
+		if change(&r); reflect.DeepEqual(before, r) || !s.stands(t) {
+			return nil
+		}
+		// Retry only after a concurrent change.
+		if err := s.p.Node.Post(ctx, d, r, ""); err == nil || s.p.Node.Document(d.Kind, d.Name).Version == d.Version {
+			return err
+		}
+	}
+}
+
+func (s *Sites) forget(ctx context.Context, t *site.Site, guest string) error {
+	return s.p.Node.Post(ctx, s.p.Node.Document(site.RecordKind, t.RecordName(guest)), nil, "")
+}
+
+// note tells the event log what has come of a copy.
+func (s *Sites) note(t *site.Site, guest, outcome string, detail map[string]any) {
+	detail["site"], detail["outcome"] = t.Name, outcome
+	s.p.Records.Note(audit.SiteCopy, guest, 0, detail)
+}
+
+// Run has a host send and tend copies, until ctx ends. Each site has a task of its own: a dead line or a file server that hangs holds up no other.
+func (s *Sites) Run(ctx context.Context) {
+	for throttle.Sleep(ctx, lookEvery) {
+		for _, t := range s.all() {
+			s.mu.Lock()
+			idle := !s.tended[t.Name]
+			s.tended[t.Name] = true
+			s.mu.Unlock()
+			if idle {
+				s.p.Tasks.Begin(func() { s.tend(ctx, &t) })
+			}
+		}
+	}
+}
+
+// tend works for a site until somebody changes it.
+func (s *Sites) tend(ctx context.Context, t *site.Site) {
+	ctx, cancel := context.WithCancel(ctx)
+	repeat := func(work func()) {
+		go func() { // not waited for: a file server that hangs must not block the heartbeat of the new settings
+			for more := true; more; more = throttle.Sleep(ctx, lookEvery) {
+				if s.p.Node.Current() {
+					work()
+				}
+			}
+		}()
+	}
+	if t.To != nil {
+		l, h := newLine(s, t), heartbeat{line: newLine(s, t)}
+		defer l.http.CloseIdleConnections()
+		repeat(func() { h.tick(ctx, l.changed.Swap(false)) })
+		repeat(func() { l.round(ctx) })
+	} else {
+		s.depot(t.Name).stale.Store(true) // the retention may have changed
+		failed := map[string]time.Time{}
+		repeat(func() { s.sweep(ctx, t) })
+		repeat(func() { s.pruneDue(ctx, t, failed) })
+	}
+	for more := true; more; {
+		more = throttle.Sleep(ctx, lookEvery) && s.stands(t)
+	}
+	cancel()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.tended, t.Name)
+}
+
+// change records an order about a site and carries it out. to nil removes the site.
+func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator, what string, detail map[string]any) error {
+	old := s.p.Node.Document(site.Kind, name)
+	detail["site"] = name
+	if was, err := s.Find(name); err == nil {
+		detail["before"] = was.Settings
+	}
+	if err := s.p.Operators.Record(ctx, operator, "", what, detail); err != nil {
+		return err
+	}
+	if to == nil {
+		return s.p.Node.Post(ctx, old, nil, operations.Name(operator))
+	}
+	return s.p.Node.Post(ctx, old, to, operations.Name(operator))
+}
+
+// replaced is the site that new settings take the place of; zero: none.
+func (s *Sites) replaced(set site.Settings) (site.Site, error) {
+	old, err := s.Find(set.Name)
+	switch {
+	case err != nil && len(s.all()) >= site.MaxSites:
+		return old, errdefs.Errorf("the limit of %d sites is reached", site.MaxSites)
+	case err == nil && (old.To == nil) != (set.To == nil):
+		return old, errdefs.Errorf("the site %s is configured for the opposite direction: use a separate name for this one", set.Name)
+	}
+	return old, nil
+}
+
+// CheckAccept returns the site for Accept, or says why this host can't take its copies.
+func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site, err error) {
+	old, err := s.replaced(set)
+	if err != nil {
+		return t, err
+	}
+	switch set.From.Host = s.p.Config.Name; {
+	case s.p.Identity.Role() != pki.RoleHost:
+		return t, errdefs.Errorf("a witness stores no site copies: run this command on the host that will store them")
+	case s.p.Config.APIAddress == "":
+		return t, errdefs.Errorf("copies arrive at api_address, and %s has none: set it in its configuration", set.From.Host)
+	case old.From != nil && (old.From.Host != set.From.Host || old.From.Directory != set.From.Directory):
+		return t, errdefs.Errorf("the copies of %s are in %s on %s: run the command there and with that directory, or remove the site first", old.Name, textfmt.Shell(old.From.Directory), old.From.Host)
+	}
+	t = site.Site{Settings: set, Since: time.Now().UTC()}
+	if old.From != nil {
+		t.Since = old.Since
+	}
+	look, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.Directory) }); err != nil {
+		return t, errdefs.Errorf("%s can't keep copies in %s: %w", set.From.Host, textfmt.Shell(set.From.Directory), err)
+	}
+	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.findsDirectory(set.From.ReuseBackups) }); err != nil {
+		return t, errdefs.Errorf("%s can't reuse the backups in %s: %w", set.From.Host, textfmt.Shell(set.From.ReuseBackups), err)
+	}
+	return t, s.CheckIdle(t.Name)
+}
+
+// CheckIdle refuses while the guests of a site are being taken over.
+func (s *Sites) CheckIdle(name string) error {
+	if s.takesOver(name) {
+		return errdefs.Errorf("a failover of site %s is already in progress", name)
+	}
+	return nil
+}
+
+// Accept has this host take the copies of a site, and returns the site's token. An earlier one ends, and so does the refusal after a takeover.
+func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token string, err error) {
+	look, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	if _, err := taskgroup.UnlessHung(look, func() (any, error) { return nil, s.makeDirectory(&t) }); err != nil {
+		return "", errdefs.Errorf("%s can't keep copies in %s: %w", t.From.Host, textfmt.Shell(t.From.Directory), err)
+	}
+	token = credential{s.p.Identity.CAFingerprint(), t.From.Host, t.Name, rand.Text()}.text()
+	t.Secret = hash(token)
+	if err := s.change(ctx, t.Name, &t, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
+		return "", err
+	}
+	return token, s.p.Catalog.ApplySiteLocks(ctx, t.Name)
+}
+
+// Reconfigure gives an accepted site the settings of t. Its token stays as it is, and so does the refusal after a takeover.
+func (s *Sites) Reconfigure(ctx context.Context, t site.Site, operator string) error {
+	old, err := s.Find(t.Name)
+	if err != nil {
+		return err
+	}
+	old.Settings = t.Settings
+	if err := s.change(ctx, t.Name, &old, operator, "accept-site", map[string]any{"settings": t.Settings}); err != nil {
+		return err
+	}
+	return s.p.Catalog.ApplySiteLocks(ctx, t.Name)
+}
+
+// CheckSend returns the site for Send. It is asked now, while somebody is there to hear the answer. Without a token it keeps the one that it has.
+func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) (t site.Site, err error) {
+	old, err := s.replaced(set)
+	if err != nil {
+		return t, err
+	}
+	if token == "" {
+		token = old.Secret
+	}
+	c, err := parseCredential(token)
+	if err != nil {
+		return t, errdefs.Errorf("%w", err)
+	}
+	if c.cluster == s.p.Identity.CAFingerprint() {
+		return t, errdefs.Errorf("the token is from this cluster: run this command at the site that runs the guests")
+	}
+	for _, guest := range set.To.Guests {
+		if old.To != nil && slices.Contains(old.To.Guests, guest) { // it may have been deleted since
+			continue
+		}
+		a, err := s.p.Node.Find(guest)
+		if err != nil {
+			return t, err
+		}
+		if err := s.p.Backups.HasPlan(&a); err != nil {
+			return t, fmt.Errorf("%s: %w", guest, err)
+		}
+	}
+	t = site.Site{Settings: set, Since: time.Now().UTC(), Secret: c.text()}
+	if was, err := parseCredential(old.Secret); err == nil && was.cluster == c.cluster && was.host == c.host && was.site == c.site {
+		t.Since = old.Since
+	}
+	answer, err := newLine(s, &t).greet(ctx, Greeting{})
+	if err = cmp.Or(err, s.checkEncrypts(answer)); err != nil {
+		return t, errdefs.Errorf("%w", err)
+	}
+	return t, nil
+}
+
+// Send has the backups of plans sent to a site.
+func (s *Sites) Send(ctx context.Context, t site.Site, operator string) error {
+	if err := s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": t.Settings}); err != nil {
+		return err
+	}
+	return s.noteRunning(ctx, &t)
+}
+
+// CheckRevoke returns the site for Revoke.
+func (s *Sites) CheckRevoke(name string) (site.Site, error) {
+	t, err := s.Find(name)
+	if err == nil && t.From == nil {
+		err = errdefs.Errorf("copies are sent to %s, so only that site can revoke its token: `pollux site remove %[1]s` stops sending", textfmt.Shell(name))
+	}
+	return t, err
+}
+
+// Revoke ends the token of a site. Its copies stay, and can be taken over.
+func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error {
+	t.Secret, t.RevokedSecret = "", cmp.Or(t.Secret, t.RevokedSecret)
+	return s.change(ctx, t.Name, &t, operator, "revoke-site", map[string]any{})
+}
+
+// Remove forgets a site. No file is deleted.
+func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
+	if err := s.saveRetention(ctx, &t); err != nil {
+		return err
+	}
+	err := s.change(ctx, t.Name, nil, operator, "remove-site", map[string]any{})
+	for _, guest := range s.recorded(&t) {
+		if err == nil {
+			err = cmp.Or(s.listOffsite(ctx, &t, guest, nil), s.forget(ctx, &t, guest))
+		}
+	}
+	return err
+}

@@ -1,0 +1,385 @@
+package fenceagent
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Agents repeat their input in error messages, often in another form: as a part of a URL, of a request in JSON or XML,
+// of a command for a shell, or of an authorization in base64, wrapped at the end of a line. So an agent's words are
+// unwrapped, layer by layer, and what the agent was told is looked for in each layer.
+
+const (
+	struckOut = "[...]"
+	// shortValue is the length, in bytes, below which a value occurs in ordinary words by chance. It is masked only
+	// where it stands alone: masking it inside words would make the text unreadable, and would show what the value is.
+	shortValue = 4
+	// minParameter is the length from which on the value of a parameter that is no secret is masked, too.
+	minParameter = 3
+	// pieceBytes is the length of the pieces in which a longer value is looked for, a private key say.
+	pieceBytes = 256
+	// looksAt bounds the text that is searched, in bytes. It is much more than is ever repeated.
+	looksAt = 16 << 10
+	// layersMax is how many encodings around each other are unwrapped.
+	layersMax = 3
+)
+
+// redact masks an agent's input in its output.
+func (d Device) redact(text string) string {
+	text = text[:min(len(text), looksAt)]
+	s := search{struck: make([]bool, len(text)), seen: map[string]bool{}}
+	for _, secret := range d.Secrets {
+		s.needles = append(s.needles, needles(secret)...)
+		if len(secret) < shortValue { // too short to have a form of its own in HTTP's basic authorization
+			for _, login := range d.Parameters {
+				s.needles = append(s.needles, in64(login+":"+secret)...)
+			}
+		}
+	}
+	for _, value := range d.Parameters {
+		if len(value) >= minParameter {
+			s.needles = append(s.needles, needles(value)...)
+		}
+	}
+	all := layer{text: []byte(text)}
+	for i := range len(text) {
+		all.from, all.to = append(all.from, i), append(all.to, i+1)
+	}
+	s.look(all, 0)
+	var out strings.Builder
+	for i := range len(text) {
+		switch {
+		case !s.struck[i]:
+			out.WriteByte(text[i])
+		case i == 0 || !s.struck[i-1]:
+			out.WriteString(struckOut)
+		}
+	}
+	return out.String()
+}
+
+// needle is a form of a value that is looked for.
+type needle struct {
+	text []byte
+	// alone requires that no letter or digit is beside it. base64 is matched with its exact case, and the whole word
+	// around it is masked.
+	alone, base64 bool
+}
+
+func needles(value string) (all []needle) {
+	value = strings.TrimSpace(value) // which agents do, too
+	if value == "" {
+		return nil
+	}
+	if len(value) >= 2*pieceBytes {
+		return append(needles(value[:pieceBytes]), needles(value[pieceBytes:])...)
+	}
+	short := len(value) < shortValue
+	for _, v := range []string{value, strings.ToUpper(value), strings.ToLower(value), latin1(value), hex.EncodeToString([]byte(value)), hex.EncodeToString(wide(value))} {
+		all = append(all, needle{text: lower([]byte(v)), alone: short})
+	}
+	return append(all, in64(value)...)
+}
+
+// in64 are the characters of a value's base64 that depend on nothing else, for each place that it can have in a group of three bytes.
+func in64(value string) (all []needle) {
+	for _, b := range [][]byte{[]byte(value), wide(value)} {
+		for before := range 3 {
+			text := base64.RawStdEncoding.EncodeToString(append(make([]byte, before), b...))
+			whole := text[[]int{0, 2, 3}[before]:]
+			if (before+len(b))%3 != 0 {
+				whole = whole[:len(whole)-1]
+			}
+			if len(whole) >= shortValue {
+				all = append(all, needle{text: []byte(whole), base64: true})
+			} else if before == 0 {
+				all = append(all, needle{text: []byte(text), base64: true, alone: true})
+			}
+		}
+	}
+	return all
+}
+
+// wide is a text as Windows has it.
+func wide(s string) (b []byte) {
+	for _, u := range utf16.Encode([]rune(s)) {
+		b = append(b, byte(u), byte(u>>8))
+	}
+	return b
+}
+
+// latin1 is a text as it was before UTF-8, if it has a form there.
+func latin1(s string) string {
+	var b []byte
+	for _, r := range s {
+		if r > 0xff {
+			return s
+		}
+		b = append(b, byte(r))
+	}
+	return string(b)
+}
+
+// lower leaves what is not ASCII as it is, and so the length.
+func lower(b []byte) []byte {
+	b = slices.Clone(b)
+	for i, c := range b {
+		if c >= 'A' && c <= 'Z' {
+			b[i] = c | 0x20
+		}
+	}
+	return b
+}
+
+// layer is a text that was unwrapped, with the place that each of its bytes has in the agent's words.
+type layer struct {
+	text     []byte
+	from, to []int
+}
+
+// search goes through all layers, and marks in the agent's words what is to be struck out.
+type search struct {
+	needles []needle
+	struck  []bool
+	seen    map[string]bool
+}
+
+func (s *search) look(l layer, depth int) {
+	if s.seen[string(l.text)] {
+		return
+	}
+	s.seen[string(l.text)] = true
+	folded := lower(l.text)
+	for _, n := range s.needles {
+		text := folded
+		if n.base64 {
+			text = l.text
+		}
+		for at := 0; ; at++ {
+			i := bytes.Index(text[at:], n.text)
+			if i < 0 {
+				break
+			}
+			at += i
+			s.strike(l, n, at, at+len(n.text))
+		}
+		// What the end of the words cuts off.
+		for size := min(len(n.text)-1, len(text)); size >= shortValue; size-- {
+			if bytes.HasSuffix(text, n.text[:size]) {
+				s.strike(l, n, len(text)-size, len(text))
+				break
+			}
+		}
+	}
+	if depth == layersMax {
+		return
+	}
+	for _, unwrap := range wrappings {
+		if inner := l.unwrap(unwrap); len(inner.text) < len(l.text) || !bytes.Equal(inner.text, l.text) {
+			s.look(inner, depth+1)
+		}
+	}
+}
+
+func (s *search) strike(l layer, n needle, from, to int) {
+	if n.alone && !standsAlone(l.text, from, to) {
+		return
+	}
+	if n.base64 { // its neighbours have some of its bits
+		for from > 0 && of64(l.text[from-1]) {
+			from--
+		}
+		for to < len(l.text) && of64(l.text[to]) {
+			to++
+		}
+	}
+	for i := l.from[from]; i < l.to[to-1]; i++ {
+		s.struck[i] = true
+	}
+}
+
+func of64(c byte) bool { return alphanumeric(c) || strings.IndexByte("+/-_=", c) >= 0 }
+
+func alphanumeric(c byte) bool {
+	return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= utf8.RuneSelf
+}
+
+// standsAlone says that no word goes on before or after a value. A letter after a hyphen is an option, and none: -psecret.
+func standsAlone(text []byte, from, to int) bool {
+	option := from > 1 && text[from-2] == '-' && (from == 2 || !alphanumeric(text[from-3]))
+	return (from == 0 || !alphanumeric(text[from-1]) || option) && (to == len(text) || !alphanumeric(text[to]))
+}
+
+// wrapping reads what stands at the beginning of a text, if it is one of its signs: what it means, and how many bytes it takes. 0: it is none.
+// before is the byte in front of it, or 0.
+type wrapping func(text []byte, before byte) (means []byte, taken int)
+
+func (l layer) unwrap(w wrapping) (inner layer) {
+	before := byte(0)
+	for i := 0; i < len(l.text); {
+		means, taken := w(l.text[i:], before)
+		if taken == 0 {
+			means, taken = l.text[i:i+1], 1
+		}
+		for _, c := range means {
+			inner.text = append(inner.text, c)
+			inner.from, inner.to = append(inner.from, l.from[i]), append(inner.to, l.to[i+taken-1])
+		}
+		i += taken
+		before = l.text[i-1]
+	}
+	return inner
+}
+
+var wrappings = []wrapping{
+	percent,
+	func(t []byte, before byte) ([]byte, int) { // as in a form's data
+		if t[0] == '+' {
+			return []byte{' '}, 1
+		}
+		return percent(t, before)
+	},
+	func(t []byte, _ byte) ([]byte, int) { return hexByte(t, "=") }, // quoted-printable
+	func(t []byte, _ byte) ([]byte, int) { // base64 for URLs
+		if i := strings.IndexByte("-_", t[0]); i >= 0 {
+			return []byte{"+/"[i]}, 1
+		}
+		return nil, 0
+	},
+	backslash, entity, hexList, quotes,
+	lineEnd("", "", ""), lineEnd("", " ", ""), lineEnd(`\`, "", ""), lineEnd("=", "", ""), lineEnd("'", "", "'"), lineEnd(`"`, "", `"`),
+}
+
+func percent(t []byte, _ byte) ([]byte, int) { return hexByte(t, "%") }
+
+// hexByte reads a byte that is written as two hexadecimal digits after a sign.
+func hexByte(t []byte, sign string) ([]byte, int) {
+	digits, ok := bytes.CutPrefix(t, []byte(sign))
+	if !ok || len(digits) < 2 {
+		return nil, 0
+	}
+	v, err := strconv.ParseUint(string(digits[:2]), 16, 8)
+	if err != nil {
+		return nil, 0
+	}
+	return []byte{byte(v)}, len(sign) + 2
+}
+
+// number reads a character that is written as so many digits.
+func number(t []byte, digits, base int) (rune, bool) {
+	if len(t) < digits {
+		return 0, false
+	}
+	v, err := strconv.ParseUint(string(t[:digits]), base, 31)
+	return rune(v), err == nil
+}
+
+// backslash is what JSON, C and shells have.
+func backslash(t []byte, _ byte) ([]byte, int) {
+	if t[0] != '\\' || len(t) < 2 {
+		return nil, 0
+	}
+	switch c := t[1]; {
+	case c == 'x':
+		return hexByte(t, `\x`)
+	case c == 'u':
+		r, ok := number(t[2:], 4, 16)
+		if !ok {
+			return nil, 0
+		}
+		if utf16.IsSurrogate(r) && bytes.HasPrefix(t[6:], []byte(`\u`)) {
+			low, _ := number(t[8:], 4, 16)
+			return utf8.AppendRune(nil, utf16.DecodeRune(r, low)), min(12, len(t))
+		}
+		return utf8.AppendRune(nil, r), 6
+	case c == 'U':
+		if r, ok := number(t[2:], 8, 16); ok {
+			return utf8.AppendRune(nil, r), 10
+		}
+	case c >= '0' && c <= '3':
+		if v, ok := number(t[1:], 3, 8); ok {
+			return []byte{byte(v)}, 4
+		}
+	case c == 'n', c == 'r', c == 't':
+		return []byte{map[byte]byte{'n': '\n', 'r': '\r', 't': '\t'}[c]}, 2
+	case !alphanumeric(c) && c != '\n' && c != '\r':
+		return t[1:2], 2
+	}
+	return nil, 0
+}
+
+// entity is what XML and HTML have.
+func entity(t []byte, _ byte) ([]byte, int) {
+	if t[0] != '&' {
+		return nil, 0
+	}
+	end := bytes.IndexByte(t[:min(len(t), 12)], ';')
+	if end < 0 {
+		return nil, 0
+	}
+	name := strings.ToLower(string(t[1:end]))
+	if c, ok := map[string]string{"amp": "&", "lt": "<", "gt": ">", "quot": `"`, "apos": "'"}[name]; ok {
+		return []byte(c), end + 1
+	}
+	digits, numbered := strings.CutPrefix(name, "#")
+	base := 10
+	if x, ok := strings.CutPrefix(digits, "x"); ok {
+		digits, base = x, 16
+	}
+	r, ok := number([]byte(digits), len(digits), base)
+	if !numbered || !ok {
+		return nil, 0
+	}
+	return utf8.AppendRune(nil, r), end + 1
+}
+
+// hexList is a list or a dump of bytes: 73 65, 73:65, 0x73, 0x65.
+func hexList(t []byte, before byte) ([]byte, int) {
+	if alphanumeric(before) {
+		return nil, 0
+	}
+	means, taken := hexByte(t, "0x")
+	if taken == 0 {
+		means, taken = hexByte(t, "")
+	}
+	if taken == 0 || taken < len(t) && alphanumeric(t[taken]) {
+		return nil, 0
+	}
+	return means, taken + len(t[taken:]) - len(bytes.TrimLeft(t[taken:], " ,:-"))
+}
+
+// quotes are those that stand for themselves within quotes: in a shell, in SQL, YAML and CSV.
+func quotes(t []byte, _ byte) ([]byte, int) {
+	for _, q := range []string{`'\''`, `'"'"'`, `"'"'"`, `''`, `""`} {
+		if bytes.HasPrefix(t, []byte(q)) {
+			return []byte(q[len(q)-1:]), len(q)
+		}
+	}
+	return nil, 0
+}
+
+// lineEnd reads where a text was wrapped, with what the next line is indented by. before and after are signs that the text goes on, and means is
+// what there was at that place.
+func lineEnd(before, means, after string) wrapping {
+	return func(t []byte, _ byte) ([]byte, int) {
+		rest, ok := bytes.CutPrefix(t, []byte(before))
+		if before != "" {
+			rest = bytes.TrimLeft(rest, " \t")
+		}
+		rest = bytes.TrimPrefix(rest, []byte("\r"))
+		if !ok || len(rest) == 0 || rest[0] != '\n' {
+			return nil, 0
+		}
+		rest, ok = bytes.CutPrefix(bytes.TrimLeft(rest[1:], " \t>|"), []byte(after))
+		if !ok {
+			return nil, 0
+		}
+		return []byte(means), len(t) - len(rest)
+	}
+}

@@ -1,0 +1,49 @@
+package connlimit
+
+import (
+	"errors"
+	"net"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// Who waits while there is no file descriptor left is let in as soon as there is one, and the log is told once.
+func TestAcceptingOutlastsALackOfDescriptors(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	caller, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer caller.Close()
+
+	var limit unix.Rlimit
+	if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, nil, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, &unix.Rlimit{Max: limit.Max}, nil); err != nil {
+		t.Fatal(err)
+	}
+	told := 0
+	next := Accepter{From: l, Trouble: func(err error) {
+		if told++; !errors.Is(err, unix.EMFILE) {
+			t.Errorf("another trouble: %v", err)
+		}
+		if err := unix.Prlimit(0, unix.RLIMIT_NOFILE, &limit, nil); err != nil {
+			t.Error(err)
+		}
+	}}
+	conn, ok := next.Next()
+	if !ok || told != 1 {
+		t.Fatalf("let in: %v, told %d times", ok, told)
+	}
+	conn.Close()
+	l.Close()
+	if _, ok := next.Next(); ok {
+		t.Error("a closed listener lets somebody in")
+	}
+}

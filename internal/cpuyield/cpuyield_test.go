@@ -1,0 +1,129 @@
+package cpuyield
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// crowd is a host on which others have to wait for a part of the time that somebody works.
+type crowd struct {
+	now, rested time.Duration
+	share       float64
+	waited      time.Duration
+}
+
+func (c *crowd) Waited() time.Duration { return c.waited }
+
+func (c *crowd) work(d time.Duration) {
+	c.now += d
+	c.waited += time.Duration(float64(d) * c.share)
+}
+
+func (c *crowd) worker(others Others) *Worker {
+	w := New(others, func() time.Duration { return c.now })
+	w.sleep = func(d time.Duration) {
+		c.now += d
+		c.rested += d
+	}
+	return w
+}
+
+func TestGiveWay(t *testing.T) {
+	for name, test := range map[string]struct{ share, rests float64 }{
+		"processors to spare":    {0.02, 0},
+		"others wait now":        {0.1, 0.1},
+		"others wait much":       {1, 1},
+		"many wait all the time": {16, 1},
+		"nobody knows":           {-1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			host := &crowd{share: max(test.share, 0)}
+			w := host.worker(host)
+			if test.share < 0 {
+				w = host.worker(nil)
+			}
+			const piece = 30 * time.Microsecond
+			for range 10000 {
+				host.work(piece)
+				w.GiveWay()
+			}
+			if got := float64(host.rested) / float64(10000*piece); got < 0.95*test.rests || got > 1.05*test.rests {
+				t.Errorf("it rests for %.2f of the time that it works, not for %.2f", got, test.rests)
+			}
+		})
+	}
+}
+
+// Who has waited once finds a processor soon the next time, too: the work goes on in short pieces for a while.
+func TestScarceForAWhile(t *testing.T) {
+	host := &crowd{}
+	w := host.worker(host)
+	longest, since := time.Duration(0), time.Duration(0)
+	work := func(pieces int) {
+		longest, since = 0, 0
+		for range pieces {
+			before := host.rested
+			host.work(lookEvery / 5)
+			w.GiveWay()
+			if since += lookEvery / 5; host.rested > before {
+				longest, since = max(longest, since), 0
+			}
+		}
+		longest = max(longest, since)
+	}
+	work(1000)
+	if host.rested > 0 {
+		t.Errorf("it has rested for %v though nobody waits", host.rested)
+	}
+	host.waited += lookEvery
+	work(int(scarceFor / lookEvery)) // a fifth of that time
+	if longest > lookEvery+lookEvery/5 {
+		t.Errorf("somebody has waited, and still it works for %v without a rest", longest)
+	}
+	work(int(5 * scarceFor / lookEvery))
+	rested := host.rested
+	work(1000)
+	if host.rested > rested {
+		t.Errorf("it rests for %v more, long after the last one has waited", host.rested-rested)
+	}
+}
+
+// Two threads that share a processor wait for each other.
+func TestThread(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4)) // the threads are to wait for the host's processor, and not for one of Go's
+	runtime.LockOSThread()                          // for good: the thread is tied to a processor
+	var own, one unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &own); err != nil {
+		t.Fatal(err)
+	}
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if own.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	if err := unix.SchedSetaffinity(0, &one); err != nil {
+		t.Fatal(err)
+	}
+	var thread Thread
+	thread.Waited()
+	var over atomic.Bool
+	var other sync.WaitGroup
+	defer other.Wait()
+	defer over.Store(true)
+	other.Go(func() {
+		runtime.LockOSThread()
+		_ = unix.SchedSetaffinity(0, &one)
+		for !over.Load() {
+		}
+	})
+	for begun := time.Now(); thread.Waited() < time.Millisecond; {
+		if time.Since(begun) > 20*time.Second {
+			t.Fatalf("two threads have one processor, and it has waited for %v", thread.Waited())
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package logging
+
+import (
+	"fmt"
+	"os"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/buffer"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// New makes a log of JSON lines.
+func New(level string, to zapcore.WriteSyncer) (*zap.Logger, error) {
+	l, err := zapcore.ParseLevel(level)
+	if err != nil {
+		return nil, fmt.Errorf("log.level: %w", err)
+	}
+	c := zap.NewProductionEncoderConfig()
+	c.EncodeTime = zapcore.RFC3339NanoTimeEncoder
+	return zap.New(zapcore.NewCore(visible{zapcore.NewJSONEncoder(c)}, to, l), zap.AddCaller(), zap.ErrorOutput(to)), nil
+}
+
+// NewForTerminal makes a log of all that is said, for somebody who looks at it on standard error.
+func NewForTerminal() *zap.Logger {
+	to := zapcore.Lock(os.Stderr)
+	e := sentences{visible{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}
+	return zap.New(zapcore.NewCore(e, to, zapcore.DebugLevel), zap.Development(), zap.AddCaller(), zap.AddStacktrace(zapcore.WarnLevel), zap.ErrorOutput(to))
+}
+
+// visible writes fields that do nothing to a terminal. What other machines and guests say ends up in them.
+type visible struct{ zapcore.Encoder }
+
+func (v visible) Clone() zapcore.Encoder { return visible{v.Encoder.Clone()} }
+
+func (v visible) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
+	b, err := v.Encoder.EncodeEntry(e, fields)
+	if err != nil {
+		return b, err
+	}
+	line := textfmt.JSON(b.String())
+	b.Reset()
+	b.AppendString(line)
+	return b, nil
+}
+
+// sentences keeps a message on its line where it is written as it is.
+type sentences struct{ zapcore.Encoder }
+
+func (s sentences) Clone() zapcore.Encoder { return sentences{s.Encoder.Clone()} }
+
+func (s sentences) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
+	e.Message = textfmt.Text(e.Message)
+	return s.Encoder.EncodeEntry(e, fields)
+}

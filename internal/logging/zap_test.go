@@ -1,0 +1,40 @@
+package logging
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// What others say neither forges a line of the log nor acts on the terminal of whoever reads it.
+func TestLinesStayLines(t *testing.T) {
+	const said = "a\nb\x1b[2J\u009b2J\u202eabc\x7f"
+	var out bytes.Buffer
+	log, err := New("debug", zapcore.AddSync(&out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	terminal := zap.New(zapcore.NewCore(sentences{visible{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}, zapcore.AddSync(&out), zapcore.DebugLevel))
+	for _, l := range []*zap.Logger{log, terminal} {
+		out.Reset()
+		l.With(zap.String("always", said)).Info(said, zap.Error(errors.New(said)), zap.String(said, said))
+		line, rest, _ := strings.Cut(out.String(), "\n")
+		if rest != "" || textfmt.Text(strings.ReplaceAll(line, "\t", " ")) != strings.ReplaceAll(line, "\t", " ") {
+			t.Errorf("the log has %q", out.String())
+		}
+		if l != log {
+			continue
+		}
+		var fields map[string]any
+		if err := json.Unmarshal([]byte(line), &fields); err != nil || fields["msg"] != said || fields["error"] != said || fields["always"] != said || fields[said] != said {
+			t.Errorf("the log is read as %q, %v", fields, err)
+		}
+	}
+}

@@ -1,0 +1,251 @@
+// Package names has the rules for what people, programs and machine descriptions call things, one for each kind of thing. Every way in
+// asks it: the command line, the API, the configuration, an import, a join, a call between members.
+//
+// What applies an entry of Raft's log does not ask it: all versions must come to the same state. A guest that got its names under older
+// rules is shown, run and deleted as ever.
+//
+// An error says which character is in the way and at which place, and gives a name that would do.
+package names
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// rule says what a kind of name consists of.
+type rule struct {
+	what string // "a guest's name"
+	form string // what to give instead
+	most int    // bytes
+	// inside says which characters a name may have. Of these, its ends have only letters and digits where ends is set.
+	inside func(rune) bool
+	ends   bool
+	// words are names that mean something else.
+	words   []string
+	example string
+}
+
+var (
+	guest = rule{
+		what: "a guest's name", form: "give lower-case letters, digits and hyphens, a letter or digit first and last", most: 63,
+		inside: func(r rune) bool { return lower(r) || r == '-' }, ends: true, example: "ehr-1",
+	}
+	machine = rule{
+		what: "a machine's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "host-1",
+	}
+	snapshot = rule{
+		what: "a snapshot's name", form: user.form, most: user.most, inside: user.inside, ends: true, example: "before-upgrade",
+	}
+	tag = rule{
+		what: "a tag", form: user.form, most: 32, inside: user.inside, ends: true, example: "ward-3",
+	}
+	site = rule{
+		what: "a site's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "north",
+	}
+	storage = rule{
+		what: "a storage name", form: user.form, most: 32, inside: user.inside, ends: true, example: "bulk",
+	}
+	label = rule{
+		what: "a host's label or room", form: user.form, most: user.most, inside: user.inside, ends: true, example: "north",
+	}
+	probe = rule{
+		what: "a probe's name", form: guest.form, most: guest.most, inside: guest.inside, ends: true, example: "ehr-sql",
+	}
+	user = rule{
+		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", most: 63,
+		inside: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, ends: true, example: "jane.doe",
+	}
+	// What Linux takes as an interface's name, and of that what can be seen. The kernel looks at bytes by Latin-1, where a0 is a space:
+	// it refuses "à" and takes "é". It makes a number of %d.
+	device = rule{
+		what: "the name of a network interface", form: "give what `ip link` shows, without spaces", most: 15,
+		inside: func(r rune) bool {
+			return shown(r) && !unicode.IsSpace(r) && !strings.ContainsRune("/:%", r) && !strings.Contains(string(r), "\xa0")
+		},
+		words: []string{".", ".."}, example: "br0",
+	}
+	network = rule{
+		what: "a network's name", form: "give letters, digits, spaces and . _ - + @ : ( )", most: 64,
+		inside: func(r rune) bool {
+			return shown(r) && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune(" ._-+@:()", r)) || leans(r)
+		},
+		example: "lan",
+	}
+	serial = rule{
+		what: "a disk's serial number", form: "give printable ASCII characters without spaces", most: 20, // VIRTIO 1.2, 5.2.6.1
+		inside: func(r rune) bool { return r > ' ' && r <= '~' }, example: "disk-1",
+	}
+	file = rule{
+		what: "a file's path", form: "rename the file", most: 4096 - 1, // PATH_MAX has the final zero byte
+		inside: shown,
+	}
+)
+
+func lower(r rune) bool { return r >= 'a' && r <= 'z' || r >= '0' && r <= '9' }
+
+// shown reports that a character can be seen.
+func shown(r rune) bool { return leans(r) || textfmt.Text(string(r)) == string(r) }
+
+// leans reports that it depends on its neighbours whether a character can be seen: of a mark or a joiner.
+func leans(r rune) bool { return unicode.IsMark(r) || unicode.Is(unicode.Join_Control, r) }
+
+// Guest says what is wrong with the name of a new guest. It becomes a part of paths.
+func Guest(name string) error { return guest.check(name) }
+
+// Machine says what is wrong with the name of a member of the cluster: a DNS label in lower case.
+func Machine(name string) error { return machine.check(name) }
+
+// Site says why a name can't be that of another site.
+func Site(name string) error { return site.check(name) }
+
+// Storage checks the name of a storage directory.
+func Storage(name string) error { return storage.check(name) }
+
+// Label says why a text can't be a label of a host, or the name of its room.
+func Label(name string) error { return label.check(name) }
+
+// Probe says why a command that drills run can't have that name.
+func Probe(name string) error { return probe.check(name) }
+
+// User says what is wrong with the name of a user of the API.
+func User(name string) error { return user.check(name) }
+
+// Snapshot says what is wrong with the name of a snapshot.
+func Snapshot(name string) error { return snapshot.check(name) }
+
+// Tag says what is wrong with a tag of a guest. It has no capitals, so that no two tags differ by those alone.
+func Tag(name string) error { return tag.check(name) }
+
+// Interface says what is wrong with the name of a bridge or another network interface of a host.
+func Interface(name string) error {
+	if strings.HasPrefix(name, "-") {
+		return device.refuse(name, "it begins with a hyphen, and commands would take it for an option")
+	}
+	return device.check(name)
+}
+
+// Network says what is wrong with what a guest calls the bridge that it needs. It is the bridge's own name, or one that the configuration of
+// each host maps to a bridge.
+func Network(name string) error {
+	if name != strings.TrimSpace(name) {
+		return network.refuse(name, "it begins or ends with a space")
+	}
+	return network.check(name)
+}
+
+// Serial says what is wrong with a disk's serial number; none is one, too.
+func Serial(text string) error {
+	if text == "" {
+		return nil
+	}
+	return serial.check(text)
+}
+
+// File says what is wrong with the path of a kernel, an image or another file. It does not look whether there is one.
+func File(path string) error { return file.check(path) }
+
+// MAC reads the address of a guest's network card in any usual form, and returns it in the one that Linux shows.
+func MAC(address string) (string, error) {
+	mac, err := net.ParseMAC(address)
+	const form = "give six bytes like 52:54:00:12:34:56"
+	switch {
+	case err != nil || len(mac) != 6:
+		return "", fmt.Errorf("%s can't be a network card's address: %s", quote(address), form)
+	case mac[0]&1 != 0:
+		mac[0] &^= 1
+		return "", fmt.Errorf("%s can't be a network card's address: it is one of a group, since its first byte is odd; %s would do", quote(address), mac)
+	case mac.String() == "00:00:00:00:00:00":
+		return "", fmt.Errorf("%s can't be a network card's address: guests take it for none; %s", quote(address), form)
+	}
+	return mac.String(), nil
+}
+
+func (r *rule) check(name string) error {
+	if name == "" {
+		return errors.New(r.what + " is missing" + r.like(name))
+	}
+	for i, place := 0, 1; i < len(name); place++ {
+		c, n := utf8.DecodeRuneInString(name[i:])
+		switch first, last := i == 0, i+n == len(name); {
+		case c == utf8.RuneError && n == 1:
+			return r.refuse(name, fmt.Sprintf("character %d is the byte %#02x, which is not UTF-8", place, name[i]))
+		case !r.inside(c):
+			return r.refuse(name, fmt.Sprintf("character %d is %s", place, character(c)))
+		case r.ends && first && !lower(c):
+			return r.refuse(name, fmt.Sprintf("it begins with %s", character(c)))
+		case r.ends && last && !lower(c):
+			return r.refuse(name, fmt.Sprintf("it ends with %s", character(c)))
+		}
+		i += n
+	}
+	if len(name) > r.most {
+		return r.refuse(name, fmt.Sprintf("it has %d bytes, and at most %d are possible", len(name), r.most))
+	}
+	for _, w := range r.words {
+		if name == w {
+			return r.refuse(name, "it has a meaning of its own")
+		}
+	}
+	// A mark or a joiner has nothing to lean on.
+	if textfmt.Text(name) != name {
+		return r.refuse(name, "it has characters that can't be seen")
+	}
+	return nil
+}
+
+func (r *rule) refuse(name, why string) error {
+	return fmt.Errorf("%s can't be %s: %s%s", quote(name), r.what, why, r.like(name))
+}
+
+// like says what to give instead, with a name that is near to the one that was given.
+func (r *rule) like(name string) string {
+	if r.example == "" {
+		return "; " + r.form
+	}
+	var b strings.Builder
+	for _, c := range name {
+		if !r.inside(c) {
+			c = unicode.ToLower(c)
+		}
+		if !r.inside(c) || !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("._ ", c) {
+			c = '-'
+		}
+		if c == '-' && strings.HasSuffix(b.String(), "-") {
+			continue
+		}
+		if b.Len()+utf8.RuneLen(c) > r.most {
+			break
+		}
+		b.WriteRune(c)
+	}
+	near := strings.Trim(b.String(), " -._")
+	if near == "" || near == name || textfmt.Text(near) != near {
+		near = r.example
+	}
+	return fmt.Sprintf("; %s, like \"%s\"", r.form, near)
+}
+
+// character names a character to somebody who looks for it.
+func character(r rune) string {
+	switch r {
+	case ' ':
+		return "a space"
+	case '\t':
+		return "a tab"
+	case '\n', '\r':
+		return "a line end"
+	}
+	return strconv.QuoteRune(r)
+}
+
+// quoteMax is how much of a name an error repeats, in bytes.
+const quoteMax = 100
+
+func quote(name string) string { return `"` + textfmt.Short(name, quoteMax) + `"` }

@@ -1,0 +1,55 @@
+package schedule
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// MomentForms says how a moment is written.
+const MomentForms = `"22:00", "2027-03-27 22:00" or "2027-03-27 22:00+01:00"`
+
+// ParseMoment reads a moment in one of the MomentForms, by the clocks of a zone unless it has an offset. A time of the day alone is the first such
+// time after another moment. What daylight saving leaves out or repeats is refused: unlike a schedule, whoever types it can be asked.
+func ParseMoment(text string, zone *time.Location, after time.Time) (time.Time, error) {
+	typed := strings.Replace(strings.TrimSpace(text), "T", " ", 1)
+	if minute, err := ParseMinute(typed); err == nil {
+		there := after.In(zone)
+		if minute <= there.Hour()*60+there.Minute() {
+			minute += MinutesADay
+		}
+		return onlyMoment(time.Date(there.Year(), there.Month(), there.Day(), 0, minute, 0, 0, time.UTC), zone)
+	}
+	for _, layout := range []string{"2006-01-02 15:04", time.DateTime} {
+		if at, err := time.Parse(layout+"Z07:00", typed); err == nil {
+			return at, nil
+		}
+		if wall, err := time.Parse(layout, typed); err == nil {
+			return onlyMoment(wall, zone)
+		}
+	}
+	return time.Time{}, fmt.Errorf("%q is not a time; write it like %s", textfmt.Short(text, shownMax), MomentForms)
+}
+
+// onlyMoment is the one at which a zone's clocks show what those of UTC show at wall.
+func onlyMoment(wall time.Time, zone *time.Location) (time.Time, error) {
+	var found []time.Time
+	for _, near := range []time.Time{wall.Add(-day), wall.Add(day)} { // before and after a change of the clocks
+		_, offset := near.In(zone).Zone()
+		at := wall.Add(-time.Duration(offset) * time.Second).In(zone)
+		if _, then := at.Zone(); then == offset && (len(found) == 0 || !found[0].Equal(at)) {
+			found = append(found, at)
+		}
+	}
+	const shown = "2006-01-02 15:04"
+	switch len(found) {
+	case 0:
+		return time.Time{}, fmt.Errorf("%s is skipped by daylight saving time: specify an earlier or later time", wall.Format(shown))
+	case 1:
+		return found[0], nil
+	}
+	return time.Time{}, fmt.Errorf("%s occurs twice because of daylight saving time: specify %q for the first or %q for the second",
+		wall.Format(shown), found[0].Format(shown+"Z07:00"), found[1].Format(shown+"Z07:00"))
+}

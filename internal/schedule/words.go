@@ -1,0 +1,75 @@
+package schedule
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	_ "time/tzdata" // all members have to mean the same hours, whatever is installed there
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// MinutesADay is what ParseMinute makes of 24:00.
+const MinutesADay = 24 * 60
+
+// shownMax bounds what an error repeats of its input.
+const shownMax = 60
+
+// Days are some days of the week, by time.Weekday.
+type Days [7]bool
+
+var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
+
+// ParseDays reads days in lower case, like "daily", "mon-fri" or "sat,sun".
+func ParseDays(text string) (days Days, err error) {
+	for part := range strings.SplitSeq(text, ",") {
+		if part == "daily" {
+			part = "mon-sun"
+		}
+		first, last, ranged := strings.Cut(part, "-")
+		from, to := slices.Index(weekdays, first), slices.Index(weekdays, last)
+		if !ranged {
+			to = from
+		}
+		if from < 0 || to < 0 {
+			return days, fmt.Errorf("%q is not a day", textfmt.Short(part, shownMax))
+		}
+		for d := from; ; d = (d + 1) % 7 {
+			days[d] = true
+			if d == to {
+				break
+			}
+		}
+	}
+	return days, nil
+}
+
+// ParseMinute reads a time from 00:00 to 24:00, and says which minute of the day it is.
+func ParseMinute(text string) (int, error) {
+	h, m, _ := strings.Cut(text, ":")
+	hours, err := strconv.ParseUint(h, 10, 8)
+	minutes, err2 := strconv.ParseUint(m, 10, 8)
+	if total := int(hours*60 + minutes); err == nil && err2 == nil && len(m) == 2 && minutes < 60 && total <= MinutesADay {
+		return total, nil
+	}
+	return 0, fmt.Errorf("%q is not a time of day", textfmt.Short(text, shownMax))
+}
+
+// Zone finds a time zone like Europe/Berlin; "" is UTC. Go's "Local" is none: it is another one on each machine.
+func Zone(name string) (*time.Location, error) {
+	if zone, known := zones.Load(name); known {
+		return zone.(*time.Location), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		return nil, fmt.Errorf("unknown time zone %q; specify one like Europe/Berlin", textfmt.Short(name, shownMax))
+	}
+	zones.Store(name, zone)
+	return zone, nil
+}
+
+// zones are those that were found, by name. Schedules are read again at each look, and time.LoadLocation reads a file each time.
+var zones sync.Map

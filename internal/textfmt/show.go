@@ -1,0 +1,92 @@
+package textfmt
+
+import "reflect"
+
+// Show calls show while all texts that v leads to are plain, wherever they lie: in fields, lists, maps and their keys. A table that show makes
+// can't be forged by a field that nobody thought of. v is a pointer, a list or a map; afterwards it is what it was. Fields that are not
+// exported stay as they are, and so do bytes.
+func Show(v any, show func()) {
+	switch v := reflect.ValueOf(v); v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			defer swap(v.Elem())()
+		}
+	case reflect.Slice:
+		for i := range v.Len() {
+			defer swap(v.Index(i))()
+		}
+	case reflect.Map:
+		truth := reflect.MakeMapWithSize(v.Type(), v.Len())
+		fill(truth, v, func(v reflect.Value) reflect.Value { return v })
+		v.Clear()
+		fill(v, truth, cleaned)
+		defer func() {
+			v.Clear()
+			fill(v, truth, func(v reflect.Value) reflect.Value { return v })
+		}()
+	}
+	show()
+}
+
+// swap cleans v, and returns the way back.
+func swap(v reflect.Value) (back func()) {
+	truth := reflect.New(v.Type()).Elem()
+	truth.Set(v)
+	clean(v)
+	return func() { v.Set(truth) }
+}
+
+func fill(to, from reflect.Value, as func(reflect.Value) reflect.Value) {
+	for i := from.MapRange(); i.Next(); {
+		to.SetMapIndex(as(i.Key()), as(i.Value()))
+	}
+}
+
+// clean changes v, which shares nothing with the original but what it points to.
+func clean(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			clean(v.Field(i))
+		}
+		return
+	case reflect.Array:
+		for i := range v.Len() {
+			clean(v.Index(i))
+		}
+		return
+	}
+	if !v.CanSet() || v.IsZero() {
+		return
+	}
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString(Text(v.String()))
+	case reflect.Pointer:
+		v.Set(cleaned(v.Elem()).Addr())
+	case reflect.Interface:
+		v.Set(cleaned(v.Elem()))
+	case reflect.Slice:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return
+		}
+		list := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+		reflect.Copy(list, v)
+		for i := range list.Len() {
+			clean(list.Index(i))
+		}
+		v.Set(list)
+	case reflect.Map:
+		all := reflect.MakeMapWithSize(v.Type(), v.Len())
+		fill(all, v, cleaned)
+		v.Set(all)
+	}
+}
+
+// cleaned returns a clean copy that can be changed.
+func cleaned(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	clean(c)
+	return c
+}

@@ -1,3 +1,0 @@
-// Package report is what a qualification finds out: questions with their answers, the verdict that follows
-// from them, and the forms in which people and programs get them. It is pure: nothing here looks at a machine.
-package report

@@ -1,0 +1,181 @@
+package dialer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+var twin = ipc.Peer{Party: raftstate.Party{Host: "b", Incarnation: 1}, Address: "b:1", Also: []string{"b:2"}}
+
+// network has a twin that sends back whatever it gets. fail makes calls over a link fail.
+type network struct {
+	sync.Mutex
+	fail  map[string]error
+	small map[string]bool // the newest call over this link was to use small packets
+	skew  time.Duration
+}
+
+func (n *network) now() time.Duration {
+	n.Lock()
+	defer n.Unlock()
+	return time.Duration(time.Now().UnixNano()) + n.skew
+}
+
+func (n *network) dial(_ context.Context, r Route) (net.Conn, error) {
+	n.Lock()
+	defer n.Unlock()
+	n.small[r.Address] = r.Small
+	if err := n.fail[r.Address]; err != nil && (!errors.Is(err, ErrMute) || !r.Small) {
+		return nil, err
+	}
+	here, there := net.Pipe()
+	go io.Copy(there, there)
+	return here, nil
+}
+
+func start(t *testing.T, p ipc.Peer) (*Caller, *network, *sync.Mutex) {
+	n, lock := &network{fail: map[string]error{}, small: map[string]bool{}}, &sync.Mutex{}
+	ctx, cancel := context.WithCancel(t.Context())
+	c := New(ctx, Config{Self: raftstate.Party{Host: "a", Incarnation: 1}, Dial: n.dial, Heartbeat: 25 * time.Millisecond, Silence: 100 * time.Millisecond, Now: n.now, Lock: lock})
+	lock.Lock()
+	c.SetPeer(p)
+	lock.Unlock()
+	t.Cleanup(func() { cancel(); c.Wait() })
+	return c, n, lock
+}
+
+// run is the pulse of a guest's process.
+func run(c *Caller, n *network, lock *sync.Mutex, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(25 * time.Millisecond) {
+		lock.Lock()
+		c.Watch(n.now())
+		lock.Unlock()
+	}
+}
+
+func TestCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, n, lock := start(t, twin)
+		call := func() *Call {
+			t.Helper()
+			k, err := c.Call(t.Context(), twin)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return k
+		}
+		n.fail["b:1"] = errors.New("connection refused")
+		if _, err := c.Call(t.Context(), twin); err == nil {
+			t.Error("a call over a link that is down succeeds")
+		}
+		second := call()
+		if second.Link != 1 {
+			t.Errorf("after a failed call link %d is taken", second.Link)
+		}
+		lock.Lock()
+		c.Keep(second)
+		lock.Unlock()
+		clear(n.fail)
+		kept, fresh := call(), call()
+		if kept != second || fresh == second {
+			t.Error("a connection that was kept is taken once")
+		}
+		other := twin
+		other.Party.Incarnation++
+		if _, err := c.Call(t.Context(), other); err == nil {
+			t.Error("somebody else is called")
+		}
+		second.Conn.Close()
+		fresh.Conn.Close()
+	})
+}
+
+// Probes find out which link works, and which only with small packets.
+func TestProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, n, lock := start(t, twin)
+		n.fail["b:1"], n.fail["b:2"] = ErrMute, errors.New("no route to host")
+		run(c, n, lock, 5*time.Second)
+		lock.Lock()
+		s := c.States(n.now())
+		lock.Unlock()
+		if s[0].State != "narrow" || s[0].Detail != Vanished || s[1].State != "down" || s[1].Detail != "no route to host" {
+			t.Errorf("%+v", s)
+		}
+		if !n.small["b:1"] {
+			t.Error("full packets are sent where they vanish")
+		}
+		n.Lock()
+		clear(n.fail)
+		n.Unlock()
+		run(c, n, lock, 10*time.Minute)
+		lock.Lock()
+		s = c.States(n.now())
+		lock.Unlock()
+		if s[0].State != "good" || s[1].State != "good" {
+			t.Errorf("when both links work again: %+v", s)
+		}
+	})
+}
+
+// A call that has taken too long says nothing of its link if this process stood still meanwhile.
+func TestAStandstillSaysNothingOfACall(t *testing.T) {
+	for standstill, small := range map[time.Duration]bool{0: true, 8 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			one := ipc.Peer{Party: twin.Party, Address: twin.Address}
+			c, n, lock := start(t, one)
+			run(c, n, lock, time.Second)
+			mute := func(context.Context, Route) (net.Conn, error) {
+				n.Lock()
+				n.skew += standstill
+				n.Unlock()
+				return nil, ErrMute
+			}
+			c.cfg.Dial = mute
+			if _, err := c.Call(t.Context(), one); !errors.Is(err, ErrMute) {
+				t.Fatal(err)
+			}
+			if got := c.Links().Small(0, n.now()); got != small {
+				t.Errorf("after a standstill of %v small packets are used: %t", standstill, got)
+			}
+		})
+	}
+}
+
+// The first call to the new twin of a switchover takes the connection that the twin has made, on the link on which it has made it. Later ones
+// take none: what is left of a switchover that was given up may be on the very link that has failed.
+func TestOnlyTheFirstCallTakesWhatTheTwinHasMade(t *testing.T) {
+	c, _, lock := start(t, twin)
+	var made [2]net.Conn
+	for i := range made {
+		made[i], _ = net.Pipe()
+	}
+	left := made[:]
+	c.cfg.Ready = func(raftstate.Party) (conn net.Conn, link int) {
+		conn, left = left[0], left[1:]
+		return conn, 1
+	}
+	lock.Lock()
+	c.Expect(twin.Party)
+	lock.Unlock()
+	for i := range made {
+		k, err := c.Call(t.Context(), twin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := i == 0
+		if (k.Conn == made[i]) != first || first && k.Link != 1 {
+			t.Errorf("call %d is on link %d, on a connection of the twin's: %v", i+1, k.Link, k.Conn == made[i])
+		}
+		k.Conn.Close()
+	}
+}

@@ -1,0 +1,171 @@
+package dialer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/lockstep/multipath"
+)
+
+const (
+	probeDial  = time.Second            // bounds the making of a connection for probes
+	probeAgain = 250 * time.Millisecond // until a link that does not work is tried again
+	fullEvery  = 10                     // each tenth probe takes full packets
+	// probeSilences is how many times the silence limit a probe may go unanswered until a new connection is tried: the
+	// old one would notice late that the link is back.
+	probeSilences = 5
+)
+
+// trial is what a conversation of probes is to find out.
+type trial int
+
+const (
+	noTrial    trial = iota
+	smallTrial       // full packets have got no answer: do small ones?
+	fullTrial        // they do: do full ones now, or was the link cut for a moment?
+)
+
+// probeLink keeps a conversation of probes over one link.
+func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc.Peer) {
+	what := noTrial
+	for ctx.Err() == nil {
+		c.cfg.Lock.Lock()
+		now := c.cfg.Now()
+		r := route(p, set, i, now)
+		c.cfg.Lock.Unlock()
+		r.Small = r.Small || what == smallTrial
+		err := c.probe(ctx, set, i, r, what)
+		if ctx.Err() != nil {
+			return
+		}
+		if !errors.Is(err, errProbeAnew) && !errors.Is(err, errStoodStill) {
+			c.cfg.Lock.Lock()
+			now := c.cfg.Now()
+			set.Failed(i, now, err.Error())
+			if what == fullTrial && errors.Is(err, ErrMute) && !errors.Is(err, errMuteSince) {
+				set.Vanish(i, now)
+			}
+			c.cfg.Lock.Unlock()
+		}
+		switch {
+		case what == smallTrial && errors.Is(err, errProbeAnew):
+			what = fullTrial
+		case errors.Is(err, errStoodStill): // the same once more
+		case what == noTrial && errors.Is(err, ErrMute) && !r.Small:
+			what = smallTrial
+		default:
+			what = noTrial
+		}
+		select {
+		case <-time.After(probeAgain):
+		case <-ctx.Done():
+		}
+	}
+}
+
+var (
+	errProbeAnew  = errors.New("full packets are tried again")
+	errMuteSince  = fmt.Errorf("%w any more", ErrMute) // full packets did before
+	errStoodStill = errors.New("this process was stalled while connecting")
+)
+
+// probe makes a connection and sends probes until it fails.
+func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, what trial) error {
+	dial, cancel := context.WithTimeout(ctx, probeDial)
+	defer cancel()
+	began := c.cfg.Now()
+	conn, err := c.cfg.Dial(dial, r)
+	if err != nil {
+		c.cfg.Lock.Lock()
+		defer c.cfg.Lock.Unlock()
+		if set.Awake(c.cfg.Now()) > began {
+			return errStoodStill
+		}
+		return err
+	}
+	defer func() { go conn.Close() }()
+	type answer struct {
+		sequence uint64
+		err      error
+	}
+	answers, over := make(chan answer, 1), make(chan struct{})
+	defer close(over)
+	c.work.Go(func() {
+		reader := checkpoint.NewReader(conn, nil, checkpoint.DefaultLimits())
+		for {
+			m, err := reader.Next()
+			a := answer{err: err}
+			if p, ok := m.(*checkpoint.Probe); ok {
+				a.sequence = p.Sequence
+			} else if err == nil {
+				a.err = fmt.Errorf("a %T instead of a probe", m)
+			}
+			select {
+			case answers <- a:
+			case <-over:
+				return
+			}
+			if a.err != nil {
+				return
+			}
+		}
+	})
+	w := checkpoint.NewWriter(conn)
+	tick := time.NewTicker(c.cfg.Heartbeat)
+	defer tick.Stop()
+	sent, answered, heard := uint64(0), uint64(0), c.cfg.Now()
+	var sentAt [64]time.Duration
+	for {
+		select {
+		case a := <-answers:
+			if a.err != nil {
+				return fmt.Errorf("the peer has ended the probes: %w", a.err)
+			}
+			heard, answered = c.cfg.Now(), a.sequence
+			c.cfg.Lock.Lock()
+			set.Heard(i, heard, heard-sentAt[answered%64])
+			c.cfg.Lock.Unlock()
+			if what == smallTrial {
+				return errProbeAnew
+			}
+			continue
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+		c.cfg.Lock.Lock()
+		now := c.cfg.Now()
+		waits := now - max(sentAt[(answered+1)%64], set.Awake(now))
+		late := sent > answered && (waits > probeSilences*c.cfg.Silence || sent-answered == 63)
+		alive, anew := now-c.pulse <= c.cfg.Silence, r.Small && answered > 0 && !set.Small(i, now)
+		c.cfg.Lock.Unlock()
+		switch {
+		case anew:
+			return errProbeAnew
+		case late:
+			switch { // the first without an answer is a full one
+			case answered == 0:
+				return fmt.Errorf("%w: %s", ErrMute, Vanished)
+			case answered%fullEvery == 0:
+				return fmt.Errorf("%w: %s", errMuteSince, Vanished)
+			}
+			return fmt.Errorf("silent for %v", now-heard)
+		case !alive:
+			continue // a probe says that the guest's process runs, and not this goroutine alone
+		}
+		fill := 0
+		if sent%fullEvery == 0 {
+			fill = checkpoint.FullProbe
+		}
+		sent++
+		sentAt[sent%64] = now
+		_ = conn.SetWriteDeadline(time.Now().Add(probeDial))
+		if err := w.Write(&checkpoint.Probe{Primary: c.cfg.Self, Replica: r.Party, Sequence: sent, Fill: fill}); err != nil {
+			return fmt.Errorf("send a probe: %w", err)
+		}
+	}
+}

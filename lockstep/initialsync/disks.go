@@ -1,0 +1,293 @@
+package initialsync
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+)
+
+const (
+	copySpan     = 1 << 20 // bytes of one CopyDisk
+	copyAtOnce   = 4 << 20 // bytes asked for and not reported yet
+	copyPatience = 3 * time.Second
+	maxChunk     = 64 << 20 // bytes of a chunk that a replica may digest
+)
+
+// CopiedAhead bounds the bytes of a disk that are copied before an epoch takes them.
+const CopiedAhead = copyAtOnce + copySpan
+
+// diskFill is the state of one disk's comparison and copying.
+type diskFill struct {
+	size       int64
+	chunkBytes int64
+	next       uint64 // chunk whose digest comes next
+	last       bool   // all digests are there
+	compare    []chunkDigest
+	todo       []span
+	jobs       []span // asked for; from moves on as the worker reports
+}
+
+// chunkDigest is what the replica says of a chunk, or of zeros whole chunks that hold nothing else.
+type chunkDigest struct {
+	chunk uint64
+	sum   checkpoint.Digest
+	zeros uint64
+}
+
+// Sparse is a Disk that knows its holes: NextData is the offset of the first byte from offset on that may
+// not be zero.
+type Sparse interface{ NextData(offset int64) int64 }
+
+// Fixed is a Disk that may be read-only. Such a disk is not copied: operators put the same image on both hosts.
+type Fixed interface{ Fixed() bool }
+
+// span is a range of a disk, in bytes.
+type span struct{ from, to int64 }
+
+// request is a range to copy.
+type request struct {
+	disk int
+	span
+}
+
+func (f *Fill) disksDone() bool {
+	for i := range f.disks {
+		d := &f.disks[i]
+		if !d.last || len(d.compare) > 0 || len(d.todo) > 0 || len(d.jobs) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// Settle makes durable what the guest has written so far, which may take as long as the disk likes. No disk is compared before: until then a
+// hole that the file system reports may hold data (blockfile.NextData). What the guest writes from now on is in the stream.
+func (f *Fill) Settle() {
+	if f.cfg.Record == nil {
+		return
+	}
+	err := f.cfg.Record.Sync()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.settled, f.unsettled = err == nil, err
+	f.Poke()
+}
+
+// Digests takes what the replica says its copy of a disk holds.
+func (f *Fill) Digests(m *checkpoint.DiskDigests) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if int(m.Disk) >= len(f.disks) {
+		return fmt.Errorf("digests of disk %d, the guest has %d", m.Disk, len(f.disks))
+	}
+	d := &f.disks[m.Disk]
+	if d.chunkBytes == 0 {
+		d.chunkBytes = int64(m.ChunkBytes)
+	}
+	switch {
+	case m.ChunkBytes > maxChunk || m.ChunkBytes%512 != 0 || int64(m.ChunkBytes) != d.chunkBytes:
+		return fmt.Errorf("digests of disk %d with chunks of %d bytes", m.Disk, m.ChunkBytes)
+	case d.last || m.First < d.next:
+		return fmt.Errorf("digests of disk %d from chunk %d on, %d is due", m.Disk, m.First, d.next)
+	case m.First > d.next:
+		if err := f.pass(int(m.Disk), m.First); err != nil {
+			return err
+		}
+	}
+	chunks := uint64((d.size + d.chunkBytes - 1) / d.chunkBytes)
+	if m.Zeros > uint64(d.size/d.chunkBytes)-min(d.next, uint64(d.size/d.chunkBytes)) {
+		return fmt.Errorf("zeros beyond the end of disk %d", m.Disk)
+	}
+	if m.Zeros > 0 {
+		d.compare = append(d.compare, chunkDigest{chunk: d.next, zeros: m.Zeros})
+		d.next += m.Zeros
+	}
+	for _, sum := range m.Digests {
+		if d.next >= chunks {
+			return fmt.Errorf("digests of disk %d beyond its end", m.Disk)
+		}
+		d.compare = append(d.compare, chunkDigest{chunk: d.next, sum: sum})
+		d.next++
+	}
+	if m.Last {
+		if d.next != chunks {
+			return fmt.Errorf("digests of disk %d end at chunk %d of %d", m.Disk, d.next, chunks)
+		}
+		d.last = true
+	}
+	f.Poke()
+	return nil
+}
+
+// compareOne compares one chunk with the replica's.
+func (f *Fill) compareOne(buf *[]byte) (bool, error) {
+	disk, c, d := -1, chunkDigest{}, (*diskFill)(nil)
+	f.mu.Lock()
+	if !f.settled {
+		defer f.mu.Unlock()
+		return false, f.unsettled
+	}
+	for i := range f.disks {
+		if d = &f.disks[i]; len(d.compare) > 0 && len(d.todo) < 1024 {
+			disk, c = i, d.compare[0]
+			break
+		}
+	}
+	f.mu.Unlock()
+	if disk < 0 {
+		return false, nil
+	}
+	file := f.cfg.Disks[disk]
+	r := span{from: int64(c.chunk) * d.chunkBytes}
+	if hole, ok := file.(Sparse); ok && c.zeros > 0 {
+		// What is a hole here as well needs no reading.
+		same := min(uint64(max(hole.NextData(r.from)-r.from, 0)/d.chunkBytes), c.zeros)
+		if same > 0 {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			d.compared(same)
+			f.left -= min(f.left, same*uint64(d.chunkBytes))
+			return true, nil
+		}
+	}
+	r.to = min(r.from+d.chunkBytes, d.size)
+	n := int(r.to - r.from)
+	if cap(*buf) < n {
+		*buf = make([]byte, n)
+	}
+	equal, err := c.matches(file, r.from, (*buf)[:n])
+	var parts []span
+	if !equal {
+		parts, err = f.salvage(disk, r, err)
+	}
+	if err != nil {
+		return false, fmt.Errorf("compare disk %d at %d: %w", disk, r.from, err)
+	}
+	if d, ok := file.(Fixed); ok && d.Fixed() && !equal {
+		return false, fmt.Errorf("disk %d is read-only, and differs on the replica's host from byte %d on: put the same image on both hosts", disk, r.from)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	d.compared(1)
+	f.left -= min(f.left, uint64(n)-length(parts))
+	for _, r := range parts {
+		if last := len(d.todo) - 1; last >= 0 && d.todo[last].to == r.from && r.to-d.todo[last].from <= copySpan {
+			d.todo[last].to = r.to
+		} else {
+			d.todo = append(d.todo, r)
+		}
+	}
+	return true, nil
+}
+
+// matches reports whether a disk holds at offset what the replica does. buf has the size of the chunk.
+func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, error) {
+	read := func(b []byte) error {
+		n, err := disk.ReadAt(b, offset)
+		if n == len(b) {
+			return nil
+		}
+		if err == nil || errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	}
+	if c.zeros == 0 {
+		err := read(buf)
+		return err == nil && xxh3.Hash128(buf).Bytes() == c.sum, err
+	}
+	// The first sector mostly decides, so that an initial sync does not read all data twice.
+	head := buf[:min(len(buf), 512)]
+	if err := read(head); err != nil || !blockfile.IsZero(head) {
+		return false, err
+	}
+	err := read(buf)
+	return err == nil && blockfile.IsZero(buf), err
+}
+
+// compared takes n chunks off the front of the list.
+func (d *diskFill) compared(n uint64) {
+	if c := &d.compare[0]; c.zeros > n {
+		c.chunk += n
+		c.zeros -= n
+		return
+	}
+	d.compare = d.compare[1:]
+}
+
+// CopyDisks has the workers of the disks copy one range each, and reports whether it did. full: the running epoch has no room for more, so only
+// what was asked for and forgotten is asked for again.
+func (f *Fill) CopyDisks(full bool) bool {
+	var ask []request
+	f.mu.Lock()
+	now := f.cfg.Now()
+	for i := range f.disks {
+		d := &f.disks[i]
+		if len(d.jobs) > 0 && now-f.touched > copyPatience {
+			for _, j := range d.jobs { // forgotten, by an I/O error or a drained worker
+				ask, f.stalled = append(ask, request{i, j}), append(f.stalled, request{i, j})
+			}
+			f.touched = now
+		}
+		var open int64
+		for _, j := range d.jobs {
+			open += j.to - j.from
+		}
+		if len(d.todo) > 0 && open < copyAtOnce && !full {
+			j := d.todo[0]
+			if j.to-j.from > copySpan {
+				d.todo[0].from += copySpan
+				j.to = j.from + copySpan
+			} else {
+				d.todo = d.todo[1:]
+			}
+			if len(d.jobs) == 0 {
+				f.touched = now
+			}
+			d.jobs = append(d.jobs, j)
+			ask = append(ask, request{i, j})
+		}
+	}
+	f.mu.Unlock()
+	for _, r := range ask {
+		f.cfg.Machine.CopyDisk(r.disk, r.from, r.to-r.from)
+	}
+	return len(ask) > 0
+}
+
+// Mirrored notes that a range of a disk travels in the running epoch, copied or written by the guest: either way the replica gets what it holds
+// here. It returns how many bytes of that were waiting to be copied.
+func (f *Fill) Mirrored(disk int, offset, n int64) (copied int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if disk >= len(f.disks) {
+		return 0
+	}
+	d := &f.disks[disk]
+	end := offset + n
+	kept := d.jobs[:0]
+	for _, j := range d.jobs {
+		if offset <= j.from && end > j.from {
+			to := min(end, j.to)
+			f.left -= min(f.left, uint64(to-j.from))
+			f.since.copied += uint64(to - j.from)
+			copied += to - j.from
+			j.from = to
+			f.touched = f.cfg.Now()
+		}
+		if j.from < j.to {
+			kept = append(kept, j)
+		}
+	}
+	if len(kept) < len(d.jobs) {
+		f.Poke()
+	}
+	d.jobs = kept
+	return copied
+}

@@ -1,0 +1,263 @@
+package netcompare
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// Agreement says which frames of the guest may leave because its copy has said the same since their common state. Unlike a Comparer it passes nothing over,
+// and translates nothing: after a takeover the copy has to stand by all that a frame has told its receiver. Make it with NewAgreement.
+//
+// The copy has said a TCP segment if it has sent the same bytes at the same positions, the same FIN or RST, and has acknowledged at least as much. It has
+// said any other frame if it has sent one that differs in nothing but what IP chooses for each packet. Each of those counts once.
+type Agreement struct {
+	limit int // of held
+	held  int // bytes that the copy has said and the guest not yet
+	full  bool
+	tcp   map[key]*words
+	other map[string]int // by likeness
+}
+
+// connectionBytes is what a connection counts besides its data.
+const connectionBytes = 2 * pieceBytes
+
+// words are what the copy has said on a connection.
+type words struct {
+	side // its pieces are in the order in which they came
+	// from and to bound the positions that both have said last. The guest may repeat them.
+	from, to uint32
+	matched  bool
+}
+
+// NewAgreement makes an Agreement that keeps up to limit bytes of what the copy has said ahead of the guest.
+func NewAgreement(limit int) *Agreement {
+	return &Agreement{limit: limit, tcp: map[key]*words{}, other: map[string]int{}}
+}
+
+// Reset forgets everything: both go on from a newer common state.
+func (a *Agreement) Reset() {
+	a.held, a.full = 0, false
+	clear(a.tcp)
+	clear(a.other)
+}
+
+// Hear takes a frame that the copy has sent, with platform's header. It keeps the slice.
+func (a *Agreement) Hear(card uint8, frame []byte) {
+	if a.full = a.full || a.held+len(frame) > a.limit; a.full {
+		return
+	}
+	s, is := stream(card, frame)
+	if !is {
+		a.other[likeness(card, frame)]++
+		a.held += pieceBytes + len(frame)
+		return
+	}
+	if s.flags&syn != 0 {
+		return
+	}
+	w := a.tcp[s.key]
+	if w == nil {
+		w = &words{}
+		a.tcp[s.key] = w
+		a.held += connectionBytes
+	}
+	w.acknowledges(&s)
+	add := func(p piece) {
+		if w.matched && !after(p.end(), w.to) {
+			return
+		}
+		w.said = append(w.said, p)
+		a.held += p.cost()
+	}
+	switch {
+	case s.flags&rst != 0:
+		w.reset = &piece{at: s.sequence}
+		return
+	case len(s.data) > 0:
+		add(piece{at: s.sequence, data: s.data})
+	}
+	if s.flags&fin != 0 {
+		add(piece{at: s.sequence + uint32(len(s.data)), control: fin})
+	}
+}
+
+// Match reports whether the copy has said a frame that the guest has sent. If it has not, and never will, the verdict says why. The guest's frames are
+// matched in their order, each until it has been said.
+func (a *Agreement) Match(card uint8, frame []byte) (said bool, differs *Verdict) {
+	s, is := stream(card, frame)
+	switch {
+	case !is:
+		said = a.matchOther(card, frame)
+	case s.flags&syn != 0:
+		return false, s.verdict(Opened)
+	case a.tcp[s.key] != nil:
+		var kind Kind
+		if said, kind = a.matchSegment(a.tcp[s.key], &s); kind != 0 {
+			return false, s.verdict(kind)
+		}
+	}
+	if !said && a.full {
+		return false, &Verdict{Kind: TooMuch}
+	}
+	return said, nil
+}
+
+// Ahead reports that the copy has said something that has not been matched.
+func (a *Agreement) Ahead() bool { return a.held > len(a.tcp)*connectionBytes }
+
+// Surplus returns a verdict if the copy has answered on a TCP connection on which none of the guest's unmatched frames does.
+func (a *Agreement) Surplus(unmatched []checkpoint.Frame) *Verdict {
+	answered := map[key]bool{}
+	for _, f := range unmatched {
+		if s, is := stream(f.NIC, f.Data); is && Answers(f.Data) {
+			answered[s.key] = true
+		}
+	}
+	for k, w := range a.tcp {
+		if len(w.said) > 0 && !answered[k] {
+			return &Verdict{Kind: OnlyCopy, Port: k.port()}
+		}
+	}
+	return nil
+}
+
+func (a *Agreement) matchOther(card uint8, frame []byte) bool {
+	like := likeness(card, frame)
+	switch a.other[like] {
+	case 0:
+		return false
+	case 1:
+		delete(a.other, like)
+	default:
+		a.other[like]--
+	}
+	a.held -= pieceBytes + len(frame)
+	return true
+}
+
+func (a *Agreement) matchSegment(w *words, s *segment) (said bool, differs Kind) {
+	if s.flags&rst != 0 {
+		return w.reset != nil && w.reset.at == s.sequence, 0
+	}
+	end := s.sequence + uint32(len(s.data))
+	for at := s.sequence; at != end; {
+		n, kind := w.says(at, s.data[at-s.sequence:])
+		if n == 0 {
+			return false, kind
+		}
+		at += uint32(n)
+	}
+	if s.flags&fin != 0 {
+		if n, kind := w.says(end, nil); n == 0 {
+			return false, kind
+		}
+		end++
+	}
+	// Whoever gets an acknowledgement throws the data away.
+	if s.flags&ack != 0 && !w.has(s.answers) {
+		return false, 0
+	}
+	if end != s.sequence {
+		a.held -= w.agree(s.sequence, end)
+	}
+	return true, 0
+}
+
+// says returns how many positions from one on the copy has said as the guest has: data, or a FIN if there is none. With 0 it has said nothing there yet, or
+// what the kind tells.
+func (w *words) says(at uint32, data []byte) (n int, differs Kind) {
+	if w.matched && !after(w.from, at) && after(w.to, at) {
+		return min(max(len(data), 1), int(w.to-at)), 0
+	}
+	for i := range w.said {
+		p := &w.said[i]
+		switch {
+		case at-p.at >= p.end()-p.at:
+			continue
+		case (p.control == fin) != (data == nil):
+			return 0, Ending
+		case data == nil:
+			return 1, 0
+		}
+		theirs := p.data[at-p.at:]
+		if n = min(len(data), len(theirs)); !bytes.Equal(data[:n], theirs[:n]) {
+			return 0, Content
+		}
+		return n, 0
+	}
+	if w.reset != nil {
+		return 0, Ending
+	}
+	return 0, 0
+}
+
+// agree notes that both have said the positions [from, to), and returns what has been freed.
+func (w *words) agree(from, to uint32) (freed int) {
+	switch {
+	case !w.matched || after(from, w.to):
+		w.from, w.to, w.matched = from, to, true
+	case after(to, w.to):
+		w.to = to
+	}
+	if w.to-w.from > repeatsMax {
+		w.from = w.to - repeatsMax
+	}
+	return w.dropBefore(w.to)
+}
+
+// repeatsMax is how far back a guest may repeat itself: TCP's largest window.
+const repeatsMax = 1 << 30
+
+// stream reads a frame that the guest or its copy sends, if it is a whole TCP segment that is known by its positions alone.
+func stream(card uint8, frame []byte) (s segment, is bool) {
+	const urgent, moreFragments = 0x20, 0x2000
+	s, known := parse(card, frame, true)
+	if !known || s.key.udp || s.flags&urgent != 0 {
+		return s, false
+	}
+	_, p := untagged(frame)
+	return s, be.Uint16(p) != etherIPv4 || be.Uint16(p[2+6:])&moreFragments == 0
+}
+
+// likeness is a frame without what says nothing to its receiver: the card's queue, IPv4's identification with the checksum over it, IPv6's flow label.
+func likeness(card uint8, frame []byte) string {
+	const queueAt = 10
+	like := slices.Concat(frame, []byte{card})
+	if len(frame) < platform.FrameHeaderBytes {
+		return string(like)
+	}
+	clear(like[queueAt:platform.FrameHeaderBytes])
+	if _, p := untagged(like[:len(frame)]); len(p) >= 2+ipv4Header {
+		switch ip := p[2:]; be.Uint16(p) {
+		case etherIPv4:
+			clear(ip[4:6])
+			clear(ip[10:12])
+		case etherIPv6:
+			ip[1] &^= 0xf
+			clear(ip[2:4])
+		}
+	}
+	return string(like)
+}
+
+func (s *segment) verdict(k Kind) *Verdict {
+	return &Verdict{Kind: k, UDP: s.key.udp, Port: s.key.port()}
+}
+
+// Unsaid is the verdict on a frame of the guest for which the copy has had its time.
+func Unsaid(card uint8, frame []byte) *Verdict {
+	s, known := parse(card, frame, true)
+	if !known {
+		return &Verdict{Kind: OnlyGuest, Other: true}
+	}
+	return s.verdict(OnlyGuest)
+}
+
+// Answers reports whether somebody may be waiting for a frame that the guest sends: it is more than an acknowledgement.
+func Answers(frame []byte) bool {
+	s, is := stream(0, frame)
+	return !is || len(s.data) > 0 || s.flags&(syn|fin|rst) != 0
+}

@@ -1,0 +1,102 @@
+package primaryfsm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+)
+
+// maxDamaged is how many pages may be damaged at a time. With more, a takeover is the quicker cure.
+const maxDamaged = 64
+
+// damagedPage is a page of guest memory that can't be read.
+type damagedPage struct {
+	// since is an epoch from which on it has not been written: what it holds in that one it holds in all later ones, for
+	// a page that can't be read is not written either.
+	since  raftstate.Epoch
+	stream uint64 // which has been asked for it; 0: none
+}
+
+// damaged decides about a page: the replica's copy, or somebody else goes on.
+func (c *Core) damaged(ev Damaged) {
+	if c.fault != "" {
+		return
+	}
+	why := fmt.Sprintf("uncorrectable memory error in page %d", ev.Page)
+	_, known := c.pages[ev.Page]
+	switch held := c.stream.state == streamUp && c.stream.filled && c.replicatesMemory(); {
+	case (c.entitled().IsZero() || c.a.Mirrored && !c.mirror.wanted && !c.replicatesMemory()) && !ev.Needed && (ev.Dirty || !held):
+		// Nobody has the content, nobody could go on from an earlier one, and the guest may never want it.
+		c.detail = why + ", which the guest has not accessed since: it keeps running, but can't be protected here"
+		c.lostPage = why
+		return
+	case known && !ev.Dirty:
+		return // it has been asked for
+	case !held && c.a.Mirrored:
+		c.setFault(raftstate.CauseMemory, why+", and the mirror has no copy of the memory")
+	case !held:
+		c.setFault(raftstate.CauseMemory, why+", and no replica to repair it from")
+	case ev.Dirty:
+		c.setFault(raftstate.CauseMemory, why+", written since the last checkpoint")
+	case len(c.pages) >= maxDamaged:
+		c.setFault(raftstate.CauseMemory, fmt.Sprintf("%s, one of more than %d", why, maxDamaged))
+	default:
+		if c.pages == nil {
+			c.pages = make(map[uint32]damagedPage)
+		}
+		since := c.captured
+		if ev.Held {
+			since = c.acked // so that the question need not wait for what is on its way
+		}
+		c.fetch(ev.Page, since)
+	}
+	c.giveUp = c.fault != ""
+}
+
+func (c *Core) fetch(page uint32, since raftstate.Epoch) {
+	c.pages[page] = damagedPage{since: since, stream: c.stream.id}
+	c.act(Fetch{Stream: c.stream.id, Page: page, Epoch: since})
+}
+
+// FetchesPages reports whether a damaged page waits for the replica's copy.
+func (c *Core) FetchesPages() bool { return len(c.pages) > 0 }
+
+// fetchAgain asks a replica that goes on where the last stream ended.
+func (c *Core) fetchAgain() {
+	for _, page := range slices.Sorted(maps.Keys(c.pages)) {
+		c.fetch(page, c.pages[page].since)
+	}
+}
+
+// copied takes the replica's answer.
+func (c *Core) copied(ev Copied) {
+	p, ok := c.pages[ev.Page]
+	if !ok || p.stream != ev.Stream {
+		return
+	}
+	if !ev.Good || ev.Epoch < p.since || ev.Epoch > c.captured {
+		c.failPages(fmt.Sprintf("uncorrectable memory error in page %d, and the replica has no copy of epoch %d or later", ev.Page, p.since))
+		return
+	}
+	delete(c.pages, ev.Page)
+	c.act(Mend{Page: ev.Page})
+}
+
+// loseCopies is for a stream that ends before the replica has answered.
+func (c *Core) loseCopies(why string) {
+	if len(c.pages) > 0 {
+		page := slices.Min(slices.Collect(maps.Keys(c.pages)))
+		c.failPages(fmt.Sprintf("uncorrectable memory error in page %d, and %s", page, why))
+	}
+}
+
+func (c *Core) failPages(why string) {
+	clear(c.pages)
+	if c.fault != "" {
+		return
+	}
+	c.setFault(raftstate.CauseMemory, why)
+	c.giveUp = true
+}

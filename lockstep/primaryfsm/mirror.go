@@ -1,0 +1,69 @@
+package primaryfsm
+
+import "github.com/pollux-ha/pollux/cluster/raftstate"
+
+// mirroring is the state of mirror mode, in which the replica holds the disks and no memory.
+type mirroring struct {
+	wanted     bool
+	why        string
+	deferred   bool
+	switchover bool            // one was ordered, and waits for the memory
+	sealed     bool            // the epoch Core.sealed has no memory
+	lastBare   raftstate.Epoch // the newest epoch without complete memory; it may be the running one
+}
+
+// NeedsMemory reports that the driver has to replicate the guest's memory. After any Step that leaves it false, the driver stops doing so,
+// and reports epochs as NoMemory until it has copied all of it again.
+func (c *Core) NeedsMemory() bool {
+	promised := c.a.FaultTolerant() || c.asked.memory == raftstate.ProtectMemory || c.sealed != 0 && !c.mirror.sealed
+	return promised || !c.mirror.wanted || c.mirror.switchover
+}
+
+// Mirrored reports that the newest assignment promises only the disks.
+func (c *Core) Mirrored() bool { return c.a.Mirrored }
+
+// replicatesMemory reports that the newest captured epoch has complete memory, and that the next one will.
+func (c *Core) replicatesMemory() bool {
+	return c.mirror.lastBare == 0 || c.captured > c.mirror.lastBare
+}
+
+func (c *Core) deriveMemory() {
+	stuck := c.mirror.deferred && c.asked.memory == "" && c.replicatesMemory()
+	if c.a.Mode != raftstate.Protected || c.asked.goSolo || c.stopping() || stuck {
+		c.mirror.switchover = false
+	}
+	if !c.NeedsMemory() {
+		c.mirror.lastBare = c.captured + 1
+	}
+}
+
+func (c *Core) stopping() bool { return c.power != "" || c.killed != "" || c.fault != "" }
+
+// modeChange is the question that turns a fault-tolerant guest into a mirrored one or back, if one is due or open.
+func (c *Core) modeChange() (raftstate.Command, bool) {
+	steady := c.a.Mode == raftstate.Protected && c.stream.state == streamUp && c.marked() && !c.doubtful() && !c.switching && c.final == 0 && !c.stopping()
+	switch {
+	case c.asked.memory != "" || !steady || c.mirror.deferred:
+	case !c.a.Mirrored && c.mirror.wanted:
+		c.asked.memory = raftstate.DropMemory
+	case c.a.Mirrored && c.NeedsMemory() && c.acked > c.mirror.lastBare:
+		c.asked.memory, c.asked.memoryFrom = raftstate.ProtectMemory, c.acked
+	}
+	q := raftstate.Command{Kind: c.asked.memory, Epoch: c.asked.memoryFrom}
+	if q.Kind == raftstate.DropMemory {
+		q.Reason = c.mirror.why
+	}
+	return q, q.Kind != ""
+}
+
+// orderSwitchover starts a switchover. That of a mirrored guest first makes it fault tolerant.
+func (c *Core) orderSwitchover() {
+	switch why := c.refuseSwitchover(); {
+	case why != "":
+		c.act(Refuse{why})
+	case c.a.Mirrored || c.asked.memory == raftstate.DropMemory:
+		c.mirror.switchover = true
+	default:
+		c.switching = true
+	}
+}

@@ -1,0 +1,85 @@
+package repair
+
+import (
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+)
+
+// patience is how long a replica may take to answer for a range of its disk. It is longer than a host takes to notice that its disk hangs: then the
+// replica is given up, and not this host.
+const patience = time.Minute
+
+// Reads are reads of disks that this host can't serve, and that wait for the replica's copy.
+type Reads struct {
+	waiting map[uint64]*Read
+	last    uint64
+}
+
+// Read is one of them.
+type Read struct {
+	ID       uint64
+	Data     []byte     // the replica's newest copy
+	Done     chan error // gets one value
+	question checkpoint.BlocksWanted
+	asked    time.Duration // on the engine's clock; 0: not yet
+}
+
+// Add notes a read.
+func (r *Reads) Add(disk int, offset int64, n int) *Read {
+	if r.waiting == nil {
+		r.waiting = make(map[uint64]*Read)
+	}
+	r.last++
+	read := &Read{ID: r.last, Done: make(chan error, 1)}
+	read.question = checkpoint.BlocksWanted{Read: read.ID, Disk: uint8(disk), Offset: offset, Bytes: n}
+	r.waiting[read.ID] = read
+	return read
+}
+
+// Ask returns the question for the replica, whose answer is to be as of an epoch or a later one. It returns false if nobody waits for it any more.
+func (r *Reads) Ask(id uint64, epoch raftstate.Epoch, now time.Duration) (q checkpoint.BlocksWanted, ok bool) {
+	read := r.waiting[id]
+	if read == nil {
+		return q, false
+	}
+	read.question.Epoch, read.asked = epoch, now
+	return read.question, true
+}
+
+// Copied takes the replica's answer, and returns what the core is to hear of it.
+func (r *Reads) Copied(stream uint64, m *checkpoint.BlocksCopy) primaryfsm.BlocksCopied {
+	read := r.waiting[m.Read]
+	good := read != nil && len(m.Data) == read.question.Bytes
+	if good {
+		read.Data = m.Data
+	}
+	return primaryfsm.BlocksCopied{Stream: stream, Read: m.Read, Epoch: m.Epoch, Good: good}
+}
+
+// End lets a read go on: with its Data, or with an error.
+func (r *Reads) End(id uint64, err error) {
+	if read := r.waiting[id]; read != nil {
+		delete(r.waiting, id)
+		read.Done <- err
+	}
+}
+
+// EndAll ends all reads with an error.
+func (r *Reads) EndAll(err error) {
+	for id := range r.waiting {
+		r.End(id, err)
+	}
+}
+
+// Overdue returns the questions that the replica has not answered in time.
+func (r *Reads) Overdue(now time.Duration) (all []checkpoint.BlocksWanted) {
+	for _, read := range r.waiting {
+		if read.asked != 0 && now-read.asked > patience {
+			all = append(all, read.question)
+		}
+	}
+	return all
+}

@@ -1,0 +1,105 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/storage/volume"
+	"github.com/pollux-ha/pollux/tests/loopdev"
+)
+
+func (m *machine) restartWithBulk(dir string) {
+	m.stop()
+	m.cfg.Storage = map[string]string{"bulk": dir}
+	m.start()
+	m.catchesUp()
+}
+
+func (m *machine) wantVolumes(area string, want int) {
+	m.t.Helper()
+	m.eventually(fmt.Sprintf("%s has %d files in %s", m.cfg.Name, want, area), func() bool {
+		files, _ := filepath.Glob(filepath.Join(m.cfg.Storage["bulk"], area, "*", "*"))
+		files = slices.DeleteFunc(files, func(file string) bool { // the stamp of an existing volume
+			disk, stamp := strings.CutSuffix(file, volume.GenerationSuffix)
+			return stamp && second(os.Stat(disk)) == nil
+		})
+		return len(files) == want
+	})
+}
+
+func (m *machine) seesStorage(what, host, name string, ok func(console.Storage) bool) {
+	m.t.Helper()
+	m.eventually(what, func() bool {
+		all, _ := m.client.Storage(m.t.Context())
+		return slices.ContainsFunc(all, func(s console.Storage) bool { return s.Host == host && s.Name == name && ok(s) })
+	})
+}
+
+func TestADiskMovesToNamedStorage(t *testing.T) {
+	t.Parallel()
+	const idBytes, stampBytes = 4096, 4096 // a page each
+	bulkA, bulkB, unmounted := loopdev.Tmpfs(t, 20<<20), loopdev.Tmpfs(t, 20<<20), t.TempDir()
+	a, b, w := trio(t)
+	ctx, c := t.Context(), w.client
+	move := func(disk int, to string) (*console.DiskJobBegun, error) {
+		return c.MoveDisk(ctx, "g", console.MoveDiskRequest{Disk: disk, Storage: to})
+	}
+	write := func(m *machine, text string) {
+		os.WriteFile(filepath.Join(m.cfg.GuestDir("g"), "disk0.raw"), append([]byte(text), make([]byte, 1<<20-len(text))...), 0o600)
+	}
+	a.restartWithBulk(bulkA)
+	b.restartWithBulk(unmounted)
+	s := spec()
+	s.Disks[0].SizeBytes = 1 << 20
+	w.make("g", s, protectedBy("a", "b"))
+	says(t, "while it runs", second(move(0, "bulk")), console.CodeRefused, "stop it first")
+	w.halts("g")
+	write(a, "on a")
+	write(b, "on b")
+	w.seesStorage("the problem is listed", "b", "bulk", func(s console.Storage) bool { return strings.Contains(s.Problem, "not mounted") })
+	says(t, "no such disk", second(move(1, "bulk")), console.CodeRefused, "no disk 1")
+	says(t, "no such storage", second(move(0, "blk")), console.CodeRefused, "default, bulk")
+	says(t, "a path", second(move(0, "../x")), console.CodeInvalid)
+	says(t, "not mounted", second(move(0, "bulk")), console.CodeRefused, "b: ", "not mounted")
+	if err := os.Remove(unmounted); err != nil {
+		t.Error(err)
+	}
+
+	b.restartWithBulk(bulkB)
+	os.WriteFile(bulkB+"/filler", make([]byte, 16<<20), 0o600)
+	w.seesStorage("it is full", "b", "bulk", func(s console.Storage) bool { return s.OtherBytes == 16<<20+idBytes })
+	says(t, "into the reserve", second(move(0, "bulk")), console.CodeRefused, "reserved for guests")
+	os.Remove(bulkB + "/filler")
+	w.does(move(0, "bulk"))
+	for _, m := range []*machine{a, b} {
+		m.diskHolds("g", "on "+m.cfg.Name)
+		m.wantVolumes(volume.Guests, 1)
+	}
+
+	w.does(c.Snapshot(ctx, "g", console.SnapshotRequest{Snapshot: "one"}))
+	w.seesStorage("its use is listed", "a", "bulk", func(s console.Storage) bool {
+		return len(s.Guests) == 1 && s.ProvisionedBytes == 1<<20 && s.DiskBytes > 0 && s.SnapshotBytes > 0 && s.OtherBytes == idBytes+stampBytes
+	})
+	write(a, "later")
+	w.does(c.Revert(ctx, "g", console.RestoreRequest{Snapshot: "one", Confirm: "g", NoUndo: true}))
+	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "same"}))
+	w.does(c.Clone(ctx, "g", console.RestoreRequest{As: "home", Storage: raftstate.DefaultStorage}))
+	a.wantVolumes(volume.Guests, 2)
+	w.does(move(0, raftstate.DefaultStorage))
+	for _, guest := range []string{"g", "same", "home"} {
+		a.diskHolds(guest, "on a")
+	}
+	if err := errors.Join(second(c.DeleteSnapshot(ctx, "g", console.DeleteSnapshotRequest{Snapshot: "one"})), second(c.Delete(ctx, "same", console.DeleteRequest{Confirm: "same"}))); err != nil {
+		t.Fatal(err)
+	}
+	a.wantVolumes(volume.Deleted, 1)
+	a.wantVolumes("*", 1)
+	b.wantVolumes("*", 0)
+}

@@ -1,0 +1,207 @@
+package preseed
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/replica/store"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+)
+
+// ErrChanged says that a round is of no use: a disk has grown, come, gone or failed meanwhile.
+var ErrChanged = errors.New("the guest's disks have changed while they were copied: they are compared again")
+
+// runBytes limits a message, which both hosts process without a pause.
+const runBytes = checkpoint.MaxDataBytes / 4
+
+// Sender is the primary's side. After an error it is of no more use.
+type Sender struct {
+	s     *store.Store
+	r     *checkpoint.Reader
+	w     *checkpoint.Writer
+	sizes []uint64
+	base  checkpoint.BaseID // of the other host's record
+	tell  func(passed, sent int64) error
+
+	chunk []byte
+	run   checkpoint.DiskData // neighbouring chunks that differ, and are not sent yet
+}
+
+// Open asks for a copy ahead. hello gets the sizes of the disks here. tell is called after each piece of work, and may take its time: with how many
+// more bytes of the disks the round has gone through, and how many more it has sent. Its error ends the round.
+func Open(s *store.Store, conn io.ReadWriter, hello checkpoint.Hello, tell func(passed, sent int64) error) (*Sender, error) {
+	hello.Version, hello.DiskSizes = checkpoint.Version, s.Sizes()
+	x := &Sender{
+		s: s, r: checkpoint.NewReader(conn, nil, checkpoint.DefaultLimits()), w: checkpoint.NewWriter(conn), sizes: hello.DiskSizes, tell: tell,
+		chunk: make([]byte, store.ChunkBytes),
+	}
+	if err := x.w.Write(&checkpoint.Ahead{Hello: hello}); err != nil {
+		return nil, err
+	}
+	welcome, err := next[*checkpoint.Welcome](x.r)
+	if err != nil {
+		return nil, err
+	}
+	if welcome.Refused != "" {
+		return nil, fmt.Errorf("%s refuses: %s", hello.Replica.Host, welcome.Refused)
+	}
+	return x, x.hearBase()
+}
+
+func (x *Sender) hearBase() error {
+	m, err := next[*checkpoint.DiskBase](x.r)
+	if err == nil {
+		x.base = m.Base
+	}
+	return err
+}
+
+// Round brings the other host's copy up to its own beginning, durably. left is how many bytes the regions have that were written since then.
+func (x *Sender) Round() (left int64, err error) {
+	base, sizes := x.s.Note(x.base)
+	if !slices.Equal(sizes, x.sizes) {
+		return 0, ErrChanged
+	}
+	record := x.s.Record()
+	// Before that, a range that is reported as a hole may hold data (blockfile.NextData).
+	if err := record.Sync(); err != nil {
+		return 0, err
+	}
+	written := record.Since(x.base)
+	if err := x.w.Write(written); err != nil {
+		return 0, err
+	}
+	disks := x.s.Disks()
+	if len(disks) != len(sizes) {
+		return 0, ErrChanged
+	}
+	for i, d := range disks {
+		if err := x.compareDisk(uint8(i), d, written); err != nil {
+			return 0, err
+		}
+	}
+	if err := x.w.Write(&checkpoint.DiskBase{Base: base}); err != nil {
+		return 0, err
+	}
+	if err := x.hearBase(); err != nil {
+		return 0, err
+	}
+	left, noted := x.s.Noted(x.base)
+	if !noted {
+		return 0, ErrChanged
+	}
+	return left, nil
+}
+
+// compareDisk goes through the other host's digests of a disk, which have to cover all that was written here.
+func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.DiskChanges) error {
+	const chunk = store.ChunkBytes
+	size := int64(x.sizes[number])
+	chunks := uint64(size+chunk-1) / chunk
+	for due := uint64(0); ; {
+		m, err := next[*checkpoint.DiskDigests](x.r)
+		if err != nil {
+			return err
+		}
+		end := m.First + m.Zeros + uint64(len(m.Digests))
+		if m.Disk != number || m.ChunkBytes != chunk || m.First < due || m.First > chunks || m.Zeros > chunks || end > chunks || m.Last != (end == chunks) {
+			return fmt.Errorf("%w: digests of disk %d from chunk %d to %d, where chunk %d of disk %d is due", checkpoint.ErrCorrupt, m.Disk, m.First, end, due, number)
+		}
+		at := min(int64(m.First)*chunk, size)
+		if from := int64(due) * chunk; at > from {
+			if touches(written, int(number), from, at) {
+				return fmt.Errorf("%w: no digests of disk %d from byte %d to %d, and this host may have written there", checkpoint.ErrCorrupt, number, from, at)
+			}
+			if err := x.tell(at-from, 0); err != nil {
+				return err
+			}
+		}
+		for zeros := min(at+int64(m.Zeros)*chunk, size); at < zeros; {
+			if data := min(d.NextData(at), zeros) / chunk * chunk; data > at { // what is a hole here as well needs no reading
+				err, at = x.tell(data-at, 0), data
+			} else {
+				err, at = x.compare(number, d, at, nil), at+chunk
+			}
+			if err != nil {
+				return err
+			}
+		}
+		for i := range m.Digests {
+			if err := x.compare(number, d, at+int64(i)*chunk, &m.Digests[i]); err != nil {
+				return err
+			}
+		}
+		if due = end; m.Last {
+			return x.flush()
+		}
+	}
+}
+
+// touches says whether a range may have been written to.
+func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
+	return written.Base.IsZero() || disk >= len(written.Disks) || written.Touches(disk, from, to)
+}
+
+// compare has a chunk sent unless the other host's has that digest; nil: it has zeros.
+func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoint.Digest) error {
+	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[number])-at)]
+	x.s.Verify(int(number), at) // while the present replica can still repair it
+	if n, err := d.ReadAt(b, at); n < len(b) {
+		return fmt.Errorf("read disk %d at %d: %w", number, at, err)
+	}
+	if err := x.tell(int64(len(b)), 0); err != nil {
+		return err
+	}
+	zero := blockfile.IsZero(b)
+	switch {
+	case there == nil && zero, there != nil && xxh3.Hash128(b).Bytes() == *there:
+		return nil
+	case d.ReadOnly:
+		return fmt.Errorf("disk %d is read-only, and differs on the new host from byte %d on: put the same image on both hosts", number, at)
+	}
+	run := &x.run
+	if n := run.Len(); n > 0 && (run.Offset+n != at || zero != (run.Zeros > 0) || n+int64(len(b)) > runBytes) {
+		if err := x.flush(); err != nil {
+			return err
+		}
+	}
+	if run.Len() == 0 {
+		run.Disk, run.Offset = number, at
+	}
+	if zero {
+		run.Zeros += int64(len(b))
+	} else {
+		run.Data = append(run.Data, b...)
+	}
+	return nil
+}
+
+func (x *Sender) flush() error {
+	if x.run.Len() == 0 {
+		return nil
+	}
+	if err := x.w.Write(&x.run); err != nil {
+		return err
+	}
+	sent := int64(len(x.run.Data))
+	x.run.Data, x.run.Zeros = x.run.Data[:0], 0
+	return x.tell(0, sent)
+}
+
+const (
+	// little is what takes no longer to compare than a small guest's memory takes to copy, in bytes.
+	little = 64 << 20
+	// enoughRounds bounds the wait for a guest that writes a little less in each round.
+	enoughRounds = 10
+)
+
+// Ready says whether more rounds would hardly shorten the time without protection. left is what Round has returned in a round, counted from 1, and before
+// in the one before.
+func Ready(round int, before, left int64) bool {
+	return left <= little || round > 1 && left > before/8*7 || round >= enoughRounds
+}

@@ -1,0 +1,85 @@
+package replicafsm
+
+import "github.com/pollux-ha/pollux/cluster/raftstate"
+
+// suspect handles the loss of the primary's stream. Every path to Promote begins here.
+//
+// If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
+// reboot, as it would be after a stall. So a mirror closes the stream, which the primary notices, and gives it the guest's restart delay to go
+// solo. That time begins when Raft has answered a probe: without a quorum the primary can't use it. Safety does not depend on the wait.
+//
+// An impaired replica waits too, but only for one commit: it may have caused the loss itself, and would be the worse host.
+func (c *Core) suspect(cause raftstate.Cause, why string) []Action {
+	c.clearSuspicion()
+	c.cause = cause
+	if !c.a.Mirrored && !c.impaired || c.a.IsGone(c.a.Primary) {
+		return c.promote(why)
+	}
+	c.first, c.suspicion = true, why
+	c.quorumProbe = &raftstate.Command{Kind: raftstate.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "has lost its stream"}
+	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, AskLater{})
+}
+
+// SetImpaired says whether this host, or its link, has lately stalled or been slow. It applies to the events that follow.
+func (c *Core) SetImpaired(is bool) { c.impaired = is }
+
+// beginHeadStart takes the answer to that probe. The verdict, which is a refusal, does not matter.
+func (c *Core) beginHeadStart(e Answered) []Action {
+	if c.quorumProbe == nil || e.ID != c.quorumProbe.ID || e.Unknown {
+		return nil
+	}
+	c.quorumProbe, c.delay = nil, e.ID
+	if !c.a.Mirrored {
+		return []Action{Delay{ID: c.delay}}
+	}
+	return []Action{Delay{ID: c.delay, AtLeast: c.a.Spec.RestartDelay()}}
+}
+
+func (c *Core) clearSuspicion() {
+	if c.suspicion != "" {
+		c.first, c.suspicion, c.quorumProbe, c.delay = false, "", nil, ""
+	}
+}
+
+// Suspicion says why a mirror is waiting to restart the guest; "": it is not.
+func (c *Core) Suspicion() string {
+	if c.state != Replica || !c.a.Mirrored {
+		return ""
+	}
+	return c.suspicion
+}
+
+// delayOver asks for the guest after the primary has had its time.
+func (c *Core) delayOver(e DelayOver) []Action {
+	if c.delay == "" || e.ID != c.delay {
+		return nil
+	}
+	why := c.suspicion
+	c.clearSuspicion()
+	return c.promote(why)
+}
+
+// useless says why this process can't take the guest over until the next epoch; "": it can. A restart needs no memory.
+func (c *Core) useless() string {
+	i := c.img
+	if c.a.Mirrored || c.a.Primary == c.self && c.a.Restarts() {
+		i.lost, i.noMemory = false, false
+	}
+	return i.useless()
+}
+
+// AwaitsBoot reports that a restart waits for MayBoot.
+func (c *Core) AwaitsBoot() bool {
+	return c.state == Activating && !c.begun && c.a.Restarts() && len(c.a.Spec.StartAfter) > 0 && !c.mayBoot
+}
+
+func (c *Core) allowBoot() []Action {
+	if !c.AwaitsBoot() {
+		return nil
+	}
+	c.mayBoot = true
+	return c.begin()
+}
+
+// HoldsMemory reports that the image's memory is complete as of the newest acknowledged epoch.
+func (c *Core) HoldsMemory() bool { return c.img.complete && !c.img.noMemory }

@@ -1,0 +1,159 @@
+package shadow
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/diskio"
+)
+
+// Overlay lies between a machine and its disks. While there is a run it keeps what that writes, and otherwise it does nothing. Its zero value is ready.
+type Overlay struct{ now atomic.Pointer[layer] }
+
+// layer is what one run has written.
+type layer struct {
+	limit int
+	full  func() // is told of each write beyond the limit. It must not wait
+
+	// behind has a bit for each disk that may not hold all of the common state before settled is closed. A run that is over waits no more.
+	behind  uint64
+	settled <-chan struct{}
+	over    <-chan struct{}
+
+	mu     sync.RWMutex
+	writes []checkpoint.DiskWrite // in their order
+	bytes  int
+}
+
+// writeCost is what a write counts beside its data. It bounds their number, which each read goes through.
+const writeCost = 2048
+
+func (l *layer) add(w checkpoint.DiskWrite) {
+	l.mu.Lock()
+	l.writes, l.bytes = append(l.writes, w), l.bytes+len(w.Data)+writeCost
+	full := l.bytes > l.limit
+	l.mu.Unlock()
+	if full {
+		l.full()
+	}
+}
+
+// await waits until a disk holds the common state.
+func (l *layer) await(disk uint8) error {
+	if l.behind&(1<<disk) == 0 {
+		return nil
+	}
+	select {
+	case <-l.settled:
+		return nil
+	case <-l.over:
+		return fmt.Errorf("wait for disk %d: %w", disk, vmm.ErrStopped)
+	}
+}
+
+// cover lays what was written over p, which was read from a disk at off.
+func (l *layer) cover(disk uint8, p []byte, off int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for i := range l.writes {
+		w := &l.writes[i]
+		from, to := max(off, w.Offset), min(off+int64(len(p)), w.Offset+w.Len())
+		switch {
+		case w.Disk != disk || from >= to:
+		case w.Zeros > 0:
+			clear(p[from-off : to-off])
+		default:
+			copy(p[from-off:to-off], w.Data[from-w.Offset:])
+		}
+	}
+}
+
+// Storage is a disk of this host.
+type Storage interface {
+	vmm.BlockFile
+	diskio.Zeroer
+	diskio.Sparse
+}
+
+// Disk is a Storage under an Overlay.
+type Disk struct {
+	Storage
+	o     *Overlay
+	index uint8
+}
+
+// Disk returns what the machine is to use for a disk. index is as in checkpoint.DiskWrite.
+func (o *Overlay) Disk(index int, own Storage) *Disk { return &Disk{own, o, uint8(index)} }
+
+// ReadAt implements io.ReaderAt.
+func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
+	l := d.o.now.Load()
+	if l == nil {
+		return d.Storage.ReadAt(p, off)
+	}
+	if err := l.await(d.index); err != nil {
+		return 0, err
+	}
+	n, err := d.Storage.ReadAt(p, off)
+	l.cover(d.index, p[:n], off)
+	return n, err
+}
+
+// WriteAt implements io.WriterAt.
+func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
+	l := d.o.now.Load()
+	if l == nil {
+		return d.Storage.WriteAt(p, off)
+	}
+	if err := d.keep(l, checkpoint.DiskWrite{Offset: off, Data: bytes.Clone(p)}); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// Zero implements diskio.Zeroer.
+func (d *Disk) Zero(off, n int64, unmap bool) error {
+	l := d.o.now.Load()
+	if l == nil {
+		return d.Storage.Zero(off, n, unmap)
+	}
+	return d.keep(l, checkpoint.DiskWrite{Offset: off, Zeros: n, Unmap: unmap})
+}
+
+func (d *Disk) keep(l *layer, w checkpoint.DiskWrite) error {
+	if w.Offset < 0 || w.Len() > d.Size()-w.Offset {
+		return io.ErrShortWrite
+	}
+	if w.Disk = d.index; w.Len() > 0 {
+		l.add(w)
+	}
+	return nil
+}
+
+// Sync has nothing to do for a run. Before anybody hears of it from this host, a takeover has made its writes durable.
+func (d *Disk) Sync() error {
+	if d.o.now.Load() != nil {
+		return nil
+	}
+	return d.Storage.Sync()
+}
+
+// NextData implements diskio.Sparse.
+func (d *Disk) NextData(off int64) int64 {
+	if d.o.now.Load() != nil {
+		return off
+	}
+	return d.Storage.NextData(off)
+}
+
+// Expect is for diskio.Expect.
+func (d *Disk) Expect(off, n int64) {
+	if d.o.now.Load() == nil {
+		diskio.Expect(d.Storage, off, n)
+	}
+}

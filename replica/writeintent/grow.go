@@ -1,0 +1,136 @@
+package writeintent
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/pollux-ha/pollux/internal/cpuyield"
+	"github.com/pollux-ha/pollux/vmm/platform"
+)
+
+// growSectors is how many sectors of the bitmap Grow handles before it yields to the guest.
+const growSectors = platform.ChunkBytes / sector
+
+// newBitmap leaves room for disks to grow. A large allocation at that time would start the garbage collector on both
+// hosts at once, which clients notice.
+func newBitmap[T any](words int) []T { return make([]T, words, words+words/4) }
+
+// Grow makes room for disks that are larger now, and follows those that come or go at the end; identity is theirs from then on. What is new counts as written: the other copy may not have it yet.
+// The base stays. An error says that the file could neither be written nor be made void: the disks must not grow.
+func (r *Record) Grow(sizes []int64, identity [16]byte) error {
+	if r == nil {
+		return nil
+	}
+	r.spare.Lock()
+	defer r.spare.Unlock()
+	r.blank = nil
+	if err := r.beginMove(); err != nil {
+		return err
+	}
+	giveWay, end := cpuyield.Begin()
+	defer end()
+	moving := r.resize(sizes, identity)
+	for from := 0; from < len(r.hot); from += growSectors * sectorWords {
+		r.mu.Lock()
+		r.heatWords(from, min(from+growSectors*sectorWords, len(r.hot)))
+		r.mu.Unlock()
+		giveWay()
+	}
+	if !moving {
+		return nil
+	}
+	return r.endMove(r.rewrite(giveWay))
+}
+
+// beginMove makes the file void, and keeps the base in memory. The bitmaps move within the file, and until they are
+// complete again a loss of power must leave no base.
+func (r *Record) beginMove() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stamp() // a resized or new file has a new ctime, which must not pass for an administrator's change
+	base, marked := r.base, r.marked
+	if !r.unclear && base.IsZero() {
+		return nil
+	}
+	r.marked = nil // void would clear it
+	err := r.void(r.why)
+	if r.marked = marked; err == nil && !base.IsZero() {
+		r.base, r.why, r.moving, r.moved = base, "", true, map[int]bool{}
+	}
+	return err
+}
+
+// resize changes the layout in memory, and reports whether there is a base to write. Only this step stops all writes.
+func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
+	r.laying.Lock()
+	defer r.laying.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old, from := r.cfg.Sizes, append(r.first, len(r.marked))
+	r.cfg.Sizes, r.cfg.Identity = slices.Clone(sizes), identity
+	words := r.lay()
+	to := append(slices.Clone(r.first), words)
+	larger := func(bits []uint64) []uint64 {
+		if bits == nil {
+			return nil
+		}
+		more := slices.Grow(bits, max(0, words-len(bits)))[:words]
+		for i, size := range slices.Backward(sizes) { // in place, and disks only move up
+			was, kept := int64(0), 0
+			if i < len(old) {
+				was, kept = old[i], copy(more[to[i]:to[i+1]], bits[from[i]:from[i+1]])
+			}
+			clear(more[to[i]+kept : to[i+1]])
+			if at := to[i] * 64; size > was {
+				set(more, run{from: at + int(was/r.cfg.RegionBytes), to: at + int((size-1)/r.cfg.RegionBytes)})
+			}
+		}
+		return more
+	}
+	r.marked, r.fresh = larger(r.marked), larger(r.fresh)
+	r.hot = slices.Grow(r.hot[:0], words)[:words]
+	clear(r.hot)
+	clear(r.moved)
+	r.wishes = nil // whose callers have found their regions named already
+	return r.moving
+}
+
+// rewrite makes the whole bitmap durable in pieces, and holds no lock during I/O.
+func (r *Record) rewrite(giveWay func()) error {
+	piece := make([]uint64, 0, min(len(r.hot), growSectors*sectorWords))
+	for first := 0; first*sectorWords < len(r.hot); first += growSectors {
+		r.mu.Lock()
+		rest := r.marked[first*sectorWords:]
+		piece = append(piece[:0], rest[:min(len(rest), cap(piece))]...)
+		r.mu.Unlock()
+		var sectors []int
+		for n := 0; n*sectorWords < len(piece); n++ {
+			sectors = append(sectors, first+n)
+		}
+		if err := r.writePiece(r.area, r.generation+1, piece, first, sectors); err != nil {
+			return err
+		}
+		giveWay()
+	}
+	return nil
+}
+
+// endMove adds what was marked during rewrite, whose outcome is err, and restores the base in the file.
+func (r *Record) endMove(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	moved := slices.Sorted(maps.Keys(r.moved))
+	if r.moving, r.moved = false, nil; err == nil {
+		err = r.writeSectors(r.area, r.generation+1, r.marked, moved)
+	}
+	if err == nil {
+		r.generation++
+		err = r.writeHeader(r.base, r.area, r.generation)
+	}
+	if err != nil {
+		r.unclear = true // until void has told the file
+		defer r.heat()
+		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package api
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/availability"
+	"github.com/pollux-ha/pollux/console"
+)
+
+const (
+	// timelineHours is how long a timeline is if nobody says it, and timelineHoursMax the longest.
+	timelineHours    = 24
+	timelineHoursMax = 31 * 24
+	// marksMax is how many events of each member a timeline has at most, and storyEvents and storyDays are how far a story looks back.
+	marksMax    = 500
+	storyEvents = 300
+	storyDays   = 90
+	// zoneMax is by how much a month of any time zone may begin earlier or later than one of UTC.
+	zoneMax = 26 * time.Hour
+)
+
+// monthOf reads which month is asked for, and when it begins and ends.
+func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err error) {
+	if from, to, err = availability.Month(v.Get("month"), now); err != nil {
+		return "", from, to, console.Errorf(console.CodeInvalid, "month %q: specify one like 2026-12", v.Get("month"))
+	}
+	month = from.Format("2006-01")
+	for name, at := range map[string]*time.Time{"from": &from, "to": &to} {
+		text := v.Get(name)
+		if text == "" {
+			continue
+		}
+		t, err := time.Parse(time.RFC3339, text)
+		if err != nil || t.Sub(*at).Abs() > zoneMax {
+			return "", from, to, console.Errorf(console.CodeInvalid, "%s %q: specify the time at which %s begins or ends where you are, like 2026-11-30T23:00:00Z", name, text, month)
+		}
+		*at = t
+	}
+	return month, from, to, nil
+}
+
+func (s *Server) coverage(r *http.Request) (any, error) {
+	now := time.Now()
+	month, from, to, err := monthOf(r.URL.Query(), now)
+	if err != nil {
+		return nil, err
+	}
+	all := []console.Coverage{}
+	if from.After(now) {
+		return all, nil
+	}
+	h, err := s.d.Availability().History(r.Context(), from, to, "")
+	if err != nil {
+		return nil, err
+	}
+	objectives := availability.Objectives(s.d.Node().Documents(availability.ObjectiveKind))
+	for _, name := range h.Guests() {
+		if c, known := h.In(name, month, from, to, objectives[name]); known {
+			all = append(all, c)
+		}
+	}
+	return all, nil
+}
+
+func (s *Server) timeline(r *http.Request) (any, error) {
+	name := r.PathValue("name")
+	if _, err := s.d.Node().Find(name); err != nil {
+		return nil, err
+	}
+	hours := timelineHours
+	if t := r.URL.Query().Get("hours"); t != "" {
+		var err error
+		if hours, err = strconv.Atoi(t); err != nil || hours < 1 || hours > timelineHoursMax {
+			return nil, console.Errorf(console.CodeInvalid, "hours %q: between 1 and %d", t, timelineHoursMax)
+		}
+	}
+	now := time.Now()
+	from := now.Add(-time.Duration(hours) * time.Hour)
+	h, err := s.d.Availability().History(r.Context(), from, now, name)
+	if err != nil {
+		return nil, err
+	}
+	events := s.d.Availability().EventsOf(r.Context(), name, from, marksMax)
+	return &console.Timeline{Spans: availability.Spans(h.Of(name, from, now)), Marks: availability.Marks(events)}, nil
+}
+
+// story tells of a guest's last change. Who has ordered it stands in the event log, so it is for those who may read that.
+func (s *Server) story(r *http.Request) (any, error) {
+	a, err := s.d.Node().Find(r.PathValue("name"))
+	if err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	from, refreshed := now.AddDate(0, 0, -storyDays), s.refreshIncidents(r)
+	scene := availability.Scene{Guest: a.Guest, Events: s.d.Availability().EventsOf(r.Context(), a.Guest, from, storyEvents), Location: now.Location()}
+	if h, err := s.d.Availability().History(r.Context(), from, now, a.Guest); err == nil { // else it tells less
+		scene.Before = h.Of(a.Guest, from, now)
+	}
+	s.d.Reports().Around(r.Context(), a, askTimeout)
+	scene.Now, scene.Halted = s.d.Reports().Health(a).Reported(), a.Halted != ""
+	if a.Runs() {
+		scene.Primary, scene.Replica = a.Primary.Host, a.Replica.Host
+	}
+	scene.Incidents, _ = s.incidentLog.Incidents(r.Context(), refreshed, askTimeout)
+	told := availability.Tell(scene)
+	return &told, nil
+}

@@ -1,0 +1,89 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/cluster/site"
+	"github.com/pollux-ha/pollux/cluster/site/sitesync"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// deposit answers another site. Its token is no user's, so it opens nothing but these endpoints, and no user's opens them.
+func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) func(*http.Request) (any, error) {
+	return func(r *http.Request) (any, error) {
+		v, outside := console.Origin(r.Context()).(console.Visitor)
+		token, shown := bearer(r)
+		if !outside || !shown {
+			return nil, console.Errorf(console.CodeUnauthorized, "authentication required: send a site token to api_address as Authorization: Bearer TOKEN")
+		}
+		if !s.d.Node().Current() { // it may not have heard that the token was revoked, or issued
+			return nil, console.Errorf(console.CodeNoQuorum, "its daemon has not caught up with its cluster")
+		}
+		t, known := s.d.Guests().Sites.Depositor(token)
+		if !known {
+			return nil, s.guard.wrongSite(r, throttle.Address(v.RemoteAddr()))
+		}
+		if !v.Admit("site "+t.Name, false) {
+			return nil, tooMany(time.Second, "connections of site %s", t.Name)
+		}
+		return answer(r, t)
+	}
+}
+
+// wrongSite counts a wrong token of a site like that of a user.
+func (g *guard) wrongSite(r *http.Request, from string) error {
+	why := refused("stranger", r, from, "a wrong token of a site")
+	if wait := g.failures.Take(from, g.now()); wait > 0 {
+		g.refusals.strangers.Skip(from, why)
+		return tooMany(wait, "wrong tokens from %s", from)
+	}
+	g.refusals.stranger(from, why, g.now())
+	return console.Errorf(console.CodeUnauthorized, "invalid token: it was revoked or replaced. `pollux site accept` with --token-file there issues a new one")
+}
+
+func (s *Server) greetSite(r *http.Request, t *site.Site) (any, error) {
+	var g sitesync.Greeting
+	if err := json.NewDecoder(r.Body).Decode(&g); err != nil && !errors.Is(err, io.EOF) { // 0.3.0 sends no body
+		return nil, console.Errorf(console.CodeInvalid, "the greeting can't be read: %v", err)
+	}
+	return s.d.Guests().Sites.Heartbeat(r.Context(), t, g), nil
+}
+
+func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
+	var p backupstore.Parcel
+	if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
+		return nil, console.Errorf(console.CodeInvalid, "the offer can't be read: %v", err)
+	}
+	return s.d.Guests().Sites.Offer(r.Context(), t, p), nil
+}
+
+// withBytes answers a request whose body is for a place in an image.
+func withBytes(take func(_ context.Context, _ *site.Site, guest, sum string, at int64, body []byte) sitesync.Answer) func(*http.Request, *site.Site) (any, error) {
+	return func(r *http.Request, t *site.Site) (any, error) {
+		at, err := strconv.ParseInt(r.PathValue("at"), 10, 64)
+		if err != nil {
+			return nil, console.Errorf(console.CodeInvalid, "the image offset is not a number")
+		}
+		// What has come before the line broke, or the time for a request ran out, is kept.
+		body, cut := io.ReadAll(r.Body)
+		a := take(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, body)
+		a.Busy = a.Busy || cut != nil
+		return a, nil
+	}
+}
+
+func (s *Server) putCopy(r *http.Request, t *site.Site) (any, error) {
+	return withBytes(s.d.Guests().Sites.Put)(r, t)
+}
+
+func (s *Server) followRecipe(r *http.Request, t *site.Site) (any, error) {
+	return withBytes(s.d.Guests().Sites.Follow)(r, t)
+}

@@ -1,0 +1,183 @@
+package api
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+)
+
+const (
+	eventsDefault = 100
+	eventsMax     = 10000
+	// eventsWaitMax bounds how long an answer waits for further events.
+	eventsWaitMax = time.Minute
+)
+
+// line is how it is sent.
+func line(n console.EventsNotice) []byte {
+	b, _ := json.Marshal(n) // of texts and numbers
+	return append(b, '\n')
+}
+
+// lines is an answer that may be longer than memory. Each line is good until the next one.
+type lines iter.Seq[[]byte]
+
+func (l lines) send(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	out := bufio.NewWriterSize(taken{w, r}, 32<<10)
+	for line := range l {
+		if _, err := out.Write(line); err != nil {
+			return
+		}
+	}
+	_ = out.Flush()
+}
+
+// taken writes an answer of which each part has to be taken in time.
+type taken struct {
+	http.ResponseWriter
+	r *http.Request
+}
+
+func (t taken) Write(p []byte) (int, error) {
+	if fromOutside(t.r) {
+		_ = http.NewResponseController(t.ResponseWriter).SetWriteDeadline(time.Now().Add(writeTimeout))
+	}
+	return t.ResponseWriter.Write(p)
+}
+
+// eventQuery takes what is asked for.
+func eventQuery(v url.Values) (q console.EventQuery, err error) {
+	number := func(name string, most uint64) (n uint64) {
+		if t := v.Get(name); t != "" && err == nil {
+			if n, err = strconv.ParseUint(t, 10, 64); err != nil || n < 1 || n > most {
+				err = console.Errorf(console.CodeInvalid, "%s %q: between 1 and %d", name, t, most)
+			}
+		}
+		return n
+	}
+	moment := func(name string) (at time.Time) {
+		if t := v.Get(name); t != "" && err == nil {
+			if at, err = time.Parse(time.RFC3339, t); err != nil {
+				err = console.Errorf(console.CodeInvalid, "%s %q: specify a time like 2026-01-31T09:00:00Z", name, t)
+			}
+		}
+		return at
+	}
+	q = console.EventQuery{
+		Guest: v.Get("guest"), Actor: v.Get("actor"), Kinds: v["kind"], Since: moment("since"), Until: moment("until"),
+		After: number("after", 1<<63), Before: number("before", 1<<63), Limit: int(number("limit", 1<<31)),
+		Wait: time.Duration(number("wait_seconds", uint64(eventsWaitMax/time.Second))) * time.Second,
+	}
+	return q, err
+}
+
+// ofLog is the question as the event log has it.
+func ofLog(q *console.EventQuery) audit.Query {
+	return audit.Query{Filter: q.Filter(), After: q.After, Before: q.Before, Newest: q.Limit}
+}
+
+func (s *Server) events(r *http.Request) (any, error) {
+	q, err := eventQuery(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	if q.Limit == 0 {
+		q.Limit = eventsDefault
+	}
+	if q.Limit > eventsMax {
+		return nil, console.Errorf(console.CodeInvalid, "limit %d: between 1 and %d; /api/v1/events/log gives all", q.Limit, eventsMax)
+	}
+	warnings, err := s.doubts(r.Context(), &q)
+	if err != nil {
+		return nil, err
+	}
+	found, err := newest(s.d.Events().Events(r.Context(), ofLog(&q)), q.Limit)
+	s.usedLog(r, &console.HistoryQuery{Guest: q.Guest})
+	return cautious{found, warnings}, err
+}
+
+// newest gives the last of some events. A line that was changed in the log is told of among them, of kind "damaged" and without a number, as if
+// it were of the same time as the event before it, or else of that behind it.
+func newest(events iter.Seq2[audit.Event, error], limit int) ([]console.Event, error) {
+	all := []console.Event{}
+	for e, err := range events {
+		one := console.Event{Seq: e.Seq, Time: e.Time, Host: e.Host, Kind: string(e.Kind), Guest: e.Guest, Term: raftstate.Term(e.Term), Actor: e.Actor, Detail: e.Detail}
+		if broken := (*audit.Broken)(nil); errors.As(err, &broken) {
+			one = console.Event{Kind: damagedKind, Detail: map[string]any{"reason": broken.Error()}}
+			if len(all) > 0 {
+				one.Time, one.Host = all[len(all)-1].Time, all[len(all)-1].Host
+			}
+		} else if err != nil {
+			return nil, fmt.Errorf("read the event log: %w", err)
+		}
+		for i := len(all) - 1; i >= 0 && all[i].Time.IsZero(); i-- {
+			all[i].Time, all[i].Host = one.Time, one.Host
+		}
+		if all = append(all, one); len(all) > limit {
+			all = all[1:]
+		}
+	}
+	return all, nil
+}
+
+// eventLog gives all events that are wanted, however many there are.
+func (s *Server) eventLog(r *http.Request) (any, error) {
+	q, err := eventQuery(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.doubts(r.Context(), &q)
+	if err != nil {
+		return nil, err
+	}
+	log := s.d.Events()
+	if q.Wait > 0 {
+		ctx, cancel := context.WithTimeout(r.Context(), q.Wait)
+		defer cancel()
+		if _, err := log.Wait(ctx, q.After); err != nil {
+			return nil, err
+		}
+	}
+	head, hash, err := log.Head(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	s.usedLog(r, &console.HistoryQuery{Guest: q.Guest})
+	wanted := ofLog(&q)
+	if wanted.Before == 0 || wanted.Before > head {
+		wanted.Before = head + 1
+	} else {
+		head, hash = wanted.Before-1, ""
+	}
+	return lines(func(yield func([]byte) bool) {
+		end := console.EventsEnd{Through: head, Hash: hash, Warnings: warnings}
+		for text, err := range log.Lines(r.Context(), wanted) {
+			var broken *audit.Broken
+			switch {
+			case errors.As(err, &broken):
+				text = line(console.EventsNotice{Damaged: broken.Error()})
+			case err != nil:
+				yield(line(console.EventsNotice{Error: explain(err)}))
+				return
+			default:
+				end.Events++
+			}
+			if !yield(text) {
+				return
+			}
+		}
+		yield(line(console.EventsNotice{End: &end}))
+	}), nil
+}

@@ -1,0 +1,261 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth/sso"
+	"github.com/pollux-ha/pollux/cluster/auth/users"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// How often an address may show a wrong password for one name. Nobody is kept out by what others try, from elsewhere, with his name. A member
+	// does not know what the others are asked, so that each allows its share.
+	passwordPerSecond, passwordBurst = 0.1, 15
+	// An address may be that of a whole site, behind a proxy or a NAT. After so many wrong passwords from there, whatever the names, further ones
+	// are looked at one after another, at this pace. Whoever knows his waits for a moment.
+	loginPerSecond, loginBurst = 1, 60
+	sharesMax                  = 5
+	// A look at a password takes a processor and memory. So many are looked at at once, and whoever waits longer is told so.
+	looksAtOnce = 2
+	lookTime    = 10 * time.Second
+	// listTime bounds the wait for the others to know of a new session.
+	listTime = 3 * time.Second
+	// userSessionsMax bounds the sessions of a user. The oldest ones end.
+	userSessionsMax = 32
+)
+
+// attempts limits logins.
+type attempts struct {
+	known            *known
+	addresses, names *throttle.Limiter
+	looks            chan struct{}
+}
+
+func newAttempts() attempts {
+	return attempts{
+		known: newKnown(), looks: make(chan struct{}, looksAtOnce),
+		addresses: throttle.New(loginPerSecond, loginBurst, addressesMax), names: throttle.New(passwordPerSecond, passwordBurst, addressesMax),
+	}
+}
+
+// take says how long an address has to wait until it may try a name. Where it has to, the attempt costs nothing. back takes it back: it was no
+// wrong attempt.
+func (a *attempts) take(from, name string, shares int, now time.Time) (wait time.Duration, back func()) {
+	shares = min(max(shares, 1), sharesMax)
+	both := from + " " + name
+	return a.names.TakeN(both, shares, now), func() { a.names.GiveN(both, shares) }
+}
+
+// pace waits until an attempt of an address may be looked at. back takes it back.
+func (a *attempts) pace(ctx context.Context, from string, shares int, now func() time.Time) (back func(), err error) {
+	shares = min(max(shares, 1), sharesMax)
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	for {
+		wait := a.addresses.TakeN(from, shares, now())
+		if wait == 0 {
+			return func() { a.addresses.GiveN(from, shares) }, nil
+		}
+		if !throttle.Sleep(ctx, wait) {
+			return nil, tooMany(lookTime, "wrong passwords from %s", from)
+		}
+	}
+}
+
+// look waits until one more password may be looked at.
+func (a *attempts) look(ctx context.Context) (done func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	select {
+	case a.looks <- struct{}{}:
+		return func() { <-a.looks }, nil
+	case <-ctx.Done():
+		return nil, tooMany(lookTime, "concurrent logins")
+	}
+}
+
+// proof is a user who has shown who he is.
+type proof struct {
+	user auth.User
+	way  string
+	own  auth.Signer // nil: he has no key
+	// browser says that the session is for one, which keeps it as a cookie.
+	browser bool
+}
+
+func (s *Server) login(r *http.Request) (any, error) {
+	q, err := read[console.LoginRequest](r)
+	if err != nil {
+		return nil, err
+	}
+	if q.Cookie && !sameSite(r) { // nobody logs somebody else's browser in
+		return nil, errOtherSite(r)
+	}
+	session, u, err := s.begin(r, q)
+	if err != nil {
+		return nil, err
+	}
+	told := asSession(session, u)
+	if q.Cookie {
+		return withCookie{told, session}, nil
+	}
+	return console.LoggedIn{Session: told, Token: session.String()}, nil
+}
+
+// begin begins a session for whoever shows that he is a user.
+func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Session, auth.User, error) {
+	p, err := s.check(r, q)
+	if err != nil {
+		return nil, auth.User{}, err
+	}
+	if wait := s.guard.users.Take(p.user.Name, s.guard.now()); wait > 0 { // each session is work for all members
+		return nil, auth.User{}, tooMany(wait, "requests of user %s", p.user.Name)
+	}
+	p.browser = q.Cookie
+	return s.admit(r, p)
+}
+
+// check finds out who wants to log in, unless he has tried too often.
+func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
+	if q.Token == "" && (q.Name == "" || q.Password == "") {
+		return proof{}, console.Errorf(console.CodeInvalid, "enter a name and a password, or a token")
+	}
+	from, shares := addressOf(r), len(s.d.Node().Members())
+	refuse := func(wait time.Duration) (proof, error) {
+		s.guard.refusals.strangers.Skip(from, s.failed(r, q, from))
+		return proof{}, tooMany(wait, "attempts to log in from %s", from)
+	}
+	if q.Token != "" { // nobody guesses one: a good one is good, whatever others have tried
+		p, err := s.prove(r.Context(), q)
+		if !errors.Is(err, auth.ErrToken) {
+			return p, err
+		}
+		if wait, _ := s.attempts.take(from, "", shares, s.guard.now()); wait > 0 {
+			return refuse(wait)
+		}
+		s.guard.refusals.stranger(from, s.failed(r, q, from), s.guard.now())
+		return p, &console.Error{Code: console.CodeUnauthorized, Message: err.Error()}
+	}
+	place := s.attempts.known.place(r, q.Name, from)
+	wait, forgive := s.attempts.take(place, q.Name, shares, s.guard.now())
+	if wait > 0 {
+		return refuse(wait)
+	}
+	calm, err := s.attempts.pace(r.Context(), place, shares, s.guard.now)
+	if err != nil {
+		forgive()
+		return proof{}, err
+	}
+	back := func() { forgive(); calm() }
+	p, err := s.prove(r.Context(), q)
+	switch {
+	case errors.Is(err, sso.ErrNoRole):
+		err = console.Errorf(console.CodeForbidden, "%v", err)
+	case errors.Is(err, sso.ErrAway):
+		err = console.Errorf(console.CodeUnavailable, "%v", err)
+	case errors.Is(err, users.ErrLogin), errors.Is(err, sso.ErrRefused), errors.Is(err, sso.ErrAccount):
+		s.guard.refusals.stranger(from, s.failed(r, q, from), s.guard.now())
+		return p, &console.Error{Code: console.CodeUnauthorized, Message: err.Error()}
+	}
+	back()
+	return p, err
+}
+
+// admit begins the session of a user who has shown who he is.
+func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, auth.User, error) {
+	now := time.Now()
+	from := addressOf(r)
+	g := sessions.Grant{User: p.user.Name, Role: p.user.Role, Way: p.way, From: from, At: s.d.Name(), Cluster: s.d.Identity().CAFingerprint(), Seen: s.d.Node().Applied()}
+	if p.browser && p.way == sessions.ByToken && p.user.Role == auth.Viewer { // a screen on a wall; it ends with the token
+		g.Ends = now.Add(sessions.ScreenLongest).Unix()
+	}
+	session, err := sessions.New(g, p.own, now)
+	if err == nil {
+		err = session.Renew(s.seal, now)
+	}
+	if err != nil {
+		return nil, auth.User{}, err
+	}
+	s.d.Operators().RecordAnyway(r.Context(), userPrefix+p.user.Name, "", "log in", map[string]any{"from": from, "way": p.way, "session": session.ID, "role": string(p.user.Role)})
+	ctx, cancel := context.WithTimeout(r.Context(), listTime)
+	defer cancel()
+	if err := s.d.Users().ListSession(ctx, session.Grant, userSessionsMax); err != nil {
+		s.log.Warn("a session is valid, but not replicated to all members yet", zap.String("user", p.user.Name), zap.Error(err))
+	}
+	return session, p.user, nil
+}
+
+// lateEvery is how often a member tries to tell the others of sessions that began while there was no majority.
+const lateEvery = time.Second
+
+func (s *Server) tellLateSessions() {
+	t := time.NewTicker(lateEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+		case <-s.ended:
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), listTime)
+		if err := s.d.Users().TellLate(ctx); err != nil {
+			s.log.Debug("not all sessions are replicated yet; retrying", zap.Error(err))
+		}
+		cancel()
+	}
+}
+
+// prove finds out who wants to log in.
+func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, err error) {
+	if q.Token != "" {
+		p.way = sessions.ByToken
+		p.user, p.own, err = s.d.Users().ProveToken(q.Token)
+		return p, err
+	}
+	if s.directory != nil && !s.d.Users().Known(q.Name) {
+		p.way = sessions.ByDirectory
+		p.user, err = s.directory.Prove(ctx, q.Name, q.Password)
+		return p, err
+	}
+	done, err := s.attempts.look(ctx)
+	if err != nil {
+		return p, err
+	}
+	defer done()
+	p.way = sessions.ByPassword
+	p.user, p.own, err = s.d.Users().Prove(ctx, q.Name, q.Password, q.Code)
+	return p, err
+}
+
+// failed is what the event log gets of a failed login. A name that is no user's may be a password in the wrong field.
+func (s *Server) failed(r *http.Request, q console.LoginRequest, from string) rejection {
+	f := refused("stranger", r, from, "a failed login")
+	f.detail["user"] = "nobody's name"
+	if q.Token != "" {
+		f.detail["user"] = "by a token"
+	} else if s.d.Users().Known(q.Name) {
+		f.detail["user"] = q.Name
+	}
+	return f
+}
+
+// addressOf is the address that a request comes from, as limits count it.
+func addressOf(r *http.Request) string {
+	if c, ok := console.Origin(r.Context()).(console.Visitor); ok {
+		return throttle.Address(c.RemoteAddr())
+	}
+	if _, local := console.Origin(r.Context()).(*net.UnixConn); local {
+		return "the Unix socket"
+	}
+	return ""
+}

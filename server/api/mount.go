@@ -1,0 +1,113 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/users"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// Mount has h answer what is no API: everything but /api/, /livez, /readyz, /metrics and /login. It gets requests of users alone, and CallerOf
+// tells which one. Only /assets/ is for anybody. A browser that shows no session is sent to /login.
+func (s *Server) Mount(h http.Handler) { s.pages.Store(&h) }
+
+// page is an answer that writes itself.
+type page func(http.ResponseWriter, *http.Request)
+
+// ofAPI reports that a path is one of the API. What it does not know there is told to a program, never by a page.
+func ofAPI(path string) bool {
+	return path == "/api" || strings.HasPrefix(path, "/api/") || slices.Contains([]string{"/livez", "/readyz", "/metrics"}, path)
+}
+
+// paged is what Mount was given, or that there is no such thing.
+func (s *Server) paged(r *http.Request) (any, error) {
+	h := s.pages.Load()
+	if h == nil || ofAPI(r.URL.Path) {
+		return s.nothing(r)
+	}
+	if s.skipsCode(r) {
+		return nil, users.ErrCodeRequired
+	}
+	return page((*h).ServeHTTP), nil
+}
+
+type insideKey struct{}
+
+// lookingKey is true in the requests of a page that somebody only looks at.
+type lookingKey struct{}
+
+// Ask asks the API inside this process, as the caller of r, who may ask no more in this way than from outside. path begins with /api/v1. body
+// and into may be nil; an io.Writer as into gets the answer as it is. Errors are *Error.
+func (s *Server) Ask(r *http.Request, method, path string, body, into any) error {
+	var b []byte
+	if body != nil {
+		var err error
+		if b, err = json.Marshal(body); err != nil {
+			return console.Errorf(console.CodeInvalid, "encode the request: %v", err)
+		}
+	}
+	ctx := context.WithValue(r.Context(), lookingKey{}, r.Method == http.MethodGet || r.Context().Value(lookingKey{}) == true)
+	if _, local := console.Origin(ctx).(*net.UnixConn); !local {
+		u, is := ctx.Value(callerKey{}).(auth.User)
+		if !is {
+			return console.Errorf(console.CodeUnauthorized, "log in first")
+		}
+		ctx = context.WithValue(ctx, insideKey{}, u)
+	}
+	q, err := http.NewRequestWithContext(ctx, method, path, bytes.NewReader(b))
+	if err != nil {
+		return console.Errorf(console.CodeInvalid, "%v", err)
+	}
+	q.Header[forwardedFor] = r.Header.Values(forwardedFor)
+	a := &answer{header: http.Header{}, status: http.StatusOK}
+	out, raw := into.(io.Writer)
+	if raw {
+		a.to = out
+	}
+	s.mux.ServeHTTP(a, q)
+	switch {
+	case a.status != http.StatusOK:
+		e := &console.Error{}
+		if json.Unmarshal(a.body.Bytes(), e) != nil || e.Code == "" {
+			return console.Errorf(console.CodeFailed, "%s %s returned status %d", method, path, a.status)
+		}
+		return e
+	case a.lost != nil:
+		return explain(a.lost)
+	case into == nil || raw:
+		return nil
+	}
+	if err := json.Unmarshal(a.body.Bytes(), into); err != nil {
+		return console.Errorf(console.CodeFailed, "the response to %s %s can't be read: %v", method, path, err)
+	}
+	return nil
+}
+
+// answer takes what an endpoint says.
+type answer struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+	to     io.Writer // gets what is no error; nil: body does
+	lost   error     // why to has not got all of it
+}
+
+func (a *answer) Header() http.Header    { return a.header }
+func (a *answer) WriteHeader(status int) { a.status = status }
+func (a *answer) Write(b []byte) (int, error) {
+	if a.to == nil || a.status != http.StatusOK {
+		return a.body.Write(b)
+	}
+	n, err := a.to.Write(b)
+	a.lost = cmp.Or(a.lost, err)
+	return n, err
+}

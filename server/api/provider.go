@@ -1,0 +1,93 @@
+package api
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth/sso"
+	"github.com/pollux-ha/pollux/console"
+)
+
+const (
+	// pendingCookie keeps a login while the browser is at the provider. It comes back from another site, and so this cookie has to be shown
+	// then, unlike that of a session.
+	pendingCookie    = "__Host-pollux-login"
+	pendingSeconds   = 10 * 60
+	providerBackPath = "/login/provider/back"
+)
+
+func setPending(h http.Header, value string, seconds int) {
+	c := http.Cookie{Name: pendingCookie, Value: value, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode, MaxAge: seconds}
+	h.Add("Set-Cookie", c.String())
+}
+
+// toProvider sends the browser to the provider of single sign-on.
+func (s *Server) toProvider(r *http.Request) (any, error) {
+	if s.provider == nil {
+		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
+	}
+	if !sameSite(r) {
+		return nil, errOtherSite(r)
+	}
+	if err := r.ParseForm(); err != nil {
+		return nil, console.Errorf(console.CodeInvalid, "the form can't be read: %v", err)
+	}
+	to := next(r.PostForm.Get("next"))
+	there, pending, err := s.provider.Begin(r.Context(), front(r)+providerBackPath, to)
+	if err != nil {
+		return s.showLogin(http.StatusServiceUnavailable, loginView{Next: to, Wrong: sentence(err.Error())}), nil
+	}
+	b, err := json.Marshal(pending)
+	if err != nil {
+		return nil, err
+	}
+	return page(func(w http.ResponseWriter, r *http.Request) {
+		setPending(w.Header(), base64.RawURLEncoding.EncodeToString(b), pendingSeconds)
+		http.Redirect(w, r, there, http.StatusSeeOther)
+	}), nil
+}
+
+// fromProvider begins the session of whom the provider has sent back.
+func (s *Server) fromProvider(r *http.Request) (any, error) {
+	if s.provider == nil {
+		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
+	}
+	var pending sso.Pending
+	if c, err := r.Cookie(pendingCookie); err == nil {
+		b, _ := base64.RawURLEncoding.DecodeString(c.Value)
+		_ = json.Unmarshal(b, &pending) // a wrong one fits no answer
+	}
+	to := next(pending.Next)
+	q := r.URL.Query()
+	fail := func(status int, why string) (any, error) {
+		s.guard.refusals.stranger(addressOf(r), refused("stranger", r, addressOf(r), "a failed login at the provider"), s.guard.now())
+		return s.showLogin(status, loginView{Next: to, Wrong: sentence(why)}), nil
+	}
+	if !pending.Began(q.Get("state")) { // anybody can make a link that leads here, with any words in it
+		return fail(http.StatusUnauthorized, sso.ErrNotBegun.Error())
+	}
+	if why := q.Get("error"); why != "" {
+		return fail(http.StatusUnauthorized, "the single sign-on provider refused: "+why+" "+q.Get("error_description"))
+	}
+	u, err := s.provider.Finish(r.Context(), cmp.Or(pending.Back, front(r)+providerBackPath), pending, q.Get("state"), q.Get("code"))
+	if err != nil {
+		return fail(http.StatusUnauthorized, err.Error())
+	}
+	if s.d.Users().Known(u.Name) {
+		return fail(http.StatusForbidden, "the cluster has a local user "+u.Name+": log in with the password")
+	}
+	session, _, err := s.admit(r, proof{user: u, way: sessions.ByProvider})
+	if err != nil {
+		return nil, err
+	}
+	// The browser shows the new cookie only once a page of this member has asked.
+	again := s.showLogin(http.StatusOK, loginView{Again: true, Next: to})
+	return page(func(w http.ResponseWriter, r *http.Request) {
+		setPending(w.Header(), "", -1)
+		setCookie(w.Header(), session)
+		again(w, r)
+	}), nil
+}

@@ -1,0 +1,95 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// How many refusals go into the event log: of a user, of an address that shows no good token, and of all such addresses together. The
+	// others are counted there.
+	recordPerSecond, recordBurst       = 0.1, 20
+	strangersPerSecond, strangersBurst = 1, 100
+	// refusalsInterval is how often those that were only counted are looked at.
+	refusalsInterval = 10 * time.Second
+	refusedPathBytes = 200
+)
+
+// refusals writes into the event log who was turned away. A stranger who tries again and again takes no room there from users.
+type refusals struct {
+	record           func(actor string, detail map[string]any)
+	users, strangers *throttle.Digest[rejection]
+}
+
+type rejection struct {
+	actor  string
+	detail map[string]any
+}
+
+func newRefusals(record func(string, map[string]any)) refusals {
+	return refusals{
+		record:    record,
+		users:     throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, usersMax), nil),
+		strangers: throttle.NewDigest[rejection](throttle.New(recordPerSecond, recordBurst, addressesMax), throttle.New(strangersPerSecond, strangersBurst, 1)),
+	}
+}
+
+func refused(actor string, r *http.Request, from, reason string) rejection {
+	path := r.URL.Path
+	if len(path) > refusedPathBytes {
+		path = strings.ToValidUTF8(path[:refusedPathBytes], "")
+	}
+	detail := map[string]any{"from": from, "what": r.Method + " " + path, "reason": reason}
+	if client := forwarded(r); client != "" {
+		detail["forwarded_for"] = client
+	}
+	return rejection{actor, detail}
+}
+
+// user notes that a user was refused something. He has shown a good token.
+func (n *refusals) user(f rejection, now time.Time) {
+	if before, tell := n.users.Add(f.actor, f, now); tell {
+		n.write(f, before)
+	}
+}
+
+// stranger notes that an address has shown no good token.
+func (n *refusals) stranger(from string, f rejection, now time.Time) {
+	if before, tell := n.strangers.Add(from, f, now); tell {
+		n.write(f, before)
+	}
+}
+
+func (n *refusals) write(f rejection, before int) {
+	f.detail["not_mentioned_before"] = before
+	n.record(f.actor, f.detail)
+}
+
+// settle writes what was only counted, as far as that is due, or all of it at the end.
+func (n *refusals) settle(now time.Time, end bool) {
+	for _, l := range append(n.users.Due(now, end), n.strangers.Due(now, end)...) {
+		if l.Mixed {
+			l.Newest.detail["from"] = "several addresses"
+			delete(l.Newest.detail, "forwarded_for")
+		}
+		n.write(l.Newest, l.Count-1)
+	}
+}
+
+// settleRefusals writes what is due now and then, and the rest when the server has ended.
+func (g *guard) settleRefusals(ended <-chan struct{}) {
+	t := time.NewTicker(refusalsInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-t.C:
+			g.refusals.settle(g.now(), false)
+		case <-ended:
+			g.refusals.settle(g.now(), true)
+			return
+		}
+	}
+}

@@ -1,0 +1,246 @@
+// Package api answers what programs, pages and the command line ask of a daemon: the handlers behind the types and the client of package console.
+//
+// Whatever can change something is declared once (operation.go) and run by execute.go. routes.go has the queries. guard.go tells who asks, and how
+// much he may ask.
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/auth/sso"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/daemon"
+	"github.com/pollux-ha/pollux/cluster/net/rpc"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/fencing/fenceagent"
+	"github.com/pollux-ha/pollux/internal/errdefs"
+	"github.com/pollux-ha/pollux/server/overview"
+)
+
+const (
+	maxRequestBytes = 1 << 20
+	writeTimeout    = 30 * time.Second // from when the answer is there
+	// The waits of operations that do not say how long.
+	startWait      = 60 * time.Second
+	switchoverWait = 30 * time.Second
+	noDeadline     = time.Duration(math.MaxInt64) // for waits that a guests.Control.SwitchoverClock limits
+	protectWait    = 10 * time.Minute
+	stopWaitBeyond = 20 * time.Second // beyond the time to force
+	askTimeout     = time.Second
+)
+
+// Server answers the API.
+type Server struct {
+	overview *overview.Overview
+	journal  *overview.TaskJournal
+	d        *daemon.Daemon
+	log      *zap.Logger
+	guard    *guard
+	book     *logbook
+	http     *console.Server
+	latest   func(context.Context) (*overview.View, error) // that of overview
+
+	incidentLog incidentSource
+	shared      shared
+	month       month // for how long guests were protected in it
+	mux         *http.ServeMux
+	seal        sessions.Seal // signs as this member
+	attempts    attempts
+	directory   *sso.Directory               // nil: there is none
+	provider    *sso.Provider                // nil: there is none
+	pages       atomic.Pointer[http.Handler] // what Mount was given
+	ended       chan struct{}
+	wg          sync.WaitGroup
+}
+
+func init() { console.RegisterDaemon(Serve) }
+
+// Serve begins to answer on l, which it closes in the end.
+func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
+	s := &Server{d: d, log: log, attempts: newAttempts(), guard: newGuard(d.Users().Who, d.Records().TurnedAway)}
+	s.book = newLogbook(d.Records().Add, time.Now)
+	if login := d.Config().Login; len(login.LDAP.URLs) > 0 {
+		s.directory = sso.NewDirectory(login.LDAP, fenceagent.ReadSecrets)
+	}
+	if login := d.Config().Login; login.OIDC.Issuer != "" {
+		s.provider = sso.NewProvider(login.OIDC, fenceagent.ReadSecrets)
+	}
+	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().Fewer, d.Identity().Sign
+	s.guard.requiresCode = d.Users().RequiresCode
+	s.overview = overview.New(d, log, s.pageAddresses)
+	s.latest, s.incidentLog = s.overview.Now, s.overview
+	s.journal = overview.NewTaskJournal(d.History())
+	s.overview.Begin()
+	s.serve(l, s.endpoints())
+	s.wg.Go(s.tellLateSessions)
+	s.wg.Go(func() { s.book.keepSettled(s.ended) })
+	s.wg.Go(func() { <-s.ended; s.overview.Close() })
+	return s
+}
+
+func (s *Server) serve(l net.Listener, endpoints []endpoint) {
+	s.mux = s.handler(endpoints)
+	s.ended = make(chan struct{})
+	s.http = console.Serve(l, s.mux, s.log)
+	s.wg.Go(func() { s.guard.settleRefusals(s.ended) })
+	s.wg.Go(func() { s.guard.endWatchers(s.ended) })
+}
+
+// ServeAlso answers on one more listener, that of ListenTLS, and closes it in the end.
+func (s *Server) ServeAlso(l net.Listener) { s.http.ServeAlso(l) }
+
+// ready says whether this daemon can do what it is for: it knows what the cluster has decided, and a leader.
+func (s *Server) ready(*http.Request) (any, error) {
+	st := s.d.Node().Status()
+	if !s.d.Node().Current() || st.Leader == "" {
+		return nil, console.Errorf(console.CodeNoQuorum, "no leader is known, or this daemon has not caught up with the cluster yet")
+	}
+	return map[string]any{"ready": true, "leader": st.Leader}, nil
+}
+
+// Close ends the API; whoever waits for an outcome is cut off.
+func (s *Server) Close() error {
+	err := s.http.Close()
+	close(s.ended)
+	s.wg.Wait()
+	return err
+}
+
+func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
+	limitBody(w, r, e)
+	r, order := beginAttempt(r, e)
+	if order != nil {
+		defer order.trail.End()
+	}
+	admitted, done, err := s.guard.let(r, e)
+	var v any
+	if err != nil {
+		order.end(r, err, s.book)
+	} else {
+		defer done()
+		s.keepSession(w.Header(), admitted)
+		admitted = withOrigin(admitted, e, order)
+		v, err = e.answer(admitted)
+		order.end(admitted, err, s.book)
+		if p, ok := v.(page); ok && err == nil {
+			p(w, admitted)
+			return
+		}
+		if c, ok := v.(withCookie); ok && err == nil {
+			w.Header().Del("Set-Cookie")
+			setCookie(w.Header(), c.session)
+			v = c.answer
+		}
+		if c, ok := v.(cautious); ok && err == nil {
+			c.tell(w.Header())
+			v = c.answer
+		}
+		var known bool
+		if v, known = revised(w.Header(), admitted, visible(admitted, v)); known {
+			w.WriteHeader(http.StatusNotModified)
+			return
+		}
+	}
+	if l, ok := v.(lines); ok && err == nil {
+		l.send(w, admitted)
+		return
+	}
+	status := http.StatusOK
+	if err != nil {
+		what := e.pattern
+		e := explain(err)
+		if p, browser := s.toLogin(r, e); browser && what == "/" {
+			p(w, r)
+			return
+		}
+		tell := s.log.Info
+		if r.Method == http.MethodGet || e.Code == console.CodeUnauthorized || e.Code == console.CodeTooMany {
+			tell = s.log.Debug // asked again and again by whoever waits for something, or by a stranger
+		}
+		tell("request failed", zap.String("method", r.Method), zap.String("path", r.URL.Path), zap.String("code", string(e.Code)), zap.String("message", e.Message))
+		if s.leaveAnyway(w, r, what, e) {
+			return
+		}
+		headers(w, e)
+		v, status = e, e.Code.HTTPStatus()
+	}
+	w.Header().Set("Content-Type", "application/json")
+	if fromOutside(r) {
+		// An answer may have to be waited for, but who asked has to take it then.
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	}
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(v)
+}
+
+// explain gives each error its code.
+func explain(err error) *console.Error {
+	var e *console.Error
+	if errors.As(err, &e) {
+		return e
+	}
+	var remote *rpc.RPCError
+	code := console.CodeFailed
+	switch {
+	case errors.Is(err, consensus.ErrUnknown):
+		return console.Errorf(console.CodeUnknown, "it is not yet known whether the change was committed; check the status before you retry (%v)", err)
+	case errors.Is(err, consensus.ErrNoQuorum):
+		return console.Errorf(console.CodeNoQuorum, "the cluster has no quorum, nothing was changed (%v)", err)
+	case errors.Is(err, consensus.ErrForbidden), errors.Is(err, errdefs.ErrRefused):
+		code = console.CodeRefused
+	case errors.Is(err, errdefs.ErrOutdated):
+		code = console.CodeOutdated
+	case errors.Is(err, errdefs.ErrNoGuest):
+		code = console.CodeNoSuchGuest
+	case errors.Is(err, errdefs.ErrExists):
+		code = console.CodeExists
+	case errors.Is(err, errdefs.ErrUnprotected):
+		code = console.CodeUnprotected
+	case errors.Is(err, errdefs.ErrTimeout), errors.Is(err, context.DeadlineExceeded):
+		code = console.CodeTimeout
+	case errors.As(err, &remote):
+		code = console.CodeRefused
+	case errors.Is(err, errdefs.ErrUnreachable), errors.Is(err, rpc.ErrNotSent):
+		code = console.CodeUnavailable
+	}
+	answer := &console.Error{Code: code, Message: err.Error(), Field: errdefs.Field(err)}
+	if unknown, is := errors.AsType[*errdefs.UnknownName](err); is {
+		answer.UnknownGuest, answer.UnknownMember = unknown.Guest, unknown.Member
+	}
+	return answer
+}
+
+func read[T any](r *http.Request) (T, error) {
+	var v T
+	d := json.NewDecoder(r.Body)
+	d.DisallowUnknownFields()
+	if err := d.Decode(&v); err != nil && !errors.Is(err, io.EOF) {
+		return v, console.Errorf(console.CodeInvalid, "the request can't be read: %v", err)
+	}
+	if err := sign(r, &v); err != nil {
+		return v, err
+	}
+	attemptOf(r).read(&v)
+	return v, nil
+}
+
+// seconds converts what a caller gave, which may be any number, to at most a month.
+func seconds(s float64) time.Duration {
+	const most = 31 * 24 * time.Hour
+	return time.Duration(min(max(s, -most.Seconds()), most.Seconds()) * float64(time.Second))
+}
+
+// wanted reports that the caller wants to wait for the outcome.
+func wanted(w console.Wait) bool { return w.WaitSeconds >= 0 }

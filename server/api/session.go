@@ -1,0 +1,128 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/auth/sessions"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/console"
+)
+
+const cookieName = sessions.CookieName
+
+func cookie(r *http.Request) (string, bool) {
+	all := r.CookiesNamed(cookieName)
+	if len(all) != 1 || !strings.HasPrefix(all[0].Value, sessions.Prefix) {
+		return "", false
+	}
+	return all[0].Value, true
+}
+
+// setCookie hands a session to a browser; nil takes it back.
+func setCookie(h http.Header, s *sessions.Session) {
+	c := http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: -1}
+	if s != nil {
+		c.Value, c.MaxAge = s.String(), 0 // until the browser is closed; it ends by itself before
+	}
+	h.Add("Set-Cookie", c.String())
+}
+
+// sameSite reports that a request which a browser has sent comes from a page of this very member, as far as it changes anything. To look is
+// safe: the page that has had it sent does not get the answer.
+func sameSite(r *http.Request) bool {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		return true
+	}
+	switch r.Header.Get("Sec-Fetch-Site") {
+	case "same-origin": // the browser knows, also where a proxy between has changed the name that it has asked for
+		return true
+	case "":
+		origin, err := url.Parse(r.Header.Get("Origin"))
+		return err == nil && origin.Scheme == "https" && origin.Host == r.Host
+	}
+	return false
+}
+
+// errOtherSite refuses what sameSite does not take.
+func errOtherSite(r *http.Request) error {
+	if origin, err := url.Parse(r.Header.Get("Origin")); err == nil && origin.Host != "" && r.Header.Get("Sec-Fetch-Site") == "" {
+		return console.Errorf(console.CodeForbidden, "the request's origin is %q, but its host is %q: if both are the same member, a proxy has changed the Host header (nginx: proxy_set_header Host $http_host)", origin.Host, r.Host)
+	}
+	return console.Errorf(console.CodeForbidden, "the request comes from a page of another site")
+}
+
+// front is this member's address as the browser knows it. A proxy between may have another name for the member.
+func front(r *http.Request) string {
+	if origin := r.Header.Get("Origin"); r.Header.Get("Sec-Fetch-Site") == "same-origin" && strings.HasPrefix(origin, "https://") {
+		return origin
+	}
+	return "https://" + r.Host
+}
+
+func asSession(s *sessions.Session, u auth.User) console.Session {
+	return console.Session{Name: u.Name, Role: u.Role, Session: s.ID, Ends: time.Unix(s.Ends, 0).UTC(), IdleUntil: s.Until.UTC()}
+}
+
+// withCookie is an answer that changes the browser's cookie.
+type withCookie struct {
+	answer  any
+	session *sessions.Session // nil: takes it back
+}
+
+// keepSession has a session go on that is used by its user. What a page asks by itself, again and again, is no use of it.
+func (s *Server) keepSession(h http.Header, r *http.Request) {
+	session, has := sessionOf(r)
+	_, inside := r.Context().Value(insideKey{}).(auth.User)
+	byItself := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "empty"
+	if !has || inside || byItself && !session.OfScreen() || !session.Stale(s.guard.now()) {
+		return
+	}
+	if err := session.Renew(s.seal, s.guard.now()); err != nil {
+		s.log.Warn("renew a session", zap.Error(err))
+		return
+	}
+	if _, byCookie := cookie(r); byCookie {
+		setCookie(h, session)
+	} else {
+		h.Set(sessionHeader, session.String())
+	}
+}
+
+// sessionHeader has the renewed session for a program that shows it as a bearer token.
+const sessionHeader = "Pollux-Session"
+
+// whoAmI tells a user how he is known.
+func (s *Server) whoAmI(r *http.Request) (any, error) {
+	c, is := CallerOf(r)
+	if !is {
+		return nil, console.Errorf(console.CodeInvalid, "a caller on the Unix socket needs no session")
+	}
+	if session, has := sessionOf(r); has {
+		return asSession(session, auth.User{Name: c.Name, Role: c.Role}), nil
+	}
+	return console.Session{Name: c.Name, Role: c.Role}, nil
+}
+
+func (s *Server) logout(r *http.Request) (any, error) {
+	session, has := sessionOf(r)
+	if !has {
+		return nil, console.Errorf(console.CodeInvalid, "there is no session to end: the request used a token")
+	}
+	c, _ := CallerOf(r)
+	s.d.Operators().RecordAnyway(r.Context(), userPrefix+c.Name, "", "log out", map[string]any{"session": session.ID})
+	if err := s.d.Node().EndSession(r.Context(), session.Grant, userPrefix+c.Name); err != nil {
+		s.d.Users().EndLate(session.Grant)
+		if !errors.Is(err, consensus.ErrNoQuorum) {
+			return nil, err
+		}
+		return nil, console.Errorf(console.CodeNoQuorum, "the cluster has no quorum. %s no longer accepts the session; the others will reject it once there is quorum, or after %s without use", s.d.Name(), session.Until.UTC().Format("15:04 UTC"))
+	}
+	return withCookie{asSession(session, auth.User{Name: c.Name, Role: c.Role}), nil}, nil
+}

@@ -1,0 +1,101 @@
+package api
+
+import (
+	"net/http"
+	"reflect"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+)
+
+// Some texts in answers may hold a secret: what somebody has typed for a guest, or what a program with a password has said. Their fields are
+// tagged `see:"operator"`. Other users than operators and administrators get hidden in their place, wherever in an answer the field lies.
+
+const (
+	seeTag = "see"
+	hidden = "(operators see it)"
+)
+
+// seesAll reports that the caller may read what is tagged for operators.
+func seesAll(r *http.Request) bool {
+	u, isUser := r.Context().Value(callerKey{}).(auth.User)
+	return !isUser || u.Role == auth.Operator || u.Role == auth.Administrator
+}
+
+// visible is the part of an answer that the caller may see. The answer itself, which may share memory with the daemon, is not changed.
+func visible(r *http.Request, answer any) any {
+	if answer == nil || seesAll(r) {
+		return answer
+	}
+	return veil(reflect.ValueOf(answer)).Interface()
+}
+
+// veil copies v, as far as hidden fields lie below it, and hides them in the copy.
+func veil(v reflect.Value) reflect.Value {
+	if !hides(v.Type()) || v.IsZero() {
+		return v
+	}
+	c := reflect.New(v.Type()).Elem()
+	switch v.Kind() {
+	case reflect.Pointer:
+		c.Set(reflect.New(v.Type().Elem()))
+		c.Elem().Set(veil(v.Elem()))
+	case reflect.Slice, reflect.Array:
+		if v.Kind() == reflect.Slice {
+			c.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
+		}
+		for i := range v.Len() {
+			c.Index(i).Set(veil(v.Index(i)))
+		}
+	case reflect.Map:
+		c.Set(reflect.MakeMapWithSize(v.Type(), v.Len()))
+		for k, e := range v.Seq2() {
+			c.SetMapIndex(k, veil(e))
+		}
+	case reflect.Struct:
+		c.Set(v)
+		for i := range v.NumField() {
+			f := v.Type().Field(i)
+			switch {
+			case !f.IsExported(), v.Field(i).IsZero():
+			case f.Tag.Get(seeTag) != "":
+				c.Field(i).SetString(hidden)
+			default:
+				c.Field(i).Set(veil(v.Field(i)))
+			}
+		}
+	}
+	return c
+}
+
+// hiding remembers what hides has found, by type.
+var hiding sync.Map
+
+// hides reports that values of a type may hold a hidden field.
+func hides(t reflect.Type) bool {
+	if known, ok := hiding.Load(t); ok {
+		return known.(bool)
+	}
+	found := searchHidden(t, map[reflect.Type]bool{})
+	hiding.Store(t, found)
+	return found
+}
+
+func searchHidden(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Array:
+		return searchHidden(t.Elem(), seen)
+	case reflect.Struct:
+		for i := range t.NumField() {
+			f := t.Field(i)
+			if f.IsExported() && (f.Tag.Get(seeTag) != "" || searchHidden(f.Type, seen)) {
+				return true
+			}
+		}
+	}
+	return false
+}

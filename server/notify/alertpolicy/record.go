@@ -1,0 +1,233 @@
+package alertpolicy
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"hash/fnv"
+	"maps"
+	"slices"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Record is what a receiver has been told, and who has tried. All members share it, so that another one can go on. Times are in Unix seconds.
+type Record struct {
+	// For is the version of the receiver that it is about. One that was made anew, or changed, has heard of nothing.
+	For uint64 `json:"for,omitempty"`
+	// At is when the last message was delivered, and By the member that did it.
+	At int64  `json:"at,omitempty"`
+	By string `json:"by,omitempty"`
+	// Gap is how long after that message the next one has to wait, in seconds. It grows while there is much to tell.
+	Gap int64 `json:"gap,omitempty"`
+	// Trouble is what was wrong with that delivery, though it has arrived. Only versions that know no Late write it.
+	Trouble string `json:"trouble,omitempty"`
+	// Late are the addresses that lack something which the others have got, by their place in the receiver's list.
+	Late map[int]Late `json:"late,omitempty"`
+	// Failures are the members that could not reach the receiver, by name, each with its last failure.
+	Failures map[string]Failure `json:"failures,omitempty"`
+	// MendedAt is when somebody has shown that the receiver can be reached. Failures before that count no more.
+	MendedAt int64 `json:"mended,omitempty"`
+	// Incidents are apart from the alarms, which a member of version 0.4.0 would report as cleared.
+	Incidents keySet `json:"incidents,omitempty"`
+
+	told map[uint32]alarms.Alarm
+}
+
+// Failure says why a member could not reach a receiver.
+type Failure struct {
+	Since int64  `json:"since"` // since when it has failed each time
+	At    int64  `json:"at"`
+	Text  string `json:"text"`
+}
+
+const (
+	// fullMax alarms are recorded with their words, those first that want somebody now. Of the others there is a number each, as many as have
+	// room, which is about 2,000: their end is told in other words if the member that tells it has not seen them itself.
+	fullMax, fullBytesMax = 12, 5 << 10
+	storedMax             = 15 << 10
+	restMax               = 9 << 10 // of all but the alarms; beyond it the words of mail servers are left out
+	textMax               = 160
+	failureMax            = 200
+	failuresMax           = 6
+)
+
+// key stands for an alarm in a record. Two of a thousand alarms have the same one in one of eight thousand clusters.
+func key(id string) uint32 {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(id))
+	return h.Sum32()
+}
+
+// stored is a record as it is written.
+type stored struct {
+	plainRecord
+	Told []alarms.Alarm `json:"told,omitempty"`
+	More string         `json:"more,omitempty"`
+	Acts int            `json:"acts,omitempty"` // how many of More are urgent: the first ones
+}
+
+type plainRecord Record
+
+// MarshalJSON writes a record within the limits of a document that all members share.
+func (r Record) MarshalJSON() ([]byte, error) {
+	s := stored{plainRecord: plainRecord(r)}
+	keys := slices.SortedFunc(maps.Keys(r.told), func(a, b uint32) int {
+		x, y := r.told[a], r.told[b]
+		return cmp.Or(cmp.Compare(x.Severity, y.Severity), -cmp.Compare(len(x.ID), len(y.ID)), cmp.Compare(a, b))
+	})
+	rest, err := json.Marshal(s)
+	if err == nil && len(rest) > restMax {
+		s.Late = maps.Clone(s.Late)
+		for i, l := range s.Late {
+			l.Text = ""
+			s.Late[i] = l
+		}
+		rest, err = json.Marshal(s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var more []byte
+	bytes := max(0, len(rest)+fullBytesMax-storedMax)
+	for _, k := range keys {
+		a := r.told[k]
+		a = alarms.Alarm{ID: a.ID, Code: a.Code, Severity: a.Severity, Guest: a.Guest, Host: a.Host, Subject: textfmt.Short(a.Subject, textMax), Text: textfmt.Short(a.Text, textMax), Since: a.Since, Manual: a.Manual}
+		if b, err := json.Marshal(a); err == nil && a.ID != "" && len(s.Told) < fullMax && bytes+len(b) <= fullBytesMax {
+			s.Told, bytes = append(s.Told, a), bytes+len(b)
+		} else {
+			more = binary.BigEndian.AppendUint32(more, k)
+			if a.Severity == alarms.Act {
+				s.Acts++
+			}
+		}
+	}
+	b, err := json.Marshal(s)
+	room := max(0, storedMax-len(b)) * 3 / 4 // after base64
+	s.More = base64.RawStdEncoding.EncodeToString(more[:min(len(more), room&^3)])
+	if err != nil || s.More == "" {
+		return b, err
+	}
+	return json.Marshal(s)
+}
+
+// UnmarshalJSON reads a record.
+func (r *Record) UnmarshalJSON(b []byte) error {
+	var s stored
+	if err := json.Unmarshal(b, &s); err != nil {
+		return err
+	}
+	*r = Record(s.plainRecord)
+	r.told = map[uint32]alarms.Alarm{}
+	for _, a := range s.Told {
+		r.told[key(a.ID)] = a
+	}
+	more, err := base64.RawStdEncoding.DecodeString(s.More)
+	for i := 0; len(more) >= 4; i, more = i+1, more[4:] {
+		severity := alarms.Careful
+		if i < s.Acts {
+			severity = alarms.Act
+		}
+		r.told[binary.BigEndian.Uint32(more)] = alarms.Alarm{Severity: severity}
+	}
+	return err
+}
+
+// Told is how many alarms the receiver has been told of that are not over for him.
+func (r Record) Told() int { return len(r.told) }
+
+// Failing says since when nobody has reached the receiver, and why; 0: the last attempt has reached it.
+func (r Record) Failing() (since int64, why string) {
+	if r.Trouble != "" {
+		return r.At, r.Trouble
+	}
+	for _, m := range slices.Sorted(maps.Keys(r.Failures)) {
+		if f := r.Failures[m]; f.At > r.At && (since == 0 || f.Since < since) {
+			since, why = f.Since, m+": "+f.Text
+		}
+	}
+	return since, why
+}
+
+// clone returns a copy that can be changed.
+func (r Record) clone() Record {
+	r.Failures, r.told, r.Late = maps.Clone(r.Failures), maps.Clone(r.told), maps.Clone(r.Late)
+	if r.told == nil {
+		r.told = map[uint32]alarms.Alarm{}
+	}
+	if r.Failures == nil {
+		r.Failures = map[string]Failure{}
+	}
+	return r
+}
+
+// Delivered is the record once a member has delivered something.
+func (r Record) Delivered(by string, at int64) Record {
+	r = r.clone()
+	r.At, r.By, r.Trouble = at, by, ""
+	delete(r.Failures, by)
+	return r
+}
+
+// Mended is the record once somebody has shown that the receiver can be reached: nobody stands behind the others any more.
+func (r Record) Mended(at int64) Record {
+	r = r.clone()
+	r.Failures, r.Trouble, r.MendedAt = nil, "", at
+	for i, l := range r.Late { // they are tried again at once
+		l.At, l.Text, l.Refused = 0, "", false
+		r.Late[i] = l
+	}
+	return r
+}
+
+// Failed is the record once a member could not deliver something.
+func (r Record) Failed(by string, at int64, why string) Record {
+	r = r.clone()
+	f, again := r.Failures[by]
+	if !again {
+		f.Since = at
+	}
+	f.At, f.Text = at, textfmt.Short(why, failureMax)
+	if !again && len(r.Failures) >= failuresMax { // of members that are gone since long
+		oldest := slices.MinFunc(slices.Collect(maps.Keys(r.Failures)), func(a, b string) int {
+			return cmp.Or(cmp.Compare(r.Failures[a].At, r.Failures[b].At), cmp.Compare(a, b))
+		})
+		delete(r.Failures, oldest)
+	}
+	r.Failures[by] = f
+	return r
+}
+
+// Merge is the shared record with what a member has done since it knew base, and could not share until now: mine.
+func Merge(shared, base, mine Record) Record {
+	m := shared.clone()
+	for k, a := range mine.told {
+		if told, before := base.told[k]; !before || a.Severity.IsWorse(told.Severity) {
+			m.told[k] = a
+		}
+	}
+	for k := range base.told {
+		if _, still := mine.told[k]; !still {
+			delete(m.told, k)
+		}
+	}
+	if mine.At > m.At {
+		m.At, m.By, m.Gap, m.Trouble = mine.At, mine.By, mine.Gap, mine.Trouble
+	}
+	m.Late = mergeLate(shared.Late, base.Late, mine.Late)
+	m.Incidents = shared.Incidents.merge(base.Incidents, mine.Incidents)
+	m.MendedAt = max(m.MendedAt, mine.MendedAt)
+	for who, f := range mine.Failures {
+		if f.At > m.Failures[who].At && f != base.Failures[who] && f.At > m.MendedAt {
+			m.Failures[who] = f
+		}
+	}
+	for who := range base.Failures {
+		if _, still := mine.Failures[who]; !still {
+			delete(m.Failures, who)
+		}
+	}
+	return m
+}

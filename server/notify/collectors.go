@@ -1,0 +1,154 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// lagKind is that of the documents by which members say that a collector lacks their events. Each is named "MEMBER RECEIVER", and is there for as long as
+// that lasts: while all is well nothing is posted.
+const lagKind = "alert-lag"
+
+// Lag says that a collector has lacked a member's events for longer than Parts.Patience.
+type Lag struct {
+	Member string    `json:"member"`
+	Since  time.Time `json:"since"`
+	Error  string    `json:"error"`
+}
+
+// couriers are those of this member.
+type couriers struct {
+	mu      sync.Mutex
+	all     map[string]*courier // by the collector's name
+	lagging map[string]bool     // as the event log has it
+	sharing bool
+}
+
+// forward has this member's events go to the collectors, and the others know where that takes too long.
+func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.WaitGroup) {
+	cs := &d.couriers
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	maps.DeleteFunc(cs.all, func(name string, c *courier) bool {
+		gone := !slices.ContainsFunc(collectors, func(e Entry) bool { return e.Name == name })
+		if gone {
+			c.cancel()
+			delete(cs.lagging, name)
+		}
+		return gone
+	})
+	wanted := map[string]*Lag{} // by the document's name; nil: there should be none
+	for _, doc := range d.Board.Documents(lagKind) {
+		if strings.HasPrefix(doc.Name, d.Member+" ") {
+			wanted[doc.Name] = nil
+		}
+	}
+	for _, e := range collectors {
+		c := cs.all[e.Name]
+		if c == nil {
+			c = &courier{desk: d, name: e.Name}
+			cs.all[e.Name] = c
+		}
+		p, doc := c.now(), d.Member+" "+e.Name
+		lag := d.lagOf(p)
+		switch _, shared := wanted[doc]; {
+		case lag != nil && !shared:
+			wanted[doc] = lag
+		case lag != nil, p.Tried.IsZero(): // the board is right, or nobody knows better yet
+			delete(wanted, doc)
+		}
+		if (lag != nil) != cs.lagging[e.Name] {
+			cs.lagging[e.Name] = lag != nil
+			detail := map[string]any{"receiver": e.Name, "kind": string(e.Kind)}
+			if lag != nil {
+				detail["error"] = lag.Error
+			}
+			d.Note(detail)
+		}
+		c.step(ctx, e, under)
+	}
+	if len(wanted) > 0 && !cs.sharing {
+		cs.sharing = true
+		under.Go(func() { d.shareLags(ctx, wanted) })
+	}
+}
+
+func (d *Desk) lagOf(p Progress) *Lag {
+	if p.Since.IsZero() || time.Since(p.Since) < d.Patience {
+		return nil
+	}
+	return &Lag{d.Member, p.Since.UTC(), textfmt.Short(cmp.Or(p.Error, "it accepts them too slowly"), 1000)}
+}
+
+func (d *Desk) shareLags(ctx context.Context, wanted map[string]*Lag) {
+	ctx, cancel := context.WithTimeout(ctx, shareTime)
+	defer cancel()
+	for name, lag := range wanted {
+		var body any
+		if lag != nil {
+			body = lag
+		}
+		if err := d.Board.Post(ctx, d.Board.Document(lagKind, name), body, ""); err != nil {
+			d.Log.Info("share whether a collector lags", zap.String("document", name), zap.Error(err))
+		}
+	}
+	d.couriers.mu.Lock()
+	defer d.couriers.mu.Unlock()
+	d.couriers.sharing = false
+}
+
+// Progress is how this member is doing with each collector.
+func (d *Desk) Progress() map[string]Progress {
+	d.couriers.mu.Lock()
+	defer d.couriers.mu.Unlock()
+	all := map[string]Progress{}
+	for name, c := range d.couriers.all {
+		all[name] = c.now()
+	}
+	return all
+}
+
+// Lags are those of a collector, the longest first. A member that is away has an alarm of its own.
+func (d *Desk) Lags(collector string) (all []Lag) {
+	own := d.Progress()[collector]
+	for _, member := range d.Alive() {
+		var l Lag
+		if lag := d.lagOf(own); member == d.Member && lag != nil {
+			all = append(all, *lag)
+		} else if (member != d.Member || own.Tried.IsZero()) && json.Unmarshal(d.Board.Document(lagKind, member+" "+collector).Body, &l) == nil {
+			all = append(all, l)
+		}
+	}
+	slices.SortFunc(all, func(a, b Lag) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Member, b.Member)) })
+	return all
+}
+
+// lagAlarm says that a collector lacks events, if it does.
+func (d *Desk) lagAlarm(collector string) []alarms.Alarm {
+	lags := d.Lags(collector)
+	if len(lags) == 0 {
+		return nil
+	}
+	var members []string
+	for _, l := range lags {
+		members = append(members, l.Member)
+	}
+	slices.Sort(members)
+	return []alarms.Alarm{alarms.New(alarms.Alarm{
+		Code: alarms.CollectorLags, Subject: collector, Since: lags[0].Since, Detail: lags[0].Member + ": " + lags[0].Error,
+		Text:   fmt.Sprintf("the collector %s is missing events of %s, which are kept until it accepts them", collector, strings.Join(members, ", ")),
+		Remedy: fmt.Sprintf("`pollux alert test %s` on %s shows the cause", textfmt.Shell(collector), lags[0].Member),
+	})}
+}

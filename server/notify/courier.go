@@ -1,0 +1,232 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
+	"github.com/pollux-ha/pollux/storage/durable"
+)
+
+// batchMax is how many events go to a collector at once. So many may come twice after a failure.
+const batchMax = 200
+
+// place is how far a collector has got in this member's event log. The log itself holds what waits, so nothing is dropped however long that takes.
+type place struct {
+	// For is a digest of what the collector gets, and where. Another one begins anew.
+	For     string    `json:"for"`
+	Began   time.Time `json:"began"`
+	Through uint64    `json:"through"`
+	Hash    string    `json:"hash,omitempty"` // of that line; "": it is not known
+}
+
+func destination(r *alert.Receiver) string {
+	at, _, _ := strings.Cut(r.URL, "?") // what follows may be a key, which changes
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s %d", r.Format, r.Server, at, r.Since.Unix())))
+}
+
+// Progress is how a member is doing with a collector.
+type Progress struct {
+	Waiting uint64    // events that have not arrived
+	Since   time.Time // since when the oldest of them waits; zero: none does
+	Last    time.Time // when some have arrived; zero: none has since the daemon's start
+	Tried   time.Time // zero: no attempt has ended yet
+	Error   string    // of the last attempt
+}
+
+// courier brings this member's events to one collector.
+type courier struct {
+	desk *Desk
+	name string
+
+	// These belong to the goroutine that runs the desk.
+	version uint64
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when no round is under way
+
+	at place // belongs to the round
+
+	mu       sync.Mutex
+	progress Progress
+}
+
+// step begins a round, unless one is under way. That of a collector that was changed is ended.
+func (c *courier) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
+	if c.done != nil {
+		if c.version != e.version {
+			c.cancel()
+		}
+		select {
+		case <-c.done:
+		default:
+			return
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	c.version, c.cancel, c.done = e.version, cancel, done
+	under.Go(func() {
+		defer close(done)
+		defer cancel()
+		err := c.round(ctx, e.Receiver)
+		if ctx.Err() != nil {
+			return
+		}
+		c.change(func(p *Progress) {
+			if p.Tried, p.Error = time.Now(), ""; err == nil {
+				p.Waiting, p.Since = 0, time.Time{}
+				return
+			}
+			if p.Error = err.Error(); p.Since.IsZero() { // the log can't be read
+				p.Since = p.Tried
+			}
+		})
+	})
+}
+
+func (c *courier) change(f func(*Progress)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f(&c.progress)
+}
+
+func (c *courier) now() Progress {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.progress
+}
+
+// round sends all events that the log has now.
+func (c *courier) round(ctx context.Context, r alert.Receiver) error {
+	if c.at.For == "" {
+		c.load()
+	}
+	if c.at.For != destination(&r) {
+		c.change(func(p *Progress) { *p = Progress{} })
+		c.move(place{For: destination(&r), Began: time.Now()})
+	}
+	head, err := c.head(ctx)
+	if err != nil {
+		return err
+	}
+	for c.at.Through < head {
+		events, through, err := c.read(ctx, &r, head)
+		if err != nil {
+			return err
+		}
+		next := c.at
+		if next.Through, next.Hash = through, ""; len(events) > 0 {
+			c.waits(head-events[0].Seq+1, events[0].Time)
+			var arrived int
+			if arrived, err = c.desk.SendEvents(ctx, r, events); arrived == 0 {
+				return err
+			}
+			if last := events[arrived-1]; err != nil || last.Seq == through {
+				next.Through, next.Hash = last.Seq, last.Hash
+			}
+			c.change(func(p *Progress) { p.Waiting, p.Since, p.Last = head-next.Through, time.Time{}, time.Now() })
+			if err != nil && arrived < len(events) {
+				c.waits(head-next.Through, events[arrived].Time)
+			}
+		}
+		if c.move(next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// waits notes how many events wait, and when the oldest of them was written. None has waited before the collector was there, whatever the clock said then.
+func (c *courier) waits(n uint64, oldest time.Time) {
+	if oldest.Before(c.at.Began) {
+		oldest = c.at.Began
+	}
+	if now := time.Now(); oldest.After(now) {
+		oldest = now
+	}
+	c.change(func(p *Progress) {
+		if p.Waiting = n; p.Since.IsZero() {
+			p.Since = oldest
+		}
+	})
+}
+
+// head is the number of the newest event. A log that does not have the line any more that was sent last is another one, as after a restore of this
+// machine, and is sent from its beginning.
+func (c *courier) head(ctx context.Context) (uint64, error) {
+	head, hash, err := c.desk.Events.Head(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if head > c.at.Through && c.at.Hash != "" {
+		hash = ""
+		for e, err := range c.desk.Events.Events(ctx, audit.Query{After: c.at.Through, Before: c.at.Through + 2}) {
+			if err == nil {
+				hash = e.Prev
+			}
+		}
+	}
+	if head < c.at.Through || hash != "" && c.at.Hash != "" && hash != c.at.Hash {
+		c.desk.Log.Warn("the event log was replaced, and is sent to a collector from its beginning", zap.String("receiver", c.name))
+		c.move(place{For: c.at.For, Began: time.Now()})
+	}
+	return head, nil
+}
+
+// read reads the next events, and says up to which number it has looked. Lines that were changed are left out: they have an alarm of their own.
+func (c *courier) read(ctx context.Context, r *alert.Receiver, head uint64) (events []eventformat.Event, through uint64, err error) {
+	for line, err := range c.desk.Events.Lines(ctx, audit.Query{Filter: audit.Filter{Since: r.Since}, After: c.at.Through, Before: head + 1}) {
+		if errors.As(err, new(*audit.Broken)) {
+			continue
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		e := eventformat.Event{Line: bytes.Clone(bytes.TrimSuffix(line, []byte("\n"))), Cluster: c.desk.Cluster}
+		if json.Unmarshal(line, &e.Event) != nil {
+			continue
+		}
+		if events = append(events, e); len(events) == batchMax {
+			return events, e.Seq, nil
+		}
+	}
+	return events, head, nil
+}
+
+func (c *courier) path() string { return filepath.Join(c.desk.Dir, c.name+".json") }
+
+// load reads the place. Where that fails, everything is sent again: twice is better than never.
+func (c *courier) load() {
+	b, err := os.ReadFile(c.path())
+	if err != nil || json.Unmarshal(b, &c.at) != nil {
+		c.at = place{}
+	}
+}
+
+// move goes on to a place. If it can't be kept, events come twice after the daemon's next start.
+func (c *courier) move(to place) {
+	c.at = to
+	b, err := json.Marshal(to)
+	if err == nil {
+		err = durable.MkdirAll(c.desk.Dir, 0o700)
+	}
+	if err == nil {
+		err = durable.WriteFile(c.path(), b, 0o600)
+	}
+	if err != nil {
+		c.desk.Log.Warn("save a collector's position", zap.String("receiver", c.name), zap.Error(err))
+	}
+}

@@ -1,0 +1,120 @@
+package deliver
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
+)
+
+// Events delivers events to a collector, in their order. It returns how many of them have arrived for certain; of the others some may have.
+func Events(ctx context.Context, r alert.Receiver, events []eventformat.Event) (arrived int, err error) {
+	if r.Format == alert.FHIR {
+		arrived, err = postEvents(ctx, r, events)
+	} else if err = writeEvents(ctx, r, events); err == nil {
+		arrived = len(events)
+	}
+	return arrived, explain(err, r)
+}
+
+// testCollector sends an event that is in no log, and has the number 0.
+func testCollector(ctx context.Context, r alert.Receiver, l Letter) error {
+	e := audit.Event{Time: l.At.UTC(), Host: l.From, Kind: "test", Actor: "daemon", Detail: map[string]any{"what": "this is a test, and nothing has happened"}}
+	line, err := json.Marshal(e)
+	if err == nil {
+		_, err = Events(ctx, r, []eventformat.Event{{Event: e, Line: line, Cluster: l.Cluster}})
+	}
+	return err
+}
+
+// postEvents creates one AuditEvent after the other. The answer to each says whether it has arrived.
+func postEvents(ctx context.Context, r alert.Receiver, events []eventformat.Event) (int, error) {
+	u, err := url.Parse(r.URL)
+	if err != nil {
+		return 0, errors.New("its URL can't be read")
+	}
+	if !strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/AuditEvent") {
+		r.URL = u.JoinPath("AuditEvent").String()
+	}
+	for i, e := range events {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		err := ask(ctx, r, http.MethodPost, eventformat.FHIR(e), func(h http.Header) {
+			h.Set("Content-Type", "application/fhir+json; charset=utf-8")
+			h.Set("Accept", "application/fhir+json")
+		})
+		cancel()
+		if err != nil {
+			return i, fmt.Errorf("event %d: %w", e.Seq, err)
+		}
+	}
+	return len(events), nil
+}
+
+// listenLeast is for how long a syslog server that has been sent everything gets to hang up by itself, at least.
+const listenLeast = 200 * time.Millisecond
+
+// writeEvents sends events over a connection of their own. Syslog confirms nothing, and what is written to a connection that has died is lost
+// without an error. So they count as arrived only if the server has kept the connection open until this side ended it, and has then ended it in an
+// orderly way, too: TCP resets a connection that is closed with unread data.
+func writeEvents(ctx context.Context, r alert.Receiver, events []eventformat.Event) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
+	return withSyslog(ctx, r, func(c net.Conn) error {
+		listen := max(listenLeast, 2*time.Since(began)) // which is more than a round trip
+		form := map[string]func(eventformat.Event) []byte{alert.JSON: eventformat.Syslog, alert.ATNA: eventformat.ATNA}[r.Format]
+		out := bufio.NewWriter(c)
+		for _, e := range events {
+			m := form(e)
+			fmt.Fprintf(out, "%d %s", len(m), m) // RFC 5425
+		}
+		if err := out.Flush(); err != nil {
+			return fmt.Errorf("write to the syslog server %s: %w", r.Server, err)
+		}
+		if err := confirmed(ctx, c, listen); err != nil {
+			return fmt.Errorf("the syslog server %s may not have read everything: %w", r.Server, err)
+		}
+		return nil
+	})
+}
+
+func confirmed(ctx context.Context, c net.Conn, listen time.Duration) error {
+	_ = c.SetReadDeadline(time.Now().Add(listen))
+	switch _, err := c.Read(make([]byte, 1)); {
+	case err == nil:
+		return errors.New("it sends a response, which syslog never does: is the port right?")
+	case !errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("it closed the connection first: %w", err)
+	}
+	end, _ := ctx.Deadline()
+	_ = c.SetReadDeadline(end)
+	layers := []net.Conn{c}
+	if secure, is := c.(*tls.Conn); is {
+		layers = append(layers, secure.NetConn())
+	}
+	for _, l := range layers {
+		// TCP may have nothing left to close, where the server has answered the end of TLS at once. Reading shows how it has ended.
+		if err := l.(interface{ CloseWrite() error }).CloseWrite(); err != nil && l == c {
+			return err
+		}
+	}
+	for _, l := range layers {
+		if _, err := io.Copy(io.Discard, l); err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return err
+		}
+	}
+	return nil
+}

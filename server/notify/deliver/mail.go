@@ -1,0 +1,245 @@
+package deliver
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
+	"golang.org/x/net/idna"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// passwordWays are the ways to log in that are tried first. The connection is encrypted, and whatever keeps a server's passwords can check one that
+// it gets as it is. Servers also offer ways that do not work with their accounts, as Exchange does with NTLM and Postfix with CRAM-MD5.
+var passwordWays = []mail.SMTPAuthType{mail.SMTPAuthPlain, mail.SMTPAuthLogin, mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthSCRAMSHA1, mail.SMTPAuthCramMD5}
+
+// sendMail gives each address a mail of its own, so that one that is refused keeps nobody else from his.
+func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
+	r.From = asDialled(r.From)
+	letters := make([]*mail.Msg, len(r.To))
+	for i, to := range r.To {
+		m, err := write(r, l, asDialled(to))
+		if letters[i] = m; err != nil {
+			return fmt.Errorf("write a mail to %s: %w", textfmt.Text(to), err)
+		}
+	}
+	c, err := mailClient(ctx, r, letters)
+	if err != nil {
+		return err
+	}
+	m := &missed{}
+	var server *smtp.Client // nil: there is no connection, or none that is of use
+	fresh := true           // it has had no mail yet, taken or not
+	defer func() {
+		if server != nil {
+			_ = server.Quit() // whatever the server says when it is left
+		}
+	}()
+	var problems []string
+	for i := 0; i < len(letters); i++ {
+		letter := letters[i]
+		if server == nil {
+			fresh = true
+			if server, err = c.DialToSMTPClientWithContext(ctx); err != nil {
+				err = cmp.Or(ctx.Err(), err)
+				for ; i < len(letters); i++ {
+					m.misses = append(m.misses, Miss{Place: i, Text: fmt.Sprintf("send mail through %s: %v", r.Server, err)})
+				}
+				break
+			}
+		}
+		err = c.SendWithSMTPClient(server, letter)
+		if letter.IsDelivered() {
+			m.reached, fresh = true, false
+			if err != nil { // it does not go on to the next mail
+				server = hangUp(server)
+			}
+			continue
+		}
+		var refusal *mail.SendError
+		code := 0 // it has hung, or cut the connection
+		if errors.As(err, &refusal) {
+			code = refusal.ErrorCode()
+		}
+		if code == 0 || code == closing {
+			server = hangUp(server)
+			if !fresh && !isTimeout(err) && ctx.Err() == nil { // many servers hear of some mails over a connection, and end it
+				i--
+				continue
+			}
+			err = cmp.Or(ctx.Err(), err)
+		}
+		fresh = false
+		text := err.Error()
+		if code != 0 { // the library says before it at which command, and after it who was meant
+			_, text, _ = strings.Cut(text, ": ")
+			text, _, _ = strings.Cut(text, ", affected ")
+		}
+		m.misses = append(m.misses, Miss{Place: i, Tried: true, Refused: code >= 500, Text: text})
+		problems = append(problems, r.To[i]+": "+text)
+	}
+	switch {
+	case len(m.misses) == 0:
+		return nil
+	case m.reached:
+		m.error = fmt.Errorf("the mail server %s rejected the mail for %d of %d addresses: %s", r.Server, len(m.misses), len(letters), strings.Join(problems, "; "))
+	case len(problems) > 0 && ctx.Err() == nil:
+		m.error = fmt.Errorf("the mail server %s rejected the mail: %s", r.Server, problems[0])
+	default:
+		m.error = fmt.Errorf("send mail through %s: %w", r.Server, err)
+	}
+	return m
+}
+
+// closing is the answer of a server that ends the connection (RFC 5321, 4.2.3).
+const closing = 421
+
+// needsUnicode reports that an address of a mail has other characters than ASCII before its domain.
+func needsUnicode(m *mail.Msg) bool {
+	from, _ := m.GetSender(false)
+	to, _ := m.GetRecipients()
+	return slices.ContainsFunc(append(to, from), func(a string) bool { return ascii(a) != a })
+}
+
+// hangUp leaves a server that does not answer.
+func hangUp(server *smtp.Client) *smtp.Client {
+	_ = server.Close()
+	return nil
+}
+
+// asDialled is an address with its domain as every mail server knows it: "münchen.example" is "xn--mnchen-3ya.example" there.
+func asDialled(address string) string {
+	at := strings.LastIndexByte(address, '@')
+	if domain, err := idna.Lookup.ToASCII(address[at+1:]); err == nil {
+		return address[:at+1] + domain
+	}
+	return address
+}
+
+// mailClient prepares the way of some mails to a mail server.
+func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*mail.Client, error) {
+	host, port, err := net.SplitHostPort(r.Server)
+	if err != nil {
+		return nil, err
+	}
+	number, err := strconv.Atoi(port)
+	if err != nil {
+		return nil, err
+	}
+	options := []mail.Option{
+		mail.WithPort(number), mail.WithTimeout(mailStep), mail.WithHELO(greeting(r.Server)), mail.WithTLSConfig(tlsConfig(r, host)), mail.WithoutNoop(),
+		mail.WithDialContextFunc(func(dial context.Context, network, address string) (net.Conn, error) {
+			return connect(dial, ctx, network, address, r, host)
+		}),
+	}
+	if !slices.ContainsFunc(letters, needsUnicode) {
+		// Whoever asks for SMTPUTF8 without need gets the mail back where a server on its way has none.
+		options = append(options, mail.WithoutSMTPUTF8())
+	}
+	switch r.Security {
+	case alert.TLS:
+		options = append(options, mail.WithTLSPolicy(mail.TLSOpportunistic)) // the connection has it from the beginning
+	case alert.Plain:
+		options = append(options, mail.WithTLSPolicy(mail.NoTLS))
+	default:
+		options = append(options, mail.WithTLSPolicy(mail.TLSMandatory))
+	}
+	if r.TokenURL != "" {
+		token, err := fetchToken(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthXOAUTH2), mail.WithUsername(r.User), mail.WithPassword(token))
+	} else if r.User != "" {
+		options = append(options, mail.WithOpportunisticSMTPAuth(passwordWays...), mail.WithUsername(r.User), mail.WithPassword(r.Secret))
+	}
+	c, err := mail.NewClient(host, options...)
+	if err != nil {
+		return nil, fmt.Errorf("prepare a mail to %s: %w", r.Server, err)
+	}
+	return c, nil
+}
+
+// connect reaches a mail server. The connection ends with the whole delivery: the library has a time for each step, and a server that hangs
+// would take it for each address.
+func connect(dial, whole context.Context, network, address string, r alert.Receiver, host string) (net.Conn, error) {
+	dial, cancel := context.WithTimeout(dial, timeout)
+	defer cancel()
+	var d net.Dialer
+	c, err := d.DialContext(dial, network, address)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(whole, func() { c.Close() })
+	if r.Security != alert.TLS {
+		return c, nil
+	}
+	t := tls.Client(c, tlsConfig(r, host))
+	if err := t.HandshakeContext(dial); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return t, nil
+}
+
+func write(r alert.Receiver, l Letter, to string) (*mail.Msg, error) {
+	m := mail.NewMsg()
+	if err := errors.Join(m.FromFormat("Pollux", r.From), m.To(to)); err != nil {
+		return nil, err
+	}
+	m.Subject(subject(l))
+	m.SetDateWithValue(l.At)
+	// No answer from somebody's holidays, and no notice that it was read.
+	m.SetGenHeader("Auto-Submitted", "auto-generated")
+	m.SetGenHeader("X-Auto-Response-Suppress", "All")
+	_, domain, _ := strings.Cut(r.From, "@")
+	m.SetMessageIDWithValue(fmt.Sprintf("%d.%s.%s@%s", l.At.UnixNano(), l.From, r.Name, domain))
+	if first := firstOf(l); first.ID != "" {
+		// Mail programs show together what belongs to an alarm.
+		m.SetGenHeader(mail.HeaderReferences, fmt.Sprintf("<%s.%s@%s>", textfmt.Shell(first.ID), l.Cluster, domain))
+	}
+	if urgent(l.New) {
+		m.SetImportance(mail.ImportanceHigh)
+	}
+	m.SetBodyString(mail.TypeTextPlain, body(r, l, 0))
+	return m, nil
+}
+
+func firstOf(l Letter) alarms.Alarm {
+	for _, list := range [][]alarms.Alarm{l.New, l.Over, l.Still} {
+		if len(list) > 0 {
+			return list[0]
+		}
+	}
+	return alarms.Alarm{}
+}
+
+// greeting is how this machine calls itself: by its full name, or by its address, as RFC 5321 has it. Many servers refuse a name without
+// a domain.
+func greeting(server string) string {
+	if name, err := os.Hostname(); err == nil && strings.Contains(strings.Trim(name, "."), ".") && !strings.HasPrefix(name, "localhost") {
+		return name
+	}
+	c, err := net.DialTimeout("udp", server, time.Second) // sends nothing
+	if err != nil {
+		return "[127.0.0.1]"
+	}
+	defer c.Close()
+	host, _, _ := net.SplitHostPort(c.LocalAddr().String())
+	if strings.Contains(host, ":") {
+		host = "IPv6:" + host
+	}
+	return "[" + host + "]"
+}

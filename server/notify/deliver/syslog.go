@@ -1,0 +1,182 @@
+package deliver
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/notify/eventformat"
+)
+
+const enterprise = eventformat.Enterprise
+
+// Severities and the facility of RFC 5424.
+const (
+	facilityDaemon = 3
+	sevAlert       = 1
+	sevWarning     = 4
+	sevNotice      = 5
+	sevInfo        = 6
+)
+
+const (
+	datagramMax = 2048 // bytes: what a receiver should take, by RFC 5424
+	lineMax     = 8192
+	closeWait   = 2 * time.Second
+)
+
+// event is one alarm's news, as programs get it.
+type event struct {
+	alarms.Alarm
+	what string // "raised", "cleared", "open" or "test"
+}
+
+// events are the letter for programs, one for each alarm.
+func events(l Letter) (all []event) {
+	if l.Test {
+		all = append(all, event{alarms.Alarm{ID: "test", Code: "test", Severity: alarms.Careful, Text: "This is a test. Nothing has happened."}, "test"})
+	}
+	for _, a := range l.New {
+		all = append(all, event{a, "raised"})
+	}
+	for _, a := range l.Over {
+		all = append(all, event{a, "cleared"})
+	}
+	for _, a := range l.Still {
+		all = append(all, event{a, "open"})
+	}
+	return all
+}
+
+// syslogLine is an event by RFC 5424.
+func syslogLine(e event, l Letter, most int) string {
+	severity := sevWarning
+	switch {
+	case e.what == "test":
+		severity = sevInfo
+	case e.what == "cleared":
+		severity = sevNotice
+	case e.Severity == alarms.Act:
+		severity = sevAlert
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "<%d>1 %s %s pollux %d alarm [alarm@%s", facilityDaemon*8+severity, l.At.UTC().Format("2006-01-02T15:04:05.000Z"), token(l.From), os.Getpid(), enterprise)
+	for _, p := range [][2]string{
+		{"event", e.what}, {"id", e.ID}, {"code", e.Code}, {"severity", string(e.Severity)}, {"guest", e.Guest}, {"host", e.Host}, {"subject", e.Subject}, {"cluster", l.Cluster},
+	} {
+		if p[1] != "" {
+			b.WriteString(eventformat.Parameter(p[0], textfmt.Short(p[1], textMax/4)))
+		}
+	}
+	b.WriteString("] \xef\xbb\xbf") // the mark by which the message is known to be UTF-8
+	text := map[string]string{"cleared": "Cleared: ", "open": "Still open: "}[e.what] + e.Text
+	if e.Remedy != "" && e.what != "cleared" {
+		text += " Action: " + e.Remedy
+	}
+	return b.String() + textfmt.Short(text, max(most-b.Len(), 3))
+}
+
+// token is a word of a syslog header.
+func token(s string) string {
+	if s = strings.ReplaceAll(ascii(s), " ", "?"); s != "" {
+		return s
+	}
+	return "-"
+}
+
+// errUnknown is wrapped where a server has asked who comes, nobody has said so, and it went no further. The server's own words may get lost: it says
+// them after the handshake of TLS 1.3, and hangs up.
+var errUnknown = errors.New("it requested a client certificate, and none is configured")
+
+// withSyslog connects to a syslog server, for as long as talk takes.
+func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error) (err error) {
+	network := "tcp"
+	if r.Security == alert.UDP {
+		network = "udp"
+	}
+	var c net.Conn
+	d := net.Dialer{}
+	c, err = d.DialContext(ctx, network, r.Server)
+	if err != nil {
+		return fmt.Errorf("connect to the syslog server %s: %w", r.Server, err)
+	}
+	defer c.Close()
+	raw := c
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.Canceled) { // a daemon that ends waits for no server
+			raw.Close()
+		}
+	})()
+	if end, ok := ctx.Deadline(); ok {
+		_ = c.SetDeadline(end)
+	}
+	if r.Security == alert.TLS {
+		host, _, _ := net.SplitHostPort(r.Server)
+		config := tlsConfig(r, host)
+		if r.Certificate == "" {
+			asked := false
+			config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				asked = true
+				return new(tls.Certificate), nil
+			}
+			defer func() {
+				if err != nil && asked {
+					err = fmt.Errorf("%w: %w", err, errUnknown)
+				}
+			}()
+		}
+		secure := tls.Client(c, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			return fmt.Errorf("TLS handshake with the syslog server %s: %w", r.Server, err)
+		}
+		c = secure
+	}
+	return talk(c)
+}
+
+func sendSyslog(ctx context.Context, r alert.Receiver, l Letter) error {
+	return withSyslog(ctx, r, func(c net.Conn) (err error) {
+		most := lineMax
+		if r.Security == alert.UDP {
+			most = datagramMax
+		}
+		for _, line := range syslogLines(l, most) {
+			if r.Security == alert.UDP {
+				_, err = io.WriteString(c, line)
+			} else {
+				_, err = fmt.Fprintf(c, "%d %s", len(line), line) // RFC 5425 and RFC 6587, 3.4.1
+			}
+			if err != nil {
+				return fmt.Errorf("write to the syslog server %s: %w", r.Server, err)
+			}
+		}
+		if r.Security == alert.UDP {
+			return nil
+		}
+		return leave(c, r.Server)
+	})
+}
+
+// leave ends a connection and waits until the server does so, too. Syslog has no other sign that something has arrived.
+func leave(c net.Conn, server string) error {
+	if w, ok := c.(interface{ CloseWrite() error }); ok {
+		if err := w.CloseWrite(); err != nil {
+			return fmt.Errorf("write to the syslog server %s: %w", server, err)
+		}
+	}
+	_ = c.SetReadDeadline(time.Now().Add(closeWait))
+	_, err := io.Copy(io.Discard, io.LimitReader(c, lineMax))
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("the syslog server %s closed the connection: %w", server, err)
+	}
+	return nil
+}

@@ -1,0 +1,303 @@
+package deliver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"text/template"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+// Document is what a webhook gets in the format "json", and what a template is made from.
+type Document struct {
+	Version  int       `json:"version"` // of this form: 1. Keys may be added to it
+	Event    string    `json:"event"`   // "new", "over", "reminder" or "test"; "new" if some are over, too
+	Receiver string    `json:"receiver"`
+	Cluster  string    `json:"cluster"`
+	Member   string    `json:"member"` // that sends it
+	At       time.Time `json:"at"`
+	Subject  string    `json:"subject"` // the whole in one line
+	Text     string    `json:"text"`    // the whole for people, in lines
+	New      []Item    `json:"new"`
+	Over     []Item    `json:"over"`
+	Still    []Item    `json:"still"`
+	// OverToo is how many more are over of which nobody knows any more what they were.
+	OverToo int `json:"over_too,omitempty"`
+}
+
+// Item is an alarm with its page.
+type Item struct {
+	alarms.Alarm
+	Link string `json:"link,omitempty"`
+}
+
+// newDocument makes the document of a letter.
+func newDocument(r alert.Receiver, l Letter) Document {
+	items := func(all []alarms.Alarm) []Item {
+		out := make([]Item, len(all))
+		for i, a := range all {
+			out[i] = Item{a, page(a, l)}
+		}
+		return out
+	}
+	event := "new"
+	switch {
+	case l.Test:
+		event = "test"
+	case l.Reminder():
+		event = "reminder"
+	case len(l.New) == 0:
+		event = "over"
+	}
+	most := map[string]int{alert.Text: textFileMax, alert.Template: textFileMax, alert.Slack: chatMax, alert.Discord: chatMax, alert.Teams: chatMax}[r.Format]
+	if most > 0 {
+		most -= len(subject(l)) + len("\n\n")
+	}
+	return Document{
+		Version: 1, Event: event, Receiver: r.Name, Cluster: l.Cluster, Member: l.From, At: l.At.UTC(), Subject: subject(l), Text: body(r, l, most),
+		New: items(l.New), Over: items(l.Over), Still: items(l.Still), OverToo: l.OverToo,
+	}
+}
+
+const (
+	chatMax     = 1900 // bytes: Discord takes 2,000 characters
+	textFileMax = 4000 // bytes: ntfy takes 4,096, and Telegram as many characters
+	filledMax   = 1 << 20
+	answerShown = 200
+	answerMax   = 64 << 10
+)
+
+// payload is what a webhook gets, and its type.
+func payload(r alert.Receiver, l Letter) (b []byte, contentType string, err error) {
+	if r.ForPeople() {
+		l = inert(l, r.Format)
+	}
+	d := newDocument(r, l)
+	chat := d.Subject + "\n" + d.Text
+	contentType = "application/json"
+	switch r.Format {
+	case alert.Slack:
+		b, err = json.Marshal(map[string]any{"text": escapeSlack.Replace(chat)})
+	case alert.Discord:
+		b, err = json.Marshal(map[string]any{"content": chat, "allowed_mentions": map[string]any{"parse": []string{}}})
+	case alert.Teams:
+		lines := []any{map[string]any{"type": "TextBlock", "text": d.Subject, "weight": "bolder", "wrap": true}}
+		for line := range strings.SplitSeq(d.Text, "\n") {
+			if line != "" {
+				lines = append(lines, map[string]any{"type": "TextBlock", "text": line, "wrap": true, "spacing": "none"})
+			}
+		}
+		card := map[string]any{"type": "AdaptiveCard", "$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "version": "1.4", "body": lines}
+		b, err = json.Marshal(map[string]any{"type": "message", "attachments": []any{map[string]any{"contentType": "application/vnd.microsoft.card.adaptive", "content": card}}})
+	case alert.Text:
+		return []byte(d.Subject + "\n\n" + d.Text), plainText, nil
+	case alert.Template:
+		b, err = fillTemplate(r.Template, d)
+		contentType = typeOf(b)
+	default:
+		b, err = json.Marshal(d)
+	}
+	return b, contentType, err
+}
+
+const plainText = "text/plain; charset=utf-8"
+
+// form is what HTML forms send: names and values, with everything else than letters, digits and a few signs escaped.
+var form = regexp.MustCompile(`^[\w.*%+~-]+=[\w.*%+~-]*(&[\w.*%+~-]+=[\w.*%+~-]*)*$`)
+
+// typeOf tells what a template has made. Gateways refuse the right text of the wrong type.
+func typeOf(b []byte) string {
+	b = bytes.TrimSpace(b)
+	switch {
+	case json.Valid(b):
+		return "application/json"
+	case form.Match(b):
+		return "application/x-www-form-urlencoded"
+	case bytes.HasPrefix(b, []byte("<?xml")):
+		return "text/xml; charset=utf-8"
+	}
+	return plainText
+}
+
+// escapeSlack keeps texts from calling people or making links.
+var escapeSlack = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+
+func fillTemplate(text string, d Document) ([]byte, error) {
+	t, err := template.New("template").Option("missingkey=error").Funcs(template.FuncMap{
+		"json": func(v any) (string, error) {
+			b, err := json.Marshal(v)
+			return string(b), err
+		},
+		"query": url.QueryEscape,
+		"short": short,
+	}).Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	w := &bounded{left: filledMax}
+	err = t.Execute(w, d)
+	return w.Bytes(), err
+}
+
+// short is a text in at most so many bytes.
+func short(most int, text string) string {
+	const more = "..." // an SMS with any sign beyond the usual ones has room for half as much
+	if len(text) <= most {
+		return text
+	}
+	return string(textfmt.WholeRunes([]byte(text[:max(0, most-len(more))]))) + more
+}
+
+// CheckTemplate says why a template can't be filled in.
+func CheckTemplate(r alert.Receiver) error {
+	if r.Format != alert.Template {
+		return nil
+	}
+	a := alarms.Alarm{ID: "0", Code: "example", Severity: alarms.Act, Text: "An example."}
+	l := Letter{At: time.Unix(0, 0), Test: true}
+	l.New, l.Over, l.Still = []alarms.Alarm{a}, []alarms.Alarm{a}, []alarms.Alarm{a}
+	if _, _, err := payload(r, l); err != nil {
+		return fmt.Errorf("the template can't be rendered: %w", err)
+	}
+	return nil
+}
+
+type bounded struct {
+	bytes.Buffer
+	left int
+}
+
+func (b *bounded) Write(p []byte) (int, error) {
+	if b.left -= len(p); b.left < 0 {
+		return 0, fmt.Errorf("the output exceeds %d bytes", filledMax)
+	}
+	return b.Buffer.Write(p)
+}
+
+func callWebhook(ctx context.Context, r alert.Receiver, l Letter) error {
+	b, contentType, err := payload(r, l)
+	if err != nil {
+		return err
+	}
+	return ask(ctx, r, http.MethodPost, b, func(h http.Header) {
+		h.Set("Content-Type", contentType)
+		if r.Format == alert.Text { // as ntfy understands it
+			h.Set("Title", mime.QEncoding.Encode("utf-8", subject(l)))
+		}
+	})
+}
+
+// beat tells a monitoring system that somebody watches.
+func beat(ctx context.Context, r alert.Receiver) error {
+	return ask(ctx, r, http.MethodGet, nil, func(http.Header) {})
+}
+
+func ask(ctx context.Context, r alert.Receiver, method string, b []byte, headers func(http.Header)) error {
+	u, err := url.Parse(r.URL)
+	if err != nil {
+		return errors.New("its URL can't be read")
+	}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig(r, ""), DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
+	c := http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	for {
+		q, err := http.NewRequestWithContext(ctx, method, r.URL, bytes.NewReader(b))
+		if err != nil {
+			return errors.New("its URL can't be read")
+		}
+		headers(q.Header)
+		q.Header.Set("User-Agent", "Pollux")
+		if r.Secret != "" {
+			if !strings.Contains(r.Secret, " ") {
+				q.Header.Set("Authorization", "Bearer "+r.Secret)
+			} else {
+				q.Header.Set("Authorization", r.Secret)
+			}
+		}
+		a, err := c.Do(q)
+		if err != nil {
+			var inner *url.Error
+			if errors.As(err, &inner) {
+				err = inner.Err // the outer one repeats the URL
+			}
+			return fmt.Errorf("request to %s: %w", u.Host, err)
+		}
+		said, _ := io.ReadAll(io.LimitReader(a.Body, answerMax))
+		a.Body.Close()
+		if pause, wants := retryAfter(a, time.Now()); wants && throttle.Sleep(ctx, pause) {
+			continue
+		}
+		if r.Kind == alert.Collector && a.StatusCode == http.StatusOK && strings.HasPrefix(a.Header.Get("Content-Type"), "text/html") {
+			return fmt.Errorf("%s returned a web page, possibly a proxy's login page: specify the base URL of the FHIR server", u.Host)
+		}
+		return judge(u.Host, a, said)
+	}
+}
+
+// pauseMost is how long a delivery waits where the other side asks for patience; who wants more is asked again with the next attempt.
+const pauseMost = 10 * time.Second
+
+// retryAfter is for how long the other side wants to be left alone (RFC 9110, 10.2.3), if that is short. Chats limit how often one may write.
+func retryAfter(a *http.Response, now time.Time) (time.Duration, bool) {
+	text := a.Header.Get("Retry-After")
+	if text == "" || a.StatusCode != http.StatusTooManyRequests && a.StatusCode != http.StatusServiceUnavailable {
+		return 0, false
+	}
+	pause := pauseMost + 1
+	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds <= pauseMost.Seconds() { // Discord has parts of seconds
+		pause = time.Duration(seconds * float64(time.Second))
+	} else if at, err := http.ParseTime(text); err == nil {
+		pause = at.Sub(now)
+	}
+	return max(pause, pauseLeast), pause <= pauseMost
+}
+
+// pauseLeast keeps who asks for no pause at all from being asked without end.
+const pauseLeast = 500 * time.Millisecond
+
+// judge says what an answer means.
+func judge(host string, a *http.Response, said []byte) error {
+	words := textfmt.Short(strings.TrimSpace(string(said)), answerShown)
+	var verdict struct {
+		OK      *bool `json:"ok"`
+		Success *bool `json:"success"`
+	}
+	switch {
+	case a.StatusCode < 300:
+		// Slack's API and Rocket.Chat say so in the answer that they have not taken it.
+		if json.Unmarshal(said, &verdict) == nil && (verdict.OK != nil && !*verdict.OK || verdict.Success != nil && !*verdict.Success) {
+			return fmt.Errorf("%s rejected it: %s", host, words)
+		}
+		return nil
+	case a.StatusCode < 400:
+		to := "elsewhere"
+		if at, err := a.Location(); err == nil {
+			to = "to " + at.Scheme + "://" + at.Host
+		}
+		return fmt.Errorf("%s returned %s with a redirect %s, which is not followed: specify the final URL", host, a.Status, textfmt.Text(to))
+	}
+	return fmt.Errorf("%s returned %s: %s", host, a.Status, words)
+}
+
+// ascii is a text for a header.
+func ascii(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, s)
+}

@@ -1,0 +1,340 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/server/notify/alertpolicy"
+	"github.com/pollux-ha/pollux/server/notify/deliver"
+)
+
+const (
+	lookEvery = 5 * time.Second
+	// A record is shared at most once in shareEvery. That is less than another member waits before it sends the same.
+	shareEvery = time.Minute
+	shareTime  = 10 * time.Second
+)
+
+// Run looks at the alarms until ctx ends, and has receivers told. look returns all alarms that there are now.
+func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Alarm, error)) {
+	var under sync.WaitGroup
+	defer under.Wait()
+	for throttle.Sleep(ctx, lookEvery) {
+		var receivers, collectors []Entry
+		for _, e := range d.Receivers() {
+			if e.Kind == alert.Collector {
+				collectors = append(collectors, e)
+			} else if d.onDuty(e) {
+				receivers = append(receivers, e)
+			}
+		}
+		d.forward(ctx, collectors, &under)
+		if len(receivers) == 0 {
+			d.watch, d.clerks = alertpolicy.Watch{}, map[string]*clerk{}
+			continue
+		}
+		all, err := look(ctx)
+		if err != nil {
+			d.Log.Debug("inspect the alarms", zap.Error(err))
+			continue
+		}
+		now := time.Now()
+		d.watch.Look(now, all)
+		if d.Incidents != nil {
+			d.watch.LookIncidents(now, d.Incidents(ctx))
+		}
+		clerks := map[string]*clerk{}
+		for _, e := range receivers {
+			c := d.clerks[e.Name]
+			if c == nil || c.version != e.version {
+				c = &clerk{desk: d, receiver: e.Receiver, version: e.version}
+			}
+			clerks[e.Name] = c
+			c.step(ctx, now, &under)
+		}
+		d.clerks = clerks
+	}
+}
+
+// line are the members that take turns with a receiver.
+func (d *Desk) line(r alertpolicy.Record) []string {
+	if d.Overseers == nil {
+		return d.Alive()
+	}
+	return alertpolicy.Line(d.Alive(), d.Overseers(), r)
+}
+
+// onDuty says whether this member is one of them. To look at the alarms it has to ask all others.
+func (d *Desk) onDuty(e Entry) bool {
+	if c := d.clerks[e.Name]; c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.sending || c.changed { // the others have yet to hear what it has done
+			return true
+		}
+	}
+	return slices.Contains(d.line(readRecord(d.Board.Document(recordKind, e.Name), e.version)), d.Member)
+}
+
+// clerk sees to one receiver on this member.
+type clerk struct {
+	desk     *Desk
+	receiver alert.Receiver
+	version  uint64
+
+	mu sync.Mutex // below is what goroutines that send and share change
+	// known is the record as the board has it, and mine with what this member has done since.
+	known, mine alertpolicy.Record
+	posted      alertpolicy.Record // what was shared last
+	seen        uint64             // version of the document that known is from
+	changed     bool               // mine has what the board has not
+	sending     bool
+	sharing     bool
+	shared      time.Time            // the last attempt
+	due         map[string]time.Time // since when there is something to tell, by what it is
+	beat        time.Time            // the last heartbeat
+}
+
+func (c *clerk) step(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	doc := c.desk.Board.Document(recordKind, c.receiver.Name)
+	c.learn(doc)
+	if !c.sending {
+		c.tell(ctx, now, under)
+	}
+	if c.changed && !c.sharing && now.Sub(c.shared) >= shareEvery {
+		c.share(ctx, now, doc, under)
+	}
+}
+
+// learn takes in what others have done; mu is held.
+func (c *clerk) learn(doc docstore.Document) {
+	if doc.Version == c.seen && c.mine.For == c.version {
+		return
+	}
+	theirs := readRecord(doc, c.version)
+	switch b, err := json.Marshal(c.posted); {
+	case c.mine.For != c.version:
+		c.mine = theirs
+	case err == nil && bytes.Equal(b, doc.Body):
+		theirs = c.posted // which knows more than has room on the board
+		b, err = json.Marshal(c.mine)
+		c.changed = err != nil || !bytes.Equal(b, doc.Body)
+	case c.changed:
+		c.mine = alertpolicy.Merge(theirs, c.known, c.mine)
+	default:
+		c.mine = theirs
+	}
+	c.known, c.seen = theirs, doc.Version
+	// Somebody sees to the receiver, so this member's turn comes later. Until level 5, the sender may know no incidents.
+	maps.DeleteFunc(c.due, func(what string, _ time.Time) bool { return !strings.HasPrefix(what, alarms.Incident+" ") })
+}
+
+// tell sends what there is to tell, if it is this member's turn; mu is held.
+func (c *clerk) tell(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+	d, next, to := c.desk, c.mine, c.receiver
+	var message alertpolicy.Message
+	var again []int // addresses that have not got what the others have; nil: the message is for all
+	if c.receiver.Kind == alert.Heartbeat {
+		if now.Sub(c.beat) < c.receiver.Every() {
+			return
+		}
+	} else {
+		if message, next = d.watch.Decide(now, c.wishes(now), c.mine); message.Empty() {
+			if again, message = d.watch.Again(now, c.wishes(now), c.mine); again != nil {
+				to.To = addresses(c.receiver.To, again)
+			}
+		}
+		if message.Empty() {
+			c.due = nil
+			return
+		}
+	}
+	wait := alertpolicy.Turn(d.Member, d.line(c.mine), d.Leader(), c.mine, now)
+	if wait == alertpolicy.Never {
+		c.due = nil // a pause for all: each one's turn comes after it
+		return
+	}
+	if c.waits(now, message) < wait || wait > 0 && c.receiver.Kind == alert.Heartbeat { // nobody sees the heartbeats of another member
+		return
+	}
+	c.sending = true
+	seen, before := c.seen, c.mine
+	under.Go(func() {
+		letter := d.letter(message, false)
+		err := d.Send(ctx, to, letter)
+		if ctx.Err() != nil {
+			return // the daemon ends; if it has arrived, another member sends it once more
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sending, c.due = false, nil
+		if again != nil {
+			next = before.Caught(again, message, letter.At.Unix(), misses(err, again))
+		} else if c.receiver.Kind == alert.Email {
+			next = next.Missed(message, letter.At.Unix(), misses(err, places(c.receiver.To)))
+		}
+		if c.seen != seen { // others have told something meanwhile
+			next = alertpolicy.Merge(c.mine, before, next)
+		}
+		c.done(letter, next, err, again != nil)
+	})
+}
+
+// places are those of a whole list.
+func places(all []string) []int {
+	numbers := make([]int, len(all))
+	for i := range all {
+		numbers[i] = i
+	}
+	return numbers
+}
+
+// addresses are those at some places of a list.
+func addresses(all []string, places []int) (some []string) {
+	for _, i := range places {
+		if i < len(all) {
+			some = append(some, all[i])
+		}
+	}
+	return some
+}
+
+// misses are the addresses that a letter has not reached, by their place in the receiver's list. The letter went to those at places.
+func misses(err error, places []int) (all []alertpolicy.Miss) {
+	some, reached := deliver.Missed(err)
+	for _, m := range some {
+		// Where the server goes on to others, those for whom there was no time come next. Otherwise all of them wait.
+		all = append(all, alertpolicy.Miss{Address: places[m.Place], Tried: m.Tried || !reached, Refused: m.Refused, Text: m.Text})
+	}
+	if len(some) == 0 && !reached {
+		for _, i := range places {
+			all = append(all, alertpolicy.Miss{Address: i, Tried: true, Text: err.Error()})
+		}
+	}
+	return all
+}
+
+// waits says for how long something of a message has waited to be told; mu is held. What others have told meanwhile is in it no more.
+func (c *clerk) waits(now time.Time, m alertpolicy.Message) (longest time.Duration) {
+	due := map[string]time.Time{}
+	since := func(what string) {
+		at, known := c.due[what]
+		if !known {
+			at = now
+		}
+		due[what], longest = at, max(longest, now.Sub(at))
+	}
+	for _, a := range m.New {
+		since(a.Code + " new " + a.ID)
+	}
+	for _, a := range m.Over {
+		since(a.Code + " over " + a.ID)
+	}
+	if m.OverToo > 0 || m.Reminder() {
+		since("others")
+	}
+	c.due = due
+	return longest
+}
+
+func (c *clerk) wishes(now time.Time) alertpolicy.Wishes {
+	hours, err := c.receiver.Schedule()
+	return alertpolicy.Wishes{
+		Wants: func(a *alarms.Alarm) bool {
+			return c.receiver.Wants(a) && (a.Code != alarms.ReceiverLost || a.Subject != c.receiver.Name)
+		},
+		Open: err != nil || hours.Open(now), After: time.Duration(c.receiver.AfterSeconds) * time.Second, Remind: c.receiver.Reminder(),
+		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.desk.Board.Document(ReceiverKind, c.receiver.Name).AtUnix, 0),
+		Incident: func(i incident.Incident) (alarms.Alarm, bool) {
+			concerned := true
+			if len(c.receiver.Guests) > 0 {
+				i, concerned = i.Only(c.receiver.Guests)
+			}
+			a := i.Alarm(hours.Show)
+			return a, concerned && c.receiver.Wants(&a)
+		},
+	}
+}
+
+// done notes what has become of a letter; mu is held. again says that it was for addresses that had not got what the others have.
+func (c *clerk) done(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
+	d, at := c.desk, l.At.Unix()
+	detail := map[string]any{"receiver": c.receiver.Name, "kind": string(c.receiver.Kind)}
+	_, wasFailing := c.mine.Failures[d.Member]
+	_, arrived := deliver.Missed(err)
+	if arrived && c.receiver.Kind == alert.Heartbeat {
+		c.beat = l.At
+		if c.mine.By == d.Member && !wasFailing {
+			return // as before: nobody has to know each one
+		}
+	}
+	if err != nil {
+		detail["error"] = err.Error()
+		d.Log.Warn("an alert can't be delivered", zap.String("receiver", c.receiver.Name), zap.Error(err))
+	}
+	c.changed = true
+	switch {
+	case again: // when the others were told stays as it was
+		if c.mine = next; !arrived {
+			return // which is known since the address was late for the first time
+		}
+	case !arrived:
+		c.mine = c.mine.Failed(d.Member, at, err.Error())
+		if !wasFailing {
+			d.Note(detail)
+		}
+		return
+	default:
+		c.mine = next.Delivered(d.Member, at)
+	}
+	for what, list := range map[string][]alarms.Alarm{"new": l.New, "over": l.Over, "still": l.Still} {
+		if len(list) > 0 {
+			detail[what] = ids(list)
+		}
+	}
+	d.Note(detail)
+}
+
+// idsMax is how many alarms of a message an event names.
+const idsMax = 20
+
+func ids(all []alarms.Alarm) []string {
+	var out []string
+	for _, a := range all[:min(len(all), idsMax)] {
+		out = append(out, a.ID)
+	}
+	return out
+}
+
+// share has the other members know; mu is held.
+func (c *clerk) share(ctx context.Context, now time.Time, doc docstore.Document, under *sync.WaitGroup) {
+	c.sharing, c.shared = true, now
+	mine := c.mine
+	c.posted = mine
+	under.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, shareTime)
+		defer cancel()
+		err := c.desk.Board.Post(ctx, doc, mine, "")
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sharing = false
+		if err != nil {
+			c.desk.Log.Info("share a receiver's delivery state", zap.String("receiver", c.receiver.Name), zap.Error(err))
+		}
+	})
+}

@@ -1,0 +1,43 @@
+package overview
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/audit/seal"
+	"github.com/pollux-ha/pollux/server/notify"
+)
+
+// sendHeads has the heads of the sealed logs leave the cluster until ctx ends.
+func (o *Overview) sendHeads(ctx context.Context) {
+	n := o.d.Notary()
+	o.desk.RunHeads(ctx, notify.Heads{
+		All: n.Cosigned,
+		Last: func(ctx context.Context, receiver string) (at time.Time) {
+			lately := audit.Filter{Kinds: []audit.Kind{audit.LogSeal}, Since: time.Now().Add(-24 * time.Hour)}
+			for e, err := range o.d.Events().Events(ctx, audit.Query{Filter: lately}) {
+				if err == nil && e.Detail["what"] == seal.SentOut && e.Detail["to"] == receiver && e.Detail["error"] == nil {
+					at = e.Time
+				}
+			}
+			return at
+		},
+		Note: func(receiver string, err error) {
+			detail := map[string]any{"what": seal.SentOut, "to": receiver}
+			if err != nil {
+				detail["error"] = err.Error()
+			}
+			o.d.Records().Note(audit.LogSeal, "", 0, detail)
+		},
+		Failing: func(receiver string, err error) {
+			if err != nil { // what its server has answered is for operators, and everybody sees alarms
+				err = errUndelivered
+			}
+			n.Unsent("the receiver "+receiver, err)
+		},
+	})
+}
+
+var errUndelivered = errors.New("run `pollux alert test` on this member for details")

@@ -1,0 +1,90 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/audit"
+	"github.com/pollux-ha/pollux/cluster/events/history"
+)
+
+// dated is a decoded event.
+type dated interface{ At() time.Time }
+
+// Journal has some records from the event logs of all members. It is only a cache: the members are asked for what is new.
+type Journal[R dated] struct {
+	query   history.Query
+	period  time.Duration // how far back it goes; 0: as far as query.Newest allows
+	noun    string        // for what may be missing
+	decode  func(audit.Event) (R, bool)
+	history *history.History
+	turn    chan struct{} // has a place for the one who reads
+
+	records []R               // by time. Whoever changes them makes new ones
+	through map[string]uint64 // by log
+	missing []string
+	version int // counts the reads that found something
+	asked   time.Time
+}
+
+func newJournal[R dated](h *history.History, q history.Query, period time.Duration, noun string, decode func(audit.Event) (R, bool)) *Journal[R] {
+	return &Journal[R]{query: q, period: period, noun: noun, decode: decode, history: h, turn: make(chan struct{}, 1), through: map[string]uint64{}}
+}
+
+// Records returns the records as they were at most so long ago, and which logs are missing in them.
+func (j *Journal[R]) Records(ctx context.Context, age time.Duration) (records []R, missing []string, err error) {
+	wanted := time.Now().Add(-age)
+	select {
+	case j.turn <- struct{}{}:
+		defer func() { <-j.turn }()
+	case <-ctx.Done():
+		return nil, nil, ctx.Err()
+	}
+	if j.asked.Before(wanted) {
+		err = j.read(ctx)
+	}
+	return j.records, j.missing, err
+}
+
+func (j *Journal[R]) read(ctx context.Context) error {
+	now, q := time.Now(), j.query
+	if q.After = maps.Clone(j.through); j.period > 0 {
+		q.Since = now.Add(-j.period)
+	}
+	logs, err := j.history.Open(ctx, q)
+	if err != nil {
+		return err
+	}
+	var news []R
+	whole := logs.Each(ctx, func(line []byte) bool {
+		if e, err := audit.ParseLine(line); err == nil {
+			if r, is := j.decode(e); is {
+				news = append(news, r)
+			}
+		}
+		return true
+	}, func(string) bool { return true }) // a changed line has an alarm of its own
+	if !whole {
+		return ctx.Err()
+	}
+	j.asked, j.missing = now, nil
+	for _, l := range logs.End().Logs {
+		if l.Through > 0 {
+			j.through[l.Name] = l.Through
+		}
+		if l.Missing != "" {
+			j.missing = append(j.missing, fmt.Sprintf("recent %s on %s may be missing: %s", j.noun, l.Name, l.Missing))
+		}
+	}
+	if len(news) > 0 {
+		j.version++
+		j.records = slices.Concat(j.records, news)
+		slices.SortStableFunc(j.records, func(a, b R) int { return a.At().Compare(b.At()) })
+	}
+	old, _ := slices.BinarySearchFunc(j.records, q.Since, func(r R, t time.Time) int { return r.At().Compare(t) })
+	j.records = j.records[max(old, len(j.records)-q.Newest):]
+	return nil
+}

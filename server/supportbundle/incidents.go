@@ -1,0 +1,24 @@
+package supportbundle
+
+import (
+	"context"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+// incidents returns the newest ones, with timelines and measurements for as many as there is time.
+func incidents(ctx context.Context, c *console.Client) (*console.Incidents, error) {
+	all, err := c.Incidents(ctx, console.IncidentsQuery{})
+	if err != nil {
+		return nil, err
+	}
+	for n, brief := range all.Incidents {
+		full, err := c.Incident(ctx, brief.ID)
+		if err != nil {
+			all.Warnings = append(all.Warnings, "details are missing from "+brief.ID+" on: "+err.Error())
+			break
+		}
+		all.Incidents[n] = *full
+	}
+	return all, nil
+}

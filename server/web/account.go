@@ -1,0 +1,179 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"rsc.io/qr"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// ownSession is a session of the one who looks.
+type ownSession struct {
+	console.UserSession
+	This bool
+}
+
+// accountBody is what the page of the user's own account shows.
+type accountBody struct {
+	Name, Role             string
+	Password, Codes, Token bool // what he has
+	Elsewhere              bool // the site's directory or single sign-on knows him
+	Expires, FormerUntil   time.Time
+	Ended                  bool
+	Sessions               []ownSession
+	Wrong                  string // what the last form came to
+}
+
+func lookAccount(v *visit) (*view, error) { return accountView(v, nil) }
+
+// accountView is the page, after an order that has failed with an error, if there is one.
+func accountView(v *visit, failed error) (*view, error) {
+	var a console.Account
+	if err := v.get("/session/account", &a); err != nil {
+		return nil, err
+	}
+	b := &accountBody{Name: v.who.Name, Role: v.who.Role, Elsewhere: a.User == nil}
+	if u := a.User; u != nil {
+		b.Password, b.Codes = slices.Contains(u.Logins, console.LoginPassword), slices.Contains(u.Logins, console.LoginCode)
+		b.Token = slices.Contains(u.Logins, console.LoginToken)
+		b.Expires, b.FormerUntil = u.Expires, u.FormerUntil
+		b.Ended = !u.Expires.IsZero() && u.Expires.Before(time.Now())
+	}
+	for _, s := range a.Sessions {
+		b.Sessions = append(b.Sessions, ownSession{s, s.ID == a.Session})
+	}
+	slices.SortFunc(b.Sessions, func(x, y ownSession) int { return cmp.Or(b2i(y.This)-b2i(x.This), y.Begun.Compare(x.Begun)) })
+	o := &view{Heading: "Your account: " + v.who.Name, Body: b}
+	switch {
+	case b.Elsewhere:
+		o.Lead = "Your password is managed by your site's directory or single sign-on. Change it there."
+	case b.Codes:
+		o.Lead = "You log in with a password and a one-time code."
+	case b.Password:
+		o.Lead = "You log in with a password only. Enable one-time codes in case it is compromised."
+	default:
+		o.Lead = "You log in with a token. An administrator can set a password for you: `pollux user password " + textfmt.Shell(v.who.Name) + "`."
+	}
+	if failed != nil {
+		e := asError(failed)
+		b.Wrong, o.status = complaint(e, v.who.Name), e.Code.HTTPStatus()
+	}
+	return o, nil
+}
+
+// again shows the page once more where an order has failed.
+func again(v *visit, failed error) (string, *view, error) {
+	o, err := accountView(v, failed)
+	return "", o, err
+}
+
+// changePassword gives the user another password. His other sessions end, and this browser gets a new one.
+func changePassword(v *visit, q url.Values) (string, *view, error) {
+	if q.Get("new") != q.Get("again") {
+		return again(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
+	}
+	var s console.LoggedIn
+	body := console.ChangePasswordRequest{Password: q.Get("password"), Code: q.Get("code"), New: q.Get("new")}
+	if err := v.run(api.ChangePassword.Request("", body), &s); err != nil {
+		return again(v, err)
+	}
+	if s.Token != "" {
+		v.header.Del("Set-Cookie")
+		api.SetSessionCookie(v.header, s.Token)
+	}
+	return "/account", nil, nil
+}
+
+// codesBody is a secret for one-time codes, which the user's program gets now.
+type codesBody struct {
+	console.OwnCodes
+	Has   bool // codes are asked for already
+	Wrong string
+}
+
+// Groups are the secret as people copy it.
+func (b codesBody) Groups() string {
+	var all []string
+	for part := range slices.Chunk([]byte(b.Secret), 4) {
+		all = append(all, string(part))
+	}
+	return strings.Join(all, " ")
+}
+
+// QR is the same for a camera: dark on light, whatever colours the page has.
+func (b codesBody) QR() template.HTML {
+	const margin = 4 // that readers need
+	c, err := qr.Encode(b.URI, qr.M)
+	if err != nil {
+		return "" // the text says the same
+	}
+	var path strings.Builder
+	for y := range c.Size {
+		for x := range c.Size {
+			if c.Black(x, y) {
+				fmt.Fprintf(&path, "M%d %dh1v1h-1z", x+margin, y+margin)
+			}
+		}
+	}
+	size := c.Size + 2*margin
+	return template.HTML(fmt.Sprintf(`<svg class="code" role="img" aria-label="QR code with the key" viewBox="0 0 %d %d" shape-rendering="crispEdges"><path fill="#fff" d="M0 0h%dv%dH0z"/><path fill="#000" d="%s"/></svg>`, size, size, size, size, path.String()))
+}
+
+func codesView(c console.OwnCodes, has bool, failed error) *view {
+	b := codesBody{OwnCodes: c, Has: has}
+	o := &view{Heading: "One-time codes", Lead: "Scan this with an authenticator app, or enter the key manually. Then enter a code to enable one-time codes.", Body: &b}
+	if failed != nil {
+		e := asError(failed)
+		b.Wrong, o.status = complaint(e), e.Code.HTTPStatus()
+	}
+	return o
+}
+
+// lookCodes shows a new secret. Nothing changes before the user has shown that he has it.
+func lookCodes(v *visit) (*view, error) {
+	var a console.Account
+	if err := v.get("/session/account", &a); err != nil {
+		return nil, err
+	}
+	var c console.OwnCodes
+	if err := v.run(api.SetOwnCodes.Request("", console.OwnCodesRequest{}), &c); err != nil {
+		return nil, err
+	}
+	return codesView(c, a.User != nil && slices.Contains(a.User.Logins, console.LoginCode), nil), nil
+}
+
+func switchCodesOn(v *visit, q url.Values) (string, *view, error) {
+	body := console.OwnCodesRequest{Password: q.Get("password"), Code: q.Get("code"), Secret: q.Get("secret"), First: q.Get("first")}
+	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
+		return "", codesView(console.OwnCodes{Secret: body.Secret, URI: q.Get("uri")}, q.Get("has") != "", err), nil
+	}
+	return "/account", nil, nil
+}
+
+func switchCodesOff(v *visit, q url.Values) (string, *view, error) {
+	body := console.OwnCodesRequest{Off: true, Password: q.Get("password"), Code: q.Get("code")}
+	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
+		return again(v, err)
+	}
+	return "/account", nil, nil
+}
+
+// endSession ends a session of the user's, as one that he has left open elsewhere.
+func endSession(v *visit, q url.Values) (string, *view, error) {
+	if q.Get("session") == "" {
+		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")
+	}
+	if err := v.run(api.EndOwnSessions.Request("", console.EndSessionsRequest{Session: q.Get("session")}), nil); err != nil {
+		return again(v, err)
+	}
+	return "/account", nil, nil
+}

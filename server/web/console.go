@@ -1,0 +1,109 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// consoleText is the answer to GET /api/v1/guests/{name}/console.
+type consoleText struct {
+	Host string `json:"host"`
+	Text string `json:"text"`
+	Next string `json:"next"` // until level 2: missing where the member does not tell
+}
+
+const (
+	// consoleWhole is how much of a console its own page has without a script, in bytes.
+	consoleWhole = 200 << 10
+	// keysAtOnce is how much a page may type at once, in bytes.
+	keysAtOnce = 4096
+)
+
+// lookConsole shows a guest's screen, or its serial console if it has none.
+func lookConsole(v *visit) (*view, error) { return consoleView(v, false) }
+
+// lookSerial shows what a guest writes to its serial console, and takes what is typed there.
+func lookSerial(v *visit) (*view, error) { return consoleView(v, true) }
+
+// consoleBody is that of both pages.
+type consoleBody struct {
+	Name, Text string
+	Screen     bool // the guest has one
+	Serial     bool // the page shows that console
+}
+
+func consoleView(v *visit, serial bool) (*view, error) {
+	if !v.who.can(api.TypeOnConsole) {
+		return nil, console.Errorf(console.CodeForbidden, "The serial console requires the operator or administrator role.")
+	}
+	name := v.PathValue("name")
+	at := "/guests/" + url.PathEscape(name)
+	g, err := shared[*console.Guest](v, at)
+	if err != nil {
+		return nil, err
+	}
+	if g.Spec.Screen && !serial {
+		return displayView(g), nil
+	}
+	_, live := v.Context().Value(renderedKey{}).(*rendered) // the script has the text from its own stream
+	log, err := consoleOf(v, at, live)
+	o := &view{Heading: "Serial console of " + name, Lead: name + " is not running. This is its last output."}
+	if g.Primary != "" {
+		o.Lead = fmt.Sprintf("%s is running on %s. Output appears once a failover can no longer roll it back.", name, g.Primary)
+	}
+	switch {
+	case err != nil || log.Text != "":
+	case g.Spec.Screen:
+		o.Lead += " There is no serial output yet. Check the guest's screen."
+	default:
+		o.Lead += " There is no serial output yet. A Linux guest needs the kernel option `console=ttyS0`."
+	}
+	text := screen(log.Text)
+	if live {
+		text = ""
+	}
+	o.Body = consoleBody{Name: name, Text: text, Screen: g.Spec.Screen, Serial: true}
+	return o, nil
+}
+
+// consoleOf is what a guest has written: little of it where that is to say whether there is any. All of it is much, and not kept for others.
+func consoleOf(v *visit, at string, little bool) (t consoleText, err error) {
+	if little {
+		return hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown))
+	}
+	ctx, cancel := context.WithTimeout(v.Context(), firstWithin)
+	defer cancel()
+	asks := *v
+	asks.Request = v.WithContext(ctx)
+	err = asks.get(at+"/console?bytes="+fmt.Sprint(consoleWhole), &t)
+	return t, err
+}
+
+// keys gives a guest what is typed on its console's page.
+func (w *Web) keys(rw http.ResponseWriter, r *http.Request) {
+	text, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, keysAtOnce))
+	if err == nil {
+		body := console.TypeRequest{Text: string(text)}
+		err = w.run(r, api.TypeOnConsole.Request(r.PathValue("name"), body), nil)
+	}
+	typed(rw, r, err)
+}
+
+// typed tells a page what has come of its input.
+func typed(rw http.ResponseWriter, r *http.Request, err error) {
+	if err != nil {
+		e := asError(err)
+		rw.Header().Set("Content-Type", "application/json")
+		rw.WriteHeader(e.Code.HTTPStatus())
+		_ = json.NewEncoder(rw).Encode(map[string]string{"message": complaint(e, r.PathValue("name"))})
+		return
+	}
+	rw.WriteHeader(http.StatusNoContent)
+}

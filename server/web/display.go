@@ -1,0 +1,79 @@
+package web
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/throttle"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// inputAtOnce is how much a page may send of keyboard and mouse at once, in bytes.
+const inputAtOnce = 16 << 10
+
+// displayView is the page of a guest's screen. Its script fetches the picture.
+func displayView(g *console.Guest) *view {
+	o := &view{Heading: "Screen of " + g.Name, Lead: g.Name + " is not running. Its screen appears here when it starts.", Body: consoleBody{Name: g.Name, Screen: true}}
+	if g.Primary != "" {
+		o.Lead = fmt.Sprintf("%s is running on %s. Screen updates appear once a failover can no longer roll them back.", g.Name, g.Primary)
+	}
+	return o
+}
+
+// pictures sends what happens on a guest's screen: GET /live/screen/{name}?after=NEXT.
+func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
+	v, err := w.visit(r)
+	if err == nil && !v.who.can(api.TypeOnScreen) {
+		err = console.Errorf(console.CodeForbidden, "the screen requires the operator or administrator role")
+	}
+	if err != nil {
+		e := asError(err)
+		http.Error(rw, e.Message, e.Code.HTTPStatus())
+		return
+	}
+	streams(rw)
+	to := http.NewResponseController(rw)
+	_ = to.SetReadDeadline(time.Time{}) // the page says nothing more
+	say := func(event string, what any) bool {
+		b, err := json.Marshal(what)
+		if err != nil {
+			return false
+		}
+		_ = to.SetWriteDeadline(time.Now().Add(takeWithin))
+		_, err = fmt.Fprintf(rw, "event: %s\ndata: %s\n\n", event, b)
+		return err == nil && to.Flush() == nil
+	}
+	name, after := r.PathValue("name"), r.URL.Query().Get("after")
+	for begun, wait := time.Now(), 0; time.Since(begun) < w.lasting; {
+		var p console.ScreenPicture
+		err := v.get("/guests/"+url.PathEscape(name)+"/screen?"+url.Values{"after": {after}, "wait": {fmt.Sprint(wait)}}.Encode(), &p)
+		if err != nil {
+			if wait = 0; !say("waits", complaint(asError(err), name)) || !throttle.Sleep(r.Context(), screenRetry) {
+				return
+			}
+			continue
+		}
+		if after, wait = p.Next, screenWait; !say("picture", p) || r.Context().Err() != nil {
+			return
+		}
+	}
+	say("again", after)
+}
+
+// input gives a guest what is done with keyboard and mouse on the page of its screen.
+func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
+	var q console.ScreenRequest
+	err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, inputAtOnce)).Decode(&q.ScreenInput)
+	if err == nil || errors.Is(err, io.EOF) {
+		err = w.run(r, api.TypeOnScreen.Request(r.PathValue("name"), q), nil)
+	} else {
+		err = console.Errorf(console.CodeInvalid, "invalid input: %v", err)
+	}
+	typed(rw, r, err)
+}

@@ -1,0 +1,32 @@
+package web
+
+import (
+	"net/url"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+func lookEncryption(v *visit) (*view, error) {
+	e, err := shared[console.Encryption](v, "/encryption")
+	if err != nil {
+		return nil, err
+	}
+	o := &view{Heading: "Encryption is off", Lead: "Encryption applies to new backups, site copies and memory files.", Body: e}
+	if e.Enabled {
+		o.Heading = "Encryption is on"
+	}
+	for _, k := range e.Keys {
+		if len(k.MissingOn) > 0 {
+			o.Heading, o.Tone = "A host lacks an encryption key", act
+		}
+	}
+	return o, nil
+}
+
+// takeKey handles a form with a recovery key.
+func takeKey(op api.Operation[console.EncryptionKeyRequest]) func(*visit, url.Values) (string, *view, error) {
+	return func(v *visit, q url.Values) (string, *view, error) {
+		return "/encryption", nil, v.run(op.Request("", console.EncryptionKeyRequest{Key: q.Get("secret"), Saved: q.Get("saved") != ""}), new(console.Encryption))
+	}
+}

@@ -1,0 +1,144 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// station is a machine with what its orders go by.
+type station struct {
+	machine
+	KeptOut []string // why the cluster keeps it out
+	Fence   string   // what switches its power, as the member that serves the page knows it
+	Others  []string // hosts that could take its place
+}
+
+func (s *station) isHost() bool { return s.Role == "host" }
+
+// station finds the machine that a request is about.
+func (v *visit) station() (*station, error) {
+	all, err := v.machines()
+	if err != nil {
+		return nil, err
+	}
+	name := v.PathValue("name")
+	i := slices.IndexFunc(all, func(m machine) bool { return m.Name == name })
+	if i < 0 {
+		return nil, &console.Error{Code: codeNoPage, Message: "No such member."}
+	}
+	s := &station{machine: all[i]}
+	for _, m := range all {
+		if m.Role == "host" && m.Name != name {
+			s.Others = append(s.Others, m.Name)
+		}
+	}
+	fencing, _ := shared[console.Fencing](v, "/fence") // the page does without
+	for _, o := range fencing.KeptOut {
+		if o.Host == name {
+			s.KeptOut = append(s.KeptOut, cmp.Or(o.Reason, string(o.Kind)))
+		}
+	}
+	for _, d := range fencing.Devices {
+		if d.Host == name {
+			s.Fence = d.Agent
+		}
+	}
+	return s, nil
+}
+
+// ofMachines is what can be ordered about machines, beside maintenance.
+var ofMachines = about[*station]{
+	word: "member", page: "/hosts/", after: "/",
+	name: func(s *station) string { return s.Name },
+	told: func(notice string, s *station) string { return fmt.Sprintf(notice, s.Name) },
+	find: (*visit).station,
+	orders: []order[*station]{
+		{ID: "reset", Title: "Release from quarantine", Notice: "%[1]s is quarantined. Once released, it can run guests and replicas again. Find the cause of the fault first.",
+			fits: func(s *station) bool { return len(s.KeptOut) > 0 }, checked: true,
+			call: bind(api.ResetMember, func(*station, *formValues) console.ResetMemberRequest {
+				return console.ResetMemberRequest{}
+			})},
+		{ID: "power", requires: "a fence device", Title: "Query power state", Notice: "Queries the fence device of %[1]s for the power state. Changes nothing.",
+			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
+			call: bind(api.TestFence, func(s *station, _ *formValues) console.FenceTestRequest {
+				return console.FenceTestRequest{Host: s.Name}
+			})},
+		purgeStorageOrder, forgetStorageOrder,
+		{ID: "replace", requires: "a host, and another one to replace it", Group: machineGroup, Title: "Replace host", Typed: true,
+			Notice: "Moves all guests of %[1]s to the replacement host while they run. Each is unprotected until its new replica is synchronized. " +
+				"Then %[1]s is permanently removed from the cluster.",
+			fits:   func(s *station) bool { return s.isHost() && len(s.Others) > 0 },
+			Fields: []field[*station]{{Name: "by", Label: "Replacement host", Must: true, Offers: func(s *station) []string { return s.Others }}}, answer: replaced,
+			warns: (*station).isHost,
+			call: bind(api.ReplaceMember, func(s *station, q *formValues) console.ReplaceMemberRequest {
+				return console.ReplaceMemberRequest{By: q.Get("by"), Confirm: s.Name}
+			})},
+		{ID: "off", requires: "a fence device", Group: machineGroup, Title: "Power off (fence)", Typed: true, Notice: "Cuts the power of %[1]s through its fence device. Guests running solo there are down until they are started elsewhere.",
+			fits: func(s *station) bool { return s.Fence != "" }, answer: powerSaid,
+			Fields: []field[*station]{{Name: "counted", Label: "If guests depend on it", Choices: []string{"it stays on", evenPrimary}}},
+			call: bind(api.TestFence, func(s *station, q *formValues) console.FenceTestRequest {
+				return console.FenceTestRequest{Host: s.Name, Off: true, EvenPrimary: q.Get("counted") == evenPrimary, Confirm: s.Name}
+			})},
+		{ID: "remove", Group: machineGroup, Title: "Remove from cluster", Typed: true, gone: true, checked: true, foresee: consequences,
+			Notice: "Permanently removes %[1]s. It can only rejoin as a new member. Guests are not affected: the request is refused while a guest needs this member.",
+			call: bind(api.RemoveMember, func(s *station, _ *formValues) console.RemoveMemberRequest {
+				return console.RemoveMemberRequest{Confirm: s.Name}
+			})},
+		{ID: "revoke", Group: machineGroup, Title: "Revoke (stolen or compromised)", Typed: true, gone: true, checked: true, foresee: consequences,
+			Notice: "All members reject %[1]s immediately, regardless of what runs on it. This acts like a host failure: guests with a replica fail over, and the others go down.",
+			call: bind(api.RemoveMember, func(s *station, _ *formValues) console.RemoveMemberRequest {
+				return console.RemoveMemberRequest{Confirm: s.Name, Revoke: true}
+			})},
+	},
+}
+
+// lostWithIt says what nobody else has of guests.
+func lostWithIt(said json.RawMessage) string {
+	var m console.Member
+	if json.Unmarshal(said, &m) != nil || len(m.LostWithIt) == 0 {
+		return ""
+	}
+	return "Guests that would go down: " + strings.Join(m.LostWithIt, "; ") + "."
+}
+
+// powerSaid tells what a fence device has answered.
+func powerSaid(s *station, said json.RawMessage) (*view, string, error) {
+	var d console.FenceDevice
+	if err := json.Unmarshal(said, &d); err != nil {
+		return nil, "", err
+	}
+	if d.Error != "" || d.Power == "" {
+		return &view{Heading: "The power state of " + s.Name + " is unknown", Lead: "Its fence device did not respond.", Tone: act}, cmp.Or(d.Error, "no response"), nil
+	}
+	return &view{Heading: s.Name + " is " + d.Power, Tone: well}, d.Agent + ": " + d.Power, nil
+}
+
+// replaced tells how far a host is replaced.
+func replaced(s *station, said json.RawMessage) (*view, string, error) {
+	var r console.Replacement
+	if err := json.Unmarshal(said, &r); err != nil {
+		return nil, "", err
+	}
+	lines := make([]string, 0, len(r.Guests)+1)
+	for _, m := range r.Guests {
+		line := m.Guest + " " + m.Step
+		if m.Problem != "" {
+			line += " (" + m.Problem + ")"
+		}
+		lines = append(lines, textfmt.Text(line))
+	}
+	if r.Removed {
+		return &view{Heading: s.Name + " was removed from the cluster", Lead: r.New + " has replaced it.", Tone: well}, strings.Join(append(lines, "Done."), "\n"), nil
+	}
+	return &view{Heading: s.Name + " is still a member", Lead: r.Problem + ". Fix this, then try again.", Tone: careful}, strings.Join(append(lines, "Not complete yet."), "\n"), nil
+}
+
+// evenPrimary is the choice to power off a host on which guests depend.
+const evenPrimary = "it is switched off all the same"

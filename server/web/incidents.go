@@ -1,0 +1,100 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/incident"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// incidentCard is an incident as pages show it.
+type incidentCard struct {
+	console.Incident
+	May bool // the reader may acknowledge it
+}
+
+func (v *visit) incidentCards(all []console.Incident) (cards []incidentCard) {
+	for _, i := range all {
+		cards = append(cards, incidentCard{i, v.who.can(api.AcknowledgeIncident)})
+	}
+	return cards
+}
+
+// Tone is how urgent it is.
+func (c incidentCard) Tone() tone {
+	switch {
+	case c.Open() && c.Severity() == alarms.Act:
+		return act
+	case c.Open() || c.Acknowledged == nil:
+		return careful
+	}
+	return quiet
+}
+
+// Now is its recovery, with a time that commanded converts to the reader's zone.
+func (c incidentCard) Now() string {
+	return c.Recovery(func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") })
+}
+
+// Events links to everything that was logged around it.
+func (c incidentCard) Events() string {
+	const layout = "2006-01-02T15:04"
+	at := c.At.UTC()
+	return "/events?" + url.Values{"since": {at.Add(-time.Minute).Format(layout)}, "until": {at.Add(5 * time.Minute).Format(layout)}, "tz": {"UTC"}}.Encode()
+}
+
+// leadWithIncident makes the first unacknowledged incident the heading, and returns it with the number of the others.
+func (v *visit) leadWithIncident(o *view) (lead *incidentCard, others int) {
+	st, err := v.status()
+	if err != nil || len(st.Incidents) == 0 {
+		return nil, 0
+	}
+	lead = &v.incidentCards(st.Incidents)[0]
+	outage := slices.ContainsFunc(lead.Effects, func(e incident.Effect) bool { return e.Outcome == incident.Down || e.Outcome == incident.Crashed })
+	if o.Tone != act || outage && lead.Open() { // it must not hide another outage
+		o.Heading, o.Lead = lead.Title, strings.TrimSpace("Now: "+o.Heading+". "+o.Lead)
+	}
+	if o.Tone != act {
+		o.Tone = lead.Tone()
+	}
+	return lead, len(st.Incidents) - 1 + st.MoreIncidents
+}
+
+func lookIncidents(v *visit) (*view, error) {
+	all, err := shared[console.Incidents](v, "/incidents?limit=200")
+	if err != nil {
+		return nil, err
+	}
+	o := &view{Heading: "No incidents", Lead: strings.Join(all.Warnings, "; "), Tone: well, Body: struct {
+		Incidents []incidentCard
+		More      int
+	}{v.incidentCards(all.Incidents), all.More}}
+	if n := len(slices.DeleteFunc(slices.Clone(all.Incidents), func(i console.Incident) bool { return i.Acknowledged != nil })); n > 0 {
+		o.Heading, o.Tone = count(n, "incident is not acknowledged", "incidents are not acknowledged"), careful
+	} else if len(all.Incidents) > 0 {
+		o.Heading = "All recent incidents are acknowledged"
+	}
+	return o, nil
+}
+
+func lookIncident(v *visit) (*view, error) {
+	i, err := shared[console.Incident](v, "/incidents/"+url.PathEscape(v.PathValue("id")))
+	if err != nil {
+		return nil, err
+	}
+	card := v.incidentCards([]console.Incident{i})[0]
+	return &view{Heading: i.Title, Tone: card.Tone(), Body: card}, nil
+}
+
+func acknowledgeIncident(v *visit, q url.Values) (string, *view, error) {
+	next := "/incidents"
+	if q.Has("overview") {
+		next = "/"
+	}
+	return next, nil, v.run(api.AcknowledgeIncident.Request(v.PathValue("id"), console.AcknowledgeRequest{Note: q.Get("note")}), nil)
+}

@@ -1,0 +1,343 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// order is something that can be done about a guest or a machine, as its page offers it. T is that one.
+type order[T any] struct {
+	ID    string // in the page's address
+	Title string // what the button says
+	// Notice is what people notice of it. %[1]s is the name, and of a guest %[2]s its host and %[3]s the host of its replica.
+	Notice string
+	// Typed wants the name typed: somebody loses something.
+	Typed  bool
+	Group  *orderGroup // nil: it is shown without a click
+	Fields []field[T]
+	// tab is where its form returns to, if that is not the tab of its group.
+	tab guestTab
+	// keywords are other words by which the search finds it.
+	keywords string
+	// fits says whether it makes sense now; nil: always.
+	fits func(T) bool
+	// requires describes fits, and is shown while the action is unavailable. Without it the action is hidden then, as is a "Cancel" with nothing to cancel.
+	requires string
+	// checked says that the API can tell without the fields whether it would be refused.
+	checked bool
+	// foresee tells what the API answers to that.
+	foresee func(json.RawMessage) string
+	// affects lists what the order would change, for one without fields.
+	affects func(T) string
+	call    binding[T]
+	// warns says whether the submitted form gets a dry run first (warnFirst); nil: never.
+	warns func(T) bool
+	// answer is what is shown of the API's answer. nil: the page that offers the order shows what comes of it.
+	answer func(T, json.RawMessage) (*view, string, error)
+	// restores has the dry run shown and confirmed first: see reviewRestore.
+	restores bool
+	// gone says that there is no such page any more.
+	gone bool
+}
+
+// field is something that an order has to know.
+type field[T any] struct {
+	Name, Label, Help string
+	Choices           []string                 // empty: a text
+	Offers            func(T) []string         // choices that depend on T
+	Options           func(*visit, T) []option // choices that the API lists. The page's address may select one
+	Must              bool
+	Secret            bool           // it is never shown
+	Now               func(T) string // what is in it at first
+	Zero              string         // what 0 stands for, where that is no number. People see and leave the field empty
+}
+
+// about is all that can be ordered about a kind of thing.
+type about[T any] struct {
+	word   string // "guest" or "machine"
+	page   string // where its page is: the name comes behind
+	after  string // the page to go to once it is gone
+	listed bool   // it has no page of its own, so forms return to after
+	name   func(T) string
+	told   func(notice string, t T) string
+	find   func(*visit) (T, error)
+	// revision returns that of the settings with a key; nil: no order replaces any.
+	revision func(t T, key string) string
+	orders   []order[T]
+}
+
+// offer is an order about a certain thing, as pages show it.
+type offer struct {
+	ID, Title, Told string
+	Typed           bool
+	Group           *orderGroup
+	Asks            bool   // it has fields
+	Saves           bool   // it is a setting with fields: its title is no verb
+	Name, Word      string // of the thing, and what it is
+	Page            string
+	Tab             guestTab // of Page, to return to
+	Now             string   // how a setting is
+	Inputs          []choice
+	Basis           []input
+	Unavailable     string // why it is disabled
+	Against         string // why it would be refused now
+	Refused         bool   // it was
+	Foreseen        string // what else it would do
+	Warned          string // the field values for which Foreseen holds
+	Answer          string // what has come of it
+}
+
+// choice is a field as the form has it.
+type choice struct {
+	Name, Label, Help string
+	Choices           []string
+	Options           []option
+	Must, Secret      bool
+	Unset             bool // it may be not set
+	Value             string
+}
+
+// offer tells of an order.
+func (a *about[T]) offer(o *order[T], t T) offer {
+	f := offer{ID: o.ID, Title: o.Title, Told: a.told(o.Notice, t), Typed: o.Typed, Group: o.Group, Asks: len(o.Fields) > 0, Name: a.name(t), Word: a.word}
+	f.Saves = o.Group.isSetting() && f.Asks
+	f.Page, f.Tab = a.page+url.PathEscape(f.Name), cmp.Or(o.tab, o.Group.tab())
+	if a.listed {
+		f.Page, f.Tab = a.after, ""
+	}
+	if len(o.Fields) > 0 && o.Fields[0].Now != nil {
+		f.Now = o.now(t)
+	}
+	return f
+}
+
+// now says how a setting is, by its first field.
+func (o *order[T]) now(t T) string {
+	first := o.Fields[0]
+	now := first.Now(t)
+	_, err := strconv.ParseFloat(now, 64)
+	switch {
+	case now == "0" && first.Zero != "":
+		return "not set (" + first.Zero + ")"
+	case now == "":
+		return "not set"
+	case err == nil || len(o.Fields) > 1: // the title does not say what it is
+		return first.Label + ": " + choiceLabel(now)
+	}
+	return choiceLabel(now)
+}
+
+// form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
+func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
+	f := a.offer(o, t)
+	if o.affects != nil {
+		f.Foreseen = o.affects(t)
+	}
+	for _, i := range o.Fields {
+		c := choice{Name: i.Name, Label: i.Label, Help: i.Help, Choices: i.Choices, Must: i.Must, Secret: i.Secret}
+		if i.Zero != "" {
+			c.Help, c.Must, c.Unset = "Empty: "+i.Zero, false, true
+		}
+		if i.Offers != nil {
+			c.Choices = i.Offers(t)
+		}
+		if i.Options != nil {
+			c.Options, c.Value = i.Options(v, t), v.URL.Query().Get(i.Name)
+		}
+		switch {
+		case i.Secret:
+		case typed != nil:
+			c.Value = typed.Get(i.Name)
+		case i.Now != nil:
+			c.Value = i.Now(t)
+		}
+		if c.Unset && c.Value == "0" {
+			c.Value = ""
+		}
+		f.Inputs = append(f.Inputs, c)
+	}
+	if typed == nil {
+		typed = a.opening(o, t, f.Inputs)
+	}
+	f.Basis = basis(typed)
+	return f
+}
+
+// opening returns what a browser would send for a new form with these inputs.
+func (a *about[T]) opening(o *order[T], t T, inputs []choice) url.Values {
+	values := url.Values{}
+	for _, c := range inputs {
+		if len(c.Choices) > 0 && !slices.Contains(c.Choices, c.Value) {
+			c.Value = c.Choices[0]
+		}
+		values.Set(c.Name, c.Value)
+	}
+	if key := o.call.revisionKey(); key != "" {
+		return opening(values, a.revision(t, key))
+	}
+	return values
+}
+
+// offered lists the actions or settings, including unavailable ones with their reasons. Read-only roles get none of those.
+func (a *about[T]) offered(t T, who caller, setting bool) (some []offer) {
+	for i := range a.orders {
+		o := &a.orders[i]
+		fits := o.fits == nil || o.fits(t)
+		if o.Group.isSetting() != setting || !fits && o.requires == "" || !who.can(o.call) && who.Role != string(auth.Operator) {
+			continue
+		}
+		f := a.offer(o, t)
+		if !who.can(o.call) {
+			f.Unavailable = "Requires the administrator role."
+		} else if !fits {
+			f.Unavailable = "Requires " + o.requires + "."
+		}
+		some = append(some, f)
+	}
+	return some
+}
+
+func (o *order[T]) offeredTo(who caller, t T) bool {
+	return who.can(o.call) && (o.fits == nil || o.fits(t))
+}
+
+// asked is the order that a request is about, and its object.
+func (a *about[T]) asked(v *visit) (o *order[T], t T, err error) {
+	i := slices.IndexFunc(a.orders, func(o order[T]) bool { return o.ID == v.PathValue("order") })
+	if i < 0 {
+		return nil, t, &console.Error{Code: codeNoPage, Message: "No such action."}
+	}
+	t, err = a.find(v)
+	return &a.orders[i], t, err
+}
+
+// look asks once before something is done.
+func (a *about[T]) look(v *visit) (*view, error) {
+	o, t, err := a.asked(v)
+	if err != nil {
+		return nil, err
+	}
+	f := a.form(v, o, t, nil)
+	if o.checked {
+		var said json.RawMessage
+		var into any
+		if o.foresee != nil {
+			into = &said
+		}
+		if err := a.carryOut(v, o, t, url.Values{}, true, into); err != nil {
+			f.Against = strings.TrimPrefix(asError(err).Message, "refused: ")
+		} else if o.foresee != nil {
+			f.Foreseen = o.foresee(said)
+		}
+	}
+	return o.question(f), nil
+}
+
+func (o *order[T]) question(f offer) *view {
+	if f.Saves {
+		return &view{Heading: f.Name + ": " + o.Title, Lead: f.Told, Body: f}
+	}
+	tone := careful
+	if o.Typed {
+		tone = act
+	}
+	return &view{Heading: fmt.Sprintf("%s: %s?", o.Title, f.Name), Lead: f.Told, Tone: tone, Body: f}
+}
+
+func (a *about[T]) carryOut(v *visit, o *order[T], t T, q url.Values, dry bool, into any) error {
+	request, err := o.call.request(a.name(t), t, q)
+	if err != nil {
+		return err
+	}
+	request.SetDryRun(dry)
+	return v.run(request.FromForm(q.Get(revisionField)), into)
+}
+
+// take has an order carried out. Where it is refused, the form comes back with what was typed.
+func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
+	o, t, err := a.asked(v)
+	if err != nil {
+		return "", nil, err
+	}
+	var said json.RawMessage
+	var into any
+	if o.answer != nil {
+		into = &said
+	}
+	typed := maps.Clone(q)
+	for _, f := range o.Fields {
+		if f.Zero != "" && q.Has(f.Name) && strings.TrimSpace(q.Get(f.Name)) == "" {
+			q.Set(f.Name, "0")
+		}
+	}
+	if err = o.filled(a.name(t), q); err == nil && o.restores && !reviewed(q) {
+		var plan console.DiskJobBegun
+		if err = a.carryOut(v, o, t, q, true, &plan); err == nil {
+			return "", reviewRestore(plan, q), nil
+		}
+	} else if err == nil {
+		if page := a.warnFirst(v, o, t, q); page != nil {
+			return "", page, nil
+		}
+		err = a.carryOut(v, o, t, q, false, into)
+	}
+	if err != nil {
+		typed, err = v.reopen(typed, err, func() (url.Values, error) {
+			now, err := a.find(v)
+			if err != nil {
+				return nil, err
+			}
+			t = now
+			return a.opening(o, t, a.form(v, o, t, nil).Inputs), nil
+		})
+		e := asError(err)
+		f := a.form(v, o, t, typed)
+		f.Against, f.Refused = e.Message, true
+		again := o.question(f)
+		again.Heading, again.status = fmt.Sprintf("%s: failed for %s", o.Title, f.Name), e.Code.HTTPStatus()
+		again.Tone = cmp.Or(again.Tone, careful)
+		return "", again, nil
+	}
+	f := a.offer(o, t)
+	if o.gone {
+		f.Page = a.after
+	}
+	if o.answer == nil {
+		return f.Page + string(f.Tab), nil, nil
+	}
+	shown, text, err := o.answer(t, said)
+	if err != nil {
+		return "", nil, err
+	}
+	f.Answer = text
+	shown.Body = f
+	return "", shown, nil
+}
+
+// filled says what the form lacks.
+func (o *order[T]) filled(name string, q url.Values) error {
+	if o.Typed && q.Get("name") != name {
+		return console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
+	}
+	for _, f := range o.Fields {
+		if f.Must && strings.TrimSpace(q.Get(f.Name)) == "" {
+			return console.Errorf(console.CodeInvalid, "%q is required. Nothing was changed.", f.Label)
+		}
+	}
+	return nil
+}
+
+// measure takes a number, and says which unit it stands for. What a form shows with a fraction comes back as it was.
+func measure(q url.Values, name string, times float64) (float64, error) {
+	return api.ParseNumber(q.Get(name), times)
+}

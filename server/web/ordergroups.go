@@ -1,0 +1,46 @@
+package web
+
+import (
+	"slices"
+
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// orderGroup is a heading that unfolds to show its orders, in the sequence of their entries.
+type orderGroup struct {
+	ID, Title string
+	setting   bool // its orders configure the guest rather than act on it now
+}
+
+func (g *orderGroup) isSetting() bool { return g != nil && g.setting }
+
+var (
+	powerGroup      = &orderGroup{"power", "Reset, suspend, force", false}
+	copiesGroup     = &orderGroup{"copies", "Backups, snapshots, clones", false}
+	upkeepGroup     = &orderGroup{"upkeep", "Maintenance", false}
+	testsGroup      = &orderGroup{"tests", "Tests", false}
+	hardwareGroup   = &orderGroup{api.HardwareSettings, "Hardware", true}
+	protectionGroup = &orderGroup{api.ProtectionSettings, "Protection", true}
+	lifecycleGroup  = &orderGroup{api.LifecycleSettings, "Start, stop, crash", true}
+	schedulesGroup  = &orderGroup{"schedules", "Schedules", true}
+	deletionGroup   = &orderGroup{"deletion", "Deletion", true}
+	machineGroup    = &orderGroup{"more", "More actions", false}
+
+	orderGroups = []*orderGroup{powerGroup, copiesGroup, upkeepGroup, testsGroup, hardwareGroup, protectionGroup, lifecycleGroup, schedulesGroup, deletionGroup, machineGroup}
+)
+
+// shelf is a group with the orders that are offered in it.
+type shelf struct {
+	ID, Title string
+	Offers    []offer
+}
+
+// shelve sorts offers into their groups, and leaves out empty groups.
+func shelve(offers []offer) (all []shelf) {
+	for _, g := range orderGroups {
+		if in := slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return o.Group != g }); len(in) > 0 {
+			all = append(all, shelf{g.ID, g.Title, in})
+		}
+	}
+	return all
+}

@@ -1,0 +1,322 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/health"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+const (
+	guestsShown   = 25 // in the overview; those that are not as they should be come first
+	guestsPerPage = 100
+	alarmsShown   = 6
+)
+
+// row is a guest in a table.
+type row struct {
+	guest
+	Ready                bool
+	Tone                 tone
+	Why                  string
+	Percent, SecondsLeft float64
+	Known                bool // the rest of it
+	Unprotected, Max     float64
+	CPU                  float64 // percent; negative: unknown
+	DiskUsed             uint64
+	DiskKnown            bool
+	Tick                 bool // it can be chosen for an order
+}
+
+// Risk reports that the guest is not as it should be.
+func (r row) Risk() bool { return r.Tone == act || r.Tone == careful }
+
+// rows are all guests, those first that want to be looked at.
+func (v *visit) rows() ([]row, error) {
+	st, err := v.status()
+	if err != nil {
+		return nil, err
+	}
+	ready, err := v.readiness()
+	if err != nil {
+		return nil, err
+	}
+	by := make(map[string]*readyGuest, len(ready.Guests))
+	for i := range ready.Guests {
+		by[ready.Guests[i].Name] = &ready.Guests[i]
+	}
+	risk := map[string]bool{}
+	for _, name := range ready.AtRisk {
+		risk[name] = true
+	}
+	months := map[string]*console.Coverage{}
+	if all, err := v.coverage(); err == nil { // the table does without it
+		for i := range all {
+			months[all[i].Guest] = &all[i]
+		}
+	}
+	rows := make([]row, 0, len(st.Guests))
+	for _, g := range st.Guests {
+		r := row{guest: g}
+		if a := by[g.Name]; a != nil {
+			r.Ready, r.Percent, r.SecondsLeft = a.Ready || a.Restarts, a.Percent, a.SecondsLeft
+			if a.Restarts {
+				r.Why = g.Detail
+			} else if !a.Ready && !health.Rests(g.State) {
+				r.Why = a.Sentence
+				if len(a.Reasons) > 0 {
+					r.Why = capital(a.Reasons[0].Text, a.Reasons[0].Host)
+				}
+			}
+		}
+		switch r.Tone = toneOf(g.State, g.Reasons, r.Ready); {
+		case !risk[g.Name] && !r.Ready: // it is to stop, or a trial
+			r.Tone = quiet
+		case risk[g.Name] && r.Ready: // its other host has to stay, too
+			r.Tone = careful
+		}
+		if m := months[g.Name]; m != nil {
+			r.Known, r.Unprotected, r.Max = true, float64(m.UnprotectedSeconds+m.DownSeconds), float64(m.MaxSeconds)
+		}
+		rows = append(rows, r)
+	}
+	slices.SortStableFunc(rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(weight(a.Tone), weight(b.Tone)), strings.Compare(a.Name, b.Name))
+	})
+	return rows, nil
+}
+
+func weight(t tone) int { return slices.Index([]tone{act, careful, well, quiet}, t) }
+
+// machine is a member in the overview.
+type machine struct {
+	member
+	Tone              tone
+	State, Sentence   string
+	Used, Total, Free uint64
+}
+
+// machines are all members, with what may become of each.
+func (v *visit) machines() ([]machine, error) {
+	st, err := v.status()
+	if err != nil {
+		return nil, err
+	}
+	ready, err := v.readiness()
+	if err != nil {
+		return nil, err
+	}
+	said, keep := map[string]string{}, map[string]bool{}
+	for _, l := range ready.Losses {
+		said[l.Member] = l.Sentence
+	}
+	for _, h := range ready.Hosts {
+		said[h.Name], keep[h.Name] = h.Sentence, !h.MayEnd
+	}
+	var all []machine
+	for _, m := range st.Members {
+		o := machine{member: m, Tone: well, State: m.Role, Sentence: said[m.Name]}
+		if w := m.Window; w != nil && !w.Missed {
+			o.Sentence += " Maintenance is scheduled " + w.Span() + "."
+		}
+		if m.State != "alive" {
+			o.Tone, o.State = act, m.Role+", not responding"
+		} else if keep[m.Name] {
+			o.Tone, o.State = careful, m.Role+", do not power off"
+		}
+		for _, f := range m.FileSystems {
+			if f.TotalBytes > 0 && (o.Total == 0 || float64(f.FreeBytes)/float64(f.TotalBytes) < float64(o.Free)/float64(o.Total)) { // the fullest
+				o.Total, o.Free, o.Used = f.TotalBytes, f.FreeBytes, f.TotalBytes-min(f.FreeBytes, f.TotalBytes)
+			}
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// notice is an alarm as a reader gets it.
+type notice struct {
+	alarm
+	May        bool // acknowledge it
+	ManualPage string
+	Each       []notice // those that this one stands for; see fold
+}
+
+func (v *visit) notices() ([]notice, error) {
+	all, err := v.alarms()
+	if err != nil {
+		return nil, err
+	}
+	out := make([]notice, len(all))
+	for i, a := range all {
+		out[i] = notice{alarm: a, May: v.who.can(api.AcknowledgeAlarm), ManualPage: manualPage(a.Manual)}
+	}
+	slices.SortStableFunc(out, func(a, b notice) int { return b2i(a.Acknowledged != nil) - b2i(b.Acknowledged != nil) })
+	return out, nil
+}
+
+func b2i(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// verdict begins a view with what the cluster says of itself.
+func (v *visit) verdict() (*view, error) {
+	st, err := v.status()
+	if err != nil {
+		return nil, err
+	}
+	if st.Apart != "" {
+		return &view{Heading: "This member is not part of its cluster", Lead: st.Apart, Tone: act}, nil
+	}
+	ready, err := v.readiness()
+	if err != nil {
+		return nil, err
+	}
+	o := &view{Heading: strings.TrimSuffix(ready.Sentence, "."), Tone: careful, Lead: spare(ready, st)}
+	if ready.Safe {
+		o.Tone = well
+	} else if slices.ContainsFunc(st.Guests, func(g guest) bool { return toneOf(g.State, g.Reasons, false) == act }) || !st.Quorum.Healthy {
+		o.Tone = act
+	}
+	return o, nil
+}
+
+// spare says which machines may fail, and how long it takes until more may.
+func spare(c readiness, st status) string {
+	var may, must []string
+	for _, l := range c.Losses {
+		if slices.ContainsFunc(st.Members, func(m member) bool { return m.Name == l.Member && m.State != "alive" }) {
+			continue // it has failed already, whatever that has done
+		}
+		if l.Harmless {
+			may = append(may, l.Member)
+		} else {
+			must = append(must, l.Member)
+		}
+	}
+	var said []string
+	switch {
+	case len(must) == 0 && (len(may) < 2 || !c.Safe): // a guest does not run, whatever else may fail
+	case len(must) == 0:
+		said = append(said, fmt.Sprintf("Any one of %s can fail.", listed(may, "and")))
+	default:
+		said = append(said, fmt.Sprintf("Do not power off %s.", listed(must, "and")))
+		if len(may) > 0 {
+			said = append(said, fmt.Sprintf("A failure of %s would not stop any guest.", listed(may, "or")))
+		}
+	}
+	left := 0.0
+	for _, g := range c.Guests {
+		left = max(left, g.SecondsLeft)
+	}
+	if left > 0 {
+		said = append(said, fmt.Sprintf("Replicas will be synchronized in about %s.", span(left)))
+	}
+	if !st.Quorum.Healthy {
+		said = append(said, fmt.Sprintf("%d of %d voters are reachable; quorum requires %d.", st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed))
+	}
+	return strings.Join(said, " ")
+}
+
+func lookOverview(v *visit) (*view, error) {
+	o, err := v.verdict()
+	if err != nil {
+		return nil, err
+	}
+	rows, err := v.rows()
+	if err != nil {
+		return nil, err
+	}
+	machines, err := v.machines()
+	if err != nil {
+		return nil, err
+	}
+	notices, err := v.notices()
+	if err != nil {
+		return nil, err
+	}
+	st, err := v.status()
+	if err != nil {
+		return nil, err
+	}
+	more := ""
+	if len(rows) > guestsShown {
+		more = others(rows[guestsShown:])
+		rows = rows[:guestsShown]
+	}
+	shown, left := fold(notices), len(notices)
+	shown = shown[:min(len(shown), alarmsShown)]
+	for i := range shown {
+		if shown[i].Each == nil {
+			left--
+		}
+		shown[i].Each = nil // the page of alarms has them
+	}
+	incident, otherIncidents := v.leadWithIncident(o)
+	o.Body = struct {
+		Incident       *incidentCard
+		OtherIncidents int
+		Guests         []row
+		More           string
+		Alarms         []notice
+		MoreAlarms     int
+		Machines       []machine
+		Forecast       *console.Forecast
+		WithoutPlan    string
+	}{incident, otherIncidents, rows, more, shown, left, machines, st.Forecast, textfmt.Some(st.WithoutBackupPlan, 8)}
+	return o, nil
+}
+
+// others tells of guests that have no room.
+func others(rows []row) string {
+	if risk := len(slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !r.Risk() })); risk > 0 {
+		return fmt.Sprintf("%d more, %d of them unprotected", len(rows), risk)
+	}
+	if !slices.ContainsFunc(rows, func(r row) bool { return r.Tone == quiet }) {
+		return fmt.Sprintf("%d more, all %s", len(rows), protection(rows))
+	}
+	return fmt.Sprintf("%d more, %s or stopped", len(rows), protection(rows))
+}
+
+// protection names what the healthy guests among these have.
+func protection(rows []row) string {
+	states := slices.DeleteFunc([]string{health.Protected, health.Mirrored}, func(state string) bool {
+		return !slices.ContainsFunc(rows, func(r row) bool { return r.State == state })
+	})
+	return cmp.Or(strings.Join(states, " or "), health.Protected)
+}
+
+func lookAlarms(v *visit) (*view, error) {
+	all, err := v.notices()
+	if err != nil {
+		return nil, err
+	}
+	open, urgent := 0, 0
+	for _, a := range all {
+		if a.Acknowledged == nil {
+			open++
+			urgent += b2i(a.Severity == "act")
+		}
+	}
+	o := &view{Heading: "No active alarms", Tone: well, Body: struct{ Alarms []notice }{fold(all)}}
+	switch {
+	case urgent > 0:
+		o.Heading, o.Tone = count(urgent, "alarm needs immediate attention", "alarms need immediate attention"), act
+	case open > 0:
+		o.Heading, o.Tone = count(open, "alarm can wait until morning", "alarms can wait until morning"), careful
+	case len(all) > 0:
+		o.Heading = "All alarms are acknowledged"
+	}
+	if len(all) > 0 {
+		o.Lead = "An alarm clears automatically when its cause is resolved."
+	}
+	return o, nil
+}

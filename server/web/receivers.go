@@ -1,0 +1,216 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/alarms/alert"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// kindWords are the ways on which somebody is told of alarms.
+var kindWords = []struct {
+	Kind      alert.Kind
+	Way, Told string
+}{
+	{alert.Email, "Mail", "people, with batched messages"},
+	{alert.Webhook, "Chat or webhook", "a chat service or your own application"},
+	{alert.Syslog, "Syslog", "a log server or SIEM"},
+	{alert.SNMP, "SNMP", "a network management system"},
+	{alert.Heartbeat, "Heartbeat", "a monitoring system that detects missing heartbeats"},
+	{alert.Collector, "Event collector", "a SIEM or audit repository that receives all events, but no alarms"},
+}
+
+// told is a receiver as the page shows it.
+type told struct {
+	console.Receiver
+	Way, To, Wishes string
+	Tone            tone
+	State           string
+}
+
+func asTold(r console.Receiver) told {
+	t := told{Receiver: r, To: strings.Join(r.To, ", "), Wishes: wishes(&r.Settings), Tone: quiet, State: "nothing sent yet"}
+	t.To = cmp.Or(t.To, r.Server, r.Site)
+	for _, k := range kindWords {
+		if k.Kind == r.Kind {
+			t.Way = k.Way
+		}
+	}
+	switch {
+	case !r.FailingSince.IsZero():
+		t.Tone, t.State = act, "unreachable"
+	case len(r.Failures) > 0:
+		t.Tone, t.State = careful, "reachable, with errors"
+	case !r.Last.IsZero():
+		t.Tone, t.State = well, "reachable"
+	}
+	return t
+}
+
+// wishes say what a receiver hears of, and when.
+func wishes(r *alert.Settings) string {
+	if r.Kind == alert.Heartbeat {
+		return "every " + span(r.Every().Seconds())
+	}
+	if r.Kind == alert.Collector {
+		return "all events, as " + strings.ToUpper(r.Format)
+	}
+	said := []string{"all alarms"}
+	if len(r.Severities) == 1 {
+		said[0] = map[alarms.Severity]string{alarms.Act: "urgent alarms only", alarms.Careful: "non-urgent alarms only"}[r.Severities[0]]
+	}
+	if len(r.Guests) > 0 {
+		said = append(said, "guest alarms only for "+listed(r.Guests, "and"))
+	}
+	if r.AfterSeconds > 0 {
+		said = append(said, "if unacknowledged for "+span(float64(r.AfterSeconds)))
+	}
+	if len(r.Hours) > 0 {
+		said = append(said, strings.Join(r.Hours, " and ")+" "+cmp.Or(r.Zone, "UTC"))
+	}
+	return strings.Join(said, ", ")
+}
+
+func (v *visit) receivers() ([]console.Receiver, error) {
+	return shared[[]console.Receiver](v, "/receivers")
+}
+
+// lookReceivers answers whether somebody hears of alarms.
+func lookReceivers(v *visit) (*view, error) {
+	all, err := v.receivers()
+	if err != nil {
+		return nil, err
+	}
+	b := struct {
+		Receivers []told
+		Kinds     any
+	}{Kinds: kindWords}
+	silent, people, collectors := 0, 0, 0
+	for _, r := range all {
+		t := asTold(r)
+		silent += b2i(t.Tone == act)
+		people += b2i(r.TakesAlarms())
+		collectors += b2i(r.Kind == alert.Collector)
+		b.Receivers = append(b.Receivers, t)
+	}
+	o := &view{Heading: count(len(all)-collectors, "receiver is notified of alarms", "receivers are notified of alarms"), Tone: well, Body: b}
+	switch {
+	case people == 0:
+		o.Heading, o.Lead, o.Tone = "No alert receiver is configured", "No notifications are sent, so alarms can go unnoticed.", careful
+	case silent > 0:
+		o.Heading, o.Tone = fmt.Sprintf("%d of %s cannot be reached", silent, count(len(all), "receiver", "receivers")), act
+	}
+	return o, nil
+}
+
+// receiver is the one that a request is about.
+func (v *visit) receiver() (r console.Receiver, err error) {
+	all, err := v.receivers()
+	if err != nil {
+		return r, err
+	}
+	i := slices.IndexFunc(all, func(r console.Receiver) bool { return r.Name == v.PathValue("name") })
+	if i < 0 {
+		return r, &console.Error{Code: codeNoPage}
+	}
+	return all[i], nil
+}
+
+// lookNewReceiver is the form for a receiver of a kind.
+func lookNewReceiver(v *visit) (*view, error) {
+	if err := v.require(api.AddReceiver); err != nil {
+		return nil, err
+	}
+	return receiverForm(alert.Kind(v.PathValue("kind")), "", url.Values{"zone": {alert.LocalZone()}}, nil)
+}
+
+// lookReceiver is the form to change one. Its secrets are not there.
+func lookReceiver(v *visit) (*view, error) {
+	if err := v.require(api.AddReceiver); err != nil {
+		return nil, err
+	}
+	r, err := v.receiver()
+	if err != nil {
+		return nil, err
+	}
+	return receiverForm(r.Kind, r.Name, opening(receiverFields(&r.Settings), r.Revision), nil)
+}
+
+// takeNewReceiver and takeReceiver add and change a receiver, or show the form again. What was typed is in it, except for secrets.
+func takeNewReceiver(v *visit, q url.Values) (string, *view, error) {
+	return postReceiver(v, alert.Kind(v.PathValue("kind")), "", q)
+}
+
+func takeReceiver(v *visit, q url.Values) (string, *view, error) {
+	r, err := v.receiver()
+	if err != nil {
+		return "", nil, err
+	}
+	return postReceiver(v, r.Kind, r.Name, q)
+}
+
+func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string, *view, error) {
+	r, wrong := readReceiver(kind, name, q)
+	outdated := false
+	if len(wrong) == 0 {
+		err := v.run(api.AddReceiver.Request("", r).FromForm(q.Get(revisionField)), nil)
+		if err == nil {
+			return "/receivers", nil, nil
+		}
+		q, err = v.reopen(q, err, func() (url.Values, error) {
+			now, err := v.receiver()
+			return opening(receiverFields(&now.Settings), now.Revision), err
+		})
+		wrong.refused(err)
+		outdated = isOutdated(err)
+	}
+	shown, err := receiverForm(kind, name, q, wrong)
+	if err == nil && outdated {
+		shown.status = http.StatusConflict
+	}
+	return "", shown, err
+}
+
+func removeReceiver(v *visit, q url.Values) (string, *view, error) {
+	name := v.PathValue("name")
+	if q.Get("name") != name {
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
+	}
+	return "/receivers", nil, v.run(api.RemoveReceiver.Request(name, console.RemoveReceiverRequest{}), nil)
+}
+
+// testReceiver sends a test, and says what has become of it.
+func testReceiver(v *visit, _ url.Values) (string, *view, error) {
+	name := v.PathValue("name")
+	var t console.ReceiverTest
+	if err := v.run(api.TestReceiver.Request(name, console.TestReceiverRequest{}), &t); err != nil {
+		return "", nil, err
+	}
+	o := &view{Heading: fmt.Sprintf("%s delivered the test to %s", t.Member, t.Name), Lead: "Check that the test message arrived. Any member may have to send alerts, so repeat the test in each member's web console.", Tone: well, Body: t}
+	switch {
+	case !t.Arrived:
+		o.Heading, o.Tone = fmt.Sprintf("%s cannot reach %s", t.Member, t.Name), act
+		o.Lead = "This member cannot deliver alerts to the receiver."
+	case t.Error != "":
+		o.Heading, o.Tone = fmt.Sprintf("%s reached only some recipients of %s", t.Member, t.Name), careful
+	}
+	return "", o, nil
+}
+
+// seconds of a field in minutes; 0 where it is empty.
+func minutes(q url.Values, name string, wrong faults) int {
+	if strings.TrimSpace(q.Get(name)) == "" {
+		return 0
+	}
+	n, err := measure(q, name, 60)
+	wrong.add(name, err)
+	return int(min(n, float64(31*24*time.Hour/time.Second)))
+}

@@ -1,0 +1,87 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/availability/slareport"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/internal/textfile"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// report is that of a month, those guests first that lacked most: of the present month, unless another is asked for.
+func (v *visit) report() (*slareport.Report, error) {
+	now := time.Now()
+	month := cmp.Or(v.URL.Query().Get("month"), now.Format("2006-01"))
+	at, err := time.ParseInLocation("2006-01", month, now.Location())
+	if err != nil {
+		return nil, console.Errorf(console.CodeInvalid, "invalid month %q: use the format 2026-12", month)
+	}
+	found, err := v.coverageIn(at)
+	if err != nil {
+		return nil, err
+	}
+	r, err := slareport.New(month, now, found)
+	if err == nil {
+		slices.SortStableFunc(r.Guests, func(a, b console.Coverage) int {
+			return cmp.Compare(b.UnprotectedSeconds+b.DownSeconds, a.UnprotectedSeconds+a.DownSeconds)
+		})
+	}
+	return r, err
+}
+
+func lookReports(v *visit) (*view, error) {
+	r, err := v.report()
+	if err != nil {
+		return nil, err
+	}
+	incidents, err := past[console.Incidents](v, "/incidents?"+console.IncidentsQuery{Since: r.Month, Until: r.Month.AddDate(0, 1, 0), Limit: console.MaxIncidents}.Encode())
+	if r.Incidents, r.IncidentWarnings = incidents.Incidents, incidents.Warnings; err != nil {
+		r.IncidentWarnings = []string{"they could not be read: " + err.Error()}
+	}
+	o := &view{Heading: r.Headline(), Lead: strings.Join(r.Remarks(), " "), Tone: quiet, Zone: memberZone()}
+	switch {
+	case r.Good():
+		o.Tone = well
+	case slices.ContainsFunc(r.Guests, console.Coverage.Missed):
+		o.Tone = careful
+	}
+	o.Body = struct {
+		*slareport.Report
+		Shown, Before, Next string
+	}{r, r.Month.Format("2006-01"), r.Month.AddDate(0, -1, 0).Format("2006-01"), r.Month.AddDate(0, 1, 0).Format("2006-01")}
+	return o, nil
+}
+
+// download sends a month's report as a table for spreadsheets.
+func (w *Web) download(rw http.ResponseWriter, r *http.Request) {
+	v, err := w.visit(r)
+	if err != nil {
+		w.fail(rw, r, err)
+		return
+	}
+	month, err := v.report()
+	if err != nil {
+		w.fail(rw, r, err)
+		return
+	}
+	rw.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	rw.Header().Set("Content-Disposition", "attachment; filename=pollux-"+month.Month.Format("2006-01")+".csv")
+	fmt.Fprint(rw, textfile.BOM)
+	line := func(cells ...string) { fmt.Fprint(rw, textfmt.CSV(cells...)+"\r\n") }
+	line(append([]string{"guest", "month", "protected_seconds", "unprotected_seconds", "down_seconds", "unknown_seconds", "max_seconds", "left_seconds", "causes"}, slareport.SeenColumns...)...)
+	whole := func(n int64) string { return strconv.FormatInt(n, 10) }
+	for _, c := range month.Guests {
+		var causes []string
+		for _, cause := range c.Causes {
+			causes = append(causes, fmt.Sprintf("%s (%s)", cause.Text, span(float64(cause.Seconds))))
+		}
+		line(append([]string{c.Guest, c.Month, whole(c.ProtectedSeconds), whole(c.UnprotectedSeconds), whole(c.DownSeconds), whole(c.UnknownSeconds), whole(c.MaxSeconds), whole(c.LeftSeconds), strings.Join(causes, "; ")}, slareport.Seen(c)...)...)
+	}
+}

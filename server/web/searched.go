@@ -1,0 +1,202 @@
+package web
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+const (
+	// eventsSearched is how far a search looks back. The page of events selects from all of them.
+	eventsSearched = 2000
+	// guestsOfAnOrder is for how many guests an order that was found has a link.
+	guestsOfAnOrder = 5
+)
+
+// search is one under way.
+type search struct {
+	*visit
+	query
+	remark string // what the kind that is searched has left out
+}
+
+// searched are the kinds of things, in the order in which they are shown.
+var searched = []struct {
+	id, title string
+	find      func(*search) ([]thing, error)
+}{
+	{"guests", "Guests", (*search).guests},
+	{"machines", "Members", (*search).members},
+	{"alarms", "Alarms", (*search).open},
+	{"orders", "Guest actions and settings", (*search).orders},
+	{"pages", "Pages, users, receivers and sites", (*search).pages},
+	{"configuration", "Configuration keys", func(s *search) ([]thing, error) { i, err := manualIndex(); return s.among(i.keys), err }},
+	{"manual", "Manual", func(s *search) ([]thing, error) { i, err := manualIndex(); return i.search(s.query), err }},
+	{"events", "Events", (*search).history},
+}
+
+func (s *search) allGuests() ([]console.Guest, error) {
+	return shared[[]console.Guest](s.visit, "/guests")
+}
+
+func (s *search) guests() ([]thing, error) {
+	all, err := s.allGuests()
+	things := make([]thing, len(all))
+	for i := range all {
+		g := &all[i]
+		things[i] = thing{Title: g.Name, Link: "/guests/" + url.PathEscape(g.Name), State: g.State, Facts: guestFacts(g)}
+	}
+	return s.among(things), err
+}
+
+// guestFacts are what a guest is found by, beside its name.
+func guestFacts(g *console.Guest) []fact {
+	facts := []fact{{"hosts", strings.Join(g.Spec.Hosts, ", ")}, {"state", g.State}, {"tags", strings.Join(g.Tags, ", ")}, {"note", g.Note}}
+	for _, n := range g.Spec.Nets {
+		facts = append(facts, fact{factMAC, n.MAC}, fact{"network", n.Network()})
+	}
+	for _, a := range g.Addresses {
+		facts = append(facts, fact{"IP address", a.Address})
+	}
+	for _, n := range g.Snapshots {
+		facts = append(facts, fact{"snapshot", n.Name + " " + n.Note})
+	}
+	return append(facts, fact{"drill address", g.Drill.Usual().Address}, fact{"UUID", g.Spec.Identity.UUID}, fact{"serial number", g.Spec.Identity.Serial},
+		fact{"ISO image", g.Spec.CDROM.Medium}, fact{"ISO image", g.Spec.CDROM.Second.Medium})
+}
+
+func (s *search) members() ([]thing, error) {
+	all, err := s.machines()
+	var things []thing
+	for _, m := range all {
+		facts := []fact{{"address", m.Address}, {"role", m.Role}, {"version", m.Version}}
+		for _, served := range s.web.members() {
+			if served.Name == m.Name {
+				facts = append(facts, fact{"console", served.URL})
+			}
+		}
+		if m.Maintenance != nil {
+			facts = append(facts, fact{"maintenance", m.Maintenance.Note})
+		}
+		things = append(things, thing{Title: m.Name, Link: "/hosts/" + url.PathEscape(m.Name), State: m.State, Facts: facts})
+	}
+	return s.among(things), err
+}
+
+// open are the alarms.
+func (s *search) open() ([]thing, error) {
+	all, err := s.alarms()
+	var things []thing
+	for _, a := range all {
+		facts := []fact{{"", a.Remedy}, {"code", a.Code}}
+		if a.Acknowledged != nil {
+			facts = append(facts, fact{person(a.Acknowledged.By), a.Acknowledged.Note})
+		}
+		things = append(things, thing{Title: capital(a.Text, a.Host, a.Guest, a.Subject), Link: "/alarms#alarm-" + url.PathEscape(a.ID), Facts: facts})
+	}
+	return s.among(things), err
+}
+
+// orders are those that the user may give, each with the guests that it fits now. Words that it does not have choose among these.
+func (s *search) orders() (hits []thing, err error) {
+	all, err := s.allGuests()
+	for i := range ofGuests.orders {
+		o := &ofGuests.orders[i]
+		told := o.Title + " " + o.ID + " " + o.keywords
+		for _, f := range o.Fields {
+			told += " " + f.Label
+		}
+		rest := slices.DeleteFunc(slices.Clone(s.query), func(w string) bool { return has(told, w) })
+		if len(rest) == len(s.query) {
+			continue
+		}
+		t := thing{Title: o.Title, rank: b2i(!slices.ContainsFunc(s.query, func(w string) bool { return has(o.Title, w) }))}
+		for j := range all {
+			g := &all[j]
+			switch {
+			case !o.offeredTo(s.who, g) || slices.ContainsFunc(rest, func(w string) bool { return !has(g.Name, w) }):
+			case len(t.Also) == guestsOfAnOrder:
+				t.More++
+			default:
+				t.Also = append(t.Also, thing{Title: g.Name, Link: "/guests/" + url.PathEscape(g.Name) + "/do/" + o.ID})
+			}
+		}
+		if len(t.Also) > 0 {
+			hits = append(hits, t)
+		}
+	}
+	slices.SortStableFunc(hits, func(a, b thing) int { return a.rank - b.rank })
+	return hits, err
+}
+
+// pages are those that the top of a page does not lead to, and what stands on them by its name.
+func (s *search) pages() ([]thing, error) {
+	page := func(title, link, about string) thing {
+		return thing{Title: title, Link: link, Facts: []fact{{"", about}}}
+	}
+	things := []thing{page("Your account", "/account", "password, one-time codes, sessions, API token"),
+		page("Backup policies", "/backup-policies", "one plan for all guests or for a tag, and holds on restore points"),
+		page("Images", "/images", "library: upload an ISO image, OVA or disk image"),
+		page("Storage", "/storage", "datastores: capacity, free disk space and what uses it"),
+		page("Networks", "/networks", "bridges and VLANs, their guests, and the hosts that reach them"),
+		page("Restore points", "/backups", "the last backup of each guest"),
+		page("Placement", "/placement", "host pool and failover capacity")}
+	offer := func(p permission, pages ...thing) {
+		if s.who.can(p) {
+			things = append(things, pages...)
+		}
+	}
+	offer(api.CreateGuest, page("New guest", "/create", "create a virtual machine (VM)"), page("Import a guest", "/import", "from another hypervisor"))
+	offer(api.RestoreGuest, page("Restore a guest", "/restore", "from a backup"))
+	things = append(things, page("Encryption", "/encryption", "recovery keys for backups and memory files"),
+		page("Incidents", "/incidents", "failovers, restarts, crashes and repairs, with their causes"))
+	offer(api.IssueToken, page("Add member", "/join", "join a new host or witness"))
+	var failed error
+	for _, l := range []struct{ path, title, about, one string }{
+		{"/users", "Users", "roles and tokens", "user"},
+		{"/receivers", "Receivers", "alarm notifications: alerts by mail, chat, SNMP, syslog", "receiver"},
+		{"/sites", "Sites", "site copies for disaster recovery", "site"},
+	} {
+		var named []struct {
+			Name string `json:"name"`
+		}
+		if err := s.get(l.path, &named); err != nil {
+			if asError(err).Code != console.CodeForbidden {
+				failed = err
+			}
+			continue
+		}
+		things = append(things, page(l.title, l.path, l.about))
+		for _, n := range named {
+			things = append(things, page(n.Name, l.path, l.one))
+		}
+	}
+	return s.among(things), failed
+}
+
+// history are the events, the newest first.
+func (s *search) history() (hits []thing, err error) {
+	l, err := s.newest(url.Values{}, eventsSearched)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range l.Lines {
+		t := thing{Title: e.Sentence(), At: e.Time, Facts: append([]fact{{}, {"kind", e.Kind}, {"guest", e.Guest}}, e.Facts...)}
+		if e.Seq != 0 { // the page of its machine's events that begins with it
+			t.Link = "/events?" + url.Values{"member": {e.Host}, "before": {console.Places{e.Host: e.Seq + 1}.String()}}.Encode()
+		}
+		if hit, is := s.finds(t); is {
+			hits = append(hits, hit)
+		}
+	}
+	remarks := l.end.Gaps()
+	if l.Older != "" {
+		remarks = append(remarks, fmt.Sprintf("only the latest %d events were searched: use the Events page to filter all of them", eventsSearched))
+	}
+	s.remark = capital(strings.Join(remarks, "; "))
+	return hits, nil
+}

@@ -1,0 +1,93 @@
+package web
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// severalOrder is one that the list of guests offers for those that are ticked.
+type severalOrder struct {
+	ID, Title string // its ID is that of the API
+	notice    string
+}
+
+var severalOrders = []severalOrder{
+	{"start", "Start", "Boots the guests in their start order."},
+	{"switchover", "Switch over", "Moves each guest to its replica's host. Connections stay open; clients see a pause of some milliseconds."},
+	{"protect", "Protect", "Creates a replica for each guest that has none. Users are not affected."},
+	{"stop", "Stop", "Shuts down the guests with the ACPI power button, in reverse start order. They are unavailable until you start them again."},
+	{"reboot", "Reboot", "Shuts down the guests and starts them again, with their pending hardware changes."},
+	{"reset", "Reset", "Hard-resets the guests. Unsaved data is lost."},
+	{"suspend", "Suspend", "Pauses the guests and saves their memory on their hosts. They are unavailable until you resume them."},
+	{"resume", "Resume", "Resumes the guests from their saved state."},
+}
+
+// severalFor are the orders that somebody may give.
+func severalFor(who caller) []severalOrder {
+	if who.can(api.OrderSeveral) {
+		return severalOrders
+	}
+	return nil
+}
+
+// severalBody is the question before the order, or what has come of it.
+type severalBody struct {
+	severalOrder
+	console.Several
+	Typed, Given bool
+}
+
+// severalAsked is the request that a form stands for.
+func severalAsked(q url.Values) (b severalBody, r console.SeveralRequest, err error) {
+	i := slices.IndexFunc(severalOrders, func(o severalOrder) bool { return o.ID == q.Get("order") })
+	if i < 0 {
+		return b, r, &console.Error{Code: codeNoPage, Message: "No such action."}
+	}
+	r = console.SeveralRequest{Order: q.Get("order"), Tag: q.Get("tag"), Wait: console.Wait{WaitSeconds: -1}}
+	if r.Tag == "" {
+		if r.Guests = q["guest"]; len(r.Guests) == 0 {
+			err = console.Errorf(console.CodeInvalid, "No guests selected. Go back and select at least one.")
+		}
+	}
+	return severalBody{severalOrder: severalOrders[i], Typed: r.Interrupts()}, r, err
+}
+
+// lookSeveral asks once, with the names. Its form has those, and no tag: a guest that gets the tag meanwhile is not among them.
+func lookSeveral(v *visit) (*view, error) {
+	b, r, err := severalAsked(v.URL.Query())
+	if r.DryRun = true; err == nil {
+		err = v.run(api.OrderSeveral.Request("", r), &b.Several)
+	}
+	if err != nil {
+		return nil, err
+	}
+	o := &view{Heading: fmt.Sprintf("%s: %s?", b.Title, count(len(b.Guests), "guest", "guests")), Lead: b.notice, Tone: careful, Body: b}
+	if b.Typed {
+		o.Tone = act
+	}
+	return o, nil
+}
+
+func takeSeveral(v *visit, q url.Values) (string, *view, error) {
+	b, r, err := severalAsked(q)
+	if err != nil {
+		return "", nil, err
+	}
+	if number := strconv.Itoa(len(r.Guests)); b.Typed && strings.TrimSpace(q.Get("number")) != number {
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The number you typed does not match %s. Nothing was changed.", number)
+	}
+	r.Confirm, b.Given = r.Guests, true
+	if err := v.run(api.OrderSeveral.Request("", r), &b.Several); err != nil {
+		return "", nil, err
+	}
+	if failure := b.Failure(); failure != nil {
+		return "", &view{Heading: b.Title + ": " + failure.Message, Tone: act, Body: b}, nil //nolint:nilerr // the page tells of it
+	}
+	return "", &view{Heading: fmt.Sprintf("%s: requested for %s", b.Title, count(len(b.Guests), "guest", "guests")), Tone: well, Body: b}, nil
+}

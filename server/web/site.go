@@ -1,0 +1,228 @@
+package web
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sort"
+	"sync"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/placement"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// site is what the hosts have for a new guest.
+type site struct {
+	Self    string // the member that serves the page
+	Storage []option
+	Hosts   []hostRoom
+	ISOs    []option // of the library
+}
+
+// hostRoom is a host, and what it has left. What is 0 is not known.
+type hostRoom struct {
+	Name     string
+	Answers  bool
+	Guests   int // that run there
+	Memory   uint64
+	Full     bool // placement has no memory left there
+	Disk     uint64
+	CPUs     int
+	Networks []string
+	Refuses  string // why no guest can run there
+}
+
+func (h hostRoom) told() string {
+	if !h.Answers {
+		return "is not responding"
+	}
+	if h.Refuses != "" {
+		return "cannot run guests now"
+	}
+	if h.Full {
+		return "has no free memory for guests"
+	}
+	if h.Memory == 0 || h.Disk == 0 {
+		return ""
+	}
+	return "has " + size(h.Memory) + " of memory and " + size(h.Disk) + " of disk space free"
+}
+
+// site asks some hosts, by default all, what they have. Those come first that have the fewest guests.
+func (v *visit) site(only ...string) (*site, error) {
+	st, err := v.status()
+	if err != nil {
+		return nil, err
+	}
+	s := &site{Self: st.Host, ISOs: v.isoOptions()}
+	for _, m := range st.Members {
+		if m.Role != "host" || len(only) > 0 && !slices.Contains(only, m.Name) {
+			continue
+		}
+		h := hostRoom{Name: m.Name, Answers: m.State == "alive"}
+		for _, g := range st.Guests {
+			h.Guests += b2i(g.Primary == m.Name)
+		}
+		s.Hosts = append(s.Hosts, h)
+	}
+	if len(s.Hosts)+len(only) == 0 {
+		return nil, console.Errorf(console.CodeUnavailable, "This member has not discovered any hosts yet. Reload the page.")
+	}
+	var under sync.WaitGroup
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Answers {
+			under.Go(func() {
+				var there console.Survey
+				if v.run(api.SurveyHost.Request(h.Name, console.SurveyRequest{Brief: true}), &there) != nil {
+					return // the form does without
+				}
+				h.Memory, h.Disk, h.CPUs, h.Refuses = there.MemoryAvailableBytes, there.StateFreeBytes, there.Machine.Processors, there.NoGuests
+				for _, n := range there.Networks {
+					if !n.Missing {
+						h.Networks = append(h.Networks, n.Name)
+					}
+				}
+			})
+		}
+	}
+	s.Storage = v.storageOptions(only)
+	under.Wait()
+	var pool console.Placement
+	if st.Forecast != nil && v.web.api.Ask(v.Request, http.MethodGet, "/api/v1/placement", nil, &pool) == nil {
+		s.limitMemory(pool.Forecast)
+	}
+	slices.SortStableFunc(s.Hosts, func(a, b hostRoom) int {
+		if fit := b2i(b.fit()) - b2i(a.fit()); fit != 0 {
+			return fit
+		}
+		return a.Guests - b.Guests
+	})
+	return s, nil
+}
+
+// limitMemory lowers each host's free memory to the largest guest that placement would accept there.
+func (s *site) limitMemory(f console.Forecast) {
+	for _, booked := range f.Hosts {
+		if i := slices.IndexFunc(s.Hosts, func(h hostRoom) bool { return h.Name == booked.Host }); i >= 0 && !booked.Away {
+			h, left := &s.Hosts[i], largestGuest(booked.MemoryBytes-booked.TakenBytes, s.Hosts[i].CPUs)
+			h.Memory, h.Full = min(h.Memory, left), left == 0
+		}
+	}
+}
+
+// largestGuest is the most memory, in whole MiB, with which a guest of up to so many vCPUs fits into free bytes beside its process.
+func largestGuest(free int64, cpus int) uint64 {
+	return uint64(sort.Search(int(max(free, 0)>>20), func(mib int) bool {
+		next := raftstate.Spec{MemoryBytes: uint64(mib+1) << 20, CPUs: cpus}
+		return int64(next.MemoryBytes)+placement.ProcessBytes+ipc.SizesFor(&next, 0).ExtraBytes() > free
+	})) << 20
+}
+
+func (h hostRoom) fit() bool { return h.Answers && !h.Full && h.Refuses == "" }
+
+// networks are those that guests can be on, and the hosts that lack each. Those that all have come first.
+func (s *site) networks() (all []string, lacking map[string][]string) {
+	lacking = map[string][]string{}
+	for _, h := range s.Hosts {
+		for _, n := range h.Networks {
+			if !slices.Contains(all, n) {
+				all = append(all, n)
+			}
+		}
+	}
+	for _, n := range all {
+		for _, h := range s.Hosts {
+			if h.Answers && !slices.Contains(h.Networks, n) {
+				lacking[n] = append(lacking[n], h.Name)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b string) int { return len(lacking[a]) - len(lacking[b]) })
+	return all, lacking
+}
+
+// networkOptions are the networks as a choice; none, where no host has told any: then the name is typed.
+func (s *site) networkOptions() (options []option) {
+	all, lacking := s.networks()
+	if len(all) == 0 {
+		return nil
+	}
+	for _, n := range all {
+		options = append(options, option{n, n + whichLack(lacking[n])})
+	}
+	return append([]option{{"", "select…"}}, options...)
+}
+
+func whichLack(hosts []string) string {
+	if len(hosts) == 0 {
+		return ""
+	}
+	return ", which " + listed(hosts, "and") + " " + map[bool]string{true: "lacks", false: "lack"}[len(hosts) == 1]
+}
+
+// storageOptions are the storage of some hosts, by default all, each with the least free space among them.
+func (v *visit) storageOptions(only []string) (options []option) {
+	all, _ := shared[console.StorageList](v, "/storage") // the default is always there
+	names, free := []string{raftstate.DefaultStorage}, map[string]map[string]uint64{}
+	for _, s := range all {
+		if s.Problem != "" || len(only) > 0 && !slices.Contains(only, s.Host) {
+			continue
+		}
+		if free[s.Host] == nil {
+			free[s.Host] = map[string]uint64{}
+		}
+		if free[s.Host][s.Name] = s.FreeBytes; !slices.Contains(names, s.Name) {
+			names = append(names, s.Name)
+		}
+	}
+	for _, name := range names {
+		var sizes []uint64
+		var lacking []string
+		for _, host := range slices.Sorted(maps.Keys(free)) {
+			if bytes, has := free[host][name]; has {
+				sizes = append(sizes, bytes)
+			} else {
+				lacking = append(lacking, host)
+			}
+		}
+		label := name
+		if len(sizes) > 0 {
+			label += " (" + size(slices.Min(sizes)) + " free)"
+		}
+		options = append(options, option{name, label + whichLack(lacking)})
+	}
+	return options
+}
+
+// proposal is a guest that fits into what the first two hosts have left.
+func (s *site) proposal() url.Values {
+	memory, cpus, disk := uint64(4), 2, uint64(40)
+	pair := s.Hosts[:min(2, len(s.Hosts))]
+	for _, h := range pair {
+		for h.Memory > 0 && memory > 1 && memory<<30 > h.Memory/2 {
+			memory /= 2
+		}
+		for h.Disk > 0 && disk > 10 && disk<<30 > h.Disk/2 {
+			disk /= 2
+		}
+		if h.CPUs > 0 {
+			cpus = min(cpus, h.CPUs)
+		}
+	}
+	q := url.Values{"memory": {exactSize(memory << 30)}, "cpus": {fmt.Sprint(cpus)}, "disk": {exactSize(disk << 30)}, "host": {pair[0].Name}, "boot": {bootDisk}, "start": {ticked}, "cpu": {"pair"}}
+	if len(pair) == 2 {
+		q.Set("copy", pair[1].Name)
+	}
+	if len(s.Hosts) > 2 {
+		q.Set("host", anyHost)
+	}
+	if all, _ := s.networks(); len(all) > 0 {
+		q.Set("net", all[0])
+	}
+	return q
+}

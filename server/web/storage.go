@@ -1,0 +1,99 @@
+package web
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// consumersShown is how many guests each storage lists on the page of all hosts.
+const consumersShown = 5
+
+// storageCard is one host's storage, with its largest guests.
+type storageCard struct {
+	console.Storage
+	More int // guests that are not listed
+}
+
+func (s storageCard) UsedBytes() uint64 { return s.TotalBytes - min(s.FreeBytes, s.TotalBytes) }
+func (s storageCard) Awaited() bool     { return s.Name != raftstate.DefaultStorage && !s.Forgotten }
+func (s storageCard) Low() bool         { return s.FreeBytes < s.ReserveBytes }
+
+func (v *visit) diskUse() map[string]uint64 {
+	all, _ := past[console.StorageList](v, "/storage") // the guest list works without it
+	return all.DiskBytes()
+}
+
+// lookStorage shows what fills the hosts, or one of them.
+func lookStorage(v *visit) (*view, error) {
+	all, err := sharedFor[console.StorageList](v, "/storage", pastFor, false)
+	if err != nil {
+		return nil, err
+	}
+	host := v.URL.Query().Get("host")
+	o, fullest := &view{Heading: "No storage found"}, -1.0
+	var cards []storageCard
+	var unavailable []string
+	for _, s := range all {
+		c := storageCard{Storage: s}
+		if host == "" {
+			c.More = max(0, len(s.Guests)-consumersShown)
+			c.Guests = s.Guests[:len(s.Guests)-c.More]
+		} else if s.Host != host {
+			continue
+		}
+		cards = append(cards, c)
+		if c.Low() || s.Unowned.Count > 0 {
+			o.Tone = careful
+		}
+		if s.Forgotten {
+			continue
+		}
+		if used := float64(c.UsedBytes()) / float64(max(s.TotalBytes, 1)); s.Problem != "" {
+			unavailable = append(unavailable, s.Name+" on "+s.Host)
+		} else if used > fullest {
+			fullest, o.Heading = used, fmt.Sprintf("The fullest storage is %s on %s, at %.0f %%", s.Name, s.Host, math.Round(100*used))
+		}
+	}
+	if len(unavailable) > 0 {
+		o.Heading, o.Tone = "Storage is unavailable: "+and(unavailable), act
+	}
+	o.Body = cards
+	return o, nil
+}
+
+var purgeStorageOrder = order[*station]{
+	ID: "purge-storage", Group: machineGroup, Title: "Purge unowned volumes", keywords: "storage orphaned files", requires: "a host", Typed: true,
+	Notice: "Permanently deletes the volumes on a storage of %[1]s that no guest or snapshot owns. The Storage page lists them.",
+	fits:   (*station).isHost,
+	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Unowned.Count > 0 })},
+	call: bind(api.PurgeStorage, func(s *station, q *formValues) console.PurgeStorageRequest {
+		return console.PurgeStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
+	}),
+}
+
+var forgetStorageOrder = order[*station]{
+	ID: "forget-storage", Group: machineGroup, Title: "Give up storage", keywords: "forget dead drive", requires: "a host", Typed: true,
+	Notice: "Makes %[1]s stop waiting for an unavailable storage. Its disk copies there count as lost, and its snapshots as missing.",
+	fits:   (*station).isHost,
+	Fields: []field[*station]{storageField(func(s console.Storage) bool { return s.Problem != "" && !s.Forgotten })},
+	call: bind(api.ForgetStorage, func(s *station, q *formValues) console.ForgetStorageRequest {
+		return console.ForgetStorageRequest{Storage: q.text("storage"), Confirm: s.Name}
+	}),
+}
+
+// storageField offers those of a host's named storage that an operation applies to.
+func storageField(applies func(console.Storage) bool) field[*station] {
+	return field[*station]{Name: "storage", Label: "Storage", Must: true, Options: func(v *visit, host *station) (options []option) {
+		all, _ := shared[console.StorageList](v, "/storage") // without it there is nothing to choose
+		for _, s := range all {
+			if s.Host == host.Name && s.Name != raftstate.DefaultStorage && applies(s) {
+				options = append(options, option{s.Name, s.Name + " (" + s.Path + ")"})
+			}
+		}
+		return options
+	}}
+}

@@ -1,0 +1,115 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/cluster/operations/tasks"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// goingShown is how many running tasks each page names.
+const goingShown = 2
+
+// task is one as pages show it.
+type task struct {
+	console.Task
+	MayStop bool // whoever looks
+}
+
+// Tone is how its state is to be taken.
+func (t task) Tone() tone {
+	switch t.State {
+	case tasks.Done:
+		return well
+	case tasks.Failed:
+		return act
+	case tasks.Refused, tasks.Unknown:
+		return careful
+	}
+	return quiet
+}
+
+// Word is its state.
+func (t task) Word() string { return string(t.State) }
+
+// Title is what it is, as a sentence begins.
+func (t task) Title() string {
+	if t.Text == "" {
+		return ""
+	}
+	return strings.ToUpper(t.Text[:1]) + t.Text[1:] // which is a word of ours
+}
+
+// going is what each page says of running tasks.
+type going struct {
+	Tasks []task
+	More  int
+}
+
+// going asks for them. The page does without.
+func (v *visit) going() (g going) {
+	if v.who.Role == string(auth.Viewer) { // who does not read the event log
+		return g
+	}
+	all, _ := past[console.Tasks](v, "/tasks?open=1&limit=10000")
+	for _, t := range all.Tasks {
+		switch {
+		case t.State != tasks.Running:
+		case len(g.Tasks) < goingShown:
+			g.Tasks = append(g.Tasks, task{Task: t})
+		default:
+			g.More++
+		}
+	}
+	return g
+}
+
+func lookTasks(v *visit) (*view, error) {
+	all, err := shared[console.Tasks](v, "/tasks?limit=200")
+	if err != nil {
+		return nil, err
+	}
+	b := struct {
+		Open, Over []task
+		More       int
+	}{More: all.More}
+	running := 0
+	for _, t := range all.Tasks {
+		running += b2i(t.State == tasks.Running)
+		if t.Open() {
+			b.Open = append(b.Open, task{t, t.Stop != nil && v.who.can(api.StopTask) && (t.Stop.Role == auth.Operator || string(t.Stop.Role) == v.who.Role)})
+		} else {
+			b.Over = append(b.Over, task{Task: t})
+		}
+	}
+	o := &view{Heading: "No tasks are running", Lead: strings.Join(all.Warnings, "; "), Tone: quiet, Body: b}
+	switch {
+	case running == len(all.Tasks) && all.More > 0:
+		o.Heading = "At least " + count(running, "task is running", "tasks are running")
+	case running > 0:
+		o.Heading = count(running, "task is running", "tasks are running")
+	}
+	return o, nil
+}
+
+// lookStopTask asks once before a task is stopped.
+func lookStopTask(v *visit) (*view, error) {
+	var all console.Tasks
+	if err := v.get("/tasks?open=1&limit=10000", &all); err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(all.Tasks, func(t console.Task) bool { return t.ID == v.PathValue("id") && t.Stop != nil })
+	if i < 0 {
+		return nil, console.Errorf(console.CodeRefused, "The task has finished or can no longer be stopped.")
+	}
+	t := all.Tasks[i]
+	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: careful, Body: offer{Title: "Stop task", Page: "/tasks"}}, nil
+}
+
+func stopTask(v *visit, _ url.Values) (string, *view, error) {
+	return "/tasks", nil, v.run(api.StopTask.Request(v.PathValue("id"), console.StopTaskRequest{}), nil)
+}

@@ -1,0 +1,107 @@
+package web
+
+import (
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/auth"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/server/api"
+)
+
+// account is one who may use the API or these pages.
+type account struct {
+	console.User
+	Ended bool
+	Self  bool
+}
+
+// Tokenless reports that the user logs in in other ways.
+func (a account) Tokenless() bool {
+	return len(a.Logins) > 0 && !slices.Contains(a.Logins, console.LoginToken)
+}
+
+// roleWords say what a role is for.
+var roleWords = []struct{ Role, Told string }{
+	{string(auth.Viewer), "views the cluster and its guests"},
+	{string(auth.Auditor), "also reads the event log and the user list"},
+	{string(auth.Operator), "starts, stops and moves guests, and reads the event log"},
+	{string(auth.Administrator), "has full access"},
+}
+
+func lookUsers(v *visit) (*view, error) {
+	all, err := shared[[]console.User](v, "/users")
+	if err != nil {
+		return nil, err
+	}
+	users, admins, soon := make([]account, len(all)), 0, 0
+	now := time.Now()
+	for i, u := range all {
+		users[i] = account{User: u, Ended: !u.Expires.IsZero() && u.Expires.Before(now), Self: u.Name == v.who.Name}
+		admins += b2i(u.Role == auth.Administrator && !users[i].Ended)
+		soon += b2i(users[i].Ended)
+	}
+	o := &view{Heading: count(len(users), "user", "users") + ", " + count(admins, "administrator", "administrators")}
+	if soon > 0 {
+		o.Lead = count(soon, "token has", "tokens have") + " expired."
+	}
+	o.Body = struct {
+		Users []account
+		Roles []struct{ Role, Told string }
+	}{users, roleWords}
+	return o, nil
+}
+
+// tokened shows a new token, this once.
+func tokened(u console.NewUser) *view {
+	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: careful, Body: u}
+}
+
+// addUser makes a user with a token.
+func addUser(v *visit, q url.Values) (string, *view, error) {
+	body := console.AddUserRequest{Name: q.Get("name"), Role: auth.Role(q.Get("role"))}
+	if days := q.Get("days"); days != "" && days != "0" {
+		n, err := measure(q, "days", 1)
+		if err != nil {
+			return "", nil, err
+		}
+		body.Expires = time.Now().Add(time.Duration(min(n, 36500) * 24 * float64(time.Hour))).UTC()
+	}
+	var u console.NewUser
+	if err := v.run(api.AddUser.Request("", body), &u); err != nil {
+		return "", nil, err
+	}
+	return "", tokened(u), nil
+}
+
+// lookUser asks once before a user loses or changes a token.
+func lookUser(v *visit) (*view, error) {
+	all, err := shared[[]console.User](v, "/users")
+	if err != nil {
+		return nil, err
+	}
+	name := v.PathValue("name")
+	i := slices.IndexFunc(all, func(u console.User) bool { return u.Name == name })
+	if i < 0 {
+		return nil, &console.Error{Code: codeNoPage}
+	}
+	return &view{Heading: name, Lead: "Role: " + string(all[i].Role) + ".", Body: account{User: all[i], Self: name == v.who.Name}}, nil
+}
+
+func renewUser(v *visit, _ url.Values) (string, *view, error) {
+	var u console.NewUser
+	err := v.run(api.RenewUser.Request(v.PathValue("name"), console.RenewUserRequest{}), &u)
+	if err != nil {
+		return "", nil, err
+	}
+	return "", tokened(u), nil
+}
+
+func removeUser(v *visit, q url.Values) (string, *view, error) {
+	name := v.PathValue("name")
+	if q.Get("name") != name {
+		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
+	}
+	return "/users", nil, v.run(api.RemoveUser.Request(name, console.RemoveUserRequest{}), nil)
+}

@@ -1,0 +1,281 @@
+// Package blockdev tells what the kernel knows of a block device of this host: how large it is, which one it is, and who uses it.
+//
+// Names such as /dev/sdb and numbers such as 8:16 belong to whichever device was found first after the last boot. So a device is known by
+// what goes with it: the UUID of a logical volume or an array, the number that a drive's maker has given it, the place of a partition on its
+// drive. Nothing here opens a device.
+package blockdev
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Device is a block device.
+type Device struct {
+	Path string // under which it was looked for
+	Size int64  // bytes
+	// ID is the same for as long as it is the same device, whatever it is called; "": nothing tells it from others.
+	ID   string
+	name string // lasting, that somebody has chosen; "": none
+	dir  string // the kernel's in /sys
+}
+
+// sectorBytes is the unit in which the kernel counts, whatever the device's own is.
+const sectorBytes = 512
+
+// Find returns the block device to which path leads; nil: there is something else, or nothing. A link that leads nowhere is an error.
+func Find(path string) (*Device, error) {
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		if to, linkErr := os.Readlink(path); linkErr == nil {
+			return nil, fmt.Errorf("%s points to %s, which does not exist: mount or attach its storage, or activate its volume group (`vgchange -ay`)", path, textfmt.Text(to))
+		}
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("inspect %s: %w", path, err)
+	}
+	return Of(path, info)
+}
+
+// Of returns the device that a file is; nil: it is none.
+func Of(path string, info fs.FileInfo) (*Device, error) {
+	n, ok := number(info)
+	if !ok {
+		return nil, nil
+	}
+	dir, err := filepath.EvalSymlinks("/sys/dev/block/" + n)
+	if err != nil {
+		return nil, fmt.Errorf("find out which device %s is: %w", path, err)
+	}
+	return describe(path, dir)
+}
+
+// number is what the kernel calls a block device until the next boot, such as "8:16". ok: the file is one.
+func number(info fs.FileInfo) (text string, ok bool) {
+	st, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || info.Mode()&fs.ModeDevice == 0 || info.Mode()&fs.ModeCharDevice != 0 {
+		return "", false
+	}
+	return fmt.Sprintf("%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)), true
+}
+
+func describe(path, dir string) (*Device, error) {
+	d := &Device{Path: path, dir: dir}
+	sectors, err := strconv.ParseInt(d.attribute("size"), 10, 64)
+	if err != nil {
+		return nil, fmt.Errorf("find out how large %s is: %w", path, err)
+	}
+	d.Size = sectors * sectorBytes
+	d.name = lastingName(path, filepath.Base(dir))
+	d.ID = cmp.Or(identity(dir), d.name)
+	return d, nil
+}
+
+// Node is the kernel's name for the device until the next boot, such as /dev/sdb.
+func (d *Device) Node() string { return "/dev/" + filepath.Base(d.dir) }
+
+// Is says whether a file is this device, under whatever name.
+func (d *Device) Is(info fs.FileInfo) bool {
+	n, ok := number(info)
+	return ok && n == d.attribute("dev")
+}
+
+// Fits says why the device can't be a disk of so many bytes; nil: it can, as far as the kernel tells.
+func (d *Device) Fits(bytes int64, readOnly bool) error {
+	switch {
+	case d.Size < bytes:
+		return fmt.Errorf("%s points to %s, which has %d bytes, but the guest's disk has %d: enlarge the device, or choose another one", d.Path, d.Node(), d.Size, bytes)
+	case !readOnly && d.attribute("ro") == "1":
+		return fmt.Errorf("%s points to %s, which is read-only: make it writable (`blockdev --setrw`, `lvchange --permission rw`)", d.Path, d.Node())
+	case !readOnly && d.ID == "":
+		return fmt.Errorf("%s points to %s, which has no persistent identity across reboots: link to its name under /dev/disk/by-id or /dev/disk/by-path", d.Path, d.Node())
+	}
+	return nil
+}
+
+// Free says by whom the device is used; nil: by nobody but processes that have it open.
+func (d *Device) Free() error {
+	if users := d.Users(); users != "" {
+		return fmt.Errorf("%s points to %s, which is in use: %s. Nothing was written to it. Choose another device, or free this one", d.Path, d.Node(), users)
+	}
+	return nil
+}
+
+// Same says why a disk copy is not on what it was on when id was noted; "": on a file. now is nil for a file.
+func Same(path, id string, now *Device) error {
+	var is, was string
+	switch {
+	case now == nil && id == "", now != nil && id != "" && (id == now.ID || id == now.name):
+		return nil
+	case now == nil:
+		is, was = "is not a block device", "on one"
+	case id == "":
+		is, was = "points to a block device, "+now.Node(), "in a file"
+	default:
+		is, was = fmt.Sprintf("points to %s (%s)", now.Node(), textfmt.Text(now.ID)), "on another device"
+	}
+	if id != "" {
+		was += " (" + textfmt.Text(id) + ")"
+	}
+	return fmt.Errorf("%s %s, but this host's copy of the disk is %s. Nothing was written there. Point the name at the copy again. "+
+		"To use the new location, remove %s.mark: the other host resynchronizes it, and a guest without another copy needs a start with --accept-loss", path, is, was, path)
+}
+
+// attribute reads one of the kernel's attributes of the device; "": there is none.
+func (d *Device) attribute(name string) string { return attribute(d.dir, name) }
+
+func attribute(dir, name string) string {
+	b, _ := os.ReadFile(filepath.Join(dir, name)) // not every device has every one
+	return strings.TrimSpace(string(b))
+}
+
+// identity is what tells a device from all others.
+func identity(dir string) string {
+	if attribute(dir, "partition") != "" {
+		drive := identity(filepath.Dir(dir))
+		if drive == "" {
+			return ""
+		}
+		return drive + " from sector " + attribute(dir, "start")
+	}
+	for _, a := range []struct{ kind, name string }{
+		{"dm", "dm/uuid"},             // logical volumes, multipath and encrypted devices
+		{"md", "md/uuid"},             // arrays
+		{"wwid", "wwid"},              // NVMe
+		{"wwid", "device/wwid"},       // SCSI, SATA, SAS
+		{"serial", "serial"},          // virtio
+		{"cid", "device/cid"},         // memory cards
+		{"file", "loop/backing_file"}, // loop devices
+	} {
+		// Some makers fill theirs up with blanks.
+		if id := strings.Join(strings.Fields(attribute(dir, a.name)), " "); id != "" {
+			return a.kind + " " + id
+		}
+	}
+	return ""
+}
+
+// Everywhere is what the device is known by on every host that sees it, as on a storage network; "": nobody can tell. Numbers that only
+// emulated or cheap drives have may belong to several.
+func (d *Device) Everywhere() string {
+	var drives []string
+	for _, id := range drivesOf(d.dir) {
+		if kind, _, _ := strings.Cut(strings.TrimPrefix(id, "wwid "), "."); kind == "naa" || kind == "eui" || kind == "uuid" {
+			drives = append(drives, id)
+		}
+	}
+	if len(drives) == 0 {
+		return ""
+	}
+	slices.Sort(drives)
+	return strings.Join(append([]string{identity(d.dir)}, slices.Compact(drives)...), " on ")
+}
+
+// drivesOf are the identities of the drives under a device.
+func drivesOf(dir string) (ids []string) {
+	if attribute(dir, "partition") != "" {
+		return drivesOf(filepath.Dir(dir))
+	}
+	below, _ := os.ReadDir(filepath.Join(dir, "slaves"))
+	for _, b := range below {
+		if real, err := filepath.EvalSymlinks(filepath.Join(dir, "slaves", b.Name())); err == nil {
+			ids = append(ids, drivesOf(real)...)
+		}
+	}
+	if len(below) == 0 {
+		ids = append(ids, identity(dir))
+	}
+	return ids
+}
+
+// lastingName is the name that somebody has chosen for a device without an identity, such as that of a ZFS volume. The kernel's own is none.
+func lastingName(path, kernel string) string {
+	if to, err := os.Readlink(path); err == nil {
+		if !filepath.IsAbs(to) {
+			to = filepath.Join(filepath.Dir(path), to)
+		}
+		path = to
+	}
+	if filepath.Base(path) == kernel || !strings.HasPrefix(path, "/dev/") {
+		return ""
+	}
+	return "name " + path
+}
+
+// ZeroesItself says that the device can make a range zero without being sent zeros.
+func (d *Device) ZeroesItself() bool {
+	n, err := strconv.ParseUint(d.queue("write_zeroes_max_bytes"), 10, 64)
+	return err == nil && n > 0
+}
+
+// queue reads an attribute of the drive's queue, which its partitions share.
+func (d *Device) queue(name string) string {
+	if d.attribute("partition") != "" {
+		return attribute(filepath.Dir(d.dir), "queue/"+name)
+	}
+	return d.attribute("queue/" + name)
+}
+
+// Count is the kernel's count of what is written to a device. It can be read on when /sys is out of reach.
+type Count struct {
+	since string // when it began, and for which device
+	stat  *os.File
+}
+
+// Count opens the device's count; nil: the kernel does not count.
+func (d *Device) Count() *Count {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil || d.queue("iostats") != "1" {
+		return nil
+	}
+	f, err := os.Open(filepath.Join(d.dir, "stat"))
+	if err != nil {
+		return nil
+	}
+	return &Count{strings.Join([]string{strings.TrimSpace(string(boot)), d.attribute("dev"), d.attribute("diskseq")}, " "), f}
+}
+
+// Text changes whenever anybody writes to the device, and with every boot; "": it can't be read.
+func (c *Count) Text() string {
+	if c == nil {
+		return ""
+	}
+	var b [512]byte
+	n, _ := c.stat.ReadAt(b[:], 0) // with io.EOF
+	// Documentation/admin-guide/iostats.rst: fields 7 and 14 are the sectors that were written and discarded.
+	f := strings.Fields(string(b[:n]))
+	if len(f) < 7 {
+		return ""
+	}
+	text := c.since + " " + f[6]
+	if len(f) > 13 {
+		text += " " + f[13]
+	}
+	return text
+}
+
+// Touched reports whether the kernel has counted a write or discard since the device appeared.
+func (c *Count) Touched() bool {
+	return c != nil && strings.Trim(strings.TrimPrefix(c.Text(), c.since), " 0") != ""
+}
+
+// Close closes the count.
+func (c *Count) Close() error {
+	if c == nil {
+		return nil
+	}
+	return c.stat.Close()
+}

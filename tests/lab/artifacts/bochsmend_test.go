@@ -1,0 +1,47 @@
+package artifacts
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// A source in which every place is there once is mended; one that differs is refused, and the error says where.
+func TestMendBochs(t *testing.T) {
+	dir := t.TempDir()
+	files := make(map[string]string)
+	for _, m := range bochsMends {
+		files[m.file] += m.old + "\n"
+	}
+	write := func() {
+		for name, text := range files {
+			path := filepath.Join(dir, name)
+			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	write()
+	if err := mendBochs(dir); err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range bochsMends {
+		b, err := os.ReadFile(filepath.Join(dir, m.file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(b), m.new) {
+			t.Errorf("%s does not have %q", m.file, m.new)
+		}
+	}
+	last := bochsMends[len(bochsMends)-1]
+	files[last.file] = "another version\n"
+	write()
+	if err := mendBochs(dir); err == nil || !strings.Contains(err.Error(), last.file) {
+		t.Errorf("a source that is not known: %v", err)
+	}
+}

@@ -1,0 +1,157 @@
+// Package appliance is the installer on the medium that `make appliance` builds. It asks, or reads a file of answers, and does what package plan
+// makes of them.
+package appliance
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/appliance/installplan"
+)
+
+// Hardware is what the installer needs of a machine. Server is the real one.
+type Hardware interface {
+	Prepare(context.Context) error
+	Look(context.Context) (installplan.Machine, error)
+	Answers(context.Context) ([]byte, error)
+	Do(context.Context, installplan.Step) error
+	Release(context.Context)
+}
+
+// Installer talks to somebody at the console.
+type Installer struct {
+	Hardware Hardware
+	In       *bufio.Reader
+	Out      io.Writer
+	// Secret reads a line without showing it.
+	Secret func() (string, error)
+}
+
+// Run returns nil once the machine is installed, and may be restarted. After a failure it tells of it, and asks.
+func (in *Installer) Run(ctx context.Context) error {
+	in.tell("\nThis installs a Pollux host or witness. Verifying the installation image...\n")
+	if err := in.Hardware.Prepare(ctx); err != nil {
+		return err
+	}
+	done, err := in.byFile(ctx)
+	for !done {
+		if errors.Is(err, io.EOF) || ctx.Err() != nil {
+			return err
+		}
+		if err != nil {
+			in.tell("\nInstallation failed: %s\n\n", textfmt.Lines(err.Error()))
+			if _, err := in.line("Press Enter to install interactively"); err != nil {
+				return err
+			}
+		}
+		err = in.byHand(ctx)
+		done = err == nil
+	}
+	return nil
+}
+
+func (in *Installer) tell(format string, v ...any) { fmt.Fprintf(in.Out, format, v...) }
+
+// byFile installs without a question, if there is a file of answers.
+func (in *Installer) byFile(ctx context.Context) (done bool, err error) {
+	file, err := in.Hardware.Answers(ctx)
+	if file == nil || err != nil {
+		return false, err
+	}
+	m, err := in.Hardware.Look(ctx)
+	if err != nil {
+		return false, err
+	}
+	in.showDisks(m.Disks) // with what a file needs to name them
+	in.showCards(m.Cards)
+	a, err := installplan.Read(file, m)
+	if err != nil {
+		return false, fmt.Errorf("no disk was modified because of errors in %s:\n%w", answersFile, err)
+	}
+	p, err := installplan.New(a, m, identity())
+	if err != nil {
+		return false, err
+	}
+	in.showAnswers(a, p.Disks)
+	err = in.install(ctx, p)
+	return err == nil, err
+}
+
+func (in *Installer) byHand(ctx context.Context) error {
+	for a := (installplan.Answers{}); ; {
+		m, err := in.Hardware.Look(ctx)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(m.Disks, func(d installplan.Disk) bool { return d.Unfit() == "" }) {
+			in.showDisks(m.Disks)
+			return errors.New("no disk to install on: attach one, or create a volume in the RAID controller")
+		}
+		if len(m.Cards) == 0 {
+			return errors.New("no supported NIC found")
+		}
+		if a, err = in.ask(m, a); err != nil {
+			return err
+		}
+		p, err := installplan.New(a, m, identity())
+		if err != nil {
+			return err
+		}
+		in.showAnswers(a, p.Disks)
+		names, err := in.line("Type each disk name to erase " + strings.Join(p.DiskNames(), " ") + " and install, or anything else to go back")
+		if err != nil {
+			return err
+		}
+		if !p.ConfirmedBy(names) {
+			continue
+		}
+		if err := in.install(ctx, p); err != nil {
+			return err
+		}
+		_, _ = in.line("Press Enter to restart") // it is installed, whatever comes
+		return nil
+	}
+}
+
+func (in *Installer) install(ctx context.Context, p *installplan.Plan) error {
+	// While somebody thought it over, another disk may have got the name.
+	m, err := in.Hardware.Look(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range p.Disks {
+		if !slices.Contains(m.Disks, d) {
+			return fmt.Errorf("%s has changed since it was selected; no disk was modified", d.Name)
+		}
+	}
+	title := ""
+	for _, s := range p.Steps {
+		if s.Title != "" {
+			title = s.Title
+			in.tell("%s...\n", title)
+		}
+		if err := in.Hardware.Do(ctx, s); err != nil {
+			in.Hardware.Release(ctx)
+			return fmt.Errorf("%s on %s: %w", title, strings.Join(p.DiskNames(), " and "), err)
+		}
+	}
+	in.tell("\nInstalled. After the restart, log in as root here or over ssh: `pollux setup` starts automatically.\n")
+	return nil
+}
+
+func identity() installplan.Identity {
+	uuid := func() string {
+		var b [16]byte
+		_, _ = rand.Read(b[:]) // it never fails
+		b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	}
+	return installplan.Identity{Machine: uuid(), EFI: uuid(), System: uuid(), State: uuid(), LUKS: uuid(), Array: uuid()}
+}

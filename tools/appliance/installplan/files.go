@@ -1,0 +1,113 @@
+package installplan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// File is one of the installed system.
+type File struct {
+	Path   string
+	Text   string
+	Secret bool // only root reads it
+}
+
+const (
+	// bridge is the guests' own.
+	bridge    = "br0"
+	proxyFile = "/etc/apt/apt.conf.d/50proxy"
+	// notRequired ends the .network file of an interface that the boot does not wait for.
+	notRequired = "\n[Link]\nRequiredForOnline=no\n"
+)
+
+// files are those in which machines differ. What all have alike is in packaging/appliance/system.
+func files(a Answers, m Machine, id Identity) []File {
+	efiMount := fmt.Sprintf("UUID=%s-%s /boot/efi vfat umask=0077,nofail 0 2\n", id.efi()[:4], id.efi()[4:])
+	if a.mirrored() { // pollux-mirror mounts each disk's EFI partition to update it
+		efiMount = ""
+	}
+	all := []File{
+		{Path: "/etc/machine-id", Text: strings.ReplaceAll(id.Machine, "-", "") + "\n"},
+		{Path: "/etc/hostname", Text: a[Name] + "\n"},
+		{Path: "/etc/hosts", Text: "127.0.0.1 localhost\n::1 localhost\n127.0.1.1 " + a[Name] + "\n"},
+		// By UUID: an earlier installation on another disk has the same labels.
+		{Path: "/etc/fstab", Text: "UUID=" + id.System + " / ext4 errors=remount-ro 0 1\n" + efiMount + stateMount(a, id)},
+		{Path: "/etc/default/grub.d/pollux.cfg", Text: fmt.Sprintf("GRUB_TIMEOUT=2\nGRUB_CMDLINE_LINUX=\"%s\"\n", kernelOptions(a, m))},
+	}
+	if a.Encrypted() {
+		all = append(all, File{Path: "/etc/crypttab", Text: fmt.Sprintf("%s UUID=%s none luks,nofail,%s\n", Volume, id.LUKS, unlockOptions)})
+	}
+	if servers := words(a[TimeServers]); len(servers) > 0 {
+		all = append(all, File{Path: "/etc/systemd/timesyncd.conf.d/pollux.conf", Text: "[Time]\nNTP=" + strings.Join(servers, " ") + "\n"})
+	}
+	if a[Proxy] != "" {
+		all = append(all, File{Path: proxyFile, Text: fmt.Sprintf("Acquire::http::Proxy \"%s\";\n", a[Proxy])})
+	}
+	login := "PermitRootLogin yes\n" // tokens are too long to type, and few consoles let people paste
+	if a[SSHKeys] != "" {
+		login = "PermitRootLogin prohibit-password\nPasswordAuthentication no\n"
+		all = append(all, File{Path: "/root/.ssh/authorized_keys", Text: a[SSHKeys] + "\n", Secret: true})
+	}
+	all = append(all, File{Path: "/etc/ssh/sshd_config.d/pollux.conf", Text: login})
+	return append(all, network(a, m)...)
+}
+
+func kernelOptions(a Answers, m Machine) string {
+	var all []string
+	for _, w := range strings.Fields(m.Cmdline) {
+		if strings.HasPrefix(w, "console=") && kernelOption.MatchString(w) {
+			all = append(all, w)
+		}
+	}
+	return strings.Join(append(all, strings.Fields(a[KernelOptions])...), " ")
+}
+
+// network is for systemd-networkd. Cards are known by their MAC address: their names change when another one is plugged in.
+func network(a Answers, m Machine) []File {
+	main, guests, replication := uplinkOf(MainCard, a, m), uplinkOf(GuestCard, a, m), uplinkOf(ReplicationCard, a, m)
+	all := slices.Concat(main.files, guests.files, replication.files)
+	add := func(name, text string) { all = append(all, networkFile(name, text)) }
+	const mute = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n"
+
+	port, onBridge := main, addressing(a)
+	if !a.host() || a[GuestCard] != "" {
+		add("10-main.network", main.match+addressing(a))
+		port, onBridge = guests, mute+notRequired
+	}
+	if a.host() {
+		// With the card's MAC address it gets what DHCP has reserved for the card, and keeps it while guests come and go.
+		add("20-"+bridge+".netdev", "[NetDev]\nName="+bridge+"\nKind=bridge\nMACAddress="+port.mac+"\n\n[Bridge]\nSTP=no\n")
+		add("20-"+bridge+".network", matchName(bridge)+onBridge)
+		add("20-"+bridge+"-port.network", port.match+"Bridge="+bridge+"\n")
+	}
+	if a.cable() {
+		add("30-replication.network", replication.match+fixed(a[ReplicationAddress])+mute+notRequired)
+	}
+	return all
+}
+
+func networkFile(name, text string) File {
+	return File{Path: "/etc/systemd/network/" + name, Text: text}
+}
+
+// fixed is an address that stays while the other end of its cable is off.
+func fixed(address string) string { return "Address=" + address + "\nConfigureWithoutCarrier=yes\n" }
+
+// addressing is how the machine is reached.
+func addressing(a Answers) (text string) {
+	for _, server := range words(a[DNS]) {
+		text += "DNS=" + server + "\n"
+	}
+	if !a.static() {
+		text += "DHCP=ipv4\n\n[DHCPv4]\nClientIdentifier=mac\n"
+		if a[TimeServers] != "" {
+			text += "UseNTP=no\n"
+		}
+		return text
+	}
+	if a[Gateway] != "" {
+		text += "Gateway=" + a[Gateway] + "\n"
+	}
+	return text + fixed(a[Address])
+}

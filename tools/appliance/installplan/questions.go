@@ -1,0 +1,290 @@
+package installplan
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/pollux-ha/pollux/internal/names"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Key names an answer, in a file of answers too.
+type Key string
+
+const (
+	Role               Key = "role"
+	Name               Key = "name"
+	Target             Key = "disk"
+	MirrorDisk         Key = "mirror_disk"
+	MainCard           Key = "card"
+	Address            Key = "address"
+	Gateway            Key = "gateway"
+	DNS                Key = "dns"
+	GuestCard          Key = "guest_card"
+	ReplicationCard    Key = "replication_card"
+	ReplicationAddress Key = "replication_address"
+	BondMode           Key = "bond_mode"
+	TimeServers        Key = "time_servers"
+	Proxy              Key = "proxy"
+	KernelOptions      Key = "kernel_options"
+	SSHKeys            Key = "ssh_keys"
+	Encryption         Key = "encryption"
+	RecoveryKey        Key = "recovery_key"  // from a file, or generated at the console
+	PasswordHash       Key = "password_hash" // only in a file
+	Password           Key = "password"      // only at the console
+)
+
+// Answers are as they were typed. One that is left out is "".
+type Answers map[Key]string
+
+const (
+	host    = "host"
+	witness = "witness"
+	dhcp    = "dhcp"
+	// answerMax is room for some long keys of ssh.
+	answerMax = 8192
+)
+
+// Question is asked at the console, or answered by a file.
+type Question struct {
+	Key    Key
+	Text   string
+	Needed bool
+	// when says whether the answers before leave it open; nil: always.
+	when func(Answers) bool
+	// check judges an answer that is not empty, beside those before it.
+	check func(text string, a Answers, m Machine) error
+}
+
+// Questions are all but root's password, in the order in which they are asked.
+var Questions = []Question{
+	{Role, "Role (host or witness)", true, nil, checkRole},
+	{Name, "Member name", true, nil, checkName},
+	{Target, "Disk to install on", true, nil, checkDisk},
+	{MirrorDisk, "Second disk for a RAID 1 mirror (optional)", false, nil, checkMirrorDisk},
+	{MainCard, "NIC for management and cluster traffic", true, nil, checkCard},
+	{Address, "Management address (such as 10.0.0.5/24, or dhcp)", true, nil, checkAddress},
+	{Gateway, "Gateway", false, Answers.static, checkGateway},
+	{DNS, "DNS servers", false, nil, checkDNS},
+	{GuestCard, "Separate NIC for guests (optional)", false, Answers.host, checkGuestCard},
+	{ReplicationCard, "NIC for the replication link to the other host", false, Answers.host, checkReplicationCard},
+	{ReplicationAddress, "Replication address (such as 10.77.2.1/24)", true, Answers.cable, checkReplicationAddress},
+	{BondMode, "Bond mode (active-backup, or 802.3ad for LACP)", false, Answers.bonded, checkBondMode},
+	{TimeServers, "NTP servers (instead of the DHCP and Debian defaults)", false, nil, checkTimeServers},
+	{Proxy, "Proxy for updates (such as http://proxy:3128)", false, nil, checkProxy},
+	{KernelOptions, "Kernel options", false, nil, checkKernelOptions},
+	{SSHKeys, "SSH public key for root", false, nil, checkSSHKeys},
+	{Encryption, "Encryption of guest disks and cluster state (tpm or none)", false, nil, checkEncryption},
+}
+
+func (a Answers) host() bool   { return a[Role] == host }
+func (a Answers) static() bool { return !strings.EqualFold(a[Address], dhcp) }
+func (a Answers) cable() bool  { return a[ReplicationCard] != "" }
+
+// Open says whether the question is still to be asked after these answers.
+func (q Question) Open(a Answers) bool { return q.when == nil || q.when(a) }
+
+// Propose is the answer that Enter gives. No disk is ever proposed.
+func (q Question) Propose(m Machine) string {
+	if q.Key == Role {
+		return host
+	}
+	if q.Key == BondMode {
+		return activeBackup
+	}
+	if i := slices.IndexFunc(m.Cards, func(c Card) bool { return c.Link }); q.Key == MainCard && i >= 0 {
+		return m.Cards[i].Name
+	}
+	return ""
+}
+
+// Check says what is wrong with an answer, after the answers before it.
+func (q Question) Check(text string, a Answers, m Machine) error {
+	switch {
+	case len(text) > answerMax:
+		return fmt.Errorf("a value is limited to %d bytes", answerMax)
+	case !q.Open(a) && text != "":
+		return errors.New("has no effect with the other settings: remove it")
+	case text != "":
+		return q.check(text, a, m)
+	case q.Open(a) && q.Needed:
+		return errors.New("a value is required")
+	}
+	return nil
+}
+
+// words are the items of a list, however people part them.
+func words(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+func isNo(text, what string) error {
+	return fmt.Errorf("%q is not a valid %s", textfmt.Short(text, shown), what)
+}
+
+func checkRole(text string, _ Answers, _ Machine) error {
+	if text != host && text != witness {
+		return isNo(text, "role: use host or witness")
+	}
+	return nil
+}
+
+var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
+func checkName(text string, _ Answers, _ Machine) error {
+	if !hostName.MatchString(text) || text == "localhost" {
+		return isNo(text, "member name: use lowercase letters, digits and hyphens, without the domain")
+	}
+	return names.Machine(text)
+}
+
+func checkDisk(text string, _ Answers, m Machine) error {
+	_, err := m.disk(text)
+	return err
+}
+
+func checkCard(text string, _ Answers, m Machine) error {
+	_, err := m.cards(text)
+	return err
+}
+
+func checkGuestCard(text string, a Answers, m Machine) error {
+	return checkFreeCard(text, a, m, MainCard)
+}
+
+func checkReplicationCard(text string, a Answers, m Machine) error {
+	return checkFreeCard(text, a, m, MainCard, GuestCard)
+}
+
+func checkFreeCard(text string, a Answers, m Machine, before ...Key) error {
+	cards, err := m.cards(text)
+	if err != nil {
+		return err
+	}
+	for _, key := range before {
+		taken, _ := m.cards(a[key])
+		if i := slices.IndexFunc(cards, func(c Card) bool { return slices.Contains(taken, c) }); i >= 0 {
+			return fmt.Errorf("%s is already in use: choose another NIC, or none", cards[i].Name)
+		}
+	}
+	return nil
+}
+
+func checkAddress(text string, _ Answers, _ Machine) error {
+	if strings.EqualFold(text, dhcp) {
+		return nil
+	}
+	_, err := ownAddress(text)
+	return err
+}
+
+// ownAddress reads an address that a machine can have, with its network.
+func ownAddress(text string) (netip.Prefix, error) {
+	p, err := netip.ParsePrefix(text)
+	if err != nil || p.Bits() == 0 || p.IsSingleIP() || p.Addr().Is4In6() {
+		return p, isNo(text, "address with prefix length, such as 10.0.0.5/24")
+	}
+	edge := p.Addr().Is4() && p.Bits() < 31 && (p == p.Masked() || !p.Contains(p.Addr().Next()))
+	if edge || !p.Addr().IsGlobalUnicast() {
+		return p, isNo(text, "host address")
+	}
+	return p, nil
+}
+
+func checkGateway(text string, a Answers, _ Machine) error {
+	own, _ := ownAddress(a[Address]) // was checked
+	at, err := netip.ParseAddr(text)
+	if err != nil || at.Zone() != "" {
+		return isNo(text, "IP address")
+	}
+	router := at.Is6() && own.Addr().Is6() && at.IsLinkLocalUnicast()
+	if at == own.Addr() || !own.Contains(at) && !router {
+		return fmt.Errorf("%s is not another address in the subnet %s", at, own.Masked())
+	}
+	return nil
+}
+
+func checkReplicationAddress(text string, a Answers, _ Machine) error {
+	p, err := ownAddress(text)
+	if err != nil {
+		return err
+	}
+	if own, err := ownAddress(a[Address]); err == nil && own.Overlaps(p) {
+		return fmt.Errorf("%s is in the management subnet: the replication link needs its own subnet", p)
+	}
+	return nil
+}
+
+func checkDNS(text string, _ Answers, _ Machine) error {
+	for _, w := range words(text) {
+		if at, err := netip.ParseAddr(w); err != nil || at.Zone() != "" {
+			return isNo(w, "IP address")
+		}
+	}
+	return nil
+}
+
+var serverName = regexp.MustCompile(`^[A-Za-z0-9:][A-Za-z0-9.:-]{0,252}$`)
+
+func checkTimeServers(text string, _ Answers, _ Machine) error {
+	for _, w := range words(text) {
+		if !serverName.MatchString(w) {
+			return isNo(w, "server name or address")
+		}
+	}
+	return nil
+}
+
+func checkProxy(text string, _ Answers, _ Machine) error {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !serverName.MatchString(u.Hostname()) || strings.ContainsAny(text, "\"\\ ") {
+		return errors.New("expected a proxy URL such as http://proxy:3128") // the answer may have a password
+	}
+	if u.User != nil {
+		return errors.New("the proxy password would be displayed: add it to " + proxyFile + " after installation")
+	}
+	return nil
+}
+
+// kernelOption has nothing that the shell or GRUB would read as more than text.
+var kernelOption = regexp.MustCompile(`^[A-Za-z0-9_.,:=/@+-]+$`)
+
+func checkKernelOptions(text string, _ Answers, _ Machine) error {
+	const most = 1024 // half of what the kernel takes
+	if len(text) > most {
+		return fmt.Errorf("the options are limited to %d bytes", most)
+	}
+	for _, w := range strings.Fields(text) {
+		if !kernelOption.MatchString(w) {
+			return isNo(w, "kernel option: use letters, digits and _.,:=/@+-")
+		}
+	}
+	return nil
+}
+
+func checkSSHKeys(text string, _ Answers, _ Machine) error {
+	for line := range strings.Lines(text) {
+		if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err != nil {
+			return errors.New("the public key must be one line, as in id_ed25519.pub") // the answer may be a private one
+		}
+	}
+	return nil
+}
+
+// CheckPassword says why root can't have this password.
+func CheckPassword(text string) error {
+	const least, most = 12, 256
+	// Other characters are on other keys at the console than in a terminal of ssh, or on none.
+	if len(text) < least || len(text) > most || strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return fmt.Errorf("the password must be %d to %d characters from a US keyboard", least, most)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package installplan
+
+import (
+	"slices"
+	"strings"
+)
+
+const (
+	// Source is where the medium has the system that is copied (packaging/appliance/medium/boot.sh).
+	Source = "/run/medium/system"
+	// Root is where the disk is mounted meanwhile.
+	Root     = "/target"
+	stateDir = "/var/lib/pollux"
+	// roleFile tells `pollux setup` what the machine is, and the medium's menu that there is a system to start.
+	roleFile = "/etc/pollux/appliance"
+)
+
+// Settle is the command that waits until all devices have their drivers and names. Machines with many take long.
+var Settle = []string{"udevadm", "settle", "--timeout=600"}
+
+// Identity is what no two machines may share: random UUIDs.
+type Identity struct{ Machine, EFI, System, State, LUKS, Array string }
+
+// efi is as much of its UUID as FAT has room for.
+func (id Identity) efi() string { return strings.ToUpper(id.EFI[:8]) }
+
+// Plan is an installation.
+type Plan struct {
+	Disks []Disk // the only ones that are written to
+	Steps []Step
+}
+
+// Step runs a command, or writes a file below Root.
+type Step struct {
+	Title   string // of this step and those after it that have none
+	Command []string
+	Input   string
+	// Else is run where Command fails.
+	Else []string
+	File *File
+}
+
+func run(words ...string) Step        { return Step{Command: words} }
+func inside(words ...string) Step     { return run(append([]string{"chroot", Root}, words...)...) }
+func given(input string, s Step) Step { s.Input = input; return s }
+
+// DiskNames are the kernel's names of the disks that are erased.
+func (p *Plan) DiskNames() (all []string) {
+	for _, d := range p.Disks {
+		all = append(all, d.Name)
+	}
+	return all
+}
+
+// ConfirmedBy reports whether a typed line names exactly the disks that are erased.
+func (p *Plan) ConfirmedBy(line string) bool { return slices.Equal(words(line), p.DiskNames()) }
+
+// New plans the installation for answers that were checked.
+func New(a Answers, m Machine, id Identity) (*Plan, error) {
+	d, err := m.disk(a[Target])
+	if err != nil {
+		return nil, err
+	}
+	p, l := &Plan{Disks: []Disk{d}}, singleLayout(d, id)
+	if a.mirrored() {
+		second, err := m.disk(a[MirrorDisk])
+		if err != nil {
+			return nil, err
+		}
+		p.Disks, l = append(p.Disks, second), mirrorLayout(d, second, id)
+	}
+	add := func(title string, steps ...Step) {
+		steps[0].Title = title
+		p.Steps = append(p.Steps, steps...)
+	}
+	add("Partitioning", l.create...)
+	add("Creating file systems",
+		run("mkfs.ext4", "-q", "-F", "-L", "system", "-U", id.System, l.system),
+		run("mount", "--mkdir", "-t", "ext4", l.system, Root))
+	add("Preparing "+stateDir, formatState(a, id, l.state)...)
+	add("Copying the system",
+		run("cp", "--archive", Source+"/.", Root),
+		run("chattr", "+i", Root+stateDir)) // not even root can write there while it is not mounted
+	var written []Step
+	for _, f := range files(a, m, id) {
+		written = append(written, Step{File: &f})
+	}
+	add("Writing the configuration", written...)
+	logins := []Step{
+		run("mount", "--bind", "/dev", Root+"/dev"),
+		run("mount", "-t", "proc", "proc", Root+"/proc"),
+		run("mount", "-t", "sysfs", "sysfs", Root+"/sys"),
+		inside("ssh-keygen", "-A"),
+	}
+	if a[Password] != "" {
+		logins = append(logins, given("root:"+a[Password]+"\n", inside("chpasswd")))
+	} else if a[PasswordHash] != "" {
+		logins = append(logins, given("root:"+a[PasswordHash]+"\n", inside("chpasswd", "--encrypted")))
+	}
+	add("Generating keys", logins...)
+	efivars := Step{Command: []string{"mount", "-t", "efivarfs", "efivarfs", Root + "/sys/firmware/efi/efivars"}, Else: []string{"true"}}
+	add("Installing the boot loader", slices.Concat([]Step{efivars}, l.bootLoader, []Step{
+		run(Settle...), // without the link of its UUID, GRUB would name the root by the kernel's name
+		inside("update-grub"),
+	})...)
+	add("Finishing",
+		run("sync"), // whoever finds the last file takes the system for complete
+		Step{File: &File{Path: roleFile, Text: a[Role] + "\n"}})
+	p.Steps = slices.Concat(p.Steps, l.finish, []Step{run("umount", "--recursive", Root)})
+	return p, nil
+}

@@ -1,0 +1,58 @@
+package appliance
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/appliance/installplan"
+)
+
+// Do carries out a step.
+func (Server) Do(ctx context.Context, s installplan.Step) error {
+	if s.File != nil {
+		return write(installplan.Root, *s.File)
+	}
+	_, err := command(ctx, s.Input, s.Command...)
+	if err != nil && s.Else != nil {
+		_, err = command(ctx, s.Input, s.Else...)
+	}
+	return err
+}
+
+// Release lets go of the disk after a step has failed.
+func (Server) Release(ctx context.Context) {
+	_, _ = command(ctx, "", "umount", "--recursive", installplan.Root) // it may not have come so far
+	_, _ = command(ctx, "", "cryptsetup", "close", installplan.Volume)
+	_, _ = command(ctx, "", installplan.Settle...) // udev may have the array open
+	_, _ = command(ctx, "", "mdadm", "--stop", installplan.Array)
+}
+
+func write(root string, f installplan.File) error {
+	path, dirMode, mode := filepath.Join(root, f.Path), os.FileMode(0o755), os.FileMode(0o644)
+	if f.Secret {
+		dirMode, mode = 0o700, 0o600
+	}
+	if err := os.MkdirAll(filepath.Dir(path), dirMode); err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(f.Text), mode)
+}
+
+// command runs a program, and returns what it prints.
+func command(ctx context.Context, input string, words ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	var said bytes.Buffer
+	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &said
+	out, err := cmd.Output()
+	if err != nil {
+		const lines = 800 // bytes: the message and the question after it fit on the screen
+		return nil, fmt.Errorf("%s: %w: %s", textfmt.Shell(words...), err, textfmt.Short(strings.TrimSpace(said.String()), lines))
+	}
+	return out, nil
+}

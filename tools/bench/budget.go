@@ -1,0 +1,105 @@
+package bench
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/pollux-ha/pollux/tools/bench/perf"
+)
+
+// budgetFile has the budgets of all loads.
+const budgetFile = "budget.txt"
+
+func (pr *Profiler) writeBudgets() error {
+	var out bytes.Buffer
+	fmt.Fprintf(&out, "%s\ncommit %s, %s\n", pr.report.Machine, pr.report.Commit, pr.report.Started.Format("2006-01-02 15:04:05 MST"))
+	for _, p := range pr.profiled {
+		p.write(&out)
+	}
+	return os.WriteFile(filepath.Join(pr.dir, budgetFile), out.Bytes(), 0o644)
+}
+
+// gather has a session run, which writes its own budgets alone, and puts those of the sessions before it in front of them.
+func (pr *Profiler) gather(session func() error) error {
+	file := filepath.Join(pr.dir, budgetFile)
+	if err := os.WriteFile(file, nil, 0o644); err != nil {
+		return err
+	}
+	failed := session()
+	its, err := os.ReadFile(file)
+	if len(its) > 0 && len(pr.gathered) > 0 {
+		pr.gathered = append(pr.gathered, '\n')
+	}
+	pr.gathered = append(pr.gathered, its...)
+	return errors.Join(failed, err, os.WriteFile(file, pr.gathered, 0o644))
+}
+
+// write writes where a request's time goes.
+func (p *profiled) write(w io.Writer) {
+	alone, protected := cmp.Or(p.alone, &spent{}), cmp.Or(p.protected, &spent{})
+	unit := cmp.Or(p.Unit, "request")
+	fmt.Fprintf(w, "\n%s, %s: microseconds per %s, by cause\n\n", p.ID, p.Case, unit)
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprintln(t, "protected\tin kernel\tsolo\tadded\t")
+	line := func(name string, with, without perf.Cost) {
+		fmt.Fprintf(t, "%.1f\t%.1f\t%.1f\t%+.1f\t  %s\n", with.All, with.Kernel, without.All, with.All-without.All, name)
+	}
+	var sum, sumAlone perf.Cost
+	for _, party := range perf.Parties {
+		with, without := protected.budget.Of(party), alone.budget.Of(party)
+		sum.All, sum.Kernel, sumAlone.All = sum.All+with.All, sum.Kernel+with.Kernel, sumAlone.All+without.All
+	}
+	line("all", sum, sumAlone)
+	for _, party := range perf.Parties {
+		line(string(party), protected.budget.Of(party), alone.budget.Of(party))
+		causes := protected.budget.Causes(party)
+		for _, c := range alone.budget.Causes(party) {
+			if _, known := protected.budget[c]; !known {
+				causes = append(causes, c)
+			}
+		}
+		for _, c := range causes {
+			if c.Name != "" {
+				line("    "+c.Name, protected.budget[c], alone.budget[c])
+			}
+		}
+	}
+	t.Flush()
+	if protected.epochs > 0 {
+		epochs := protected.epochs * float64(protected.requests)
+		fmt.Fprintf(w, "\nAn epoch has %.1f %ss. Of its dirty pages %.1f were sent as deltas, %.1f in full, %.1f as zero, and %.1f were unchanged.\n",
+			1/protected.epochs, unit, float64(protected.pages.Delta)/epochs, float64(protected.pages.Whole)/epochs, float64(protected.pages.Zero)/epochs, float64(protected.pages.Unchanged)/epochs)
+		fmt.Fprintf(w, "%.0f bytes were replicated per %s.\n", protected.bytes, unit)
+	}
+	for _, of := range []struct {
+		state string
+		*spent
+	}{{"protected", protected}, {"solo", alone}} {
+		if len(of.kvm) > 0 {
+			fmt.Fprintf(w, "\nKVM counters per 100 %ss, %s: %s.\n", unit, of.state, listed(of.kvm))
+		}
+	}
+}
+
+// listed tells of counters that went on, the largest first. Some are times, and no counters.
+func listed(counters map[string]float64) string {
+	names := slices.SortedFunc(maps.Keys(counters), func(a, b string) int {
+		return cmp.Or(cmp.Compare(counters[b], counters[a]), strings.Compare(a, b))
+	})
+	var all []string
+	for _, name := range names {
+		if n := 100 * counters[name]; n >= 0.5 && !strings.HasSuffix(name, "_ns") {
+			all = append(all, fmt.Sprintf("%s %.0f", name, n))
+		}
+	}
+	return strings.Join(all, ", ")
+}

@@ -1,0 +1,166 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
+	"github.com/pollux-ha/pollux/vmm/memory"
+)
+
+const (
+	mebi = 1 << 20
+	// ownTarget is what a guest's process may have beside the guest's memory and what the replication keeps of it, in MiB.
+	ownTarget = 64
+	// cacheMost is what a primary keeps of what it has sent.
+	cacheMost = ipc.MinCachePages * memory.PageSize / mebi
+
+	loadLasts = 3 * time.Second
+)
+
+// footprint is what a process has in memory, in MiB.
+type footprint struct {
+	guest   float64 // the guest's memory
+	program float64 // the program's file, which all processes of a host share
+	own     float64 // the rest
+}
+
+// split sorts a process's memory.
+func split(m testbed.Memory) (f footprint) {
+	for name, n := range m {
+		size := float64(n) / mebi
+		switch {
+		case strings.HasPrefix(name, "/memfd:pollux-"):
+			f.guest += size
+		case strings.HasPrefix(name, "/"):
+			f.program += size
+		default:
+			f.own += size
+		}
+	}
+	return f
+}
+
+// dataPlane finds the guest's process on a host.
+func dataPlane(host *demo.Node) (testbed.Process, error) {
+	processes, err := host.Processes()
+	if err != nil {
+		return testbed.Process{}, err
+	}
+	i := slices.IndexFunc(processes, func(p testbed.Process) bool { return slices.Contains(p.Argv, "dataplane") })
+	if i < 0 {
+		return testbed.Process{}, fmt.Errorf("the guest has no process on host %s", host.Name)
+	}
+	return processes[i], nil
+}
+
+// footprints collects those of one kind of process.
+type footprints struct{ own, guest, program, loaded samples }
+
+func (f *footprints) look(host *demo.Node, underLoad bool) error {
+	p, err := dataPlane(host)
+	if err != nil {
+		return err
+	}
+	m, err := p.Memory()
+	if err != nil {
+		return err
+	}
+	now := split(m)
+	if underLoad {
+		f.loaded.add(now.own)
+		return nil
+	}
+	f.own.add(now.own)
+	f.guest.add(now.guest)
+	f.program.add(now.program)
+	return nil
+}
+
+func (f *footprints) row(name string) Row {
+	r := row("P8", name, "MiB", f.own)
+	r.Phases = map[string]Phase{
+		"guest memory": f.guest.phase("MiB"), "program": f.program.phase("MiB"), "under load": f.loaded.phase("MiB"),
+	}
+	return r
+}
+
+// footprint measures what a guest's processes have in memory beside the guest's (P8).
+func (b *bench) footprint(ctx context.Context) error {
+	return b.onStage(ctx, func(s *stage) error { return b.footprintOf(ctx, s) })
+}
+
+func (b *bench) footprintOf(ctx context.Context, s *stage) error {
+	var primary, replica, alone footprints
+	defer func() {
+		const about = "private memory of the process, excluding guest memory and the shared executable; " +
+			"the guest has just stored 64 MB from clients, and written %d pages per second for %s to the same quarter of its memory. " +
+			"The baseline is a previously protected guest running solo"
+		b.add(primary.row("the primary's process beside the guest's memory").atMost(ownTarget+cacheMost).beside(alone.own.median()).
+			noted(about+". The target includes %d MiB for the delta cache", dirtyRate, loadLasts, cacheMost))
+		b.add(replica.row("the replica's process beside its copy of the guest's memory").atMost(ownTarget+stagedMost).beside(alone.own.median()).
+			noted(about+". The target includes %d MiB for a received epoch that is not yet applied", dirtyRate, loadLasts, stagedMost))
+	}()
+	for range b.count(5, 1) {
+		g, err := s.AwaitProtected(ctx)
+		if err != nil {
+			return err
+		}
+		if err := s.loaded(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &primary, s.Node(g.Replica): &replica}); err != nil {
+			return fmt.Errorf("protected: %w", err)
+		}
+	}
+	g, err := s.AwaitProtected(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := s.Separate(ctx); err != nil {
+		return err
+	}
+	if err := s.loaded(ctx, map[*demo.Node]*footprints{s.Node(g.Primary): &alone}); err != nil {
+		return fmt.Errorf("solo: %w", err)
+	}
+	return nil
+}
+
+// stagedMost is an epoch of as many pages as end one, in MiB.
+const stagedMost = 16
+
+// loaded has the guest serve clients and write to its memory, and looks at processes meanwhile and afterwards.
+func (s *stage) loaded(ctx context.Context, of map[*demo.Node]*footprints) error {
+	look := func(underLoad bool) error {
+		for host, f := range of {
+			if err := f.look(host, underLoad); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	// Each request leaves garbage, which takes memory until it is collected. Together that is more than a process has in use.
+	if err := store(ctx, s.Stage); err != nil {
+		return err
+	}
+	if _, err := s.order(writing.begin...); err != nil {
+		return err
+	}
+	for range int(loadLasts / time.Second) {
+		if err := wait(ctx, time.Second); err != nil {
+			return err
+		}
+		if err := look(true); err != nil {
+			return err
+		}
+	}
+	if _, err := s.order(writing.end...); err != nil {
+		return err
+	}
+	if err := wait(ctx, time.Second); err != nil {
+		return err
+	}
+	return look(false)
+}

@@ -1,0 +1,84 @@
+package perf
+
+import "strings"
+
+// rule finds a cause by the functions that a sample was in.
+type rule struct {
+	cause string
+	// in are parts of functions' names. One of them is enough; of one with a & all parts have to be there.
+	in []string
+}
+
+const (
+	guestCode = "the guest's own code"
+	noRule    = "the rest"
+)
+
+// common are rules for both processes. What they find belongs to the Go runtime or to a library, whoever has called it.
+var (
+	compressing = rule{"compression", []string{"s2.Encode", "s2.Decode"}}
+	ciphering   = rule{"TLS", []string{"crypto/tls.(*halfConn)", "aes/gcm"}}
+	collecting  = rule{"Go: garbage", []string{"runtime.gcBgMark", "runtime.bgsweep", "runtime.gcStart", "runtime.gcAssist", "runtime.bgscavenge"}}
+	scheduling  = rule{"Go: scheduler, wake-ups, timers", []string{"runtime.mcall", "runtime.schedule", "runtime.sysmon", "runtime.mstart", "runtime.futex", "runtime.startm", "runtime.goexit0"}}
+	growing     = rule{"Go: growing stacks", []string{"runtime.morestack"}}
+)
+
+// The first rule that fits counts, so what is inside of something else comes before it.
+var (
+	primaryRules = []rule{
+		compressing,
+		ciphering,
+		{"sending: TCP", []string{"lockstep.(*twin).sendSome&ksys_write"}},
+		{"sending: received frames", []string{"lockstep.(*twin).sendSome&checkpoint.(*Writer).Write", "lockstep.(*twin).sendSome;checkpoint.(*Writer).Add", "lockstep.(*Engine).received"}},
+		{"sending: pages", []string{"checkpoint.(*Encoder).dirty", "checkpoint.(*Encoder).patches"}},
+		{"initial sync: reading memory", []string{"lockstep/initialsync."}},
+		{"sending: state, frames, digest", []string{"lockstep.(*twin).sendSome"}},
+		{"frames in and out", []string{"vmm.(*Machine).Emit", "vmm.(*ioLoop)", "vmm/virtio"}},
+		{"acknowledgements, release", []string{"lockstep.(*twin).receive"}},
+		{"KVM: write faults", []string{"kvm_mmu_page_fault", "kvm_tdp_page_fault", "npf_interception"}},
+		{"pause: dirty log", []string{"vmm.(*bitmapLog)", "vmm.(*ringLog)", "vmm.(*dirtyLog)"}},
+		{"pause: copying pages", []string{"vmm.(*Capture).collect", "vmm.(*Pause).Capture;runtime.memmove"}},
+		{"pause: state", []string{"vmm.(*Machine).saveInRound", "SaveState", "AppendState"}},
+		{"pause: ending the epoch", []string{"vmm.(*Machine).attend", "lockstep.(*Engine).OnPause"}},
+		{"KVM: run, halt, exits", []string{"kvm_vcpu_ioctl", "vmm.(*vcpu)"}},
+		{"status for the daemon", []string{"dataplane.(*process).status"}},
+		collecting,
+		scheduling,
+		growing,
+	}
+	replicaRules = []rule{
+		compressing,
+		ciphering,
+		collecting,
+		{"acknowledgements", []string{"checkpoint.(*Writer).Write"}},
+		{"applying", []string{"checkpoint.(*Staged).Apply"}},
+		{"pages", []string{"checkpoint.(*Reader).pages", "checkpoint.checkBases"}},
+		{"frames", []string{"checkpoint.(*Reader).held", "checkpoint.parseMessage"}},
+		{"disk writes", []string{"replica/store", "replica/journal"}},
+		{"reading from the connection", []string{"replica.(*heardReader)", "crypto/tls.(*Conn).Read"}},
+		{"digest, state, the rest of the stream", []string{"replica.(*session)"}},
+		scheduling,
+		growing,
+	}
+)
+
+// find is the cause of a sample that was in these functions.
+func find(rules []rule, functions string) string {
+	for _, r := range rules {
+		for _, names := range r.in {
+			if containsAll(functions, strings.Split(names, "&")) {
+				return r.cause
+			}
+		}
+	}
+	return noRule
+}
+
+func containsAll(s string, parts []string) bool {
+	for _, p := range parts {
+		if !strings.Contains(s, p) {
+			return false
+		}
+	}
+	return true
+}

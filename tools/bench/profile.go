@@ -1,0 +1,282 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/tools/bench/perf"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
+)
+
+// sampleEvery is the time between two samples of a processor. A sample takes some microseconds.
+const sampleEvery = 250 * time.Microsecond
+
+// profiledIDs are the rows that have a profile.
+var profiledIDs = []string{"P2a", servingID, "P2c", askingID, switchID, fillingKey, "P7", crossingID}
+
+func hasProfile(group []metric) bool {
+	return slices.ContainsFunc(group, func(m metric) bool { return slices.Contains(profiledIDs, m.key()) })
+}
+
+// Load is what clients put on the guest, to be looked at more closely.
+type Load struct {
+	ID, Case string // of its row
+	Own      bool   // this process is the client
+	Unit     string // what counts as a request; empty: a request
+	Moves    bool   // the hosts exchange their roles, so what a primary has counted can't be compared
+	Run      func(ctx context.Context) (requests int, err error)
+}
+
+// steady is the load of a guest that works by itself for a while, or does nothing.
+func (s *stage) steady(id, name string, d time.Duration, work ...labour) Load {
+	return Load{ID: id, Case: name, Unit: "millisecond", Run: func(ctx context.Context) (n int, err error) {
+		for _, w := range work {
+			if _, err := s.order(w.begin...); err != nil {
+				return 0, err
+			}
+			defer func() {
+				_, failed := s.order(w.end...)
+				err = cmp.Or(err, failed)
+			}()
+		}
+		return int(d.Milliseconds()), wait(ctx, d)
+	}}
+}
+
+// loader is a probe with loads of which the time can be divided by cause.
+type loader interface {
+	loads(*stage) []Load
+}
+
+// spent is what one load did, on the guest alone or on a protected one. Per request, all of it.
+type spent struct {
+	budget   perf.Budget
+	kvm      map[string]float64 // KVM's counters
+	epochs   float64
+	bytes    float64 // on the wire
+	pages    ipc.Sent
+	requests int // to which the pages belong
+}
+
+// profiled is a load with and without protection.
+type profiled struct {
+	Load
+	alone, protected *spent
+}
+
+// Profiler finds out where the time of requests goes, and writes that into a directory. The figures of a report are taken without it.
+type Profiler struct {
+	dir      string
+	report   *Report
+	tell     func(format string, a ...any)
+	profiled []*profiled
+	gathered []byte // the budgets of sessions that are over
+}
+
+// NewProfiler makes the directory. It tells at once where samples can't be taken, and not after minutes.
+func NewProfiler(dir string, r *Report, tell func(format string, a ...any)) (*Profiler, error) {
+	s, err := perf.Start(time.Second)
+	if err != nil {
+		return nil, err
+	}
+	s.Stop()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("create the profile directory: %w", err)
+	}
+	// The session that writes there may have another working directory.
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	return &Profiler{dir: dir, report: r, tell: tell}, nil
+}
+
+// Take profiles a load on the guest as it is now, protected or alone.
+func (pr *Profiler) Take(ctx context.Context, cluster *demo.Stage, l Load, protected bool) error {
+	pr.tell("profile of %s, %s, protected: %v", l.ID, l.Case, protected)
+	found, err := pr.profile(ctx, &stage{Stage: cluster}, l, protected)
+	if err != nil {
+		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
+	}
+	i := slices.IndexFunc(pr.profiled, func(p *profiled) bool { return p.ID == l.ID && p.Case == l.Case })
+	if i < 0 {
+		i = len(pr.profiled)
+		pr.profiled = append(pr.profiled, &profiled{Load: l})
+	}
+	if protected {
+		pr.profiled[i].protected = found
+	} else {
+		pr.profiled[i].alone = found
+	}
+	return pr.writeBudgets()
+}
+
+// takeTwins profiles a load on a guest and a copy that are both in this process. It runs once, so the budget includes what the samples cost.
+func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
+	pr.tell("profile of %s, %s", l.ID, l.Case)
+	sampler, err := perf.Start(sampleEvery)
+	if err != nil {
+		return err
+	}
+	n, err := l.Run(ctx)
+	samples := sampler.Stop()
+	if err != nil {
+		return err
+	}
+	named, err := samples.Name(testbed.Program, map[int]perf.Party{os.Getpid(): perf.Primary})
+	if err != nil {
+		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
+	}
+	named.Assign(perf.Replica, "bench.(*twins).serve")
+	pr.profiled = []*profiled{{Load: l, protected: &spent{budget: named.Budget(1 / float64(n))}}}
+	return errors.Join(writeFolded(filepath.Join(pr.dir, l.file(true)), named), pr.gather(pr.writeBudgets))
+}
+
+// profiles takes those of the probes' loads, if any are wanted.
+func (b *bench) profiles(ctx context.Context, s *stage, probes []probe, protected bool) error {
+	for _, p := range probes {
+		p, ok := p.(loader)
+		if !ok || b.profiler == nil {
+			continue
+		}
+		for _, l := range p.loads(s) {
+			if err := b.profiler.Take(ctx, s.Stage, l, protected); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// profile runs a load twice: by itself, for the counters and the time that it takes, and with samples.
+func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected bool) (*spent, error) {
+	before, _, err := s.counters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var found spent
+	var plain, sampled time.Duration
+	var samples *perf.Samples
+	measure := func() error {
+		counted, err := perf.KVMCounters()
+		if err != nil {
+			pr.tell("without KVM's counters: %v", err)
+		}
+		begin := time.Now()
+		n, err := l.Run(ctx)
+		if err != nil {
+			return err
+		}
+		plain = time.Since(begin) / time.Duration(n)
+		if now, err := perf.KVMCounters(); err == nil {
+			found.kvm = make(map[string]float64)
+			for name, v := range now {
+				if v > counted[name] {
+					found.kvm[name] = float64(v-counted[name]) / float64(n)
+				}
+			}
+		}
+		sampler, err := perf.Start(sampleEvery)
+		if err != nil {
+			return err
+		}
+		begin = time.Now()
+		m, err := l.Run(ctx)
+		sampled = time.Since(begin)
+		samples = sampler.Stop()
+		found.requests = n + m
+		return err
+	}
+	if l.Moves {
+		err = measure() // it asks the daemons when a move is over
+	} else if err = s.Undisturbed(measure); err == nil {
+		err = found.since(ctx, s, before)
+	}
+	if err != nil {
+		return nil, err
+	}
+	parties, err := s.parties(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	named, err := samples.Name(testbed.Program, parties)
+	if err != nil {
+		return nil, err
+	}
+	found.budget = named.Budget(float64(plain) / float64(sampled))
+	return &found, writeFolded(filepath.Join(pr.dir, l.file(protected)), named)
+}
+
+// since takes what the primary has sent since it told of itself before.
+func (found *spent) since(ctx context.Context, s *stage, before ipc.Status) error {
+	after, _, err := s.counters(ctx)
+	if err != nil {
+		return err
+	}
+	if after.Term != before.Term || after.Mode != before.Mode {
+		return fmt.Errorf("the guest was %s in term %d and is %s in term %d: %w", before.Mode, before.Term, after.Mode, after.Term, errSpoiled)
+	}
+	found.epochs = float64(after.Epochs-before.Epochs) / float64(found.requests)
+	found.bytes = float64(after.WireBytes-before.WireBytes) / float64(found.requests)
+	found.pages = ipc.Sent{
+		Unchanged: after.Sent.Unchanged - before.Sent.Unchanged, Delta: after.Sent.Delta - before.Sent.Delta,
+		Zero: after.Sent.Zero - before.Sent.Zero, Whole: after.Sent.Whole - before.Sent.Whole,
+	}
+	return nil
+}
+
+// file is where a load's samples are kept.
+func (l Load) file(protected bool) string {
+	state := "alone"
+	if protected {
+		state = "protected"
+	}
+	words := strings.FieldsFunc(l.Case, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	return fmt.Sprintf("%s-%s-%s.folded", l.ID, strings.Join(words, "-"), state)
+}
+
+func writeFolded(path string, p *perf.Profile) error {
+	f, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.WriteFolded(f), f.Close())
+}
+
+// parties says whose the processes are.
+func (s *stage) parties(ctx context.Context, l Load) (map[int]perf.Party, error) {
+	g, err := s.Fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make(map[int]perf.Party)
+	for _, name := range []string{"a", "b", "w"} {
+		processes, err := s.Node(name).Processes()
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range processes {
+			switch {
+			case !slices.Contains(p.Argv, "dataplane"):
+				all[p.PID] = perf.Daemons
+			case name == g.Primary:
+				all[p.PID] = perf.Primary
+			default:
+				all[p.PID] = perf.Replica
+			}
+		}
+	}
+	if l.Own {
+		all[os.Getpid()] = perf.Client
+	}
+	return all, nil
+}

@@ -1,0 +1,326 @@
+package bench
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/testbed"
+	"github.com/pollux-ha/pollux/vmm"
+)
+
+const (
+	stillTarget = 10 // milliseconds
+	// askEvery is how long the client of P6 waits between an answer and its next question.
+	askEvery = 2 * time.Millisecond
+	// stockAddress is the guest's.
+	stockAddress = "10.77.0.10"
+	// stockSettles is how long the guest is given after its first answer. In the first seconds it tells which of its memory it
+	// does not use (virtio.Balloon).
+	stockSettles = 10 * time.Second
+	// looksEvery is how long P6 measures between two looks whether the guest is protected.
+	looksEvery = 2 * time.Second
+)
+
+// stockSizes are the guest's memory in P6. A time that depends on it differs between them.
+var stockSizes = []string{"128M", "1G"}
+
+// protecting measures the longest time for which a guest gives no answer while it becomes protected (P6).
+func (b *bench) protecting(ctx context.Context, size string) (err error) {
+	s, err := demo.NewStageWith(ctx, demo.Options{NoGuest: true}, b.tell)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.Close(err != nil)) }()
+	// The guest begins alone. The other host is there, but can't be reached over the replication network.
+	replica := s.Node("b")
+	if err := replica.Cut(testbed.Silent, testbed.Replication); err != nil {
+		return err
+	}
+	c, err := b.startStock(ctx, s, size)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if err := c.watch(s.Node("a")); err != nil {
+		return err
+	}
+	if err := wait(ctx, stockSettles); err != nil {
+		return err
+	}
+	var becoming, alone samples
+	split := phases{}
+	defer func() {
+		usual := alone.quantiles()
+		r := row("P6", "a stock kernel with "+size+" becomes protected, the longest time without an answer", "ms", becoming)
+		r.Value = r.P99
+		b.add(r.atMost(stillTarget).split(split).noted("a client sends a request %s after each reply; the maximum of all rounds counts. "+
+			"Undisturbed, at %s per round, it is %s ms (p50), %s ms (max). "+
+			"In the \"no processor\" phases the vCPU, the packet thread or the client was waiting for one of the %d CPUs. "+
+			"A sleeping guest is idle or waiting for the replica. On a host emulated by QEMU it may also have missed an interrupt (tests/lab/README.md, lost wake-ups)",
+			askEvery, looksEvery, number(round(usual.p50)), number(round(usual.p99)), runtime.NumCPU()))
+	}()
+	for i := range b.count(5, 1) {
+		if i > 0 {
+			if err := b.aloneAgain(ctx, s, replica); err != nil {
+				return err
+			}
+		}
+		before, err := c.longest(ctx, s, looksEvery)
+		if err != nil {
+			return err
+		}
+		alone.addTime(before.took)
+		if err := replica.Mend(testbed.Replication); err != nil {
+			return err
+		}
+		took, err := c.untilProtected(ctx, s)
+		if err != nil {
+			return err
+		}
+		becoming.addTime(took.took)
+		split.add("the guest ran", took.ran)
+		split.add("the guest slept", took.slept())
+		split.add("no processor", took.vcpu)
+		split.add("no processor, packets", took.packets)
+		split.add("no processor, client", took.client)
+		b.tell("protected; the longest reply gap was %s ms, including %s ms of CPU wait. Before the sync: %s ms and %s ms",
+			number(round(becoming[i])), number(round(milliseconds(took.waited()))), number(round(alone[i])), number(round(milliseconds(before.waited()))))
+	}
+	return nil
+}
+
+// untilProtected is the longest time without an answer from now on until the guest is protected.
+func (c *stockClient) untilProtected(ctx context.Context, s *demo.Stage) (worst silence, err error) {
+	for {
+		took, err := c.longest(ctx, s, looksEvery)
+		if err != nil {
+			return silence{}, err
+		}
+		worst = worst.or(took)
+		if g, err := s.Fresh(ctx); err != nil || g.State == "protected" {
+			return worst, err
+		}
+	}
+}
+
+// startStock starts the guest, and returns a client once it answers.
+func (b *bench) startStock(ctx context.Context, s *demo.Stage, size string) (*stockClient, error) {
+	a := s.Node("a")
+	if _, err := a.Command(ctx, "", "guest", "create", demo.GuestName, "--hosts", "a,b", "--memory", size, "--cpus", "1",
+		"--kernel", b.stock.Kernel, "--initrd", b.stock.Initrd, "--cmdline", strings.TrimSpace(b.stock.Cmdline+" address="+stockAddress),
+		"--disk", "size=64M", "--net", "bridge=lan", "--start"); err != nil {
+		return nil, err
+	}
+	for {
+		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+		conn, err := s.Lab.Dial(limited, net.JoinHostPort(stockAddress, "7"))
+		cancel()
+		if err == nil {
+			return newStockClient(conn)
+		}
+		if e := wait(ctx, 200*time.Millisecond); e != nil {
+			return nil, fmt.Errorf("the guest is not responding: %w (%w)", e, err)
+		}
+	}
+}
+
+// aloneAgain takes the replica from the guest, and leaves its host on.
+func (b *bench) aloneAgain(ctx context.Context, s *demo.Stage, replica *demo.Node) error {
+	if _, err := s.Separate(ctx); err != nil {
+		return err
+	}
+	if err := replica.Cut(testbed.Silent, testbed.Replication); err != nil {
+		return err
+	}
+	if err := replica.Start(); err != nil {
+		return err
+	}
+	s.Ignore(replica.Name, false)
+	if err := s.AwaitVoters(ctx); err != nil {
+		return err
+	}
+	_, err := s.AwaitGuest(ctx, "the guest was solo", func(g *console.Guest) bool { return g.State == "solo" })
+	return err
+}
+
+// silence is a time without an answer, and how much of it threads that the answer needed had to wait for a processor.
+type silence struct {
+	took, vcpu, packets, client time.Duration
+	ran                         time.Duration // the guest's vCPU
+}
+
+// slept is for how long the vCPU had nothing to do.
+func (s silence) slept() time.Duration { return max(0, s.took-s.vcpu-s.ran) }
+
+// waited is how long they did together. They mostly need one in turns.
+func (s silence) waited() time.Duration { return min(s.took, s.vcpu+s.packets+s.client) }
+
+// or is the longer one.
+func (s silence) or(o silence) silence {
+	if o.took > s.took {
+		return o
+	}
+	return s
+}
+
+// stockClient asks the guest all the time, one question after the other.
+type stockClient struct {
+	// conn blocks: no other thread of this process is needed for an answer.
+	conn          *os.File
+	vcpu, packets thread // the guest's
+
+	asking  sync.WaitGroup
+	mu      sync.Mutex
+	worst   silence // since longest was called last
+	answers int
+	changed chan struct{} // closed and replaced with every answer
+	err     error         // why there are no more
+}
+
+func newStockClient(conn net.Conn) (*stockClient, error) {
+	defer conn.Close()
+	tcp, ok := conn.(*net.TCPConn)
+	if !ok {
+		return nil, fmt.Errorf("the guest is reached over a %T, and not over TCP", conn)
+	}
+	f, err := tcp.File()
+	if err != nil {
+		return nil, fmt.Errorf("take over the connection to the guest: %w", err)
+	}
+	if err := unix.SetNonblock(int(f.Fd()), false); err != nil {
+		return nil, errors.Join(fmt.Errorf("set the guest connection to blocking mode: %w", err), f.Close())
+	}
+	return &stockClient{conn: f, changed: make(chan struct{})}, nil
+}
+
+// watch begins to ask. The guest runs on the host.
+func (c *stockClient) watch(host *demo.Node) error {
+	processes, err := host.Processes()
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(processes, func(p testbed.Process) bool { return slices.Contains(p.Argv, "dataplane") })
+	if i < 0 {
+		return errors.New("the guest has no process on its host")
+	}
+	if c.vcpu, err = vcpuThread(processes[i].PID); err != nil {
+		return err
+	}
+	if c.packets, err = threadOf(processes[i].PID, vmm.IOThreadName); err != nil {
+		return err
+	}
+	c.asking.Go(c.ask)
+	return nil
+}
+
+func (c *stockClient) close() {
+	_ = unix.Shutdown(int(c.conn.Fd()), unix.SHUT_RDWR) // who reads notices
+	c.asking.Wait()
+	c.conn.Close()
+	c.vcpu.close()
+	c.packets.close()
+}
+
+func (c *stockClient) ask() {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	own, err := ownThread()
+	defer own.close()
+	in := bufio.NewReader(c.conn)
+	for ; ; time.Sleep(askEvery) {
+		var took silence
+		if err == nil {
+			took, err = c.askOnce(in, own)
+		}
+		c.mu.Lock()
+		c.worst = c.worst.or(took)
+		c.answers++
+		c.err = err
+		close(c.changed)
+		c.changed = make(chan struct{})
+		c.mu.Unlock()
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (c *stockClient) askOnce(in *bufio.Reader, own thread) (took silence, err error) {
+	threads := [...]thread{c.vcpu, c.packets, own}
+	var ran, waited [len(threads)]time.Duration
+	look := func() error {
+		for i, t := range threads {
+			on, until, err := t.times()
+			if err != nil {
+				return err
+			}
+			ran[i], waited[i] = on-ran[i], until-waited[i]
+		}
+		return nil
+	}
+	if err := look(); err != nil {
+		return took, err
+	}
+	asked := time.Now()
+	if _, err := fmt.Fprintln(c.conn, "still there?"); err != nil {
+		return took, err
+	}
+	if _, err := in.ReadSlice('\n'); err != nil {
+		return took, err
+	}
+	took.took = time.Since(asked)
+	if err := look(); err != nil {
+		return took, err
+	}
+	for i, into := range []*time.Duration{&took.vcpu, &took.packets, &took.client} {
+		*into = min(waited[i], took.took)
+	}
+	took.ran = min(ran[0], took.took)
+	return took, nil
+}
+
+// longest is the longest time without an answer in some time from now on. The stage asks the daemons nothing meanwhile: where all
+// have one processor the guest would wait for that.
+func (c *stockClient) longest(ctx context.Context, s *demo.Stage, lasts time.Duration) (silence, error) {
+	for _, name := range []string{"a", "b", "w"} {
+		s.Ignore(name, true)
+		defer s.Ignore(name, false)
+	}
+	c.mu.Lock()
+	c.worst = silence{}
+	c.mu.Unlock()
+	if err := wait(ctx, lasts); err != nil {
+		return silence{}, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for next := c.answers + 1; c.err == nil && c.answers < next; {
+		changed := c.changed
+		c.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		c.mu.Lock()
+		if ctx.Err() != nil {
+			return silence{}, fmt.Errorf("the guest stopped responding after %d replies: %w", c.answers, context.Cause(ctx))
+		}
+	}
+	if c.err != nil {
+		return silence{}, fmt.Errorf("after %d replies from the guest: %w", c.answers, c.err)
+	}
+	return c.worst, nil
+}

@@ -1,0 +1,139 @@
+package bench
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/pollux-ha/pollux/tools/demo"
+)
+
+const (
+	servingID   = "P2b"
+	serveTarget = 0.85
+	// serveRequests is how many requests one run of redis-benchmark makes: some tenths of a second.
+	serveRequests = 4000
+)
+
+// serving is P2b: redis-benchmark, 50 clients.
+type serving struct {
+	b        *bench
+	commands []string
+	rate     map[string]*pair    // requests a second
+	cpu      map[string]*pair    // microseconds of the primary's process for a request
+	twin     map[string]*samples // and of the replica's
+	perEpoch map[string]*samples // requests
+	pages    map[string]*samples // dirty ones in an epoch
+	last     map[string]map[string]Phase
+}
+
+func newServing(b *bench, t *tape) probe {
+	p := &serving{b: b, commands: []string{"SET", "GET"}, rate: map[string]*pair{}, cpu: map[string]*pair{}, twin: map[string]*samples{},
+		perEpoch: map[string]*samples{}, pages: map[string]*samples{}, last: map[string]map[string]Phase{}}
+	for _, c := range p.commands {
+		p.rate[c], p.cpu[c], p.twin[c] = t.pair(), t.pair(), t.samples()
+		p.perEpoch[c], p.pages[c] = t.samples(), t.samples()
+	}
+	return p
+}
+
+func (p *serving) half(ctx context.Context, s *stage, protected bool) error {
+	for _, command := range p.commands {
+		counted, _, err := s.counters(ctx)
+		if err != nil {
+			return err
+		}
+		before, err := p.cpuTimes(s, protected)
+		if err != nil {
+			return err
+		}
+		runs := p.b.count(4, 3)
+		err = s.Undisturbed(func() error {
+			for range runs {
+				rate, err := demo.RedisRate(ctx, s.Lab, serveRequests, command, "-t", command)
+				if err != nil {
+					return err
+				}
+				p.rate[command].of(protected).add(rate)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		after, err := p.cpuTimes(s, protected)
+		if err != nil {
+			return err
+		}
+		each := func(i int) float64 {
+			return float64(after[i]-before[i]) / float64(time.Microsecond) / float64(runs*serveRequests)
+		}
+		p.cpu[command].of(protected).add(each(0))
+		if !protected {
+			continue
+		}
+		p.twin[command].add(each(1))
+		now, _, err := s.counters(ctx)
+		if err != nil {
+			return err
+		}
+		if epochs := float64(now.Epochs - counted.Epochs); epochs > 0 {
+			p.perEpoch[command].add(float64(runs*serveRequests) / epochs)
+			p.pages[command].add(float64(now.DirtyPages-counted.DirtyPages) / epochs)
+		}
+		p.last[command] = s.epochs()
+	}
+	return nil
+}
+
+func (p *serving) loads(s *stage) []Load {
+	var all []Load
+	for _, command := range p.commands {
+		all = append(all, Load{ID: servingID, Case: command, Run: func(ctx context.Context) (int, error) {
+			runs := p.b.count(4, 3)
+			for range runs {
+				if _, err := demo.RedisRate(ctx, s.Lab, serveRequests, command, "-t", command); err != nil {
+					return 0, err
+				}
+			}
+			return runs * serveRequests, nil
+		}})
+	}
+	return all
+}
+
+// cpuTimes are what the primary's and the replica's processes have used.
+func (p *serving) cpuTimes(s *stage, protected bool) (t [2]time.Duration, err error) {
+	if t[0], err = s.CPUTime(s.primary); err != nil || !protected {
+		return t, err
+	}
+	t[1], err = s.CPUTime(s.replica)
+	return t, err
+}
+
+func (p *serving) rows() []Row {
+	var rows []Row
+	for _, command := range p.commands {
+		rate, cpu := p.rate[command], p.cpu[command]
+		r := rate.rateRow(servingID, command+", redis-benchmark, 50 clients", "1/s").toReach(serveTarget).
+			noted("guest, replica, daemons and load generator share the CPUs, so the ratio partly reflects CPU time: the \"cpu\" phases give the data-plane time per request")
+		r.Phases = maps.Clone(p.last[command])
+		if r.Phases == nil {
+			r.Phases = make(map[string]Phase)
+		}
+		for name, of := range map[string]struct {
+			unit string
+			*samples
+		}{
+			"cpu primary":        {"us/request", cpu.protected},
+			"cpu replica":        {"us/request", p.twin[command]},
+			"cpu solo":           {"us/request", cpu.solo},
+			"requests per epoch": {"requests", p.perEpoch[command]},
+			"pages per epoch":    {"pages", p.pages[command]},
+		} {
+			r.Phases[name] = of.phase(of.unit)
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}

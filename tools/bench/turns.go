@@ -1,0 +1,324 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+)
+
+// probeLimit is a probe's share of the time that all turns may take.
+const probeLimit = 5 * time.Minute
+
+// probe measures the same on the guest with and without its twin.
+type probe interface {
+	// half takes samples of one kind.
+	half(ctx context.Context, s *stage, protected bool) error
+	rows() []Row
+}
+
+// stage is what probes work on.
+type stage struct {
+	*demo.Stage
+	control *lincheck.Conn // to the guest, for orders
+	primary string         // the host that runs the guest
+	replica string         // the host of its twin
+	alone   bool           // that host is off
+}
+
+// turns has the probes measure a protected guest and one that runs alone, in turns, so that whatever
+// else goes on in the machine meets both.
+func (b *bench) turns(ctx context.Context, group []metric) error {
+	return b.onStage(ctx, func(s *stage) error { return b.takeTurns(ctx, s, group) })
+}
+
+// onStage measures on a cluster with a protected guest.
+func (b *bench) onStage(ctx context.Context, measure func(*stage) error) (err error) {
+	cluster, err := demo.NewStage(ctx, b.tell)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, cluster.Close(err != nil)) }()
+	s := &stage{Stage: cluster}
+	c, err := cluster.Dial(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to the guest: %w", err)
+	}
+	s.control = lincheck.NewConn(c)
+	defer s.control.Close()
+	return measure(s)
+}
+
+func (b *bench) takeTurns(ctx context.Context, s *stage, group []metric) error {
+	var t tape
+	var probes []probe
+	for _, m := range group {
+		probes = append(probes, m.probe(b, &t))
+	}
+	defer func() {
+		for _, p := range probes {
+			for _, r := range p.rows() {
+				b.add(r)
+			}
+		}
+	}()
+	elections, spoiled, halves := uint64(0), 0, 0
+	defer func() {
+		b.add(row("P4", "unwanted elections", "elections", samples{float64(elections)}).atMost(0).
+			noted("Raft term changes without a fault, under the load of the other rows, in %d intervals", halves))
+		b.add(row("P4", "protection lost for nothing", "stretches", samples{float64(spoiled)}).atMost(0).
+			noted("of %d intervals under load, those in which a false timeout made the guest run solo or fail over; their measurements are discarded", halves))
+	}()
+	turns := b.count(8, 2)
+	b.tell("warm-up and first baseline")
+	err := s.solo(ctx, func() error {
+		if err := s.half(ctx, probes, false); err != nil {
+			return err
+		}
+		t.rewind()
+		return s.sample(ctx, probes, false)
+	})
+	if err != nil {
+		return fmt.Errorf("first baseline: %w", err)
+	}
+	t.cut()
+	for turn := 0; turn < turns; {
+		b.tell("round %d", turn+1)
+		t.mark()
+		n, err := b.protectedHalf(ctx, s, probes)
+		halves++
+		elections += n
+		if errors.Is(err, errSpoiled) && spoiled < maxSpoiled*turns {
+			b.tell("%v", err)
+			spoiled++
+			t.rewind()
+			if _, err := s.AwaitProtected(ctx); err != nil {
+				return err
+			}
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("round %d, protected: %w", turn+1, err)
+		}
+		last := turn == turns-1
+		if last {
+			if err := b.profiles(ctx, s, probes, true); err != nil {
+				return err
+			}
+		}
+		err = s.solo(ctx, func() error {
+			if err := s.half(ctx, probes, false); err != nil || !last {
+				return err
+			}
+			return b.profiles(ctx, s, probes, false)
+		})
+		if err != nil {
+			return fmt.Errorf("round %d, solo: %w", turn+1, err)
+		}
+		t.cut()
+		turn++
+	}
+	return nil
+}
+
+// solo measures while the replica's host is off.
+func (s *stage) solo(ctx context.Context, measure func() error) error {
+	g, err := s.AwaitProtected(ctx)
+	if err != nil {
+		return err
+	}
+	if s.replica, err = s.Separate(ctx); err != nil {
+		return err
+	}
+	s.primary, s.alone = g.Primary, true
+	if err := measure(); err != nil {
+		return err
+	}
+	s.alone = false
+	return s.Reunite(ctx, s.replica)
+}
+
+// settles is for how long the daemons are busy with a host that has come or gone: they start, catch up, and sign what has happened. The first
+// probe would count that as the cost of protection, or of being alone.
+const settles = 5 * time.Second
+
+// half has all probes take samples of one kind.
+func (s *stage) half(ctx context.Context, probes []probe, protected bool) error {
+	if err := s.Undisturbed(func() error { return wait(ctx, settles) }); err != nil {
+		return err
+	}
+	return s.sample(ctx, probes, protected)
+}
+
+func (s *stage) sample(ctx context.Context, probes []probe, protected bool) error {
+	for _, p := range probes {
+		if err := p.half(ctx, s, protected); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxSpoiled is how many stretches may be lost for each that is wanted, before the run is given up.
+const maxSpoiled = 2
+
+var errSpoiled = errors.New("the state changed during the measurement")
+
+// protectedHalf returns how many elections there were meanwhile.
+func (b *bench) protectedHalf(ctx context.Context, s *stage, probes []probe) (uint64, error) {
+	g, err := s.Fresh(ctx)
+	if err != nil {
+		return 0, err
+	}
+	s.primary, s.replica = g.Primary, g.Replica
+	before, err := s.RaftTerm(ctx)
+	if err != nil {
+		return 0, err
+	}
+	failed := s.half(ctx, probes, true)
+	now, err := s.Fresh(ctx)
+	if err != nil {
+		return 0, errors.Join(failed, err)
+	}
+	after, err := s.RaftTerm(ctx)
+	if err != nil {
+		return 0, errors.Join(failed, err)
+	}
+	// A takeover explains everything else.
+	return after - before, cmp.Or(unchanged(g, now), failed)
+}
+
+// unchanged says what happened to the guest between two looks.
+func unchanged(before, now *console.Guest) error {
+	if now.State != before.State || now.Term != before.Term {
+		return fmt.Errorf("the guest was %s on %s in term %d and is %s on %s in term %d (%s): %w",
+			before.State, before.Primary, before.Term, now.State, now.Primary, now.Term, now.Detail, errSpoiled)
+	}
+	return nil
+}
+
+// order gives the guest an order.
+func (s *stage) order(args ...string) (lincheck.Reply, error) {
+	r, err := s.control.Do(args...)
+	if err == nil && r.Type == lincheck.ErrorReply {
+		err = fmt.Errorf("the guest rejected %s: %s", args[0], r.Text)
+	}
+	return r, err
+}
+
+// epochs is what the primary says of its last epochs.
+func (s *stage) epochs() map[string]Phase {
+	status := s.Primary()
+	if status == nil {
+		return nil
+	}
+	return epochTimings(status)
+}
+
+// counters are what the primary's process has counted so far, and when it was asked.
+func (s *stage) counters(ctx context.Context) (ipc.Status, time.Time, error) {
+	if _, err := s.Fresh(ctx); err != nil {
+		return ipc.Status{}, time.Time{}, err
+	}
+	status := s.Primary()
+	if status == nil {
+		return ipc.Status{}, time.Time{}, errors.New("the primary reports no status")
+	}
+	return *status, time.Now(), nil
+}
+
+// tape holds all samples of the probes, and takes back those that turned out to be worth nothing.
+type tape struct {
+	all   []*samples
+	marks []int
+	cuts  map[*samples][]int // lengths after each solo interval
+}
+
+// samples are new ones, on the tape.
+func (t *tape) samples() *samples {
+	s := new(samples)
+	t.all, t.marks = append(t.all, s), append(t.marks, 0)
+	return s
+}
+
+func (t *tape) pair() *pair { return &pair{tape: t, protected: t.samples(), solo: t.samples()} }
+
+func (t *tape) mark() {
+	for i, s := range t.all {
+		t.marks[i] = len(*s)
+	}
+}
+
+// rewind takes back what came after the last mark.
+func (t *tape) rewind() {
+	for i, s := range t.all {
+		*s = (*s)[:t.marks[i]]
+	}
+}
+
+// cut ends a solo interval.
+func (t *tape) cut() {
+	if t.cuts == nil {
+		t.cuts = map[*samples][]int{}
+	}
+	for _, s := range t.all {
+		t.cuts[s] = append(t.cuts[s], len(*s))
+	}
+}
+
+// baseline is the solo throughput: the higher of the rates before and after each protected interval, and the median of those.
+func (t *tape) baseline(solo *samples) float64 {
+	var higher samples
+	from, before := 0, 0.0
+	for i, to := range t.cuts[solo] {
+		after := (*solo)[from:to].median()
+		if i > 0 {
+			higher.add(max(before, after))
+		}
+		from, before = to, after
+	}
+	return cmp.Or(higher.median(), solo.median()) // a run can end in its first round
+}
+
+// pair is samples of the same with and without protection.
+type pair struct {
+	tape            *tape
+	protected, solo *samples
+}
+
+func (p *pair) of(protected bool) *samples {
+	if protected {
+		return p.protected
+	}
+	return p.solo
+}
+
+// row compares the two.
+func (p *pair) row(id, name, unit string) Row {
+	return row(id, name, unit, *p.protected).against(p.solo.median())
+}
+
+func (p *pair) baseline() float64 { return p.tape.baseline(p.solo) }
+
+// rateRow compares two throughputs.
+func (p *pair) rateRow(id, name, unit string) Row {
+	return row(id, name, unit, *p.protected).against(p.baseline())
+}
+
+// wait lets time pass.
+func wait(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -1,0 +1,298 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/checkpoint"
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/lockstep"
+	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
+	"github.com/pollux-ha/pollux/vmm"
+	"github.com/pollux-ha/pollux/vmm/memory"
+)
+
+const (
+	// A piece of a guest's work is to write some bytes at each address of so many pages, one after the other. With one byte from each to
+	// the next that is about 10,000 pages a second on a fast processor.
+	workPages = 32
+	workEach  = 8
+	// workBegins leaves out what the guest itself consists of.
+	workBegins = heap
+	// patientSilence is for machines whose processors are busy: nothing fails here.
+	patientSilence = 2 * time.Second
+)
+
+var (
+	primaryParty = raftstate.Party{Host: "a", Incarnation: 1}
+	replicaParty = raftstate.Party{Host: "b", Incarnation: 1}
+)
+
+// twins are a guest that works, its primary's side, and a replica, in this process. Between them is TCP with TLS, as in production. What
+// Raft would decide is applied at once.
+type twins struct {
+	guest     *scatter
+	vcpu      thread
+	engine    *lockstep.Engine
+	replica   *memory.RAM
+	listener  net.Listener
+	serving   sync.WaitGroup
+	at        uint64 // where the guest works next
+	began     time.Time
+	protected chan time.Duration // since began, once
+
+	applying sync.Mutex // guards the replica's memory
+
+	mu    sync.Mutex
+	pact  *raftstate.State
+	index uint64
+	told  bool
+}
+
+func newTwins(memoryBytes uint64) (_ *twins, err error) {
+	t := &twins{at: workBegins, protected: make(chan time.Duration, 1), pact: raftstate.NewState()}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, t.close())
+		}
+	}()
+	spec := raftstate.Spec{Hosts: []string{primaryParty.Host, replicaParty.Host}, Kernel: "scatter", MemoryBytes: memoryBytes, CPUs: 1}
+	t.apply(raftstate.Command{Kind: raftstate.Create, Guest: streamPeer, ID: "create", Spec: &spec})
+	begun := t.apply(raftstate.Command{Kind: raftstate.Start, Guest: streamPeer, ID: "start", By: primaryParty})
+	if !begun.Applied {
+		return nil, fmt.Errorf("start the guest: %s", begun.Reason)
+	}
+	if t.replica, err = memory.New(memoryBytes); err != nil {
+		return nil, err
+	}
+	dial, err := t.listen()
+	if err != nil {
+		return nil, err
+	}
+	begin := func(m *vmm.Machine) error {
+		if err := fillRAM(m.RAM()); err != nil {
+			return err
+		}
+		if t.engine, err = lockstep.New(lockstep.Config{Guest: streamPeer, Self: primaryParty, Machine: m, Host: t, Dial: dial, Silence: patientSilence, AckLimit: time.Minute, ScrubPages: -1}); err != nil {
+			return err
+		}
+		return t.engine.Begin(lockstep.Start{Assignment: begun.Assignment})
+	}
+	if t.guest, err = newScatter(memoryBytes, 1, 0, begin, func(p *vmm.Pause) bool { return t.engine.OnPause(p) }); err != nil {
+		return nil, err
+	}
+	t.vcpu, err = vcpuThread(os.Getpid())
+	return t, err
+}
+
+// fillRAM leaves no page that is empty or compresses, but for those that the guest itself is in.
+func fillRAM(ram *memory.RAM) error {
+	random := rand.NewChaCha8([32]byte{1})
+	return ram.Fill(workBegins, ram.Size()-workBegins, func(p []byte) error {
+		_, err := random.Read(p)
+		return err
+	})
+}
+
+func (t *twins) close() error {
+	var err error
+	if t.engine != nil {
+		t.engine.Close()
+	}
+	if t.listener != nil {
+		t.listener.Close()
+	}
+	t.serving.Wait()
+	if t.vcpu.stat != nil {
+		t.vcpu.close()
+	}
+	if t.guest != nil {
+		err = t.guest.close()
+	}
+	if t.replica != nil {
+		err = errors.Join(err, t.replica.Close())
+	}
+	return err
+}
+
+// protect begins to fill the replica. The time until the guest is protected comes from t.protected.
+func (t *twins) protect() {
+	t.began = time.Now()
+	t.engine.SetPeer(ipc.Peer{Party: replicaParty, Patches: true})
+}
+
+// work has the guest do one more piece, of other pages than the last.
+func (t *twins) work(ctx context.Context, done *work) error {
+	if t.at+workPages*memory.PageSize+workEach > t.guest.machine.RAM().Size() {
+		t.at = workBegins
+	}
+	b := binary.LittleEndian.AppendUint64(nil, t.at)
+	for _, v := range []uint64{1, workPages * memory.PageSize, 1, workEach / 8, 1} { // as scatter.S names them
+		b = binary.LittleEndian.AppendUint64(b, v)
+	}
+	if err := t.guest.machine.RAM().Write(mailbox+16, b); err != nil {
+		return fmt.Errorf("fill in the guest's mailbox: %w", err)
+	}
+	t.at += workPages * memory.PageSize
+	_, before, err := t.vcpu.times()
+	if err != nil {
+		return err
+	}
+	begin := time.Now()
+	if err := t.guest.write(ctx); err != nil {
+		return err
+	}
+	took := time.Since(begin)
+	done.took += took
+	done.pieces++
+	_, after, err := t.vcpu.times()
+	done.waited += min(after-before, took) // it may have waited before
+	return err
+}
+
+// compare waits until the replica's memory is the guest's, which does nothing any more. A figure about bytes that have not arrived would be
+// worth nothing.
+func (t *twins) compare(ctx context.Context) error {
+	t.engine.EndEpoch()
+	for {
+		t.applying.Lock()
+		same := bytes.Equal(t.replica.Bytes(), t.guest.machine.RAM().Bytes())
+		t.applying.Unlock()
+		if same {
+			return nil
+		}
+		if wait(ctx, 10*time.Millisecond) != nil {
+			return errors.New("the replica's memory differs from the guest's")
+		}
+	}
+}
+
+// spent is the processor time of both sides, without the guest's own.
+func (t *twins) spent() (time.Duration, error) {
+	on, _, err := t.vcpu.times()
+	if err != nil {
+		return 0, err
+	}
+	all, err := processorTime()
+	return all - on, err
+}
+
+// listen lets the replica be called.
+func (t *twins) listen() (func(context.Context, lockstep.Route) (net.Conn, error), error) {
+	listener, dial, err := listenTLS()
+	if err != nil {
+		return nil, err
+	}
+	t.listener = listener
+	t.serving.Go(func() {
+		for {
+			conn, err := t.listener.Accept()
+			if err != nil {
+				return
+			}
+			t.serving.Go(func() {
+				defer conn.Close()
+				_ = t.serve(conn) // the primary calls again, and the metric has a limit
+			})
+		}
+	})
+	return func(ctx context.Context, _ lockstep.Route) (net.Conn, error) { return dial(ctx) }, nil
+}
+
+// listenTLS listens on this machine for connections like those between two hosts, and returns how they are made.
+func listenTLS() (net.Listener, func(context.Context) (net.Conn, error), error) {
+	identity, err := throwawayIdentity()
+	if err != nil {
+		return nil, nil, err
+	}
+	l, err := tls.Listen("tcp", "127.0.0.1:0", identity.ServerConfig(pki.ALPNStream))
+	if err != nil {
+		return nil, nil, fmt.Errorf("listen for the stream: %w", err)
+	}
+	d := tls.Dialer{Config: identity.ClientConfig(streamPeer, pki.ALPNStream)}
+	return l, func(ctx context.Context) (net.Conn, error) { return d.DialContext(ctx, "tcp", l.Addr().String()) }, nil
+}
+
+// serve is the replica: it acknowledges each epoch once it holds all of it, and applies it then.
+func (t *twins) serve(conn net.Conn) error {
+	reader, writer := checkpoint.NewReader(conn, t.replica, checkpoint.DefaultLimits()), checkpoint.NewWriter(conn)
+	defer reader.Close()
+	for {
+		m, err := reader.Next()
+		if err != nil {
+			return err
+		}
+		switch m := m.(type) {
+		case *checkpoint.Hello:
+			err = writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, Party: replicaParty})
+			term := m.Term
+			t.serving.Go(func() { sendHeartbeats(writer, term) })
+		case *checkpoint.Staged:
+			err = writer.Write(&checkpoint.Ack{Epoch: m.Number, Digest: m.Digest})
+			t.applying.Lock()
+			m.Apply(t.replica)
+			t.applying.Unlock()
+			m.Release()
+		case *checkpoint.Goodbye:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// sendHeartbeats runs until the connection is closed. Like a real replica it also sends while a large epoch is arriving.
+func sendHeartbeats(w *checkpoint.Writer, term raftstate.Term) {
+	for range time.Tick(patientSilence / 20) {
+		if w.Write(&checkpoint.Heartbeat{Term: term}) != nil {
+			return
+		}
+	}
+}
+
+func (t *twins) apply(c raftstate.Command) raftstate.Verdict {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.index++
+	return t.pact.Apply(c, t.index)
+}
+
+// Propose implements lockstep.Host.
+func (t *twins) Propose(c raftstate.Command) {
+	go func() {
+		v := t.apply(c)
+		if v.Assignment.Mode == raftstate.Protected {
+			t.mu.Lock()
+			if !t.told {
+				t.told = true
+				t.protected <- time.Since(t.began)
+			}
+			t.mu.Unlock()
+		}
+		t.engine.Assigned(v.Assignment)
+		t.engine.Answered(ipc.Answer{ID: c.ID, Verdict: &v})
+	}()
+}
+
+// WriteMarker implements lockstep.Host. There is no disk.
+func (t *twins) WriteMarker(term raftstate.Term) { go t.engine.MarkerDurable(term) }
+
+func (t *twins) Refused(string)                                         {}
+func (t *twins) Ended(primaryfsm.Outcome, raftstate.Assignment, string) {}
+func (t *twins) Healed(int, time.Duration)                              {}
+func (t *twins) ReplicaLost([]uint32, bool)                             {}
+func (t *twins) ReplicaDiskLost(int, []checkpoint.BlockRange, bool)     {}
+func (t *twins) LinkChanged(ipc.Link)                                   {}
+func (t *twins) Changed()                                               {}

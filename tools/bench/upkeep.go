@@ -1,0 +1,96 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"time"
+
+	"github.com/pollux-ha/pollux/tools/demo"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+)
+
+const (
+	upkeepClients = 6
+	// upkeepTarget is the share of their replies that clients keep. Less than a tenth nobody notices.
+	upkeepTarget = 0.9
+	// backupsUnder is where hosts let people put backups, unless their configuration says otherwise.
+	backupsUnder = "/var/tmp"
+)
+
+// chore is something that operators do with a guest while it serves its clients.
+type chore struct {
+	name  string
+	words func(round int) []string // of its command
+
+	rate, usualRate, gap, usualGap, took samples
+}
+
+// upkeep measures what clients notice of a drill, a snapshot and a backup of their protected guest (P12).
+func (b *bench) upkeep(ctx context.Context) error {
+	if err := os.MkdirAll(backupsUnder, 0o1777); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(backupsUnder, "pollux-bench")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	host, port, _ := net.SplitHostPort(demo.GuestAddress) // a constant
+	chores := []*chore{
+		{name: "a drill", words: func(int) []string {
+			return []string{"guest", "drill", demo.GuestName, "--address", host + "/24", "--probe", "tcp:" + port, "--room", "64M"}
+		}},
+		{name: "a snapshot", words: func(round int) []string {
+			return []string{"guest", "snapshot", "create", demo.GuestName, fmt.Sprint("round-", round)}
+		}},
+		{name: "a backup", words: func(int) []string { return []string{"guest", "backup", demo.GuestName, "--to", dir} }},
+	}
+	defer func() {
+		for _, c := range chores {
+			b.add(row("P12", "replies during "+c.name, "1/s", c.rate).against(c.usualRate.median()).toReach(upkeepTarget).
+				noted("to %d clients while the command runs, which takes %s ms (p50). The guest received %d MB beforehand. Baseline: the higher of the rates before and after",
+					upkeepClients, number(round(c.took.median())), storedBytes/1_000_000))
+			b.add(row("P12", "the longest gap of any client during "+c.name, "ms", c.gap).against(c.usualGap.median()))
+		}
+	}()
+	return b.besideClients(ctx, upkeepClients, "upkeep", func(s *demo.Stage, recorder *lincheck.Recorder) error {
+		if err := store(ctx, s); err != nil {
+			return err
+		}
+		for round := range b.count(5, 2) {
+			for _, c := range chores {
+				if err := s.Undisturbed(func() error { return c.measure(ctx, s, recorder, round) }); err != nil {
+					return fmt.Errorf("%s: %w", c.name, err)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (c *chore) measure(ctx context.Context, s *demo.Stage, r *lincheck.Recorder, round int) error {
+	before := r.Now()
+	if err := wait(ctx, time.Second); err != nil {
+		return err
+	}
+	begin := r.Now()
+	if _, err := s.Node("w").Command(ctx, "", c.words(round)...); err != nil {
+		return err
+	}
+	end := r.Now()
+	if err := wait(ctx, end-begin); err != nil {
+		return err
+	}
+	after := r.Now()
+	rate := func(from, to time.Duration) float64 {
+		return float64(r.Latency(from, to).Replies) / (to - from).Seconds()
+	}
+	c.took.addTime(end - begin)
+	c.rate.add(rate(begin, end))
+	c.gap.addTime(r.LongestWait(begin, end))
+	c.usualRate.add(max(rate(before, begin), rate(end, after)))
+	c.usualGap.addTime(r.LongestWait(end, after))
+	return nil
+}

@@ -1,0 +1,175 @@
+package demo
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// monitorInterval is how often the monitor asks.
+const monitorInterval = 100 * time.Millisecond
+
+// monitor asks the daemons about the guest, again and again, and remembers what they said.
+type monitor struct {
+	cluster *cluster
+
+	mu      sync.Mutex
+	guest   *console.Guest         // the newest answer
+	asked   time.Time              // when that question was put
+	changed chan struct{}          // closed and replaced with every answer
+	seen    map[string]*ipc.Status // by incarnation: what each process last said as a primary
+	down    map[string]bool        // machines that must not be asked: they can't answer
+}
+
+func newMonitor(c *cluster) *monitor {
+	return &monitor{cluster: c, changed: make(chan struct{}), seen: make(map[string]*ipc.Status), down: make(map[string]bool)}
+}
+
+// run asks until ctx ends.
+func (m *monitor) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		asked := time.Now()
+		if g := m.ask(ctx); g != nil {
+			m.take(g, asked)
+		}
+		select {
+		case <-time.After(m.cluster.pollPause(monitorInterval, time.Since(asked))):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// ask asks all hosts at once, or the witness where none of them answers, and returns the answer that
+// knows most.
+func (m *monitor) ask(ctx context.Context) *console.Guest {
+	ctx, cancel := context.WithTimeout(ctx, m.cluster.answerTime())
+	defer cancel()
+	answers := make(chan *console.Guest)
+	asked := 0
+	for _, n := range m.cluster.hosts {
+		if m.isDown(n.Name) {
+			continue
+		}
+		asked++
+		go func() {
+			g, _ := n.client().Guest(ctx, guestName)
+			answers <- g
+		}()
+	}
+	var best *console.Guest
+	for range asked {
+		// A host that has just come back may be behind.
+		if g := <-answers; g != nil && (best == nil || g.Term > best.Term || g.Term == best.Term && len(g.Processes) > len(best.Processes)) {
+			best = g
+		}
+	}
+	if best == nil && !m.isDown(m.cluster.witness.Name) {
+		best, _ = m.cluster.witness.client().Guest(ctx, guestName)
+	}
+	return best
+}
+
+func (m *monitor) take(g *console.Guest, asked time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.guest != nil && g.Term < m.guest.Term {
+		return // from a host that is behind
+	}
+	m.guest, m.asked = g, asked
+	for _, p := range g.Processes {
+		if p.Status != nil && p.Status.Role == ipc.RolePrimary {
+			m.seen[p.Incarnation] = p.Status
+		}
+	}
+	close(m.changed)
+	m.changed = make(chan struct{})
+}
+
+// setDown has the monitor ask a machine no more, or again.
+func (m *monitor) setDown(name string, down bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.down[name] = down
+}
+
+func (m *monitor) isDown(name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.down[name]
+}
+
+// assume overrides the state of the newest answer: what has just been ordered no daemon has told yet.
+func (m *monitor) assume(state string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.guest != nil {
+		g := *m.guest
+		g.State = state
+		m.guest = &g
+	}
+}
+
+// now is the newest answer; nil: none yet.
+func (m *monitor) now() *console.Guest {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.guest
+}
+
+// await waits until the guest is as wanted, by an answer to a question asked from now on.
+func (m *monitor) await(ctx context.Context, what string, wanted func(*console.Guest) bool) (*console.Guest, error) {
+	ctx, cancel := m.cluster.bounded(ctx)
+	defer cancel()
+	begin := time.Now()
+	defer waiting(m.cluster.tell, func() string { return "until " + what + "; the guest is: " + m.state() })()
+	for {
+		m.mu.Lock()
+		g, asked, changed := m.guest, m.asked, m.changed
+		m.mu.Unlock()
+		if g != nil && asked.After(begin) && wanted(g) {
+			return g, nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return g, fmt.Errorf("gave up waiting until %s (%w); the guest is: %s", what, context.Cause(ctx), m.state())
+		}
+	}
+}
+
+// protected says whether the guest is replicated between two different hosts, in the mode that it should have.
+func protected(g *console.Guest) bool {
+	want := "protected"
+	if g.Spec.Mode == raftstate.Mirror {
+		want = ipc.ModeMirrored
+	}
+	return g.State == want && g.Replica != "" && g.Replica != g.Primary
+}
+
+// primary is what the primary's process last said; nil: nothing.
+func primary(g *console.Guest) *ipc.Status {
+	for _, p := range g.Processes {
+		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
+			return p.Status
+		}
+	}
+	return nil
+}
+
+// totals sums up what all primaries have said. A process that died has done a little more than it
+// last said.
+func (m *monitor) totals() (epochs, wireBytes, dirtyBytes uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.seen {
+		epochs += s.Epochs
+		wireBytes += s.WireBytes
+		dirtyBytes += s.DirtyBytes
+	}
+	return
+}

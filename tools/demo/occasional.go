@@ -1,0 +1,76 @@
+package demo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pollux-ha/pollux/tools/lincheck"
+)
+
+// The checking clients all have a request open when a fault strikes, so none of them sends one during the outage. Occasional clients do, one
+// after the other, over more than the default silence timeout.
+const (
+	occasionalClients = 10
+	occasionalEvery   = 15 * time.Millisecond
+)
+
+// occasional are connections that are idle between faults.
+type occasional [occasionalClients]struct {
+	mu   sync.Mutex // faults can overlap
+	conn net.Conn
+}
+
+// connect opens the connections until ctx ends.
+func (o *occasional) connect(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
+	for i := range o {
+		conn, err := dial(ctx)
+		if err != nil {
+			return fmt.Errorf("connect an occasional client: %w", err)
+		}
+		o[i].conn = conn
+		context.AfterFunc(ctx, func() { conn.Close() })
+	}
+	_, err := o.ping(0)() // the guest's side of each connection is committed
+	return err
+}
+
+// ask spreads the clients' requests over an outage. Call the returned function after the outage, for the longest wait.
+func (o *occasional) ask() func() (time.Duration, error) {
+	replies := o.ping(occasionalEvery)
+	return func() (time.Duration, error) {
+		wait, err := replies()
+		if err == nil {
+			// A retransmission doubles TCP's timeout until a later segment needs none. The next fault must not inherit that backoff.
+			_, err = o.ping(0)()
+		}
+		return wait, err
+	}
+}
+
+// ping has each client send one request, an interval apart. The returned function waits for the replies, and returns the longest wait.
+func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) {
+	var asking sync.WaitGroup
+	waits, errs := make([]time.Duration, len(o)), make([]error, len(o))
+	for i := range o {
+		asking.Go(func() {
+			time.Sleep(time.Duration(i) * interval)
+			c := &o[i]
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			sent := time.Now()
+			if errs[i] = c.conn.SetDeadline(sent.Add(protectedPatience)); errs[i] == nil {
+				_, errs[i] = lincheck.NewConn(c.conn).Do("PING")
+			}
+			waits[i] = time.Since(sent)
+		})
+	}
+	return func() (time.Duration, error) {
+		asking.Wait()
+		return slices.Max(waits), errors.Join(errs...)
+	}
+}

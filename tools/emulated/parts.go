@@ -1,0 +1,127 @@
+package emulated
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/tools/emulated/emulator"
+)
+
+// Debian's packages.
+const (
+	packageQEMU = "qemu-system-x86"
+	// A machine with a boot loader may start the next time with a kernel that is installed on it, so it gets one with all drivers. One
+	// without any kernel is a container or the like.
+	packageKernel      = "linux-image-amd64"
+	packageSmallKernel = "linux-image-cloud-amd64"
+)
+
+// modules are what Pollux needs of an emulated host's kernel, besides the drivers of its hardware.
+var modules = []string{"tun", "bridge", "veth", "sch_ingress", "cls_u32", "act_mirred"}
+
+// Parts are what an emulated host is made of: what the distribution's packages have installed on this machine.
+type Parts struct {
+	QEMU    emulator.QEMU
+	Kernel  *Kernel
+	Modules []string
+	Files   map[string]string // programs of this machine with their libraries, as Host.Files has them
+}
+
+// Find finds an emulated host's parts, with these programs (Debian's package of each by its name). The error names everything that is
+// missing at once, and the command that installs it.
+func Find(ctx context.Context, programs map[string]string) (*Parts, error) {
+	p := &Parts{Files: make(map[string]string)}
+	var lacks []missing
+	if path, err := exec.LookPath("qemu-system-x86_64"); err != nil {
+		lacks = append(lacks, missing{fmt.Sprintf("QEMU %d or later", emulator.LeastQEMU), packageQEMU})
+	} else {
+		p.QEMU.Program = path
+		version, err := p.QEMU.Major(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if version < emulator.LeastQEMU {
+			lacks = append(lacks, missing{fmt.Sprintf("QEMU %d or later (the installed version %d has an emulation bug)", emulator.LeastQEMU, version), packageQEMU})
+		}
+	}
+	p.Modules = append(p.QEMU.Drivers(emulator.Spec{}), modules...)
+	kernel, pkg := installedKernel("/", p.Modules)
+	if kernel == nil {
+		lacks = append(lacks, missing{"a Linux kernel in /boot", pkg})
+	} else if unix.Access(kernel.Image, unix.R_OK) != nil {
+		return nil, fmt.Errorf("an emulated host needs the local kernel, and only root can read %s: run the demo as root", kernel.Image)
+	}
+	p.Kernel = kernel
+	for _, name := range sorted(programs) {
+		path, err := exec.LookPath(name)
+		if err != nil {
+			lacks = append(lacks, missing{name, programs[name]})
+			continue
+		}
+		libraries, err := Libraries(ctx, "ldd", path)
+		if err != nil {
+			return nil, err
+		}
+		p.Files["/usr/bin/"+name] = path
+		for _, l := range libraries {
+			p.Files[l] = l
+		}
+	}
+	if len(lacks) > 0 {
+		return nil, thisSystem(ctx).advise(lacks)
+	}
+	return p, nil
+}
+
+// installedKernel is a kernel that has these modules: the one that runs, or else the newest. Where there is none, it is the package to
+// install.
+func installedKernel(tree string, modules []string) (_ *Kernel, pkg string) {
+	images, _ := filepath.Glob(filepath.Join(tree, "boot/vmlinuz-*")) // the pattern is good
+	var releases []string
+	for _, i := range images {
+		releases = append(releases, strings.TrimPrefix(filepath.Base(i), "vmlinuz-"))
+	}
+	running := ""
+	var name unix.Utsname
+	if unix.Uname(&name) == nil {
+		running = unix.ByteSliceToString(name.Release[:])
+	}
+	slices.SortFunc(releases, func(a, b string) int {
+		switch running {
+		case a:
+			return -1
+		case b:
+			return 1
+		}
+		return slices.Compare(numbers(b), numbers(a))
+	})
+	for _, r := range releases {
+		k, err := OpenKernel(tree, r)
+		if err != nil {
+			continue
+		}
+		if _, err := k.Modules(modules...); err == nil {
+			return k, ""
+		}
+	}
+	if len(releases) == 0 {
+		return nil, packageSmallKernel
+	}
+	return nil, packageKernel
+}
+
+// numbers are those in a kernel's release, as 6, 12, 95.
+func numbers(release string) (all []int) {
+	for _, word := range strings.FieldsFunc(release, func(r rune) bool { return r < '0' || r > '9' }) {
+		n, _ := strconv.Atoi(word) // digits
+		all = append(all, n)
+	}
+	return all
+}

@@ -1,0 +1,115 @@
+package nbdexport
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/internal/throttle"
+)
+
+const (
+	// bitmap is the name under which clients ask what has changed: qemu:dirty-bitmap:changed.
+	bitmap = "changed"
+	// markMax is how much qemu-io takes in one command, in bytes.
+	markMax       = 1 << 30
+	dialEvery     = 10 * time.Millisecond
+	complaintsMax = 500
+)
+
+// findTools says what has to be installed.
+func findTools() error {
+	for _, tool := range []string{"qemu-nbd", "qemu-img", "qemu-io"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			return fmt.Errorf("an export requires %s: apt-get install qemu-utils (Debian, Ubuntu), dnf install qemu-img (RHEL, Fedora)", tool)
+		}
+	}
+	return nil
+}
+
+// runChild runs a process that ends with this one. It is a group of its own, so that a Ctrl-C is this process's to pass on.
+func runChild(cmd *exec.Cmd) error {
+	runtime.LockOSThread() // the signal comes when the thread ends that has started it
+	defer runtime.UnlockOSThread()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	return cmd.Run()
+}
+
+// runTool runs one of QEMU's in a directory.
+func runTool(ctx context.Context, dir string, prepare func(*exec.Cmd), words ...string) error {
+	var said bytes.Buffer
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Dir, cmd.Stderr = dir, &said
+	if prepare != nil {
+		prepare(cmd)
+	}
+	if err := runChild(cmd); err != nil {
+		return fmt.Errorf("%s: %w: %s", words[0], err, textfmt.Short(strings.TrimSpace(said.String()), complaintsMax))
+	}
+	return nil
+}
+
+// makeOverlay makes an image that has no data, and a bitmap of the ranges. QEMU sets bits only for what is written, so that is done to another image.
+func makeOverlay(ctx context.Context, dir string, d Disk, changed []byteRange) (name string, err error) {
+	name, scratch := "."+d.Name+".qcow2", "."+d.Name+".scratch"
+	defer os.Remove(filepath.Join(dir, scratch))
+	var writes bytes.Buffer
+	for _, r := range changed {
+		for at, end := r.Offset, r.Offset+r.Bytes; at < end; at += markMax {
+			fmt.Fprintln(&writes, "write -q -z", at, min(markMax, end-at))
+		}
+	}
+	size, unit := fmt.Sprint(d.Size), fmt.Sprint(backupstore.ClusterBytes)
+	for _, words := range [][]string{
+		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", scratch, size}, // with few tables, whatever the disk's size
+		{"qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", name, size},
+		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, scratch, bitmap},
+		{"qemu-io", "-f", "qcow2", "--cache=unsafe", scratch},
+		{"qemu-img", "bitmap", "-f", "qcow2", "--add", "-g", unit, "--disable", "--merge", bitmap, "-b", scratch, "-F", "qcow2", name, bitmap},
+	} {
+		if err := runTool(ctx, dir, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(writes.Bytes()) }, words...); err != nil {
+			return "", fmt.Errorf("create the bitmap of %s: %w", d.Name, err)
+		}
+	}
+	return name, nil
+}
+
+// serveDisk serves a file below root at a socket until ctx ends. With an overlay its bitmap is offered, too.
+func serveDisk(ctx context.Context, root *os.File, disk, overlay, socket string) error {
+	file := "/proc/self/fd/3/" + disk
+	words := []string{"qemu-nbd", "--read-only", "--persistent", "--shared=0", "--socket", socket}
+	if overlay == "" {
+		words = append(words, "--format=raw", file)
+	} else {
+		words = append(words, "--bitmap", bitmap, "--image-opts", "driver=qcow2,file.filename="+overlay+",backing.driver=raw,backing.file.filename="+file)
+	}
+	return runTool(ctx, filepath.Dir(socket), func(cmd *exec.Cmd) { cmd.ExtraFiles = []*os.File{root} }, words...)
+}
+
+// awaitServer waits for a server's greeting: its socket is there before it has opened its disk.
+func awaitServer(ctx context.Context, socket string) error {
+	for throttle.Sleep(ctx, dialEvery) {
+		conn, err := net.Dial("unix", socket)
+		if err != nil {
+			continue
+		}
+		stop := context.AfterFunc(ctx, func() { conn.Close() })
+		_, err = io.ReadFull(conn, make([]byte, 1))
+		stop()
+		if conn.Close(); err == nil {
+			return nil
+		}
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,152 @@
+package nbdexport
+
+import (
+	"archive/zip"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/storage/cbt"
+	"github.com/pollux-ha/pollux/storage/encryption"
+)
+
+// A file of sums is a zip archive with one of these comments, and a member for each disk. In format 1 that has the cbt.Sum
+// of each block. In format 2 it has the number of blocks, then the number and the cbt.Sums of each segment with data.
+// Numbers have 64 bits, little-endian.
+const denseComment, sumsComment = "pollux sums 1", "pollux sums 2"
+
+// earlier is a moment that another one is compared with.
+type earlier interface {
+	// sums are those of a disk.
+	sums(disk string) (checksums, error)
+	io.Closer
+}
+
+// openEarlier opens an image of a guest's backup, or a file of sums.
+func openEarlier(path, guest string, keys encryption.Keys) (earlier, error) {
+	if backupstore.IsImageName(filepath.Base(path)) {
+		w, err := backupstore.OpenWholeOf(path, guest, keys)
+		return backup{w}, err
+	}
+	z, err := zip.OpenReader(path)
+	if err == nil && z.Comment != sumsComment && z.Comment != denseComment {
+		z.Close()
+		err = zip.ErrFormat
+	}
+	if errors.Is(err, zip.ErrFormat) {
+		err = errors.New("neither a complete --sums file nor a backup image")
+	}
+	return sumsFile{z}, err
+}
+
+type backup struct{ *backupstore.Whole }
+
+func (b backup) sums(disk string) (checksums, error) {
+	if c := b.Disks[disk]; c != nil {
+		return sparseChecksums(c.Size(), c.NextData, c.SegmentSums), nil
+	}
+	return noChecksums, nil
+}
+
+type sumsFile struct{ *zip.ReadCloser }
+
+func (z sumsFile) sums(disk string) (c checksums, err error) {
+	f, err := z.Open(disk)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return noChecksums, nil
+	case err != nil:
+		return c, err
+	case z.Comment == denseComment:
+		return readDense(f)
+	}
+	err = binary.Read(f, binary.LittleEndian, &c.blocks)
+	last := int64(-1)
+	c.next = func(into *cbt.Sums) (segment int64, err error) {
+		switch err := binary.Read(f, binary.LittleEndian, &segment); {
+		case errors.Is(err, io.EOF) && c.blocks >= 0:
+			return noSegment, nil
+		case err != nil || segment <= last || segment > c.blocks/cbt.SegmentBlocks:
+			return 0, cmp.Or(err, zip.ErrFormat)
+		}
+		last = segment
+		_, err = io.ReadFull(f, into[:])
+		return segment, err
+	}
+	return c, err
+}
+
+// readDense reads a member of format 1.
+func readDense(f fs.File) (checksums, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return checksums{}, err
+	}
+	segment := int64(-1)
+	return checksums{info.Size() / cbt.SumBytes, func(into *cbt.Sums) (int64, error) {
+		sums, err := io.ReadAll(io.LimitReader(f, int64(len(into))))
+		if clear(into[copy(into[:], sums):]); len(sums) == 0 {
+			return noSegment, err
+		}
+		segment++
+		return segment, err
+	}}, nil
+}
+
+// saving writes checksums in format 2 while they are read.
+func saving(c checksums, to io.Writer) checksums {
+	pending := binary.LittleEndian.AppendUint64(nil, uint64(c.blocks))
+	return checksums{c.blocks, func(into *cbt.Sums) (int64, error) {
+		segment, err := c.next(into)
+		if err != nil {
+			return 0, err
+		}
+		if segment != noSegment {
+			pending = append(binary.LittleEndian.AppendUint64(pending, uint64(segment)), into[:]...)
+		}
+		if _, err := to.Write(pending); err != nil {
+			return 0, fmt.Errorf("write the checksums: %w", err)
+		}
+		pending = pending[:0]
+		return segment, nil
+	}}
+}
+
+// newSums is a file of sums that has not got its name yet.
+type newSums struct {
+	file *renameio.PendingFile
+	*zip.Writer
+}
+
+func createSums(path string) (*newSums, error) {
+	// It replaces the file of that name, which must not be a backup, or anything else.
+	if backupstore.IsImageName(filepath.Base(path)) {
+		return nil, errors.New("that name is reserved for a backup image")
+	}
+	if old, err := openEarlier(path, "", encryption.Keys{}); err == nil {
+		old.Close()
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("remove the existing file, or choose another name: %w", err)
+	}
+	file, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(0o600))
+	if err != nil {
+		return nil, err
+	}
+	s := &newSums{file, zip.NewWriter(file)}
+	return s, s.SetComment(sumsComment)
+}
+
+// keep gives the file its name.
+func (s *newSums) keep() error {
+	if err := s.Close(); err != nil {
+		return err
+	}
+	return s.file.CloseAtomicallyReplace()
+}

@@ -1,0 +1,63 @@
+package hostcheck
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/console"
+)
+
+// daemon is this host's, as far as it is of interest. Its zero value: none runs, or it is not ours to ask.
+type daemon struct {
+	pid   int
+	group string // its control group, "/system.slice/pollux.service"
+	armed bool   // it holds the watchdog
+}
+
+// daemonTime bounds its answers: it has them in memory.
+const daemonTime = 5 * time.Second
+
+func (s system) daemon(ctx context.Context, socket string) (d daemon) {
+	ctx, cancel := context.WithTimeout(ctx, daemonTime)
+	defer cancel()
+	if d.pid = peer(ctx, socket); d.pid == 0 {
+		return d
+	}
+	for line := range strings.Lines(s.text("proc", strconv.Itoa(d.pid), "cgroup")) {
+		if group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
+			d.group = group
+		}
+	}
+	if f, err := console.NewClient(socket).Fencing(ctx); err == nil {
+		d.armed = f.Watchdog.Armed
+	}
+	return d
+}
+
+// peer is the number of the process that listens on a Unix socket; 0: none.
+func peer(ctx context.Context, socket string) int {
+	var dialer net.Dialer
+	c, err := dialer.DialContext(ctx, "unix", socket)
+	if err != nil {
+		return 0
+	}
+	defer c.Close()
+	raw, err := c.(*net.UnixConn).SyscallConn()
+	if err != nil {
+		return 0
+	}
+	pid := 0
+	if err := raw.Control(func(fd uintptr) {
+		if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+			pid = int(who.Pid)
+		}
+	}); err != nil {
+		return 0
+	}
+	return pid
+}

@@ -1,0 +1,70 @@
+package hostcheck
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Of include/uapi/linux/ethtool.h.
+const (
+	ethtoolStrings   = 0x1b // ETHTOOL_GSTRINGS
+	ethtoolSetSize   = 0x37 // ETHTOOL_GSSET_INFO
+	ethtoolFeatures  = 0x3a // ETHTOOL_GFEATURES
+	featureNames     = 4    // ETH_SS_FEATURES
+	featureNameBytes = 32   // ETH_GSTRING_LEN
+	mostFeatures     = 256  // there are 60 or so
+)
+
+// ethtool asks an interface; question begins with the command.
+func ethtool(fd int, name string, question unsafe.Pointer) error {
+	var request struct {
+		name [unix.IFNAMSIZ]byte
+		data unsafe.Pointer
+		_    [16]byte // the kernel's structure is longer
+	}
+	if len(name) >= len(request.name) {
+		return unix.EINVAL
+	}
+	copy(request.name[:], name)
+	request.data = question
+	if _, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request))); e != 0 {
+		return e
+	}
+	return nil
+}
+
+// cardFeatures are the offloads of an interface; nothing where it does not tell.
+func cardFeatures(name string) map[string]feature {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(fd)
+	size := struct {
+		command, reserved uint32
+		mask              uint64
+		count             [1]uint32
+	}{command: ethtoolSetSize, mask: 1 << featureNames}
+	if ethtool(fd, name, unsafe.Pointer(&size)) != nil || size.mask == 0 || size.count[0] > mostFeatures {
+		return nil
+	}
+	n := size.count[0]
+	texts := struct {
+		command, set, count uint32
+		names               [mostFeatures][featureNameBytes]byte
+	}{command: ethtoolStrings, set: featureNames, count: n}
+	bits := struct {
+		command, blocks uint32
+		features        [mostFeatures / 32]struct{ available, requested, active, never uint32 }
+	}{command: ethtoolFeatures, blocks: (n + 31) / 32}
+	if ethtool(fd, name, unsafe.Pointer(&texts)) != nil || ethtool(fd, name, unsafe.Pointer(&bits)) != nil {
+		return nil
+	}
+	features := make(map[string]feature, n)
+	for i := range n {
+		block, bit := bits.features[i/32], uint32(1)<<(i%32)
+		features[unix.ByteSliceToString(texts.names[i][:])] = feature{available: block.available&bit != 0, on: block.active&bit != 0}
+	}
+	return features
+}

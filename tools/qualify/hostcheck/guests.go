@@ -1,0 +1,117 @@
+package hostcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/tools/bench"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
+	"github.com/pollux-ha/pollux/vmm/boot"
+	"github.com/pollux-ha/pollux/vmm/guests/selftest"
+)
+
+const (
+	// memoryShare is the part of the free memory that our guests may take: each test has a guest, its copy and a capture.
+	memoryShare = 4
+	// startTime is what a guest may need beside the time that it is to run: to be made, and to reach the next move.
+	startTime    = 2 * time.Minute
+	pauseTime    = 2 * time.Minute
+	clusterTime  = 4 * time.Minute
+	leastRunning = 10 * time.Second
+)
+
+// runGuests has machines of our own run here, for runFor in all, with every number of processors that there is room for.
+func (s system) runGuests(ctx context.Context, run *steps.Runner, runFor time.Duration, k hostrules.KVM, processors int) {
+	if !k.Works() { // that was said
+		run.Add(hostrules.AskGuest(0).Skipped("KVM is not available"))
+		return
+	}
+	if runFor <= 0 {
+		run.Add(hostrules.AskGuest(0).NotDone("skipped as requested (--run-for 0)", "Allow a few minutes: pollux qualify --run-for 5m.").Vital())
+		return
+	}
+	info := fields(s.text("proc/meminfo"), ":")
+	counts := guestSizes(processors, s.text("proc/loadavg"), kib(info["MemAvailable"]))
+	if len(counts) == 0 {
+		run.Add(hostrules.AskGuest(0).NotDone("not enough free memory for a test guest", "Qualify this host before it runs guests, or move some guests away.").Vital())
+		return
+	}
+	each := max(runFor/time.Duration(len(counts)), leastRunning)
+	ran := true
+	for _, cpus := range counts {
+		ran = run.Do(ctx, steps.Step{Question: hostrules.AskGuest(cpus), Limit: each + startTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+			var r selftest.Result
+			if err := ask(ctx, &r, "qualify", "guest", "--cpus", strconv.Itoa(cpus), "--for", each.String()); err != nil {
+				return nil, err
+			}
+			return []qualify.Check{hostrules.Guest(r).Vital()}, nil
+		}}) && ran
+	}
+	if !ran {
+		return // how fast something wrong is tells nothing
+	}
+	run.Do(ctx, steps.Step{Question: hostrules.AskPause, Limit: pauseTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		figures, err := measure(ctx, "P1")
+		if err != nil {
+			return nil, err
+		}
+		return []qualify.Check{hostrules.Pause(figures)}, nil
+	}})
+	if processors < hostrules.EnoughProcessors {
+		run.Add(hostrules.AskThroughput.Skipped(fmt.Sprintf("simulating a pair on this host requires %d CPUs", hostrules.EnoughProcessors)))
+		return
+	}
+	run.Do(ctx, steps.Step{Question: hostrules.AskThroughput, Limit: clusterTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		figures, err := measure(ctx, "P2a", "P3")
+		switch {
+		case errors.Is(ctx.Err(), context.Canceled):
+			return nil, err
+		case err != nil: // a host may be fit that lets nobody make a cluster of namespaces
+			return []qualify.Check{hostrules.AskThroughput.Warning("measurement failed: "+err.Error(), "Run pollux bench --only P2a,P3 for details.")}, nil //nolint:nilerr // the check tells of it
+		}
+		return []qualify.Check{hostrules.Throughput(figures)}, nil
+	}})
+}
+
+// guestSizes are the numbers of processors that guests are tested with: 1, 2, 4 and so on, as far as others leave some free.
+func guestSizes(processors int, loadavg string, available uint64) (sizes []int) {
+	busy := 0.0
+	if f := strings.Fields(loadavg); len(f) > 0 {
+		busy, _ = strconv.ParseFloat(f[0], 64)
+	}
+	free := max(processors-int(math.Ceil(busy)), 1)
+	if available/memoryShare < selftest.DefaultMemory {
+		return nil
+	}
+	for n := 1; n <= min(free, boot.MaxCPUs); n *= 2 {
+		sizes = append(sizes, n)
+	}
+	return sizes
+}
+
+// measure has the benchmark measure some of its rows here.
+func measure(ctx context.Context, rows ...string) ([]qualify.Figure, error) {
+	var r bench.Report
+	if err := ask(ctx, &r, "bench", "--quick", "-o", "json", "--only", strings.Join(rows, ",")); err != nil {
+		return nil, err
+	}
+	var figures []qualify.Figure
+	for _, row := range r.Rows {
+		if !slices.Contains(rows, row.ID) || row.Target == nil && row.Baseline == nil {
+			continue // for those who look for where time goes
+		}
+		figures = append(figures, qualify.Figure{
+			Name: fmt.Sprintf("%s, %s", row.ID, row.Case), Unit: row.Unit, Value: row.Value, Samples: row.Samples,
+			Baseline: row.Baseline, Ratio: row.Ratio, Target: row.Target, AtLeast: row.AtLeast,
+		})
+	}
+	return figures, nil
+}

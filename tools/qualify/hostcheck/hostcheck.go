@@ -1,0 +1,128 @@
+package hostcheck
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
+)
+
+// Options say what is known of this machine before it is looked at.
+type Options struct {
+	Config  *config.Config // nil: it has none yet
+	Witness bool           // it is one, and runs no guests
+	Version string         // of this program
+	RunFor  time.Duration  // how long guests of our own run in all; 0: none is run
+}
+
+// Qualify answers whether this machine is fit to run guests, or to be a witness.
+func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
+	return system("/").qualify(ctx, o, run, r)
+}
+
+func (s system) qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
+	cfg, name := config.Config{}.WithDefaults(), ""
+	if o.Config != nil {
+		cfg, name = *o.Config, o.Config.Name
+	}
+	p := s.processors()
+	hypervisor := s.hypervisor(p, signature())
+	r.AddMachine(s.identity(name, o.Version, p))
+	d := s.daemon(ctx, cfg.Socket())
+
+	look := func(id, area string, limit time.Duration, f func(ctx context.Context) ([]qualify.Check, error)) {
+		run.Do(ctx, steps.Step{Question: qualify.Question{ID: id, Area: area, Title: area}, Limit: limit, Run: func(ctx context.Context) ([]qualify.Check, error) {
+			checks, err := f(ctx)
+			if o.Witness {
+				checks = slices.DeleteFunc(checks, func(c qualify.Check) bool { return !hostrules.MattersToWitness(c) })
+			}
+			return checks, err
+		}})
+	}
+	k, asked := hostrules.KVM{State: hostrules.KVMFails, Detail: "not responding"}, make(chan hostrules.KVM, 1)
+	if o.Witness {
+		run.Add(hostrules.Witness(hypervisor))
+	} else {
+		look("machine", hostrules.AreaMachine, lookTime, func(context.Context) ([]qualify.Check, error) {
+			return s.machine(hypervisor).Checks(), nil
+		})
+		look("kvm", hostrules.AreaKVM, lookTime, func(context.Context) ([]qualify.Check, error) {
+			found := s.kvm(p, hypervisor)
+			asked <- found
+			return found.Checks(), nil
+		})
+		select {
+		case k = <-asked:
+		default: // it may come later, and then for nobody
+		}
+		look("processor", hostrules.AreaProcessor, lookTime, func(context.Context) ([]qualify.Check, error) {
+			return s.processor(p, hypervisor, k).Checks(), nil
+		})
+	}
+	look("memory", hostrules.AreaMemory, lookTime, func(context.Context) ([]qualify.Check, error) {
+		m, err := s.memory(p, hypervisor, d.group)
+		return m.Checks(), err
+	})
+	look("clock", hostrules.AreaClock, lookTime, func(context.Context) ([]qualify.Check, error) {
+		c, err := s.clock(p, hypervisor, k, cfg.PKIDir()+"/host.crt")
+		return c.Checks(), err
+	})
+	for _, dir := range directories(cfg) {
+		look("disk", hostrules.AreaDisks, diskTime, func(ctx context.Context) ([]qualify.Check, error) {
+			return s.disk(ctx, dir.path, dir.what).Checks(), nil
+		})
+	}
+	for _, name := range cfg.StorageNames()[1:] { // without the default
+		look("disk", hostrules.AreaDisks, diskTime, func(ctx context.Context) ([]qualify.Check, error) {
+			dir, err := cfg.StorageDir(name)
+			if err != nil {
+				return nil, err
+			}
+			return s.disk(ctx, dir, "storage "+name).Checks(), nil
+		})
+	}
+	look("network", hostrules.AreaNetwork, lookTime, func(context.Context) ([]qualify.Check, error) {
+		a, err := addresses()
+		if err != nil {
+			return nil, err
+		}
+		return s.network(o.Config, a, cardFeatures).Checks(), nil
+	})
+	if !o.Witness {
+		look("power", hostrules.AreaPower, fenceTime, func(ctx context.Context) ([]qualify.Check, error) {
+			return s.power(ctx, o.Config, d.armed).Checks(), nil
+		})
+	}
+	look("limits", hostrules.AreaLimits, lookTime, func(context.Context) ([]qualify.Check, error) {
+		return s.limits(d.pid).Checks(), nil
+	})
+	if !o.Witness {
+		s.runGuests(ctx, run, o.RunFor, k, p.count)
+	}
+	return nil
+}
+
+type directory struct{ path, what string }
+
+// directories are those of the daemon that lie on file systems of their own.
+func directories(cfg config.Config) []directory {
+	state, guests := directory{cfg.StateDir, "state_dir"}, directory{cfg.GuestsDir(), "the guests' disks"}
+	var a, b unix.Stat_t
+	if unix.Stat(existing(state.path), &a) == nil && unix.Stat(existing(guests.path), &b) == nil && a.Dev == b.Dev {
+		return []directory{state}
+	}
+	return []directory{state, guests}
+}
+
+// The times that steps may take. They are generous: a host that is busy with guests is looked at as well.
+const (
+	lookTime  = 30 * time.Second
+	diskTime  = time.Minute
+	fenceTime = 2 * time.Minute
+)

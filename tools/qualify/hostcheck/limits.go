@@ -1,0 +1,36 @@
+package hostcheck
+
+import (
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/tools/qualify/hostrules"
+)
+
+// limits reads those of the daemon with that number; 0: it does not run, and this process's are taken.
+func (s system) limits(daemon int) hostrules.Limits {
+	l := hostrules.Limits{Daemon: daemon != 0}
+	who := "self"
+	if l.Daemon {
+		who = strconv.Itoa(daemon)
+	}
+	for line := range strings.Lines(s.text("proc", who, "limits")) {
+		rest, ok := strings.CutPrefix(line, "Max open files")
+		if f := strings.Fields(rest); ok && len(f) > 1 {
+			l.Files = limit(f[1]) // the hard one: the program raises its own to that
+		}
+	}
+	if f := strings.Fields(s.text("proc/sys/fs/file-nr")); len(f) == 3 {
+		l.SystemOpen, l.SystemFiles = limit(f[0]), limit(f[2])
+	}
+	return l
+}
+
+func limit(s string) uint64 {
+	n, err := strconv.ParseUint(s, 10, 64)
+	if err != nil {
+		return math.MaxUint64 // "unlimited"
+	}
+	return n
+}

@@ -1,0 +1,211 @@
+package hostrules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/qualify"
+)
+
+// Disk is what lies under a directory.
+type Disk struct {
+	Dir string // the directory, or the nearest one that exists already
+	For string // what lies there: "state_dir", "guests' disks"
+	// Problem is why it can't be written; empty: it can.
+	Problem string
+
+	FileSystem string   // "ext4"
+	Options    []string // of the mount and of the file system
+	FreeBytes  uint64   // for processes that are not root's, as guests' are
+	TotalBytes uint64
+	// Holes says that room inside a file can be given back.
+	Holes   bool
+	Devices []Device // the real ones below all layers; none where the kernel does not tell
+
+	Reflinks   bool
+	Encryption Encryption
+
+	// Appends and Rewrites are how long it took until a write at the end of a file, and one over an old block, were durable.
+	Appends, Rewrites []time.Duration
+}
+
+// Device is a disk.
+type Device struct {
+	Name       string // "sda"
+	Model      string
+	Rotational bool
+	Virtual    bool // virtio and the like: what is behind it does not show
+	// WriteBack says that the kernel takes its cache for volatile and has it flushed. SaysWriteBack is what the disk itself
+	// says, where it is known.
+	WriteBack     bool
+	SaysWriteBack bool
+	// Degraded is how many members an array lacks, for a Linux software RAID; Name is the array's then.
+	Degraded int
+}
+
+func (d Disk) question(id, what string) qualify.Question {
+	return qualify.Question{ID: "disk." + id, Area: AreaDisks, Title: what + " " + d.Dir}
+}
+
+// Limits of what a flush may take. The cluster decides within tens of milliseconds where a flush does not hold it up, and
+// reports a disk that takes half a second.
+const (
+	flushGood     = 10 * time.Millisecond
+	flushBad      = 100 * time.Millisecond
+	flushTailGood = 100 * time.Millisecond
+	flushTailBad  = 500 * time.Millisecond
+
+	// What no device can do: the time of a turn at 15,000 revolutions a minute, halved; and that of a command on a bus.
+	turnLeast    = 2 * time.Millisecond
+	commandLeast = 8 * time.Microsecond
+
+	roomLeast = 1 << 30
+	roomGood  = 10 << 30
+)
+
+// Checks judges it.
+func (d Disk) Checks() []qualify.Check {
+	if d.Problem != "" {
+		return []qualify.Check{d.question("flush", "Flush latency of").NotDone("not writable: "+d.Problem, "Run pollux qualify as root; mount the file system writable.")}
+	}
+	if slices.Contains(inMemory, d.FileSystem) {
+		return []qualify.Check{d.question("durable", "Durability of").Failed(
+			fmt.Sprintf("it is in memory (%s) and does not survive a power failure", d.FileSystem), "Use a directory on a disk for "+d.For+".")}
+	}
+	checks := []qualify.Check{d.flush(), d.honest(), d.room(), d.encryption(), d.reflink()}
+	for _, v := range d.Devices {
+		if v.Degraded > 0 {
+			checks = append(checks, d.question("array", "RAID array for").Warning(fmt.Sprintf("%s is missing %s", v.Name, textfmt.Count(v.Degraded, "disk")),
+				"Replace the disk and add the new one (mdadm --add) before another one fails."))
+		}
+	}
+	return checks
+}
+
+// inMemory are file systems that forget.
+var inMemory = []string{"tmpfs", "ramfs", "rootfs"}
+
+func (d Disk) flush() qualify.Check {
+	ask := d.question("flush", "Flush latency of")
+	if len(d.Appends) == 0 {
+		return ask.NotDone("none completed", "Find the source of the disk load (iostat -x 1), then qualify again.")
+	}
+	median, tail := quantile(d.Appends, 0.5), quantile(d.Appends, 0.99)
+	figure := flushFigure("durable append", d.Appends)
+	const advice = "Put the directory on an SSD with power-loss protection, and check for other disk load (iostat -x 1). Every cluster decision, including failover, waits for such a write."
+	seen := fmt.Sprintf("%s, 99th percentile %s", duration(median), duration(tail))
+	if n := len(d.Appends); n < 100 {
+		seen = fmt.Sprintf("%s, the slowest of %d took %s", duration(median), n, duration(tail))
+	}
+	if names := d.names(); names != "" {
+		seen += "; the disk is " + names
+	}
+	var c qualify.Check
+	switch {
+	case median > flushBad || tail > flushTailBad:
+		c = ask.Failed("too slow: "+seen, advice)
+	case median > flushGood || tail > flushTailGood:
+		c = ask.Warning("slow: "+seen, advice)
+	default:
+		c = ask.Passed(seen)
+	}
+	return c.With(figure, flushFigure("durable overwrite", d.Rewrites))
+}
+
+func flushFigure(name string, samples []time.Duration) qualify.Figure {
+	worst := milliseconds(quantile(samples, 1))
+	return qualify.Figure{Name: name, Unit: "ms", Value: milliseconds(quantile(samples, 0.5)), Worst: &worst, Samples: len(samples)}
+}
+
+// String is the disk's name with its model, if it is known.
+func (v Device) String() string {
+	if v.Model == "" {
+		return v.Name
+	}
+	return v.Name + " (" + v.Model + ")"
+}
+
+// names lists the disks.
+func (d Disk) names() string {
+	var names []string
+	for _, v := range d.Devices {
+		names = append(names, v.String())
+	}
+	return strings.Join(names, ", ")
+}
+
+func (d Disk) honest() qualify.Check {
+	ask := d.question("durable", "Durability of")
+	rotational, virtual := len(d.Devices) > 0, false
+	for _, v := range d.Devices {
+		rotational = rotational && v.Rotational
+		virtual = virtual || v.Virtual
+		if v.SaysWriteBack && !v.WriteBack {
+			return ask.Failed(fmt.Sprintf("%s has a volatile write cache, and flushing is disabled: a power failure loses acknowledged guest writes", v),
+				fmt.Sprintf("As root: `echo write back > %s`, and remove any boot setting that overrides it.", textfmt.Shell("/sys/block/"+v.Name+"/queue/write_cache")))
+		}
+	}
+	where := cmp.Or(d.FileSystem, "an unknown file system") // as in a chroot, where the kernel lists no mounts
+	if names := d.names(); names != "" {
+		where += " on " + names
+	}
+	median := quantile(d.Rewrites, 0.5)
+	switch {
+	case slices.ContainsFunc(d.Options, func(o string) bool { return o == "nobarrier" || o == "barrier=0" }):
+		return ask.Failed(where+" is mounted with nobarrier: a power failure loses acknowledged guest writes", "Remove the option from /etc/fstab and remount.")
+	case len(d.Rewrites) == 0:
+		return ask.NotDone("no flush completed", "Find the source of the disk load, then qualify again.")
+	case median < commandLeast:
+		return ask.Failed(fmt.Sprintf("%s: a flush takes %s, which is too fast for any device; flushes are being ignored", where, duration(median)),
+			"Find what discards flushes: a file system option (ZFS: sync=disabled), a preloaded library, or a virtual disk with unsafe caching.")
+	case virtual:
+		return ask.Passed(fmt.Sprintf("%s: flushes go to a virtual disk; durability depends on the underlying host", where))
+	case rotational && median < turnLeast:
+		return ask.Warning(fmt.Sprintf("%s: a flush takes %s, less than one disk rotation; a cache acknowledges it", where, duration(median)),
+			"Verify that this is a battery- or flash-backed RAID controller cache, that the controller reports battery failure, and that the disks' own caches are disabled.")
+	}
+	return ask.Passed(where + ": flush latency is plausible for this device. Only a power-cut test can prove durability")
+}
+
+func (d Disk) room() qualify.Check {
+	ask := d.question("room", "Free space in")
+	seen := fmt.Sprintf("%s of %s free", textfmt.Size(d.FreeBytes), textfmt.Size(d.TotalBytes))
+	const advice = "Free up disk space, or move the directory to a larger disk. When it is full, changes are refused and guests with growing disks fail over."
+	switch {
+	case d.FreeBytes < roomLeast:
+		return ask.Failed(seen, advice)
+	case d.FreeBytes < roomGood:
+		return ask.Warning(seen, advice)
+	case !d.Holes:
+		return ask.Warning(fmt.Sprintf("%s; %s cannot reclaim space that guests discard", seen, d.FileSystem), "Use ext4 or XFS.")
+	}
+	return ask.Passed(seen)
+}
+
+// quantile takes the nearest rank; of nothing it is 0.
+func quantile(samples []time.Duration, q float64) time.Duration {
+	if len(samples) == 0 {
+		return 0
+	}
+	sorted := slices.Sorted(slices.Values(samples))
+	return sorted[min(int(q*float64(len(sorted))), len(sorted)-1)]
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// duration writes one with two digits that count.
+func duration(d time.Duration) string {
+	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
+		if d >= 10*unit {
+			return d.Round(unit).String()
+		}
+		if d >= unit {
+			return d.Round(unit / 10).String()
+		}
+	}
+	return d.String()
+}

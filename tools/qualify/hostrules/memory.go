@@ -1,0 +1,147 @@
+package hostrules
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pollux-ha/pollux/fencing/edac"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/qualify"
+)
+
+// Memory is the host's.
+type Memory struct {
+	TotalBytes, AvailableBytes uint64
+	Vendor                     string // of the processor, as in /proc/cpuinfo
+	Hypervisor                 string // below this machine; empty: none
+
+	// Correction is what the firmware says of error correction: "none", "single-bit", "multi-bit" and so on; empty: nothing.
+	Correction string
+	// Modes are the corrections that the kernel's drivers (EDAC) report, one for each kind: "SECDED". Controllers is how many
+	// memory controllers they watch.
+	Modes       []string
+	Controllers int
+	Errors      []edac.Errors
+	// Swallows says that the kernel keeps corrected errors to itself (CONFIG_RAS_CEC).
+	Swallows bool
+
+	Overcommit int // vm.overcommit_memory
+	SwapBytes  uint64
+	// SwapOff says that the daemon's control group uses no swap, or will once it runs.
+	SwapOff bool
+	// ReservedBytes are set aside as huge pages, and free.
+	ReservedBytes uint64
+
+	NUMA NUMA
+}
+
+var (
+	askRoom       = qualify.Question{ID: "memory.room", Area: AreaMemory, Title: "Memory for guests"}
+	askECC        = qualify.Question{ID: "memory.ecc", Area: AreaMemory, Title: "Error correction (ECC)"}
+	askErrors     = qualify.Question{ID: "memory.errors", Area: AreaMemory, Title: "Memory errors"}
+	askOvercommit = qualify.Question{ID: "memory.overcommit", Area: AreaMemory, Title: "Overcommitment"}
+	askSwap       = qualify.Question{ID: "memory.swap", Area: AreaMemory, Title: "Swap space"}
+)
+
+// leastRoom is below what one ordinary guest needs.
+const leastRoom = 1 << 30
+
+// Checks judges it.
+func (m Memory) Checks() []qualify.Check {
+	checks := []qualify.Check{m.room(), m.ecc()}
+	if m.Controllers > 0 {
+		checks = append(checks, m.errors())
+	}
+	return append(checks, m.overcommit(), m.swap(), m.NUMA.check())
+}
+
+func (m Memory) room() qualify.Check {
+	seen := fmt.Sprintf("%s total, %s free", textfmt.Size(m.TotalBytes), textfmt.Size(m.AvailableBytes))
+	if m.ReservedBytes > 0 {
+		seen += fmt.Sprintf("; another %s reserved as huge pages", textfmt.Size(m.ReservedBytes))
+	}
+	switch {
+	case m.AvailableBytes < leastRoom && m.ReservedBytes > leastRoom:
+		return askRoom.Warning(seen+", which guests do not use", "Lower vm.nr_hugepages.")
+	case m.AvailableBytes < leastRoom:
+		return askRoom.Warning(seen, "A host also needs memory for the replicas of its peer's guests. Add memory, or find what is using it.")
+	}
+	return askRoom.Passed(seen)
+}
+
+// drivers are the kernel's for the memory controllers of a vendor's servers.
+func (m Memory) drivers() string {
+	if likeIntel(m.Vendor) {
+		return "i10nm_edac, skx_edac, sb_edac or ie31200_edac, depending on the CPU generation"
+	}
+	return "amd64_edac"
+}
+
+func (m Memory) ecc() qualify.Check {
+	const without = "bit flips are neither corrected nor detected, and propagate to the replica"
+	const replace = "Use ECC memory for critical guests, and make sure that ECC is enabled in the firmware setup."
+	corrects := false
+	for _, mode := range m.Modes {
+		corrects = corrects || mode != "None" && mode != "Unknown" && mode != ""
+	}
+	switch {
+	case m.Hypervisor != "":
+		return askECC.Skipped("in a virtual machine, the underlying host monitors memory")
+	case corrects && m.Swallows:
+		return askECC.Warning(fmt.Sprintf("%s; but the kernel hides corrected errors, so a failing module goes unnoticed", strings.Join(m.Modes, ", ")),
+			"Add ras=cec_disable to the kernel command line.")
+	case corrects:
+		return askECC.Passed(fmt.Sprintf("%s; the kernel monitors %s", strings.Join(m.Modes, ", "), textfmt.Count(m.Controllers, "memory controller")))
+	case m.Controllers > 0, m.Correction == "none":
+		return askECC.Warning("no ECC: "+without, replace)
+	case m.Correction == "":
+		return askECC.Warning("neither the firmware nor the kernel reports whether ECC is present", "Check the server's data sheet. "+replace)
+	}
+	return askECC.Warning(fmt.Sprintf("the firmware reports %s correction, but no kernel driver counts errors, so a failing module goes unnoticed", m.Correction),
+		fmt.Sprintf("Load the memory controller driver (%s); Debian's -cloud- kernels have none. Or configure the BMC to report errors (pollux fault report).", m.drivers()))
+}
+
+// manyCorrected is when a module counts as about to fail, within a day; here since the driver was loaded.
+const manyCorrected = 24
+
+func (m Memory) errors() qualify.Check {
+	var broken, worn []string
+	var corrected uint64
+	for _, e := range m.Errors {
+		corrected += e.Corrected
+		switch {
+		case e.Uncorrected > 0:
+			broken = append(broken, fmt.Sprintf("%s (%d)", e.Module, e.Uncorrected))
+		case e.Corrected >= manyCorrected:
+			worn = append(worn, fmt.Sprintf("%s (%d)", e.Module, e.Corrected))
+		}
+	}
+	switch {
+	case broken != nil:
+		return askErrors.Failed("uncorrectable errors in "+strings.Join(broken, ", "), "Replace the module, then qualify again.")
+	case worn != nil:
+		return askErrors.Warning("many corrected errors in "+strings.Join(worn, ", "), "Replace the module soon: it is likely to develop uncorrectable errors.")
+	case corrected > 0:
+		return askErrors.Passed(fmt.Sprintf("%d corrected since boot, spread over the modules", corrected))
+	}
+	return askErrors.Passed("none since boot")
+}
+
+func (m Memory) overcommit() qualify.Check {
+	if m.Overcommit == 2 {
+		return askOvercommit.Warning("disabled (vm.overcommit_memory = 2): an allocation for a running guest can fail, which terminates its process",
+			"Set vm.overcommit_memory = 0 on hosts.")
+	}
+	return askOvercommit.Passed(fmt.Sprintf("vm.overcommit_memory = %d", m.Overcommit))
+}
+
+func (m Memory) swap() qualify.Check {
+	switch {
+	case m.SwapBytes == 0:
+		return askSwap.Passed("none")
+	case m.SwapOff:
+		return askSwap.Passed(textfmt.Size(m.SwapBytes) + ", which guests do not use (memory.swap.max = 0)")
+	}
+	return askSwap.Failed(textfmt.Size(m.SwapBytes)+", which guests can't be kept out of, so none starts",
+		"Run swapoff -a and remove swap from /etc/fstab, or boot with cgroup v2 (systemd.unified_cgroup_hierarchy=1).")
+}

@@ -1,0 +1,139 @@
+package hostrules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/vmm/cpu"
+)
+
+// Processor is what guests run on.
+type Processor struct {
+	Name   string
+	Vendor string // as in /proc/cpuinfo
+	Count  int    // logical processors that are on
+	// Microcode holds every revision that a processor reports.
+	Microcode []string
+	// Weaknesses is what /sys/devices/system/cpu/vulnerabilities says, by file.
+	Weaknesses map[string]string
+	Hypervisor string // below this machine; empty: none
+	// Guests is what guests can be given; nil: nobody could ask, and NoGuests says why.
+	Guests   *cpu.Host
+	NoGuests string
+}
+
+var (
+	askProcessors = qualify.Question{ID: "processor.count", Area: AreaProcessor, Title: "CPUs"}
+	askPolicies   = qualify.Question{ID: "processor.guests", Area: AreaProcessor, Title: "Guest CPU models"}
+	askMicrocode  = qualify.Question{ID: "processor.microcode", Area: AreaProcessor, Title: "Microcode"}
+	askWeaknesses = qualify.Question{ID: "processor.weaknesses", Area: AreaProcessor, Title: "CPU vulnerabilities"}
+)
+
+// Checks judges it. Without KVM nobody knows what guests can be given; kvm.device has said so.
+func (p Processor) Checks() []qualify.Check {
+	checks := []qualify.Check{p.count()}
+	if p.Guests != nil || p.NoGuests != "" {
+		checks = append(checks, p.policies().Vital())
+	}
+	return append(checks, p.microcode(), p.weaknesses())
+}
+
+func (p Processor) count() qualify.Check {
+	seen := fmt.Sprintf("%d x %s", p.Count, p.Name)
+	if p.Count < 2 {
+		return askProcessors.Warning(seen+": shared by the guest and its replication", "Use hosts with at least two CPUs for each CPU-intensive guest.")
+	}
+	return askProcessors.Passed(seen)
+}
+
+func (p Processor) policies() qualify.Check {
+	if p.Guests == nil {
+		return askPolicies.Failed("no guest can run: "+p.NoGuests, "Try a newer kernel. Include the output of `pollux qualify --profile` when you report this.")
+	}
+	host := *p.Guests
+	host.Name = "this host"
+	var can, cannot []string
+	for _, policy := range cpu.Policies {
+		if _, err := cpu.For(policy, []cpu.Host{host}); err != nil {
+			_, why, _ := strings.Cut(err.Error(), ": ")
+			cannot = append(cannot, fmt.Sprintf("%s (%s)", policy, why))
+			if policy == cpu.Pair || policy == cpu.HostP {
+				return askPolicies.Failed(fmt.Sprintf("guests with --cpu %s cannot run: %s", policy, why),
+					"Use a newer kernel. If that does not help, report it with the output of `pollux qualify --profile`.")
+			}
+			continue
+		}
+		can = append(can, string(policy))
+	}
+	seen := "--cpu " + strings.Join(can, ", ")
+	if len(cannot) > 0 {
+		seen += "; not " + strings.Join(cannot, ", ")
+	}
+	return askPolicies.Passed(seen)
+}
+
+// likeIntel says whether a vendor's processors virtualize as Intel's do; others' do it as AMD's.
+func likeIntel(vendor string) bool {
+	return vendor == "GenuineIntel" || vendor == "CentaurHauls" || strings.TrimSpace(vendor) == "Shanghai"
+}
+
+// packageOf is Debian's package with a vendor's microcode.
+func (p Processor) packageOf() string {
+	if likeIntel(p.Vendor) {
+		return "intel-microcode"
+	}
+	return "amd64-microcode"
+}
+
+func (p Processor) microcode() qualify.Check {
+	if p.Hypervisor != "" {
+		return askMicrocode.Skipped("in a virtual machine, this depends on the underlying host")
+	}
+	update := fmt.Sprintf("Update the firmware, install the CPU vendor's microcode (Debian: %s), and reboot.", p.packageOf())
+	for _, name := range slices.Sorted(maps.Keys(p.Weaknesses)) {
+		if wantsMicrocode(name, p.Weaknesses[name]) {
+			return askMicrocode.Warning(fmt.Sprintf("%s, which the kernel reports as outdated (%s: %s)", p.revision(), name, p.Weaknesses[name]), update)
+		}
+	}
+	switch {
+	case len(p.Microcode) == 0:
+		return askMicrocode.Warning("the kernel does not report the revision", update)
+	case len(p.Microcode) > 1:
+		return askMicrocode.Warning(p.revision()+": the CPUs differ, so a guest may lose a feature when it moves between them", update)
+	}
+	return askMicrocode.Passed(p.revision() + "; keep it the same on both hosts of a pair")
+}
+
+func (p Processor) revision() string { return "revision " + strings.Join(p.Microcode, " and ") }
+
+// wantsMicrocode says whether a weakness is there for the want of microcode.
+func wantsMicrocode(name, text string) bool {
+	return strings.Contains(strings.ToLower(text), "no microcode") || name == "old_microcode" && vulnerable(text)
+}
+
+// vulnerable reads a file of .../cpu/vulnerabilities: what KVM's guests could do counts as well.
+func vulnerable(text string) bool {
+	text = strings.ToLower(text)
+	return strings.HasPrefix(text, "vulnerable") || strings.HasPrefix(text, "kvm: vulnerable")
+}
+
+func (p Processor) weaknesses() qualify.Check {
+	if len(p.Weaknesses) == 0 {
+		return askWeaknesses.Warning("this kernel does not report vulnerabilities", "Update the kernel.")
+	}
+	var open []string
+	for _, name := range slices.Sorted(maps.Keys(p.Weaknesses)) {
+		// What waits for microcode alone is told above, where that is this machine's own.
+		if text := p.Weaknesses[name]; vulnerable(text) && (p.Hypervisor != "" || !wantsMicrocode(name, text)) {
+			open = append(open, fmt.Sprintf("%s (%s)", name, text))
+		}
+	}
+	if len(open) > 0 {
+		return askWeaknesses.Warning("a guest could read other data on this host: "+strings.Join(open, ", "),
+			"Remove mitigations=off from the kernel command line if present, and update the firmware, microcode and kernel. This is acceptable if all guests are equally trusted.")
+	}
+	return askWeaknesses.Passed("all are mitigated or do not affect this CPU")
+}

@@ -1,0 +1,128 @@
+package paircheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/qualify"
+)
+
+const (
+	lookEvery     = 50 * time.Millisecond
+	protectedTime = 2 * time.Minute // until the guest is protected, at first and again
+	removedTime   = 90 * time.Second
+	answerTime    = 10 * time.Second
+)
+
+// trial is the guest that is taken over. It is there until its end is called, or this process ends.
+type trial struct {
+	client *console.Client
+	name   string
+	order  context.CancelFunc
+	over   chan struct{} // closed when the daemon keeps it no longer
+	err    error         // why; valid then
+}
+
+// begin has the daemon make the guest. The context that it returns ends when the guest does.
+func begin(ctx context.Context, c *console.Client, q console.TrialRequest) (*trial, context.Context) {
+	t := &trial{client: c, name: q.Name, over: make(chan struct{})}
+	// The order outlives an interruption: the guest is removed when everything else has come to its end.
+	held, order := context.WithCancel(context.WithoutCancel(ctx))
+	t.order = order
+	lives, lost := context.WithCancelCause(ctx)
+	go func() {
+		t.err = c.Trial(held, q)
+		close(t.over)
+		lost(fmt.Errorf("the test guest's lease was lost: %w", t.err))
+	}()
+	return t, lives
+}
+
+// while makes what a step does end with the guest, and say why.
+func while(lives context.Context, do func(context.Context) ([]qualify.Check, error)) func(context.Context) ([]qualify.Check, error) {
+	return func(ctx context.Context) ([]qualify.Check, error) {
+		both, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(lives, func() { cancel(context.Cause(lives)) })()
+		checks, err := do(both)
+		if err != nil && ctx.Err() == nil && lives.Err() != nil {
+			err = context.Cause(lives)
+		}
+		return checks, err
+	}
+}
+
+// end has the guest removed, and waits until it is.
+func (t *trial) end(ctx context.Context) error {
+	t.order()
+	<-t.over
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removedTime)
+	defer cancel()
+	for {
+		_, err := t.client.Guest(ctx, t.name)
+		if errors.Is(err, &console.Error{Code: console.CodeNoSuchGuest}) {
+			return nil
+		}
+		if err == nil {
+			err = errors.New("it is still stopping")
+		}
+		select {
+		case <-time.After(lookEvery):
+		case <-ctx.Done():
+			return fmt.Errorf("guest %s is not deleted yet; the daemons will finish deleting it: %w", t.name, err)
+		}
+	}
+}
+
+// await asks for the guest until it is as wanted.
+func (t *trial) await(ctx context.Context, limit time.Duration, what string, wanted func(*console.Guest) (bool, error)) (*console.Guest, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	last := "not reported by any host"
+	for {
+		asking, done := context.WithTimeout(ctx, answerTime)
+		g, err := t.client.Guest(asking, t.name)
+		done()
+		if err == nil {
+			ok, err := wanted(g)
+			if ok || err != nil {
+				return g, err
+			}
+			last = g.State
+			if g.Detail != "" {
+				last += " (" + g.Detail + ")"
+			}
+		} else if ctx.Err() == nil {
+			last = err.Error()
+		}
+		select {
+		case <-time.After(lookEvery):
+		case <-ctx.Done():
+			if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
+				return nil, err
+			}
+			return nil, fmt.Errorf("timed out after %v waiting until %s; the guest is %s", limit, what, last)
+		}
+	}
+}
+
+// protected waits until the guest is protected.
+func (t *trial) protected(ctx context.Context) (*console.Guest, error) {
+	return t.await(ctx, protectedTime, "the guest was protected", func(g *console.Guest) (bool, error) {
+		return g.State == "protected" && g.Replica != "" && g.Replica != g.Primary, nil
+	})
+}
+
+// primary is what the primary's process says; nil: nothing.
+func primary(g *console.Guest) *ipc.Status {
+	for _, p := range g.Processes {
+		if p.Status != nil && p.Status.Role == ipc.RolePrimary && p.Host == g.Primary {
+			return p.Status
+		}
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package paircheck
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
+)
+
+// A guest that is gone ends what is done with it, and the report says why; an interruption stays one.
+func TestWhile(t *testing.T) {
+	wait := func(ctx context.Context) ([]qualify.Check, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	for _, c := range []struct {
+		name string
+		end  func(lost context.CancelCauseFunc, interrupt context.CancelFunc)
+		says string
+	}{
+		{"lost", func(lost context.CancelCauseFunc, _ context.CancelFunc) { lost(errors.New("the daemon is ending")) }, "the daemon is ending"},
+		{"interrupted", func(_ context.CancelCauseFunc, interrupt context.CancelFunc) { interrupt() }, "interrupted"},
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		lives, lost := context.WithCancelCause(ctx)
+		r := qualify.New("1", "ann", time.Now())
+		steps.New(r, nil).Do(ctx, steps.Step{Question: askTakeovers, Limit: time.Minute, Run: while(lives, func(ctx context.Context) ([]qualify.Check, error) {
+			c.end(lost, interrupt)
+			return wait(ctx)
+		})})
+		if len(r.Checks) != 1 || !r.Checks[0].Open || !strings.Contains(r.Checks[0].Seen, c.says) {
+			t.Errorf("%s: %+v", c.name, r.Checks)
+		}
+		lost(nil)
+		interrupt()
+	}
+}

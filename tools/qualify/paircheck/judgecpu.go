@@ -1,0 +1,119 @@
+package paircheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/vmm/cpu"
+)
+
+var (
+	askKVM     = qualify.Question{ID: "pair.kvm", Area: areaProcessors, Title: "KVM"}
+	askPolicy  = qualify.Question{ID: "pair.cpu", Area: areaProcessors, Title: "Common CPU features"}
+	askHostCPU = qualify.Question{ID: "pair.cpu.host", Area: areaProcessors, Title: "Guests with --cpu host"}
+	askLevels  = qualify.Question{ID: "pair.cpu.level", Area: areaProcessors, Title: "Levels"}
+	askKernels = qualify.Question{ID: "pair.cpu.kernel", Area: areaProcessors, Title: "Kernel and microcode"}
+)
+
+// judgeKVM judges whether guests can run on both hosts at all; nil: they can.
+func judgeKVM(hosts ...*console.Survey) (none []qualify.Check) {
+	for _, s := range hosts {
+		if s.NoGuests != "" {
+			ask := askKVM
+			ask.Machine = s.Host
+			none = append(none, ask.Failed("no guest can run there: "+s.NoGuests,
+				fmt.Sprintf("Fix the reported problem and restart the daemon on %[1]s. Run `pollux qualify` on %[1]s for details.", s.Host)).Vital())
+		}
+	}
+	if none != nil {
+		none = append(none, askPolicy.Skipped("requires KVM on both hosts"))
+	}
+	return none
+}
+
+// policy is what the cluster says of guests with one of the values of --cpu: nil where there can be one.
+type policy struct {
+	name        string
+	here, there error // on one host alone
+	both, back  error // on both, the first of them being this one, or the other
+}
+
+// judgeProcessors judges whether guests can go from one host to the other.
+func judgeProcessors(s *console.ClusterStatus, here, there string, policies []policy) []qualify.Check {
+	var checks []qualify.Check
+	level, alone := "", ""
+	for _, p := range policies {
+		switch p.name {
+		case "pair":
+			if p.both != nil {
+				return []qualify.Check{askPolicy.Failed("no guest can run on both: "+reason(p.both),
+					"Pair hosts with CPUs from the same vendor, preferably the same model.").Vital()}
+			}
+			checks = append(checks, askPolicy.Passed("guests can run on both (--cpu pair)"))
+		case "host":
+			if why := reasons(p.both, p.back); why != "" {
+				checks = append(checks, askHostCPU.Warning("the CPUs offer different features to guests: "+why,
+					"Keep the default, --cpu pair. --cpu host requires the same CPU model, kernel, microcode and firmware settings on both hosts; see pollux cpu."))
+			} else {
+				checks = append(checks, askHostCPU.Passed("both hosts offer the same features to guests (--cpu host)"))
+			}
+		default:
+			if p.both == nil {
+				level = p.name
+			} else if p.here == nil || p.there == nil {
+				alone = fmt.Sprintf("%s is supported only by %s: %s", p.name, map[bool]string{true: here, false: there}[p.here == nil], reason(p.both))
+			}
+		}
+	}
+	switch {
+	case alone != "":
+		checks = append(checks, askLevels.Warning(alone, "Keep --cpu pair, or choose a level that both support. The cause may be an older CPU, firmware settings or kernel parameters; see pollux cpu."))
+	case level != "":
+		checks = append(checks, askLevels.Passed("both support "+level))
+	}
+	return append(checks, judgeKernels(s.Members, here, there))
+}
+
+// judgeKernels compares what decides, beside the processor, which features there are.
+func judgeKernels(members []console.Member, here, there string) qualify.Check {
+	of := func(name string) (c console.CPU) {
+		if i := slices.IndexFunc(members, func(m console.Member) bool { return m.Name == name && m.CPU != nil }); i >= 0 {
+			c = *members[i].CPU
+		}
+		return c
+	}
+	a, b := of(here), of(there)
+	var differ []string
+	if a.Kernel != b.Kernel {
+		differ = append(differ, fmt.Sprintf("kernel %s and %s", a.Kernel, b.Kernel))
+	}
+	if a.Microcode != b.Microcode {
+		differ = append(differ, fmt.Sprintf("microcode %s and %s", a.Microcode, b.Microcode))
+	}
+	if differ != nil {
+		return askKernels.Warning(strings.Join(differ, "; "), "Update both hosts to the same versions, one at a time, so that guests get the most CPU features.")
+	}
+	return askKernels.Passed(strings.TrimSuffix(strings.TrimSpace("the same: "+a.Kernel+", microcode "+a.Microcode), ", microcode"))
+}
+
+// reasons joins refusals, each once; "": there are none.
+func reasons(errs ...error) string {
+	var all []string
+	for _, err := range errs {
+		if err != nil && !slices.Contains(all, reason(err)) {
+			all = append(all, reason(err))
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// reason is a refusal without the words for it, and without its advice: the check has its own.
+func reason(err error) string {
+	why := strings.TrimPrefix(err.Error(), "refused: ")
+	why = strings.TrimPrefix(why, cpu.ErrRefused.Error()+": ")
+	why, _, _ = strings.Cut(why, "; --cpu pair")
+	return why
+}

@@ -1,0 +1,199 @@
+package paircheck
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/hostinfo"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/qualify"
+)
+
+var (
+	askLink      = qualify.Question{ID: "pair.link", Area: areaLinks, Title: "Link"}
+	askPackets   = qualify.Question{ID: "pair.link.mtu", Area: areaLinks, Title: "MTU"}
+	askRoundTrip = qualify.Question{ID: "pair.link.round-trip", Area: areaLinks, Title: "Round trip"}
+	askLinkRate  = qualify.Question{ID: "pair.link.rate", Area: areaLinks, Title: "Rate"}
+	askLinks     = qualify.Question{ID: "pair.links", Area: areaLinks, Title: "Second link"}
+)
+
+const (
+	// roundTripGoodMs is added to every reply of a protected guest.
+	roundTripGoodMs = 1
+	// linkGoodBytes is what a link of 1 Gbit/s takes in a second, with room for others.
+	linkGoodBytes = 80e6
+)
+
+// judgeLink judges a link on its own.
+func judgeLink(a, b *console.Survey, g *console.LinkGauge) []qualify.Check {
+	of := func(q qualify.Question) qualify.Question {
+		q.Title = fmt.Sprintf("%s of link %d", q.Title, g.Link)
+		return q
+	}
+	link := askLink
+	link.Title = fmt.Sprintf("Link %d", g.Link)
+	ends := fmt.Sprintf("%s of %s and %s of %s", end(a, g.Link), a.Host, end(b, g.Link), b.Host)
+	if g.Problem != "" {
+		return []qualify.Check{link.Failed(fmt.Sprintf("from %s to %s: %s", g.From, g.To, g.Problem),
+			fmt.Sprintf("Check the cables, switch and firewall between %s: all TCP ports must be open. Each link needs its own subnet containing both of its addresses.", ends))}
+	}
+	var checks []qualify.Check
+	if g.By != "" {
+		checks = append(checks, link.Failed(fmt.Sprintf("traffic to %s is routed through %s instead of %s", g.To, g.By, g.From),
+			"Put the two addresses of each link in a separate subnet."))
+	} else {
+		checks = append(checks, link.Passed(fmt.Sprintf("%s and %s reach each other", g.From, g.To)))
+	}
+	return append(checks, judgePackets(of(askPackets), a, b, g, ends), judgeRoundTrip(of(askRoundTrip), g.RoundTrip, max(a.SilenceMs, b.SilenceMs)), judgeRate(of(askLinkRate), g))
+}
+
+// end is a host's interface on a link, for people.
+func end(s *console.Survey, link int) string {
+	if link >= len(s.Links) {
+		return "no interface"
+	}
+	if l := s.Links[link]; l.Interface != "" {
+		return l.Interface
+	}
+	return "the missing interface with " + s.Links[link].Address
+}
+
+func judgePackets(ask qualify.Question, a, b *console.Survey, g *console.LinkGauge, ends string) qualify.Check {
+	advice := fmt.Sprintf("Set the same MTU on %s, and on every switch and tunnel between them.", ends)
+	if g.PacketBytes < g.MTU {
+		return ask.Failed(fmt.Sprintf("packets larger than %d bytes are dropped in transit, but the interfaces send up to %d", g.PacketBytes, g.MTU), advice)
+	}
+	if g.Link < len(a.Links) && g.Link < len(b.Links) && a.Links[g.Link].MTU != b.Links[g.Link].MTU {
+		return ask.Warning(fmt.Sprintf("%d bytes at %s, %d at %s: the smaller one is used", a.Links[g.Link].MTU, a.Host, b.Links[g.Link].MTU, b.Host), advice)
+	}
+	return ask.Passed(fmt.Sprintf("packets of %d bytes pass in both directions", g.PacketBytes))
+}
+
+func judgeRoundTrip(ask qualify.Question, t hostinfo.Times, silenceMs float64) qualify.Check {
+	seen := spread(t)
+	f := figure("round trip", t, roundTripGoodMs)
+	switch {
+	case t.P50 > silenceMs/2:
+		return ask.Failed(fmt.Sprintf("%s: a host that does not respond for %s is considered failed", seen, duration(silenceMs)),
+			"Find the cause of the latency, use a link without routers, or raise timeouts.silence on both hosts.").With(f)
+	case t.P50 > roundTripGoodMs:
+		return ask.Warning(seen+": every reply of a protected guest takes that much longer", "Use a direct link between the hosts, or one with fewer switches and no router.").With(f)
+	}
+	return ask.Passed(seen).With(f)
+}
+
+func judgeRate(ask qualify.Question, g *console.LinkGauge) qualify.Check {
+	const mega = 1e6
+	target := linkGoodBytes / mega
+	slower := min(g.OutBytes, g.InBytes)
+	seen := fmt.Sprintf("%.0f MB/s outbound, %.0f MB/s inbound", g.OutBytes/mega, g.InBytes/mega)
+	f := qualify.Figure{Name: "slower direction", Unit: "MB/s", Value: slower / mega, Target: &target, AtLeast: true}
+	if slower < linkGoodBytes {
+		return ask.Warning(fmt.Sprintf("%s: the initial sync of a 64 GiB guest takes at least %.0f minutes", seen, float64(64<<30)/slower/60),
+			"Check the negotiated speed (ethtool) and other traffic on the link. Write-intensive guests need 10 Gbit/s.").With(f)
+	}
+	return ask.Passed(seen).With(f)
+}
+
+// judgeLinks judges all of them together.
+func judgeLinks(a, b *console.Survey, gauges []console.LinkGauge) []qualify.Check {
+	works := 0
+	for _, g := range gauges {
+		if g.Problem == "" {
+			works++
+		}
+	}
+	switch {
+	case len(a.Links) != len(b.Links):
+		return []qualify.Check{askLinks.Failed(fmt.Sprintf("%s has %d replication links, %s %d", a.Host, len(a.Links), b.Host, len(b.Links)),
+			"List the same links in the same order in replication_addresses on both hosts, and restart the daemons.")}
+	case works > 1:
+		return []qualify.Check{askLinks.Passed(fmt.Sprintf("%d links work, and one is enough", works))}
+	case len(a.Links) > 1:
+		return nil // that links have failed was said
+	}
+	return []qualify.Check{askLinks.Warning("only one link: if it fails, guests are unprotected until it is repaired",
+		"Connect the hosts with a second link, and add its addresses to replication_addresses.")}
+}
+
+var askBridge = qualify.Question{ID: "pair.bridge", Area: areaNetwork, Title: "Common bridge"}
+
+// judgeNetwork chooses the network for a guest of both hosts: the one that is wanted, else one that their guests use, that
+// leads out of both, or that the configurations name. An empty name: there is none.
+func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.Network, []qualify.Check) {
+	find := func(s *console.Survey, name string) hostinfo.Network {
+		for _, n := range s.Networks {
+			if n.Name == name {
+				return n
+			}
+		}
+		return hostinfo.Network{Name: name, Bridge: name, Missing: true}
+	}
+	best, points := hostinfo.Network{}, -1
+	var lacks []string
+	consider := func(name string) {
+		here, there := find(a, name), find(b, name)
+		if here.Missing || there.Missing {
+			for _, m := range []struct {
+				host string
+				n    hostinfo.Network
+			}{{a.Host, here}, {b.Host, there}} {
+				if m.n.Missing {
+					lack := fmt.Sprintf("%s has no bridge %s", m.host, m.n.Bridge)
+					if m.n.Bridge != name {
+						lack += ", which is configured as " + name
+					}
+					lacks = append(lacks, lack)
+				}
+			}
+			return
+		}
+		n := 0
+		for _, u := range used {
+			if u == name {
+				n += 4
+				break
+			}
+		}
+		if here.Cut == "" && there.Cut == "" {
+			n += 2
+		}
+		if here.Bridge != name || there.Bridge != name {
+			n++ // somebody has named it for guests
+		}
+		if n > points {
+			best, points = here, n
+		}
+	}
+	if wanted != "" {
+		consider(wanted)
+	} else {
+		for _, n := range a.Networks {
+			consider(n.Name)
+		}
+	}
+	if points < 0 {
+		seen := "the hosts have no bridge name in common"
+		if len(lacks) > 0 {
+			seen += ": " + strings.Join(lacks, "; ")
+		}
+		return hostinfo.Network{}, []qualify.Check{askBridge.Failed(seen,
+			"Create the missing bridge in the system's network configuration and attach the NIC for guest traffic, or map the name to an existing "+
+				"bridge under [bridges] in the host's configuration.").Vital()}
+	}
+	var cut []string
+	for _, s := range []*console.Survey{a, b} {
+		if n := find(s, best.Name); n.Cut != "" {
+			cut = append(cut, fmt.Sprintf("%s of %s: %s", n.Bridge, s.Host, n.Cut))
+		}
+	}
+	if cut != nil {
+		return best, []qualify.Check{askBridge.Warning(fmt.Sprintf("%s, but %s", best.Name, strings.Join(cut, "; ")),
+			"Attach the NIC for guest traffic to the bridge, and connect it to the same switch as the other host.")}
+	}
+	if there := find(b, best.Name); there.MTU != best.MTU {
+		return best, []qualify.Check{askBridge.Warning(fmt.Sprintf("%s, with an MTU of %d on %s and %d on %s", best.Name, best.MTU, a.Host, there.MTU, b.Host),
+			"Set the same MTU on both bridges and their ports: a guest whose MTU exceeds either cannot be protected.")}
+	}
+	return best, []qualify.Check{askBridge.Passed("both hosts have " + best.Name)}
+}

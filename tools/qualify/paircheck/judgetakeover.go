@@ -1,0 +1,102 @@
+package paircheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/host/inventory"
+	"github.com/pollux-ha/pollux/tools/lincheck"
+	"github.com/pollux-ha/pollux/tools/qualify"
+)
+
+// phases of a takeover, as the new primary tells of them, with what makes them long.
+var phases = []string{"detect", "decide", "activate", "announce"}
+
+var phaseAdvice = map[string]string{
+	"detect": "Most of the time is failure detection: check timeouts.silence in the configuration, and the CPU load on the other host.",
+	"decide": "Most of the time is the cluster's decision: put state_dir on a disk with fast flushes on all members, and keep latency to the witness low. " +
+		"It is slowest when the leader is not a witness (pollux status).",
+	"activate": "Most of the time is spent resuming the guest on the other host: check its CPU load.",
+	"announce": "Most of the time passes before the guest sends its first frame: check the CPU load on the other host.",
+}
+
+// judgeTakeover judges how long clients had no reply.
+func judgeTakeover(ask qualify.Question, targetMs float64, rounds []round) qualify.Check {
+	var silent []time.Duration
+	took := map[string][]time.Duration{}
+	ms := func(v float64) time.Duration { return time.Duration(v * float64(time.Millisecond)) }
+	for _, r := range rounds {
+		silent = append(silent, ms(r.silentMs))
+		for phase, v := range r.phasesMs {
+			took[phase] = append(took[phase], ms(v))
+		}
+	}
+	t := inventory.Summarize(silent)
+	seen := "clients received no reply for " + spread(t)
+	f := figure("no reply", t, targetMs)
+	if t.P50 <= targetMs {
+		return ask.Passed(seen).With(f)
+	}
+	longest, advice := 0.0, "Check the CPU load on the hosts, and the link between them."
+	for _, phase := range phases {
+		if p50 := inventory.Summarize(took[phase]).P50; p50 > longest && p50 > t.P50/2 {
+			longest, advice = p50, phaseAdvice[phase]
+		}
+	}
+	return ask.Warning(fmt.Sprintf("%s; the target is %s", seen, duration(targetMs)), advice).With(f)
+}
+
+var askHistory = question("takeover.history", "Client consistency")
+
+// seen is what the checking clients have seen in all.
+type seen struct {
+	report   lincheck.Report
+	resets   int
+	errors   int
+	stuck    bool  // a request was still without a reply at the end
+	unread   error // the last look at all keys
+	failures []string
+}
+
+// judgeHistory judges whether anybody could have noticed a takeover by more than its time.
+func judgeHistory(s seen) qualify.Check {
+	r := s.report
+	var wrong []string
+	note := func(n int, what string) {
+		if n > 0 {
+			wrong = append(wrong, fmt.Sprintf("%d %s", n, what))
+		}
+	}
+	note(r.LostWrites, "acknowledged writes lost")
+	note(r.StaleReads, "stale reads")
+	note(r.CorruptReads, "corrupt reads")
+	note(r.Duplicated, "duplicated writes")
+	note(s.errors, "error replies")
+	if r.Linearizable == lincheck.NotLinearizable {
+		wrong = append(wrong, "the history is not linearizable")
+	}
+	if s.stuck {
+		wrong = append(wrong, "a request never received a reply")
+	}
+	note(s.resets, "connections reset")
+	details := strings.Join(slices.Concat(r.Findings, s.failures), "; ")
+	if details != "" {
+		details = " (" + details + ")"
+	}
+	total := fmt.Sprintf("%d requests, %d acknowledged writes", r.Operations, r.Acknowledged)
+	switch {
+	case len(wrong) == 1 && s.resets > 0:
+		return askHistory.Failed(total+": "+wrong[0]+details,
+			"No write was lost. Check for a stateful firewall between clients and guests that drops connections, then run it again.").Vital()
+	case wrong != nil:
+		return askHistory.Failed(total+": "+strings.Join(wrong, ", ")+details,
+			"Do not protect guests with this pair. Test the memory of both hosts, run it again, and report the problem with this document and both hosts' event logs.").Vital()
+	case s.unread != nil:
+		return askHistory.NotDone(fmt.Sprintf("%s, and the final verification failed: %v", total, s.unread), "Run it again.")
+	case r.Linearizable != lincheck.Linearizable:
+		return askHistory.Warning(total+": none lost, no connection reset; the linearizability check timed out", "Run it again with fewer --rounds.")
+	}
+	return askHistory.Passed(total + ": none lost, no connection reset, and the history is linearizable")
+}

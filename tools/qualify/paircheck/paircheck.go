@@ -1,0 +1,257 @@
+package paircheck
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+	"github.com/pollux-ha/pollux/tools/qualify"
+	"github.com/pollux-ha/pollux/tools/qualify/steps"
+)
+
+// Options say which pair, and how.
+type Options struct {
+	Client   *console.Client // of this host's daemon
+	With     string          // the other host
+	Bridge   string          // that the guest is on, as guests name it; empty: one that both hosts have
+	Rounds   int             // how often the guest is taken over in each way; 0: DefaultRounds
+	Operator string
+}
+
+const (
+	// DefaultRounds is how often the guest is taken over in each way.
+	DefaultRounds = 5
+	// MaxRounds bounds it.
+	MaxRounds = 1000
+
+	lookTime = time.Minute
+	linkTime = 2 * time.Minute
+	// fillingTime is how long another guest that is being filled is waited for: it needs the links.
+	fillingTime = 5 * time.Minute
+	fillingLook = time.Second
+)
+
+// pair is what is known of it.
+type pair struct {
+	Options
+	here   string // this host's name
+	status *console.ClusterStatus
+	out    []raftstate.Out // the hosts that the cluster keeps out
+	a, b   *console.Survey // this host's and the other's
+	run    *steps.Runner
+}
+
+// Qualify answers whether this host and another one can protect guests. An error says that there is no such pair to ask.
+func Qualify(ctx context.Context, o Options, run *steps.Runner, r *qualify.Report) error {
+	o.Rounds = cmp.Or(o.Rounds, DefaultRounds)
+	p := &pair{Options: o, run: run}
+	if err := p.meet(ctx); err != nil {
+		if ctx.Err() != nil {
+			return errors.New("interrupted before any check ran")
+		}
+		return err
+	}
+	for _, s := range []*console.Survey{p.a, p.b} {
+		r.AddMachine(identity(s))
+	}
+	members := judgeMembers(p.status, p.out, p.here, p.With)
+	run.Add(members...)
+	fits := p.processors(ctx)
+	linked := p.links(ctx)
+	run.Add(judgeClocks(p.a, p.b)...)
+	run.Add(judgeDisks(p.a, p.b)...)
+	room := judgeRoom(p.a, p.b)
+	run.Add(room...)
+	network, found := judgeNetwork(p.a, p.b, p.Bridge, p.used())
+	run.Add(found...)
+	switch {
+	case ctx.Err() != nil:
+		run.Add(askTakeovers.NotDone("interrupted", "Run it again and let it finish."))
+	case !fits || !linked || !good(room) || network.Name == "" || !good(members):
+		run.Add(askTakeovers.NotDone("no test guest was started, because it could not have been protected", "Fix the failed checks, then run it again."))
+	default:
+		if p.undisturbed(ctx) {
+			p.takeovers(ctx, network)
+		}
+	}
+	p.clockRate(ctx)
+	return nil
+}
+
+var askTakeovers = qualify.Question{ID: "takeover.guest", Area: areaTakeovers, Title: "Test guest"}
+
+// good says whether others may build on these answers.
+func good(checks []qualify.Check) bool {
+	return !slices.ContainsFunc(checks, func(c qualify.Check) bool { return c.Result == qualify.Failed || c.Open })
+}
+
+// meet finds out who the two are.
+func (p *pair) meet(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookTime)
+	defer cancel()
+	if p.status, err = p.Client.Status(ctx); err != nil {
+		return err
+	}
+	p.here = p.status.Host
+	if err := check(p.status, p.With); err != nil {
+		return err
+	}
+	f, err := p.Client.Fencing(ctx)
+	if err != nil {
+		return err
+	}
+	p.out = f.KeptOut
+	p.run.Tell("collecting information from hosts %s and %s", p.here, p.With)
+	if p.a, err = p.Client.Survey(ctx, p.here, console.SurveyRequest{}); err == nil {
+		p.b, err = p.Client.Survey(ctx, p.With, console.SurveyRequest{})
+	}
+	return err
+}
+
+// check says why a host can't be qualified with the one that is asked.
+func check(s *console.ClusterStatus, with string) error {
+	if s.Role != "host" {
+		return console.Errorf(console.CodeRefused, "%s is a witness and runs no guests: run this on one of the two hosts", s.Host)
+	}
+	var others []string
+	for _, m := range s.Members {
+		if m.Role == "host" && m.Name != s.Host {
+			others = append(others, m.Name)
+		}
+	}
+	switch {
+	case with == s.Host:
+		return console.Errorf(console.CodeInvalid, "%s is this host: specify the other one", with)
+	case len(others) == 0:
+		return console.Errorf(console.CodeInvalid, "%s is the only host in the cluster: add another one first (pollux token)", s.Host)
+	case !slices.Contains(others, with):
+		return console.Errorf(console.CodeInvalid, "%q is not another host of this cluster; choose from %v", with, others)
+	}
+	return nil
+}
+
+func identity(s *console.Survey) qualify.Machine {
+	m := s.Machine
+	return qualify.Machine{
+		Name: s.Host, Vendor: m.Vendor, Product: m.Product, Serial: m.Serial, Firmware: m.Firmware, Processor: m.Processor, Processors: m.Processors,
+		MemoryBytes: s.MemoryBytes, Kernel: m.Kernel, OperatingSystem: m.OperatingSystem, Version: s.Version,
+	}
+}
+
+// processors asks the cluster which guests both hosts can run.
+func (p *pair) processors(ctx context.Context) bool {
+	if none := judgeKVM(p.a, p.b); none != nil {
+		p.run.Add(none...)
+		return false
+	}
+	return p.run.Do(ctx, steps.Step{Question: askPolicy, Limit: lookTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		ask := func(policy string, hosts ...string) error {
+			_, err := p.Client.Create(ctx, console.CreateRequest{Name: console.NewTrialName(), Spec: specOf(policy, hosts), DryRun: true})
+			return err
+		}
+		var all []policy
+		for _, name := range []string{"pair", "host", "x86-64-v2", "x86-64-v3", "x86-64-v4"} {
+			all = append(all, policy{name: name, here: ask(name, p.here), there: ask(name, p.With), both: ask(name, p.here, p.With), back: ask(name, p.With, p.here)})
+		}
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		return judgeProcessors(p.status, p.here, p.With, all), nil
+	}})
+}
+
+// specOf is a guest of no particular kind.
+func specOf(policy string, hosts []string) raftstate.Spec {
+	return raftstate.Spec{Hosts: hosts, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1, CPU: raftstate.CPUSpec{Policy: policy}}
+}
+
+// links measures each link alone. It says whether one of them can carry checkpoints.
+func (p *pair) links(ctx context.Context) bool {
+	var gauges []console.LinkGauge
+	for i := range p.a.Links {
+		q := askLink
+		q.Title = fmt.Sprintf("Link %d", i)
+		p.run.Do(ctx, steps.Step{Question: q, Limit: linkTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+			g, err := p.Client.GaugeLink(ctx, p.With, console.LinkRequest{Link: i})
+			if err != nil {
+				return nil, err
+			}
+			gauges = append(gauges, *g)
+			return judgeLink(p.a, p.b, g), nil
+		}})
+	}
+	p.run.Add(judgeLinks(p.a, p.b, gauges)...)
+	return slices.ContainsFunc(gauges, func(g console.LinkGauge) bool { return g.Problem == "" })
+}
+
+// used are the networks that guests of both hosts are on.
+func (p *pair) used() (names []string) {
+	for _, g := range p.status.Guests {
+		if slices.Contains(g.Spec.Hosts, p.here) && slices.Contains(g.Spec.Hosts, p.With) {
+			for _, n := range g.Spec.Nets {
+				names = append(names, n.Bridge)
+			}
+		}
+	}
+	return names
+}
+
+// undisturbed waits until no guest of the two hosts is being filled, and none is left of an earlier qualification.
+func (p *pair) undisturbed(ctx context.Context) bool {
+	told := ""
+	for begun := time.Now(); ; {
+		guests, err := p.Client.Guests(ctx)
+		if err != nil {
+			p.run.Add(askTakeovers.NotDone(err.Error(), "Check pollux status, then run it again."))
+			return false
+		}
+		what := busy(guests, p.here, p.With)
+		if what == "" {
+			return true
+		}
+		if what != told {
+			told = what
+			p.run.Tell("waiting: %s", what)
+		}
+		if time.Since(begun) > fillingTime {
+			p.run.Add(askTakeovers.NotDone(what, "Wait for it to finish (pollux status --watch), then run it again."))
+			return false
+		}
+		select {
+		case <-time.After(fillingLook):
+		case <-ctx.Done():
+			p.run.Add(askTakeovers.NotDone("interrupted", "Run it again and let it finish."))
+			return false
+		}
+	}
+}
+
+// busy says what a trial would disturb, or be disturbed by; "": nothing.
+func busy(guests []console.Guest, hosts ...string) string {
+	for _, g := range guests {
+		switch {
+		case !slices.ContainsFunc(hosts, func(h string) bool { return slices.Contains(g.Spec.Hosts, h) }):
+		case g.Assignment.IsTrial():
+			return fmt.Sprintf("guest %s from another qualification still exists", g.Name)
+		case g.State == "syncing" || g.Assignment.AwaitsMemory():
+			return fmt.Sprintf("the replica of guest %s is synchronizing", g.Name)
+		}
+	}
+	return ""
+}
+
+// clockRate compares how fast both clocks run, over the whole of the qualification.
+func (p *pair) clockRate(ctx context.Context) {
+	p.run.Do(ctx, steps.Step{Question: askClockRate, Limit: lookTime, Run: func(ctx context.Context) ([]qualify.Check, error) {
+		s, err := p.Client.Survey(ctx, p.With, console.SurveyRequest{ClockOnly: true})
+		if err != nil {
+			return nil, err
+		}
+		return []qualify.Check{judgeClockRate(p.here, p.With, p.b.Clock, s.Clock)}, nil
+	}})
+}

@@ -1,0 +1,181 @@
+package qualify
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Verdict is what all checks together say.
+type Verdict string
+
+// The verdicts.
+const (
+	Fit        Verdict = "fit"
+	Unfit      Verdict = "unfit"      // a check has failed
+	Incomplete Verdict = "incomplete" // none has, but the answer to one that matters is missing
+)
+
+// Report is a qualification of one machine or of several. Its JSON form is documented and stable.
+type Report struct {
+	Verdict  Verdict   `json:"verdict"`
+	Summary  string    `json:"summary"` // the verdict in a sentence
+	Version  string    `json:"version"` // of the program that qualified
+	Operator string    `json:"operator"`
+	Started  time.Time `json:"started"`
+	Finished time.Time `json:"finished"`
+	Machines []Machine `json:"machines"`
+	Checks   []Check   `json:"checks"`
+}
+
+// Machine identifies a host.
+type Machine struct {
+	Name            string `json:"name"`
+	Vendor          string `json:"vendor,omitempty"`
+	Product         string `json:"product,omitempty"`
+	Serial          string `json:"serial,omitempty"`
+	Firmware        string `json:"firmware,omitempty"`
+	Processor       string `json:"processor,omitempty"`
+	Processors      int    `json:"processors,omitempty"` // logical ones
+	MemoryBytes     uint64 `json:"memory_bytes,omitempty"`
+	Kernel          string `json:"kernel,omitempty"`
+	OperatingSystem string `json:"operating_system,omitempty"`
+	Version         string `json:"version,omitempty"` // of Pollux on it
+}
+
+// New begins a report.
+func New(version, operator string, started time.Time) *Report {
+	return &Report{
+		Version: clean(version), Operator: clean(operator), Started: started.UTC().Truncate(time.Second),
+		Machines: []Machine{}, Checks: []Check{},
+	}
+}
+
+// AddMachine says whom the report is about.
+func (r *Report) AddMachine(m Machine) {
+	for _, s := range []*string{&m.Name, &m.Vendor, &m.Product, &m.Serial, &m.Firmware, &m.Processor, &m.Kernel, &m.OperatingSystem, &m.Version} {
+		*s = clean(*s)
+	}
+	r.Machines = append(r.Machines, m)
+}
+
+// Add adds answers.
+func (r *Report) Add(checks ...Check) {
+	for _, c := range checks {
+		r.Checks = append(r.Checks, c.cleaned())
+	}
+}
+
+// Accept has checks with that ID, which did not pass, taken as they are, for a reason that the report keeps. It says whether
+// there is one that can be: without some no guest runs.
+func (r *Report) Accept(id, reason string) bool {
+	found := false
+	for i := range r.Checks {
+		c := &r.Checks[i]
+		if c.ID != id || c.vital && c.Result != Passed {
+			continue
+		}
+		found = true
+		if c.Result == Failed || c.Result == Warning || c.Open {
+			c.Result, c.Open, c.Accepted = Warning, false, clean(reason)
+		}
+	}
+	return found
+}
+
+// Finish makes the verdict.
+func (r *Report) Finish(at time.Time) {
+	r.Finished = at.UTC().Truncate(time.Second)
+	n := r.count()
+	var names []string
+	for _, m := range r.Machines {
+		names = append(names, m.Name)
+	}
+	who := strings.Join(names, " and ")
+	if who == "" {
+		who = "this host"
+	}
+	is := "is"
+	if len(names) > 1 {
+		is = "are"
+	}
+	switch {
+	case n.failed > 0:
+		r.Verdict = Unfit
+		r.Summary = fmt.Sprintf("%s %s not qualified: %s failed", who, is, textfmt.Count(n.failed, "check"))
+		if n.open > 0 {
+			r.Summary += fmt.Sprintf(", %s not run", textfmt.Count(n.open, "required check"))
+		}
+	case n.open > 0 || n.all == 0:
+		r.Verdict = Incomplete
+		r.Summary = fmt.Sprintf("it is not yet known whether %s %s qualified: %s not run", who, is, textfmt.Count(n.open, "required check"))
+	default:
+		r.Verdict = Fit
+		r.Summary = fmt.Sprintf("%s %s qualified: %s passed", who, is, textfmt.Count(n.passed, "check"))
+	}
+	if n.warnings > 0 {
+		r.Summary += ", " + textfmt.Count(n.warnings, "warning")
+	}
+}
+
+type counts struct{ all, passed, warnings, failed, skipped, open int }
+
+func (r *Report) count() (n counts) {
+	for _, c := range r.Checks {
+		n.all++
+		switch c.Result {
+		case Passed:
+			n.passed++
+		case Warning:
+			n.warnings++
+		case Failed:
+			n.failed++
+		case Skipped:
+			n.skipped++
+		}
+		if c.Open {
+			n.open++
+		}
+	}
+	return n
+}
+
+// area is the checks under one heading.
+type area struct {
+	Name   string
+	Checks []Check
+}
+
+// areas groups the checks, in the order in which their areas came first.
+func (r *Report) areas() []area {
+	var all []area
+	place := make(map[string]int)
+	for _, c := range r.Checks {
+		i, ok := place[c.Area]
+		if !ok {
+			i = len(all)
+			place[c.Area] = i
+			all = append(all, area{Name: c.Area})
+		}
+		all[i].Checks = append(all[i].Checks, c)
+	}
+	return all
+}
+
+// todo is the checks with something to do about them, the gravest first.
+func (r *Report) todo() (todo []Check) {
+	for _, grave := range []func(Check) bool{
+		func(c Check) bool { return c.Result == Failed },
+		func(c Check) bool { return c.Open },
+		func(c Check) bool { return c.Result == Warning },
+	} {
+		for _, c := range r.Checks {
+			if grave(c) && c.Accepted == "" {
+				todo = append(todo, c)
+			}
+		}
+	}
+	return todo
+}

@@ -1,0 +1,261 @@
+// Package sandbox runs programs that parse what a stranger may have written, such as a guest's file system.
+//
+// A program runs as a user that no account is, without capabilities or a network, and sees no other process. Of the host's files it sees
+// the installed programs and libraries, read-only. Its data are those that Show has given it, which this process serves by FUSE: the
+// kernel parses none of them, and what the program writes stays in memory. Reexec runs this program itself in a sandbox, with selected
+// files of the host.
+package sandbox
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+const (
+	// user lies just below the numbers of guests' processes.
+	user = 1_899_999_999
+	// root is covered with the sandbox's own root directory, for nobody else to see.
+	root = "/tmp"
+	// The limits of one run of a program.
+	maxMemory    = 2 << 30
+	maxProcesses = 4096 // threads count, and all sandboxes of a host share it
+	maxTime      = 10 * time.Minute
+	maxComplaint = 4 << 10
+)
+
+// Box is a sandbox. Its namespaces belong to one thread, which starts the programs: they end with it, however this process ends.
+type Box struct {
+	work  chan func()
+	files *files
+	// nested is set in a process that Reexec has started. Its programs share its sandbox.
+	nested bool
+	proc   bool // see AddProc
+}
+
+// Open makes a sandbox, which takes root's rights or Job.Nested.
+func Open() (*Box, error) {
+	return newBox(func(b *Box) (err error) {
+		fd := nestedFD
+		if b.nested = Inside(); !b.nested {
+			if err := unshare(); err != nil {
+				return err
+			}
+			if err := buildRoot(); err != nil {
+				return err
+			}
+			if fd, err = mountFUSE(); err != nil {
+				return err
+			}
+		}
+		return b.files.serve(fd)
+	})
+}
+
+// newBox calls build on the sandbox's thread.
+func newBox(build func(*Box) error) (*Box, error) {
+	b := &Box{work: make(chan func()), files: &files{}}
+	go b.serve()
+	if err := b.do(func() error { return build(b) }); err != nil {
+		b.Close()
+		if errors.Is(err, os.ErrPermission) {
+			err = fmt.Errorf("%w: this requires root, outside of a container", err)
+		}
+		return nil, fmt.Errorf("create a sandbox: %w", err)
+	}
+	return b, nil
+}
+
+// serve never unlocks the thread that it works on, so that it ends with the goroutine.
+func (b *Box) serve() {
+	runtime.LockOSThread()
+	if unix.Gettid() == unix.Getpid() { // the first thread can't end, and stands for the process in /proc
+		defer runtime.UnlockOSThread()
+		taken := make(chan struct{})
+		go func() {
+			runtime.LockOSThread()
+			close(taken)
+			b.serve()
+		}()
+		<-taken
+		return
+	}
+	for f := range b.work {
+		f()
+	}
+}
+
+func (b *Box) do(f func() error) error {
+	done := make(chan error)
+	b.work <- func() { done <- f() }
+	return <-done
+}
+
+// Close ends the sandbox.
+func (b *Box) Close() {
+	if !b.nested {
+		_ = b.do(b.files.unmount) // what stays goes with the thread
+	}
+	close(b.work)
+}
+
+// unshare gives the thread its namespaces.
+func unshare() error {
+	if err := unix.Unshare(unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWIPC); err != nil {
+		return fmt.Errorf("leave the host's namespaces: %w", err)
+	}
+	unix.Umask(0o022) // the thread's own by now
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("make mounts private: %w", err)
+	}
+	return nil
+}
+
+func buildRoot() error {
+	if err := unix.Mount("pollux", root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=1m,mode=0755"); err != nil {
+		return fmt.Errorf("mount an empty root: %w", err)
+	}
+	for _, dir := range []string{"/usr", "/bin", "/sbin", "/lib", "/lib64"} {
+		if err := takeAlong(dir); err != nil {
+			return fmt.Errorf("bind-mount %s: %w", dir, err)
+		}
+	}
+	// Programs for file systems look there whether theirs is mounted.
+	if err := errors.Join(os.Mkdir(root+"/etc", 0o755), os.WriteFile(root+"/etc/mtab", nil, 0o644)); err != nil {
+		return err
+	}
+	return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+}
+
+func takeAlong(dir string) error {
+	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return bind(dir, dir, unix.MS_RDONLY|unix.MS_NODEV)
+}
+
+// bind mounts a file or directory at a path of the sandbox.
+func bind(source, path string, flags uintptr) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	if path = root + path; info.IsDir() {
+		err = os.MkdirAll(path, 0o755)
+	} else {
+		err = errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644))
+	}
+	if err != nil {
+		return err
+	}
+	if err := unix.Mount(source, path, "", unix.MS_BIND, ""); err != nil {
+		return err
+	}
+	return unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_NOSUID|flags, "")
+}
+
+// searchPath ends with the directory in which RHEL has virt-v2v-in-place.
+const searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/libexec"
+
+// Find says where a program is, among those that a sandbox sees.
+func Find(program string) (string, error) {
+	for _, dir := range filepath.SplitList(searchPath) {
+		if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
+			return path, nil
+		}
+	}
+	return "", fmt.Errorf("%s is not installed", program)
+}
+
+// Failure is the end of a program that has not succeeded.
+type Failure struct {
+	Program   string
+	Code      int    // -1: a signal has ended it
+	Complaint string // the beginning of its standard error
+}
+
+func (f *Failure) Error() string {
+	const most = 300
+	said := strings.Join(strings.Fields(f.Complaint), " ")
+	return fmt.Sprintf("%s failed (exit code %d): %s", f.Program, f.Code, textfmt.Text(said[:min(len(said), most)]))
+}
+
+// ErrTooMuch says that a program's output is larger than was allowed.
+var ErrTooMuch = errors.New("it is too large")
+
+// Run runs a program, and returns its output, of which there may be most bytes.
+func (b *Box) Run(ctx context.Context, most int, program string, args ...string) ([]byte, error) {
+	path, err := Find(program)
+	limiter, errLimiter := Find("prlimit")
+	if err := errors.Join(err, errLimiter); err != nil {
+		return nil, err
+	}
+	limited, end := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("%s timed out after %v", program, maxTime))
+	defer end()
+	limited, stop := context.WithCancelCause(limited)
+	defer stop(nil)
+	cmd := exec.CommandContext(limited, limiter, append([]string{fmt.Sprint("--as=", maxMemory), fmt.Sprint("--nproc=", maxProcesses), "--core=0", "--", path}, args...)...)
+	out := &bounded{most: most, full: func() { stop(fmt.Errorf("%w: more than %d bytes", ErrTooMuch, most)) }}
+	complaint := &bounded{most: maxComplaint, full: func() {}}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(""), out, complaint
+	if err := b.start(cmd); err != nil {
+		return nil, fmt.Errorf("start %s in a sandbox: %w", program, err)
+	}
+	return b.wait(limited, cmd, program, out, complaint)
+}
+
+func (b *Box) wait(limited context.Context, cmd *exec.Cmd, program string, out, complaint *bounded) ([]byte, error) {
+	err := cmd.Wait()
+	var exit *exec.ExitError
+	switch {
+	case limited.Err() != nil:
+		return nil, context.Cause(limited)
+	case b.files.fault() != nil: // which not every program notices
+		return nil, fmt.Errorf("%s: %w", program, b.files.fault())
+	case errors.As(err, &exit):
+		return nil, &Failure{program, exit.ExitCode(), complaint.kept.String()}
+	}
+	return out.kept.Bytes(), err
+}
+
+// start gives the program a session of its own. With pipes for its standard files, it gets hold of no terminal.
+func (b *Box) start(cmd *exec.Cmd) error {
+	attr := &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	if b.nested {
+		cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
+	} else {
+		attr.Chroot, attr.Credential, attr.Cloneflags = root, &syscall.Credential{Uid: user, Gid: user}, unix.CLONE_NEWPID
+	}
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", append(cmd.Env, "LC_ALL=C.UTF-8"), attr
+	if b.proc {
+		mountProcFirst(cmd)
+	}
+	return b.do(cmd.Start)
+}
+
+// bounded keeps the first bytes that are written to it.
+type bounded struct {
+	kept bytes.Buffer
+	most int
+	full func()
+}
+
+func (b *bounded) Write(p []byte) (int, error) {
+	n := min(len(p), b.most-b.kept.Len())
+	if b.kept.Write(p[:n]); n < len(p) {
+		b.full()
+	}
+	return len(p), nil
+}

@@ -1,0 +1,198 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/consensus"
+	"github.com/pollux-ha/pollux/cluster/host/taps"
+	"github.com/pollux-ha/pollux/cluster/net/addressbook"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/fencing/fenceagent"
+	"github.com/pollux-ha/pollux/storage/volume"
+)
+
+// filesTime bounds the look at files that a configuration names beside the state directory: they may be on a server that does not answer, and a
+// daemon does not wait for them.
+const filesTime = 2 * time.Second
+
+// Look finds out what this machine has of what a configuration names.
+func Look(ctx context.Context, c *config.Config) Facts {
+	f := Facts{Own: map[string]netip.Prefix{}, Wrong: map[Named]string{}}
+	f.lookAtMembership(c)
+	f.lookAtAddresses(c)
+	for _, file := range []string{"/etc/passwd", "/etc/subuid"} {
+		b, _ := os.ReadFile(file) // the second is missing on many machines
+		f.Accounts = append(f.Accounts, accounts(string(b), c.DataPlane.FirstUser)...)
+	}
+	for _, dir := range directories(c) {
+		if why := noDirectory(dir.path); why != "" {
+			f.Wrong[dir] = why
+		}
+	}
+	var in unix.Statfs_t
+	f.Volatile = unix.Statfs(c.StateDir, &in) == nil && (in.Type == unix.TMPFS_MAGIC || in.Type == unix.RAMFS_MAGIC)
+	if !f.Joined && len(f.Lacks) > 0 { // the file may be for another machine
+		return f
+	}
+	found := make(chan map[Named]string, 1)
+	go func() {
+		wrong := map[Named]string{}
+		for _, n := range files(c) {
+			if err := n.look(); err != nil {
+				wrong[n] = err.Error()
+			}
+		}
+		found <- wrong
+	}()
+	ctx, cancel := context.WithTimeout(ctx, filesTime)
+	defer cancel()
+	select {
+	case wrong := <-found:
+		maps.Copy(f.Wrong, wrong)
+	case <-ctx.Done():
+	}
+	return f
+}
+
+func (f *Facts) lookAtMembership(c *config.Config) {
+	_, err := pki.LoadCluster(c.PKIDir())
+	if f.Joined = err == nil; !f.Joined {
+		return
+	}
+	id, err := pki.Load(c.PKIDir())
+	f.Apart = errors.Is(err, pki.ErrEnded) || consensus.Outcast(c.RaftDir()) != nil
+	if err != nil {
+		return
+	}
+	f.Name, f.Role = id.Name(), id.Role()
+	if book, err := addressbook.Read(c.Contacts(), id); err == nil {
+		for _, card := range book.Cards() {
+			if card.Name != f.Name && card.Name != "" {
+				f.Others = append(f.Others, card.Name)
+			}
+		}
+	}
+}
+
+func (f *Facts) lookAtAddresses(c *config.Config) {
+	if all, err := whole(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) }); err == nil {
+		for _, a := range all {
+			if ip, ok := netip.AddrFromSlice(a.IP); ok && !ip.IsLinkLocalUnicast() {
+				bits, _ := a.Mask.Size()
+				f.Own[ip.Unmap().String()] = netip.PrefixFrom(ip.Unmap(), bits)
+			}
+		}
+	}
+	daemon, err := net.Dial("unix", c.Socket())
+	runs := err == nil // and has the ports
+	if runs {
+		daemon.Close()
+	}
+	for _, a := range addresses(c) {
+		ip, _, err := net.SplitHostPort(a.text)
+		if err != nil {
+			ip = a.text
+		}
+		if err := free(net.JoinHostPort(ip, "0"), false); errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EINVAL) {
+			f.Lacks = append(f.Lacks, ip)
+		} else if !a.copies && !runs && errors.Is(free(a.text, a.key == gossipKey), syscall.EADDRINUSE) {
+			f.Taken = append(f.Taken, a.text)
+		}
+	}
+	if b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
+		_, _ = fmt.Sscan(string(b), &f.AnyPort, &f.LastPort)
+	}
+}
+
+// accounts are the names in a file like /etc/passwd or /etc/subuid whose numbers are among those of guests' processes.
+func accounts(file string, first uint32) (names []string) {
+	for line := range strings.Lines(file) {
+		fields := strings.Split(strings.TrimSpace(line), ":")
+		if len(fields) < 3 {
+			continue
+		}
+		from, count := fields[1], fields[2] // name:first:count
+		if len(fields) > 3 {
+			from, count = fields[2], "1" // name:x:number:…
+		}
+		n, err := strconv.ParseUint(from, 10, 32)
+		many, err2 := strconv.ParseUint(count, 10, 32)
+		if err == nil && err2 == nil && n < uint64(first)+guestUsers && uint64(first) < n+many {
+			names = append(names, fields[0])
+		}
+	}
+	return names
+}
+
+// free says why nobody can listen at an address now, by TCP and, if asked, by UDP.
+func free(address string, udp bool) error {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return err
+	}
+	if !udp {
+		return l.Close()
+	}
+	defer l.Close()
+	p, err := net.ListenPacket("udp", address)
+	if err != nil {
+		return err
+	}
+	return p.Close()
+}
+
+// noDirectory says why there can't be a directory of this name.
+func noDirectory(path string) string {
+	for ; ; path = filepath.Dir(path) {
+		info, err := os.Stat(path)
+		switch {
+		case err == nil && !info.IsDir():
+			return path + " is not a directory"
+		case err == nil, path == filepath.Dir(path), !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR):
+			return ""
+		}
+	}
+}
+
+// look says why something can't be used for what the configuration names it for.
+func (n Named) look() error {
+	switch n.kind {
+	case aBridge:
+		_, err := taps.FindBridge(n.path, raftstate.NetSpec{Bridge: strings.TrimPrefix(n.key, bridgesKey)})
+		return err
+	case aStorage:
+		return volume.CheckMounted(n.path)
+	case aSecret:
+		_, err := fenceagent.ReadSecrets(n.path)
+		return err
+	}
+	info, err := os.Stat(n.path)
+	switch {
+	case err != nil:
+		return err
+	case n.kind == aDirectory && !info.IsDir():
+		return fmt.Errorf("%s is not a directory", n.path)
+	case n.kind != aDirectory && info.IsDir():
+		return fmt.Errorf("%s is a directory", n.path)
+	case n.kind == aProgram && info.Mode()&0o111 == 0:
+		return fmt.Errorf("%s is not executable", n.path)
+	}
+	return nil
+}

@@ -1,0 +1,259 @@
+package setup
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/config"
+	"github.com/pollux-ha/pollux/cluster/pki"
+	"github.com/pollux-ha/pollux/internal/textfmt"
+)
+
+// Facts are what a machine has of the things that a configuration names. Look finds them.
+type Facts struct {
+	Joined bool // it is a member of a cluster, or was one
+	Apart  bool // it has no place in it now: its daemon stays and opens no port
+	// Name and Role are those of its certificate, if that can be read, Others the names of further members that it knows.
+	Name   string
+	Role   pki.Role
+	Others []string
+
+	Lacks    []string                // addresses that it has not
+	Own      map[string]netip.Prefix // those that it has, and their networks
+	Taken    []string                // ports that another program has, as IP:PORT
+	LastPort int                     // above it and the first one programs get any free port
+	AnyPort  int
+	Accounts []string         // whose numbers are among those of guests' processes
+	Volatile bool             // state_dir is in memory
+	Wrong    map[Named]string // what is wrong with a file, a directory or a bridge
+}
+
+// Verdict is what a configuration is worth on a machine.
+type Verdict struct {
+	Errors   []string // the daemon can't run with it
+	Warnings []string // it can, and not all that is set has its effect
+	// Lacks are addresses that the machine has not. It is in no cluster yet, so the file may be for another one.
+	Lacks []string
+}
+
+// longestSocket is what Linux takes as the path of a socket, guestSocket what a guest's has beside run_dir and the guest's name. guestUsers is how many
+// users there are for guests' processes.
+const (
+	longestSocket = 107
+	guestSocket   = len("/guests/") + len("-0123456789abcdef.sock")
+	guestUsers    = 1 << 16
+	usualName     = 24 // characters that guests' names hardly exceed
+)
+
+// Judge says whether a configuration can be used on a machine with these facts. role is that of the daemon that is to run, "" for the one that the
+// certificate is for.
+func Judge(c *config.Config, role pki.Role, f Facts) (v Verdict) {
+	fail := func(is bool, format string, a ...any) {
+		if is {
+			v.Errors = append(v.Errors, fmt.Sprintf(format, a...))
+		}
+	}
+	warn := func(is bool, format string, a ...any) {
+		if is {
+			v.Warnings = append(v.Warnings, fmt.Sprintf(format, a...))
+		}
+	}
+	v.Warnings = slices.Clone(c.Warnings)
+	fail(f.Name != "" && f.Name != c.Name,
+		"name = %q: this member's name in the cluster and in its certificate is %q, regardless of the host name: restore name = %[2]q. "+
+			"To rename it, remove it from the cluster and join again", c.Name, f.Name)
+	fail(role != "" && f.Role != "" && role != f.Role, "this member has a %s certificate: run `pollux %[1]s`", f.Role)
+	fail(f.Role == pki.RoleHost && c.ReplicationAddress == "", "replication_address is not set: a host needs it for checkpoint streams")
+	fail(len(c.Socket()) > longestSocket, "the API socket path is too long for Linux (%s): choose a shorter run_dir", c.Socket())
+	for _, dir := range directories(c) {
+		fail(f.Wrong[dir] != "", "%s: %s", dir.key, f.Wrong[dir])
+	}
+	witness := f.Role == pki.RoleWitness || f.Role == "" && role == pki.RoleWitness
+
+	for _, a := range addresses(c) {
+		ip, port, err := net.SplitHostPort(a.text)
+		if err != nil {
+			ip = a.text
+		}
+		switch lacks := slices.Contains(f.Lacks, ip); {
+		case lacks && !f.Joined:
+			if !slices.Contains(v.Lacks, ip) {
+				v.Lacks = append(v.Lacks, ip)
+			}
+		case lacks && a.copies && !witness && len(c.ReplicationAddresses) == 1:
+			warn(true, "guests on this host run unprotected until this is fixed: replication_address %s is not a local address", ip)
+		case lacks && a.copies && !witness:
+			warn(true, "this link is unused until this is fixed: replication_addresses: %s is not a local address", ip)
+		case lacks && a.key == apiKey:
+			warn(!f.Apart, "the daemon runs, but its API and web console are not remotely reachable until this is fixed: %s %s is not a local address", a.key, a.text)
+		case !a.copies && !f.Apart:
+			fail(lacks, "%s %s is not a local address; available: %s", a.key, a.text, textfmt.Text(strings.Join(slices.Sorted(maps.Keys(f.Own)), ", ")))
+			fail(slices.Contains(f.Taken, a.text), "%s %s is in use by another Pollux daemon or another program (check with `ss -ltnp` and `ss -lunp`)", a.key, a.text)
+		}
+		if n, err := strconv.Atoi(port); err == nil {
+			warn(f.AnyPort > 0 && f.AnyPort <= n && n <= f.LastPort,
+				"%s: port %d is ephemeral, so any process, including a guest's, may hold it when the daemon starts: choose one that is not between %d and %d", a.key, n, f.AnyPort, f.LastPort)
+		}
+	}
+	warn(f.Volatile, "state_dir = %q is in memory: guest disks and cluster membership are lost on reboot", c.StateDir)
+	for _, h := range slices.Sorted(maps.Keys(c.Fencing.Hosts)) {
+		warn(len(f.Others) > 0 && !slices.Contains(f.Others, h), "fencing.hosts.%s: unknown member %[1]s. Known members: %s", h, strings.Join(f.Others, ", "))
+	}
+	if witness {
+		for _, key := range hostKeys(c) {
+			warn(true, "%s has no effect on a witness, which runs no guests", key)
+		}
+	} else {
+		v.Warnings = append(v.Warnings, judgeGuests(c, f)...)
+	}
+	for _, named := range files(c) {
+		if !witness || !named.host {
+			warn(f.Wrong[named] != "", "%s: %s", named.key, f.Wrong[named])
+		}
+	}
+	return v
+}
+
+// judgeGuests looks at what is there for guests.
+func judgeGuests(c *config.Config, f Facts) (warnings []string) {
+	warn := func(is bool, format string, a ...any) {
+		if is {
+			warnings = append(warnings, fmt.Sprintf(format, a...))
+		}
+	}
+	for i, a := range c.ReplicationAddresses {
+		for _, b := range c.ReplicationAddresses[:i] {
+			one, two := f.Own[a], f.Own[b]
+			warn(one.IsValid() && two.IsValid() && one.Overlaps(two) && !one.Addr().IsLoopback(),
+				"replication_addresses: %s and %s are in the same subnet and may be routed over one cable: use a separate subnet for each link", b, a)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Network.Probe)) {
+		own := c.Network.Probe[name]
+		warn(f.Own[own.String()].IsValid(), "network.probe.%s: %s is a local address, which always responds: use a router's address", textfmt.Text(name), own)
+	}
+	warn(len(f.Accounts) > 0 && c.DataPlane.Confine != "off",
+		"dataplane.first_user = %d: %s could access guest processes, which use the next %d IDs: choose another range, or remove the key", c.DataPlane.FirstUser, textfmt.Text(strings.Join(f.Accounts, ", ")), guestUsers)
+	most := longestSocket - len(c.RunDir) - guestSocket
+	warn(most < usualName && len(c.Socket()) <= longestSocket, "run_dir = %q is too long for guest names of more than %d characters: choose a shorter one", c.RunDir, max(most, 0))
+	return warnings
+}
+
+const (
+	gossipKey = "gossip_address" // the one with UDP, too
+	apiKey    = "api_address"    // the only one without which guests run, and are protected
+)
+
+type address struct {
+	key, text string
+	copies    bool // of guests, for which there is no port
+}
+
+// addresses are those on which the machine listens.
+func addresses(c *config.Config) []address {
+	all := []address{{"cluster_address", c.ClusterAddress, false}, {gossipKey, c.GossipAddress, false}}
+	if c.APIAddress != "" {
+		all = append(all, address{apiKey, c.APIAddress, false})
+	}
+	for _, a := range c.ReplicationAddresses {
+		all = append(all, address{"replication_address", a, true})
+	}
+	return all
+}
+
+// hostKeys are settings that only a host needs, where they say something else than the default.
+func hostKeys(c *config.Config) (keys []string) {
+	unset := config.Config{}.WithDefaults()
+	for _, k := range []struct {
+		key       string
+		set, none any
+	}{
+		{"replication_address", c.ReplicationAddress, unset.ReplicationAddress},
+		{"[bridges]", len(c.Bridges), 0},
+		{"[storage]", len(c.Storage), 0},
+		{"[firmware]", c.Firmware, unset.Firmware},
+		{"[dataplane]", c.DataPlane, unset.DataPlane},
+		{"[files]", c.Files, unset.Files},
+		{"[network]", c.Network, unset.Network},
+		{"[predict]", c.Predict, unset.Predict},
+		{"[shutdown]", c.Shutdown, unset.Shutdown},
+		{"fencing.watchdog", c.Fencing.Watchdog, ""},
+		{"timeouts.stop", c.Timeouts.Stop, unset.Timeouts.Stop},
+		{"timeouts.silence", c.Timeouts.Silence, unset.Timeouts.Silence},
+	} {
+		if !reflect.DeepEqual(k.set, k.none) {
+			keys = append(keys, k.key)
+		}
+	}
+	return keys
+}
+
+// Named is something on a machine that a configuration names.
+type Named struct {
+	key, path string
+	kind      kind
+	host      bool // only a host needs it
+}
+
+type kind int
+
+// bridgesKey begins the keys of bridges, before the names that guests have for them.
+const bridgesKey = "bridges."
+
+const (
+	aFile kind = iota
+	aProgram
+	aDirectory
+	aSecret // which only its owner may read
+	aBridge
+	aStorage
+)
+
+// directories are the daemon's own, which it makes.
+func directories(c *config.Config) []Named {
+	return []Named{{"state_dir", c.StateDir, aDirectory, false}, {"run_dir", c.RunDir, aDirectory, false}}
+}
+
+// files are the files, directories and bridges that a configuration names.
+func files(c *config.Config) (all []Named) {
+	add := func(key, path string, is kind, host bool) {
+		if path != "" {
+			all = append(all, Named{key, path, is, host})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
+		add(bridgesKey+textfmt.Text(name), c.Bridges[name], aBridge, true)
+	}
+	for _, name := range c.StorageNames()[1:] {
+		add("storage."+name, c.Storage[name], aStorage, true)
+	}
+	add("firmware.code", c.Firmware.Code, aFile, true)
+	add("firmware.vars", c.Firmware.Vars, aFile, true)
+	add("firmware.bios", c.Firmware.BIOS, aFile, true)
+	add("firmware.vga_bios", c.Firmware.VGABIOS, aFile, true)
+	add("firmware.swtpm", c.Firmware.SWTPM, aFile, true)
+	for _, dir := range c.Files.Boot {
+		add("files.boot", dir, aDirectory, true)
+	}
+	for _, dir := range c.Files.Dumps {
+		add("files.dumps", dir, aDirectory, true)
+	}
+	add("fencing.watchdog", c.Fencing.Watchdog, aFile, true)
+	for _, host := range slices.Sorted(maps.Keys(c.Fencing.Hosts)) {
+		for _, part := range (config.Fencing{Hosts: map[string]config.FenceDevice{host: c.Fencing.Hosts[host]}}).Parts() {
+			add("fencing.hosts."+host, part.Agent, aProgram, false)
+			add("fencing.hosts."+host, part.SecretsFile, aSecret, false)
+		}
+	}
+	add("login.ldap.ca_file", c.Login.LDAP.CAFile, aFile, false)
+	add("login.ldap.secrets_file", c.Login.LDAP.SecretsFile, aSecret, false)
+	add("login.oidc.ca_file", c.Login.OIDC.CAFile, aFile, false)
+	add("login.oidc.secrets_file", c.Login.OIDC.SecretsFile, aSecret, false)
+	return all
+}

@@ -1,0 +1,68 @@
+package diskimage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/storage/blockdev"
+)
+
+// ErrChanged says that an image was written during its import, so that the copy would mix different times.
+var ErrChanged = errors.New("the image changed during the import")
+
+// stamps has a text for each file of an image, which changes when the file is written or replaced.
+type stamps map[string]string
+
+// stamp records the present state of the image's files.
+func (s *source) stamp() stamps {
+	all := stamps{}
+	for _, f := range append([]*os.File{s.file}, s.others...) {
+		all[f.Name()] = stampOf(f.Name())
+	}
+	for _, name := range s.extents {
+		path := filepath.Join(filepath.Dir(s.file.Name()), filepath.Base(name))
+		all[path] = stampOf(path)
+	}
+	return all
+}
+
+// stampOf opens the file anew, because only that makes an NFS client ask its server. Of a block device it sees only this host's writes.
+func stampOf(path string) string {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return err.Error()
+	}
+	defer f.Close()
+	st, err := f.Stat()
+	if err != nil {
+		return err.Error()
+	}
+	if st.Mode().IsRegular() {
+		return fmt.Sprint(st.Sys().(*syscall.Stat_t).Ino, st.Size(), st.ModTime().UnixNano())
+	}
+	device, err := blockdev.Of(path, st)
+	if err != nil || device == nil {
+		return ""
+	}
+	_ = f.Sync() // cached writes are not counted yet
+	count := device.Count()
+	defer count.Close()
+	return count.Text()
+}
+
+func (before stamps) check() error {
+	for path, stamp := range before {
+		if stampOf(path) != stamp {
+			return fmt.Errorf("%w: %s was written or replaced. Shut down its VM, or wait until the file is copied completely, and import it again", ErrChanged, path)
+		}
+	}
+	return nil
+}
+
+func changeTime(st fs.FileInfo) int64 { return st.Sys().(*syscall.Stat_t).Ctim.Nano() }

@@ -1,0 +1,335 @@
+package diskimage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/pollux-ha/pollux/cluster/backup/backupstore"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+)
+
+const (
+	// pieceBytes is how much is copied before it is made durable and noted.
+	pieceBytes = 1 << 30
+	// headBytes of a block device are written last: without a partition table nobody takes it for a disk.
+	headBytes  = 1 << 20
+	chunkBytes = 1 << 20
+)
+
+// job copies one image to one target.
+type job struct {
+	from *source
+	to   *target
+	tell func(done, total int64) // of the data that are read
+	// data has the bytes of data in each piece.
+	data        []int64
+	done, total int64
+	piece       int64
+	look        int64 // how much of a packed image is written before a look at the room
+	room        func(dir string) (free, total int64, err error)
+}
+
+func newJob(from *source, to *target, o Options) *job {
+	j := &job{from: from, to: to, tell: o.Progress, piece: pieceBytes, look: lookBytes, room: room}
+	if j.tell == nil {
+		j.tell = func(int64, int64) {}
+	}
+	if o.piece != 0 {
+		j.piece, j.look = o.piece, o.piece
+	}
+	if o.room != nil {
+		j.room = o.room
+	}
+	return j
+}
+
+// run copies all that is not yet there.
+func (j *job) run(ctx context.Context) error {
+	if err := j.survey(ctx); err != nil {
+		return err
+	}
+	if err := j.to.resize(j.from.size, func(free int64) (int64, error) { return j.need(ctx, free) }); err != nil {
+		return err
+	}
+	first := int64(0)
+	if j.to.isDevice() {
+		j.to.begun = true
+		first = min(headBytes, j.to.size)
+		if err := j.zeros(0, first); err != nil {
+			return err
+		}
+		if err := j.to.reached(0); err != nil {
+			return err
+		}
+	}
+	for at := max(j.to.note.Done, first); at < j.to.size; {
+		end := min((at/j.piece+1)*j.piece, j.to.size)
+		data := j.data[at/j.piece]
+		if err := j.stretch(ctx, at, end, data); err != nil {
+			return err
+		}
+		// A large disk is mostly empty, and there is nothing to make durable of that.
+		if data > 0 || end == j.to.size || j.to.isDevice() {
+			if err := j.to.reached(end); err != nil {
+				return err
+			}
+		}
+		at = end
+	}
+	if first == 0 {
+		return nil
+	}
+	return j.stretch(ctx, 0, first, 0)
+}
+
+// survey finds out where the data are.
+func (j *job) survey(ctx context.Context) error {
+	j.data = make([]int64, j.from.size/j.piece+1)
+	add := func(at, n int64) {
+		for end := min(at+n, j.from.size); at < end; {
+			next := min((at/j.piece+1)*j.piece, end)
+			j.data[at/j.piece] += next - at
+			at = next
+		}
+	}
+	if j.from.direct {
+		for at := int64(0); at < j.from.size; {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			at = j.nextData(at)
+			end := j.nextHole(at)
+			if b := j.from.backup; b != nil && end == at && at < j.from.size { // a table is damaged
+				if _, err := b.DataUntil(at); err != nil {
+					return err
+				}
+			}
+			add(at, end-at)
+			at = end
+		}
+	} else if err := j.from.whole(ctx); err != nil {
+		return err
+	} else if err := eachMapped(ctx, j.from.node(), func(m mapped) error {
+		if m.Start < 0 || m.Length <= 0 || m.Start > MaxBytes || m.Length > MaxBytes {
+			return damaged("an extent of %d bytes at offset %d", m.Length, m.Start)
+		}
+		if m.Offset != nil && len(j.from.extents) == 0 && *m.Offset+m.Length > j.from.n {
+			return damaged("its size is %d bytes, but it has data at offset %d", j.from.n, *m.Offset)
+		}
+		if !m.Zero {
+			add(m.Start, m.Length)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	for i, n := range j.data {
+		j.total += n
+		if int64(i+1)*j.piece <= j.to.note.Done {
+			j.done += n
+		}
+	}
+	j.tell(j.done, j.total)
+	return nil
+}
+
+// need says how much room the rest takes. Only where that is more than is free it is worth to look closer: a
+// raw disk may have zeros that somebody has written, and those are left out.
+func (j *job) need(ctx context.Context, free int64) (int64, error) {
+	rest := j.total - j.done
+	switch {
+	case rest <= free:
+		return rest, nil
+	case j.from.format == VHDX:
+		// qemu-img does not tell where its data are, but they are not packed.
+		return min(rest, j.from.n), nil
+	case !j.from.direct:
+		return rest, nil
+	}
+	need, read := int64(0), int64(0)
+	b := make([]byte, chunkBytes)
+	for at := j.to.note.Done; at < j.from.size; {
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+		if at = j.nextData(at); at >= j.from.size {
+			break
+		}
+		n := min(int64(len(b)), max(j.nextHole(at)-at, 1))
+		if _, err := j.from.ReadAt(b[:n], at); err != nil && err != io.EOF {
+			return 0, err
+		}
+		if err := eachData(b[:n], func(from, end int) error { need += int64(end - from); return nil }); err != nil {
+			return 0, err
+		}
+		at, read = at+n, read+n
+		j.tell(read, rest)
+	}
+	return need, nil
+}
+
+// stretch copies the disk from at to end, which has that much data.
+func (j *job) stretch(ctx context.Context, at, end, data int64) error {
+	if data == 0 && !j.to.isDevice() {
+		return ctx.Err()
+	}
+	var err error
+	if j.from.direct {
+		err = j.read(ctx, at, end)
+	} else {
+		err = j.convert(ctx, at, end, data)
+	}
+	if err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// convert has qemu-img copy a stretch.
+func (j *job) convert(ctx context.Context, at, end, data int64) error {
+	driver := "file"
+	args := []string{"convert", "-p", "-n"}
+	if j.to.isDevice() {
+		driver = "host_device" // whose old content is replaced by zeros, too
+	} else {
+		args = append(args, "--target-is-zero")
+	}
+	// A comma within a value is written twice.
+	to := fmt.Sprintf("driver=raw,offset=%d,size=%d,file.driver=%s,file.filename=%s", at, end-at, driver, strings.ReplaceAll(j.to.disk.Name(), ",", ",,"))
+	args = append(args, "--target-image-opts", j.from.node().window(at, end-at).String(), to)
+	err := qemuImg(ctx, percent(func(p float64) { j.tell(j.done+int64(p/100*float64(data)), j.total) }), args...)
+	j.done += data
+	return err
+}
+
+// read copies a stretch of a disk that lies in the file as it is.
+func (j *job) read(ctx context.Context, at, end int64) error {
+	b := make([]byte, chunkBytes)
+	for at < end {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		data := end // behind the last byte of a file that ends within a sector there are zeros
+		if at < j.from.size {
+			data = min(j.nextData(at), end)
+		}
+		if data > at {
+			if err := j.hole(at, data-at); err != nil {
+				return err
+			}
+			at = data
+			continue
+		}
+		n := min(int64(len(b)), max(j.nextHole(at)-at, 1), end-at)
+		if k, err := j.from.ReadAt(b[:n], at); int64(k) < n {
+			return fmt.Errorf("read %d bytes at %d: %w", n, at, err)
+		}
+		if err := j.write(b[:n], at); err != nil {
+			return err
+		}
+		at += n
+		j.done += n
+		j.tell(j.done, j.total)
+	}
+	return nil
+}
+
+// hole leaves out zeros.
+func (j *job) hole(at, n int64) error {
+	if !j.to.isDevice() {
+		return nil
+	}
+	return j.zeros(at, n)
+}
+
+// write writes b. A file has zeros already where they are left out; a device has what was there before.
+func (j *job) write(b []byte, at int64) error {
+	if !j.to.isDevice() {
+		return writeData(j.to.disk, b, at)
+	}
+	if blockfile.IsZero(b) {
+		return j.zeros(at, int64(len(b)))
+	}
+	_, err := j.to.disk.WriteAt(b, at)
+	return err
+}
+
+func (j *job) zeros(at, n int64) error {
+	err := blockfile.Zero(j.to.disk, at, n, true)
+	if errors.Is(err, errors.ErrUnsupported) {
+		_, err = blockfile.WriteZeros(j.to.disk, at, n)
+	}
+	return err
+}
+
+func (j *job) nextData(at int64) int64 {
+	if b, is := j.from.from.(backupstore.Source); is {
+		return known(at, b.NextData)
+	}
+	return blockfile.NextData(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
+}
+
+func (j *job) nextHole(at int64) int64 {
+	if b, is := j.from.from.(backupstore.Source); is {
+		return known(at, b.DataUntil)
+	}
+	return blockfile.NextHole(j.from.file, j.from.at+at, j.from.at+j.from.size) - j.from.at
+}
+
+// known is what a backup says of a place. Where it can't say anything whoever reads on there hears why.
+func known(at int64, find func(int64) (int64, error)) int64 {
+	if found, err := find(at); err == nil {
+		return found
+	}
+	return at
+}
+
+// writeData writes b but for its blocks of zeros.
+func writeData(to *os.File, b []byte, at int64) error {
+	return eachData(b, func(from, end int) error {
+		_, err := to.WriteAt(b[from:end], at+int64(from))
+		return err
+	})
+}
+
+// eachData calls fn for each run of blocks that are not all zeros.
+func eachData(b []byte, fn func(from, end int) error) error {
+	const block = 4096
+	for from := 0; from < len(b); {
+		end := from
+		for end < len(b) && !blockfile.IsZero(b[end:min(end+block, len(b))]) {
+			end = min(end+block, len(b))
+		}
+		if end > from {
+			if err := fn(from, end); err != nil {
+				return err
+			}
+		}
+		from = min(end+block, len(b))
+	}
+	return nil
+}
+
+// unpacking prepares a target for what comes out of a packed image.
+func (t *target) unpacking() error {
+	if t.isDevice() {
+		return errors.New("a compressed image cannot be imported directly to a device: import it to a file first, then import that file")
+	}
+	return t.anew()
+}
+
+// setAside keeps what was unpacked, an image, under another name, and begins the disk.
+func (t *target) setAside() (image string, err error) {
+	image = filepath.Join(t.dir, packedName)
+	if err := os.Rename(t.disk.Name(), image); err != nil {
+		return "", err
+	}
+	t.disk.Close()
+	t.disk, err = os.OpenFile(filepath.Join(t.dir, diskName), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	return image, err
+}

@@ -1,0 +1,129 @@
+package diskimage
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/textfile"
+)
+
+// digest is what a manifest says of one file.
+type digest struct {
+	algorithm func() hash.Hash
+	sum       string // hexadecimal
+}
+
+// claim is what a manifest says of a stretch of an image: all of it, or one of its pieces.
+type claim struct {
+	digest
+	name  string
+	at, n int64
+}
+
+// claim notes what a manifest says of the image, which lies in files of these names.
+func (s *source) claim(said map[string]digest, names ...string) {
+	at := int64(0)
+	for i, name := range names {
+		n := s.n
+		if s.pieces != nil {
+			n = s.pieces[i].n
+		}
+		if d, ok := said[name]; ok {
+			s.claims = append(s.claims, claim{d, name, at, n})
+		}
+		at += n
+	}
+}
+
+// verify compares the image with what its manifest says.
+func (s *source) verify(ctx context.Context, tell func(done, total int64)) error {
+	done := int64(0)
+	for _, c := range s.claims {
+		err := c.check(ctx, io.NewSectionReader(s, c.at, c.n), func(n int) {
+			if done += int64(n); tell != nil {
+				tell(done, s.n)
+			}
+		})
+		if err != nil {
+			return fmt.Errorf("%q: %w", c.name, err)
+		}
+	}
+	return nil
+}
+
+var (
+	// SHA256(records-disk1.vmdk)= 0f3c…, with and without spaces and hyphens.
+	manifestLine = regexp.MustCompile(`^(?i:SHA)(?:2-)?-?(\d+)\s*\((.+)\)\s*=\s*([0-9a-fA-F]+)$`)
+	// What sha256sum and its like write, which people put there by hand.
+	sumLine = regexp.MustCompile(`^([0-9a-fA-F]{40,128})\s+\*?(.+)$`)
+)
+
+// manifest reads the digests of an archive's files (DSP0243, section 6.3), by their names.
+func manifest(b []byte) map[string]digest {
+	algorithms := map[int]func() hash.Hash{40: sha1.New, 64: sha256.New, 96: sha512.New384, 128: sha512.New}
+	out := map[string]digest{}
+	for s := bufio.NewScanner(bytes.NewReader(textfile.Decode(b))); s.Scan(); {
+		line := strings.TrimSpace(s.Text())
+		name, sum := "", ""
+		if m := manifestLine.FindStringSubmatch(line); m != nil {
+			name, sum = m[2], m[3]
+		} else if m := sumLine.FindStringSubmatch(line); m != nil {
+			name, sum = m[2], m[1]
+		}
+		// The length says which algorithm it was; the names of these differ between programs.
+		if a := algorithms[len(sum)]; a != nil {
+			for _, n := range meanings(name) {
+				out[n] = digest{a, strings.ToLower(sum)}
+			}
+		}
+	}
+	return out
+}
+
+// listed finds what the manifest in a file of its own says of the image, as it lies beside an OVF that was
+// unpacked.
+func (s *source) listed(path string) error {
+	b, err := textfile.ReadFile(path, maxManifest)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the manifest: %w", err)
+	}
+	names := []string{s.file.Name()}
+	for _, f := range s.others {
+		names = append(names, f.Name())
+	}
+	for i := range names {
+		if names[i], err = filepath.Rel(filepath.Dir(path), names[i]); err != nil {
+			return err
+		}
+	}
+	s.claim(manifest(b), names...)
+	return nil
+}
+
+// check reads r to its end and compares.
+func (d digest) check(ctx context.Context, r io.Reader, read func(int)) error {
+	h := d.algorithm()
+	if _, err := io.CopyBuffer(h, counted{ctx, r, read}, make([]byte, chunkBytes)); err != nil {
+		return err
+	}
+	if sum := hex.EncodeToString(h.Sum(nil)); sum != d.sum {
+		return fmt.Errorf("%w: its digest is %s, but the manifest has %s", ErrDamaged, sum, d.sum)
+	}
+	return nil
+}

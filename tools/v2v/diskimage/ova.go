@@ -1,0 +1,274 @@
+package diskimage
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/tools/v2v/domain"
+)
+
+const (
+	maxMembers  = 1 << 14
+	maxManifest = 4 << 20
+)
+
+// archive is an OVA: a description, disks, and perhaps a manifest, in any order.
+type archive struct {
+	members []member
+	folder  string // of the description: its references are seen from there
+	digests map[string]digest
+}
+
+// member is a file in an archive. It lies there as it is.
+type member struct {
+	name  string // without "./"
+	at, n int64
+	holes bool // tar has left out its zeros
+}
+
+// clean brings the ways to write a name in an archive to one form.
+func clean(name string) string { return path.Clean(strings.ReplaceAll(name, `\`, "/")) }
+
+// list reads the table of contents of the archive in s.
+func (s *source) list() (*archive, error) {
+	a := &archive{}
+	r := io.NewSectionReader(s, 0, s.n)
+	for t := tar.NewReader(r); ; {
+		h, err := t.Next()
+		if err == io.EOF {
+			break
+		}
+		if err != nil {
+			return nil, damaged("read the archive: %v", err)
+		}
+		at, err := r.Seek(0, io.SeekCurrent)
+		if err != nil {
+			return nil, err
+		}
+		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeGNUSparse {
+			continue
+		}
+		m := member{name: clean(h.Name), at: at, n: h.Size, holes: h.Typeflag == tar.TypeGNUSparse}
+		for key := range h.PAXRecords {
+			m.holes = m.holes || strings.HasPrefix(key, "GNU.sparse.")
+		}
+		if a.members = append(a.members, m); len(a.members) > maxMembers {
+			return nil, fmt.Errorf("the archive has more than %d files", maxMembers)
+		}
+	}
+	for _, m := range a.members {
+		if strings.EqualFold(path.Ext(m.name), ".ovf") {
+			a.folder = path.Dir(m.name)
+			break
+		}
+	}
+	for _, m := range a.members {
+		if strings.EqualFold(path.Ext(m.name), ".mf") {
+			b, err := s.small(m, maxManifest)
+			if err != nil {
+				return nil, err
+			}
+			a.digests = map[string]digest{}
+			for name, d := range manifest(b) {
+				a.digests[path.Join(path.Dir(m.name), name)] = d
+			}
+		}
+	}
+	return a, nil
+}
+
+func (s *source) small(m member, most int64) ([]byte, error) {
+	if m.n > most || m.holes {
+		return nil, fmt.Errorf("%q in the archive has %d bytes", m.name, m.n)
+	}
+	return header(s, m.at, int(m.n))
+}
+
+// descriptor finds the text of the OVF description in an archive. The specification (DSP0243, section 6) puts
+// it first; any place is taken.
+func (s *source) descriptor(a *archive) ([]byte, error) {
+	for _, m := range a.members {
+		if !strings.EqualFold(path.Ext(m.name), ".ovf") {
+			continue
+		}
+		r := io.NewSectionReader(s, m.at, m.n)
+		b, err := domain.Read(r)
+		if err != nil {
+			return nil, err
+		}
+		if d, ok := a.digests[m.name]; ok {
+			if err := d.check(context.Background(), io.NewSectionReader(s, m.at, m.n), func(int) {}); err != nil {
+				return nil, fmt.Errorf("%q: %w", m.name, err)
+			}
+		}
+		return b, nil
+	}
+	for _, m := range a.members {
+		if m.name == "ova.xml" {
+			return nil, fmt.Errorf("%w but a XenServer export (XVA): export the VM as OVF or OVA", ErrNoDisk)
+		}
+	}
+	if len(a.members) == 0 {
+		return nil, errors.New("the archive is empty")
+	}
+	return nil, fmt.Errorf("the archive has no .ovf descriptor. Its first file is %q: extract it (tar xf), and import the image", a.members[0].name)
+}
+
+// find finds the file that a description means, or its pieces in their order. Archives are packed by people, too, and by machines that do not tell
+// Disk from disk.
+func (a *archive) find(name string) ([]member, error) {
+	for _, want := range meanings(name) {
+		for _, want := range []string{path.Join(a.folder, want), want} {
+			for _, same := range []func(a, b string) bool{func(a, b string) bool { return a == b }, alike} {
+				for _, suffix := range endings {
+					if m := a.named(want+suffix, same); m != nil {
+						return a.pieces(*m)
+					}
+				}
+			}
+		}
+	}
+	return nil, fmt.Errorf("the descriptor refers to the disk %q, which is not in the archive", name)
+}
+
+// named is the file with that name. Of two tar keeps the last.
+func (a *archive) named(name string, same func(a, b string) bool) *member {
+	for i := len(a.members) - 1; i >= 0; i-- {
+		if same(a.members[i].name, name) {
+			return &a.members[i]
+		}
+	}
+	return nil
+}
+
+// pieces are all that belong to a file of which one is known.
+func (a *archive) pieces(first member) ([]member, error) {
+	found := []member{first}
+	if whole, split := strings.CutSuffix(first.name, firstPiece); split {
+		at := map[string]member{}
+		for _, m := range a.members {
+			at[m.name] = m
+		}
+		for m, ok := at[pieceName(whole, 1)]; ok && len(found) <= maxPieces; m, ok = at[pieceName(whole, len(found))] {
+			found = append(found, m)
+		}
+	}
+	for _, m := range found {
+		if m.holes {
+			return nil, fmt.Errorf("%q is a sparse tar entry: extract the archive (tar xf), and import the extracted files", m.name)
+		}
+	}
+	return found, nil
+}
+
+// enter makes the source one disk of the archive that it is: the one of that name, or that number in the
+// description.
+func (s *source) enter(name string, number int) error {
+	a, err := s.list()
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		if name, err = s.numbered(a, number); err != nil {
+			return err
+		}
+	}
+	found, err := a.find(name)
+	if err != nil {
+		return err
+	}
+	var pieces joined
+	var names []string
+	for _, m := range found {
+		names = append(names, m.name)
+		pieces = append(pieces, piece{io.NewSectionReader(s.file, m.at, m.n), m.n})
+	}
+	if pieces.images() {
+		found, names = found[len(found)-1:], names[len(names)-1:]
+	}
+	s.at, s.n, s.within = found[0].at, found[0].n, found[0].name
+	if whole, split := strings.CutSuffix(s.within, firstPiece); split {
+		var all []string
+		for _, m := range a.members {
+			all = append(all, m.name)
+		}
+		if err := pieces.whole(whole, all); err != nil {
+			return fmt.Errorf("disk %q: %w", whole, err)
+		}
+		s.pieces, s.from, s.at, s.n, s.within = pieces, pieces, 0, pieces.size(), whole
+	}
+	s.claim(a.digests, names...)
+	if err := s.look(""); err != nil {
+		return fmt.Errorf("disk %q: %w", s.within, err)
+	}
+	if s.format == OVA {
+		return fmt.Errorf("disk %q: %w but a nested archive", s.within, ErrNoDisk)
+	}
+	return nil
+}
+
+// contents says which disks an archive has.
+func (s *source) contents() []string {
+	a, err := s.list()
+	if err != nil {
+		return []string{err.Error()}
+	}
+	b, err := s.descriptor(a)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	d, err := domain.ParseOVF(b)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	var out []string
+	for i, k := range d.Disks {
+		out = append(out, fmt.Sprintf("Disk %d is %q, %s: --number %d imports it.", i, k.Source, textfmt.Size(k.SizeBytes), i))
+	}
+	return out
+}
+
+func (s *source) numbered(a *archive, number int) (string, error) {
+	b, err := s.descriptor(a)
+	if err != nil {
+		return "", err
+	}
+	d, err := domain.ParseOVF(b)
+	if err != nil {
+		return "", err
+	}
+	if number < 0 || number >= len(d.Disks) {
+		return "", fmt.Errorf("the archive has %d disks: disk %d does not exist", len(d.Disks), number)
+	}
+	if d.Disks[number].Source == "" {
+		return "", fmt.Errorf("disk %d is empty and has no image: create one of %s with `pollux disk create`", number, textfmt.Size(d.Disks[number].SizeBytes))
+	}
+	return d.Disks[number].Source, nil
+}
+
+// Descriptor is the text of the OVF description in an OVA.
+func Descriptor(path string) ([]byte, error) {
+	s, err := openFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	defer s.Close()
+	if s.pieces != nil {
+		return nil, fmt.Errorf("read %s: the archive is split: join the parts first (cat %s.0* > %s)", path, s.called, s.called)
+	}
+	var text []byte
+	a, err := s.list()
+	if err == nil {
+		text, err = s.descriptor(a)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return text, nil
+}

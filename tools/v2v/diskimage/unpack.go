@@ -1,0 +1,141 @@
+package diskimage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/pollux-ha/pollux/internal/textfmt"
+	"github.com/pollux-ha/pollux/storage/blockfile"
+)
+
+// A packed image does not say how much is in it, and a small one can hold more than the file system has room for, on which running guests write, too. So
+// whoever unpacks one looks around while he writes, and counts to the end first where it may not fit.
+const (
+	// lookBytes is how much is written between two looks.
+	lookBytes = 64 << 20
+	// plentiful is how many times its packed size an image may have in data, beside its zeros, before that is worth a count.
+	plentiful = 16
+)
+
+// unpacked are the chunks of what is packed in an image.
+func (s *source) unpacked(ctx context.Context, read func(int), chunk func([]byte) error) error {
+	r, err := s.packed.unpack(ctx, io.NewSectionReader(s.from, s.at, s.n), read)
+	if err != nil {
+		return err
+	}
+	if c, ok := r.(io.Closer); ok {
+		defer c.Close()
+	}
+	b := make([]byte, chunkBytes)
+	for err == nil {
+		n := 0
+		for n < len(b) && err == nil {
+			var k int
+			k, err = r.Read(b[n:])
+			n += k
+		}
+		if err := chunk(b[:n]); err != nil {
+			return err
+		}
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != io.EOF {
+		return damaged("decompress with %s: %v", s.packed.name, err)
+	}
+	return nil
+}
+
+// unpack writes what is packed in the image to the target's disk.
+func (j *job) unpack(ctx context.Context) error {
+	if err := j.to.unpacking(); err != nil {
+		return err
+	}
+	size, data, looked, unsynced := int64(0), int64(0), int64(0), int64(0)
+	counted := false
+	err := j.from.unpacked(ctx, func(n int) {
+		j.done += int64(n)
+		j.tell(j.done, j.from.n)
+	}, func(b []byte) error {
+		if size == 0 && j.from.format != Raw {
+			if err := refuse(b[:min(len(b), SectorBytes)]); err != nil {
+				return err
+			}
+		}
+		if data-looked >= j.look && !counted {
+			looked = data
+			var err error
+			if counted, err = j.fits(ctx, data); err != nil {
+				return err
+			}
+		}
+		if err := eachData(b, func(from, end int) error {
+			data += int64(end - from)
+			_, err := j.to.disk.WriteAt(b[from:end], size+int64(from))
+			return err
+		}); err != nil {
+			return err
+		}
+		if size += int64(len(b)); size > MaxBytes {
+			return fmt.Errorf("it exceeds the maximum disk size of %s", textfmt.Size(uint64(MaxBytes)))
+		}
+		if unsynced += int64(len(b)); unsynced >= j.piece {
+			unsynced = 0
+			return blockfile.Sync(j.to.disk)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return j.to.disk.Truncate(size)
+}
+
+// errEnough ends a count.
+var errEnough = errors.New("that is enough to know")
+
+// fits looks whether there is room for the rest of a packed image, of which so much data has been written. It counts them, and says so, only where that is
+// in doubt: where the image holds many times its size, where the rest is too large if it is like what has been read, and before the file system is full.
+func (j *job) fits(ctx context.Context, written int64) (counted bool, err error) {
+	free, total, err := j.room(j.to.dir)
+	if err != nil {
+		return false, nil //nolint:nilerr // the next write will tell
+	}
+	rest := float64(written) * (float64(j.from.n)/float64(max(j.done, 1)) - 1)
+	if written < plentiful*j.from.n && rest < float64(free) && free > total/10 {
+		return false, nil
+	}
+	all := int64(0)
+	err = j.from.unpacked(ctx, func(int) {}, func(b []byte) error {
+		if err := eachData(b, func(from, end int) error { all += int64(end - from); return nil }); err != nil {
+			return err
+		}
+		if all-written > free {
+			return errEnough
+		}
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		return false, fmt.Errorf("%w: the compressed image has more than %s of data, and the file system of %s has %s free besides what is reserved for guests and running jobs", ErrNoRoom, textfmt.Size(uint64(all)), j.to.path, textfmt.Size(uint64(free+written)))
+	}
+	return err == nil, err
+}
+
+// refuse looks at the beginning of what is packed, before all of it is unpacked.
+func refuse(head []byte) error {
+	if p := packing(head); p != nil {
+		return fmt.Errorf("its content is compressed again with %s: decompress the outer layer first", p.name)
+	}
+	_, err := rawOrStranger(bytes.NewReader(head), head, int64(len(head)))
+	if isTar(head) {
+		err = fmt.Errorf("%w but a file archive: extract it (tar xf), and import the image or VM", ErrNoDisk)
+	}
+	if err != nil {
+		return fmt.Errorf("decompressed content: %w", err)
+	}
+	return nil
+}

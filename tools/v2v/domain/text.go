@@ -1,0 +1,48 @@
+package domain
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/pollux-ha/pollux/internal/textfile"
+)
+
+// declared finds the encoding that a description says it has: an XML declaration, or a line of VMware's.
+var declared = regexp.MustCompile(`(?i)^\s*(?:<\?xml[^>]{0,200}?\sencoding\s*=\s*|\.encoding\s*=\s*)["']([\w.:-]{1,40})["']`)
+
+// decode turns a description into UTF-8, without a byte-order mark. Editors and shells save it as they like: Windows PowerShell writes
+// UTF-16, and leaves the declaration inside as it was. guessed is the encoding that the text has most likely, where nothing tells.
+func decode(b []byte) (text []byte, guessed string, err error) {
+	b = textfile.Decode(b)
+	name, from := "", encoding.Encoding(nil)
+	switch label := declared.FindSubmatch(b); {
+	case utf8.Valid(b):
+		return b, "", nil // also where another one is declared: programs convert a text and forget the declaration
+	case label != nil:
+		name = string(label[1])
+		if from, err = htmlindex.Get(name); err != nil {
+			return nil, "", fmt.Errorf("%w: unsupported encoding %q: save it as UTF-8", ErrDescription, name)
+		}
+		if standard, _ := htmlindex.Name(from); strings.HasPrefix(standard, "utf-") {
+			from = nil // which it is not
+		}
+	}
+	if from != nil {
+		if b, err = from.NewDecoder().Bytes(b); err != nil {
+			return nil, "", fmt.Errorf("%w: cannot decode it as %s: %w", ErrDescription, name, err)
+		}
+	}
+	if !utf8.Valid(b) {
+		guessed = "windows-1252"
+		if b, err = charmap.Windows1252.NewDecoder().Bytes(b); err != nil {
+			return nil, "", fmt.Errorf("%w: it is neither UTF-8 nor %s: %w", ErrDescription, guessed, err)
+		}
+	}
+	return b, guessed, nil
+}

@@ -1,0 +1,155 @@
+package drivers
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/pollux-ha/pollux/tools/sandbox"
+)
+
+// The files of the registry's hives.
+const (
+	systemHive   = `Windows\System32\config\SYSTEM`
+	softwareHive = `Windows\System32\config\SOFTWARE`
+)
+
+// The types of values.
+const (
+	regText       = 1
+	regExpandable = 2 // a text with %VARIABLES%
+	regBinary     = 3
+	regNumber     = 4
+	regTexts      = 7
+)
+
+// value is one of the registry's.
+type value struct {
+	name string // empty: the key's default
+	kind uint64
+	data []byte
+}
+
+func number(name string, n uint32) value {
+	return value{name, regNumber, binary.LittleEndian.AppendUint32(nil, n)}
+}
+
+// text is a value of one of the three types of texts. A list has one entry.
+func text(name string, kind uint64, s string) value {
+	if s += "\x00"; kind == regTexts {
+		s += "\x00"
+	}
+	v := value{name: name, kind: kind}
+	for _, c := range utf16.Encode([]rune(s)) {
+		v.data = binary.LittleEndian.AppendUint16(v.data, c)
+	}
+	return v
+}
+
+// asNumber is 0 for what is none.
+func (v value) asNumber() uint32 {
+	if v.kind != regNumber || len(v.data) != 4 {
+		return 0
+	}
+	return binary.LittleEndian.Uint32(v.data)
+}
+
+// asText is empty for what is none.
+func (v value) asText() string {
+	if v.kind != regText && v.kind != regExpandable {
+		return ""
+	}
+	var units []uint16
+	for b := v.data; len(b) >= 2 && b[0]|b[1] != 0; b = b[2:] {
+		units = append(units, binary.LittleEndian.Uint16(b))
+	}
+	return string(utf16.Decode(units))
+}
+
+// edits is a .reg file.
+type edits struct{ bytes.Buffer }
+
+// set gives a key these values beside its others. The key's parent must be there.
+func (e *edits) set(key string, values ...value) {
+	fmt.Fprintf(e, "[\\%s]\n", key)
+	for _, v := range values {
+		name := "@"
+		if v.name != "" {
+			name = `"` + v.name + `"`
+		}
+		fmt.Fprintf(e, "%s=hex(%x):%s\n", name, v.kind, strings.ReplaceAll(fmt.Sprintf("% x", v.data), " ", ","))
+	}
+	e.WriteByte('\n')
+}
+
+// remove removes a key, if it is there.
+func (e *edits) remove(key string) { fmt.Fprintf(e, "[-\\%s]\n\n", key) }
+
+// hive is a part of the registry that has been read from a volume.
+type hive struct {
+	of    *volume
+	file  string
+	draft *sandbox.Draft
+	path  string // in the sandbox
+	hide  func()
+}
+
+func (v *volume) openHive(ctx context.Context, file string) (*hive, error) {
+	data, err := v.read(ctx, file, maxHive)
+	if err != nil {
+		return nil, err
+	}
+	if len(data) < 12 || string(data[:4]) != "regf" {
+		return nil, fmt.Errorf("%s is not a registry hive: check that the source VM boots", file)
+	}
+	// Windows counts one number up before it writes to the file, and the other when the file has all that its logs have.
+	if !bytes.Equal(data[4:8], data[8:12]) {
+		return nil, notShutDown(file + " has unapplied changes in its logs")
+	}
+	const growth = 1 << 20
+	d := sandbox.NewDraft(bytes.NewReader(data), int64(len(data)), sandbox.Limits{Size: maxHive + growth, Changed: maxHive + growth})
+	path, hide := v.box.Show(d)
+	return &hive{v, file, d, path, hide}, nil
+}
+
+// exported is a line with a value, as hivexregedit writes it.
+var exported = regexp.MustCompile(`(?m)^"([^"\\\n]+)"=(?:dword:([0-9a-f]{8})|hex\(([0-9a-f]+)\):([0-9a-f,]*))$`)
+
+// values are those of a key, by their names in lower case; nil: there is no such key.
+func (h *hive) values(ctx context.Context, key string) (map[string]value, error) {
+	out, err := h.of.box.Run(ctx, maxListing, "hivexregedit", "--export", "--max-depth", "1", h.path, `\`+key)
+	var f *sandbox.Failure
+	if errors.As(err, &f) && strings.Contains(f.Complaint, "not found in this hive") {
+		return nil, nil //nolint:nilnil // a map without values serves who looks one up
+	} else if err != nil {
+		return nil, fmt.Errorf("read %s in %s: %w", key, h.file, err)
+	}
+	all := map[string]value{}
+	for _, m := range exported.FindAllStringSubmatch(string(out), -1) { // what it matches is hexadecimal
+		n, _ := strconv.ParseUint(m[2], 16, 32)
+		v := number(m[1], uint32(n))
+		if m[2] == "" {
+			v.kind, _ = strconv.ParseUint(m[3], 16, 32)
+			v.data, _ = hex.DecodeString(strings.ReplaceAll(m[4], ",", ""))
+		}
+		all[strings.ToLower(v.name)] = v
+	}
+	return all, nil
+}
+
+// save makes the edits, and writes the hive back to its volume.
+func (h *hive) save(ctx context.Context, e *edits) error {
+	path, hide := h.of.box.Show(readOnly(e.Bytes()))
+	defer hide()
+	if _, err := h.of.box.Run(ctx, maxListing, "hivexregedit", "--merge", h.path, path); err != nil {
+		return fmt.Errorf("change %s: %w", h.file, err)
+	}
+	return h.of.write(ctx, h.file, h.draft)
+}
