@@ -92,7 +92,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		case "lonely":
 			return solo
 		default:
-			return console.Errorf(console.CodeNoSuchGuest, "%v: %q", errdefs.ErrNoGuest, name)
+			return &console.Error{Code: console.CodeNoSuchGuest, Message: errdefs.NoGuest(name).Error(), UnknownGuest: name}
 		}
 	}
 	mux.HandleFunc("GET /api/v1/alarms/causes", func(w http.ResponseWriter, _ *http.Request) {
@@ -129,7 +129,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 		})
 	})
 	mux.HandleFunc("POST /api/v1/members/nobody/maintenance", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, console.Errorf(console.CodeRefused, "%v", errdefs.NoMember("nobody")))
+		answer(w, &console.Error{Code: console.CodeRefused, Message: errdefs.NoMember("nobody").Error(), UnknownMember: "nobody"})
 	})
 	// As a daemon of the version before; newer ones are asked in ./cluster.
 	for _, newer := range []string{"GET /api/v1/events/log", "GET /api/v1/history"} {

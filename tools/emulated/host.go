@@ -1,3 +1,4 @@
+// Package emulated runs the demo in an emulated host, for machines whose own KVM is missing or unsuitable.
 package emulated
 
 import (
