@@ -2,12 +2,14 @@ package member
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vishvananda/netlink"
 
 	"github.com/pollux-ha/pollux/cluster/alarms"
+	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/cluster/site"
 	"github.com/pollux-ha/pollux/console"
@@ -89,4 +91,39 @@ func TestGuestsThatBootedUncheckedAreDisconnectedAfterASiteFailover(t *testing.T
 	line.left.Store(1 << 40)
 	north.finds("g", "it is disconnected", disconnected)
 	north.copyOf("g", "an operator can reconnect it", func(c site.Copy) bool { return c.TakenOver && !c.Unchecked })
+}
+
+func TestBackupsOfACopyOnAnotherClusterAreNotTheOriginals(t *testing.T) {
+	t.Parallel()
+	ctx, production, test := t.Context(), newLoneSite(t, "a"), newLoneSite(t, "c")
+	backedUp := func(s loneSite) (own restorepoint.Point) {
+		t.Helper()
+		s.eventually("its backup is listed", func() bool {
+			list, err := s.client.RestorePoints(ctx, "g")
+			for i := 0; err == nil && i < len(list.Points); i++ {
+				if p := list.Points[i]; p.Status == restorepoint.Good && slices.Contains(p.Hosts, s.cfg.Name) && p.Time.After(own.Time) {
+					own = p
+				}
+			}
+			return own.ID != ""
+		})
+		return own
+	}
+	production.plansGuest("g", 1<<16, 1)
+	production.runsPlan("g")
+	original := backedUp(production)
+	test.does(test.client.Restore(ctx, "g", console.RestoreRequest{Directory: production.plans}))
+	test.eventually("the copy has the plan", func() bool { return second(test.client.RunBackupPlan(ctx, "g", console.BackupOrder{})) == nil })
+	var forked restorepoint.Point
+	test.eventually("the copy is backed up", func() bool { forked = backedUp(test); return forked.Cluster != original.Cluster })
+
+	production.halts("g")
+	newest, err := production.client.Restore(ctx, "g", console.RestoreRequest{Directory: production.plans, DryRun: true})
+	if err != nil || newest.Point != original.ID {
+		t.Errorf("the newest backup: %+v, %v; want %s", newest, err, original.ID)
+	}
+	request := console.RestoreRequest{Directory: forked.Directory, DryRun: true}
+	says(t, "the copy's backup", second(production.client.Restore(ctx, "g", request)), console.CodeRefused, "on another cluster")
+	request.OtherGuest = true
+	production.ok(production.client.Restore(ctx, "g", request))
 }

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -108,8 +109,10 @@ func (c *Catalog) Backups(a *raftstate.Assignment) []restorepoint.Point {
 	if b := c.backups[a.Guest]; b.owner == owner && samePages(b.pages, pages) {
 		return b.points
 	}
-	points := slices.DeleteFunc(pointsOf(pages), func(p restorepoint.Point) bool {
-		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !owner.Owns(p.UUID, p.Capture)
+	points := pointsOf(pages)
+	since := owner.Since(points)
+	points = slices.DeleteFunc(points, func(p restorepoint.Point) bool {
+		return p.Kind != restorepoint.Backup || len(p.Hosts) == 0 || !owner.Owns(p.UUID, p.Capture) || owner.Forked(p, since)
 	})
 	restorepoint.Sort(points)
 	c.backups[a.Guest] = ownBackups{pages, owner, points}
@@ -155,8 +158,12 @@ func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []r
 func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoint.Point {
 	a, exists := c.p.Node.Guest(guest)
 	owner := c.Owner(a)
+	var since time.Time
+	if slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.Cluster != owner.Cluster }) {
+		since = owner.Since(append(pointsOf(c.pages()[guest]), points...)) // these may be of one directory only
+	}
 	for i, p := range points {
-		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && !owner.Owns(p.UUID, p.Capture) {
+		if points[i] = p.WithStatus(c.reachable); exists && p.Name == "" && (!owner.Owns(p.UUID, p.Capture) || owner.Forked(p, since)) {
 			points[i].Status = restorepoint.OtherGuest
 		}
 	}

@@ -22,6 +22,22 @@ func (o Owner) Owns(uuid string, c Capture) bool {
 	return uuid == "" || strings.EqualFold(uuid, o.UUID) || c.Cluster != "" && c.Cluster == o.Cluster && c.Index >= o.Created
 }
 
+// Since returns the time of the oldest of the points that the guest's cluster has taken of it, or the zero time.
+func (o Owner) Since(points []Point) (since time.Time) {
+	for _, p := range points {
+		if p.Cluster == o.Cluster && p.Index >= o.Created && !p.Time.IsZero() && (since.IsZero() || p.Time.Before(since)) {
+			since = p.Time
+		}
+	}
+	return since
+}
+
+// Forked reports whether another cluster made a backup after this guest had points of its own. That cluster runs a copy with the same UUID,
+// such as a test restore. Its earlier backups are the history from which this guest was recreated.
+func (o Owner) Forked(p Point, since time.Time) bool {
+	return p.Kind == Backup && p.Cluster != "" && p.Cluster != o.Cluster && !since.IsZero() && p.Time.After(since)
+}
+
 // Sort orders points from oldest to newest. The Raft index decides within a cluster, and the number within a directory.
 // Clocks, which may have been set back, only decide what is left.
 func Sort(points []Point) {
