@@ -6,70 +6,70 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Action is something for the driver to do, in the order in which Step returned it.
+// Action is a command for the driver. Actions must be executed in the order in which Step returns them.
 type Action interface{ action() }
 
 type (
-	// Hold closes the gate: output waits from now on. Returned for Captured it takes effect in that
-	// very pause: what the guest emits afterwards belongs to later epochs.
+	// Hold closes the gate, so that further output is held. If returned for Captured, it takes effect within the same
+	// pause: whatever the guest emits afterwards belongs to later epochs.
 	Hold struct{}
-	// Open lets out all that is held and, from then on, output at once.
+	// Open opens the gate: it releases all held output and lets further output leave immediately.
 	Open struct{}
-	// Release lets out what is held of epochs up to UpTo.
+	// Release releases the held output of all epochs up to and including UpTo.
 	Release struct{ UpTo raftstate.Epoch }
-	// ReleaseAgreed lets out the first Frames that are held of the running epoch.
+	// ReleaseAgreed releases the first Frames held frames of the current epoch.
 	ReleaseAgreed struct{ Frames int }
-	// Drop forgets all that is held. Nothing leaves any more.
+	// Drop discards all held output. No more output leaves.
 	Drop struct{}
 
-	// Pause stops the vCPUs until Resume; nothing is captured for it.
+	// Pause stops the vCPUs until Resume, without capturing an epoch.
 	Pause struct{}
-	// Finish stops the vCPUs with a captured epoch, which is told as Captured{Final}. They stay
-	// stopped until Resume. Switchover: the epoch is the final one before a switchover.
+	// Finish stops the vCPUs until Resume and captures an epoch, which the driver reports as Captured{Final}.
+	// Switchover is set if the epoch is the final one before a switchover.
 	Finish struct{ Switchover bool }
-	// Resume lets the vCPUs run, or takes back a Pause or Finish that has not happened yet.
+	// Resume restarts the vCPUs, or cancels a Pause or Finish that has not taken effect yet.
 	Resume struct{}
-	// EndEpoch asks for a checkpoint soon, also of a guest with nothing to do.
+	// EndEpoch requests a checkpoint soon, even if the guest is idle.
 	EndEpoch struct{}
 
-	// Propose puts a question to Raft. The same ID may be put several times.
+	// Propose submits a command to Raft. The same ID may be submitted several times.
 	Propose struct{ Command raftstate.Command }
-	// WriteMarker asks for a durable disk marker of the term, to be told as MarkerDurable.
+	// WriteMarker requests a durable disk marker for the term. The driver responds with MarkerDurable.
 	WriteMarker struct{ Term raftstate.Term }
-	// CloseStream ends the stream. The driver may make a new one.
+	// CloseStream closes the stream. The driver may open a new one.
 	CloseStream struct {
 		Stream uint64
 		Why    string
 	}
-	// Fetch asks the replica for its copy of a page as of the epoch or a later one, to be told as Copied. Every
-	// epoch up to that one is sent before.
+	// Fetch requests the replica's copy of a page as of Epoch or later. The driver first sends all epochs up to Epoch,
+	// and responds with Copied.
 	Fetch struct {
 		Stream uint64
 		Page   uint32
 		Epoch  raftstate.Epoch
 	}
-	// Mend puts the copy that came last into the place of a damaged page.
+	// Mend replaces a damaged page with the copy received last.
 	Mend struct{ Page uint32 }
-	// GiveUp says that no damaged page will be mended here any more.
+	// GiveUp tells the driver that no more damaged pages will be repaired on this host.
 	GiveUp struct{}
-	// FetchBlocks asks the replica for what a read of the disk should have returned, as of the epoch or a later one, to
-	// be told as BlocksCopied. Every epoch up to that one is sent before.
+	// FetchBlocks requests the replica's data for a failed disk read, as of Epoch or later. The driver first sends all
+	// epochs up to Epoch, and responds with BlocksCopied.
 	FetchBlocks struct {
 		Stream uint64
 		Read   uint64
 		Epoch  raftstate.Epoch
 	}
-	// ServeRead gives the copy that came last to the guest, and to this host's disk.
+	// ServeRead completes the guest's read with the copy received last, and writes that copy to the local disk.
 	ServeRead struct{ Read uint64 }
-	// FailRead says that a read can't be served.
+	// FailRead fails a read that can't be served.
 	FailRead struct {
 		Read uint64
 		Why  string
 	}
-	// Refuse tells the operator why an order is not followed.
+	// Refuse tells the operator why an operation was rejected.
 	Refuse struct{ Why string }
 
-	// End is the last action: this process is not the primary any more.
+	// End is the last action: this process is no longer the primary.
 	End struct {
 		Outcome    Outcome
 		Assignment raftstate.Assignment
@@ -77,19 +77,19 @@ type (
 	}
 )
 
-// Outcome says how a primary's time ended. In each case the vCPUs stand still and held output has
+// Outcome is the reason why a process is no longer the primary. In every case the vCPUs are stopped and held output has
 // been dropped.
 type Outcome int
 
 const (
-	// Lost: another process runs the guest. Stop for good, drain the disk, mark it outdated, offer
-	// the host as the next replica.
+	// Lost means that another process runs the guest. The driver stops permanently, drains the disk, marks it outdated
+	// and offers this host as the next replica.
 	Lost Outcome = iota + 1
-	// Exchanged: a switchover succeeded. This process holds the replica's image as it stands.
+	// Exchanged means that a switchover succeeded. This process's current state is the replica's image.
 	Exchanged
-	// Stopped: the guest was stopped by a Raft entry. Say goodbye on the stream, then close.
+	// Stopped means that a Raft entry stopped the guest. The driver sends Goodbye and closes the stream.
 	Stopped
-	// Failed: the guest can't go on here, and nobody is entitled to take it over.
+	// Failed means that the guest can't continue here and no replica is entitled to take over.
 	Failed
 )
 

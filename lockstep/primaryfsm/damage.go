@@ -8,18 +8,19 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// maxDamaged is how many pages may be damaged at a time. With more, a takeover is the quicker cure.
+// maxDamaged limits the number of pages that may be damaged at once. Beyond it, a failover is faster than repair.
 const maxDamaged = 64
 
 // damagedPage is a page of guest memory that can't be read.
 type damagedPage struct {
-	// since is an epoch from which on it has not been written: what it holds in that one it holds in all later ones, for
-	// a page that can't be read is not written either.
+	// since is an epoch after which the page has not been written. Its content is the same in all later epochs, because
+	// an unreadable page can't be written either.
 	since  raftstate.Epoch
-	stream uint64 // which has been asked for it; 0: none
+	stream uint64 // the stream on which it was requested; 0 if none
 }
 
-// damaged decides about a page: the replica's copy, or somebody else goes on.
+// damaged handles a memory error. It normally fetches the replica's copy of the page, or else declares a fault so that
+// the replica can take over.
 func (c *Core) damaged(ev Damaged) {
 	if c.fault != "" {
 		return
@@ -28,12 +29,13 @@ func (c *Core) damaged(ev Damaged) {
 	_, known := c.pages[ev.Page]
 	switch held := c.stream.state == streamUp && c.stream.filled && c.replicatesMemory(); {
 	case (c.entitled().IsZero() || c.a.Mirrored && !c.mirror.wanted && !c.replicatesMemory()) && !ev.Needed && (ev.Dirty || !held):
-		// Nobody has the content, nobody could go on from an earlier one, and the guest may never want it.
+		// No copy of the page exists, no replica could continue from an earlier state, and the guest may never access
+		// it.
 		c.detail = why + ", which the guest has not accessed since: it keeps running, but can't be protected here"
 		c.lostPage = why
 		return
 	case known && !ev.Dirty:
-		return // it has been asked for
+		return // already requested
 	case !held && c.a.Mirrored:
 		c.setFault(raftstate.CauseMemory, why+", and the mirror has no copy of the memory")
 	case !held:
@@ -48,7 +50,7 @@ func (c *Core) damaged(ev Damaged) {
 		}
 		since := c.captured
 		if ev.Held {
-			since = c.acked // so that the question need not wait for what is on its way
+			since = c.acked // so that the request need not wait for epochs in flight
 		}
 		c.fetch(ev.Page, since)
 	}
@@ -60,17 +62,17 @@ func (c *Core) fetch(page uint32, since raftstate.Epoch) {
 	c.act(Fetch{Stream: c.stream.id, Page: page, Epoch: since})
 }
 
-// FetchesPages reports whether a damaged page waits for the replica's copy.
+// FetchesPages reports whether any damaged page is waiting for the replica's copy.
 func (c *Core) FetchesPages() bool { return len(c.pages) > 0 }
 
-// fetchAgain asks a replica that goes on where the last stream ended.
+// fetchAgain repeats the outstanding page requests on a resumed stream.
 func (c *Core) fetchAgain() {
 	for _, page := range slices.Sorted(maps.Keys(c.pages)) {
 		c.fetch(page, c.pages[page].since)
 	}
 }
 
-// copied takes the replica's answer.
+// copied handles the replica's response to Fetch.
 func (c *Core) copied(ev Copied) {
 	p, ok := c.pages[ev.Page]
 	if !ok || p.stream != ev.Stream {
@@ -84,7 +86,7 @@ func (c *Core) copied(ev Copied) {
 	c.act(Mend{Page: ev.Page})
 }
 
-// loseCopies is for a stream that ends before the replica has answered.
+// loseCopies fails the outstanding page requests when the stream ends before the replica has responded.
 func (c *Core) loseCopies(why string) {
 	if len(c.pages) > 0 {
 		page := slices.Min(slices.Collect(maps.Keys(c.pages)))

@@ -6,8 +6,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// derive computes from the facts what should be, and returns the differences to what was told. Order
-// matters: stopping and holding come before asking.
+// derive computes the desired state from the facts, and emits an action for each difference from what the driver was
+// last told. The order matters: pausing and holding come before proposing. If again is set, pending proposals are
+// resubmitted.
 func (c *Core) derive(again bool) {
 	wanted := c.wanted()
 	c.asking = len(wanted) > 0
@@ -49,14 +50,15 @@ func (c *Core) deriveGate() {
 	}
 }
 
-// binds reports whether a takeover would go on from the run that has agreed. The replica drops that run when it gets the next epoch, so none may have been
-// captured. And whatever holds acknowledged output back holds this back too.
+// binds reports whether a failover would continue from the replica's run that sent the matching frames. The replica
+// discards that run when it receives the next epoch, so no later epoch may have been captured. Anything that blocks
+// acknowledged output blocks these frames too.
 func (c *Core) binds(ev Agreed) bool {
 	return c.a.FaultTolerant() && c.stream.state == streamUp && ev.Stream == c.stream.id && !c.Blocked() &&
 		ev.Common == c.captured && c.acked == c.captured && c.released == c.captured && c.final == 0 && c.fault == "" && !c.asked.goSolo
 }
 
-// hold closes the gate. What was emitted before has left.
+// hold closes the gate. All earlier output has already left.
 func (c *Core) hold() {
 	if c.open {
 		c.open = false
@@ -92,7 +94,7 @@ func (c *Core) deriveCPU() {
 	}
 }
 
-// deriveSeal hurries an idle guest to the epoch from which on output will wait.
+// deriveSeal requests a checkpoint when a seal is due, so that an idle guest does not delay it.
 func (c *Core) deriveSeal() {
 	want := c.wantsSeal()
 	if want && !c.hurried {
@@ -108,7 +110,7 @@ func (c *Core) deriveMarker() {
 	}
 }
 
-// wanted lists the questions that should be open now, and notes which of them can raise the term.
+// wanted returns the proposals that should be pending now, and records in c.asked those that can raise the term.
 func (c *Core) wanted() []raftstate.Command {
 	w := c.wants[:0]
 	if q, ok := c.decision(); ok {
@@ -124,8 +126,8 @@ func (c *Core) wanted() []raftstate.Command {
 	return w
 }
 
-// decision is the one question that can raise the term, if there is one to ask. Once asked it is
-// asked until the term has risen, or until another takes its place whose commitment also ends it.
+// decision returns the one proposal that can raise the term, if any is due. Once made, it is repeated until the term
+// rises, or until it is replaced by another whose commit also ends the term.
 func (c *Core) decision() (raftstate.Command, bool) {
 	protect := func() (raftstate.Command, bool) {
 		return raftstate.Command{Kind: raftstate.Protect, Other: c.asked.target, Epoch: c.sealed, Mirrored: c.mirror.sealed}, true
@@ -135,7 +137,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 		if protected {
 			return raftstate.Command{Kind: raftstate.Surrender, Reason: c.fault, Cause: c.faultCause}, true
 		}
-		return protect() // asked already: otherwise the fault would have been the end
+		return protect() // already proposed, or setFault would have ended this primary
 	}
 	if c.killed != "" {
 		return raftstate.Command{Kind: raftstate.Stop, Reason: c.killed}, true
@@ -150,7 +152,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 		return raftstate.Command{Kind: raftstate.GoSolo, Reason: c.detail}, true
 	case c.power != "" && (!c.gated() || finalAcked):
 		if c.doubtful() || c.marker < c.since {
-			return raftstate.Command{}, false // first what it still has to say
+			return raftstate.Command{}, false // the guest's remaining output must leave first
 		}
 		stop := raftstate.Command{Kind: raftstate.Stop, Reason: c.power, Cause: c.powerCause, Suspend: c.suspend}
 		if protected && !c.suspend { // protected output is gated, so the final epoch is acknowledged
@@ -172,7 +174,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 	return c.modeChange()
 }
 
-// ask puts a question, unless it was put already and this is no time to repeat it.
+// ask proposes q. A proposal that is already pending is resubmitted only if again is set.
 func (c *Core) ask(q raftstate.Command, again bool) {
 	q.Guest, q.Term, q.By = c.guest, c.a.Term, c.self
 	doubt := 0
@@ -184,7 +186,7 @@ func (c *Core) ask(q raftstate.Command, again bool) {
 	for i := range c.questions {
 		o := c.questions[i]
 		if o.command.Term < c.a.Term {
-			continue // settled by the term
+			continue // settled by the higher term
 		}
 		kept = append(kept, o)
 		if o.command.Kind == q.Kind && o.command.Epoch == q.Epoch && o.command.Other == q.Other && o.command.Suspend == q.Suspend && o.doubt == doubt {
@@ -196,7 +198,7 @@ func (c *Core) ask(q raftstate.Command, again bool) {
 		return
 	}
 	if old == nil || old.refused {
-		// Whoever remembers that an ID was refused refuses it for ever.
+		// A member that remembers rejecting an ID rejects it forever.
 		q.ID = c.newID()
 		if old == nil {
 			c.questions = append(c.questions, question{})
@@ -207,8 +209,8 @@ func (c *Core) ask(q raftstate.Command, again bool) {
 	c.act(Propose{old.command})
 }
 
-// newID makes an ID that no other question has: a process may be the primary several times, in terms
-// of its own each time.
+// newID returns a unique proposal ID. It includes the term because a process can be primary several times, each time in
+// different terms.
 func (c *Core) newID() string {
 	c.sequence++
 	return fmt.Sprintf("%x-%d-%d", uint64(c.self.Incarnation), c.a.Term, c.sequence)

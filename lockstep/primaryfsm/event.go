@@ -2,36 +2,34 @@ package primaryfsm
 
 import "github.com/pollux-ha/pollux/cluster/raftstate"
 
-// Event is something that happened. Events may come late, twice and in any order.
+// Event is an input to the state machine. Events may be delayed, duplicated and reordered.
 type Event interface{ event() }
 
 type (
-	// Begin makes this process the primary. The assignment comes from the host's own Raft log and
-	// names it. Last is the epoch that its memory holds: the one promoted from, the final one of a
-	// switchover, 0 at a cold start. Marker is the term of a disk marker that this process has made
-	// durable already, 0: none.
+	// Begin makes this process the primary. Assignment comes from the local Raft log and names this process. Last is
+	// the epoch that its memory holds: the one it was promoted from, the final epoch of a switchover, or 0 after a cold
+	// start. Marker is the term of a disk marker that this process has already made durable, or 0.
 	Begin struct {
 		Assignment raftstate.Assignment
 		Last       raftstate.Epoch
 		Marker     raftstate.Term
 	}
 
-	// Assigned brings an assignment that the host's own Raft log has applied.
+	// Assigned delivers an assignment that the local Raft log has applied.
 	Assigned struct{ Assignment raftstate.Assignment }
 
-	// Answered brings the outcome of a question, or says (Verdict nil) that it is not known.
+	// Answered delivers the outcome of a proposal. Verdict is nil if the outcome is unknown.
 	Answered struct {
 		ID      string
 		Verdict *raftstate.Verdict
 	}
 
-	// Retry says that open questions should be put again: some time has passed, or the way to the
-	// daemon is back.
+	// Retry triggers the resubmission of pending proposals, after a timeout or after reconnecting to the daemon.
 	Retry struct{}
 
-	// StreamUp says that the replica has answered the stream's Hello. Resumed: it holds everything up
-	// to Last, and all later epochs will be sent again. Otherwise it is to be filled from nothing.
-	// Lacking: it has Last without some pages, which it asks for, and acknowledges nothing.
+	// StreamUp reports that the replica has responded to Hello. If Resumed is set, it holds all epochs up to Last, and
+	// later ones will be resent; otherwise it needs an initial sync. If Lacking is set, some pages of Last are missing:
+	// the replica requests them and acknowledges nothing meanwhile.
 	StreamUp struct {
 		Stream  uint64
 		Party   raftstate.Party
@@ -40,16 +38,16 @@ type (
 		Lacking bool
 	}
 
-	// StreamDown says that the stream is closed, reset or silent, or (Stream 0) that none could be
-	// made for the detection time.
+	// StreamDown reports that the stream was closed or reset, or timed out. Stream is 0 if no stream could be
+	// established within the detection time.
 	StreamDown struct {
 		Stream uint64
 		Why    string
 	}
 
-	// Captured is told in the pause, before the vCPUs go on. Complete: with this epoch the replica
-	// will have been sent the whole memory, state and disks. Final: it was captured for Finish.
-	// NoMemory: Complete is only about the disks.
+	// Captured reports a checkpoint. It is delivered during the pause, before the vCPUs resume. Complete means that
+	// with this epoch the replica will have been sent all memory, state and disks; with NoMemory it covers only the
+	// disks. Final means that the epoch was captured for Finish.
 	Captured struct {
 		Epoch    raftstate.Epoch
 		Complete bool
@@ -57,55 +55,56 @@ type (
 		NoMemory bool
 	}
 
-	// Acked says that the replica holds the epoch and all earlier ones of the stream.
+	// Acked reports that the replica holds the epoch and all earlier ones of the stream.
 	Acked struct {
 		Stream uint64
 		Epoch  raftstate.Epoch
 	}
 
-	// Agreed says that the replica's run from the epoch Common has sent the first Frames that are held of the epoch after it, and has said so.
+	// Agreed reports that the replica's run from epoch Common has, by its own report, sent the same frames as the first
+	// Frames held frames of the following epoch.
 	Agreed struct {
 		Stream uint64
 		Common raftstate.Epoch
 		Frames int
 	}
 
-	// PagesLost says that the replica lacks pages, and acknowledges nothing before a later epoch has brought them.
+	// PagesLost reports that the replica is missing pages. It acknowledges nothing until a later epoch delivers them.
 	PagesLost struct{}
 
-	// Word is an authenticated word of a term.
+	// Word is a term reported by an authenticated peer.
 	Word struct{ Term raftstate.Term }
 
-	// OwnGap says that this process has not run for the detection time.
+	// OwnGap reports that this process was stalled for the detection time.
 	OwnGap struct{}
 
-	// MarkerDurable says that this host's disk marker of the term survives a power cut.
+	// MarkerDurable reports that this host's disk marker for the term will survive a power failure.
 	MarkerDurable struct{ Term raftstate.Term }
 
-	// Shed says that the guest is to go on without its replica, which lives and can't keep up.
+	// Shed requests that the guest continue without its replica, which is alive but can't keep up.
 	Shed struct{ Why string }
 
-	// MirrorWanted says whether the replica should hold only the disks. Deferred: the replica's daemon does not respond, so the replica
-	// would not learn a new term, and stop acknowledging. The mode then stays as it is.
+	// MirrorWanted sets whether the replica should hold only the disks. Deferred postpones the mode change because the
+	// replica's daemon is unresponsive: the replica would not learn the new term, and would stop acknowledging.
 	MirrorWanted struct {
 		Deferred bool
 		On       bool
 		Why      string
 	}
 
-	// SwitchoverOrdered is the operator's wish; SwitchoverExpired gives it up.
+	// SwitchoverOrdered is the operator's request for a switchover. SwitchoverExpired abandons it.
 	SwitchoverOrdered struct{}
 	SwitchoverExpired struct{}
 
-	// Faulty says that this host or process can't run the guest correctly any more.
+	// Faulty reports that this host or process can no longer run the guest correctly.
 	Faulty struct {
 		Why   string
 		Cause raftstate.Cause
 	}
 
-	// Damaged says that a page of guest memory can't be read. Dirty: it may have been written since the newest
-	// captured epoch. Held: no epoch that the replica has yet to acknowledge brings it. Needed: somebody waits for it.
-	// It may come again for the same page.
+	// Damaged reports an unreadable page of guest memory, possibly more than once. Dirty means that the page may have
+	// been written since the latest captured epoch, Held that no unacknowledged epoch contains it, and Needed that an
+	// access is waiting for it.
 	Damaged struct {
 		Page   uint32
 		Dirty  bool
@@ -113,7 +112,7 @@ type (
 		Needed bool
 	}
 
-	// Copied is the replica's answer to Fetch: whether it has the page, and as of which epoch.
+	// Copied is the replica's response to Fetch: whether it has the page, and as of which epoch.
 	Copied struct {
 		Stream uint64
 		Page   uint32
@@ -121,14 +120,14 @@ type (
 		Good   bool
 	}
 
-	// Unread says that a read of the guest's can't be served by this host's disk, and waits. Written: its range has
-	// been written since the newest captured epoch. Nobody writes to it before the read is over.
+	// Unread reports that a guest read failed on the local disk and is waiting. Written means that its range was
+	// written since the latest captured epoch. The range is not written again until the read completes.
 	Unread struct {
 		Read    uint64
 		Written bool
 	}
 
-	// BlocksCopied is the replica's answer to FetchBlocks: whether it has the range, and as of which epoch.
+	// BlocksCopied is the replica's response to FetchBlocks: whether it has the range, and as of which epoch.
 	BlocksCopied struct {
 		Stream uint64
 		Read   uint64
@@ -136,14 +135,15 @@ type (
 		Good   bool
 	}
 
-	// PoweredOff says that the guest switched itself off, and runs no more. With Suspend it has not: it is stopped, and its memory is to be kept.
+	// PoweredOff reports that the guest has powered itself off. If Suspend is set, the guest was suspended instead, and
+	// its memory must be saved.
 	PoweredOff struct {
 		Why     string
 		Suspend bool
 		Cause   raftstate.Cause
 	}
 
-	// Killed is the operator pulling the guest's plug.
+	// Killed reports that the operator has forced the guest off.
 	Killed struct{ Why string }
 )
 

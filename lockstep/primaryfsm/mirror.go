@@ -7,22 +7,22 @@ type mirroring struct {
 	wanted     bool
 	why        string
 	deferred   bool
-	switchover bool            // one was ordered, and waits for the memory
+	switchover bool            // a switchover was requested and is waiting for the memory copy
 	sealed     bool            // the epoch Core.sealed has no memory
-	lastBare   raftstate.Epoch // the newest epoch without complete memory; it may be the running one
+	lastBare   raftstate.Epoch // the latest epoch without complete memory; may be the current one
 }
 
-// NeedsMemory reports that the driver has to replicate the guest's memory. After any Step that leaves it false, the driver stops doing so,
-// and reports epochs as NoMemory until it has copied all of it again.
+// NeedsMemory reports whether the driver must replicate the guest's memory. If it is false after a Step, the driver
+// stops replicating memory, and reports epochs as NoMemory until it has copied all memory again.
 func (c *Core) NeedsMemory() bool {
 	promised := c.a.FaultTolerant() || c.asked.memory == raftstate.ProtectMemory || c.sealed != 0 && !c.mirror.sealed
 	return promised || !c.mirror.wanted || c.mirror.switchover
 }
 
-// Mirrored reports that the newest assignment promises only the disks.
+// Mirrored reports whether the latest assignment protects only the disks.
 func (c *Core) Mirrored() bool { return c.a.Mirrored }
 
-// replicatesMemory reports that the newest captured epoch has complete memory, and that the next one will.
+// replicatesMemory reports whether the latest captured epoch has complete memory and the next one will too.
 func (c *Core) replicatesMemory() bool {
 	return c.mirror.lastBare == 0 || c.captured > c.mirror.lastBare
 }
@@ -39,7 +39,7 @@ func (c *Core) deriveMemory() {
 
 func (c *Core) stopping() bool { return c.power != "" || c.killed != "" || c.fault != "" }
 
-// modeChange is the question that turns a fault-tolerant guest into a mirrored one or back, if one is due or open.
+// modeChange returns the proposal that switches between fault-tolerant and mirror mode, if one is due or pending.
 func (c *Core) modeChange() (raftstate.Command, bool) {
 	steady := c.a.Mode == raftstate.Protected && c.stream.state == streamUp && c.marked() && !c.doubtful() && !c.switching && c.final == 0 && !c.stopping()
 	switch {
@@ -56,7 +56,7 @@ func (c *Core) modeChange() (raftstate.Command, bool) {
 	return q, q.Kind != ""
 }
 
-// orderSwitchover starts a switchover. That of a mirrored guest first makes it fault tolerant.
+// orderSwitchover starts a switchover. A mirrored guest is made fault tolerant first.
 func (c *Core) orderSwitchover() {
 	switch why := c.refuseSwitchover(); {
 	case why != "":

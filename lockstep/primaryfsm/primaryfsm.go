@@ -6,59 +6,59 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Config names the process that the core decides for.
+// Config identifies the guest and the local process.
 type Config struct {
 	Guest string
 	Self  raftstate.Party
 }
 
-// Core is the state of one primary. Make it with New; it does nothing before Begin.
+// Core is the state machine of one primary. Create it with New. It is inactive until Begin.
 type Core struct {
 	guest string
 	self  raftstate.Party
 
 	begun, over bool
 
-	a     raftstate.Assignment // the newest that the host's own log has applied
-	since raftstate.Term       // in which this process became the primary
+	a     raftstate.Assignment // the latest that the local Raft log has applied
+	since raftstate.Term       // the term in which this process became primary
 
-	heard raftstate.Term // highest that any authenticated word named
-	word  bool           // heard came from a peer, and neither an assignment nor a Confirm has settled it
-	gap   bool           // an own gap, not settled by a Confirm asked after it
-	doubt int            // counts words and gaps: each needs a Confirm of its own
+	heard raftstate.Term // the highest term reported by an authenticated source
+	word  bool           // heard came from a peer, and no assignment or Confirm has settled it
+	gap   bool           // this process stalled, and no Confirm proposed since has been applied
+	doubt int            // counts reported terms and stalls; each needs its own Confirm
 
-	marker      raftstate.Term // of this host's newest durable disk marker, as far as this process wrote it
+	marker      raftstate.Term // term of the latest durable disk marker that this process wrote
 	markerAsked raftstate.Term
 
 	stream stream
 	mirror mirroring
-	pages  map[uint32]damagedPage // damaged, and asked for
-	giveUp bool                   // they will not be mended, and the driver has not been told
-	reads  map[uint64]failedRead  // of the guest's disks, that wait for the replica's copy
+	pages  map[uint32]damagedPage // damaged pages requested from the replica
+	giveUp bool                   // they won't be repaired, and GiveUp has not been emitted yet
+	reads  map[uint64]failedRead  // failed disk reads that are waiting for the replica's copy
 
-	captured raftstate.Epoch // newest
-	acked    raftstate.Epoch // newest that the stream's replica holds
-	sealed   raftstate.Epoch // k of this term: output of later epochs waits; 0 while there is none
-	final    raftstate.Epoch // captured last, the vCPUs stand still after it; 0 while there is none
+	captured raftstate.Epoch // the latest captured epoch
+	acked    raftstate.Epoch // the latest epoch that the stream's replica holds
+	sealed   raftstate.Epoch // this term's epoch k, after which output is held; 0 if none
+	final    raftstate.Epoch // the epoch after which the vCPUs stay paused; 0 if none
 
-	asked     asked // in this term
-	switching bool  // ordered, and not given up
-	shed      bool  // the replica is to be left, once nobody is entitled
+	asked     asked // proposals of this term
+	switching bool  // a switchover was requested and not abandoned
+	shed      bool  // disconnect the replica as soon as it is no longer entitled
 	power     string
 	suspend   bool // power is set because the guest is suspended
 	killed    string
 	fault     string
 
-	powerCause, faultCause raftstate.Cause // the codes for those texts
-	lostPage               string          // a damaged page that nobody has the content of, and that the guest has not needed yet
+	powerCause, faultCause raftstate.Cause // codes for the messages in power and fault
+	lostPage               string          // describes a damaged page without a copy, which the guest has not needed yet
 
-	// What the driver was told.
-	open      bool            // the gate
-	released  raftstate.Epoch // everything up to here has left
+	// What the driver was last told.
+	open      bool            // the output gate is open
+	released  raftstate.Epoch // all output up to this epoch has left
 	cpu       cpu
-	hurried   bool // EndEpoch, for the seal that is wanted now
+	hurried   bool // EndEpoch was emitted for the seal that is now due
 	questions []question
-	wants     []raftstate.Command // what wanted returned last: its memory is used again
+	wants     []raftstate.Command // buffer that wanted reuses
 	asking    bool
 	sequence  uint64
 
@@ -66,33 +66,34 @@ type Core struct {
 	actions []Action
 }
 
-// stream is what is known of the checkpoint stream.
+// stream is the known state of the checkpoint stream.
 type stream struct {
 	id     uint64
 	state  streamState
 	party  raftstate.Party
-	filled bool // the replica has been sent everything, at least up to some captured epoch
+	filled bool // the replica has been sent a complete copy as of some captured epoch
 }
 
 type streamState int
 
 const (
 	streamDown    streamState = iota
-	streamPending             // after a switchover: the twin has not been reached yet
+	streamPending             // after a switchover, until the peer has been reached
 	streamUp
 )
 
-// asked are the questions of the current term that can raise it. They stay asked until it has risen.
+// asked records the current term's proposals that can raise the term. They stay pending until it rises.
 type asked struct {
 	protect    bool
-	refused    bool // a copy of Protect was refused; another may still be committed
+	refused    bool // one submission of Protect was rejected; another may still be committed
 	target     raftstate.Party
 	goSolo     bool
 	cancel     bool
 	switchover bool
 	memory     raftstate.Kind  // DropMemory or ProtectMemory
-	memoryFrom raftstate.Epoch // of ProtectMemory
-	// parted: the stream has ended after Switchover was asked. Most often the twin runs the guest by then, and has ended it.
+	memoryFrom raftstate.Epoch // the epoch named by ProtectMemory
+	// parted is set if the stream ended after Switchover was proposed. Usually the peer closed it because it already
+	// runs the guest.
 	parted bool
 }
 
@@ -104,17 +105,17 @@ const (
 	cpuFinish
 )
 
-// question is one that was put to Raft.
+// question is a proposal that has been submitted to Raft.
 type question struct {
-	command raftstate.Command // with its ID
-	doubt   int               // of a Confirm: which doubt it settles
+	command raftstate.Command // includes the ID
+	doubt   int               // for a Confirm, the value of Core.doubt that it settles
 	refused bool
 }
 
-// New makes the core of a process that is not a primary yet.
+// New returns the Core of a process that is not yet the primary.
 func New(cfg Config) *Core { return &Core{guest: cfg.Guest, self: cfg.Self} }
 
-// Step takes an event and returns what to do about it, in order. The slice is valid until the next Step.
+// Step processes an event and returns the actions to execute, in order. The slice is valid until the next Step.
 func (c *Core) Step(ev Event) []Action {
 	c.actions = c.actions[:0]
 	if b, ok := ev.(Begin); ok && !c.begun && b.Assignment.Primary == c.self {
@@ -144,19 +145,19 @@ func (c *Core) begin(b Begin) {
 	c.captured, c.acked = b.Last, b.Last
 	c.marker = b.Marker
 	if c.a.Mode == raftstate.Protected {
-		// The twin holds the final epoch and waits for this process to call.
+		// The peer holds the final epoch and is waiting for this process to connect.
 		c.stream = stream{state: streamPending, party: c.a.Replica, filled: true}
 	}
 }
 
-// shedReplica asks to go solo over a stream that lives: the replica has no reason to ask for the guest meanwhile.
+// shedReplica proposes GoSolo while keeping the stream open, so that the replica has no reason to request promotion.
 func (c *Core) shedReplica(why string) {
 	if c.a.Mode == raftstate.Protected && c.stream.state == streamUp && !c.switching && c.final == 0 && c.fault == "" && c.killed == "" && c.power == "" {
 		c.asked.goSolo, c.shed, c.detail = true, true, why
 	}
 }
 
-// tenure is the term in which the assignment's primary became the primary.
+// tenure returns the term in which the assignment's primary became primary.
 func tenure(a raftstate.Assignment) raftstate.Term {
 	if a.Tenure != 0 {
 		return a.Tenure
@@ -164,7 +165,7 @@ func tenure(a raftstate.Assignment) raftstate.Term {
 	return a.Term
 }
 
-// absorb takes an event into the facts.
+// absorb updates the facts from an event.
 func (c *Core) absorb(ev Event) {
 	switch ev := ev.(type) {
 	case Assigned:
@@ -254,21 +255,21 @@ func (c *Core) setFault(cause raftstate.Cause, why string) {
 	}
 }
 
-// abandonSeal gives up a k for which Protect was not asked: nobody can be entitled by it.
+// abandonSeal clears the sealed epoch unless Protect was proposed for it. Without Protect it entitles no replica.
 func (c *Core) abandonSeal() {
 	if !c.asked.protect {
 		c.sealed = 0
 	}
 }
 
-// adopt takes an assignment that the host's own log has applied.
+// adopt handles an assignment that the local Raft log has applied.
 func (c *Core) adopt(a raftstate.Assignment) {
 	if a.Guest != c.guest || a.Term < c.a.Term {
 		return
 	}
 	if a.Term == c.a.Term {
 		if a.Primary == c.a.Primary && a.Mode == c.a.Mode {
-			c.a = a // what changes within a term: the current disk, the operator's will
+			c.a = a // the current disk and the operator's settings can change within a term
 		}
 		return
 	}
@@ -288,16 +289,16 @@ func (c *Core) adopt(a raftstate.Assignment) {
 		return
 	}
 	if a.Term > old.Term+1 {
-		// This process asks one question at a time that raises the term, and adopts the outcome
-		// before the next: in a term that it has not seen somebody else may have run the guest.
-		// Only one who exchanged the roles and got them back before the guest moved did not.
+		// This process has only one term-raising proposal pending at a time, and adopts its outcome before making the
+		// next. So another process may have run the guest in the skipped term. The exception is a switchover that was
+		// reversed before the guest advanced.
 		if !c.asked.switchover || c.final == 0 || a.Base != c.final {
 			c.end(Lost, fmt.Sprintf("the term rose from %d to %d without this process", old.Term, a.Term))
 			return
 		}
 		c.since = tenure(a)
 	}
-	// This process goes on, under a new term that settles all questions of the old one.
+	// This process remains primary. The new term settles all proposals of the old one.
 	if a.Term >= c.heard {
 		c.word = false
 	}
@@ -320,11 +321,11 @@ func (c *Core) adopt(a raftstate.Assignment) {
 	}
 }
 
-// answered takes a verdict. It settles what concerns the question alone; who may go on is read from
-// assignments, save for Confirm, which changes none.
+// answered handles a verdict, which affects only its own proposal. Permission to continue comes from assignments,
+// except with Confirm, which changes no assignment.
 func (c *Core) answered(ev Answered) {
 	if ev.Verdict == nil {
-		return // Retry puts it again
+		return // Retry resubmits it
 	}
 	v := ev.Verdict
 	if v.Assignment.Guest != c.guest {
@@ -333,7 +334,7 @@ func (c *Core) answered(ev Answered) {
 	if v.Assignment.Term > c.a.Term {
 		if v.Assignment.Primary != c.self && v.Assignment.Term > c.heard {
 			c.heard = v.Assignment.Term
-			c.doubt++ // a Confirm asked before does not speak of this
+			c.doubt++ // an earlier Confirm does not cover this term
 			c.detail = fmt.Sprintf("%s runs the guest in term %d", v.Assignment.Primary, v.Assignment.Term)
 		}
 		return
@@ -352,7 +353,7 @@ func (c *Core) answered(ev Answered) {
 			c.gap, c.word, c.heard = false, false, c.a.Term
 			c.detail = ""
 		case v.Applied || kind == raftstate.Confirm || kind == raftstate.Mark:
-			// An applied one shows as an assignment.
+			// An applied proposal arrives as an assignment.
 		default:
 			c.detail = fmt.Sprintf("%s was refused: %s", kind, v.Reason)
 			switch kind {
@@ -375,7 +376,7 @@ func (c *Core) answered(ev Answered) {
 	}
 }
 
-// entitled is the only party that may be entitled to take over, or nobody.
+// entitled returns the only process that may be entitled to take over, or the zero Party.
 func (c *Core) entitled() raftstate.Party {
 	if c.a.Mode == raftstate.Protected {
 		return c.a.Replica
@@ -383,9 +384,9 @@ func (c *Core) entitled() raftstate.Party {
 	return c.asked.target
 }
 
-// MayFill reports whether a replica may be filled from nothing now. Telling a replica to forget its
-// image is not allowed while it may be entitled to promote it, nor to have its disk overwritten, which may be the
-// only one with a marker, before this host's disk bears one that outlives its power.
+// MayFill reports whether an initial sync may start now. A replica must not be told to discard its image while it may
+// be entitled to take over. Nor may its disk, possibly the only one with a marker, be overwritten before this host's
+// disk has a durable marker.
 func (c *Core) MayFill() bool {
 	return c.begun && !c.over && c.a.Mode == raftstate.Solo && c.entitled().IsZero() && !c.asked.goSolo &&
 		(c.marked() || c.marker == c.a.Term) &&
@@ -410,7 +411,7 @@ func (c *Core) streamUp(ev StreamUp) {
 	if refuse != "" {
 		c.act(CloseStream{ev.Stream, refuse})
 		if c.stream.state == streamPending {
-			c.streamLost(refuse) // the twin of a switchover does not hold what it should
+			c.streamLost(refuse) // after a switchover, the peer does not hold the expected epoch
 		}
 		return
 	}
@@ -451,8 +452,8 @@ func (c *Core) dropStream(why string) {
 	}
 }
 
-// pagesLost gives up a final epoch that is not acknowledged: no epoch follows it that could bring the pages. A guest
-// that was to move goes on here (Cancel); one that is off needs no replica any more (GoSolo, then Stop).
+// pagesLost abandons an unacknowledged final epoch, because no later epoch can deliver the missing pages. A guest in a
+// switchover continues here (Cancel). A guest that has powered off no longer needs a replica (GoSolo, then Stop).
 func (c *Core) pagesLost() {
 	if c.final == 0 || c.acked >= c.final {
 		return
@@ -477,15 +478,15 @@ func (c *Core) capturedEpoch(ev Captured) {
 	}
 	switch {
 	case ev.Final && (c.cpu == cpuFinish || c.a.Mode == raftstate.Protected):
-		// Also when it was taken back meanwhile: a replica that knows of a final epoch is told
-		// otherwise by a higher term only.
+		// This applies even if Finish was canceled meanwhile: once a replica has seen a final epoch, only a higher term
+		// revokes it.
 		c.final = ev.Epoch
 	case ev.Complete && c.wantsSeal():
 		c.sealed, c.mirror.sealed = ev.Epoch, !c.replicatesMemory()
 	}
 }
 
-// wantsSeal reports that the end of the next complete epoch is where holding should start.
+// wantsSeal reports whether output should be held from the end of the next complete epoch.
 func (c *Core) wantsSeal() bool {
 	return c.a.Mode == raftstate.Solo && c.stream.state == streamUp && c.stream.filled && c.sealed == 0 && !c.asked.protect &&
 		!c.asked.goSolo && c.marked() && !c.doubtful() && c.power == "" && c.killed == "" && c.fault == ""
@@ -507,20 +508,20 @@ func (c *Core) refuseSwitchover() string {
 	return ""
 }
 
-// doubtful reports that somebody else may run the guest, for all this process knows.
+// doubtful reports whether another process might be running the guest.
 func (c *Core) doubtful() bool { return c.gap || c.heard > c.a.Term }
 
-// marked reports that the pact knows this host's disk as the current one, from this primacy.
+// marked reports whether Raft records this host's disk as current, in a term since this process became primary.
 func (c *Core) marked() bool {
 	return c.a.CurrentDisk.Host == c.self.Host && c.a.CurrentDisk.Term >= c.since
 }
 
-// gated reports that output waits for acknowledgements.
+// gated reports whether output waits for acknowledgements.
 func (c *Core) gated() bool {
 	return c.a.Mode == raftstate.Protected || c.asked.protect || c.sealed != 0
 }
 
-// end is the last thing that happens.
+// end stops the guest, drops its held output and emits the final action.
 func (c *Core) end(o Outcome, why string) {
 	c.over = true
 	if c.cpu != cpuPause {

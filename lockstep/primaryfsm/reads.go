@@ -8,12 +8,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// failedRead is a read of the guest's that this host's disk can't serve. While it waits nobody writes to its range.
+// failedRead is a guest read that the local disk can't serve. Its range is not written while it waits.
 type failedRead struct {
-	// since is the epoch from which on the range holds what it holds now: the newest captured one, or the one
-	// that is running where that brings a write to it. What was written is not lost, as it is with a page of memory.
+	// since is the first epoch known to have the range's current content: the latest captured epoch, or the current one
+	// if that wrote to the range. Unlike with a memory page, the written data is not lost.
 	since  raftstate.Epoch
-	stream uint64 // which has been asked for it; 0: none
+	stream uint64 // the stream on which it was requested; 0 if none
 }
 
 func (c *Core) unread(ev Unread) {
@@ -27,11 +27,12 @@ func (c *Core) unread(ev Unread) {
 	c.reads[ev.Read] = r
 }
 
-// deriveReads asks a replica that has everything for what can't be read here. While one may be entitled and can't be
-// asked, the read waits for Raft's word on who goes on. The guest hears of the error only where nobody could help.
+// deriveReads requests the data of failed reads from a fully synchronized replica. If a replica may be entitled but is
+// unreachable, the read waits until Raft decides who runs the guest. The guest sees an error only if no replica can
+// help.
 func (c *Core) deriveReads() {
 	if len(c.reads) == 0 {
-		return // as a rule, and this is asked at every event
+		return // fast path: this runs on every event
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.reads)) {
 		r := c.reads[id]
@@ -53,7 +54,7 @@ func (c *Core) deriveReads() {
 	}
 }
 
-// blocksCopied takes the replica's answer.
+// blocksCopied handles the replica's response to FetchBlocks.
 func (c *Core) blocksCopied(ev BlocksCopied) {
 	r, ok := c.reads[ev.Read]
 	if !ok || r.stream != ev.Stream {

@@ -7,31 +7,31 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Term is the term of the newest assignment that was applied.
+// Term returns the term of the latest applied assignment.
 func (c *Core) Term() raftstate.Term { return c.a.Term }
 
-// Tenure is the term in which this process became the primary.
+// Tenure returns the term in which this process became primary.
 func (c *Core) Tenure() raftstate.Term { return c.since }
 
-// Assignment is the newest that was applied.
+// Assignment returns the latest applied assignment.
 func (c *Core) Assignment() raftstate.Assignment { return c.a }
 
-// Over reports that this process is not the primary any more.
+// Over reports whether this process has ceased to be the primary.
 func (c *Core) Over() bool { return c.over }
 
-// Captured and Acked are the newest epochs of either kind.
+// Captured returns the latest captured epoch.
 func (c *Core) Captured() raftstate.Epoch { return c.captured }
 
-// Acked is the newest epoch that the stream's replica has acknowledged.
+// Acked returns the latest epoch that the stream's replica has acknowledged.
 func (c *Core) Acked() raftstate.Epoch { return c.acked }
 
-// Gated reports that output waits for acknowledgements, so that an epoch's end is worth asking for.
+// Gated reports whether output waits for acknowledgements, in which case ending an epoch early is worthwhile.
 func (c *Core) Gated() bool { return c.begun && !c.over && c.gated() }
 
-// Asking reports that a question is open: Retry is due from time to time.
+// Asking reports whether a proposal is pending, in which case the driver must send Retry periodically.
 func (c *Core) Asking() bool { return c.begun && !c.over && c.asking }
 
-// Mode names what the primary is doing, in the words of ipc.Status.
+// Mode returns the primary's mode as ipc.Status names it.
 func (c *Core) Mode() string {
 	switch {
 	case !c.begun || c.over:
@@ -52,23 +52,24 @@ func (c *Core) Mode() string {
 	return "solo"
 }
 
-// GoingSolo reports that the primary has proposed to go on without its replica, and the term has not risen yet.
+// GoingSolo reports whether GoSolo has been proposed and the term has not risen yet.
 func (c *Core) GoingSolo() bool { return c.asked.goSolo }
 
-// Switching reports that a switchover was ordered and not given up, whatever else is awaited meanwhile.
+// Switching reports whether a switchover was requested and not abandoned, regardless of other pending decisions.
 func (c *Core) Switching() bool { return c.begun && !c.over && c.switching }
 
-// HandsOver reports that Raft was asked to exchange the roles. The twin ends the stream when it begins to run the guest.
+// HandsOver reports whether Switchover has been proposed. The peer closes the stream when it starts to run the guest.
 func (c *Core) HandsOver() bool { return c.asked.switchover && c.switching }
 
-// Parting reports that the twin of a switchover has ended the stream, as it does when it begins to run the guest. Raft's word of that is
-// awaited; if none has come by the next Retry, the stream counts as lost.
+// Parting reports whether the peer closed the stream during a switchover, as it does when it starts to run the guest.
+// If the new assignment has not arrived by the next Retry, the stream counts as lost.
 func (c *Core) Parting() bool { return c.asked.parted && c.HandsOver() }
 
-// Detail is the cause of the last decision, which goes into the question to Raft. What people are told is made of Facts: a cause may be over.
+// Detail returns the reason for the last decision, which is included in the proposal. It may no longer apply, so status
+// for users is built from Facts.
 func (c *Core) Detail() string { return c.detail }
 
-// Facts are what keeps the guest from being protected now, as far as the core decides about it.
+// Facts returns the conditions known to the state machine that currently keep the guest from being protected.
 func (c *Core) Facts() (all []ipc.Fact) {
 	if !c.begun {
 		return nil
@@ -93,7 +94,7 @@ func (c *Core) Facts() (all []ipc.Fact) {
 	}
 	if c.asked.goSolo {
 		f := ipc.Fact{Kind: ipc.FactLeaving, Host: c.entitled().Host}
-		if c.shed || c.asked.refused { // otherwise it is the stream that is lost, of which the driver tells
+		if c.shed || c.asked.refused { // otherwise the stream was lost, which the driver reports
 			f.Text = c.detail
 		}
 		all = append(all, f)
@@ -101,16 +102,16 @@ func (c *Core) Facts() (all []ipc.Fact) {
 	return all
 }
 
-// Blocked reports that nothing may leave at all for now, not even what was released or has been
-// acknowledged: a doubt is open, the disk marker is not durable, or the guest is being killed.
+// Blocked reports whether all output is blocked, even released or acknowledged output: another process might be running
+// the guest, the disk marker is not durable yet, or the guest is being killed.
 func (c *Core) Blocked() bool {
 	return !c.begun || c.over || c.marker < c.since || c.doubtful() || c.killed != ""
 }
 
-// Entitled is the only party that may be entitled to take over, or nobody.
+// Entitled returns the only process that may be entitled to take over, or the zero Party.
 func (c *Core) Entitled() raftstate.Party { return c.entitled() }
 
-// Steady reports that the guest is protected or mirrored, and that no failure, stop or switchover is being decided.
+// Steady reports whether the guest is protected or mirrored, with no failure, stop or switchover being decided.
 func (c *Core) Steady() bool {
 	mode := c.Mode()
 	return mode == "protected" || mode == ipc.ModeMirrored
