@@ -7,8 +7,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// RefusesAhead says why a caller may not copy the guest's disks here ahead of a move; "": it may. That takes a guest that two other hosts hold, and a
-// process without an image: a stream that resumed would find other disks under it.
+// RefusesAhead returns the reason why the peer may not pre-seed the guest's disks here before a replica move, or "" if
+// it may. Two other hosts must hold the guest, and this process must have no image, because the disks would no longer
+// match it if a stream resumed.
 func (c *Core) RefusesAhead(e Opened) string {
 	a, here := c.a, c.self.Host
 	switch {

@@ -6,94 +6,94 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Conn numbers the incoming connections of a process; 0 is none.
+// Conn numbers the incoming connections of a process; 0 means none.
 type Conn uint64
 
-// Event is what happens to the replica's side.
+// Event is an input to the state machine.
 type Event interface{ event() }
 
 type (
-	// Applied: the host's own Raft log has applied this assignment.
+	// Applied delivers an assignment that the local Raft log has applied.
 	Applied struct{ Assignment raftstate.Assignment }
 
-	// Answered: a proposal has an outcome, or is known to have none yet (Unknown).
+	// Answered delivers the outcome of a proposal. Unknown is set if the outcome is not known yet.
 	Answered struct {
 		ID      string
 		Unknown bool
 		Verdict raftstate.Verdict
 	}
 
-	// Again: the time to repeat questions without an answer (AskLater), or the daemon is back.
+	// Again triggers the resubmission of pending proposals, after AskLater or after reconnecting to the daemon.
 	Again struct{}
 
-	// Opened: an authenticated peer said Hello on a new connection.
+	// Opened reports that an authenticated peer has sent Hello on a new connection.
 	Opened struct {
 		Conn    Conn
-		Host    string // who the peer's certificate says it is
+		Host    string // the host named in the peer's certificate
 		Term    raftstate.Term
 		Primary raftstate.Party
 		Replica raftstate.Party
 		Resume  bool
 	}
 
-	// Prepared: what Prepare asked for is durable, or failed (Err).
+	// Prepared reports that the work of Prepare is durable, or has failed with Err.
 	Prepared struct {
 		Conn Conn
 		Err  string
 	}
 
-	// Staged: an epoch is here, whole and verified, and the disk journal has reserved its space.
+	// Staged reports that an epoch has been fully received and verified, and that its journal space is reserved.
 	Staged struct {
 		Conn     Conn
 		Epoch    raftstate.Epoch
 		Term     raftstate.Term // term in which the primary captured it
-		Syncing  bool           // the image isn't complete with it
+		Syncing  bool           // the image is still incomplete after this epoch
 		Final    bool           // it is the last epoch before a switchover
-		Lost     bool           // pages of the memory are of no use, and stay so with it
-		NoMemory bool           // the image has complete disks with it, but not complete memory
-		Run      bool           // the primary asks for a run from it
+		Lost     bool           // some pages are still damaged after this epoch
+		NoMemory bool           // after this epoch the disks are complete, but the memory is not
+		Run      bool           // the primary requests a run from this epoch
 	}
 
-	// Spoke: a run has sent frames, which the primary has not been told of.
+	// Spoke reports that a run has sent frames that have not been reported to the primary yet.
 	Spoke struct{ Run RunID }
 
-	// RunFailed: this host has spoiled the state of a run.
+	// RunFailed reports that a local fault has corrupted the state of a run.
 	RunFailed struct{ Run RunID }
 
-	// PagesLost: pages of the memory turn out to be of no use. The primary is asked to send them again.
+	// PagesLost reports that pages of the image are damaged. The primary is asked to resend them.
 	PagesLost struct{}
 
-	// Lost: the connection was closed or reset. Alive: it was ended here, or said goodbye; the
-	// primary itself was not seen to fail.
+	// Lost reports that the connection was closed or reset. Alive is set if it was closed locally or after a Goodbye,
+	// so that there is no sign that the primary has failed.
 	Lost struct {
 		Conn  Conn
 		Why   string
 		Alive bool
 	}
 
-	// Silent: the armed detector has heard nothing for the detection time.
+	// Silent reports that the armed failure detector has received nothing for the detection time.
 	Silent struct{}
 
-	// HeardTerm: an authenticated peer spoke of this term.
+	// HeardTerm is a term reported by an authenticated peer.
 	HeardTerm struct{ Term raftstate.Term }
 
-	// Gap: this process has not run for the detection time.
+	// Gap reports that this process was stalled for the detection time.
 	Gap struct{}
 
-	// Activated: what Activate or ColdStart asked for is done, the guest runs. From here on the
-	// primary's side decides; it holds all output until the marker of its term is durable.
+	// Activated reports that Activate or ColdStart has completed and the guest is running. The primary's state machine
+	// takes over, and holds all output until the disk marker of its term is durable.
 	Activated struct{}
 
-	// MayBoot: the guests that this one starts after are up.
+	// MayBoot reports that the guests that precede this one in the start order are up.
 	MayBoot struct{}
 
-	// DelayOver: the Delay with this ID has expired.
+	// DelayOver reports that the Delay with this ID has expired.
 	DelayOver struct{ ID string }
 
-	// Abandon: this copy is not wanted any more. It does not end a guest that runs here.
+	// Abandon reports that this copy is no longer needed. It does not stop a guest that runs here.
 	Abandon struct{}
 
-	// Failed: it can't be done. The process has to end; the guest does not run here.
+	// Failed reports a fatal error. The process must exit; the guest is not running here.
 	Failed struct{ Err string }
 )
 
@@ -116,24 +116,24 @@ func (MayBoot) event()   {}
 func (DelayOver) event() {}
 func (Abandon) event()   {}
 
-// Action is what the driver has to do, in the order given.
+// Action is a command for the driver. Actions must be executed in order.
 type Action interface{ action() }
 
 type (
-	// Prepare makes the disks ready to be overwritten, durably: old journal discarded, disks
-	// marked inconsistent. Answer: Prepared.
+	// Prepare durably readies the disks to be overwritten: it discards the old journal and marks them inconsistent. The
+	// driver responds with Prepared.
 	Prepare struct{ Conn Conn }
 
-	// Welcome accepts the stream. Last is the newest epoch taken (0: none); a resumed stream goes on
-	// after it. It acknowledges Last, unless pages are missing (Lost).
+	// Welcome accepts the stream. Last is the latest committed epoch, or 0; a resumed stream continues after it.
+	// Welcome also acknowledges Last, unless pages are missing (Lost).
 	Welcome struct {
 		Conn Conn
 		Last raftstate.Epoch
 		Lost bool
 	}
 
-	// Refuse tells why, tells the higher term if there is one (Term != 0), and closes. Blank: the primary wants to
-	// resume from an image that is not here. It learns that, and starts afresh.
+	// Refuse sends the reason and, unless Term is 0, the higher term, and closes the connection. Blank tells the
+	// primary that the image it wants to resume from is not here, so that it starts an initial sync.
 	Refuse struct {
 		Conn  Conn
 		Term  raftstate.Term
@@ -141,40 +141,41 @@ type (
 		Blank bool
 	}
 
-	// Close ends a connection.
+	// Close closes a connection.
 	Close struct {
 		Conn Conn
 		Why  string
-		// Reset discards what is still unsent. If it arrived late, the primary would notice the loss only after its head start.
+		// Reset discards unsent data. If that data arrived late, the primary would notice the loss of the stream only
+		// after its head start had expired.
 		Reset bool
 	}
 
-	// Ack commits the epoch: acknowledge, then apply it to RAM and hand its writes to the journal. All that a run has done before is taken back. Then
-	// Run begins from the epoch, unless that is 0.
+	// Ack commits the epoch: the driver acknowledges it, applies it to RAM and passes its disk writes to the journal.
+	// The effects of any previous run are rolled back. Unless Run is 0, that run then starts from the epoch.
 	Ack struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
 		Run   RunID
 	}
 
-	// Say tells the primary of the frames that Spoke was about.
+	// Say sends the primary the frames that Spoke reported.
 	Say struct {
 		Conn Conn
 		Run  RunID
 	}
 
-	// Halt stops a run for good, and keeps what it has done.
+	// Halt stops a run permanently but keeps its state.
 	Halt struct{ Run RunID }
 
-	// Take commits the epoch as Ack does, but sends no acknowledgement, because pages are missing. The acknowledgement
-	// of a later epoch will cover it.
+	// Take commits the epoch like Ack but does not acknowledge it, because pages are missing. The acknowledgement of a
+	// later epoch will cover it.
 	Take struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
 	}
 
-	// Keep holds the staged epoch back, unacknowledged: an Ack, a Take or a Drop for it follows. Nothing
-	// more is read from the connection meanwhile.
+	// Keep defers the staged epoch without acknowledging it, until an Ack, Take or Drop follows. The driver does not
+	// read from the connection meanwhile.
 	Keep struct {
 		Conn  Conn
 		Epoch raftstate.Epoch
@@ -186,32 +187,34 @@ type (
 		Epoch raftstate.Epoch
 	}
 
-	// Propose asks for a Raft entry. Repetitions carry the same ID.
+	// Propose submits a command to Raft. Retries use the same ID.
 	Propose struct{ Command raftstate.Command }
 
-	// AskLater: send Again after a while.
+	// AskLater schedules an Again event.
 	AskLater struct{}
 
-	// Arm starts the silence detector afresh. FirstContact: no stream is there yet, the new
-	// primary has to open one first.
+	// Arm restarts the failure detector. FirstContact is set if there is no stream yet, so that the new primary has to
+	// open one first.
 	Arm struct{ FirstContact bool }
 
-	// Delay starts the timer of a mirror that has lost its stream, and replaces an earlier one. Answer: DelayOver.
+	// Delay starts the timer of a mirror that has lost its stream, replacing any earlier timer. The driver responds
+	// with DelayOver.
 	Delay struct {
 		ID      string
 		AtLeast time.Duration
 	}
 
-	// Disarm stops it.
+	// Disarm stops the failure detector.
 	Disarm struct{}
 
-	// ColdStart boots the guest from its disks. Answer: Activated or Failed.
+	// ColdStart boots the guest from its disks. The driver responds with Activated or Failed.
 	ColdStart struct{ Assignment raftstate.Assignment }
 
-	// Activate makes the image run: journal durable and applied, state loaded, clock advanced, vCPUs
-	// started; held frames and announcements only once the marker (Assignment.Term, From) is durable.
-	// First all that Run has done since From becomes part of the image, unless that is 0. With Restart only the image's disks count, and the
-	// guest boots. Answer: Activated or Failed.
+	// Activate runs the image. The driver makes the journal durable and applies it, loads the machine state, advances
+	// the clock and starts the vCPUs. Held frames and MAC announcements are sent only once the disk marker
+	// (Assignment.Term, From) is durable. Unless Run is 0, that run's changes since From first become part of the
+	// image. If Restart is set, only the disks are used and the guest boots. The driver responds with Activated or
+	// Failed.
 	Activate struct {
 		Assignment raftstate.Assignment
 		From       raftstate.Epoch
@@ -219,29 +222,29 @@ type (
 		Restart    bool
 	}
 
-	// TakeReplica: this process was the primary until a switchover; its stopped machine is the
-	// image as of epoch Base.
+	// TakeReplica turns the former primary into the replica after a switchover. Its paused VM becomes the image as of
+	// epoch Base.
 	TakeReplica struct {
 		Assignment raftstate.Assignment
 		Base       raftstate.Epoch
 	}
 
-	// Heard tells the primary's side that somebody spoke of a higher term: it stops.
+	// Heard passes a reported higher term to the primary's state machine, which pauses the guest.
 	Heard struct{ Term raftstate.Term }
 
-	// Outdated marks this host's disk copies outdated, durably, where they are marked current.
+	// Outdated durably marks this host's disk copies as outdated, if they are marked current.
 	Outdated struct{ Term raftstate.Term }
 
-	// Save writes the memory and the state of a guest that was suspended in a term. End follows.
+	// Save writes the memory and machine state of a guest that was suspended in Term. End follows.
 	Save struct{ Term raftstate.Term }
 
-	// End stops everything that still runs, drops what is held, drains the disks and ends the process.
+	// End stops everything, drops held output, drains the disks and exits the process.
 	End struct {
 		How Ending
 		Why string
 	}
 
-	// Note is something for the event log and for people.
+	// Note is a message for the event log and the operator.
 	Note struct {
 		Kind string
 		Text string
@@ -272,12 +275,12 @@ func (Save) action()        {}
 func (End) action()         {}
 func (Note) action()        {}
 
-// Ending says how a process ends; the driver turns it into an exit code.
+// Ending is the reason why a process exits. The driver maps it to an exit code.
 type Ending string
 
 const (
 	EndDone      Ending = "done"      // the guest was stopped
-	EndReplaced  Ending = "replaced"  // the guest runs elsewhere: be its next replica under a new incarnation
-	EndDiscarded Ending = "discarded" // the image is of no use for what comes next: start afresh
+	EndReplaced  Ending = "replaced"  // the guest runs elsewhere; restart as its next replica (new incarnation)
+	EndDiscarded Ending = "discarded" // the image is no longer usable; restart without it
 	EndFailed    Ending = "failed"
 )

@@ -4,11 +4,14 @@ import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // suspect handles the loss of the primary's stream. Every path to Promote begins here.
 //
-// If only the link has failed, both sides ask Raft and the first one wins. For a mirrored guest the replica's win would be a needless
-// reboot, as it would be after a stall. So a mirror closes the stream, which the primary notices, and gives it the guest's restart delay to go
-// solo. That time begins when Raft has answered a probe: without a quorum the primary can't use it. Safety does not depend on the wait.
+// If only the link has failed, both sides propose to Raft and the first one wins. For a mirrored guest, a win by the
+// replica would cause a needless reboot; the same is true after a stall. A mirror therefore closes the stream, which
+// the primary notices, and gives the primary a head start of the guest's restart delay to go solo. The delay starts
+// when Raft has answered a probe, because the primary can't use it without a quorum. Safety does not depend on the
+// delay.
 //
-// An impaired replica waits too, but only for one commit: it may have caused the loss itself, and would be the worse host.
+// An impaired replica also waits, but only for one commit: it may have caused the loss itself, and would be the worse
+// host.
 func (c *Core) suspect(cause raftstate.Cause, why string) []Action {
 	c.clearSuspicion()
 	c.cause = cause
@@ -20,10 +23,10 @@ func (c *Core) suspect(cause raftstate.Cause, why string) []Action {
 	return append(c.dropStream(why), Disarm{}, Propose{*c.quorumProbe}, AskLater{})
 }
 
-// SetImpaired says whether this host, or its link, has lately stalled or been slow. It applies to the events that follow.
+// SetImpaired sets whether this host or its link has recently stalled or been slow. It affects subsequent events.
 func (c *Core) SetImpaired(is bool) { c.impaired = is }
 
-// beginHeadStart takes the answer to that probe. The verdict, which is a refusal, does not matter.
+// beginHeadStart starts the primary's head start once quorumProbe is answered. The verdict, a rejection, is irrelevant.
 func (c *Core) beginHeadStart(e Answered) []Action {
 	if c.quorumProbe == nil || e.ID != c.quorumProbe.ID || e.Unknown {
 		return nil
@@ -41,7 +44,7 @@ func (c *Core) clearSuspicion() {
 	}
 }
 
-// Suspicion says why a mirror is waiting to restart the guest; "": it is not.
+// Suspicion returns the reason why a mirror is waiting to restart the guest, or "" if it is not.
 func (c *Core) Suspicion() string {
 	if c.state != Replica || !c.a.Mirrored {
 		return ""
@@ -49,7 +52,7 @@ func (c *Core) Suspicion() string {
 	return c.suspicion
 }
 
-// delayOver asks for the guest after the primary has had its time.
+// delayOver proposes a promotion once the primary's head start has expired.
 func (c *Core) delayOver(e DelayOver) []Action {
 	if c.delay == "" || e.ID != c.delay {
 		return nil
@@ -59,7 +62,8 @@ func (c *Core) delayOver(e DelayOver) []Action {
 	return c.promote(why)
 }
 
-// useless says why this process can't take the guest over until the next epoch; "": it can. A restart needs no memory.
+// useless returns the reason why this process can't take over until the next epoch, or "" if it can. A restart needs no
+// memory.
 func (c *Core) useless() string {
 	i := c.img
 	if c.a.Mirrored || c.a.Primary == c.self && c.a.Restarts() {
@@ -68,7 +72,7 @@ func (c *Core) useless() string {
 	return i.useless()
 }
 
-// AwaitsBoot reports that a restart waits for MayBoot.
+// AwaitsBoot reports whether a restart is waiting for MayBoot.
 func (c *Core) AwaitsBoot() bool {
 	return c.state == Activating && !c.begun && c.a.Restarts() && len(c.a.Spec.StartAfter) > 0 && !c.mayBoot
 }
@@ -81,5 +85,5 @@ func (c *Core) allowBoot() []Action {
 	return c.begin()
 }
 
-// HoldsMemory reports that the image's memory is complete as of the newest acknowledged epoch.
+// HoldsMemory reports whether the image's memory is complete as of the latest acknowledged epoch.
 func (c *Core) HoldsMemory() bool { return c.img.complete && !c.img.noMemory }

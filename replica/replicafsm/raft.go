@@ -7,10 +7,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// applied takes an assignment from the own Raft log.
+// applied handles an assignment from the local Raft log.
 func (c *Core) applied(a raftstate.Assignment) []Action {
 	if a.Guest != c.guest || c.have && a.Term < c.a.Term {
-		return nil // a daemon that replays its log
+		return nil // the daemon is replaying its log
 	}
 	raised := !c.have || a.Term > c.a.Term
 	// The epoch distinguishes this process's own promotion from a Surrender or Switchover, which may have been
@@ -28,7 +28,7 @@ func (c *Core) applied(a raftstate.Assignment) []Action {
 		c.img.final = false
 		c.clearSuspicion()
 		if c.ask != nil && c.ask.Term < a.Term {
-			c.ask = nil // settled, one way or the other
+			c.ask = nil // the higher term settles it either way
 		}
 	}
 	if h := a.CurrentDisk.Host; h != "" && h != c.self.Host && a.Primary.Host != c.self.Host {
@@ -49,9 +49,8 @@ func (c *Core) applied(a raftstate.Assignment) []Action {
 	return append(out, c.appliedOther(raised)...)
 }
 
-// blocksStart says that nobody is left who could run the guest, and that a cold start waits for a Disclaim of this very
-// process: it was the primary for a time that was over before it ran. Its host can disclaim only a process that has
-// ended.
+// blocksStart reports whether no process is left to run the guest and a cold start is waiting for a Disclaim of this
+// process, which was named primary but was replaced before it ran. Its host can disclaim it only after it has exited.
 func (c *Core) blocksStart() bool {
 	return c.a.Mode == raftstate.Solo && c.a.Primary != c.self && c.a.IsGone(c.a.Primary) &&
 		slices.ContainsFunc(c.a.Unproven, func(u raftstate.Claim) bool { return u.Party == c.self })
@@ -61,7 +60,7 @@ func (c *Core) appliedStopped() []Action {
 	switch {
 	case c.a.Suspended.Writes(c.self) && (c.begun || c.HoldsMemory() && !c.img.lost):
 		out := c.end(EndDone, fmt.Sprintf("the guest is suspended in term %d", c.a.Term))
-		return slices.Insert(out, len(out)-1, Action(Save{Term: c.a.Term})) // behind the stream's end, before that of the process
+		return slices.Insert(out, len(out)-1, Action(Save{Term: c.a.Term})) // after closing the stream, before End
 	case c.state == Primary || c.state == Activating:
 		return c.end(EndDone, fmt.Sprintf("the guest is stopped in term %d", c.a.Term))
 	case c.img.touched:
@@ -70,7 +69,7 @@ func (c *Core) appliedStopped() []Action {
 	return nil
 }
 
-// appliedPrimary: the assignment names this process as the primary.
+// appliedPrimary handles an assignment that names this process as primary.
 func (c *Core) appliedPrimary() []Action {
 	switch c.state {
 	case Primary:
@@ -87,11 +86,11 @@ func (c *Core) appliedPrimary() []Action {
 		}
 		return c.begin()
 	}
-	// Promote, Surrender or Switchover: it must hold what the entry promises. A stream's end or a
-	// refused question before does not matter: the image is still there.
+	// After Promote, Surrender or Switchover, this process must hold the state that the entry names. An earlier stream
+	// loss or rejected proposal does not matter, because the image is still there.
 	switch {
 	case c.a.BaseTerm == 0:
-		// A Start boots from the disks, in a process with blank memory. An older image is not that guest.
+		// Start boots from the disks, in a process with blank memory. An image from before it is stale.
 		return c.end(EndDiscarded, fmt.Sprintf("term %d starts the guest from its disks, this process holds an image", c.a.Term))
 	case !c.img.complete:
 		return c.end(EndDiscarded, fmt.Sprintf("term %d gives it the guest, its image is incomplete", c.a.Term))
@@ -106,7 +105,7 @@ func (c *Core) appliedPrimary() []Action {
 	return append(out, c.begin()...)
 }
 
-// begin starts the guest that Raft has given to this process. After a standstill it asks once more first.
+// begin starts the guest that Raft has assigned to this process. After a stall it proposes Confirm first.
 func (c *Core) begin() []Action {
 	c.state = Activating
 	if c.heard > c.a.Term {
@@ -127,13 +126,13 @@ func (c *Core) begin() []Action {
 	return []Action{Activate{Assignment: c.a, From: c.img.acked, Run: c.img.binding(), Restart: c.a.Restarts()}}
 }
 
-// appliedReplica: protected, and this process may take over.
+// appliedReplica handles a protected assignment that names this process as replica.
 func (c *Core) appliedReplica(raised bool) []Action {
 	switch c.state {
 	case Activating:
 		return c.end(EndReplaced, fmt.Sprintf("term %d makes %v the primary before this one ran", c.a.Term, c.a.Primary))
 	case Primary:
-		// A switchover: its own stopped machine is the image, at the final epoch.
+		// After a switchover, this process's paused VM is the image, as of the final epoch.
 		c.state = Replica
 		c.img = image{touched: true, from: c.a.Primary, since: c.a.BaseTerm, acked: c.a.Base, complete: true}
 		c.begun, c.first = false, true
@@ -164,7 +163,7 @@ func (c *Core) appliedReplica(raised bool) []Action {
 	return c.suspect(raftstate.CauseNoStream, "the stream had ended before the entry was applied")
 }
 
-// appliedOther: somebody else's guest, and this process has no right to it.
+// appliedOther handles an assignment that gives this process no role.
 func (c *Core) appliedOther(raised bool) []Action {
 	if !raised {
 		return nil
@@ -173,8 +172,8 @@ func (c *Core) appliedOther(raised bool) []Action {
 	case Primary, Activating:
 		return c.end(EndReplaced, fmt.Sprintf("term %d gives the guest to %v", c.a.Term, c.a.Primary))
 	}
-	// Streams of an older term are over. The image stays as it is. If its primary goes on and has kept all later
-	// epochs, a stream may resume after the epoch that the image holds.
+	// Streams of older terms are closed, but the image is kept. If its primary continues and has retained all later
+	// epochs, a stream can resume after the image's epoch.
 	out := c.dropStream(fmt.Sprintf("term %d", c.a.Term))
 	if c.state != Waiting {
 		out = append(out, Note{Kind: "no-right", Text: fmt.Sprintf("term %d, mode %s, primary %v", c.a.Term, c.a.Mode, c.a.Primary)})
@@ -186,12 +185,12 @@ func (c *Core) appliedOther(raised bool) []Action {
 	return append(out, Disarm{})
 }
 
-// answered takes the outcome of a proposal. Only a refusal says something new: what was applied
-// comes through the own log.
+// answered handles the outcome of a proposal. Only a rejection carries new information: an applied command arrives
+// through the local Raft log.
 func (c *Core) answered(e Answered) []Action {
 	var out []Action
-	// If this process runs the guest, a new term in which it stays the primary stops nothing. The primary's side has
-	// asked for that term, or is about to hear of it from the own log.
+	// If this process runs the guest, a new term in which it remains primary must not stop it. The primary's state
+	// machine has proposed that term, or is about to learn of it from the local log.
 	runs := c.state == Primary || c.state == Activating && c.begun
 	if v := e.Verdict.Assignment; !e.Unknown && !(runs && v.Runs() && v.Primary == c.self) {
 		out = c.hear(v.Term)
@@ -216,9 +215,9 @@ func (c *Core) answered(e Answered) []Action {
 		c.ask = nil
 		return append(out, c.begin()...)
 	case e.Verdict.Applied, c.heard > c.a.Term:
-		return out // the own log will bring it
+		return out // the local log will deliver the assignment
 	}
-	// Refused, and the assignment is still what it was. A refusal does not decide who may run the guest.
+	// Rejected under an unchanged assignment. A rejection does not decide who may run the guest.
 	out = append(out, Note{Kind: string(c.ask.Kind) + "-refused", Text: e.Verdict.Reason})
 	if c.ask.Kind == raftstate.Confirm {
 		return append(out, AskLater{})
@@ -231,7 +230,7 @@ func (c *Core) answered(e Answered) []Action {
 	return append(out, AskLater{})
 }
 
-// again repeats every question without an answer.
+// again resubmits all pending proposals.
 func (c *Core) again() []Action {
 	var out []Action
 	if c.ask != nil && c.heard <= c.a.Term {

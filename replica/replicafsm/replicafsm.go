@@ -6,37 +6,38 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// State is where the replica's side is.
+// State is a state of the replica's state machine.
 type State string
 
 const (
 	Waiting    State = "waiting"    // no stream
-	Syncing    State = "syncing"    // a stream fills the image, nobody may take over
+	Syncing    State = "syncing"    // a stream is syncing the image; failover is not allowed
 	Replica    State = "replica"    // protected, entitled, acknowledging
-	Promoting  State = "promoting"  // has asked, acknowledges nothing
-	Activating State = "activating" // Raft has given it the guest, which does not run yet
-	Primary    State = "primary"    // handed over to the primary's side
-	Ended      State = "ended"      // does nothing any more
+	Promoting  State = "promoting"  // promotion proposed; acknowledges nothing
+	Activating State = "activating" // assigned as primary, but the guest is not running yet
+	Primary    State = "primary"    // the primary's state machine has taken over
+	Ended      State = "ended"      // terminal
 )
 
-// image is what is known of the copy of the guest in this process's memory.
+// image describes the copy of the guest in this process's memory.
 type image struct {
 	touched  bool            // the memory is no longer blank
 	from     raftstate.Party // the primary that it came from
 	since    raftstate.Term  // the term in which its stream began
-	acked    raftstate.Epoch // the newest acknowledged epoch, 0 none
-	complete bool            // that epoch was whole: memory, state and disk
-	noMemory bool            // but for the memory and the state
-	final    bool            // that epoch was the last one of a switchover, under the present term
-	lost     bool            // pages of the memory can't be read, and the primary has not sent them again yet
-	run      run             // from the epoch acked; zero: none
+	acked    raftstate.Epoch // the latest acknowledged epoch; 0 if none
+	complete bool            // memory, machine state and disks are complete as of that epoch
+	noMemory bool            // qualifies complete: only the disks are
+	final    bool            // that epoch is the final one of a switchover in the current term
+	lost     bool            // some pages are unreadable, and the primary has not resent them yet
+	run      run             // the run from epoch acked; zero if none
 }
 
-// stream is the one connection from which epochs are taken.
+// stream is the one connection from which epochs are accepted.
 type stream struct {
 	conn Conn
-	// term is that of the stream's Hello. Epochs on it may be older: a primary that has gone solo resumes with those
-	// that were not acknowledged before. Hello settles who may send, and the chain of digests settles the order.
+	// term is the term of the stream's Hello. Its epochs may have older terms, because a primary that has gone solo
+	// resumes with its unacknowledged epochs. Hello establishes who may send, and the digest chain establishes the
+	// order.
 	term     raftstate.Term
 	welcomed bool
 }
@@ -47,29 +48,29 @@ type Core struct {
 	self  raftstate.Party
 
 	state  State
-	a      raftstate.Assignment // newest from the own log
+	a      raftstate.Assignment // the latest from the local Raft log
 	have   bool                 // an assignment has been applied
-	heard  raftstate.Term       // the highest term that anybody spoke of
-	frozen bool                 // this process has stood still, and no question put since has an outcome
-	fresh  bool                 // ask was put after the standstill
-	probe  string               // ID of a Confirm that was put after the standstill only to get an answer; empty: none is open
-	begun  bool                 // ColdStart or Activate has gone out
-	first  bool                 // the primary is alive, or has just become the primary, and has to open a stream
+	heard  raftstate.Term       // the highest term reported by any source
+	frozen bool                 // this process stalled, and no proposal made since has an outcome
+	fresh  bool                 // ask was proposed after the stall
+	probe  string               // ID of a pending Confirm sent after the stall just to get a verdict, or ""
+	begun  bool                 // ColdStart or Activate has been emitted
+	first  bool                 // waiting for a live or newly assigned primary to open a stream
 	img    image
 	in     stream
-	kept   *Staged            // an epoch that is held back
-	ask    *raftstate.Command // Promote or Confirm without an outcome
-	asks   int                // numbers the IDs
+	kept   *Staged            // an epoch deferred by Keep
+	ask    *raftstate.Command // the pending Promote or Confirm
+	asks   int                // counter for proposal IDs
 
-	impaired    bool               // the primary gets a head start, as that of a mirror does
-	cause       raftstate.Cause    // of the latest suspicion
-	suspicion   string             // why a mirror will ask for the guest when the primary's head start is over
-	quorumProbe *raftstate.Command // whose answer begins that head start; nil: none is open
-	delay       string             // ID of the Delay that ends it; empty: none is running
+	impaired    bool               // give the primary a head start, as a mirror does
+	cause       raftstate.Cause    // cause of the latest suspicion
+	suspicion   string             // why a mirror will propose a promotion after the primary's head start
+	quorumProbe *raftstate.Command // its verdict starts the head start; nil if none is pending
+	delay       string             // ID of the Delay that ends the head start; "" if none is running
 	mayBoot     bool               // the start order allows a restart
 
-	runs    RunID // the newest
-	running RunID // that has not been told to halt; 0: none
+	runs    RunID // the latest run
+	running RunID // the run that has not been halted; 0 if none
 }
 
 // New returns the state machine of a fresh process: blank memory, no assignment known.
@@ -77,16 +78,16 @@ func New(guest string, self raftstate.Party) *Core {
 	return &Core{guest: guest, self: self, state: Waiting}
 }
 
-// State returns where it is.
+// State returns the current state.
 func (c *Core) State() State { return c.state }
 
-// Assignment returns the newest assignment from the own log; false: none yet.
+// Assignment returns the latest assignment from the local Raft log, or false if there is none yet.
 func (c *Core) Assignment() (raftstate.Assignment, bool) { return c.a, c.have }
 
-// Acked returns the newest acknowledged epoch, and whether the image is complete with it.
+// Acked returns the latest acknowledged epoch, and whether the image is complete as of that epoch.
 func (c *Core) Acked() (raftstate.Epoch, bool) { return c.img.acked, c.img.complete }
 
-// Asking reports the open question to Raft, if there is one.
+// Asking returns the pending proposal, if there is one.
 func (c *Core) Asking() (raftstate.Command, bool) {
 	if c.ask == nil {
 		return raftstate.Command{}, false
@@ -94,10 +95,10 @@ func (c *Core) Asking() (raftstate.Command, bool) {
 	return *c.ask, true
 }
 
-// Term is the highest term known here, from whatever source.
+// Term returns the highest term known from any source.
 func (c *Core) Term() raftstate.Term { return max(c.a.Term, c.heard) }
 
-// Step takes one event and returns what to do about it.
+// Step processes an event and returns the actions to execute.
 func (c *Core) Step(e Event) []Action { return c.halt(c.step(e)) }
 
 func (c *Core) step(e Event) []Action {
@@ -154,7 +155,7 @@ func (c *Core) step(e Event) []Action {
 	return nil
 }
 
-// entitled says why this process may not promote now; empty: it may ask.
+// entitled returns the reason why this process may not propose a promotion now, or "" if it may.
 func (c *Core) entitled() string {
 	switch {
 	case !c.have:
@@ -173,8 +174,8 @@ func (c *Core) entitled() string {
 	return ""
 }
 
-// hear takes an authenticated word of a term. A higher one stops: nothing is acknowledged, asked or
-// begun until the own log has brought it.
+// hear handles a term reported by an authenticated source. A higher term blocks acknowledgements, proposals and
+// activation until the local Raft log has reached it.
 func (c *Core) hear(t raftstate.Term) []Action {
 	if t <= c.heard {
 		return nil
@@ -191,17 +192,17 @@ func (c *Core) hear(t raftstate.Term) []Action {
 	return nil
 }
 
-// detecting says that the silence detector is armed.
+// detecting reports whether the failure detector is armed.
 func (c *Core) detecting() bool { return c.state == Replica || c.state == Syncing && c.in.welcomed }
 
-// gap notes that this process has not run for the detection time. Answers to earlier questions say nothing of the time
-// since.
+// gap handles a stall of this process that lasted the detection time. Verdicts on earlier proposals prove nothing about
+// the time since.
 func (c *Core) gap() []Action {
 	c.frozen, c.fresh, c.probe = true, false, ""
 	switch {
 	case c.detecting():
-		// Any answer was decided after the standstill, and settles the doubt. With it this process can begin at once
-		// when a primary hands the guest over.
+		// Any verdict on this probe is decided after the stall, and so clears frozen. This process can then start the
+		// guest immediately if the primary hands it over.
 		q := raftstate.Command{Kind: raftstate.Confirm, Guest: c.guest, Term: c.a.Term, By: c.self, ID: c.newID(), Reason: "was frozen"}
 		c.probe = q.ID
 		return []Action{Arm{FirstContact: c.first}, Propose{q}}
@@ -227,7 +228,7 @@ func (c *Core) end(how Ending, why string) []Action {
 	return append(out, Disarm{}, End{How: how, Why: why})
 }
 
-// dropStream closes the accepted connection and forgets what it had not committed.
+// dropStream closes the accepted connection and discards its uncommitted epoch.
 func (c *Core) dropStream(why string) []Action {
 	var out []Action
 	if c.kept != nil {

@@ -2,18 +2,19 @@ package replicafsm
 
 import "fmt"
 
-// RunID numbers the runs of a process; 0 is none.
+// RunID numbers the lockstep runs of a process; 0 means none.
 type RunID uint64
 
-// run is what the guest has done here, by itself, since the epoch of the image. It ends with the next epoch.
+// run is the replica's own execution of the guest since the image's epoch, in lockstep mode. The next epoch ends it.
 type run struct {
 	id     RunID
-	conn   Conn // whose primary has asked for it
-	spoke  bool // the primary was told something that it has said, and may have let that out
-	failed bool // this host has spoiled its state
+	conn   Conn // the connection on which the primary requested it
+	spoke  bool // some of its output was reported to the primary, which may have released it
+	failed bool // a local fault has corrupted its state
 }
 
-// beginRun takes the place of the last run once an epoch is committed, and returns the next one if there is to be one.
+// beginRun discards the previous run when an epoch is committed. It returns the ID of the next run, or 0 if none
+// starts.
 func (c *Core) beginRun(e Staged) RunID {
 	c.img.run = run{}
 	if e.Run && c.state == Replica && c.HoldsMemory() && !c.img.lost && !c.img.final {
@@ -23,13 +24,14 @@ func (c *Core) beginRun(e Staged) RunID {
 	return c.img.run.id
 }
 
-// goesOn reports whether the run may go on and be heard. That is while an epoch would be acknowledged at once.
+// goesOn reports whether the run may continue and report its output, which is the case while an epoch would be
+// acknowledged immediately.
 func (c *Core) goesOn() bool {
 	r := &c.img.run
 	return r.id == c.running && !r.failed && !c.img.lost && c.state == Replica && c.in.conn == r.conn && c.heard <= c.a.Term
 }
 
-// halt stops a run for good that may not go on, before anything else is done. What it has said still binds.
+// halt prepends a Halt to the actions if the run may not continue. Output that it has already reported remains binding.
 func (c *Core) halt(before []Action) []Action {
 	id := c.running
 	if id == 0 || c.goesOn() {
@@ -39,7 +41,7 @@ func (c *Core) halt(before []Action) []Action {
 	return append([]Action{Halt{Run: id}}, before...)
 }
 
-// spoke decides whether the primary is told what a run has said.
+// spoke decides whether a run's output is reported to the primary.
 func (c *Core) spoke(e Spoke) []Action {
 	if e.Run == 0 || e.Run != c.running {
 		return nil
@@ -48,7 +50,7 @@ func (c *Core) spoke(e Spoke) []Action {
 	return []Action{Say{Conn: c.in.conn, Run: e.Run}}
 }
 
-// runFailed notes that a takeover can't go on from a run.
+// runFailed records that a failover can't continue from the run.
 func (c *Core) runFailed(e RunFailed) []Action {
 	if e.Run == 0 || e.Run != c.img.run.id {
 		return nil
@@ -57,7 +59,7 @@ func (c *Core) runFailed(e RunFailed) []Action {
 	return c.withdraw()
 }
 
-// useless says why the guest can't go on from what this process holds, until the next epoch; "": it can.
+// useless returns the reason why the guest can't continue from this image until the next epoch, or "" if it can.
 func (i *image) useless() string {
 	switch {
 	case i.noMemory:
@@ -70,7 +72,7 @@ func (i *image) useless() string {
 	return ""
 }
 
-// withdraw ends a process that has asked for the guest, or has got it, and can't go on with it.
+// withdraw ends the process if it has proposed or won a promotion but can't run the guest from its image.
 func (c *Core) withdraw() []Action {
 	switch why := c.useless(); {
 	case why == "":
@@ -82,7 +84,8 @@ func (c *Core) withdraw() []Action {
 	return nil
 }
 
-// binding is the run from which a takeover has to go on; 0: the image will do, for nobody has heard more.
+// binding returns the run from which a failover must continue, or 0 if the image suffices because no later output was
+// reported.
 func (i *image) binding() RunID {
 	if i.run.spoke {
 		return i.run.id
@@ -90,5 +93,5 @@ func (i *image) binding() RunID {
 	return 0
 }
 
-// Running returns the run that has not been told to halt; 0: none.
+// Running returns the run that has not been halted, or 0.
 func (c *Core) Running() RunID { return c.running }

@@ -83,7 +83,7 @@ func (c *Core) welcome() []Action {
 	return []Action{Welcome{Conn: c.in.conn, Last: c.img.acked, Lost: c.img.lost}, Arm{}}
 }
 
-// staged decides on an epoch that is here, whole and verified.
+// staged decides whether to commit, defer or drop a fully received and verified epoch.
 func (c *Core) staged(e Staged) []Action {
 	drop := Drop{Conn: e.Conn, Epoch: e.Epoch}
 	if e.Conn != c.in.conn || !c.in.welcomed || c.kept != nil {
@@ -105,11 +105,11 @@ func (c *Core) staged(e Staged) []Action {
 	out := c.hear(e.Term)
 	switch {
 	case c.state == Promoting, c.state == Activating:
-		// Acknowledges nothing until the question is settled.
+		// Acknowledge nothing until the promotion is settled.
 	case c.heard > c.a.Term:
-		// Somebody knows of a higher term: the own log has to say which.
+		// A higher term was reported. Wait for its assignment in the local log.
 	case c.img.final:
-		// Only a higher term lets anybody run after a final epoch, and the own log has not said so yet.
+		// After a final epoch the guest may run only in a higher term, which the local log has not applied yet.
 	case c.state == Syncing, c.state == Replica:
 		return append(out, c.commit(e)...)
 	default:
@@ -120,7 +120,7 @@ func (c *Core) staged(e Staged) []Action {
 }
 
 func (c *Core) commit(e Staged) []Action {
-	// A final epoch that a resumed stream brings from an older term is not final any more.
+	// A final epoch of an older term, delivered by a resumed stream, is no longer final.
 	c.img.acked, c.img.complete, c.img.final = e.Epoch, !e.Syncing, e.Final && e.Term == c.a.Term
 	c.img.lost, c.img.noMemory = e.Lost, e.NoMemory
 	run := c.beginRun(e)
@@ -130,7 +130,7 @@ func (c *Core) commit(e Staged) []Action {
 	return []Action{Ack{Conn: e.Conn, Epoch: e.Epoch, Run: run}}
 }
 
-// pagesLost notes that the guest can't run from the image for now.
+// pagesLost records that the guest can't run from the image until the damaged pages are resent.
 func (c *Core) pagesLost() []Action {
 	if !c.img.touched || c.state == Primary || c.img.lost {
 		return nil
@@ -144,7 +144,7 @@ func (c *Core) pagesLost() []Action {
 
 const lostPages = "pages of its memory are damaged, and the primary is not there to send them again"
 
-// release acknowledges what was kept, now that the question is settled and the stream lives.
+// release processes the deferred epoch, once the proposal is settled and the stream is still up.
 func (c *Core) release() []Action {
 	if c.kept == nil {
 		return nil
@@ -171,7 +171,7 @@ func (c *Core) lost(e Lost) []Action {
 		return append(out, Disarm{}, Note{Kind: "stream-lost", Text: e.Why})
 	case Replica:
 		if e.Alive {
-			// The primary has some time to open a new stream or to go solo before this process asks for the guest.
+			// Give the primary time to open a new stream or go solo before proposing a promotion.
 			c.first = true
 			return append(out, Arm{FirstContact: true}, Note{Kind: "stream-lost", Text: e.Why})
 		}
@@ -180,7 +180,7 @@ func (c *Core) lost(e Lost) []Action {
 	return out
 }
 
-// silent handles the detector's word.
+// silent handles a timeout of the failure detector.
 func (c *Core) silent() []Action {
 	switch c.state {
 	case Syncing:
@@ -200,7 +200,7 @@ func (c *Core) silent() []Action {
 	return nil
 }
 
-// promote asks Raft for the guest. From here on nothing is acknowledged.
+// promote proposes a promotion. From then on nothing is acknowledged.
 func (c *Core) promote(why string) []Action {
 	if no := c.useless(); no != "" {
 		return c.end(EndDiscarded, why+"; "+no)
