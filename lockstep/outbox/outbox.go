@@ -1,8 +1,8 @@
-// Package outbox holds what a guest emits until its replica holds the state that led to it: output commit.
+// Package outbox implements output commit: it holds a guest's output until the replica has the state that produced it.
 //
-// An Outbox is told when an epoch ends, which epoch the replica has acknowledged, and whether output has to wait at all. It
-// says what may leave, in the order in which the guest emitted it. It does no I/O and has no clock, and its owner guards it
-// with his own lock.
+// The caller tells an Outbox when an epoch ends, which epoch the replica has acknowledged, and whether output must be
+// held at all. The Outbox returns the output that may leave, in the order in which the guest emitted it; only Agree
+// lets frames overtake text. It does no I/O and has no clock. The caller must serialize all calls with its own lock.
 package outbox
 
 import (
@@ -12,45 +12,45 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Channel is a way out of the guest.
+// Channel identifies the destination of an Item.
 type Channel uint8
 
 const (
 	Network Channel = iota
 	Console
-	Agent   // the channel of the agent in the guest
-	Receipt // not the guest's: whoever has put it wants to know when it leaves
+	Agent   // the guest agent's channel
+	Receipt // not guest output: a marker whose sender wants to know when it is released
 )
 
 // Item is a piece of output.
 type Item struct {
 	Channel Channel
-	Card    uint8 // the network card, of a frame
+	Card    uint8 // the NIC, for a frame
 	Data    []byte
 }
 
-// Outbox is the output of one guest. Make it with New; it holds everything until Open.
+// Outbox buffers the output of one guest. Create it with New. It holds all output until Open.
 type Outbox struct {
 	limit   int
 	opened  bool
 	running epoch
-	sealed  []epoch // captured and not released, ascending
+	sealed  []epoch // captured but not yet released, in ascending order
 	held    int     // bytes in running and sealed
 
-	ready    []Item // may leave, oldest first; they stay until Done
-	taken    int    // items at the beginning of ready that Next has returned
-	emitting bool   // whoever called Next has not called Done yet
+	ready    []Item // released items, oldest first; they stay until Done
+	taken    int    // number of leading items of ready that Next has returned
+	emitting bool   // the caller of Next has not called Done yet
 
-	last    raftstate.Epoch // that was sealed
-	left    raftstate.Epoch // newest sealed one of which output was let out
-	leaking bool            // output of the running epoch was let out
-	agreed  raftstate.Epoch // newest of which output was let out by Agree
+	last    raftstate.Epoch // the latest sealed epoch
+	left    raftstate.Epoch // the latest sealed epoch with released output
+	leaking bool            // output of the current epoch was released
+	agreed  raftstate.Epoch // the latest epoch with output released by Agree
 
 	slab Slab
 }
 
-// epoch is what the guest emitted in one epoch. Frames have a list of their own because they travel to the replica, which
-// emits them again after a takeover. Text stays on this host: who reads it reads it here.
+// epoch is the guest's output in one epoch. Frames have their own list because they are sent to the replica, which
+// retransmits them after a failover. Text is read on this host and is not replicated.
 type epoch struct {
 	number raftstate.Epoch
 	frames []checkpoint.Frame
@@ -59,28 +59,29 @@ type epoch struct {
 
 type text struct {
 	channel Channel
-	after   int // how many frames of the epoch came before it
+	after   int // number of the epoch's frames that precede it
 	data    []byte
 }
 
 const (
 	slabBytes = 64 << 10
-	// textBytes is up to how many bytes of text are held as one item. A guest may write to its serial port byte by byte, and
-	// each byte alone would take many times its size.
+	// textBytes is the size up to which consecutive text is merged into one item. A guest may write to its serial port
+	// byte by byte, and one item per byte would multiply the memory needed.
 	textBytes = 4096
 )
 
-// New makes an Outbox that holds at most limit bytes. It drops what is more, as a network card does whose queue is full.
+// New returns an Outbox that holds at most limit bytes. It drops further output, like a NIC whose queue is full.
 func New(limit int) *Outbox { return &Outbox{limit: limit} }
 
-// Put takes output of the running epoch. If it returns true the caller emits the item now; otherwise the Outbox has copied it.
+// Put adds output of the current epoch. If it returns true, the caller must emit the item immediately. Otherwise the
+// Outbox has copied the item, or dropped it because of the limit.
 func (o *Outbox) Put(it Item) (now bool) {
 	if o.opened {
 		o.leaking = true
 		if len(o.ready) == 0 {
 			return true
 		}
-		it.Data = o.slab.Keep(it.Data) // behind what is still on its way
+		it.Data = o.slab.Keep(it.Data) // queue it behind output that is still being emitted
 		o.ready = append(o.ready, it)
 		return false
 	}
@@ -103,10 +104,10 @@ func (o *Outbox) Put(it Item) (now bool) {
 	return false
 }
 
-// Slab is room for copies of small pieces of output or input, which would otherwise need memory of their own each.
+// Slab allocates copies of small pieces of output or input from larger blocks, to avoid one allocation each.
 type Slab struct{ room []byte }
 
-// Keep copies p.
+// Keep returns a copy of p.
 func (s *Slab) Keep(p []byte) []byte {
 	if len(p) > len(s.room) {
 		if len(p) > slabBytes/4 {
@@ -120,7 +121,8 @@ func (s *Slab) Keep(p []byte) []byte {
 	return kept
 }
 
-// Seal ends the running epoch and returns the frames that wait for its acknowledgement. The caller must not change them.
+// Seal ends the current epoch and returns the frames that wait for its acknowledgement. The caller must not modify
+// them.
 func (o *Outbox) Seal(number raftstate.Epoch) []checkpoint.Frame {
 	if o.last = number; o.leaking {
 		o.left, o.leaking = number, false
@@ -138,10 +140,10 @@ func (o *Outbox) Seal(number raftstate.Epoch) []checkpoint.Frame {
 	return e.frames
 }
 
-// Hold makes output wait from now on.
+// Hold causes further output to be held.
 func (o *Outbox) Hold() { o.opened = false }
 
-// Open lets out all that is held and, from now on, output at once.
+// Open releases all held output and lets further output leave immediately.
 func (o *Outbox) Open() {
 	o.opened = true
 	for i := range o.sealed {
@@ -152,7 +154,7 @@ func (o *Outbox) Open() {
 	o.sealed, o.running = nil, epoch{}
 }
 
-// Release lets out what is held of epochs up to one.
+// Release releases the held output of all epochs up to and including upTo.
 func (o *Outbox) Release(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(o.sealed) && o.sealed[n].number <= upTo; n++ {
@@ -161,10 +163,11 @@ func (o *Outbox) Release(upTo raftstate.Epoch) {
 	o.sealed = slices.Delete(o.sealed, 0, n)
 }
 
-// Unsealed are the frames of the running epoch that are held. They are the caller's to read until the next call of another method.
+// Unsealed returns the held frames of the current epoch. The caller may read them until it calls another method.
 func (o *Outbox) Unsealed() []checkpoint.Frame { return o.running.frames }
 
-// Agree lets out the first of those frames, which the replica has sent too. Text stays, also from between them. No sealed epoch may be waiting.
+// Agree releases the given number of frames from the start of Unsealed, because the replica has sent them too. Text
+// stays held, even text emitted between those frames. There must be no unreleased sealed epoch.
 func (o *Outbox) Agree(frames int) {
 	r := &o.running
 	o.letOut(&epoch{frames: r.frames[:frames]})
@@ -175,10 +178,10 @@ func (o *Outbox) Agree(frames int) {
 	o.agreed = o.last + 1
 }
 
-// Agreed is the newest epoch of which any output was let out by Agree; 0: none was. Left does not count that.
+// Agreed returns the latest epoch with output released by Agree, or 0. Left does not count such output.
 func (o *Outbox) Agreed() raftstate.Epoch { return o.agreed }
 
-// letOut moves an epoch's output to what may leave, in the order in which it was emitted.
+// letOut appends an epoch's output to ready, in the order in which it was emitted.
 func (o *Outbox) letOut(e *epoch) {
 	o.left = max(o.left, e.number)
 	o.ready = slices.Grow(o.ready, len(e.frames)+len(e.texts))
@@ -198,13 +201,13 @@ func (o *Outbox) letOut(e *epoch) {
 	frames(len(e.frames))
 }
 
-// Drop forgets all output. Nothing leaves any more.
+// Drop discards all output. No more output leaves.
 func (o *Outbox) Drop() {
 	*o = Outbox{limit: o.limit, emitting: o.emitting, last: o.last, left: o.left, leaking: o.leaking, agreed: o.agreed}
 }
 
-// Left is the newest epoch of which any output was let out, for whatever reason; 0: none was. It is noted here, and not where that is decided, so
-// that it would show a wrong decision.
+// Left returns the latest epoch with any released output, whatever the reason, or 0. It is tracked here rather than
+// where releases are decided, so that it would expose a wrong decision.
 func (o *Outbox) Left() raftstate.Epoch {
 	if o.leaking {
 		return o.last + 1
@@ -212,8 +215,9 @@ func (o *Outbox) Left() raftstate.Epoch {
 	return o.left
 }
 
-// Next returns up to most items that may leave, oldest first. The caller emits them and then calls Done; until
-// then the items are his. Next returns nothing while another caller is at work, so that items leave in order whoever emits them.
+// Next returns at most the given number of released items, oldest first. The caller owns them until it has emitted them
+// and called Done. Until then Next returns nothing to other callers, so that items leave in order whichever goroutine
+// emits them.
 func (o *Outbox) Next(most int) []Item {
 	if o.emitting || len(o.ready) == 0 {
 		return nil
@@ -223,25 +227,25 @@ func (o *Outbox) Next(most int) []Item {
 	return o.ready[:o.taken:o.taken]
 }
 
-// Done ends the emission of what Next has returned.
+// Done records that the items returned by Next have been emitted.
 func (o *Outbox) Done() {
 	o.emitting = false
 	clear(o.ready[:o.taken])
 	if o.taken == len(o.ready) {
-		o.ready = o.ready[:0] // its memory is used again
+		o.ready = o.ready[:0] // reuse the backing array
 	} else {
 		o.ready = o.ready[o.taken:]
 	}
 	o.taken = 0
 }
 
-// Leaving reports whether something may leave, or is on its way.
+// Leaving reports whether any released output is queued or being emitted.
 func (o *Outbox) Leaving() bool { return o.emitting || len(o.ready) > 0 }
 
-// Waiting reports whether output of the running epoch is held.
+// Waiting reports whether output of the current epoch is held.
 func (o *Outbox) Waiting() bool { return len(o.running.frames) > 0 || len(o.running.texts) > 0 }
 
-// Held counts the items that wait for an acknowledgement.
+// Held returns the number of items that are waiting for an acknowledgement.
 func (o *Outbox) Held() int {
 	n := len(o.running.frames) + len(o.running.texts)
 	for i := range o.sealed {
