@@ -14,11 +14,11 @@ const (
 // MaxDataBytes bounds the range of one DiskData.
 const MaxDataBytes = 1 << 20
 
-// Ahead begins a connection that never becomes a stream: over it the disks are copied to a host that is to be the replica, while another one still
-// is. It is answered with a Welcome. What it says of memory and boot files does not count.
+// Ahead opens a connection for pre-seeding instead of a stream: it copies the disks to a future replica while another
+// host is still the replica. The response is a Welcome. The fields for memory and boot files are ignored.
 type Ahead struct{ Hello }
 
-// DiskData is a range of a disk that is copied ahead: data, or zeros that need no room.
+// DiskData is a pre-seeded range of a disk: either data, or zeros that need no disk space.
 type DiskData struct{ DiskWrite }
 
 func (*Ahead) kind() frameKind    { return kindAhead }

@@ -19,32 +19,35 @@ const (
 // MaxRegionWords bounds the bitmaps of one DiskChanges: with regions of 4 MiB they cover 120 TiB.
 const MaxRegionWords = 500_000
 
-// BaseID names a content of all of a guest's disks that both hosts have held (see replica/writeintent); zero: none.
+// BaseID identifies a state of all of a guest's disks that both hosts have held (see replica/writeintent). The zero
+// value means none.
 type BaseID [16]byte
 
-// IsZero reports that it names nothing.
+// IsZero reports whether b identifies no base.
 func (b BaseID) IsZero() bool { return b == BaseID{} }
 
-// DiskBase names a base. From the replica: its disks are as of that base, except for the regions that its record names.
-// From the primary: once the replica's disks are as of the end of Epoch, it may begin its record anew with this base.
+// DiskBase identifies a base. From the replica, it means that its disks match that base except for the regions in its
+// write-intent record. From the primary, it means that once the replica's disks have reached the end of Epoch, the
+// replica may start a new record with this base.
 type DiskBase struct {
 	Base  BaseID
 	Epoch raftstate.Epoch
 }
 
-// PartialBase is a DiskBase from the primary during a sync, which can resume from it. The replica's new record keeps the
-// regions that remain to be synchronized.
+// PartialBase is a DiskBase that the primary sends during a sync, so that the sync can resume from it. The replica's
+// new record keeps the regions that remain to be synchronized.
 type PartialBase struct {
 	DiskBase
 	Synced []int64 // for each disk, the offset below which the sync is complete as of Epoch
 }
 
-// DigestFlow pauses or resumes the replica's DiskDigests. The primary can't just stop reading them, because acknowledgements come the same way.
+// DigestFlow pauses or resumes the replica's DiskDigests. The primary can't just stop reading them, because
+// acknowledgements arrive on the same connection.
 type DigestFlow struct{ Pause bool }
 
-// DiskChanges says which regions of the primary's disks were written since a base: the replica sends digests of those
-// and of its own. Without a base, Why says why its record does not reach back to the replica's, and all digests are
-// needed.
+// DiskChanges lists the regions of the primary's disks that were written since a base. The replica sends digests of
+// those regions and of the ones it has written itself. If Base is zero, all digests are needed, and Why explains why
+// the primary's record does not reach back to the replica's base.
 type DiskChanges struct {
 	Base        BaseID
 	Why         string
@@ -52,7 +55,7 @@ type DiskChanges struct {
 	Disks       [][]uint64 // for each disk a bitmap of its regions
 }
 
-// Has reports that a region of a disk was written to.
+// Has reports whether a region of a disk was written.
 func (m *DiskChanges) Has(disk int, region int64) bool {
 	words := m.Disks[disk]
 	return region/64 < int64(len(words)) && words[region/64]&(1<<(region%64)) != 0
@@ -80,7 +83,7 @@ func (*PartialBase) kind() frameKind { return kindPartialBase }
 func (*DigestFlow) kind() frameKind  { return kindDigestFlow }
 func (*DiskChanges) kind() frameKind { return kindDiskChanges }
 
-// appendBaseMessage is appendMessage for the messages about what two disk copies have in common.
+// appendBaseMessage is appendMessage for the messages that negotiate a resync from a common base.
 func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 	le := binary.LittleEndian
 	switch m := m.(type) {
@@ -113,7 +116,7 @@ func appendBaseMessage(b []byte, m Message) ([]byte, error) {
 	return b, nil
 }
 
-// parseBaseMessage is parseMessage for the messages about what two disk copies have in common.
+// parseBaseMessage is parseMessage for the messages that negotiate a resync from a common base.
 func parseBaseMessage(k frameKind, p []byte) (Message, error) {
 	c := &cursor{b: p}
 	if k == kindDiskBase {

@@ -10,29 +10,29 @@ import (
 )
 
 const (
-	// MaxBlockBytes bounds the range of a disk that one BlocksWanted asks for, and one that is summed up.
+	// MaxBlockBytes bounds the disk range of a BlocksWanted, and a checksummed range in BlockSums.
 	MaxBlockBytes = 64 << 10
-	// MaxBlockRanges bounds the ranges that one BlockSums or BlocksLost names.
+	// MaxBlockRanges bounds the number of ranges in one BlockSums or BlocksLost.
 	MaxBlockRanges = 64
-	// MaxRangeBytes bounds a range of zeros in BlockSums, and one in BlocksLost.
+	// MaxRangeBytes bounds a range of zeros in BlockSums, and any range in BlocksLost.
 	MaxRangeBytes = 4 << 20
 )
 
-// BlocksWanted asks the replica for a range of a disk that the primary can't read any more, as of an epoch or a later
-// one. It is answered with a BlocksCopy.
+// BlocksWanted asks the replica for a disk range that the primary can no longer read, as of Epoch or later. The
+// response is a BlocksCopy.
 type BlocksWanted struct {
-	Read   uint64 // names the question in its answer
+	Read   uint64 // request ID, echoed in the response
 	Epoch  raftstate.Epoch
 	Disk   uint8
 	Offset int64
 	Bytes  int // at most MaxBlockBytes
 }
 
-// BlocksCopy is a range of the replica's disk as of an epoch, the newest that it had when the question came.
+// BlocksCopy is a range of the replica's disk as of Epoch, the latest epoch it held when the request arrived.
 type BlocksCopy struct {
 	Read  uint64
 	Epoch raftstate.Epoch
-	Data  []byte // none: the replica can't help
+	Data  []byte // empty if the replica can't supply it
 }
 
 // BlockRange is a range of a disk.
@@ -41,28 +41,29 @@ type BlockRange struct {
 	Bytes  int
 }
 
-// BlockSum says what a range holds: zeros, at most MaxRangeBytes, or something of at most MaxBlockBytes with a sum.
+// BlockSum describes the content of a range: either up to MaxRangeBytes of zeros, or up to MaxBlockBytes of data with a
+// checksum.
 type BlockSum struct {
 	BlockRange
 	Zero bool
 	Sum  uint64 // XXH3-64
 }
 
-// SumBlocks is the BlockSum of a range that holds data.
+// SumBlocks returns the BlockSum of a range that holds data.
 func SumBlocks(offset int64, data []byte) BlockSum {
 	return BlockSum{BlockRange: BlockRange{offset, len(data)}, Sum: xxh3.Hash(data)}
 }
 
-// BlockSums says what ranges of a disk hold as of an epoch, so that a replica whose disk has silently changed notices. It
-// follows that epoch, before the next one.
+// BlockSums carries checksums of disk ranges as of Epoch, so that the replica can detect silent corruption of its disk.
+// It is sent after that epoch and before the next.
 type BlockSums struct {
 	Epoch  raftstate.Epoch
 	Disk   uint8
 	Ranges []BlockSum
 }
 
-// BlocksLost asks the primary to send ranges of a disk again: the replica can't read them, or (Differs) they are not what
-// the primary has.
+// BlocksLost asks the primary to resend disk ranges that the replica can't read or, if Differs is set, that differ from
+// the primary's.
 type BlocksLost struct {
 	Disk    uint8
 	Differs bool
@@ -128,7 +129,7 @@ func (c *cursor) blockRange() BlockRange {
 	return BlockRange{Offset: int64(c.u64()), Bytes: int(c.u32())}
 }
 
-// most is how long a range may be.
+// most returns the maximum length of the range, in bytes.
 func (s BlockSum) most() int {
 	if s.Zero {
 		return MaxRangeBytes

@@ -57,7 +57,7 @@ func (c *cursor) digest() (d Digest) {
 	return d
 }
 
-// end checks that the payload was neither shorter nor longer than what was read from it.
+// end returns an error unless exactly the whole payload has been read.
 func (c *cursor) end(what string) error {
 	if c.short {
 		return fmt.Errorf("%w: %s is truncated", ErrCorrupt, what)

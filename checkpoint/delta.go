@@ -10,21 +10,20 @@ import (
 //
 //	skip u8 | count u8 | count x 8 bytes
 //
-// in units of 64-bit words: skip words stay as they are, count words are replaced. A run of
-// count 0 only skips. Words after the last run stay.
+// in units of 64-bit words: skip words are left unchanged, then count words are replaced. A run with count 0 only
+// skips. Words after the last run are unchanged.
 const (
 	wordBytes = 8
 	runHeader = 2
 	maxRun    = 255
-	// maxPageDelta is the longest delta of a page that is worth more than the page itself.
+	// maxPageDelta is the longest page delta that is preferred to sending the full page, in bytes.
 	maxPageDelta = PageSize / 2
-	// maxSparse is the longest delta to a page of zeros that is worth more than the page itself.
+	// maxSparse is the same limit for a delta against a zero page.
 	maxSparse = PageSize / 4 * 3
 )
 
-// appendDelta appends to dst the delta that turns old into new, which have the same length, a
-// multiple of 8 bytes. It gives up, with ok false, where the delta exceeds limit bytes.
-// Equal buffers give an empty delta.
+// appendDelta appends to dst the delta that turns old into new, which must have the same length, a multiple of 8 bytes.
+// It returns false if the delta would exceed limit bytes. Equal buffers give an empty delta.
 func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 	start := len(dst)
 	var page [PageSize / blockBytes]uint64
@@ -60,7 +59,7 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 			next = at + count
 			run := room[n : n+runHeader+wordBytes]
 			run[0], run[1] = byte(skip), byte(count)
-			if count == 1 { // most are, and a call of copy takes several times as long as the word
+			if count == 1 { // the common case, for which calling copy is several times slower
 				*(*[wordBytes]byte)(run[runHeader:]) = [wordBytes]byte(new[at*wordBytes:])
 			} else {
 				copy(room[n+runHeader:], new[at*wordBytes:next*wordBytes])
@@ -78,7 +77,7 @@ func appendDelta(dst, old, new []byte, limit int) (delta []byte, ok bool) {
 func applyDelta(buf, delta []byte) error {
 	at := 0
 	for len(delta) > 0 {
-		if len(delta) >= runHeader+wordBytes && delta[1] == 1 { // as most are
+		if len(delta) >= runHeader+wordBytes && delta[1] == 1 { // the common case: a single word
 			if word := at + int(delta[0])*wordBytes; word+wordBytes <= len(buf) {
 				*(*[wordBytes]byte)(buf[word:]) = [wordBytes]byte(delta[runHeader:])
 				at, delta = word+wordBytes, delta[runHeader+wordBytes:]
@@ -100,7 +99,7 @@ func applyDelta(buf, delta []byte) error {
 	return nil
 }
 
-// wholeWords appends b to dst, with zeros up to a whole number of words.
+// wholeWords appends b to dst, padded with zeros to a whole number of words.
 func wholeWords(dst, b []byte) []byte {
 	var zeros [wordBytes - 1]byte
 	return append(append(dst, b...), zeros[:-len(b)&(wordBytes-1)]...)

@@ -7,12 +7,13 @@ import (
 )
 
 const (
-	blockWords = 64 // have their bits in one element
+	blockWords = 64 // words per element of the bitmap
 	blockBytes = blockWords * wordBytes
 )
 
-// differ sets the bit of each 64-bit word in which old and new differ, and clears the others', 64 words to an element, the
-// first in its lowest bit. It reports whether any does. old and new have the same length, a multiple of 8 bytes.
+// differ fills the bitmap set with one bit per 64-bit word, which is 1 if old and new differ in that word. Each element
+// covers 64 words, starting at its lowest bit. It reports whether any word differs. old and new must have the same
+// length, a multiple of 8 bytes.
 func differ(set []uint64, old, new []byte) bool {
 	old = old[:len(new)]
 	any := uint64(0)
@@ -24,12 +25,12 @@ func differ(set []uint64, old, new []byte) bool {
 	return differByWord(set, old, new) || any != 0
 }
 
-// differAVX2 is differ for whole blocks, at least one. It returns all elements of set, joined by or.
+// differAVX2 is differ for one or more whole blocks. It returns the bitwise OR of all elements of set.
 //
 //go:noescape
 func differAVX2(set *uint64, old, new *byte, blocks int) (any uint64)
 
-// differByWord is differ for processors without vector instructions, and for less than a block.
+// differByWord is differ for CPUs without vector instructions, and for less than a block.
 func differByWord(set []uint64, old, new []byte) (any bool) {
 	le := binary.LittleEndian
 	for i := 0; i < len(new); i += wordBytes {

@@ -14,12 +14,12 @@ import (
 //	magic "PXCP" u32 | kind u8 | version u8 | flags u16 = 0 | length u32 | sequence u64 |
 //	crc32c of the payload u32 | crc32c of the 24 bytes before u32 | payload
 //
-// The sequence counts the frames of one direction from 0: a frame that was replayed, left out or
-// reordered is noticed even where all checksums are right.
+// The sequence numbers the frames of one direction from 0, so that a replayed, missing or reordered frame is detected
+// even if all checksums match.
 const (
 	frameMagic      = 0x50435850 // "PXCP"
 	frameHeaderSize = 28
-	// maxPayload bounds one frame; encoders split before this.
+	// maxPayload bounds the payload of one frame. Encoders split their data to stay below it.
 	maxPayload = 4 << 20
 )
 
@@ -54,19 +54,19 @@ const (
 	kindBlocksLost
 )
 
-// ofEpoch says that a frame is a part of an epoch, and not a message.
+// ofEpoch reports whether the frame is part of an epoch rather than a message.
 func (k frameKind) ofEpoch() bool { return k >= kindEpochBegin && k <= kindEpochEnd }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// flushBytes is how much a Writer gathers before it hands it to the connection: some TLS records.
+// flushBytes is how much a Writer buffers before writing to the connection: a few TLS records.
 const flushBytes = 64 << 10
 
-// directBytes is the unit in which a Writer passes a payload on without copying it: what the connection sends with one system call.
+// directBytes is the unit in which a Writer writes a payload without copying it. The connection sends that much in one
+// system call.
 const directBytes = 128 << 10
 
-// Writer writes frames to a connection. Its methods may be called from several goroutines; frames
-// are never torn.
+// Writer writes frames to a connection. It is safe for concurrent use, and never interleaves the bytes of two frames.
 type Writer struct {
 	mu       sync.Mutex
 	w        io.Writer
@@ -78,12 +78,13 @@ type Writer struct {
 	err      error
 }
 
-// NewWriter returns a Writer on w. Errors of w stick: after one, every call returns it.
+// NewWriter returns a Writer on w. Errors from w are sticky: after the first, every call returns it.
 func NewWriter(w io.Writer) *Writer {
 	return &Writer{w: w, buf: make([]byte, 0, flushBytes+frameHeaderSize+4096)}
 }
 
-// Write sends a message and flushes. It leaves no garbage: terabytes pass through here in the process of a guest that runs.
+// Write sends a message and flushes. It creates no garbage, because terabytes pass through it in the process that runs
+// the guest.
 func (w *Writer) Write(m Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -95,8 +96,9 @@ func (w *Writer) Write(m Message) error {
 	return w.flush()
 }
 
-// TryWrite is Write for a caller who must not wait. It sends a message only if nobody else is writing, and takes says that the connection has room for so
-// many bytes. After false the caller has it sent by Write, which also tells of an error.
+// TryWrite is a non-blocking Write. It sends the message only if no other goroutine is writing and takes reports that
+// the connection can accept that many bytes. If it returns false, the caller must fall back to Write, which also
+// reports any error.
 func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 	if !w.mu.TryLock() {
 		return false
@@ -110,7 +112,7 @@ func (w *Writer) TryWrite(m Message, takes func(bytes int) bool) bool {
 	return w.flush() == nil
 }
 
-// Add is Write for a message that an epoch follows at once. They leave together.
+// Add is Write without the flush, for a message that is immediately followed by an epoch. They are sent together.
 func (w *Writer) Add(m Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -122,7 +124,7 @@ func (w *Writer) Add(m Message) error {
 	return w.err
 }
 
-// payloadOf encodes a message into memory that the next one uses again; w.mu is held.
+// payloadOf encodes a message into a buffer that the next call reuses. The caller must hold w.mu.
 func (w *Writer) payloadOf(m Message) ([]byte, error) {
 	payload, err := appendMessage(w.data[:0], m)
 	if err == nil {
@@ -131,7 +133,7 @@ func (w *Writer) payloadOf(m Message) ([]byte, error) {
 	return payload, err
 }
 
-// part adds a frame without forcing it out.
+// part adds a frame, and flushes only if the buffer is full.
 func (w *Writer) part(k frameKind, head, body []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -150,7 +152,8 @@ func (w *Writer) send(k frameKind, head, body []byte) error {
 	return w.flush()
 }
 
-// frame adds a frame whose payload is head and body. A large body is written at once, instead of being copied. w.mu is held.
+// frame adds a frame whose payload is head followed by body. A large body is written directly instead of being copied.
+// The caller must hold w.mu.
 func (w *Writer) frame(k frameKind, head, body []byte) {
 	w.frameWith(crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body), k, head, body)
 }
@@ -167,12 +170,12 @@ func (w *Writer) frameWith(checksum uint32, k frameKind, head, body []byte) {
 	w.bytes += uint64(frameHeaderSize + size)
 	rest := len(body) % directBytes
 	if w.buf = append(append(w.buf, head...), body[:rest]...); rest < len(body) {
-		_ = w.flush() // errors stick
+		_ = w.flush() // errors are sticky
 		w.write(body[rest:])
 	}
 }
 
-// flush hands the buffer to the connection; w.mu is held.
+// flush writes the buffer to the connection. The caller must hold w.mu.
 func (w *Writer) flush() error {
 	w.write(w.buf)
 	w.buf = w.buf[:0]
@@ -197,7 +200,7 @@ func (w *Writer) totals() (uint64, time.Duration) {
 	return w.bytes, w.sending
 }
 
-// frameReader reads frames from a connection and checks all that a frame says of itself.
+// frameReader reads frames from a connection and validates their headers and checksums.
 type frameReader struct {
 	r        io.Reader
 	sequence uint64

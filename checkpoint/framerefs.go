@@ -11,20 +11,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// The payload of a large frame that the guest sends is also in its socket buffers or page cache, which the replica has. Such a frame
-// travels as references to those pages.
+// The payload of a large Ethernet frame from the guest is also in its socket buffers or page cache, which the replica
+// has. Such a frame is sent as references to those pages.
 
 const (
 	// frameOfPieces is set in the length of a held frame that consists of pieces.
 	frameOfPieces = 1 << 31
-	// searchBytes is how far after a page the next one is searched for: past the end of one buffer and the start of another.
+	// searchBytes is how far past one page the search for the next extends: enough to skip the end of one buffer and
+	// the start of another.
 	searchBytes = 2 * PageSize
 	// maxFalseHeads limits the comparisons in a search through repetitive data.
 	maxFalseHeads = 8
 	headBits      = 14
 )
 
-// headIndex finds lately cached pages by their first word. A frame has them at any offset, where a CRC would be too expensive to try.
+// headIndex finds recently cached pages by their first word. They can be at any offset in a frame, and computing a CRC
+// at each offset would be too expensive.
 type headIndex [1 << headBits]struct{ tag, page uint32 }
 
 func headHash(b []byte) (bucket, tag uint32) {
@@ -37,7 +39,8 @@ func (x *headIndex) add(page uint32, content []byte) {
 	x[bucket].tag, x[bucket].page = tag, page
 }
 
-// search returns the offset and index of a cached page near the start of data, or the length of data and elsewhere.
+// search returns the offset and index of a cached page near the start of data. If there is none, it returns len(data)
+// and elsewhere.
 func (f *finder) search(data []byte) (at int, page uint32) {
 	if len(data) < PageSize {
 		return len(data), elsewhere
@@ -56,8 +59,8 @@ func (f *finder) search(data []byte) (at int, page uint32) {
 	return len(data), elsewhere
 }
 
-// appendPieces appends a frame as pieces. Each is a length u32 and so many bytes; then, unless the frame is complete, a page index u32
-// and that page's XXH3-64.
+// appendPieces appends a frame as pieces. Each piece is a length u32 and that many literal bytes, followed, unless the
+// frame is complete, by a page index u32 and that page's XXH3-64.
 func (c *pageCache) appendPieces(b []byte, f Frame) []byte {
 	le := binary.LittleEndian
 	if c.reindex(); c.heads == nil {
@@ -96,14 +99,14 @@ func (r *Reader) held(c *cursor) error {
 				return err
 			}
 		}
-		if intact { // else it is lost as on a network, if the primary fails before it has sent it
+		if intact { // otherwise it is ordinary packet loss, should the primary fail before sending it
 			r.epoch.Frames = append(r.epoch.Frames, f)
 		}
 	}
 	return c.end("a list of frames")
 }
 
-// pieces fills in a frame. It is not intact if one of its pages is damaged on this host.
+// pieces decodes the pieces of a frame. The frame is not intact if it refers to a page that is damaged on this host.
 func (r *Reader) pieces(c *cursor, frame []byte) (intact bool, err error) {
 	for intact = true; len(frame) > 0 && !c.short; frame = frame[PageSize:] {
 		literal := c.bytes(uint64(c.u32()))

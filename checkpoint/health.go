@@ -8,9 +8,10 @@ import (
 
 const kindHealth frameKind = 42
 
-// Health is a probe of the primary's or, in the other direction, the replica's report. Unlike a Heartbeat it says nothing about epochs.
+// Health is a probe from the primary, or a report from the replica. Unlike a Heartbeat, it implies nothing about
+// epochs.
 type Health struct {
-	// Sequence numbers probes from 1, and the replica echoes it. With 0 the message is no probe or echo.
+	// Sequence numbers probes from 1, and the replica echoes it. It is 0 if the message is neither a probe nor an echo.
 	Sequence uint64
 	// TestDisk asks the replica for a test write.
 	TestDisk bool

@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// A lane is an additional connection of a stream. It carries large frames, so that compression, checksums and TLS run on several cores.
-// The main connection has a placeholder for each of them, so it alone determines their order.
+// A lane is an additional connection of a stream. It carries large frames, so that compression, checksums and TLS run
+// on several cores. The main connection has a placeholder for each of them, so it alone determines their order.
 
 const (
 	kindLane frameKind = iota + 45
@@ -21,10 +21,10 @@ const (
 	kindLanesLost
 )
 
-// MaxLanes is the most lanes of one stream.
+// MaxLanes is the maximum number of lanes per stream.
 const MaxLanes = 4
 
-// laneQueue is how many frames wait at each end of a lane.
+// laneQueue is the number of frames that can be queued at each end of a lane.
 const laneQueue = 2
 
 // Lane is the first message on a lane. The replica echoes it.
@@ -33,7 +33,8 @@ type Lane struct {
 	Index  uint8
 }
 
-// LanesLost says that a frame did not arrive on its lane, so the replica needs a new stream. Reader.Next also returns it to the replica.
+// LanesLost reports that a frame did not arrive on its lane, so the replica needs a new stream. Reader.Next also
+// returns it locally on the replica.
 type LanesLost struct{ Reason string }
 
 func (*Lane) kind() frameKind      { return kindLane }
@@ -47,13 +48,13 @@ func parseLane(c *cursor) (Message, error) {
 	return m, c.end("lane")
 }
 
-// LaneFrame is a frame that waits at either end of a lane.
+// LaneFrame is a frame queued at either end of a lane.
 type LaneFrame struct {
 	kind     frameKind
 	payload  []byte
 	buffer   []byte      // from platform.NewChunk; holds payload
 	compress Compression // on the primary
-	sum      Digest      // XXH3-128 of payload, for which it stands in the epoch's digest
+	sum      Digest      // XXH3-128 of payload; replaces the payload in the epoch's digest
 }
 
 // checksum replaces the CRC in the frame's header, which saves a pass over the payload.
@@ -71,7 +72,8 @@ func NewLaneWriter(w *Writer) *LaneWriter {
 	return &LaneWriter{w: w, frames: make(chan LaneFrame, laneQueue), done: make(chan struct{})}
 }
 
-// Run sends frames until a write fails or stop is closed. Later frames are dropped, which the replica reports with LanesLost.
+// Run sends frames until a write fails or stop is closed. Later frames are dropped, which the replica reports with
+// LanesLost.
 func (l *LaneWriter) Run(stop <-chan struct{}) {
 	defer close(l.done)
 	var p packer
@@ -83,7 +85,7 @@ func (l *LaneWriter) Run(stop <-chan struct{}) {
 		case f := <-l.frames:
 			p.what = f.compress
 			head, body = p.pack(head[:0], f.payload)
-			l.w.frameWith(f.checksum(), f.kind, head, body) // nobody else writes
+			l.w.frameWith(f.checksum(), f.kind, head, body) // no lock needed: this is the only writer
 			err := l.w.flush()
 			if platform.RecycleChunk(f.buffer); err != nil {
 				return
@@ -99,14 +101,15 @@ type striping struct {
 	next     int
 }
 
-// UseLanes makes frames of at least minBytes travel on lanes, in turn. With none, all travel on the main connection.
+// UseLanes sends frames of at least minBytes on lanes, round-robin. Without lanes, all frames use the main connection.
 func (e *Encoder) UseLanes(lanes []*LaneWriter, minBytes int) {
 	e.striping.lanes, e.striping.minBytes = lanes, minBytes
 }
 
 func (s *striping) takes(bytes int) bool { return len(s.lanes) > 0 && bytes >= s.minBytes }
 
-// queue waits until the next lane takes a frame. The main connection must stay unlocked meanwhile, for heartbeats.
+// queue blocks until the next lane accepts the frame. The main connection must stay unlocked meanwhile, so that
+// heartbeats can be sent.
 func (s *striping) queue(f LaneFrame) {
 	s.next = (s.next + 1) % len(s.lanes)
 	select {
@@ -127,13 +130,13 @@ func NewLaneReader(r *Reader) *LaneReader {
 	return &LaneReader{in: &r.frames, frames: make(chan LaneFrame, laneQueue)}
 }
 
-// Frames are verified and decompressed. The channel is closed when Run returns, and Err then says why.
+// Frames returns a channel of verified, decompressed frames. It is closed when Run returns.
 func (l *LaneReader) Frames() <-chan LaneFrame { return l.frames }
 
-// Err is described at Frames.
+// Err returns the reason why Run returned. It is valid once the channel from Frames is closed.
 func (l *LaneReader) Err() error { return l.err }
 
-// Run reads frames until that fails or stop is closed.
+// Run reads frames until a read fails or stop is closed.
 func (l *LaneReader) Run(stop <-chan struct{}) {
 	defer close(l.frames)
 	for l.err == nil {
@@ -168,9 +171,10 @@ func (l *LaneReader) next() (f LaneFrame, err error) {
 	return f, l.in.verify(f.checksum())
 }
 
-// nextFrame returns the next frame of the stream, from whichever connection.
+// nextFrame returns the next frame of the stream, from the main connection or a lane.
 //
-// Only the main connection shows whether the primary is alive. So after the loss of a lane it is still read, for the frames that need no predecessor.
+// Only the main connection shows whether the primary is alive. It is therefore still read after a lane is lost, but
+// only for frames that don't depend on earlier ones.
 func (r *Reader) nextFrame() (frameKind, []byte, error) {
 	platform.RecycleChunk(r.laneBuffer)
 	r.laneBuffer = nil

@@ -8,27 +8,29 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// The kinds of lockstep. A primary sends the first only to a replica of which its daemon knows that it can run, and a replica the others only in answer to
-// that.
+// Frame kinds of lockstep mode. A primary sends kindRun only if its daemon knows that the replica supports runs. A
+// replica sends the others only in response to it.
 const (
 	kindRun frameKind = iota + 29
 	kindSaid
 	kindHalted
 )
 
-// Run comes right before an epoch, and asks the replica to run the guest from there, until the next epoch.
+// Run immediately precedes an epoch, and asks the replica to run the guest from that epoch until the next one.
 type Run struct {
 	Epoch raftstate.Epoch
-	Age   time.Duration // since the epoch was captured: the guest's clocks are that much further by now
+	Age   time.Duration // time since the epoch was captured, by which the guest's clocks have advanced
 }
 
-// Said carries frames that the replica's run has sent. Frame.Epoch is the common state, from which the run began. They bind the replica as an Ack does.
+// Said carries frames that the replica's run has sent. Frame.Epoch is the common epoch from which the run began. Like
+// an Ack, it is binding: a failover must continue from that run.
 type Said struct{ Frames []Frame }
 
-// Halted says that the run from a common state says nothing more, and that the next epoch should come at once.
+// Halted reports that the run from epoch Common will send no more output, and that the next epoch should follow
+// immediately.
 type Halted struct {
 	Common raftstate.Epoch
-	// Failed says that the cause lies with the replica's host: the next run would hardly do better.
+	// Failed is set if the replica's host is the cause, so that the next run is unlikely to do better.
 	Failed bool
 	Why    string
 }
@@ -50,7 +52,7 @@ func appendLockstepMessage(b []byte, m Message) ([]byte, error) {
 	return b, nil
 }
 
-// maxAge is more than an epoch can be on its way.
+// maxAge is longer than any epoch can be in transit.
 const maxAge = 24 * time.Hour
 
 func parseLockstepMessage(k frameKind, p []byte) (Message, error) {

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
-// Lose says that a page of the image is of no use: it can't be read, or does not hold what it should. Deltas to it are
-// skipped until an epoch brings it whole. The caller asks the primary for that (PagesLost).
+// Lose marks a page of the image as lost, because it is unreadable or has the wrong content. Deltas against it are
+// skipped until an epoch delivers the full page, which the caller must request with PagesLost.
 func (r *Reader) Lose(page uint32) {
 	if r.lost == nil {
 		r.lost = make(map[uint32]bool)
@@ -17,8 +17,8 @@ func (r *Reader) Lose(page uint32) {
 	delete(r.found, page)
 }
 
-// Lost are the pages of the image that are of no use, ascending: those that were lost and have not come since,
-// and those that the Reader itself could not read.
+// Lost returns the lost pages of the image in ascending order: those passed to Lose and not received since, and those
+// that the Reader itself could not read.
 func (r *Reader) Lost() []uint32 {
 	if len(r.lost) == 0 {
 		return nil
@@ -26,7 +26,7 @@ func (r *Reader) Lost() []uint32 {
 	return slices.Sorted(maps.Keys(r.lost))
 }
 
-// replacer is an image that can put a fresh page in the place of a damaged one.
+// replacer is an image that can replace a damaged page with a fresh one.
 type replacer interface {
 	Replace(index int, data []byte) error
 }

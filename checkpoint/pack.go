@@ -9,39 +9,39 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// A blob is how the bulky parts of an epoch travel: coding u8, length u32 of the plain content, and the
-// content plain or as one S2 block.
+// The large parts of an epoch are sent as blobs: coding u8, uncompressed length u32, and the content, either plain or
+// as one S2 block.
 const (
 	codingPlain = 0
 	codingS2    = 1
-	// minPack is the length below which compressing can't pay for itself, in bytes.
+	// minPack is the length, in bytes, below which compression is not worthwhile.
 	minPack = 256
-	// lightPack is the length up to which a link is hardly ever slower than compressing and decompressing, in bytes: 1 Gbit/s takes half a
-	// millisecond for it.
+	// lightPack is the length, in bytes, up to which sending is almost always faster than compressing and
+	// decompressing. It takes half a millisecond at 1 Gbit/s.
 	lightPack = 64 << 10
-	// maxPause is how many blobs are sent plain without a try at most, after a run of bad ratios.
+	// maxPause caps the backoff: the number of blobs sent without trying compression after repeated poor ratios.
 	maxPause = 256
 )
 
-// Compression says what of an epoch travels compressed.
+// Compression selects which parts of an epoch are compressed.
 type Compression byte
 
 const (
-	CompressAll   Compression = iota // all that gets smaller by it: also little has to wait for the link
-	CompressBulk                     // what is large
-	CompressNever                    // nothing: the link takes it as fast as it is encoded
+	CompressAll   Compression = iota // everything that shrinks: the link delays even small parts
+	CompressBulk                     // only large parts
+	CompressNever                    // nothing: the link is as fast as the encoder
 )
 
-// packer compresses blobs of one kind as long as that pays: after a blob that does not shrink by an eighth, the next
-// ones are sent plain without a try, twice as many each time in a row. So compression costs next to nothing where it
-// does not help.
+// packer compresses blobs of one kind, with exponential backoff. If a blob does not shrink by an eighth, the following
+// ones are sent plain without an attempt, twice as many after each consecutive failure. Compression therefore costs
+// almost nothing where it does not help.
 type packer struct {
 	what        Compression
 	skip, pause int
 	buf         []byte
 }
 
-// pack makes a blob of content. Its header is appended to dst, and its body is valid until the next call.
+// pack encodes content as a blob. It appends the header to dst. The body is valid until the next call.
 func (p *packer) pack(dst, content []byte) (head, body []byte) {
 	if p.what == CompressAll && len(content) >= minPack || p.what == CompressBulk && len(content) > lightPack {
 		if p.skip > 0 {

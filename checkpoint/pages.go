@@ -10,35 +10,35 @@ import (
 )
 
 const (
-	// MaxPagesPerMessage bounds the pages that one PagesWanted or PagesLost names.
+	// MaxPagesPerMessage bounds the number of pages in one PagesWanted or PagesLost.
 	MaxPagesPerMessage = 64
-	// MaxPageSums bounds the pages that one PageSums compares.
+	// MaxPageSums bounds the number of pages in one PageSums.
 	MaxPageSums = 1024
 )
 
-// PagesWanted asks the replica for its copies of pages that the primary can't read any more, as of an epoch
-// or a later one. It is answered with a PageCopy for each.
+// PagesWanted asks the replica for its copies of pages that the primary can no longer read, as of Epoch or later. The
+// response is one PageCopy per page.
 type PagesWanted struct {
 	Epoch raftstate.Epoch
 	Pages []uint32 // page indexes, strictly ascending
 }
 
-// PageCopy is a page as of an epoch, the newest that the replica holds.
+// PageCopy is a page as of Epoch, the latest epoch that the replica holds.
 type PageCopy struct {
 	Page  uint32
 	Epoch raftstate.Epoch
-	Data  []byte // PageSize bytes; none: the replica can't help
+	Data  []byte // PageSize bytes; empty if the replica can't supply it
 }
 
-// PagesLost asks the primary to send pages whole with one of the next epochs: the replica's copies of them are
-// of no use. Until they are there it acknowledges nothing.
+// PagesLost asks the primary to send pages in full with an upcoming epoch, because the replica's copies are damaged.
+// The replica acknowledges nothing until they arrive.
 type PagesLost struct {
 	Pages   []uint32 // strictly ascending
-	Differs bool     // they can be read, but are not what the primary has (PageSums)
+	Differs bool     // they are readable, but differ from the primary's (PageSums)
 }
 
-// PageSums says what pages hold as of an epoch, so that a replica whose image has silently changed notices. It
-// follows right after that epoch.
+// PageSums carries checksums of pages as of Epoch, so that the replica can detect silent corruption of its image. It
+// immediately follows that epoch.
 type PageSums struct {
 	Epoch raftstate.Epoch
 	Pages []uint32 // strictly ascending
@@ -50,10 +50,10 @@ func (*PageCopy) kind() frameKind    { return kindPageCopy }
 func (*PagesLost) kind() frameKind   { return kindPagesLost }
 func (*PageSums) kind() frameKind    { return kindPageSums }
 
-// PageSum is the sum of a page in PageSums.
+// PageSum returns the checksum of a page, as used in PageSums.
 func PageSum(page []byte) uint64 { return xxh3.Hash(page) }
 
-// ZeroPageSum is the sum of a page of zeros.
+// ZeroPageSum is the checksum of an all-zero page.
 var ZeroPageSum = PageSum(zeroPage[:])
 
 // appendPageMessage is appendMessage for the messages about single pages.

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// roundBatches are encoded at a time, while the lanes send the previous ones.
+	// roundBatches is the number of batches encoded in one round, while the lanes send the previous round.
 	roundBatches = 16
-	// batchBufferBytes holds aFewPages, and an attempt at a delta after them.
+	// batchBufferBytes is large enough for aFewPages pages plus one attempted delta.
 	batchBufferBytes = (aFewPages + 2) * PageSize
 )
 
@@ -32,12 +32,12 @@ func inParallel[T any](items []T, threads int, work func(share []T)) {
 type dirtyBatch struct {
 	pages []uint32
 	data  []byte
-	fresh [aFewPages]bool // the page's slot has another page's content
+	fresh [aFewPages]bool // the page's cache slot still has another page's content
 	stats Stats
-	frame LaneFrame // without a payload if no page has changed
+	frame LaneFrame // has no payload if no page has changed
 }
 
-// dirtyOnLanes is dirty for a large epoch without Zero.
+// dirtyOnLanes is the parallel version of dirty, for a large epoch whose Zero list is empty.
 func (e *Encoder) dirtyOnLanes(w *Writer, ep *Epoch, st *Stats) error {
 	if !slices.IsSorted(ep.Pages) {
 		return fmt.Errorf("epoch %d: dirty pages are not in ascending order", ep.Number)
@@ -68,7 +68,8 @@ func (e *Encoder) dirtyOnLanes(w *Writer, ep *Epoch, st *Stats) error {
 	return nil
 }
 
-// prepareBatch makes all changes to what the cache's slots share. Encoding then touches only each page's own slot.
+// prepareBatch makes all updates to the cache's shared state, so that parallel encoding touches only each page's own
+// slot.
 func (e *Encoder) prepareBatch(pages []uint32, data []byte) dirtyBatch {
 	b, c := dirtyBatch{pages: pages, data: data}, e.cache
 	for i, index := range pages {

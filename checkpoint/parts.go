@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// headroom precedes Encoder.body in its buffer, so that a part's headers are added without copying it.
+	// headroom is reserved before Encoder.body in its buffer, so that headers can be prepended without copying the
+	// body.
 	headroom = 8
-	// partBufferBytes holds any part. A part only grows beyond maxPartBytes by the headers of its last entry.
+	// partBufferBytes is large enough for any part. A part exceeds maxPartBytes only by the headers of its last entry.
 	partBufferBytes = maxPartBytes + maxPartBytes/8
 )
 
@@ -33,7 +34,7 @@ func (e *Encoder) digest(k frameKind, head, body []byte) {
 	_, _ = e.hash.Write(body)
 }
 
-// blob sends head and then e.body as a blob, unless that is empty. It leaves e.body empty.
+// blob sends head followed by e.body as a blob, unless e.body is empty. It leaves e.body empty.
 func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
 	body := e.body
 	switch e.body = e.buffer[headroom:headroom]; {
@@ -47,12 +48,12 @@ func (e *Encoder) blob(w *Writer, k frameKind, p *packer, head []byte) error {
 	return e.part(w, k, head, body)
 }
 
-// fitsLane reports that body is large enough, and has not outgrown its buffer.
+// fitsLane reports whether body is large enough for a lane and has not outgrown its buffer.
 func (e *Encoder) fitsLane(body []byte) bool {
 	return e.striping.takes(len(body)) && &body[0] == &e.buffer[headroom]
 }
 
-// toLane gives the buffer, with a body of so many bytes, to a lane.
+// toLane hands e.buffer, which holds a body of the given length, over to a lane.
 func (e *Encoder) toLane(w *Writer, k frameKind, head []byte, bytes int, compress Compression) error {
 	f := newLaneFrame(k, e.buffer, head, bytes, compress)
 	e.newBody()
@@ -72,7 +73,8 @@ func (e *Encoder) sendOnLane(w *Writer, f LaneFrame) error {
 	start := time.Now()
 	e.striping.queue(f)
 	e.laneBytes, e.laneWait = e.laneBytes+uint64(len(f.payload)), e.laneWait+time.Since(start)
-	// One flush per round is enough: a full lane only ever waits for placeholders of earlier rounds. The end of the epoch flushes the rest.
+	// One flush per round is enough: a full lane only ever waits for placeholders of earlier rounds. The end of the
+	// epoch flushes the rest.
 	if f.kind.ofEpoch() && e.striping.next != 0 {
 		return w.part(kindOnLane, []byte{byte(e.striping.next)}, nil)
 	}

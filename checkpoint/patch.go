@@ -19,7 +19,7 @@ const (
 	// maxPatchWords limits a patch. A page with more changes is cheaper to send whole.
 	maxPatchWords = 384
 	maxPatchBytes = 2 + 4*pageGroups + maxPatchWords*wordBytes
-	// rewritten is the length that makePatch returns for such a page.
+	// rewritten is the length that makePatch returns for a page that exceeds the limit.
 	rewritten = -1
 )
 
@@ -27,10 +27,10 @@ type pageBytes = [PageSize]byte
 
 var vectorized = cpu.X86.HasAVX2 && cpu.X86.HasBMI1 && cpu.X86.HasPCLMULQDQ && cpu.X86.HasSSE42 && cpu.X86.HasPOPCNT
 
-// makePatch writes the patch from cached to page, and applies it to cached and its CRC-32C. It returns the patch's length: 0 for equal
-// pages, or rewritten, in which case cached is untouched.
+// makePatch writes the patch that turns cached into page, and updates cached and its CRC-32C. It returns the patch's
+// length, which is 0 for equal pages, or it returns rewritten and leaves cached unchanged.
 //
-// A disk read may be writing to page meanwhile. Patch, cached and crc agree even then.
+// A disk read may be writing to page concurrently. The patch, cached and crc are consistent even then.
 func makePatch(out *[maxPatchBytes]byte, cached, page *pageBytes, crc *uint32) int {
 	if vectorized {
 		return makePatchAVX2(out, cached, page, crc)
@@ -66,7 +66,7 @@ func makePatchPortable(out *[maxPatchBytes]byte, cached, page *pageBytes, crc *u
 	return len(patch)
 }
 
-// patchLength validates the patch at the start of b, and returns its length; 0: it is malformed.
+// patchLength validates the patch at the start of b and returns its length, or 0 if it is malformed.
 func patchLength(b []byte) int {
 	if len(b) < 2 {
 		return 0
@@ -112,7 +112,7 @@ func applyPatchPortable(page *pageBytes, patch []byte) {
 	}
 }
 
-// pageCRC is a page's CRC-32C. Code for this one length needs half the instructions of hash/crc32.
+// pageCRC returns a page's CRC-32C. Code specialized for this length needs half the instructions of hash/crc32.
 func pageCRC(page *pageBytes) uint32 {
 	if vectorized {
 		return pageCRCUnrolled(page)
@@ -123,14 +123,15 @@ func pageCRC(page *pageBytes) uint32 {
 //go:noescape
 func pageCRCUnrolled(page *pageBytes) uint32
 
-// prefetch starts to load a page that is needed next. The processor's prefetcher stops at page boundaries. It never faults.
+// prefetch starts loading the page that is needed next, because the CPU's prefetcher stops at page boundaries. It never
+// faults.
 //
 //go:noescape
 func prefetch(page *pageBytes)
 
-// crcFactors lets the assembly update a CRC, which is linear, from the changed words alone. The factor of word i is x^(64*(511-i) - 33)
-// modulo the polynomial: its distance from the page's end, less the shift of a carry-less multiplication of bit-reflected values.
-// The last element pads a 16-byte load.
+// crcFactors lets the assembly code update a CRC from the changed words alone, because a CRC is linear. The factor of
+// word i is x^(64*(511-i) - 33) modulo the polynomial: its distance from the end of the page, minus the shift of a
+// carry-less multiplication of bit-reflected values. The last element pads a 16-byte load.
 var crcFactors = func() (factors [PageSize/wordBytes + 1]uint64) { //nolint:unused // read by patch_amd64.s
 	power := uint32(1) << 31 // x^0
 	for range 33 {

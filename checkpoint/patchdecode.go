@@ -18,7 +18,7 @@ type patchBatch struct {
 
 type stagedPatch struct {
 	page, baseCRC uint32
-	at            uint32 // in entries
+	at            uint32 // offset in entries
 	base          baseState
 }
 
@@ -27,11 +27,11 @@ type baseState uint8
 
 const (
 	baseMatches baseState = iota
-	baseLost              // known to be of no use, or unreadable
+	baseLost              // already lost, or unreadable
 	baseDiverged
 )
 
-// checkTogether is how many pages are worth a goroutine.
+// checkTogether is the number of pages that justifies a goroutine.
 const checkTogether = 64
 
 // patches parses a batch, and starts to check its base pages.
@@ -80,7 +80,8 @@ func checkBases(image Base, patches []stagedPatch) {
 	})
 }
 
-// eachBase calls use for the patches whose base matches. It returns the pages at which that met a memory fault, and marks them as lost.
+// eachBase calls use for each patch whose base matches. It marks the pages at which use hits a memory fault as lost,
+// and returns them.
 func eachBase(image Base, patches []stagedPatch, use func(*stagedPatch, *pageBytes)) (damaged []uint32) {
 	i := 0
 	fault := memfault.Catch(func() {
@@ -97,7 +98,7 @@ func eachBase(image Base, patches []stagedPatch, use func(*stagedPatch, *pageByt
 	return append(eachBase(image, patches[i+1:], use), patches[i].page)
 }
 
-// finishChecks waits for the checks. A page with a wrong base is lost until the primary sends it whole.
+// finishChecks waits for the base checks. A page with the wrong base is lost until the primary sends it in full.
 func (r *Reader) finishChecks() {
 	r.checking.Wait()
 	for _, b := range r.epoch.batches {

@@ -11,8 +11,8 @@ const (
 	maxPatchEntry = patchHeader + maxPatchBytes
 )
 
-// Patches are the changes to cached pages since the previous epoch. They are made during the pause, straight from guest memory, and stay
-// valid on a stream that resumes. Patches implements vmm.Differ.
+// Patches holds the changes to cached pages since the previous epoch. They are computed during the pause, directly from
+// guest memory, and remain valid on a resumed stream. Patches implements vmm.Differ.
 type Patches struct {
 	cache      *pageCache
 	generation uint64 // of the cache that they were applied to
@@ -26,19 +26,20 @@ type patchChunk struct {
 	unindexed []int32 // for pageCache.unindexed
 }
 
-// Prepare readies p for the next epoch. All earlier epochs must have been encoded, and the Encoder must stay idle until p is complete.
+// Prepare readies p for the next epoch. All earlier epochs must have been encoded, and the Encoder must stay idle until
+// p is complete.
 func (e *Encoder) Prepare(p *Patches) {
 	p.cache, p.generation, p.chunks = e.cache, e.cache.generation, p.chunks[:0]
 }
 
-// Abandon is for patches that will not be sent. The cache is then ahead of the replica, so it is emptied.
+// Abandon must be called if the patches will not be sent. The cache is then ahead of the replica, so it is emptied.
 func (p *Patches) Abandon() { p.cache.clear() }
 
-// Begin announces the number of chunks.
+// Begin sets the number of chunks.
 func (p *Patches) Begin(chunks int) { p.chunks = slices.Grow(p.chunks[:0], chunks)[:chunks] }
 
-// Diff makes the patches for up to 64 pages of ram. It returns a bit for each page that has to be sent as a copy instead. Calls for
-// different chunks may run concurrently.
+// Diff computes the patches for up to 64 pages of ram. It returns a bitmap of the pages that must be copied instead.
+// Calls for different chunks may run concurrently.
 func (p *Patches) Diff(chunk int, ram []byte, pages []uint32) (copies uint64) {
 	cache, c := p.cache, p.chunks[chunk]
 	c.pages, c.entries, c.unindexed = c.pages[:0], c.entries[:0], c.unindexed[:0]
@@ -71,7 +72,7 @@ func (p *Patches) Diff(chunk int, ram []byte, pages []uint32) (copies uint64) {
 	return copies
 }
 
-// Changed is the number of pages with a patch. p may be nil.
+// Changed returns the number of pages with a patch. p may be nil.
 func (p *Patches) Changed() (pages int) {
 	for i := 0; p != nil && i < len(p.chunks); i++ {
 		pages += len(p.chunks[i].pages)
@@ -79,7 +80,7 @@ func (p *Patches) Changed() (pages int) {
 	return pages
 }
 
-// Bytes is the size of the patches on the wire, before compression. p may be nil.
+// Bytes returns the wire size of the patches before compression. p may be nil.
 func (p *Patches) Bytes() (n int) {
 	for i := 0; p != nil && i < len(p.chunks); i++ {
 		n += len(p.chunks[i].entries)
@@ -102,7 +103,7 @@ func (e *Encoder) patches(w *Writer, p *Patches, st *Stats) error {
 	for _, c := range p.chunks {
 		if p.generation == e.cache.generation {
 			e.cache.unindexed = append(e.cache.unindexed, c.unindexed...)
-		} else { // they were made for an earlier stream, so this one's cache lacks them
+		} else { // computed for an earlier stream, so the current cache does not reflect them
 			for _, page := range c.pages {
 				e.cache.drop(page)
 			}

@@ -7,19 +7,19 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// kindProbe is numbered apart from the kinds that iota counts.
+// kindProbe is numbered explicitly, outside the iota sequences.
 const kindProbe frameKind = 26
 
-// FullProbe is a filling with which a probe takes full packets on every network, jumbo frames included, in bytes.
+// FullProbe is the padding, in bytes, that makes a probe fill full-size packets on any network, including jumbo frames.
 const FullProbe = 16 << 10
 
-// Probe begins a connection that never becomes a stream: it tells both ends that a link between them works, and
-// that the primary lives. Each is answered with the same.
+// Probe opens a connection that only tests a link and never becomes a stream. It shows both ends that the link works
+// and that the primary is alive. Each Probe is echoed.
 type Probe struct {
 	Primary  raftstate.Party
 	Replica  raftstate.Party
 	Sequence uint64
-	Fill     int // bytes of zeros that travel with it, at most FullProbe
+	Fill     int // bytes of zero padding, at most FullProbe
 }
 
 func (*Probe) kind() frameKind { return kindProbe }

@@ -10,8 +10,8 @@ const (
 	kindBlockReply frameKind = 41
 )
 
-// BlockQuery asks the other host what a range of its disk holds now, whatever the epoch. A query for no bytes has no reply:
-// with it the primary says that it answers queries.
+// BlockQuery asks the peer for the current content of a range of its disk, regardless of epoch. A zero-length query
+// gets no reply: the primary sends it to announce that it supports queries.
 type BlockQuery struct {
 	ID   uint64
 	Disk uint8
@@ -25,8 +25,8 @@ type BlockQuery struct {
 type BlockReply struct {
 	ID       uint64
 	Verified bool   // the range is a block, and matches the sender's checksum
-	Damaged  bool   // the sender lists damage there
-	Data     []byte // none: it is unreadable
+	Damaged  bool   // the sender has recorded damage in the range
+	Data     []byte // empty if the range is unreadable
 }
 
 func (*BlockQuery) kind() frameKind { return kindBlockQuery }
