@@ -4,8 +4,7 @@ import (
 	"fmt"
 )
 
-// Apply carries out one committed command. It is deterministic, and total: a command that makes no
-// sense is refused.
+// Apply applies one committed command. It is deterministic and handles any input: an invalid command is rejected.
 func (s *State) Apply(cmd Command, index uint64) Verdict {
 	s.index = index
 	switch cmd.Kind {
@@ -39,7 +38,7 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 		refused = change(&a, cmd, s.floor)
 	}
 	if refused == "" {
-		if a.Suspended.Term != a.Term { // whatever has raised the term, the saved memory is of the time before
+		if a.Suspended.Term != a.Term { // any new term makes the saved memory stale
 			a.Suspended = Suspension{}
 		}
 		a.Mirrored = a.Mirrored && a.Mode == Protected
@@ -59,8 +58,8 @@ func (s *State) Apply(cmd Command, index uint64) Verdict {
 	return verdict(refused, index)
 }
 
-// remembered says whether a command's ID is kept. The other commands state facts. They may be repeated, and are judged
-// anew each time.
+// remembered reports whether commands of kind k are deduplicated by ID. The other kinds report facts, so they may be
+// repeated and are evaluated each time.
 func remembered(k Kind) bool {
 	switch k {
 	case Mark, Disclaim, Confirm, SetClock, Plug:
@@ -69,8 +68,8 @@ func remembered(k Kind) bool {
 	return true
 }
 
-// again judges a duplicate: a refused command stays refused, an applied one counts as applied while the
-// state is still its result.
+// again evaluates a duplicate command. A rejected command stays rejected. An applied one counts as applied only while
+// the state is still its result.
 func again(m memory, cmd Command, a *Assignment) string {
 	switch {
 	case m.Kind != cmd.Kind || m.By != cmd.By:
@@ -84,9 +83,9 @@ func again(m memory, cmd Command, a *Assignment) string {
 	return ""
 }
 
-// change applies a command to an existing guest's assignment, or says why it is refused.
+// change applies a command to an existing guest's assignment, or returns why it is rejected.
 func change(a *Assignment, cmd Command, floor Term) (refused string) {
-	// An operator's will holds in every term. A command that names a term is meant for that term only.
+	// A SetDesired without a term is valid in any term. A command with a term is valid only in that term.
 	if cmd.Kind == SetDesired && cmd.Term == 0 {
 		return setDesired(a, cmd)
 	}
@@ -152,7 +151,7 @@ func change(a *Assignment, cmd Command, floor Term) (refused string) {
 	return fmt.Sprintf("there is no command %q", cmd.Kind)
 }
 
-// byPrimary refuses a command that does not come from the living primary of a running guest.
+// byPrimary rejects a command unless it comes from the live primary of a running guest.
 func byPrimary(a *Assignment, cmd Command) string {
 	switch {
 	case !a.Runs():
@@ -165,7 +164,7 @@ func byPrimary(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// protectedBy refuses a command that does not come from the living primary of a protected guest.
+// protectedBy rejects a command unless it comes from the live primary of a protected guest.
 func protectedBy(a *Assignment, cmd Command) string {
 	if r := byPrimary(a, cmd); r != "" {
 		return r

@@ -9,7 +9,7 @@ import (
 // FirmwareBIOS is a legacy BIOS: SeaBIOS as the distribution packages it.
 const FirmwareBIOS = "bios"
 
-// Level is the cluster level that the spec's firmware and devices need.
+// Level returns the cluster level that the spec's firmware and devices require.
 func (s Spec) Level() int {
 	if s.BootDisk != nil || s.HasEmulatedDevices() || slices.ContainsFunc(s.Nets, func(n NetSpec) bool { return n.SlotNumber != 0 }) {
 		return 5
@@ -20,7 +20,8 @@ func (s Spec) Level() int {
 	return 1
 }
 
-// NeedsSATA reports whether a new guest's CD-ROM drives are on SATA by default. Windows Setup reads no others, and a BIOS boots from no others.
+// NeedsSATA reports whether a new guest's CD-ROM drives default to SATA. Windows Setup can read only SATA drives, and a
+// BIOS can boot only from those.
 func (s Spec) NeedsSATA() bool { return s.CPU.HyperV || s.Firmware == FirmwareBIOS }
 
 func (s Spec) checkBIOS() error {

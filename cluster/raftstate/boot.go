@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// BootsFrom is the number of the disk that the firmware tries first.
+// BootsFrom returns the number of the disk that the firmware tries first.
 func (s Spec) BootsFrom() int {
 	if s.BootDisk == nil {
 		return 0
@@ -13,7 +13,7 @@ func (s Spec) BootsFrom() int {
 	return *s.BootDisk
 }
 
-// SameBoot reports whether both have the same firmware and boot disk.
+// SameBoot reports whether s and other have the same firmware and boot disk.
 func (s Spec) SameBoot(other Spec) bool {
 	return s.Firmware == other.Firmware && s.hasBootDisk(other.BootDisk) && other.hasBootDisk(s.BootDisk)
 }
@@ -27,7 +27,8 @@ func (s Spec) checkBootDisk() error {
 	return nil
 }
 
-// setBoot cannot give firmware to a guest that has none, because its flash memory would renumber the disks.
+// setBoot changes the firmware and the boot disk. It cannot add firmware to a guest that has none, because the
+// firmware's flash disk would renumber the other disks.
 func (s *Spec) setBoot(firmware string, disk *int) (refused string) {
 	if s.Firmware == "" && (firmware != "" || disk != nil) {
 		return "the guest boots a kernel directly, so it has no firmware or boot disk to change"

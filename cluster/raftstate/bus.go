@@ -6,16 +6,16 @@ import (
 	"slices"
 )
 
-// Bus is the kind of device by which a guest sees a disk or its drives. Empty is BusVirtio.
+// Bus is the device type through which a guest sees a disk or its CD-ROM drives. Empty means BusVirtio.
 type Bus string
 
 const (
 	BusVirtio Bus = "virtio"
-	BusNVMe   Bus = "nvme" // for disks
+	BusNVMe   Bus = "nvme" // disks only
 	BusSATA   Bus = "sata"
 )
 
-// CheckDisk says why a disk can't be on the bus.
+// CheckDisk returns an error if b is not a valid bus for a disk.
 func (b Bus) CheckDisk() error {
 	if b != "" && b != BusVirtio && b != BusNVMe && b != BusSATA {
 		return fmt.Errorf("bus = %q: a disk is on virtio, sata or nvme", string(b))
@@ -23,13 +23,14 @@ func (b Bus) CheckDisk() error {
 	return nil
 }
 
-// HasEmulatedDevices reports a SATA disk or an e1000 NIC, which programs before level 5 would take for virtio devices.
+// HasEmulatedDevices reports whether the guest has a SATA disk or an e1000 NIC. Versions below level 5 would mistake
+// these for virtio devices.
 func (s Spec) HasEmulatedDevices() bool {
 	return slices.ContainsFunc(s.Disks, func(d DiskSpec) bool { return d.Bus == BusSATA }) ||
 		slices.ContainsFunc(s.Nets, func(n NetSpec) bool { return n.Model == NICE1000 })
 }
 
-// Level is the cluster level that the values of the older fields need.
+// Level returns the cluster level required by new values in fields that older levels already had.
 func (h Hardware) Level() int {
 	if slices.Contains(h.DiskBuses, BusSATA) {
 		return 5
@@ -37,7 +38,7 @@ func (h Hardware) Level() int {
 	return Spec{Disks: h.AddDisks}.Level()
 }
 
-// CheckDrives says why drives can't be on the bus.
+// CheckDrives returns an error if b is not a valid bus for CD-ROM drives.
 func (b Bus) CheckDrives() error {
 	if b != "" && b != BusVirtio && b != BusSATA {
 		return fmt.Errorf("bus = %q: CD drives are on virtio or sata", string(b))
@@ -45,7 +46,7 @@ func (b Bus) CheckDrives() error {
 	return nil
 }
 
-// short is the one of its two names that members before level 3 understand.
+// short returns "" for BusVirtio, which is the only form of it that members below level 3 understand.
 func (b Bus) short() Bus {
 	if b == BusVirtio {
 		return ""
@@ -53,13 +54,13 @@ func (b Bus) short() Bus {
 	return b
 }
 
-// setBuses puts disks on other buses, by their numbers. An empty one changes nothing.
+// setBuses changes the disks' buses. buses is indexed by disk number, and an empty element changes nothing.
 func (s *Spec) setBuses(buses []Bus) (refused string) {
 	if len(buses) > len(s.Disks) {
 		return fmt.Sprintf("the guest has %d disks, and no disk %d", len(s.Disks), len(buses)-1)
 	}
 	for i, b := range buses {
-		if b.CheckDisk() != nil { // in the released words, which are part of the state
+		if b.CheckDisk() != nil { // keep the released error text, which is replicated state
 			return fmt.Sprintf("disk %d: bus = %q: a disk is on virtio or nvme", i, string(b))
 		}
 		if d := &s.Disks[i]; b != "" && b.short() != d.Bus.short() {
@@ -69,7 +70,7 @@ func (s *Spec) setBuses(buses []Bus) (refused string) {
 	return ""
 }
 
-// hasBuses says that setBuses would change nothing.
+// hasBuses reports whether setBuses would change nothing.
 func (s Spec) hasBuses(buses []Bus) bool {
 	for i, b := range buses {
 		if b != "" && (i >= len(s.Disks) || b.short() != s.Disks[i].Bus.short()) {
@@ -79,7 +80,7 @@ func (s Spec) hasBuses(buses []Bus) bool {
 	return true
 }
 
-// otherBuses is what setBuses needs to make next of now.
+// otherBuses returns the argument for setBuses that turns now into next.
 func otherBuses(now, next []DiskSpec) (buses []Bus) {
 	for i, d := range next {
 		if d.Bus.short() != now[i].Bus.short() {

@@ -1,7 +1,8 @@
 package raftstate
 
-// Cause is the code for a Command's Reason, which is text for people. It does not affect the command. It is empty in entries below level 6
-// and in proposals of processes from before that level; readers then fall back to the wording of those releases.
+// Cause is the machine-readable code for a Command's Reason. It does not affect the command. It is empty in entries
+// below level 6 and in proposals from processes older than that level; readers then fall back to matching the Reason
+// texts of those releases.
 type Cause string
 
 // Causes of a Surrender or an evacuation: the part of the host that fails.
@@ -16,7 +17,7 @@ const (
 // Causes of a Promote.
 const (
 	CauseStreamEnded Cause = "stream-ended" // the connection was closed
-	CauseNoStream    Cause = "no-stream"    // it fell silent, or was never opened
+	CauseNoStream    Cause = "no-stream"    // the stream timed out, or was never opened
 )
 
 // Causes of a Stop.

@@ -7,28 +7,28 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// CDROM is the guest's drive for images of CDs and DVDs. On BusSATA there are two.
+// CDROM describes the guest's drive for CD and DVD images. On BusSATA there are two drives.
 type CDROM struct {
-	Drive bool `json:"drive"` // the guest has one
-	// Medium is the path of the image that is in it, on every host of the guest. Empty: none.
+	Drive bool `json:"drive"` // true if the guest has a drive
+	// Medium is the path of the inserted image, the same on all of the guest's hosts. Empty means no medium.
 	Medium string `json:"medium,omitempty"`
-	// UserFile says of Medium what Spec.UserFiles does of Kernel.
+	// UserFile is to Medium what Spec.UserFiles is to Kernel.
 	UserFile bool `json:"user_file,omitempty"`
 	Bus      Bus  `json:"bus,omitempty" level:"3"`
-	// Second is what is in drive 1.
+	// Second is the medium in drive 1.
 	Second Disc `json:"second,omitzero" level:"3"`
 }
 
-// Disc is what is in a drive, as CDROM says it of drive 0.
+// Disc is the medium in a drive. Its fields mean the same as those of CDROM.
 type Disc struct {
 	Medium   string `json:"medium,omitempty"`
 	UserFile bool   `json:"user_file,omitempty"`
 }
 
-// MaxDrives is how many a guest can have.
+// MaxDrives is the maximum number of CD-ROM drives per guest.
 const MaxDrives = 2
 
-// Discs has an entry for each drive.
+// Discs returns one element per drive.
 func (c CDROM) Discs() []Disc {
 	switch first := (Disc{c.Medium, c.UserFile}); {
 	case !c.Drive:
@@ -40,10 +40,11 @@ func (c CDROM) Discs() []Disc {
 	}
 }
 
-// Empty is the drives without their media.
+// Empty returns the drives without their media.
 func (c CDROM) Empty() CDROM { return CDROM{Drive: c.Drive, Bus: c.Bus.short()} }
 
-// For is the drives of a new guest. Where nobody has named a bus they are on SATA if there are two media, and for Windows, whose setup can read no others.
+// For returns c with the default bus for a new guest. If no bus is set, it picks SATA when there are two media, and for
+// Windows, whose setup can read only SATA drives.
 func (c CDROM) For(windows bool) CDROM {
 	if c.Drive && c.Bus == "" && (windows || c.Second.Medium != "") {
 		c.Bus = BusSATA
@@ -51,7 +52,7 @@ func (c CDROM) For(windows bool) CDROM {
 	return c
 }
 
-// NamedBy notes who has named the media: a user of the API, or root on one of the hosts.
+// NamedBy records who chose the media: an API user if user is true, otherwise root on a host.
 func (c CDROM) NamedBy(user bool) CDROM {
 	c.UserFile, c.Second.UserFile = user && c.Medium != "", user && c.Second.Medium != ""
 	return c
@@ -64,7 +65,7 @@ func (c CDROM) check() error {
 	return c.Bus.CheckDrives()
 }
 
-// validate is the drives' part of Spec.Validate.
+// validate is the CD-ROM part of Spec.Validate.
 func (c CDROM) validate() (errs []error) {
 	if c.Medium != "" && !c.Drive {
 		errs = append(errs, errors.New("cdrom: a medium needs a drive, drive = true"))
@@ -83,7 +84,7 @@ func (c CDROM) validate() (errs []error) {
 	return errs
 }
 
-// CheckMedium says what is wrong with the path of a medium that is given.
+// CheckMedium returns an error if path is not a valid path for a medium.
 func CheckMedium(path string) error {
 	if err := names.File(path); err != nil {
 		return fmt.Errorf("medium: %w", err)
@@ -91,7 +92,7 @@ func CheckMedium(path string) error {
 	return nil
 }
 
-// with is the drives after an order about one of them, whose bus counts if it has one.
+// with returns the drives after applying the requested change to one of them. The bus changes only if order sets one.
 func (c CDROM) with(order CDROM, drive int) CDROM {
 	if c.Drive = order.Drive; order.Bus != "" {
 		c.Bus = order.Bus.short()
@@ -104,8 +105,8 @@ func (c CDROM) with(order CDROM, drive int) CDROM {
 	return c
 }
 
-// WithCDROM returns the guest's drives after a SetCDROM, or says why it can't have that. Drives are a part of the machine, and a machine gets no
-// others while it runs.
+// WithCDROM returns the guest's drives after a SetCDROM, or why the change is rejected. Drives are VM hardware, so they
+// can't be added or changed while the guest runs; only their media can.
 func (a Assignment) WithCDROM(order CDROM, drive int) (_ CDROM, refused string) {
 	was, c := a.Spec.CDROM, a.Spec.CDROM.with(order, drive)
 	off := a.Mode == Stopped && a.Desired == DesiredStopped
@@ -130,7 +131,7 @@ func (a Assignment) WithCDROM(order CDROM, drive int) (_ CDROM, refused string) 
 	return c, refused
 }
 
-// setCDROM changes the medium in one of the guest's drives, and gives a guest that is stopped drives.
+// setCDROM changes the medium in one of the guest's drives. It also adds drives to a stopped guest.
 func setCDROM(a *Assignment, cmd Command) string {
 	c, refused := a.WithCDROM(cmd.CDROM, cmd.Drive)
 	if refused == "" {

@@ -7,16 +7,16 @@ import (
 
 // CleanStop records that a protected guest stopped after its replica had acknowledged the final epoch.
 //
-// An acknowledgement only proves that the epoch is in the replica's memory. The replica then flushes its disks and writes
-// a marker of Term, and its host commits DiskSynced. From then on either host may start the guest.
+// An acknowledgement only proves that the epoch is in the replica's memory. The replica then flushes its disks and
+// writes a marker of Term, and its host commits DiskSynced. From then on either host may start the guest.
 type CleanStop struct {
-	Term    Term  `json:"term"` // of the Stop; 0: there was no clean stop
+	Term    Term  `json:"term"` // the term of the Stop; 0 if there was no clean stop
 	Replica Party `json:"replica"`
-	Epoch   Epoch `json:"epoch"` // the final one
+	Epoch   Epoch `json:"epoch"` // the final epoch
 	Synced  bool  `json:"synced,omitempty"`
 }
 
-// SecondDisk is the host whose disks are as current as CurrentDisk's; "": none.
+// SecondDisk returns the host whose disks are as current as those of CurrentDisk, or "" if there is none.
 func (a Assignment) SecondDisk() string {
 	if !a.CleanStop.Synced {
 		return ""
@@ -24,8 +24,8 @@ func (a Assignment) SecondDisk() string {
 	return a.CleanStop.Replica.Host
 }
 
-// Booter is the host that is to boot a stopped guest: that of CurrentDisk, unless only that of SecondDisk is able to.
-// It is a preference. If members disagree on who is able, the first Start wins.
+// Booter returns the host that should boot a stopped guest: the host of CurrentDisk, unless only SecondDisk is able to.
+// This is only a preference. If members disagree on which host is able, the first Start wins.
 func (a Assignment) Booter(able func(host string) bool) string {
 	if second := a.SecondDisk(); second != "" && !able(a.CurrentDisk.Host) && able(second) {
 		return second
@@ -33,7 +33,7 @@ func (a Assignment) Booter(able func(host string) bool) string {
 	return a.CurrentDisk.Host
 }
 
-// cleanStop is the record for a Stop that is about to raise the term.
+// cleanStop returns the CleanStop for a Stop that is about to increment the term.
 func cleanStop(a *Assignment, final Epoch) CleanStop {
 	if final == 0 || a.Mode != Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || !marked(a) {
 		return CleanStop{}
@@ -41,7 +41,8 @@ func cleanStop(a *Assignment, final Epoch) CleanStop {
 	return CleanStop{Term: a.Term + 1, Replica: a.Replica, Epoch: final}
 }
 
-// expireCleanStop runs after every command, with the spec from before it. Starts, restores and reverts raise the term.
+// expireCleanStop clears a CleanStop that no longer holds. It runs after every command, with the spec from before the
+// command. Starts, restores and reverts clear it by incrementing the term.
 func (a *Assignment) expireCleanStop(before Spec) {
 	same := func(x, y DiskSpec) bool {
 		return x.SizeBytes == y.SizeBytes && x.ReadOnly == y.ReadOnly && x.Since == y.Since && x.Plug == y.Plug
@@ -60,8 +61,8 @@ func diskSynced(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// diskChanged leaves one current copy: the last primary's, or the replica's if that is lost. In that case the hosts change
-// places: the lost disks may only be unmounted, and count again after a DiskSynced.
+// diskChanged leaves only one copy current: the last primary's, or the replica's if the primary's is lost. In the
+// latter case the hosts swap places, because the lost disks may only be unmounted. They count again after a DiskSynced.
 func diskChanged(a *Assignment, cmd Command) string {
 	c, host := a.CleanStop, cmd.By.Host
 	if c.Term == 0 || host != a.CurrentDisk.Host && host != c.Replica.Host {

@@ -2,7 +2,7 @@ package raftstate
 
 import "fmt"
 
-// setClock notes what the guest has made of its hardware clock.
+// setClock records the offset that the guest has set on its RTC.
 func setClock(a *Assignment, cmd Command) string {
 	if why := byPrimary(a, cmd); why != "" {
 		return why
@@ -11,7 +11,7 @@ func setClock(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// ClockFor is the Clock of a guest that is new, if this one was given: Windows takes its hardware clock for local time.
+// ClockFor returns Spec.Clock for a new guest. Windows defaults to ClockLocal, because it reads the RTC as local time.
 func ClockFor(given string, windows bool) string {
 	if given == "" && windows {
 		return ClockLocal
@@ -19,7 +19,7 @@ func ClockFor(given string, windows bool) string {
 	return given
 }
 
-// CheckClock says what is wrong with a Spec's Clock that is given.
+// CheckClock returns an error unless clock is ClockUTC or ClockLocal.
 func CheckClock(clock string) error {
 	if clock != ClockUTC && clock != ClockLocal {
 		return fmt.Errorf("clock = %q: utc or localtime", clock)

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// A disk has a number, which is its position in Spec.Disks, and an ID, which names its file, its backups and its default serial number.
-// Both are equal until a disk is removed. Removals before level 6 leave no trace, so their IDs may be used once more.
+// A disk has a number, which is its position in Spec.Disks, and an ID, which names its file, its backups and its
+// default serial number. Both are equal until a disk is removed. Removals before level 6 leave no trace, so their IDs
+// may be used once more.
 
 // DiskID identifies a disk within its guest. IDs rise with the disks' numbers.
 type DiskID int
@@ -81,7 +82,8 @@ func (s Spec) checkDiskIDs() error {
 	return nil
 }
 
-// pin stores an ID that need not be the disk's number. It also stores the default serial number, which machines derive from the number.
+// pin stores an ID that may differ from the disk's number. It also stores the default serial number, which the VMM
+// would otherwise derive from the number.
 func (d *DiskSpec) pin(id DiskID) { d.ID, d.Serial = id, cmp.Or(d.Serial, id.Serial()) }
 
 // assignID gives an ID to a new disk that will have this number.
@@ -95,7 +97,8 @@ func (s *Spec) assignID(d *DiskSpec, number int) {
 	s.NextDiskID++
 }
 
-// splitDrops moves the last ones of h.DropDisks to RemoveDisks, which can be hot-unplugged. From here on the guest reuses no disk ID.
+// splitDrops moves the guest's last disks from h.DropDisks to RemoveDisks, which can be hot-unplugged. From then on the
+// guest never reuses a disk ID.
 func (a *Assignment) splitDrops(h Hardware) (_ Hardware, refused string) {
 	if len(h.DropDisks) == 0 {
 		return h, ""
@@ -111,7 +114,8 @@ func (a *Assignment) splitDrops(h Hardware) (_ Hardware, refused string) {
 	return h, ""
 }
 
-// dropDisks removes any disks in term t. The others keep their IDs and serial numbers, and BootDisk follows its disk.
+// dropDisks removes disks at any position, in term t. The other disks keep their IDs and serial numbers, and BootDisk
+// is adjusted to refer to the same disk.
 func (s *Spec) dropDisks(numbers []int, t Term) (refused string) {
 	for _, n := range slices.Backward(sortedSet(numbers)) {
 		switch {
@@ -132,7 +136,8 @@ func (s *Spec) dropDisks(numbers []int, t Term) (refused string) {
 	return ""
 }
 
-// shifted returns a DiskSpec.Shifted after more removals in term t. It does not modify terms, which copies of a spec share.
+// shifted returns a DiskSpec.Shifted after more removals in term t. It does not modify terms, which copies of a spec
+// share.
 func shifted(terms []Term, removals int, t Term) []Term {
 	return orNone(slices.Concat(terms, slices.Repeat([]Term{t}, max(removals, 0))))
 }

@@ -5,15 +5,18 @@ import (
 	"slices"
 )
 
-// Removing a disk or NIC other than the last one renumbers those behind it, so it waits for a stop. Until then all keep their numbers.
+// Removing a disk or NIC other than the last one renumbers the devices after it, so the removal is deferred until the
+// guest stops. Until then all devices keep their numbers.
 
-// Numbered is Next with the devices of Waiting.DropCards and DropDisks still in place. The numbers in a Hardware refer to it.
+// Numbered is like Next, but keeps the devices in Waiting.DropCards and DropDisks. The device numbers in a Hardware
+// refer to this spec.
 func (a Assignment) Numbered() Spec {
 	a.Waiting.DropCards, a.Waiting.DropDisks = nil, nil
 	return a.Next()
 }
 
-// SplitRemovals moves those of h.RemoveCards and RemoveDisks to DropCards and DropDisks that are not the guest's last ones.
+// SplitRemovals moves devices that are not the guest's last ones from h.RemoveCards and RemoveDisks to DropCards and
+// DropDisks.
 func (a Assignment) SplitRemovals(h Hardware) Hardware {
 	if h.TakeBack {
 		a.Waiting = Hardware{}
@@ -25,7 +28,8 @@ func (a Assignment) SplitRemovals(h Hardware) Hardware {
 	return h
 }
 
-// splitLast returns those of the numbers that are the last of count devices, and drop with the others appended.
+// splitLast returns the numbers that form the tail of a list of count devices, and drop with the other numbers
+// appended.
 func splitLast(numbers, drop []int, count int) (last, _ []int) {
 	for slices.Contains(numbers, count-1) {
 		count--
@@ -40,7 +44,8 @@ func splitLast(numbers, drop []int, count int) (last, _ []int) {
 	return last, drop
 }
 
-// pendingDrops merges new drops into the pending ones. A device that is now removed as one of the last is no longer dropped.
+// pendingDrops merges new drops into the pending ones. A device that is now removed as one of the last is no longer
+// dropped.
 func pendingDrops(pending, added, removed []int) []int {
 	pending = slices.DeleteFunc(slices.Clone(pending), func(n int) bool { return slices.Contains(removed, n) })
 	return sortedSet(append(pending, added...))

@@ -2,12 +2,13 @@ package raftstate
 
 import "slices"
 
-// FirmwareBytes is the size of the disk that holds a guest's firmware and its variables: the flash memory of
-// OVMF's build with 4 MiB.
+// FirmwareBytes is the size of the disk that holds a guest's firmware and its variables. It is the flash size of OVMF's
+// 4 MiB build.
 const FirmwareBytes = 4 << 20
 
-// AllDisks are the disks that are mirrored: Disks, and the firmware's where the guest has some. That comes behind the disks with which the guest
-// was created. So a disk that is plugged in changes no other one's index, by which checkpoints and journals name them.
+// AllDisks returns the replicated disks: Disks, plus the firmware's disk if the guest has firmware. The firmware's disk
+// follows the disks that the guest was created with, so hot-plugging a disk changes no other disk's index. Checkpoints
+// and journals refer to disks by that index.
 func (s Spec) AllDisks() []DiskSpec {
 	if s.Firmware == "" {
 		return s.Disks
@@ -15,7 +16,7 @@ func (s Spec) AllDisks() []DiskSpec {
 	return slices.Insert(slices.Clone(s.Disks), s.FirmwareIndex(), s.firmwareDisk())
 }
 
-// FirmwareIndex is that of the firmware's disk in AllDisks.
+// FirmwareIndex returns the index of the firmware's disk in AllDisks.
 func (s Spec) FirmwareIndex() int {
 	if i := slices.IndexFunc(s.Disks, func(d DiskSpec) bool { return d.Slot != 0 }); i >= 0 {
 		return i
@@ -23,7 +24,7 @@ func (s Spec) FirmwareIndex() int {
 	return len(s.Disks)
 }
 
-// DiskNumber is the number in Disks of disk i of AllDisks; false: it is the firmware's.
+// DiskNumber converts an index in AllDisks to a number in Disks. own is false for the firmware's disk.
 func (s Spec) DiskNumber(i int) (n int, own bool) {
 	if s.Firmware == "" || i < s.FirmwareIndex() {
 		return i, true
@@ -31,7 +32,7 @@ func (s Spec) DiskNumber(i int) (n int, own bool) {
 	return i - 1, i != s.FirmwareIndex()
 }
 
-// DiskIndex is the index in AllDisks of disk n of Disks, or of the one that is added next.
+// DiskIndex converts a number in Disks to an index in AllDisks. n may also be the number of the next disk to be added.
 func (s Spec) DiskIndex(n int) int {
 	if s.Firmware == "" || n < s.FirmwareIndex() {
 		return n
@@ -39,8 +40,8 @@ func (s Spec) DiskIndex(n int) int {
 	return n + 1
 }
 
-// NeedsScreen reports that a guest that is new gets a screen unless somebody says otherwise: Windows can't be installed or repaired without,
-// and boot loaders for a BIOS take one for granted.
+// NeedsScreen reports whether a new guest gets a screen by default. Windows can't be installed or repaired without one,
+// and BIOS boot loaders assume one.
 func (s Spec) NeedsScreen() bool {
 	return s.CPU.HyperV && s.Firmware != "" || s.Firmware == FirmwareBIOS
 }

@@ -5,60 +5,62 @@ import (
 	"slices"
 )
 
-// Hardware is what a guest's machine is to have from now on. What is zero stays as it is. Larger disks and changes of network cards hold at once, also
-// for a guest that runs. Disks and cards that come or go are Steps. Everything else waits until it has stopped.
+// Hardware is a change to a guest's virtual hardware. Zero fields change nothing. Disk growth and changes in Cards take
+// effect immediately, even while the guest runs. Disks and NICs are added and removed in Steps. All other changes are
+// deferred until the guest stops.
 type Hardware struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	CPUs        int    `json:"cpus,omitempty"`
-	// DiskBytes are the new sizes of disks, by their numbers. A disk can only grow.
-	// Every process that has a copy makes it larger when it learns of the new size. A new primary has learned of it by then, because Raft's entry
-	// with the size comes before the one that names the primary.
+	// DiskBytes holds new disk sizes, indexed by disk number. A disk can only grow. Every process with a copy grows it
+	// when it learns the new size. A new primary always knows the size, because that Raft entry precedes the one that
+	// makes it primary.
 	DiskBytes []uint64 `json:"disk_bytes,omitempty"`
-	// DiskBuses are the new buses of disks, by their numbers.
+	// DiskBuses holds new buses, indexed by disk number.
 	DiskBuses []Bus `json:"disk_buses,omitempty"`
-	// PhysicalBlocks are the new physical sector sizes of disks, by their numbers.
+	// PhysicalBlocks holds new physical sector sizes, indexed by disk number.
 	PhysicalBlocks []uint32 `json:"physical_blocks,omitempty" level:"5"`
-	// Firmware and BootDisk are the Spec's.
+	// Firmware and BootDisk replace the same fields of the Spec.
 	Firmware string `json:"firmware,omitempty" level:"5"`
 	BootDisk *int   `json:"boot_disk,omitempty" level:"5"`
 	// NICs are new models and MAC addresses.
 	NICs []NICChange `json:"nics,omitempty" level:"5"`
-	// Cards are changes of network cards.
+	// Cards changes the bridge, cable or VLAN of NICs.
 	Cards []CardChange `json:"cards,omitempty"`
-	// RemoveDisks and RemoveCards are numbers, and have to be the last ones: the others keep theirs, and their names within the guest.
+	// RemoveDisks and RemoveCards list device numbers. They must be the last devices, so that the others keep their
+	// numbers and their names inside the guest.
 	RemoveDisks []int `json:"remove_disks,omitempty"`
 	RemoveCards []int `json:"remove_cards,omitempty"`
-	// DropCards removes any NICs, after all other changes. It waits for a stop.
+	// DropCards removes NICs at any position, after all other changes. It is deferred until the guest stops.
 	DropCards []int `json:"drop_cards,omitempty" level:"5"`
-	// DropDisks removes any disks, and makes the guest stop reusing disk IDs. The last ones are removed as by RemoveDisks, and the
-	// others as by DropCards.
+	// DropDisks removes disks at any position, and makes the guest stop reusing disk IDs. The last disks are removed as
+	// by RemoveDisks, and the others as by DropCards.
 	DropDisks []int `json:"drop_disks,omitempty" level:"6"`
-	// AddDisks and AddCards come behind those that remain.
+	// AddDisks and AddCards are appended to the remaining devices.
 	AddDisks []DiskSpec `json:"add_disks,omitempty"`
 	AddCards []NetSpec  `json:"add_cards,omitempty"`
-	// Clock and Identity are the Spec's.
+	// Clock and Identity replace the same fields of the Spec.
 	Clock    string    `json:"clock,omitempty"`
 	Identity *Identity `json:"identity,omitempty"`
-	// Trust is the Spec's. A TPM stays.
+	// Trust replaces Spec.Trust. A TPM can't be removed.
 	Trust *Trust `json:"trust,omitempty" level:"3"`
-	// Screen is the Spec's.
+	// Screen replaces Spec.Screen.
 	Screen *bool `json:"screen,omitempty"`
-	// TakeBack first forgets all that waits.
+	// TakeBack discards all pending changes first.
 	TakeBack bool `json:"take_back,omitempty"`
 }
 
-// CardChange is what becomes of a network card.
+// CardChange changes a NIC's bridge, cable or VLAN.
 type CardChange struct {
 	Card   int    `json:"card"`
-	Bridge string `json:"bridge,omitempty"` // to which it moves
+	Bridge string `json:"bridge,omitempty"` // the new bridge
 	Cable  Cable  `json:"cable,omitempty"`
-	// VLAN is the card's new VLAN; 0 removes it. In a request it can also be Trunk.
+	// VLAN is the NIC's new VLAN; 0 removes it. In a request it can also be Trunk.
 	VLAN *int `json:"vlan,omitempty" level:"4"`
-	// Untagged is the NetSpec's, and applies only together with VLAN.
+	// Untagged replaces NetSpec.Untagged, but only if VLAN is set.
 	Untagged bool `json:"untagged,omitempty" level:"6"`
 }
 
-// Cable says whether a network card has one.
+// Cable is the state of a NIC's virtual cable.
 type Cable string
 
 const (
@@ -66,20 +68,20 @@ const (
 	Pulled  Cable = "pulled"
 )
 
-// IsZero says that nothing is to change.
+// IsZero reports whether h changes nothing.
 func (h Hardware) IsZero() bool {
 	return h.MemoryBytes == 0 && h.CPUs == 0 && len(h.DiskBuses) == 0 && len(h.DiskBytes) == 0 && len(h.Cards) == 0 && len(h.RemoveDisks) == 0 && len(h.RemoveCards) == 0 &&
 		len(h.DropCards) == 0 && len(h.AddDisks) == 0 && len(h.AddCards) == 0 && h.Clock == "" && h.Identity == nil && h.Trust == nil && h.Screen == nil && !h.TakeBack &&
 		len(h.PhysicalBlocks) == 0 && h.Firmware == "" && h.BootDisk == nil && len(h.NICs) == 0 && len(h.DropDisks) == 0
 }
 
-// maxGrowths is how often a disk can be made larger.
+// maxGrowths limits how many times a disk can be grown.
 const maxGrowths = 64
 
-// with returns the spec of a guest that gets other hardware in a term, or says why it can't have that.
+// with returns the spec after applying h in term t, or why the change is rejected.
 func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 	was := s
-	s = s.Clone() // copies that were handed out must not change
+	s = s.Clone() // callers may still share the old slices
 	if h.MemoryBytes != 0 {
 		s.MemoryBytes = h.MemoryBytes
 	}
@@ -130,7 +132,7 @@ func (s Spec) with(h Hardware, t Term) (_ Spec, refused string) {
 	return s, ""
 }
 
-// cold says that it has something that a process can't get before it runs the guest.
+// cold reports whether h has a change that a process which is already waiting to run the guest can't pick up.
 func (h Hardware) cold(s Spec) bool {
 	h.DiskBytes, h.Cards = nil, nil
 	return h.Devices() || len(h.DropCards) > 0 || !s.has(h)
@@ -184,7 +186,7 @@ func (s *Spec) changeCards(changes []CardChange) (refused string) {
 	return ""
 }
 
-// withoutLast removes devices by their numbers.
+// withoutLast removes the devices with the given numbers, which must be the last ones.
 func withoutLast[T any](all []T, numbers []int, what string) (left []T, refused string) {
 	numbers = slices.Sorted(slices.Values(numbers))
 	for _, n := range slices.Backward(numbers) {
@@ -196,7 +198,6 @@ func withoutLast[T any](all []T, numbers []int, what string) (left []T, refused 
 	return all, ""
 }
 
-// setHardware gives a guest other hardware.
 func setHardware(a *Assignment, cmd Command) string {
 	with, refused := a.With(cmd.Hardware)
 	if refused == "" {
@@ -205,7 +206,7 @@ func setHardware(a *Assignment, cmd Command) string {
 	return refused
 }
 
-// has says whether the spec is what a change of hardware has made of it.
+// has reports whether the spec already reflects the change h.
 func (s Spec) has(h Hardware) bool {
 	for i, size := range h.DiskBytes {
 		if size != 0 && (i >= len(s.Disks) || s.Disks[i].SizeBytes != size) {
@@ -226,7 +227,7 @@ func (s Spec) has(h Hardware) bool {
 		endsWith(s.Nets, h.AddCards, h.RemoveCards, func(a, b NetSpec) bool { return a.MAC == b.MAC })
 }
 
-// endsWith says whether devices are what is left after some were removed and others added.
+// endsWith reports whether all could be the result of removing the devices in removed and appending those in added.
 func endsWith[T any](all, added []T, removed []int, same func(a, b T) bool) bool {
 	from := len(all) - len(added)
 	return from >= 0 && slices.EqualFunc(all[from:], added, same) && (len(removed) == 0 || from == slices.Min(removed))

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// setHosts gives the guest other hosts. It changes nobody's rights and no term: a host that runs the guest, may take it
-// over or may have its newest disk has to stay. A replica that is to leave is released first (GoSolo), and then this is
-// proposed again.
+// setHosts replaces the guest's host list. It changes neither roles nor the term, so a host must stay in the list if it
+// runs the guest, may take over, or may have the newest disk copy. To remove the replica's host, release the replica
+// with GoSolo first and then propose this again.
 func setHosts(a *Assignment, cmd Command) string {
 	if err := CheckHosts(cmd.Hosts); err != nil {
 		return err.Error()
@@ -18,7 +18,7 @@ func setHosts(a *Assignment, cmd Command) string {
 	a.Spec.Hosts = slices.Clone(cmd.Hosts)
 	a.Suspended.without(func(host string) bool { return !slices.Contains(cmd.Hosts, host) })
 	if a.Term == 0 || !slices.Contains(a.Spec.Hosts, a.CurrentDisk.Host) {
-		// Nothing was ever written, or nothing is ever kept: the guest starts on the first of its hosts.
+		// The guest has never run or has no writable disks, so it starts on its first host.
 		a.CurrentDisk.Host = a.Spec.Hosts[0]
 		if a.Runs() {
 			a.CurrentDisk.Host = a.Primary.Host
@@ -28,8 +28,8 @@ func setHosts(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// Holds says what the hosts that leave have of a guest and no other host has; "": nothing. Without them the guest would
-// be lost, or would run where nobody looks after it.
+// Holds returns why the guest still needs one of the hosts for which leaves is true, or "" if it needs none. Without
+// such a host the guest would be lost, or would run unmanaged.
 func Holds(a Assignment, leaves func(host string) bool) string {
 	if a.Runs() && leaves(a.Primary.Host) {
 		return fmt.Sprintf("%s runs the guest (%s)", a.Primary.Host, a.Mode)

@@ -9,8 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Identity is what the guest's machine says of itself in its SMBIOS tables. Each text may be empty: then the machine has a UUID that follows from
-// cluster and guest, this UUID as its serial number, and the texts of vmm/smbios. The fields are those of smbios.Identity.
+// Identity holds the strings in the VM's SMBIOS tables, and has the same fields as smbios.Identity. Any field may be
+// empty. By default the UUID is derived from the cluster and the guest, the serial number is that UUID, and the other
+// strings come from vmm/smbios.
 type Identity struct {
 	UUID string `json:"uuid,omitempty"`
 
@@ -38,13 +39,13 @@ type Identity struct {
 	ChassisSKU          string `json:"chassis_sku,omitempty"`
 }
 
-// IdentityText is one text of an Identity by its name.
+// IdentityText is a named reference to one field of an Identity.
 type IdentityText struct {
 	Name string
 	Text *string
 }
 
-// Texts are all texts but the UUID, by the names that people give them.
+// Texts returns all fields except the UUID, with their user-facing names.
 func (i *Identity) Texts() []IdentityText {
 	return []IdentityText{
 		{"manufacturer", &i.Manufacturer}, {"product", &i.Product}, {"version", &i.Version}, {"serial", &i.Serial}, {"sku", &i.SKU}, {"family", &i.Family},
@@ -54,7 +55,7 @@ func (i *Identity) Texts() []IdentityText {
 	}
 }
 
-// Set sets the text of a name.
+// Set sets the field with the given user-facing name.
 func (i *Identity) Set(name, text string) error {
 	var known []string
 	for _, t := range i.Texts() {
@@ -67,10 +68,10 @@ func (i *Identity) Set(name, text string) error {
 	return fmt.Errorf("%q is unknown; known are %s", name, strings.Join(known, ", "))
 }
 
-// MaxIdentityBytes bounds a text of an Identity.
+// MaxIdentityBytes is the maximum length of a field of an Identity.
 const MaxIdentityBytes = 255
 
-// size is what the state machine itself relies on.
+// size checks the field lengths, which is all that the state machine itself relies on.
 func (i Identity) size() error {
 	for _, t := range append(i.Texts(), IdentityText{"uuid", &i.UUID}) {
 		if len(*t.Text) > MaxIdentityBytes {
@@ -80,7 +81,7 @@ func (i Identity) size() error {
 	return nil
 }
 
-// CheckIdentityText says what is wrong with a text that a machine is to say of itself.
+// CheckIdentityText returns an error if text is too long or not printable.
 func CheckIdentityText(text string) error {
 	if len(text) > MaxIdentityBytes || !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return fmt.Errorf("give at most %d bytes of printable text", MaxIdentityBytes)
@@ -90,7 +91,7 @@ func CheckIdentityText(text string) error {
 
 var uuidSyntax = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 
-// CheckUUID says what is wrong with a machine's UUID that is given.
+// CheckUUID returns an error if uuid is malformed.
 func CheckUUID(uuid string) error {
 	if !uuidSyntax.MatchString(uuid) {
 		return errors.New("give a UUID like 5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10")
@@ -98,7 +99,7 @@ func CheckUUID(uuid string) error {
 	return nil
 }
 
-// check says what is wrong with the whole.
+// check validates all fields.
 func (i Identity) check() (errs []error) {
 	if i.UUID != "" {
 		if err := CheckUUID(i.UUID); err != nil {

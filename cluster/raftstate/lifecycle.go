@@ -80,7 +80,7 @@ func (s *State) delete(cmd Command, index uint64) Verdict {
 	if cmd.Term != 0 && cmd.Term != a.Term {
 		return refuse("it names term %d, the guest is at term %d", cmd.Term, a.Term)
 	}
-	// If every process that could stop the guest has ended, it is enough that the guest is meant to be stopped.
+	// If every process that could stop the guest has exited, it is enough that the desired state is stopped.
 	if slices.ContainsFunc(a.Parties(), func(p Party) bool { return !a.IsGone(p) }) || a.Runs() && a.Desired != DesiredStopped {
 		return refuse("the guest is %s; stop it first", a.Mode)
 	}
@@ -103,8 +103,8 @@ func setDesired(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// setCPU gives the guest another processor. A running guest can't change its processor, and a process that waits for
-// its start has the old one already. So the guest must be stopped, and not about to start.
+// setCPU changes the guest's CPU model. A running guest can't change it, and a process that is waiting to start the
+// guest already has the old one. So the guest must be stopped, and not about to start.
 func setCPU(a *Assignment, cmd Command) string {
 	switch {
 	case a.Mode != Stopped:
@@ -123,7 +123,7 @@ func setCPU(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// start is the cold start: from a disk that is proven to be the current one, or on an operator's order.
+// start applies a cold start. The disk copy must be proven current, unless an operator accepts the loss.
 func start(a *Assignment, cmd Command, floor Term) string {
 	by := cmd.By
 	withoutMirror := cmd.WithoutMirror && a.CanStartWithoutMirror(by.Host) && proves(a, by.Host, cmd.MarkerTerm) == ""
@@ -164,9 +164,9 @@ func start(a *Assignment, cmd Command, floor Term) string {
 	return ""
 }
 
-// keepProven records what a host's marker proves when the host starts the guest by an operator's order and was not the
-// last primary. The start replaces the host's old claim with a new one, for which a marker may never be written.
-// Without the record, an older copy could then pass for the current one.
+// keepProven records what a host's marker proves when an operator forces a start on a host that was not the last
+// primary. The start replaces the host's old claim with a new one, whose marker may never be written. Without this
+// record, an older copy could then be mistaken for the current one.
 func keepProven(a *Assignment, host string, marker Term) {
 	i := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == host })
 	if i < 0 || marker < a.Unproven[i].Term || marker > a.Term {
@@ -176,8 +176,8 @@ func keepProven(a *Assignment, host string, marker Term) {
 	a.Unproven = slices.Delete(a.Unproven, 0, i+1)
 }
 
-// proves says why a host's disk copy with a durable marker of the given term is not known to be
-// current; "" if it is.
+// proves returns "" if the host's disk copy, with a durable marker of the given term, is known to be current. Otherwise
+// it returns why not.
 func proves(a *Assignment, host string, marker Term) string {
 	if !a.Spec.KeepsState() {
 		return ""
@@ -192,7 +192,7 @@ func proves(a *Assignment, host string, marker Term) string {
 		if marker >= c.Term {
 			return ""
 		}
-		// The host's own marker is older, so its disk has none of that tenure.
+		// The host's marker predates this claim, so its disk holds nothing from that time as primary.
 	}
 	if host == a.SecondDisk() && marker == a.CleanStop.Term {
 		return ""
@@ -206,8 +206,8 @@ func proves(a *Assignment, host string, marker Term) string {
 	return ""
 }
 
-// stop ends the guest. The command comes from the primary. If no process is left that could hold the guest's memory,
-// the primary's host sends it in the primary's name.
+// stop stops the guest. The command comes from the primary. If no process that could hold the guest's memory is left,
+// the primary's host sends it on the primary's behalf.
 func stop(a *Assignment, cmd Command) string {
 	switch {
 	case !a.Runs():
@@ -231,7 +231,7 @@ func stop(a *Assignment, cmd Command) string {
 	}
 	if a.Reboot && !cmd.Suspend {
 		desired = DesiredRunning
-	} else if cmd.Halt != "" && a.Desired == DesiredRunning { // an order to stop that was committed first wins
+	} else if cmd.Halt != "" && a.Desired == DesiredRunning { // a stop request that was committed first wins
 		a.Halted = cmd.Halt
 		if cmd.Halt == HaltPoweroff && a.Spec.OnPoweroff == PoweroffRestart {
 			desired = DesiredRunning
@@ -244,8 +244,7 @@ func stop(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// install makes p the primary of a new tenure under the next term. Until it has committed a Mark, the
-// disk that was current remains the current one.
+// install increments the term and makes p the primary. CurrentDisk does not change until p commits a Mark.
 func install(a *Assignment, p Party) {
 	a.Term++
 	a.Primary, a.Tenure, a.Gone = p, a.Term, nil
@@ -253,11 +252,11 @@ func install(a *Assignment, p Party) {
 		return
 	}
 	if n := len(a.Unproven); n > 0 && a.Unproven[n-1].Party.Host == p.Host {
-		// Nobody came between its two tenures: a marker of either is proof.
+		// The same host is primary twice in a row, so a marker from either time is proof.
 		a.Unproven[n-1].Party = p
 		return
 	}
-	// A host has one disk copy, so it has one claim; the later one needs the newer marker.
+	// A host has one disk copy, so it has one claim. Keep the later claim, which requires the newer marker.
 	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == p.Host })
 	a.Unproven = append(a.Unproven, Claim{Party: p, Term: a.Term})
 }

@@ -9,14 +9,15 @@ import (
 const (
 	// DefaultRestartDelay applies to a Spec without RestartDelayMS.
 	DefaultRestartDelay = 10 * time.Second
-	// MirrorPrecedence is how long the host of an exited primary leaves the restart to the mirror, which also has the unflushed writes.
+	// MirrorPrecedence is how long the host of an exited primary waits for the mirror to restart the guest. The mirror
+	// is preferred because it also has the unflushed writes.
 	MirrorPrecedence = 10 * time.Second
 
 	minRestartDelayMS = 1000
 	maxRestartDelayMS = 24 * 60 * 60 * 1000
 )
 
-// RestartDelay is how long a mirror waits for a silent primary.
+// RestartDelay returns how long a mirror waits for an unresponsive primary.
 func (s Spec) RestartDelay() time.Duration {
 	return cmp.Or(time.Duration(s.RestartDelayMS)*time.Millisecond, DefaultRestartDelay)
 }
@@ -28,22 +29,23 @@ func checkRestartDelay(ms uint32) error {
 	return nil
 }
 
-// CanStartWithoutMirror reports whether a host may boot the guest although the mirror may still be alive. The exited primary's disks have
-// every flushed write, a mirror has no memory to lose, and Raft orders the Start against its Promote.
+// CanStartWithoutMirror reports whether a host may boot the guest although the mirror may still be alive. This is safe
+// because the exited primary's disks have every flushed write, a mirror has no memory to lose, and Raft serializes the
+// Start and the mirror's Promote.
 func (a Assignment) CanStartWithoutMirror(host string) bool {
 	return a.Mirrored && a.Primary.Host == host && a.IsGone(a.Primary)
 }
 
-// FaultTolerant reports that a failover would keep the guest's memory and connections.
+// FaultTolerant reports whether a failover would keep the guest's memory and connections.
 func (a Assignment) FaultTolerant() bool { return a.Mode == Protected && !a.Mirrored }
 
-// Restarts reports that the primary got the guest by a failover to a mirror, and so boots it from its disks.
+// Restarts reports whether the primary was promoted from a mirror, and therefore boots the guest from its disks.
 func (a Assignment) Restarts() bool { return a.Restarted != 0 && a.Restarted == a.Tenure }
 
 // ModeMirrored is the ReportedMode of a mirrored guest. It is never stored.
 const ModeMirrored Mode = "mirrored"
 
-// ReportedMode is the mode for people and the API, to whom "protected" means fault tolerant.
+// ReportedMode returns the mode to show to users and in the API, where "protected" means fault tolerant.
 func (a Assignment) ReportedMode() Mode {
 	if a.Mirrored {
 		return ModeMirrored
@@ -51,18 +53,19 @@ func (a Assignment) ReportedMode() Mode {
 	return a.Mode
 }
 
-// Degraded reports that the guest is only mirrored although it is configured to be fault tolerant.
+// Degraded reports whether the guest is only mirrored although it is configured to be fault tolerant.
 func (a Assignment) Degraded() bool { return a.Mirrored && a.Spec.Mode != Mirror }
 
-// AwaitsMemory reports that the guest is Degraded, and that its settings do not let it stay so.
+// AwaitsMemory reports whether the guest is Degraded and its settings do not allow it to stay that way.
 func (a Assignment) AwaitsMemory() bool { return a.Degraded() && a.Spec.MirrorAfterMS == 0 }
 
-// MayMirror reports that the guest is mirrored, or can become so at any moment.
+// MayMirror reports whether the guest is mirrored, or can become mirrored at any time.
 func (a Assignment) MayMirror() bool {
 	return a.Mirrored || a.Spec.Mode == Mirror || a.Spec.MirrorAfterMS != 0
 }
 
-// RoleChanges is the term without mode changes. While it is constant, primary and replica keep their roles without a gap.
+// RoleChanges returns the term minus the mode changes. While it is constant, the primary and the replica have kept
+// their roles without interruption.
 func (a Assignment) RoleChanges() Term { return a.Term - a.ModeChanges }
 
 // dropMemory reduces a fault-tolerant guest's replica to a mirror.
@@ -102,7 +105,7 @@ func failOver(a *Assignment) {
 	a.Mode, a.Replica = Solo, Party{}
 }
 
-// CheckSlow says what is wrong with a Spec's DropReplicaMS and MirrorAfterMS.
+// CheckSlow validates a Spec's DropReplicaMS and MirrorAfterMS.
 func CheckSlow(dropMS, mirrorMS uint32) error {
 	switch {
 	case mirrorMS != 0 && mirrorMS < 1000:

@@ -12,9 +12,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// These rules belong to the state machine and never change, because all versions must apply the same commands. Code
-// that takes a name from a user or a file asks the package names first. That package may be stricter, and says what is
-// wrong.
+// These rules are part of the state machine and must never change, because all versions must accept the same commands.
+// Code that takes a name from a user or a file validates it with package names first. That package may be stricter, and
+// explains what is wrong.
 
 var nameSyntax = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
@@ -24,20 +24,20 @@ var macSyntax = regexp.MustCompile(`^[0-9a-fA-F][02468aceACE](:[0-9a-fA-F]{2}){5
 // serialSyntax is a disk's serial number: VIRTIO 1.2, 5.2.6.1 gives it 20 bytes.
 var serialSyntax = regexp.MustCompile(`^[!-~]{0,20}$`)
 
-// ValidGuestName says whether a name can be a guest's. Names become parts of paths.
+// ValidGuestName reports whether name is a valid guest name. Guest names are used in file paths.
 func ValidGuestName(name string) bool { return nameSyntax.MatchString(name) }
 
-// ValidSerial says whether text can be a disk's serial number; an empty one can.
+// ValidSerial reports whether text is a valid disk serial number. The empty string is valid.
 func ValidSerial(text string) bool { return serialSyntax.MatchString(text) }
 
 func (d Desired) valid() bool { return d == DesiredStopped || d == DesiredRunning }
 
-// Bounds of a spec.
+// Limits of a Spec.
 const (
 	MaxHosts       = 16
 	MaxDisks       = 16
 	MaxNets        = 16
-	MaxQueues      = 16 // of one device
+	MaxQueues      = 16 // per device
 	MinMTU         = 1280
 	MaxMTU         = 65521
 	MaxCPUs        = 64
@@ -45,10 +45,10 @@ const (
 	// LeastMemoryBytes is the smallest plausible size. A smaller number is probably meant in MiB.
 	LeastMemoryBytes = 1 << 20
 	MaxDiskBytes     = 64 << 40
-	MaxTextBytes     = 4096 // of a path or a command line
+	MaxTextBytes     = 4096 // for a path or a command line
 	PageBytes        = 4096
 	SectorBytes      = 512
-	// Blocks of disks that nobody has said anything else of.
+	// Default and maximum block sizes of a disk, in bytes.
 	DefaultLogicalBlock  = 512
 	DefaultPhysicalBlock = 4096
 	MaxPhysicalBlock     = 64 << 10
@@ -82,8 +82,8 @@ func (s Spec) check() error {
 	return nil
 }
 
-// CheckHosts says what is wrong with the form of a Spec's Hosts. Its error texts are part of the state (see create) and
-// must not change.
+// CheckHosts validates the syntax of a Spec's Hosts. Its error texts are replicated state (see create) and must not
+// change.
 func CheckHosts(hosts []string) error {
 	if len(hosts) == 0 || len(hosts) > MaxHosts {
 		return fmt.Errorf("the spec names %d hosts; between 1 and %d are possible", len(hosts), MaxHosts)
@@ -106,13 +106,13 @@ func (c CPUSpec) check() error {
 	return nil
 }
 
-// Blocks are the sizes of a disk's logical and physical blocks, in bytes.
+// Blocks returns the disk's logical and physical block sizes, in bytes.
 func (d DiskSpec) Blocks() (logical, physical uint32) {
 	logical = cmp.Or(d.LogicalBlock, DefaultLogicalBlock)
 	return logical, max(logical, cmp.Or(d.PhysicalBlock, DefaultPhysicalBlock))
 }
 
-// CheckBlocks says what is wrong with the sizes of a disk's blocks.
+// CheckBlocks validates the disk's block sizes.
 func (d DiskSpec) CheckBlocks() error {
 	switch logical, physical := d.Blocks(); {
 	case logical != 512 && logical != 4096:
@@ -125,13 +125,13 @@ func (d DiskSpec) CheckBlocks() error {
 	return nil
 }
 
-// KeepsState says whether the guest has anything on disk that a start from an old copy would lose.
+// KeepsState reports whether the guest has a writable disk, so that a start from a stale copy would lose data.
 func (s Spec) KeepsState() bool {
 	return slices.ContainsFunc(s.AllDisks(), func(d DiskSpec) bool { return !d.ReadOnly })
 }
 
-// Validate reports everything that keeps a guest of this spec from running, at once. It looks at the
-// spec alone, not at any host.
+// Validate returns all problems that would keep a guest with this spec from running, joined into one error. It checks
+// only the spec, not any host.
 func (s Spec) Validate() error {
 	var errs []error
 	need := func(field string, ok bool, format string, a ...any) {

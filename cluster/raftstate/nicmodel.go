@@ -16,13 +16,13 @@ const (
 )
 
 const (
-	// MaxE1000MTU is what all drivers of that model support.
+	// MaxE1000MTU is the largest MTU that all e1000 drivers support.
 	MaxE1000MTU = 9000
 	// The range of NetSpec.SlotNumber. Lower numbers belong to the slots for hot plug.
 	MinSlotNumber, MaxSlotNumber = 32, 16383
 )
 
-// ParseNICModel also accepts e1000e, which is what other hypervisors call the 82574L.
+// ParseNICModel parses a model name. It also accepts e1000e, which is what other hypervisors call the 82574L.
 func ParseNICModel(text string) (NICModel, error) {
 	switch m := NICModel(text); m {
 	case NICVirtio, NICE1000:
@@ -33,7 +33,7 @@ func ParseNICModel(text string) (NICModel, error) {
 	return "", errors.New("expected virtio or e1000")
 }
 
-// Short is the form for a NetSpec, in which virtio needs no cluster level.
+// Short returns the form to store in a NetSpec. Virtio is stored as "", which requires no cluster level.
 func (m NICModel) Short() NICModel {
 	if m == NICVirtio {
 		return ""
@@ -53,7 +53,7 @@ func (n NetSpec) checkModel() error {
 	return nil
 }
 
-// NICChange gives a NIC another model or MAC address. Unlike a CardChange it waits for a stop.
+// NICChange changes a NIC's model or MAC address. Unlike a CardChange, it is deferred until the guest stops.
 type NICChange struct {
 	Card  int      `json:"card"`
 	Model NICModel `json:"model,omitempty"`
@@ -77,13 +77,13 @@ func (s *Spec) changeNICs(changes []NICChange) (refused string) {
 	return ""
 }
 
-// hasNICs says that changeNICs would change nothing.
+// hasNICs reports whether changeNICs would change nothing.
 func (s Spec) hasNICs(changes []NICChange) bool {
 	next := s.Clone()
 	return next.changeNICs(changes) == "" && slices.Equal(next.Nets, s.Nets)
 }
 
-// otherNICs is what changeNICs needs to make next of now.
+// otherNICs returns the argument for changeNICs that turns now into next.
 func otherNICs(now, next []NetSpec) (changes []NICChange) {
 	for i, n := range next {
 		c := NICChange{Card: i}

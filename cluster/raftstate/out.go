@@ -8,43 +8,42 @@ import (
 	"unicode/utf8"
 )
 
-// OutKind says why a host is kept out.
+// OutKind is the reason why a host is quarantined ("kept out").
 type OutKind string
 
 const (
-	// OutFencing: another host is about to power it off. Nothing may be given to it meanwhile.
+	// OutFencing means that another host is about to power it off. Nothing may be assigned to it in the meantime.
 	OutFencing OutKind = "fencing"
-	// OutFlapping: it has lost guests by faults again and again. No replica is placed on it until an operator
-	// resets it.
+	// OutFlapping means that the host has repeatedly lost guests through faults. No replica is placed on it until an
+	// operator resets it.
 	OutFlapping OutKind = "flapping"
-	// OutFailing: its hardware shows signs that it is about to fail. No replica is placed on it until an operator
-	// resets it.
+	// OutFailing means that the host's hardware shows signs of imminent failure. No replica is placed on it until an
+	// operator resets it.
 	OutFailing OutKind = "failing"
 )
 
 func (k OutKind) valid() bool { return k == OutFencing || k == OutFlapping || k == OutFailing }
 
-// Out is a host that is kept out: no guest is protected by a replica on it, and, while it is being fenced, none starts
-// there. The host keeps what a committed assignment entitles it to, because keeping it out must not stop a guest.
+// Out is a quarantined host. It can't become a guest's replica, and no guest starts on it while it is being fenced. It
+// keeps the roles that it already has, because a quarantine must not stop a guest.
 type Out struct {
 	Host   string  `json:"host"`
 	Kind   OutKind `json:"kind"`
-	By     string  `json:"by"` // the host whose daemon has said so
+	By     string  `json:"by"` // the host whose daemon requested the quarantine
 	Reason string  `json:"reason,omitempty"`
 	Since  uint64  `json:"since"` // Raft index
 }
 
-// outMax bounds how many hosts are kept out at a time, and reasonMax what is remembered of each reason, in bytes. A
-// reason in a snapshot may be a little longer. Stored before level 2: reasons that were cut in the middle of a character,
-// and JSON writes three bytes for each byte of a broken character.
+// outMax limits the number of quarantined hosts, and reasonMax the stored length of each reason, in bytes. A reason in
+// a snapshot may be up to brokenMax longer. Stored before level 2: reasons that were truncated in the middle of a
+// character, for each remaining byte of which JSON writes three bytes.
 const (
 	outMax    = 1024
 	reasonMax = 512
 	brokenMax = 3 * (utf8.UTFMax - 1)
 )
 
-// ShortReason cuts a reason to the length that is remembered, at the end of a character. Proposers call it before they
-// propose.
+// ShortReason truncates a reason to the stored length, at a character boundary. Proposers call it before proposing.
 func ShortReason(text string) string {
 	if len(text) <= reasonMax {
 		return text
@@ -52,7 +51,7 @@ func ShortReason(text string) string {
 	return strings.ToValidUTF8(text[:reasonMax], "")
 }
 
-// Out lists the hosts that are kept out, by host and kind.
+// Out returns the quarantined hosts, sorted by host and kind.
 func (s *State) Out() []Out { return slices.Clone(s.out) }
 
 func (s *State) findOut(host string, kind OutKind) (int, bool) {
@@ -63,11 +62,11 @@ func compareOut(a, b Out) int {
 	return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Kind, b.Kind))
 }
 
-// keepOut keeps Other.Host out, on the word of By.Host's daemon.
+// keepOut quarantines Other.Host at the request of the daemon on By.Host.
 func (s *State) keepOut(cmd Command, index uint64) Verdict {
 	if v, dup := s.toldOfOut(cmd, index); dup {
 		if i, out := s.findOut(cmd.Other.Host, cmd.Out); v.Applied && cmd.Out == OutFencing && (!out || s.out[i].By != cmd.By.Host) {
-			// The host that fences acts on this answer, and the other host may have been given a guest since.
+			// The fencing host acts on this verdict, and the target may have been assigned a guest in the meantime.
 			v.Applied, v.Reason = false, fmt.Sprintf("it was applied at index %d and has been ended since", v.Index)
 		}
 		return v
@@ -84,7 +83,7 @@ func (s *State) keepOut(cmd Command, index uint64) Verdict {
 	case !cmd.Out.valid():
 		return verdict(fmt.Sprintf("a host can't be kept out for %q", cmd.Out))
 	case already && (cmd.Out != OutFencing || s.out[i].By == cmd.By.Host):
-		return verdict("") // it is what was wanted
+		return verdict("") // already in the requested state
 	case already:
 		return verdict(fmt.Sprintf("%s is fencing %s already", s.out[i].By, host))
 	case len(s.out) >= outMax:
@@ -103,8 +102,8 @@ func (s *State) keepOut(cmd Command, index uint64) Verdict {
 	return verdict("")
 }
 
-// notToFence says why a host must not be powered off. Two hosts, each the primary of one guest, must not power each
-// other off, and a host that may still take a guest over is needed.
+// notToFence returns why host must not be powered off, or "". Two hosts that are each the primary of a guest must not
+// power each other off, and a host that may still take over a guest is needed.
 func (s *State) notToFence(host, by string) string {
 	if host == by {
 		return "a host does not fence itself this way"
@@ -123,7 +122,7 @@ func (s *State) notToFence(host, by string) string {
 	return ""
 }
 
-// readmit ends a KeepOut. The host that fences may end its own, and an operator any.
+// readmit ends a quarantine. A fencing host may end the one that it requested, and an operator may end any.
 func (s *State) readmit(cmd Command, index uint64) Verdict {
 	if v, dup := s.toldOfOut(cmd, index); dup {
 		return v
@@ -142,7 +141,7 @@ func (s *State) readmit(cmd Command, index uint64) Verdict {
 	return Verdict{Applied: refused == "", Reason: refused, Index: index}
 }
 
-// toldOfOut answers a duplicate with what became of the first: a late one must not undo what came after.
+// toldOfOut returns the original verdict if cmd is a duplicate, so that a late duplicate can't undo later commands.
 func (s *State) toldOfOut(cmd Command, index uint64) (Verdict, bool) {
 	m, ok := recall(s.lives, cmd.ID)
 	switch {
@@ -154,7 +153,7 @@ func (s *State) toldOfOut(cmd Command, index uint64) (Verdict, bool) {
 	return Verdict{Applied: m.Refused == "", Reason: m.Refused, Index: m.Index}, true
 }
 
-// keptOut says why a host gets nothing now; "" if it may.
+// keptOut returns why a quarantine forbids the command, or "".
 func (s *State) keptOut(cmd Command) string {
 	find := func(host string, kind OutKind) string {
 		if i, out := s.findOut(host, kind); out {
@@ -166,14 +165,14 @@ func (s *State) keptOut(cmd Command) string {
 	case Protect:
 		return cmp.Or(find(cmd.Other.Host, OutFencing), find(cmd.Other.Host, OutFlapping), find(cmd.Other.Host, OutFailing))
 	case Start:
-		// A flapping or failing host may be the only one with the guest's current disk: it starts what nobody else can.
+		// A flapping or failing host may have the only current disk copy, so it may still start the guest.
 		return find(cmd.By.Host, OutFencing)
 	}
 	return ""
 }
 
-// LostBy names the host that has lost a guest by a fault of its own, where that is what turned one assignment into the
-// next: its replica has taken over, or it has given the guest away. "": the change had another reason.
+// LostBy returns the host that lost the guest through its own fault between two consecutive assignments: its replica
+// took over, or it surrendered the guest. It returns "" if the change had another cause.
 func LostBy(was, is Assignment) string {
 	if was.Guest == is.Guest && was.Created == is.Created && was.Mode == Protected && is.Mode == Solo &&
 		is.Primary == was.Replica && is.Tenure == is.Term && is.Term == was.Term+1 && is.HandedOver != is.Term {

@@ -5,21 +5,22 @@ import (
 	"slices"
 )
 
-// OutputMode is how the operator wants a guest replicated. By itself it changes nobody's rights.
+// OutputMode is the configured replication mode. By itself it changes no role in the assignment.
 type OutputMode string
 
 const (
-	// Checkpoints has each answer wait for its epoch. A Spec has "" for it.
+	// Checkpoints holds all output until its epoch is acknowledged. A Spec stores it as "".
 	Checkpoints OutputMode = "checkpoints"
-	// Lockstep has the replica run too while that pays, and answers leave that both copies give.
+	// Lockstep also runs the guest on the replica while that is beneficial, and releases output that both copies have
+	// produced.
 	Lockstep OutputMode = "lockstep"
-	// AlwaysLockstep has it run whether that pays or not: for measurements and tests.
+	// AlwaysLockstep uses lockstep even when it is not beneficial. It is meant for benchmarks and tests.
 	AlwaysLockstep OutputMode = "always-lockstep"
 	// Mirror replicates only the disks. A failover restarts the guest.
 	Mirror OutputMode = "mirror"
 )
 
-// Level is the cluster level that the value needs, beyond that of the field that holds it.
+// Level returns the cluster level that this value requires, in addition to the level of the field that holds it.
 func (m OutputMode) Level() int {
 	if m == Mirror {
 		return 4
@@ -27,7 +28,7 @@ func (m OutputMode) Level() int {
 	return 1
 }
 
-// OutputModes are all of them, as people say them.
+// OutputModes returns the user-facing names of all modes.
 func OutputModes() []string {
 	return []string{string(Checkpoints), string(Lockstep), string(AlwaysLockstep), string(Mirror)}
 }
@@ -35,7 +36,7 @@ func OutputModes() []string {
 // Runs reports whether the replica may run the guest.
 func (m OutputMode) Runs() bool { return m == Lockstep || m == AlwaysLockstep }
 
-// Stored is the mode as a Spec has it.
+// Stored returns the mode in the form that a Spec stores.
 func (m OutputMode) Stored() OutputMode {
 	if m == Checkpoints {
 		return ""
@@ -43,7 +44,7 @@ func (m OutputMode) Stored() OutputMode {
 	return m
 }
 
-// Named is the mode of a Spec as people say it.
+// Named is the inverse of Stored: it returns the user-facing name.
 func (m OutputMode) Named() OutputMode {
 	if m == "" {
 		return Checkpoints
@@ -51,7 +52,7 @@ func (m OutputMode) Named() OutputMode {
 	return m
 }
 
-// CheckOutputMode says what is wrong with a mode.
+// CheckOutputMode returns an error if m is not a known mode.
 func CheckOutputMode(m OutputMode) error {
 	if slices.Contains(OutputModes(), string(m.Named())) {
 		return nil

@@ -5,48 +5,53 @@ import (
 	"slices"
 )
 
-// A disk or a network card comes to a running guest, or leaves it, in steps. The operator's order makes it wait (Assignment.Waiting). The primary says
-// with Plug when it is ready for the change, and then the replica. The last of these entries changes the Spec. So whoever may run the guest has the
-// device from then on, or does not need it any more. A new term makes void what was said, and a stop ends the waiting as it does for other hardware.
+// Disks and NICs are hot-plugged and unplugged in steps. The operator's request becomes a pending change
+// (Assignment.Waiting). The primary commits a Plug when it is ready for the change, and then the replica does. The last
+// of these entries changes the Spec. From then on, every process that may run the guest has the device, or no longer
+// needs it. A new term invalidates earlier Plug entries, and a stop applies the change like any other pending hardware
+// change.
 
 const (
-	// builtIn is how many PCI slots the devices take that every guest has: console, entropy, balloon, watchdog, and the drive that it may get.
+	// builtIn is the number of PCI slots for the standard devices: console, entropy, balloon, watchdog, and the
+	// optional CD-ROM drive.
 	builtIn = 5
 	// LastSlot is the last PCI slot that the chipset leaves free.
 	LastSlot = 30
 )
 
-// Place is where a device is that a guest has got after its creation. The others have none: they fill the first slots, in their order.
+// Place is the PCI location of a device that was added after the guest's creation. The original devices have a zero
+// Place, and occupy the first slots in order.
 type Place struct {
-	// Slot is its PCI slot, for good: the guest names the device by it.
+	// Slot is the device's PCI slot. It never changes, because the guest derives the device's name from it.
 	Slot int `json:"slot,omitempty" level:"3"`
-	// Plug tells it from earlier devices of the same slot and number, where it has come while the guest ran.
+	// Plug distinguishes a hot-plugged device from earlier devices with the same slot and number.
 	Plug uint32 `json:"plug,omitempty" level:"3"`
 }
 
-// Plugging is how far the Steps of a guest are.
+// Plugging tracks the progress of a guest's Steps.
 type Plugging struct {
-	// Turn rises whenever the Steps change.
+	// Turn increases whenever the Steps change.
 	Turn uint32 `json:"turn,omitempty"`
-	// Disk and Card are the terms in which the primary was ready for the step of that kind; 0: it was not.
+	// Disk and Card are the terms in which the primary reported ready for the disk step and the NIC step, or 0 if it
+	// has not.
 	Disk Term `json:"disk,omitempty"`
 	Card Term `json:"card,omitempty"`
 }
 
-// Ready names the step for which a process is ready.
+// Ready identifies the step for which a process is ready.
 type Ready struct {
 	Turn uint32 `json:"turn"`
-	Card bool   `json:"card,omitempty"` // the network card's, else the disk's
+	Card bool   `json:"card,omitempty"` // true for the NIC step, false for the disk step
 }
 
-// Device is a disk or a network card of a guest.
+// Device is one of a guest's disks or NICs.
 type Device struct {
 	Number int
-	Disk   *DiskSpec // one of the two is nil
+	Disk   *DiskSpec // exactly one of Disk and Card is set
 	Card   *NetSpec
 }
 
-// Place is the device's.
+// Place returns the device's PCI location.
 func (d Device) Place() Place {
 	if d.Card != nil {
 		return d.Card.Place
@@ -61,21 +66,21 @@ func (d Device) String() string {
 	return fmt.Sprintf("disk %d", d.Number)
 }
 
-// Step is a device that can come or go while the guest runs.
+// Step is the addition or removal of one device while the guest runs.
 type Step struct {
 	Device
 	Remove bool
-	// Ready is what a process says when it is, and Begun that the primary has said it.
+	// Ready is the value that a process proposes when it is ready. Begun is true once the primary has committed it.
 	Ready Ready
 	Begun bool
 }
 
-// FirstSlot is the first of the PCI slots for devices that the guest gets after its creation.
+// FirstSlot returns the first PCI slot for devices that are added after the guest's creation.
 func (s Spec) FirstSlot() int {
 	return 1 + len(s.Disks) + len(s.Nets) - len(s.Placed()) + builtIn
 }
 
-// Placed are the devices that have a Place.
+// Placed returns the devices that have a Place.
 func (s Spec) Placed() (all []Device) {
 	for i, d := range s.Disks {
 		if d.Slot != 0 {
@@ -90,7 +95,7 @@ func (s Spec) Placed() (all []Device) {
 	return all
 }
 
-// checkPlaces says why the devices can't be where the spec has them. Guests find disks and cards in the order of their slots.
+// checkPlaces validates the devices' PCI slots. Guests enumerate disks and NICs in slot order.
 func (s Spec) checkPlaces() error {
 	taken, last := map[int]bool{}, Device{}
 	for _, d := range s.Placed() {
@@ -110,7 +115,8 @@ func (s Spec) checkPlaces() error {
 	return nil
 }
 
-// place gives the devices that an order adds their places. The guest may have those that it has now for a while yet, so their slots are not free.
+// place assigns PCI slots to the devices that h adds. The guest may keep its current devices for a while, so their
+// slots count as taken.
 func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 	h = h.clone()
 	taken, next := map[int]bool{}, a.Numbered()
@@ -130,7 +136,7 @@ func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 		*p = Place{Slot: slot, Plug: a.Plugging.Turn}
 		return slot
 	}
-	var disk, card int // the slots of the last ones that stay
+	var disk, card int // slots of the last disk and the last NIC that remain
 	if n := len(next.Disks) - len(h.RemoveDisks); n > 0 {
 		disk = next.Disks[n-1].Slot
 	}
@@ -147,7 +153,8 @@ func (a *Assignment) place(h Hardware) (_ Hardware, refused string) {
 	return h, refused
 }
 
-// unplugged is a change for a guest that does not run. Whatever a host had made ready to plug its devices in is not theirs.
+// unplugged returns h for a guest that is not running. It clears Plug, so that anything a host had prepared for hot
+// plug is not matched to these devices.
 func (h Hardware) unplugged() Hardware {
 	h = h.clone()
 	for i := range h.AddDisks {
@@ -159,12 +166,12 @@ func (h Hardware) unplugged() Hardware {
 	return h
 }
 
-// Devices says that disks or network cards come or go.
+// Devices reports whether h adds or removes disks or NICs.
 func (h Hardware) Devices() bool {
 	return len(h.AddDisks)+len(h.RemoveDisks)+len(h.DropDisks)+len(h.AddCards)+len(h.RemoveCards) > 0
 }
 
-// Steps are the next disk and the next network card that come or go while the guest runs.
+// Steps returns the next pending disk change and the next pending NIC change, if they can be made while the guest runs.
 func (a Assignment) Steps() (all []Step) {
 	for _, s := range a.next() {
 		if a.Runs() && a.needsStop(s) == "" {
@@ -174,7 +181,7 @@ func (a Assignment) Steps() (all []Step) {
 	return all
 }
 
-// Plugged is the guest once all its steps are taken.
+// Plugged returns the assignment as it will be after all Steps.
 func (a Assignment) Plugged() Assignment {
 	a = a.Clone()
 	for steps := a.Steps(); len(steps) > 0 && a.take(steps[0]) == ""; {
@@ -183,13 +190,13 @@ func (a Assignment) Plugged() Assignment {
 	return a
 }
 
-// Plugs is the part of Waits that needs no stop.
+// Plugs returns the part of Waits that needs no stop.
 func (a Assignment) Plugs(size func(bytes uint64) string) []string {
 	later := a.Plugged().Waits(size)
 	return slices.DeleteFunc(a.Waits(size), func(what string) bool { return slices.Contains(later, what) })
 }
 
-// NeedStop says of the next disk and the next network card why they can't come or go while the guest runs.
+// NeedStop returns why the next pending disk change and NIC change can't be made while the guest runs.
 func (a Assignment) NeedStop() (all []string) {
 	for _, s := range a.next() {
 		if why := a.needsStop(s); a.Runs() && why != "" {
@@ -199,7 +206,8 @@ func (a Assignment) NeedStop() (all []string) {
 	return all
 }
 
-// next are the first changes that wait, of disks and of cards. Devices go before others come, because these get their numbers.
+// next returns the first pending disk change and the first pending NIC change. Removals come first, because added
+// devices reuse the numbers.
 func (a Assignment) next() (all []Step) {
 	w, p := a.Waiting, a.Plugging
 	disk := Step{Ready: Ready{Turn: p.Turn}, Begun: p.Disk == a.Term, Remove: len(w.RemoveDisks) > 0}
@@ -235,7 +243,7 @@ func (a Assignment) needsStop(s Step) string {
 	return ""
 }
 
-// plug takes a process's word that it is ready for a step.
+// plug records that a process is ready for a step.
 func plug(a *Assignment, cmd Command) string {
 	steps := a.Steps()
 	i := slices.IndexFunc(steps, func(s Step) bool { return s.Ready == cmd.Ready })
@@ -256,7 +264,7 @@ func plug(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// take makes a step part of the Spec.
+// take applies a step to the Spec.
 func (a *Assignment) take(s Step) (refused string) {
 	var h Hardware
 	w := a.Waiting
@@ -273,7 +281,7 @@ func (a *Assignment) take(s Step) (refused string) {
 	if refused = a.fit(h); refused != "" {
 		return refused
 	}
-	// An empty list would not come back from a snapshot as it was.
+	// Use nil for empty lists, which is how a snapshot restores them.
 	a.Waiting = w
 	a.Waiting.RemoveDisks, a.Waiting.AddDisks = orNone(w.RemoveDisks), orNone(w.AddDisks)
 	a.Waiting.RemoveCards, a.Waiting.AddCards = orNone(w.RemoveCards), orNone(w.AddCards)

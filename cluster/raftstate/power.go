@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Limits of a guest's settings for its start and end.
+// Limits of a guest's startup and shutdown settings.
 const (
 	MinStopMS     = 1000
 	MaxStopMS     = 24 * 60 * 60 * 1000
 	MaxStartAfter = 16
 )
 
-// CheckStop says what is wrong with a Spec's StopMS.
+// CheckStop validates a Spec's StopMS.
 func CheckStop(ms uint32) error {
 	if ms != 0 && (ms < MinStopMS || ms > MaxStopMS) {
 		return fmt.Errorf("stop_ms = %d: between %d and %d, or 0 for what the host's configuration says", ms, MinStopMS, MaxStopMS)
@@ -21,7 +21,7 @@ func CheckStop(ms uint32) error {
 	return nil
 }
 
-// checkNames looks at a Spec's StartAfter alone.
+// checkNames validates a Spec's StartAfter without looking at other guests.
 func checkNames(after []string) error {
 	if len(after) > MaxStartAfter {
 		return fmt.Errorf("start_after names %d guests; at most %d are possible", len(after), MaxStartAfter)
@@ -37,8 +37,8 @@ func checkNames(after []string) error {
 	return nil
 }
 
-// CheckStartAfter says what is wrong with the guests that a guest is to start after. find returns the StartAfter of
-// another guest, and whether that guest exists.
+// CheckStartAfter validates a guest's start dependencies: they must exist and form no cycle. find returns another
+// guest's StartAfter, and whether that guest exists.
 func CheckStartAfter(guest string, after []string, find func(name string) ([]string, bool)) error {
 	if err := checkNames(after); err != nil {
 		return err
@@ -51,7 +51,7 @@ func CheckStartAfter(guest string, after []string, find func(name string) ([]str
 			return fmt.Errorf("start_after: there is no guest %q", name)
 		}
 	}
-	// Guests that were deleted may still be named. One of them may be this one, which is being created again.
+	// Other guests may still depend on deleted guests, including this one if it is being recreated.
 	seen := map[string]bool{}
 	var leads func(name string) []string
 	leads = func(name string) []string {
@@ -79,7 +79,7 @@ func CheckStartAfter(guest string, after []string, find func(name string) ([]str
 	return nil
 }
 
-// mayFollow is CheckStartAfter among the guests of the state.
+// mayFollow runs CheckStartAfter against the guests in s.
 func (s *State) mayFollow(guest string, after []string) string {
 	err := CheckStartAfter(guest, after, func(name string) ([]string, bool) {
 		g, ok := s.guests[name]
@@ -94,7 +94,7 @@ func (s *State) mayFollow(guest string, after []string) string {
 	return ""
 }
 
-// setStartAfter changes which guests the guest starts after. State.Apply has looked at them.
+// setStartAfter replaces the guest's start dependencies. State.Apply has already validated them.
 func setStartAfter(a *Assignment, cmd Command) string {
 	a.Spec.StartAfter = slices.Clone(cmd.StartAfter)
 	return ""

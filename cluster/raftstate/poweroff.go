@@ -13,7 +13,7 @@ const (
 	PoweroffRestart PoweroffPolicy = "restart" // it is started again
 )
 
-// Stored is the policy as a Spec has it. The default is empty, so that it needs no cluster level.
+// Stored returns the form to store in a Spec. The default is stored as "", which requires no cluster level.
 func (p PoweroffPolicy) Stored() PoweroffPolicy {
 	if p == PoweroffStop {
 		return ""
@@ -32,7 +32,7 @@ func CheckPoweroff(p PoweroffPolicy) error {
 	return nil
 }
 
-// Halt is the cause of a stop that nobody ordered.
+// Halt is the cause of a stop that no operator requested.
 type Halt string
 
 const (
@@ -48,5 +48,5 @@ func (h Halt) Text() string {
 	return "powered itself off"
 }
 
-// StoppedByOperator reports whether the guest is meant to stay off. One that has powered itself off or crashed is not.
+// StoppedByOperator reports whether the guest is intentionally off, as opposed to having powered itself off or crashed.
 func (a Assignment) StoppedByOperator() bool { return a.Desired == DesiredStopped && a.Halted == "" }

@@ -1,6 +1,6 @@
 package raftstate
 
-// Stops reports that the guest is to shut down, for a stop or a reboot.
+// Stops reports whether the guest should shut down, for a stop or a reboot.
 func (a Assignment) Stops() bool { return a.Desired == DesiredStopped || a.Reboot }
 
 // CanReboot returns why the guest can't be rebooted, or "".
@@ -14,8 +14,8 @@ func (a Assignment) CanReboot() string {
 	return ""
 }
 
-// endReboot runs after every command. A stop request cancels the reboot. A boot after a failure completes it, unless pending hardware
-// changes still need the stop.
+// endReboot runs after every command. A stop request cancels the reboot. A boot after a failure completes it, unless
+// pending hardware changes still need the stop.
 func (a *Assignment) endReboot(k Kind, restartedBefore Term) {
 	booted := k == Start || a.Restarted != restartedBefore && a.Restarts()
 	if !a.Runs() || a.Desired != DesiredRunning || booted && a.Waiting.IsZero() {

@@ -5,16 +5,17 @@ import (
 	"slices"
 )
 
-// Restoration says that a host has whole disks ready which are to be a guest's from now on.
+// Restoration describes a complete set of restored disks, ready on one host, that are to become the guest's disks.
 type Restoration struct {
 	Host string `json:"host"`
-	// DiskBytes are the sizes of Spec.AllDisks for which they were made.
+	// DiskBytes are the sizes of Spec.AllDisks for which the disks were restored.
 	DiskBytes []uint64 `json:"disk_bytes"`
-	// Created tells the guest from a later one of its name. It is 0 with Create.
+	// Created distinguishes the guest from a later one of the same name. It is 0 with Create.
 	Created uint64 `json:"created,omitempty"`
-	// Isolated pulls the cables of all network cards.
+	// Isolated disconnects the virtual cables of all NICs.
 	Isolated bool `json:"isolated,omitempty"`
-	// MemoryOf says that the host has a memory that goes with the disks, and of which machine. The guest is suspended there then.
+	// MemoryOf is set if the host also has a memory image that matches the disks. It is the spec of the VM that the
+	// image came from. The guest then becomes suspended on that host.
 	MemoryOf *Spec `json:"memory_of,omitempty"`
 	// AnyOrder lets a new guest start after guests that do not exist yet.
 	AnyOrder bool `json:"any_order,omitempty" level:"6"`
@@ -23,13 +24,14 @@ type Restoration struct {
 // AnyOrderLevel is the cluster level of Restoration.AnyOrder.
 const AnyOrderLevel = 6
 
-// Restored is a restore that was decided. Its host learns by it that its disks are wanted, however long it was away.
+// Restored records a committed restore. It tells the host that its restored disks were accepted, no matter how long the
+// host was down.
 type Restored struct {
-	ID   string `json:"id"`   // of the command
-	Term Term   `json:"term"` // which the marker of the restored disks bears
+	ID   string `json:"id"`   // the command's ID
+	Term Term   `json:"term"` // the term of the restored disks' marker
 }
 
-// DiskBytes are the sizes of AllDisks.
+// DiskBytes returns the sizes of AllDisks.
 func (s Spec) DiskBytes() (sizes []uint64) {
 	for _, d := range s.AllDisks() {
 		sizes = append(sizes, d.SizeBytes)
@@ -37,14 +39,15 @@ func (s Spec) DiskBytes() (sizes []uint64) {
 	return sizes
 }
 
-// MayRestore says why a guest can't get other disks on a host now; "": it can.
+// MayRestore returns why the guest's disks can't be restored on host now, or "" if they can.
 func (a Assignment) MayRestore(host string) string {
 	switch {
 	case slices.ContainsFunc(a.Parties(), func(p Party) bool { return !a.IsGone(p) }):
 		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
 	case a.Desired != DesiredStopped:
 		return "the guest is meant to run; stop it first"
-	case len(a.Waiting.AddDisks)+len(a.Waiting.RemoveDisks)+len(a.Waiting.DropDisks) > 0: // it would get them with this very entry
+	// The restore's own entry would apply these pending changes.
+	case len(a.Waiting.AddDisks)+len(a.Waiting.RemoveDisks)+len(a.Waiting.DropDisks) > 0:
 		return "other disks wait for the guest, and the restored ones would not be those; take that back first"
 	case !slices.Contains(a.Spec.Hosts, host):
 		return fmt.Sprintf("%s is not among the guest's hosts %v", host, a.Spec.Hosts)
@@ -52,8 +55,8 @@ func (a Assignment) MayRestore(host string) string {
 	return ""
 }
 
-// restore makes the disks that a host has ready the current ones. They get a term of their own, which no older copy bears: from here on none of
-// those starts, on that host or on another one.
+// restore makes the restored disks the current ones. They get a new term that no older copy has, so no older copy can
+// start from then on, on this host or any other.
 func restore(a *Assignment, cmd Command, floor Term) string {
 	r := cmd.Restoration
 	switch {

@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// HardwareRevision changes whenever the guest's hardware or its pending changes are edited, or its disks or NICs are renumbered. Failovers and
-// hot plug steps keep it. The state machine compares it, so every version must compute the same value.
+// HardwareRevision returns a hash that changes whenever the guest's hardware or its pending changes are edited, or its
+// disks or NICs are renumbered. Failovers and hot plug steps do not change it. The state machine compares it, so every
+// version must compute the same value.
 func (a Assignment) HardwareRevision() string {
 	s := a.Numbered()
 	h := Hardware{
@@ -18,16 +19,17 @@ func (a Assignment) HardwareRevision() string {
 	for i := range h.AddDisks {
 		h.AddDisks[i].Since = 0
 	}
-	text, _ := json.Marshal(h) // it has only strings, numbers and flags
+	text, _ := json.Marshal(h) // cannot fail: h has only strings, numbers and booleans
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(text, a.Created)))
 }
 
-// Outdated reports that a hardware revision is given and is not the current one.
+// Outdated reports whether revision is set and differs from the current HardwareRevision.
 func (a Assignment) Outdated(revision string) bool {
 	return revision != "" && revision != a.HardwareRevision()
 }
 
-// Revision identifies the present value of the setting that commands of a kind replace. Every version must compute the same value.
+// Revision returns a hash of the current value of the setting that commands of kind k replace. Every version must
+// compute the same value.
 func (a Assignment) Revision(k Kind) string {
 	var value any
 	switch s := a.Spec; k {
@@ -61,7 +63,8 @@ func (a Assignment) Revision(k Kind) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%v/%d", value, a.Created)))
 }
 
-// Level is the cluster level that the command's revision needs. Its kind and its other fields have their own.
+// Level returns the cluster level that the command's Revision requires. Its kind and other fields have their own
+// levels.
 func (c Command) Level() int {
 	if c.Revision != "" && c.Kind != SetHardware {
 		return 6

@@ -2,7 +2,7 @@ package raftstate
 
 import "fmt"
 
-// setPhysicalBlocks changes the physical sector sizes of disks, by their numbers. 0 changes nothing.
+// setPhysicalBlocks changes physical sector sizes. sizes is indexed by disk number, and 0 changes nothing.
 func (s *Spec) setPhysicalBlocks(sizes []uint32) (refused string) {
 	if len(sizes) > len(s.Disks) {
 		return fmt.Sprintf("the guest has %d disks, and no disk %d", len(s.Disks), len(sizes)-1)
@@ -20,7 +20,7 @@ func (s Spec) hasPhysicalBlocks(sizes []uint32) bool {
 	return next.setPhysicalBlocks(sizes) == "" && otherPhysicalBlocks(s.Disks, next.Disks) == nil
 }
 
-// otherPhysicalBlocks is what setPhysicalBlocks needs to make next of now.
+// otherPhysicalBlocks returns the argument for setPhysicalBlocks that turns now into next.
 func otherPhysicalBlocks(now, next []DiskSpec) (sizes []uint32) {
 	for i, d := range next {
 		if _, has := now[i].Blocks(); d.PhysicalBlock != 0 && d.PhysicalBlock != has {

@@ -10,7 +10,7 @@ import (
 type setting struct {
 	level int // the lowest cluster level that supports it
 	apply func(*Assignment, Command) (refused string)
-	holds func(*Assignment, Command) bool // the guest still has the command's value
+	holds func(*Assignment, Command) bool // reports whether the guest still has the command's value
 }
 
 var settings = map[Kind]setting{
@@ -43,7 +43,8 @@ var settings = map[Kind]setting{
 	}},
 }
 
-// scalar is a setting that replaces one field. bind returns the field, the value to store, and an error if that value is invalid.
+// scalar is a setting that replaces one field. bind returns the field, the value to store, and an error if that value
+// is invalid.
 func scalar[V comparable](level int, bind func(*Spec, Command) (*V, V, error)) setting {
 	return setting{level, func(a *Assignment, c Command) string {
 		field, value, err := bind(&a.Spec, c)
@@ -61,7 +62,8 @@ func scalar[V comparable](level int, bind func(*Spec, Command) (*V, V, error)) s
 // IsSetting reports whether operators change a guest's Spec with commands of this kind.
 func (k Kind) IsSetting() bool { return settings[k].apply != nil }
 
-// Preview returns the Spec that a setting's command would give the guest, or why it is refused. It does not check against other guests.
+// Preview returns the Spec that would result from a setting's command, or why the command would be rejected. It skips
+// the checks that involve other guests.
 func (a Assignment) Preview(cmd Command) (_ Spec, refused string) {
 	a, cmd.Term = a.Clone(), a.Term
 	refused = change(&a, cmd, 0)
@@ -74,7 +76,7 @@ func (s Spec) checkPolicies() []error {
 		checkRestartDelay(s.RestartDelayMS)}
 }
 
-// CheckPanic says what is wrong with a policy that is given.
+// CheckPanic returns an error if p is empty or unknown.
 func CheckPanic(p PanicPolicy) error {
 	if p != PanicRestart && p != PanicStop && p != PanicKeep {
 		return fmt.Errorf("on_panic = %q: restart, stop or keep", p)
@@ -82,7 +84,7 @@ func CheckPanic(p PanicPolicy) error {
 	return nil
 }
 
-// CheckDrop says what is wrong with a Spec's DropReplicaMS.
+// CheckDrop validates a Spec's DropReplicaMS.
 func CheckDrop(ms uint32) error {
 	if ms != 0 && ms < 1000 {
 		return fmt.Errorf("drop_replica_ms = %d: at least 1000, or 0 for a guest that waits for its replica", ms)
@@ -90,7 +92,8 @@ func CheckDrop(ms uint32) error {
 	return nil
 }
 
-// machine is the spec without what may change under a guest's memory. A new field counts as hardware until it is named here.
+// machine returns the spec without the fields that may change while the guest's memory stays valid. A new field counts
+// as hardware unless it is cleared here.
 func (s Spec) machine() Spec {
 	s = s.Clone()
 	s.Hosts, s.StartAfter, s.OnPanic, s.DropReplicaMS, s.StopMS, s.UserFiles, s.Test = nil, nil, "", 0, 0, false, false

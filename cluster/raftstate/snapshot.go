@@ -9,16 +9,16 @@ import (
 	"slices"
 )
 
-// SnapshotVersion is the version of the snapshot's form. A reader refuses any other.
+// SnapshotVersion is the version of the snapshot format. Restore rejects any other.
 const SnapshotVersion = 1
 
 // MaxCommandBytes bounds one encoded command.
 const MaxCommandBytes = 256 << 10
 
 var (
-	// ErrSnapshot says that a snapshot can't be restored.
+	// ErrSnapshot means that a snapshot can't be restored.
 	ErrSnapshot = errors.New("pact snapshot")
-	// ErrCommand says that a log entry is no command.
+	// ErrCommand means that a log entry is not a valid command.
 	ErrCommand = errors.New("pact command")
 )
 
@@ -26,7 +26,7 @@ type snapshot struct {
 	Version int       `json:"version"`
 	Index   uint64    `json:"index"`
 	Floor   Term      `json:"floor"`
-	Guests  []*record `json:"guests"` // by name
+	Guests  []*record `json:"guests"` // sorted by name
 	Lives   []memory  `json:"lives,omitempty"`
 	Out     []Out     `json:"out,omitempty"`
 }
@@ -48,7 +48,7 @@ func (s *State) Snapshot() ([]byte, error) {
 func Restore(b []byte) (*State, error) {
 	var snap snapshot
 	if err := decodeStrict(b, &snap); err != nil {
-		// A later version may have fields that this one does not know; say which version it is.
+		// A newer format may have unknown fields. In that case, report its version.
 		var v struct {
 			Version int `json:"version"`
 		}
@@ -86,7 +86,7 @@ func Restore(b []byte) (*State, error) {
 	return s, nil
 }
 
-// Check reports the first rule of an assignment's form that is broken.
+// Check returns an error for the first invariant that the assignment violates.
 func (a Assignment) Check() error {
 	if !ValidGuestName(a.Guest) {
 		return fmt.Errorf("%q is no guest's name", a.Guest)
@@ -124,7 +124,7 @@ func (a Assignment) Check() error {
 		return fmt.Errorf("term %d leaves no room for later ones", a.Term)
 	}
 	needed := []string{a.Replica.Host, a.CurrentDisk.Host}
-	if a.Mode != Stopped { // the host that ran it last may have left since
+	if a.Mode != Stopped { // a stopped guest's last primary may have left the host list
 		needed = append(needed, a.Primary.Host)
 	}
 	for _, h := range needed {
@@ -159,7 +159,7 @@ func (a Assignment) Check() error {
 	return a.checkSuspension()
 }
 
-// EncodeCommand writes a command as a log entry.
+// EncodeCommand encodes a command as a log entry.
 func EncodeCommand(cmd Command) ([]byte, error) {
 	b, err := json.Marshal(cmd)
 	if err != nil {
@@ -171,8 +171,8 @@ func EncodeCommand(cmd Command) ([]byte, error) {
 	return b, nil
 }
 
-// DecodeCommand reads a log entry. An unknown field is an error: a voter must not apply half of what a
-// later version means.
+// DecodeCommand decodes a log entry. An unknown field is an error, because a voter must not partially apply a command
+// from a newer version.
 func DecodeCommand(b []byte) (Command, error) {
 	if len(b) > MaxCommandBytes {
 		return Command{}, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrCommand, len(b), MaxCommandBytes)

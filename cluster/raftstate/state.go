@@ -5,25 +5,25 @@ import (
 	"slices"
 )
 
-// State is everything that Raft decides. Its zero value is not usable; see NewState. It is not safe
-// for concurrent use.
+// State is the replicated state of all guests and quarantined hosts. Create it with NewState; the zero value is not
+// usable. It is not safe for concurrent use.
 type State struct {
 	index  uint64
-	floor  Term // the highest term of any guest that was deleted: a later guest starts above it
+	floor  Term // the highest term of any deleted guest; later guests start above it
 	guests map[string]*record
 	// lives remembers the IDs of the last Create and Delete commands, oldest first, so that a late
 	// duplicate of a Create does not bring a deleted guest back.
 	lives []memory
-	out   []Out // the hosts that are kept out, by host and kind
+	out   []Out // quarantined hosts, sorted by host and kind
 }
 
 type record struct {
 	Assignment Assignment `json:"assignment"`
-	// Recent remembers what became of the last commands, oldest first.
+	// Recent holds the outcomes of the latest commands, oldest first, for deduplication.
 	Recent []memory `json:"recent,omitempty"`
 }
 
-// memory is the outcome of one command.
+// memory is the recorded outcome of one command.
 type memory struct {
 	ID      string `json:"id"`
 	Kind    Kind   `json:"kind"`
@@ -35,17 +35,17 @@ type memory struct {
 }
 
 const (
-	// recentMax limits the commands that are remembered for each guest. Duplicates come within seconds, while their
-	// proposer goes on asking, and a proposer has only a few commands under way. Most applied commands raise the term,
-	// which rules out later duplicates; SetDesired and refused commands do not.
+	// recentMax limits the outcomes kept per guest. Duplicates arrive within seconds, while their proposer retries, and
+	// a proposer has only a few commands in flight. Most applied commands increment the term, which rules out later
+	// duplicates; SetDesired and rejected commands do not.
 	recentMax = 128
 	livesMax  = 256
 )
 
-// NewState is the state before the first command.
+// NewState returns an empty state.
 func NewState() *State { return &State{guests: map[string]*record{}} }
 
-// Index is the Raft index of the last command.
+// Index returns the Raft index of the last command.
 func (s *State) Index() uint64 { return s.index }
 
 // Guest returns a copy of a guest's assignment.
@@ -57,7 +57,7 @@ func (s *State) Guest(name string) (Assignment, bool) {
 	return g.Assignment.Clone(), true
 }
 
-// Guests returns copies of all assignments, by name.
+// Guests returns copies of all assignments, sorted by name.
 func (s *State) Guests() []Assignment {
 	all := make([]Assignment, 0, len(s.guests))
 	for _, g := range s.guests {
@@ -67,7 +67,7 @@ func (s *State) Guests() []Assignment {
 	return all
 }
 
-// Clone copies an assignment with all that it refers to.
+// Clone returns a deep copy of the assignment.
 func (a Assignment) Clone() Assignment {
 	a.Unproven = slices.Clone(a.Unproven)
 	a.Gone = slices.Clone(a.Gone)
@@ -76,7 +76,7 @@ func (a Assignment) Clone() Assignment {
 	return a
 }
 
-// Clone copies a spec with all that it refers to.
+// Clone returns a copy of the spec with its own lists of hosts, disks, NICs and start dependencies.
 func (s Spec) Clone() Spec {
 	s.Hosts = slices.Clone(s.Hosts)
 	s.Disks = slices.Clone(s.Disks)
@@ -85,16 +85,17 @@ func (s Spec) Clone() Spec {
 	return s
 }
 
-// IsGone says whether a party of the assignment is known to have ended.
+// IsGone reports whether the process p is known to have exited.
 func (a Assignment) IsGone(p Party) bool { return slices.Contains(a.Gone, p) }
 
-// Runs says that the assignment lets its primary run the guest.
+// Runs reports whether the assignment lets its primary run the guest.
 func (a Assignment) Runs() bool { return a.Mode == Solo || a.Mode == Protected }
 
-// RanAfter reports that the guest runs, or has got a primary after a term. That may have come and gone between two looks.
+// RanAfter reports whether the guest is running, or got a new primary after term t. That primary may have started and
+// stopped between two polls.
 func (a Assignment) RanAfter(t Term) bool { return a.Runs() || a.Tenure > t }
 
-// Parties are the processes that may run the guest, or take it over.
+// Parties returns the processes that may run the guest or take it over.
 func (a Assignment) Parties() []Party {
 	switch a.Mode {
 	case Solo:

@@ -14,7 +14,7 @@ const DefaultStorage = "default"
 // SetStorage changes the storage of a stopped guest's disk: Disk and Storage. It needs level 5.
 const SetStorage Kind = "set-storage"
 
-// StorageName is Storage, or DefaultStorage.
+// StorageName returns Storage, or DefaultStorage if that is empty.
 func (d DiskSpec) StorageName() string { return cmp.Or(d.Storage, DefaultStorage) }
 
 // OnNamedStorage reports whether the disk belongs outside the state directory.
@@ -27,7 +27,7 @@ func (d *DiskSpec) SetStorage(name string) {
 	}
 }
 
-// CheckStorage validates Storage. Only the hosts know whether they have it.
+// CheckStorage validates the name in Storage. Only the hosts know whether that storage exists.
 func (d DiskSpec) CheckStorage() error {
 	if d.ReadOnly && d.OnNamedStorage() {
 		return errors.New("a read-only disk is a file or link that you put into the guest's directory: omit the storage")

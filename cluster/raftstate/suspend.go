@@ -6,40 +6,40 @@ import (
 	"slices"
 )
 
-// Suspension says where the memory of a stopped guest is kept. It begins with a Stop that has Suspend set, or with a Restoration that has a
-// memory, and ends with its term: so a saved memory runs at most once.
+// Suspension records where a suspended guest's memory is saved. It is created by a Stop with Suspend set, or by a
+// Restoration with a memory image. It is cleared when the term changes, so a saved memory image runs at most once.
 //
-// Each host saves its own copy, and goes on from it with its own disks. The replica's is as good as the primary's for the
-// reason for which it could have taken over.
+// Each host saves its own image, and resumes from it with its own disks. The replica's image is as good as the
+// primary's for the same reason that the replica could have taken over.
 type Suspension struct {
-	// Term is that of the entry, and the name of the images. 0: the guest was not suspended.
+	// Term is the term of the entry that suspended the guest, and also names the images. 0 means not suspended.
 	Term Term `json:"term"`
-	// Writing are processes that hold the memory, and whose hosts have not said yet what has become of it.
+	// Writing lists the processes that hold the memory, and whose hosts have not yet reported whether it was saved.
 	Writing []Party `json:"writing,omitempty"`
-	// Hosts have a whole image.
+	// Hosts lists the hosts with a complete image.
 	Hosts []string `json:"hosts,omitempty"`
-	// Lost are hosts whose image is of no use.
+	// Lost lists the hosts whose image is unusable.
 	Lost []LostImage `json:"lost,omitempty"`
-	// ResumeOn is the host on which an operator wants the guest to go on; empty: any.
+	// ResumeOn is the host on which the operator wants to resume the guest. Empty means any host.
 	ResumeOn string `json:"resume_on,omitempty"`
 }
 
-// LostImage says why a host can't resume a guest.
+// LostImage records why a host can't resume a guest.
 type LostImage struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason"`
 }
 
-// Stands reports that the guest is suspended: some host has its memory, or may have it.
+// Stands reports whether the guest is suspended, that is, whether some host has or may have its memory.
 func (s Suspension) Stands() bool { return len(s.Writing)+len(s.Hosts) > 0 }
 
-// Has reports that a host has a whole image.
+// Has reports whether host has a complete image.
 func (s Suspension) Has(host string) bool { return slices.Contains(s.Hosts, host) }
 
-// Writes reports that a process is to write an image.
+// Writes reports whether the process p is expected to write an image.
 func (s Suspension) Writes(p Party) bool { return slices.Contains(s.Writing, p) }
 
-// Keepers are the hosts that have an image, and then those that may have one.
+// Keepers returns the hosts that have an image, followed by those that may have one.
 func (s Suspension) Keepers() []string {
 	all := slices.Clone(s.Hosts)
 	for _, p := range s.Writing {
@@ -48,8 +48,9 @@ func (s Suspension) Keepers() []string {
 	return all
 }
 
-// Resumer is the host that is to resume the guest, of those that are able to: the operator's choice, else the one that ran it last, else any with an
-// image; "": there is none. It is a preference. Where members differ on who is able, the first Start wins.
+// Resumer returns the host that should resume the guest, or "" if there is none. Among the able hosts it prefers the
+// operator's choice, then the last primary's host, then any host with an image. This is only a preference. If members
+// disagree on which host is able, the first Start wins.
 func (a Assignment) Resumer(able func(host string) bool) string {
 	s := a.Suspended
 	if slices.Contains(s.Keepers(), s.ResumeOn) && able(s.ResumeOn) {
@@ -63,7 +64,7 @@ func (a Assignment) Resumer(able func(host string) bool) string {
 	return ""
 }
 
-// KeepsMachine says why something of the guest's machine can't change now; "": no saved memory depends on it.
+// KeepsMachine returns why the guest's hardware can't change now, or "" if no saved memory depends on it.
 func (a Assignment) KeepsMachine() string {
 	if !a.Suspended.Stands() {
 		return ""
@@ -71,7 +72,7 @@ func (a Assignment) KeepsMachine() string {
 	return "the guest is suspended, and its memory fits only the machine and the disks that it has: resume and stop it first, or discard its memory"
 }
 
-// CanSuspend says why an operator can't have the guest suspended; "": he can.
+// CanSuspend returns why the guest can't be suspended, or "" if it can.
 func (a Assignment) CanSuspend() string {
 	switch {
 	case a.Suspended.Stands():
@@ -89,19 +90,20 @@ func (s Suspension) clone() Suspension {
 	return s
 }
 
-// without forgets the images of hosts.
+// without removes the images of the hosts for which leaves is true.
 func (s *Suspension) without(leaves func(host string) bool) {
 	s.Writing = slices.DeleteFunc(s.Writing, func(p Party) bool { return leaves(p.Host) })
 	s.Hosts = slices.DeleteFunc(s.Hosts, leaves)
 }
 
-// suspension is what a Stop of the next term makes of the processes that hold the guest's memory.
+// suspension returns the Suspension for a Stop that is about to increment the term. Every process that holds the
+// guest's memory is to write an image.
 func suspension(a *Assignment) Suspension {
 	lacksMemory := func(p Party) bool { return a.IsGone(p) || a.Mirrored && p == a.Replica }
 	return Suspension{Term: a.Term + 1, Writing: slices.DeleteFunc(a.Parties(), lacksMemory)}
 }
 
-// saved records that the image of a process is whole and durable.
+// saved records that a process's image is complete and durable.
 func saved(a *Assignment, cmd Command) string {
 	s := &a.Suspended
 	if !s.Writes(cmd.By) {
@@ -112,7 +114,8 @@ func saved(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// imageLost records that a host can't resume the guest. With the last image an order to resume ends too: nobody has asked for a boot.
+// imageLost records that a host can't resume the guest. Losing the last image also cancels a request to resume, because
+// the operator did not ask for a cold boot.
 func imageLost(a *Assignment, cmd Command) string {
 	s, host := &a.Suspended, cmd.By.Host
 	if !slices.Contains(s.Keepers(), host) {
@@ -129,7 +132,7 @@ func imageLost(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// wantResumed is SetDesired for an operator who wants no boot, should the memory have been lost meanwhile.
+// wantResumed is like SetDesired, but never causes a cold boot if the saved memory has been lost in the meantime.
 func wantResumed(a *Assignment, cmd Command) string {
 	switch host := cmd.Other.Host; {
 	case !a.Suspended.Stands():
@@ -141,7 +144,7 @@ func wantResumed(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// discard gives the saved memory up. What is left is a guest whose plug was pulled.
+// discard drops the saved memory. To the guest this is a power failure.
 func discard(a *Assignment) string {
 	if !a.Suspended.Stands() {
 		return "the guest is not suspended"
@@ -150,8 +153,8 @@ func discard(a *Assignment) string {
 	return ""
 }
 
-// resume is the Start of a suspended guest, by a process that has read its host's image. To the disks it is a takeover: the copy that was current
-// stays so until the new primary's Mark.
+// resume applies the Start of a suspended guest by a process that has loaded its host's image. The disks are handled as
+// in a failover: CurrentDisk does not change until the new primary commits a Mark.
 func resume(a *Assignment, cmd Command) string {
 	s := a.Suspended
 	switch {

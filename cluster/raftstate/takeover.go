@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// protect entitles a replica that holds everything up to the end of an epoch.
+// protect assigns a replica that has all state up to the end of the command's epoch.
 func protect(a *Assignment, cmd Command) string {
 	if r := byPrimary(a, cmd); r != "" {
 		return r
@@ -21,8 +21,8 @@ func protect(a *Assignment, cmd Command) string {
 	case !slices.Contains(a.Spec.Hosts, other.Host):
 		return fmt.Sprintf("%s is not among the guest's hosts %v", other.Host, a.Spec.Hosts)
 	case !marked(a):
-		// The replica's disk is about to become a copy of this one. Were it still recorded as the
-		// current one, a later cold start would trust what a broken synchronization left there.
+		// The replica's disk is about to become a copy of the primary's. If it were still recorded as current, a later
+		// cold start would trust whatever an interrupted sync left on it.
 		return fmt.Sprintf("the primary's disk on %s is not marked as the current one yet (%s is)", a.Primary.Host, a.CurrentDisk.Host)
 	case cmd.EpochTerm > a.Term:
 		return fmt.Sprintf("epoch %d is said to be of term %d, the guest is at term %d", cmd.Epoch, cmd.EpochTerm, a.Term)
@@ -33,13 +33,13 @@ func protect(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// marked says that the primary's disk is the current one, and no other can be newer.
+// marked reports whether the primary's disk copy is current and no other copy can be newer.
 func marked(a *Assignment) bool {
 	return !a.Spec.KeepsState() || len(a.Unproven) == 0 && a.CurrentDisk.Host == a.Primary.Host
 }
 
-// promote is the takeover: by the replica that the last assignment names, from an epoch no older than
-// the one that it was entitled with.
+// promote applies a failover. Only the assigned replica may take over, and only from an epoch that is not older than
+// Base.
 func promote(a *Assignment, cmd Command) string {
 	switch {
 	case a.Mode != Protected:
@@ -64,7 +64,8 @@ func promote(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// goSolo ends the replica's right. From solo it only raises the term, so that every earlier proposal is refused.
+// goSolo revokes the replica's right to take over. In mode Solo it only increments the term, so that every earlier
+// proposal is rejected.
 func goSolo(a *Assignment, cmd Command) string {
 	if r := byPrimary(a, cmd); r != "" {
 		return r
@@ -89,7 +90,7 @@ func surrender(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// switchover exchanges the roles; the final epoch is what both sides hold.
+// switchover swaps the roles of the primary and the replica. Both hold the final epoch.
 func switchover(a *Assignment, cmd Command) string {
 	if r := protectedBy(a, cmd); r != "" {
 		return r
@@ -112,8 +113,8 @@ func switchover(a *Assignment, cmd Command) string {
 	return ""
 }
 
-// cancel ends a switchover that got no answer. It raises the term, so that no duplicate of the Switchover is applied
-// later.
+// cancel aborts a switchover whose outcome is unknown. It increments the term, so that no duplicate of the Switchover
+// can be applied later.
 func cancel(a *Assignment, cmd Command) string {
 	if r := protectedBy(a, cmd); r != "" {
 		return r
@@ -127,13 +128,13 @@ func mark(a *Assignment, cmd Command) string {
 	if r := byPrimary(a, cmd); r != "" {
 		return r
 	}
-	// The marker was written in this tenure. The command does not say in which term, so only the first term is proved.
+	// The marker was written in Tenure or a later term. The command does not say which, so only Tenure is proven.
 	a.CurrentDisk = DiskCopy{Host: a.Primary.Host, Term: a.Tenure}
 	a.Unproven = nil
 	return ""
 }
 
-// disclaim records that a party's process has ended, by the word of its own host or of an operator.
+// disclaim records that a process has exited, as reported by its own host or by an operator.
 func disclaim(a *Assignment, cmd Command) string {
 	by := cmd.By
 	party := a.Runs() && !by.IsZero() && (by == a.Primary || by == a.Replica)

@@ -2,16 +2,16 @@ package raftstate
 
 import "regexp"
 
-// TrialKernel is what the guest of a trial boots.
+// TrialKernel is the kernel that a trial guest boots.
 const TrialKernel = "builtin:ledger"
 
 var trialName = regexp.MustCompile(`^qualify-[0-9a-f]{12}$`)
 
-// IsTrialName says whether a guest of that name may be a trial.
+// IsTrialName reports whether the name has the form of a trial guest's name.
 func IsTrialName(guest string) bool { return trialName.MatchString(guest) }
 
-// IsTrial says whether the guest is a trial: one that is made to be taken over again and again, while a pair of hosts is qualified. Its takeovers
-// are ordered ones, which count against no host, and its disks are nobody's.
+// IsTrial reports whether the guest is a trial guest, which is created to fail over repeatedly while a pair of hosts is
+// being qualified. Its failovers are deliberate and count against no host, and its disks hold no user data.
 func (a Assignment) IsTrial() bool {
 	return IsTrialName(a.Guest) && a.Spec.Test && a.Spec.Kernel == TrialKernel
 }

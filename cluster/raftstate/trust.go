@@ -5,21 +5,23 @@ import (
 	"strings"
 )
 
-// Trust is what a guest's firmware checks and measures.
+// Trust holds a guest's Secure Boot and TPM settings.
 type Trust struct {
-	// SecureBoot lets only programs boot that Microsoft has signed, or whom the guest has added to its variables.
+	// SecureBoot boots only binaries that are signed by Microsoft, or by a signer that the guest has enrolled in its
+	// UEFI variables.
 	SecureBoot bool `json:"secure_boot,omitempty"`
-	// TPM gives the guest a TPM 2.0. Its state lies in the firmware's disk (AllDisks).
+	// TPM gives the guest a TPM 2.0. Its state is stored on the firmware's disk (see AllDisks).
 	TPM bool `json:"tpm,omitempty"`
-	// FollowFirmware has a guest with a TPM take its host's firmware at each cold start, as other guests do. Without it the guest keeps the
-	// firmware that its TPM has measured.
+	// FollowFirmware makes a guest with a TPM use its host's firmware at each cold start, as other guests do. Otherwise
+	// the guest keeps the firmware that its TPM has measured.
 	FollowFirmware bool `json:"follow_firmware,omitempty"`
 }
 
-// TPMBytes is how much larger the firmware's disk is for a TPM.
+// TPMBytes is the extra space on the firmware's disk for the TPM's state.
 const TPMBytes = 1 << 20
 
-// firmwareDisk is the disk of the firmware. That of a guest which gets its TPM later has grown.
+// firmwareDisk returns the spec of the firmware's disk. A TPM may have been added later, so the size without one is
+// listed in Grown.
 func (s Spec) firmwareDisk() DiskSpec {
 	if s.Trust.TPM {
 		return DiskSpec{SizeBytes: FirmwareBytes + TPMBytes, Grown: []uint64{FirmwareBytes}, Shifted: s.FirmwareShifted}
@@ -37,7 +39,7 @@ func (s Spec) checkTrust() error {
 	return nil
 }
 
-// setTrust gives a spec another Trust, if there is one.
+// setTrust replaces s.Trust, unless t is nil.
 func (s *Spec) setTrust(t *Trust) (refused string) {
 	if t == nil {
 		return ""
@@ -49,7 +51,7 @@ func (s *Spec) setTrust(t *Trust) (refused string) {
 	return ""
 }
 
-// Words name it for people.
+// Words returns a human-readable description.
 func (t Trust) Words() string {
 	var all []string
 	if t.SecureBoot {

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 )
 
-// Unlike names what keeps a memory of another spec from going on in a machine of this one.
+// Unlike lists the differences that prevent a memory image taken with the other spec from resuming in a VM with this
+// one.
 func (s Spec) Unlike(other Spec) (parts []string) {
 	a, b := s.machine(), other.machine()
 	differ := func(name string, x, y any) {
-		one, _ := json.Marshal(x) // specs are made for that
+		one, _ := json.Marshal(x) // cannot fail: specs are designed for JSON
 		two, _ := json.Marshal(y)
 		if !bytes.Equal(one, two) {
 			parts = append(parts, name)

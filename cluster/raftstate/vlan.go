@@ -10,13 +10,13 @@ import (
 // MaxVLAN is the highest VLAN ID. IEEE 802.1Q reserves 4095.
 const MaxVLAN = 4094
 
-// Trunk is the VLAN by which a request asks for all frames, tagged or not, as in VMware. It is never stored.
+// Trunk is the VLAN ID that requests all frames, tagged or not, as in VMware. It is never stored.
 const Trunk = 4095
 
 // UntaggedOnly is the Filter of a NIC that carries only untagged frames.
 const UntaggedOnly = 4096
 
-// How users write VLAN 0 and Trunk.
+// User-facing names for VLAN 0 and Trunk.
 const (
 	NoVLAN    = "none"
 	TrunkVLAN = "trunk"
@@ -60,7 +60,8 @@ func (n *NetSpec) SetVLAN(id int) {
 	}
 }
 
-// IsTrunk reports whether a stored NIC carries all VLANs. So does every NIC without a VLAN that was stored before level 6.
+// IsTrunk reports whether a stored NIC carries all VLANs. This includes every NIC without a VLAN that was
+// stored before level 6.
 func (n NetSpec) IsTrunk() bool { return n.Filter() == 0 }
 
 // StoredVLANs converts the spec of a request for a new guest to its stored form.
@@ -124,7 +125,8 @@ func (n *NetSpec) MoveTo(network string) error {
 	return nil
 }
 
-// MoveToMapped is MoveTo for a mapping of the NIC's own VLAN, such as lan/20=br20. There a bare bridge stands for that VLAN, so the NIC adds no tag.
+// MoveToMapped is like MoveTo, for a mapping that names the NIC's own VLAN, such as lan/20=br20. There a bare bridge
+// stands for that VLAN, so the NIC adds no tag.
 func (n *NetSpec) MoveToMapped(network string) error {
 	if !n.IsTrunk() {
 		n.SetVLAN(0)
@@ -132,7 +134,7 @@ func (n *NetSpec) MoveToMapped(network string) error {
 	return n.MoveTo(network)
 }
 
-// Filter is what the NIC's process applies: a VLAN ID, UntaggedOnly, or 0 for a trunk.
+// Filter returns the VLAN filter that the data plane applies: a VLAN ID, UntaggedOnly, or 0 for a trunk.
 func (n NetSpec) Filter() int {
 	if n.Untagged {
 		return UntaggedOnly

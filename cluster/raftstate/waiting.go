@@ -5,19 +5,21 @@ import (
 	"slices"
 )
 
-// What a machine can't get while it runs, or while its memory is saved, waits in Assignment.Waiting. It becomes part of the Spec with the entry after
-// which nobody holds the guest's memory any more, so every process that is started from then on has it.
+// Hardware changes that can't be made while the guest is running or suspended are kept in Assignment.Waiting. They are
+// applied to the Spec by the entry after which no process or image holds the guest's memory, so every process started
+// from then on sees them.
 
-// holdsMemory reports that a process or a file may have the guest's memory, which fits only the machine that it has now.
+// holdsMemory reports whether a process or a saved image may hold the guest's memory, which is valid only for the
+// current hardware.
 func (a Assignment) holdsMemory() bool { return a.Mode != Stopped || a.Suspended.Stands() }
 
-// Next is the guest's spec once it has got what waits.
+// Next returns the guest's spec with the pending changes applied.
 func (a Assignment) Next() Spec {
-	s, _ := a.Spec.with(a.Waiting, a.Term) // it was tried when it began to wait
+	s, _ := a.Spec.with(a.Waiting, a.Term) // validated when the changes were queued
 	return s
 }
 
-// With returns the guest with other hardware, or says why it can't have that.
+// With returns the assignment with the hardware change applied or queued, or why the change is rejected.
 func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	if h.Devices() || h.TakeBack && a.Waiting.Devices() {
 		a.Plugging = Plugging{Turn: a.Plugging.Turn + 1}
@@ -45,7 +47,8 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 		return a, refused
 	}
 	h.DiskBytes, h.Cards = nil, nil
-	if n := max(len(h.DiskBuses), len(h.PhysicalBlocks)) - 1; n >= len(a.Spec.Disks)-len(a.Waiting.RemoveDisks) { // a host may be making it ready for hot plug
+	// A host may be preparing that disk for hot plug.
+	if n := max(len(h.DiskBuses), len(h.PhysicalBlocks)) - 1; n >= len(a.Spec.Disks)-len(a.Waiting.RemoveDisks) {
 		return a, fmt.Sprintf("the guest has no disk %d yet, or is about to lose it", n)
 	}
 	for _, c := range h.NICs {
@@ -100,7 +103,7 @@ func (a Assignment) With(h Hardware) (_ Assignment, refused string) {
 	return a, ""
 }
 
-// exchange says which devices go and come, where so many of them stay.
+// exchange returns the devices to remove and add to turn now into next, given that the first stay devices remain.
 func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
 	for n := stay; n < len(now); n++ {
 		remove = append(remove, n)
@@ -108,27 +111,28 @@ func exchange[T any](now, next []T, stay int) (remove []int, add []T) {
 	return remove, append(add, next[stay:]...)
 }
 
-// fit gives the guest other hardware at once.
+// fit applies a hardware change to the Spec immediately.
 func (a *Assignment) fit(h Hardware) (refused string) {
 	s, refused := a.Spec.with(h, a.Term)
 	if refused != "" {
 		return refused
 	}
-	if !a.Spec.KeepsState() && s.KeepsState() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) { // nobody has a copy of its disks yet, whatever the markers of the time before say
+	// No host has a copy of these disks yet, so earlier markers are irrelevant.
+	if !a.Spec.KeepsState() && s.KeepsState() || a.Mode == Stopped && s.hasOnlyNewDisks(a.Term) {
 		a.CurrentDisk.Term, a.Unproven = 0, nil
 	}
 	a.Spec = s
 	return ""
 }
 
-// endWaiting gives the guest what waits, if it can have it now.
+// endWaiting applies the pending hardware changes if that is possible now.
 func (a *Assignment) endWaiting() {
 	if !a.Waiting.IsZero() && !a.holdsMemory() && a.fit(a.Waiting.unplugged()) == "" {
 		a.Waiting = Hardware{}
 	}
 }
 
-// clone shares identity and trust, which nobody changes.
+// clone copies h. Identity and Trust stay shared, because they are never modified.
 func (h Hardware) clone() Hardware {
 	h.DiskBytes, h.Cards = slices.Clone(h.DiskBytes), slices.Clone(h.Cards)
 	h.DiskBuses, h.PhysicalBlocks, h.NICs = slices.Clone(h.DiskBuses), slices.Clone(h.PhysicalBlocks), slices.Clone(h.NICs)
@@ -137,7 +141,7 @@ func (h Hardware) clone() Hardware {
 	return h
 }
 
-// Waits names for people what waits. size puts a number of bytes into words.
+// Waits returns human-readable descriptions of the pending changes. size formats a byte count.
 func (a Assignment) Waits(size func(bytes uint64) string) (all []string) {
 	w := a.Waiting
 	add := func(is bool, format string, args ...any) {
