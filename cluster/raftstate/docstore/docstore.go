@@ -1,9 +1,10 @@
-// Package docstore is what all members know beside guests, members and users: small documents, each under a kind and a name. Who has
-// acknowledged an alarm, whom to tell of one, how long a guest may be without protection. It is pure: Raft replicates the table and orders
-// the changes.
+// Package docstore is the replicated store for cluster state other than guests, members and users. It holds small JSON
+// documents, each identified by a kind and a name: for example, alarm acknowledgements, alarm recipients, and how long
+// a guest may stay unprotected. Every change is a compare-and-swap on the document's version. The package is a pure
+// state machine: Raft replicates the table and orders the changes.
 //
-// The board does not know what a document means. The package that owns a kind says so, checks what it posts, and takes whatever else it
-// finds there for absent: a later version may have posted it.
+// The store does not interpret documents. The package that owns a kind defines its meaning and validates what it
+// writes. It must treat a document that it does not understand as absent, because a newer version may have written it.
 package docstore
 
 import (
@@ -16,61 +17,64 @@ import (
 	"unicode/utf8"
 )
 
-// Document is one entry of the board.
+// Document is one stored document.
 type Document struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	// Version is the index of the log entry that posted it. It never comes again, whatever is removed and posted anew.
+	// Version is the index of the log entry that wrote the document. It never repeats, even if the document is removed
+	// and recreated.
 	Version uint64          `json:"version"`
 	Body    json.RawMessage `json:"body"`
-	// By is who has ordered it, and AtUnix when, by the clock of the member that proposed it.
+	// By is the user who requested the change. AtUnix is its time, by the proposing member's clock.
 	By     string `json:"by,omitempty"`
 	AtUnix int64  `json:"at_unix,omitempty"`
-	// Seen is the index that the table had reached when a member read it there. It is no part of the document.
+	// Seen is the member's applied index when it read the document. It is not stored.
 	Seen uint64 `json:"-"`
 }
 
-// Change posts, replaces or removes one document.
+// Change creates, replaces or removes one document.
 type Change struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	// Replaces is the version that the proposer has seen, 0 where there was no such document: whoever changes what somebody else has changed
-	// meanwhile is refused.
+	// Replaces is the version that the proposer read, or 0 if the document did not exist. The change is rejected if the
+	// document has changed since.
 	Replaces uint64 `json:"replaces,omitempty"`
-	// Seen is the index that the proposer's own table had reached. A late copy of a change does not bring back what was removed after it.
+	// Seen is the proposer's applied index. It keeps a late duplicate from recreating a document that was removed
+	// afterwards.
 	Seen uint64 `json:"seen,omitempty"`
-	// Body is the new content; missing: the document is removed.
+	// Body is the new content. An empty Body removes the document.
 	Body   json.RawMessage `json:"body,omitempty"`
 	By     string          `json:"by,omitempty"`
 	AtUnix int64           `json:"at_unix,omitempty"`
 }
 
 const (
-	// BodyMax bounds a document, and documentsMax the documents of a kind.
+	// BodyMax limits the size of a document in bytes, and documentsMax the number of documents per kind.
 	BodyMax      = 16 << 10
 	documentsMax = 4096
 	kindsMax     = 64
 	nameMax      = 200
 	byMax        = 200
-	// bytesMax bounds the bodies of all documents: the whole table is in each snapshot.
+	// bytesMax limits the total size of all bodies, because every snapshot contains the whole table.
 	bytesMax = 16 << 20
 )
 
 var kindSyntax = regexp.MustCompile(`^[a-z][a-z0-9-]{0,30}$`)
 
-// Table is the whole board. Its zero value is empty, and usable.
+// Table holds all documents. The zero value is an empty table, ready to use.
 type Table struct {
-	// Documents are by kind, and then by name.
+	// Documents is keyed by kind, then by name.
 	Documents map[string]map[string]Document `json:"documents,omitempty"`
-	// Removed is, by kind, the index of the last entry that has removed a document.
+	// Removed maps each kind to the index of the last entry that removed a document of that kind.
 	Removed map[string]uint64 `json:"removed,omitempty"`
 }
 
-// Apply carries out a change that stands in the log at an index, or says why it is refused. A copy of a change that was applied counts as
-// applied as long as the document is still its result.
+// Apply applies the change at the given log index, or returns why it is rejected. A duplicate of an applied change
+// counts as applied as long as the document is still its result.
 func (t *Table) Apply(c Change, index uint64) (refused string) {
 	if b, err := json.Marshal(c.Body); err == nil && len(c.Body) > 0 {
-		// As a snapshot writes it. Otherwise members that were restored from one would compare with other bytes than the rest.
+		// Normalize the body as a snapshot would. Otherwise members restored from a snapshot would compare different
+		// bytes than the others.
 		c.Body = b
 	}
 	if err := c.check(); err != nil {
@@ -91,7 +95,7 @@ func (t *Table) Apply(c Change, index uint64) (refused string) {
 			delete(t.Documents, c.Kind)
 		}
 		if len(t.Documents) == 0 {
-			t.Documents = nil // as it is after a snapshot
+			t.Documents = nil // match the state after restoring a snapshot
 		}
 		if t.Removed == nil {
 			t.Removed = map[string]uint64{}
@@ -161,16 +165,16 @@ func (c Change) check() error {
 	return nil
 }
 
-// Get finds a document.
+// Get returns a document, and whether it exists.
 func (t *Table) Get(kind, name string) (Document, bool) {
 	d, ok := t.Documents[kind][name]
 	return d, ok
 }
 
-// LastRemoval is the index of the last entry that has removed a document of a kind; 0: none has.
+// LastRemoval returns the index of the last entry that removed a document of this kind, or 0 if there is none.
 func (t *Table) LastRemoval(kind string) uint64 { return t.Removed[kind] }
 
-// List returns all documents of a kind, by name.
+// List returns all documents of a kind, sorted by name.
 func (t *Table) List(kind string) []Document {
 	all := make([]Document, 0, len(t.Documents[kind]))
 	for _, d := range t.Documents[kind] {
@@ -180,7 +184,7 @@ func (t *Table) List(kind string) []Document {
 	return all
 }
 
-// Check says what is wrong with a table that was read from somewhere.
+// Check validates a decoded table, such as one from a snapshot.
 func (t *Table) Check() error {
 	if t.kinds() > kindsMax {
 		return fmt.Errorf("%d kinds of documents; at most %d are kept", t.kinds(), kindsMax)
