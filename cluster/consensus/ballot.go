@@ -6,18 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Ballot is what the Raft library is given to judge when somebody asks this node, which is self by the configuration
-// that its own log has, for its vote. False: it must not vote. Other requests pass as they are.
+// Ballot filters and rewrites a vote request before the Raft library sees it. self is this node's ID, and servers is
+// the configuration in its own log. It returns false if the node must not vote. Other requests pass unchanged.
 //
-// A voter that lost its log comes back as another member, yet a candidate that has not heard of that still asks at
-// the same address, and the library of a node that knows nothing gives its vote to anybody: with the vote of who has
-// forgotten an entry, somebody could lead who never had it. Whoever finds itself in its own log, as a voter or not
-// yet, has been sent everything that was committed before it was entered there.
+// A node votes only if it is in its own configuration. A voter that lost its log rejoins under a new ID, but a
+// candidate that does not know this yet still sends requests to the same address, and with an empty log the library
+// grants its vote to any candidate. A candidate that lacks a committed entry could then win with the vote of a node
+// that has forgotten that entry. A node that finds itself in its own log, even as a non-voter, has received everything
+// that was committed before it was added.
 //
-// And the library refuses a candidate that has no vote by the configuration of who is asked. That one may be the older
-// of the two: where a voter is replaced, the change is committed without the slowest, and if one of those who have it
-// is lost, the other needs the vote of who has not heard of it. Both would ask in vain for ever. Raft itself judges a
-// candidate by its log alone, and so does the library where it can't tell who the candidate is.
+// Ballot also hides the candidate's ID. The library rejects a candidate that is not a voter in the receiver's
+// configuration, but that configuration may be the older one. When a voter is replaced, the change commits without the
+// slowest voter. If one of the nodes that have the change then fails, the other needs the vote of the node that lacks
+// it, and neither could ever be elected. Raft itself evaluates a candidate only by its log, and so does the library if
+// it can't identify the candidate.
 func Ballot(request any, self raft.ServerID, servers []raft.Server) (any, bool) {
 	switch q := request.(type) {
 	case *raft.RequestVoteRequest:
@@ -31,7 +33,7 @@ func Ballot(request any, self raft.ServerID, servers []raft.Server) (any, bool) 
 		if !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == self }) {
 			return nil, false
 		}
-		// This request has to name a voter, and the name counts for nothing else.
+		// A pre-vote request must name a voter, but the ID is used for nothing else.
 		i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
 		if i < 0 {
 			return q, true

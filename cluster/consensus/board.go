@@ -10,10 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Post changes a document of the board: body replaces what old holds, and old's kind and name say which it is. A nil body removes it. old
-// is as Document has returned it, also where there is no such document yet. The errors are those of Propose and
-// Settle. by is who has
-// ordered the change; empty: nobody, it is the member's own.
+// Post replaces the document old with body, or removes it if body is nil. old must come from Document, even if the
+// document does not exist yet; it supplies the kind and the name. by is the user who requested the change, or empty if
+// the member acts on its own. The errors are those of Propose and Settle.
 func (n *Node) Post(ctx context.Context, old docstore.Document, body any, by string) error {
 	c := docstore.Change{Kind: old.Kind, Name: old.Name, Replaces: old.Version, Seen: old.Seen, By: by, AtUnix: time.Now().Unix()}
 	if body != nil {
@@ -34,7 +33,8 @@ func (n *Node) Post(ctx context.Context, old docstore.Document, body any, by str
 	return n.Settle(ctx, v)
 }
 
-// Document returns a document of the board as this member's own log has it. Where there is none its Version is 0, and it can be posted.
+// Document returns a document from this member's local state. If it does not exist, the result has Version 0 and can be
+// passed to Post to create it.
 func (n *Node) Document(kind, name string) docstore.Document {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -46,7 +46,7 @@ func (n *Node) Document(kind, name string) docstore.Document {
 	return d
 }
 
-// Documents returns all documents of a kind, by name.
+// Documents returns all documents of a kind, sorted by name.
 func (n *Node) Documents(kind string) []docstore.Document {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()

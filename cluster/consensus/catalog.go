@@ -8,17 +8,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// catalog has copies of the assignments for those who read them all the time. An entry replaces the copy of its guest and no other, and nobody
-// changes a copy. The fsm's lock guards it.
+// catalog caches copies of the assignments for frequent readers. A log entry replaces only the copy for its own guest,
+// and the copies are immutable. The fsm's lock guards the catalog.
 type catalog struct {
 	all    shelf
-	byHost map[string]*shelf // the guests that list a host
+	byHost map[string]*shelf // the guests whose spec lists the host
 }
 
-// shelf has assignments by name.
+// shelf is a list of assignments, sorted by name.
 type shelf struct {
 	guests []*raftstate.Assignment
-	// lent is the same for readers, who share it and go through it without the lock; nil: it has to be made anew.
+	// lent is a copy of guests that readers share and iterate without the lock. nil means that it must be rebuilt.
 	lent atomic.Pointer[[]*raftstate.Assignment]
 }
 
@@ -30,7 +30,7 @@ func newCatalog(guests []raftstate.Assignment) *catalog {
 	return c
 }
 
-// set replaces a guest's assignment; nil: the guest is gone.
+// set replaces a guest's assignment, or removes it if a is nil.
 func (c *catalog) set(guest string, a *raftstate.Assignment) {
 	if was := c.all.set(guest, a); was != nil {
 		for _, host := range was.Spec.Hosts {
@@ -63,7 +63,7 @@ func (s *shelf) set(guest string, a *raftstate.Assignment) (was *raftstate.Assig
 	return was
 }
 
-// lend may be called by several readers at once, and of a shelf that there is not.
+// lend returns the shared copy of the list. Several readers may call it concurrently, and s may be nil.
 func (s *shelf) lend() []*raftstate.Assignment {
 	if s == nil {
 		return nil

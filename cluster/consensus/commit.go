@@ -11,17 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// What operators order is a command too. To them a verdict is no answer: the order is done, or there is an error that says why not.
+// Operator requests are commands too. Their callers want success or an error with the reason, rather than a Verdict.
 
-// NewID draws an ID for a command. A command that is proposed again with the same ID is applied once.
+// NewID returns a random command ID. A command that is proposed again with the same ID is applied only once.
 func NewID() string {
 	var b [12]byte
 	rand.Read(b[:])
 	return hex.EncodeToString(b[:])
 }
 
-// Commit proposes a command and waits until this member has applied it, so that the next order given to it finds it done. A command that is
-// refused is an error, which wraps errdefs.ErrRefused.
+// Commit proposes a command and waits until this member has applied it, so that the next request to this member sees
+// the result. If the command is rejected, the error wraps errdefs.ErrRefused.
 func (n *Node) Commit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 	if c.ID == "" {
 		c.ID = NewID()
@@ -36,7 +36,8 @@ func (n *Node) Commit(ctx context.Context, c raftstate.Command) (raftstate.Verdi
 	return v, refused(v)
 }
 
-// CommitSetting is Commit for what is as good in one term of the guest as in another: there may have been a takeover since the order was given.
+// CommitSetting is Commit for a command that is valid in any term of the guest. It retries if the term has changed,
+// because a failover may have happened since the request was made.
 func (n *Node) CommitSetting(ctx context.Context, c raftstate.Command) error {
 	for {
 		_, err := n.Commit(ctx, c)
@@ -48,7 +49,7 @@ func (n *Node) CommitSetting(ctx context.Context, c raftstate.Command) error {
 	}
 }
 
-// Settle makes an error of a verdict that refuses, and otherwise waits until this member has applied the change.
+// Settle returns an error if the verdict is a rejection, and otherwise waits until this member has applied the change.
 func (n *Node) Settle(ctx context.Context, v raftstate.Verdict) error {
 	if err := refused(v); err != nil {
 		return err
@@ -70,7 +71,8 @@ func notAppliedYet(err error) error {
 	return fmt.Errorf("%w: it is committed, and not applied here yet: %w", errdefs.ErrTimeout, err)
 }
 
-// Find returns a guest's assignment. Its error says whether there is no such guest, or whether this member can't know.
+// Find returns a guest's assignment. Its error distinguishes a guest that does not exist from a member that has not
+// caught up and can't know.
 func (n *Node) Find(guest string) (raftstate.Assignment, error) {
 	a, ok := n.Guest(guest)
 	switch {
@@ -82,7 +84,7 @@ func (n *Node) Find(guest string) (raftstate.Assignment, error) {
 	return a, errdefs.NoGuest(guest)
 }
 
-// FindRunning is Find for what can be ordered only of a guest that runs.
+// FindRunning is like Find, but also returns an error if the guest is not running.
 func (n *Node) FindRunning(guest string) (raftstate.Assignment, error) {
 	a, err := n.Find(guest)
 	if err == nil && (!a.Runs() || a.IsGone(a.Primary)) {
@@ -91,8 +93,8 @@ func (n *Node) FindRunning(guest string) (raftstate.Assignment, error) {
 	return a, err
 }
 
-// ReadGuest is a linearizable Find: the assignment was current at some moment during the call. It needs a quorum, and
-// only hosts can use it. It commits a Confirm that names no process, which every version refuses without effect.
+// ReadGuest is a linearizable Find: the assignment was current at some point during the call. It needs a quorum, and
+// only hosts can use it. It commits a Confirm that names no process, which every version rejects without effect.
 func (n *Node) ReadGuest(ctx context.Context, guest string) (raftstate.Assignment, error) {
 	v, err := n.Propose(ctx, raftstate.Command{Kind: raftstate.Confirm, Guest: guest, ID: NewID(), By: raftstate.Party{Host: n.o.Self.Name}})
 	if err != nil {

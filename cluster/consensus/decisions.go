@@ -6,16 +6,18 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Decision is a change of who may run a guest. Entries that are applied again after a start, from the log on disk, are decisions again.
+// Decision is a change of who may run a guest. Entries that are replayed from disk after a restart produce their
+// decisions again.
 type Decision struct {
-	Index uint64    // of the entry
-	At    time.Time // when the leader took it, by its clock; zero: that is not known
-	// Command is the entry's. Without a Kind: the guest was in a snapshot that ends at Index, and what had led there is not known.
+	Index uint64    // the entry's log index
+	At    time.Time // when the leader appended the entry, by its clock; zero if unknown
+	// Command is the entry's command. Its Kind is empty if the change came from a snapshot that ends at Index, so that
+	// the command is unknown.
 	Command raftstate.Command
-	Was, Is raftstate.Assignment // the zero one: there is no such guest
+	Was, Is raftstate.Assignment // before and after; zero if the guest does not exist
 }
 
-// decide tells of an assignment, if somebody else may run its guest than before, or in another term.
+// decide calls f.decided if the guest was created or deleted, or its term or mode has changed.
 func (f *fsm) decide(d Decision) {
 	if f.decided != nil && (d.Was.Guest != d.Is.Guest || d.Was.Term != d.Is.Term || d.Was.Mode != d.Is.Mode) {
 		f.decided(d)

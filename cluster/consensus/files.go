@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// files are what a voter keeps: its id, the log with the votes, the snapshots.
+// files is a voter's persistent state: its Raft ID, the log with the votes, and the snapshots.
 type files struct {
 	id    string
 	store *raftboltdb.BoltStore
@@ -31,10 +31,10 @@ type files struct {
 // logFile holds the log and the votes.
 const logFile = "raft.db"
 
-// ErrLocked says that a daemon has the log.
+// ErrLocked means that a daemon has the log open.
 var ErrLocked = errors.New("the log is locked: another daemon uses this state_dir")
 
-// openFiles opens them in dir, and makes them where there are none.
+// openFiles opens the persistent state in dir, and creates it if necessary.
 func openFiles(dir string, role pki.Role, name string, log *zap.Logger) (files, error) {
 	if err := durable.MkdirAll(dir, 0o700); err != nil {
 		return files{}, err
@@ -58,14 +58,15 @@ func openFiles(dir string, role pki.Role, name string, log *zap.Logger) (files, 
 	if err != nil {
 		return files{}, errors.Join(err, f.store.Close())
 	}
-	// The directory of the snapshots, and the name of a log of which a crash left nothing else to do.
+	// Persist the directory entries of the snapshot directory, and of a log whose creation crashed just before this
+	// step.
 	if err := durable.SyncDir(dir); err != nil {
 		return files{}, errors.Join(err, f.store.Close())
 	}
 	return f, nil
 }
 
-// check finds a log whose beginning is nowhere. The library would panic.
+// check returns an error if the start of the log is missing and no snapshot covers it. The library would panic.
 func (f *files) check(dir string) error {
 	first, err := f.store.FirstIndex()
 	if err != nil {
@@ -81,8 +82,8 @@ func (f *files) check(dir string) error {
 	return nil
 }
 
-// openLog opens the log. A new one is made under another name first: a loss of power in the middle would
-// leave a file in which bbolt finds no database, and a voter that does not start.
+// openLog opens the log. A new log is created under a temporary name, because a power failure during creation would
+// leave a file that bbolt can't open, and the voter would not start.
 func openLog(db string) (*raftboltdb.BoltStore, error) {
 	if _, err := os.Stat(db); errors.Is(err, fs.ErrNotExist) {
 		made := db + ".new"
@@ -116,8 +117,8 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: time.Second, NoFreelistSync: true}})
 }
 
-// openID is the id that goes with the log in dir. A log that is not there has an id that never was: a
-// voter that lost its log must not come back as the one that had promised things in it.
+// openID returns the Raft ID that belongs to the log in dir. If there is no log it generates a new ID, because a voter
+// that lost its log must not return under the ID with which it voted and acknowledged entries.
 func openID(dir, db string, role pki.Role, name string) (string, error) {
 	path := filepath.Join(dir, "id")
 	b, err := os.ReadFile(path)

@@ -18,28 +18,29 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// entry is one log entry. Exactly one field beside Level is set.
+// entry is one log entry. Exactly one field other than Level is set.
 type entry struct {
-	// Level is what a voter has to understand to apply the entry; missing: 1. It keeps voters of level 1 from an entry whose fields they
-	// know and whose meaning they don't.
+	// Level is the level that a voter must support to apply the entry; 0 means 1. Its presence makes level 1 voters
+	// reject an entry whose other fields they know but would misinterpret.
 	Level   int                `json:"level,omitempty"`
 	Command *raftstate.Command `json:"command,omitempty"`
 	Enter   *Member            `json:"enter,omitempty"`
 	Leave   *leave             `json:"leave,omitempty"`
-	// Issue says that a member is about to be given a new certificate.
+	// Issue records a certificate that is about to be issued to a member.
 	Issue *certificate `json:"issue,omitempty"`
 	// Access changes who may use the API.
 	Access *auth.Change `json:"access,omitempty"`
-	// Gossip is a new key for the members' gossip.
+	// Gossip is a new gossip encryption key.
 	Gossip *gossipKey `json:"gossip,omitempty" level:"2"`
-	// Post changes a document of the board.
+	// Post changes a document in the document store.
 	Post *docstore.Change `json:"post,omitempty" level:"2"`
 }
 
 type leave struct {
 	Name     string `json:"name"`
 	Operator string `json:"operator,omitempty"`
-	// ChangeKey has a new key for gossip follow. It changes nothing by itself: it is there so that the members' level rises by the order.
+	// ChangeKey requests a gossip key rotation after the removal. It has no direct effect: as a level 2 field, it makes
+	// the operator's request raise the minimum level for members (roster.Floor).
 	ChangeKey bool `json:"change_key,omitempty" level:"2"`
 }
 
@@ -72,39 +73,40 @@ func decodeEntry(b []byte) (entry, error) {
 	return e, nil
 }
 
-// fsm is the state that the log makes.
+// fsm is the state machine to which Raft applies the log.
 type fsm struct {
-	// changed is told of every assignment that was touched; exists is false when the guest is gone. It is
-	// called in the log's order and must not block.
+	// changed is called with every assignment that an entry has touched. exists is false if the guest was deleted. It
+	// is called in log order and must not block.
 	changed func(a raftstate.Assignment, exists bool)
-	// decided, which may be nil, is told of those that change who may run the guest. It must not block.
+	// decided, if not nil, is called for each change of who may run a guest. It must not block.
 	decided func(Decision)
-	// joined is told of every change of the roster. It must not block.
+	// joined is called after every membership change. It must not block.
 	joined func()
-	// outdated is told that the log has what this program does not understand. It must not block.
+	// outdated is called if the log requires a higher level than this binary supports. It must not block.
 	outdated func(error)
-	// rose is told that the roster's Floor has risen, or was read from a snapshot. It must not block.
+	// rose is called when roster.Floor has increased, or was restored from a snapshot. It must not block.
 	rose func()
 
 	mu     sync.RWMutex
 	pact   *raftstate.State
-	list   *catalog // of the guests in pact
+	list   *catalog // cached copies of the assignments in pact
 	roster roster
 	access auth.Table
 	board  docstore.Table
-	// postedAt is when this process last changed each kind of document, and restoredAt all. They are not replicated.
+	// postedAt is when this process last applied a change to each kind of document, and restoredAt when it last
+	// replaced them all from a snapshot. Neither is replicated.
 	postedAt   map[string]time.Time
 	restoredAt time.Time
-	// applied is the index of the last entry that is in the state: what the library calls applied may still be on its
-	// way here. sure is false after a snapshot that did not say it, until the next entry.
+	// applied is the index of the last entry in the state. The library's applied index can be ahead of it, because it
+	// includes queued entries. sure is false after restoring a snapshot that has no index, until the next entry.
 	applied uint64
 	sure    bool
-	// fewer is closed once somebody may do less than before; nil: nobody waits for that.
+	// fewer is closed when a user or session may have lost permissions. It is nil if there are no waiters.
 	fewer chan struct{}
-	// telling: a guest's assignment is in the state, and changed is only just being told of it.
+	// telling is true while an assignment is already in the state but its callbacks have not returned.
 	telling bool
-	// stuck is why nothing is applied any more: an entry or a snapshot that only later programs understand. All after it stays out of the
-	// state, so that nobody goes by half of what was decided.
+	// stuck is set once an entry or snapshot requires a newer version. No later entry is applied, so that callers never
+	// act on a state with gaps.
 	stuck error
 }
 
@@ -112,14 +114,14 @@ func newFSM() *fsm {
 	return &fsm{sure: true, pact: raftstate.NewState(), list: newCatalog(nil), roster: newRoster(), changed: func(raftstate.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
 }
 
-// has says whether an entry, and all before it, is in the state.
+// has reports whether the entry at index, and all before it, have been applied.
 func (f *fsm) has(index uint64) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.applied >= index || !f.sure
 }
 
-// tellFewer tells whoever waits that somebody may do less now. The lock is held.
+// tellFewer wakes the goroutines that wait on fewer. The caller must hold f.mu.
 func (f *fsm) tellFewer() {
 	if f.fewer != nil {
 		close(f.fewer)
@@ -127,7 +129,8 @@ func (f *fsm) tellFewer() {
 	}
 }
 
-// knows says whether a guest has come to this term, and whoever follows it here was told so. Of a guest that there is not nothing more is to come.
+// knows reports whether the guest has reached term and the local callbacks have been notified. It returns true for an
+// unknown guest, because there is nothing to wait for.
 func (f *fsm) knows(guest string, term raftstate.Term) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -141,7 +144,7 @@ func (f *fsm) lastApplied() uint64 {
 	return f.applied
 }
 
-// Apply carries out a committed entry. Its result is a raftstate.Verdict.
+// Apply applies a committed entry and returns a raftstate.Verdict.
 func (f *fsm) Apply(l *raft.Log) any {
 	v := f.apply(l)
 	f.mu.Lock()
@@ -204,7 +207,8 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 	return v
 }
 
-// admit says why an entry is not looked at: all voters refuse it alike, whatever their version. err is what is wrong with its form.
+// admit returns why an entry is rejected without being applied, or "". All voters reject the same entries, whatever
+// their version. err is the entry's decoding error, if any.
 func (f *fsm) admit(e entry, err error, l *raft.Log) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -262,12 +266,12 @@ type image struct {
 	Roster  roster          `json:"roster"`
 	Access  auth.Table      `json:"access,omitzero"`
 	Board   docstore.Table  `json:"board,omitzero"`
-	Index   uint64          `json:"index,omitempty"` // of the last entry that is in it. Stored before level 2: 0
+	Index   uint64          `json:"index,omitempty"` // last applied entry. Stored before level 2: 0
 }
 
 const imageVersion = 1
 
-// Snapshot encodes the state; it is small, so that is done at once.
+// Snapshot encodes the state immediately, which is cheap because the state is small.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -360,7 +364,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// tooOldFor refuses a snapshot of a level that this program does not understand.
+// tooOldFor rejects a snapshot whose level this binary does not support.
 func (f *fsm) tooOldFor(level int) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -369,7 +373,7 @@ func (f *fsm) tooOldFor(level int) error {
 	return f.stuck
 }
 
-// why is what keeps anything from being applied; nil: nothing does.
+// why returns the error that has stopped the state machine, or nil.
 func (f *fsm) why() error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -382,14 +386,15 @@ func (f *fsm) guest(name string) (raftstate.Assignment, bool) {
 	return f.pact.Guest(name)
 }
 
-// guests are asked for all the time, and change seldom. Callers only read them, and share the list.
+// guests returns all assignments. They are read often and change rarely, so callers share the list and must not modify
+// it.
 func (f *fsm) guests() []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.list.all.lend()
 }
 
-// guestsOf are those of them that list a host.
+// guestsOf is like guests, but returns only those whose spec lists host.
 func (f *fsm) guestsOf(host string) []*raftstate.Assignment {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -413,15 +418,15 @@ func (f *fsm) member(name string) (Member, bool) {
 	return m.told(), ok
 }
 
-// registered says whether the roster has a member just as it is.
+// registered reports whether the membership table contains exactly m.
 func (f *fsm) registered(m Member) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.roster.Members[m.Name] == m
 }
 
-// removed are the Raft ids that must not be in Raft's configuration. A member may have come back with a log that was given up before: of a
-// machine that was copied, the original or the copy.
+// removed returns the Raft IDs that must not be in the Raft configuration. It omits IDs that are registered again:
+// after a member was cloned, the original or the clone may return with a log that had been replaced.
 func (f *fsm) removed() []string {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -10,25 +10,26 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Who was revoked still has the key of gossip. So the leader draws another one whenever more certificates count no more than when the last
-// one was drawn, and all members get it by Raft's log, which those don't follow any more.
+// A revoked member still knows the gossip key. So the leader generates a new key whenever certificates have been
+// revoked since the last one. The key is distributed through the Raft log, which revoked members no longer receive.
 //
-// A program of level 1 can't read such an entry, and a cluster that has one can't go back to that program. So it takes an order that says so:
-// the removal or revocation of a member, once all members understand it. From then on each revocation has a new key follow.
+// A level 1 binary can't read such an entry, so a cluster that has one can't be downgraded to level 1. The first
+// rotation therefore needs an operator's request: the removal or revocation of a member, once all members support
+// rotation. After that, every revocation triggers a rotation.
 
-// gossipKey is a key for the members' gossip.
+// gossipKey is an encryption key for the members' gossip.
 type gossipKey struct {
 	Key []byte `json:"key"` // AES-256
-	// Covers is how many certificates counted no more when it was drawn.
+	// Covers is the number of revoked certificates when the key was generated.
 	Covers int `json:"covers"`
 }
 
 const gossipKeyBytes = 32
 
-// ended is how many certificates count no more. It only grows.
+// ended returns the number of revoked certificates. It never decreases.
 func (r *roster) ended() int { return len(r.Revoked) + len(r.GivenUp) }
 
-// wantsKey says whether somebody who is out may know the key of gossip.
+// wantsKey reports whether a revoked member may know the gossip key.
 func (r *roster) wantsKey() bool {
 	covered := 0
 	if r.Gossip != nil {
@@ -37,10 +38,10 @@ func (r *roster) wantsKey() bool {
 	return r.Floor >= gossipKeyLevel && r.ended() > covered
 }
 
-// gossipKeyLevel is the level of an entry with a key.
+// gossipKeyLevel is the level of an entry that carries a key.
 const gossipKeyLevel = 2
 
-// takeKey enters a key. Two leaders may have drawn one for the same reason: the first stays.
+// takeKey stores a new key. If two leaders generated a key for the same revocation, the first one wins.
 func (r *roster) takeKey(k gossipKey) string {
 	switch {
 	case len(k.Key) != gossipKeyBytes:
@@ -52,7 +53,7 @@ func (r *roster) takeKey(k gossipKey) string {
 	return ""
 }
 
-// drawKey is a leader's duty.
+// drawKey proposes a new gossip key if one is needed. It runs on the leader.
 func (n *Node) drawKey(ctx context.Context) {
 	n.fsm.mu.RLock()
 	wants := n.fsm.roster.wantsKey()
@@ -69,7 +70,7 @@ func (n *Node) drawKey(ctx context.Context) {
 	}
 }
 
-// GossipKey is the newest key of the members' gossip; nil: it is still the one that members got when they joined.
+// GossipKey returns the newest gossip key, or nil if the key that members received on joining is still in use.
 func (n *Node) GossipKey() []byte {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -79,7 +80,8 @@ func (n *Node) GossipKey() []byte {
 	return nil
 }
 
-// Remove takes a member out of the cluster for good: its vote, its certificates, and the key of gossip.
+// Remove permanently removes a member from the cluster. It takes away its vote, revokes its certificates, and has the
+// gossip key rotated.
 func (n *Node) Remove(ctx context.Context, name, operator string) (raftstate.Verdict, error) {
 	level, _ := n.Level() // until level 2
 	return n.submit(ctx, entry{Leave: &leave{Name: name, Operator: operator, ChangeKey: level >= gossipKeyLevel}})

@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Hand hands what another node asks to the Raft library r, whose log is given. give does that; false: the node has ended.
-// The library goes wrong with some of it, and Hand keeps it from that.
+// Hand passes an incoming RPC to the Raft instance r, whose log is log, and works around requests that the library
+// mishandles. give delivers an RPC to r, and returns false if the node has shut down.
 func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
 	switch q := rpc.Command.(type) {
 	case *raft.InstallSnapshotRequest:
@@ -20,16 +20,17 @@ func Hand(rpc raft.RPC, r *raft.Raft, log raft.LogStore, give func(raft.RPC) boo
 	give(rpc)
 }
 
-// install: the library installs any snapshot, in whatever state it is, and two things go wrong with that.
+// install handles InstallSnapshot. The library installs any snapshot in any state, which causes two problems.
 //
-// A snapshot that is older than the node's log takes the node back: its state, and what it knows of who votes. That happens
-// to a voter that has lost its log: the leader's last messages to its old ID reach the new one at the same address. From
-// then on the voter does not know of itself, and gives no vote until it is started again. So whoever has a snapshot's last
-// entry answers that it has all of it, and installs nothing.
+// First, a snapshot that is older than the node's log rolls back the node's state and its Raft configuration. This
+// happens to a voter that has lost its log: the leader's last messages to the old ID reach the new ID at the same
+// address. The voter is then missing from its own configuration, and does not vote until it is restarted. So a node
+// that already has the snapshot's last entry replies with success and installs nothing.
 //
-// And a candidate notes the sender as its leader, yet stays a candidate. If that leader is lost before its next heartbeat,
-// the candidate refuses everybody else its vote for ever, and where its own log is too short to win nobody is elected. So
-// a heartbeat of the sender goes ahead. Its answer also says that the library is done with all that came before.
+// Second, a candidate records the sender as its leader but remains a candidate. If that leader fails before its next
+// heartbeat, the candidate denies its vote to all others forever, and if its own log is too short to win, no leader is
+// elected. So install first delivers a heartbeat in the sender's name. The response to it also shows that the library
+// has processed all earlier requests.
 func install(rpc raft.RPC, q *raft.InstallSnapshotRequest, r *raft.Raft, log raft.LogStore, give func(raft.RPC) bool) {
 	heard := make(chan raft.RPCResponse, 1)
 	if !give(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, RespChan: heard}) {
@@ -40,23 +41,25 @@ func install(rpc raft.RPC, q *raft.InstallSnapshotRequest, r *raft.Raft, log raf
 		give(rpc)
 		return
 	}
-	_, err := io.Copy(io.Discard, rpc.Reader) // the next request follows it on the same connection
+	_, err := io.Copy(io.Discard, rpc.Reader) // drain it: the next request follows on the same connection
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: a.Term, Success: true}, err)
 }
 
-// beyond: before the library takes entries it looks in its log for the one before them. Where a snapshot has brought the
-// node there, that one is not in the log. It need not be as long as the library has nothing after it, but when an answer is
-// lost the leader sends the same entries again. The library refuses them, and the earlier ones that it is offered then, and
-// after those it gets the same snapshot again, for ever. What is applied is the same everywhere, though: entries that
-// follow on it need no comparison.
+// beyond rewrites an AppendEntries request whose previous entry is applied but not in the log.
+//
+// Before the library appends entries, it looks up the previous entry in its log. If that entry came in a snapshot, it
+// is not there. That is harmless while the library has no later entries, but if a response is lost, the leader resends
+// the same entries. The library rejects them and the earlier ones that the leader tries next, and then receives the
+// same snapshot again, in an endless loop. Applied entries are identical on all nodes, so the entries that follow them
+// need no consistency check.
 func beyond(q *raft.AppendEntriesRequest, applied uint64, log raft.LogStore) *raft.AppendEntriesRequest {
 	if q.PrevLogEntry == 0 || q.PrevLogEntry > applied || holds(log, q.PrevLogEntry, q.PrevLogTerm) {
 		return q
 	}
 	own := *q
-	own.PrevLogEntry, own.PrevLogTerm = 0, 0 // which the library does not look for
+	own.PrevLogEntry, own.PrevLogTerm = 0, 0 // the library then skips the lookup
 	own.Entries = slices.DeleteFunc(slices.Clone(q.Entries), func(l *raft.Log) bool { return l.Index <= applied })
-	// What the log may have after these entries is not the leader's, for all that anybody knows.
+	// Any entries in the log after these are not known to match the leader's, so they must not be committed.
 	own.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	return &own
 }

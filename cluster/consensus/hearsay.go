@@ -18,28 +18,30 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// A voter on a virtual machine can be taken back to a snapshot, and a state directory be restored from a backup. Such a voter has
-// promised things that it does not know any more, and could help somebody to lead who never heard of them. So the members remember how
-// far each other's log had been committed, by its Raft id. A voter asks them before it takes part, and again and again while it does:
-// where one knows more of it than it does itself, its log is put aside, and it joins anew, under a new id.
+// A voter in a VM can be reverted to a snapshot, and a state directory can be restored from a backup. Such a voter has
+// forgotten entries that it acknowledged, and could help to elect a leader that lacks them. To detect this, members
+// remember each other's commit index, by Raft ID. A voter asks the others before it takes part in Raft, and
+// periodically afterwards. If one of them remembers an index beyond the end of its log, the voter moves the log aside
+// and rejoins under a new ID.
 //
-// What a member remembers is some seconds old, and lost with it. Nobody can help where all who knew are away.
+// A remembered index is a few seconds old, and is lost with the member that holds it. A rollback goes undetected if all
+// members that knew are unreachable.
 
 const (
 	hearsayFile  = "heard.json"
-	hearsayEvery = time.Minute // it is written, at most
+	hearsayEvery = time.Minute // minimum interval between writes of the file
 	recallTime   = 500 * time.Millisecond
 	asideSuffix  = ".reverted"
 )
 
-// ErrReverted says that this member's log is older than what it had once acknowledged.
+// ErrReverted means that this member's log has lost entries that it once acknowledged.
 var ErrReverted = errors.New("this member's log was rolled back")
 
-// hearsay is how far other voters had got, by their Raft id: the highest commit index that each has told.
+// hearsay holds the highest commit index that each other voter has reported, by Raft ID.
 type hearsay struct {
 	path string
 
-	saving  sync.Mutex // held while the file is written; mu is not: a disk that hangs must keep no member from an answer
+	saving  sync.Mutex // held instead of mu while the file is written, so that a hung disk can't block RPC responses
 	mu      sync.Mutex
 	commit  map[string]uint64
 	changed bool
@@ -56,7 +58,7 @@ func openHearsay(dir string) (*hearsay, error) {
 		return nil, fmt.Errorf("read the saved state of other voters: %w", err)
 	}
 	if json.Unmarshal(b, &h.commit) != nil || h.commit == nil {
-		h.commit = map[string]uint64{} // it is worth less than this member's start
+		h.commit = map[string]uint64{} // a corrupt file must not keep this member from starting
 	}
 	return h, nil
 }
@@ -75,7 +77,7 @@ func (h *hearsay) of(id string) uint64 {
 	return h.commit[id]
 }
 
-// save writes it, now and then, without those who are no servers any more.
+// save writes the file, at most once per hearsayEvery, and drops the IDs that are no longer in servers.
 func (h *hearsay) save(servers []raft.Server, now time.Time) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()
@@ -101,7 +103,8 @@ func (h *hearsay) save(servers []raft.Server, now time.Time) error {
 	return nil
 }
 
-// keep writes down at once how far this member's own log had got, by somebody's word: the next start goes by it, whoever answers then.
+// keep immediately persists this member's own commit index, as remembered by a peer. The next start then detects the
+// rollback even if that peer does not respond.
 func (h *hearsay) keep(id string, commit uint64) error {
 	h.note(id, commit)
 	h.saving.Lock()
@@ -123,17 +126,17 @@ func (h *hearsay) write(commit map[string]uint64) error {
 	return nil
 }
 
-// statusQuestion asks for a member's status, and for what it remembers of the one who asks.
+// statusQuestion requests a member's status, and what it remembers about the caller.
 type statusQuestion struct {
 	RaftID string `json:"raft_id,omitempty"`
 	Start  Start  `json:"start,omitzero"`
-	At     string `json:"at,omitempty"` // where the asker is, if it has only just started
-	// Moved says that the asker's state was copied or moved, and that it waits for all voters to answer.
+	At     string `json:"at,omitempty"` // the caller's address; set only while it is starting
+	// Moved is true if the caller's state was copied or moved, and it is waiting for all voters to respond.
 	Moved bool `json:"moved,omitempty"`
 }
 
-// reverted says whether the log that was just opened is older than what this voter had acknowledged, by the word of the servers that its
-// configuration names.
+// reverted checks whether the log that was just opened has lost entries that this voter acknowledged, by asking the
+// servers in its configuration. The first result wraps ErrReverted if so. The second is any other error.
 func (n *Node) reverted(f files) (error, error) {
 	last, err := f.store.LastIndex()
 	if err != nil {
@@ -165,7 +168,7 @@ func (n *Node) reverted(f files) (error, error) {
 	return n.recall(f.id, last, conf.Servers)
 }
 
-// putAside moves a log away that has gone back in time.
+// putAside renames the directory of a rolled-back log, and returns the new path.
 func putAside(dir string) (to string, err error) {
 	to, err = durable.Unused(func(n int) string { return fmt.Sprintf("%s%s-%d", dir, asideSuffix, n) })
 	if err != nil {

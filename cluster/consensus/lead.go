@@ -16,16 +16,16 @@ const (
 	changeLimit = 10 * time.Second
 	// lagMax is how many entries a follower may be behind to count as caught up.
 	lagMax = 64
-	// standbysEvery is how often the leader of a large cluster asks the hosts that stand by, while no seat is to be filled.
+	// standbysEvery is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
 	standbysEvery = 10 * time.Second
-	// patience is how long a member must have been well before leadership goes to it, and the first
-	// pause after leadership came back from it; pauses double.
+	// patience is how long a member must have been healthy before leadership is transferred to it. It is also the
+	// initial backoff after leadership has come back from that member. The backoff doubles, up to patienceMax.
 	patience    = 2 * time.Second
 	patienceMax = 5 * time.Minute
 )
 
-// lead carries out a leader's duties: Raft's configuration follows the roster, and leadership goes to a
-// witness, so that the loss of a host costs no election.
+// lead runs the leader's background tasks. It keeps the Raft configuration in line with the membership table, and
+// transfers leadership to a witness, so that the loss of a host needs no election.
 func (n *Node) lead(ctx context.Context) {
 	t := time.NewTicker(leadEvery)
 	defer t.Stop()
@@ -37,7 +37,8 @@ func (n *Node) lead(ctx context.Context) {
 		case up := <-n.notify:
 			n.log.Info("leadership", zap.Bool("mine", up))
 			if up {
-				// Entries of earlier terms are committed with the first one of this term; let everybody know.
+				// Entries of earlier terms commit with the first entry of this term. Commit one and notify the
+				// followers.
 				n.wg.Go(func() { n.commitNothing(ctx); poke(n.nudge) })
 				w.gained()
 			}
@@ -55,17 +56,18 @@ func (n *Node) lead(ctx context.Context) {
 	}
 }
 
-// wellness remembers since when members have been well, as the leader sees them.
+// wellness is the leader's record of member health. since holds the time at which each member became healthy.
 type wellness struct {
 	since map[raft.ServerID]time.Time
-	away  map[raft.ServerID]time.Time // since when they have not been
+	away  map[raft.ServerID]time.Time // when each unhealthy member became unhealthy
 	pause time.Duration
-	moved time.Time // when leadership was last handed to a witness
-	hangs time.Time // since when a transfer of the leadership does
-	all   time.Time // when the hosts that stand by were asked last
+	moved time.Time // when leadership was last transferred to a witness
+	hangs time.Time // when a leadership transfer was first found to be stuck
+	all   time.Time // when the non-voting hosts were last polled
 }
 
-// gained: leadership has come to this node. If it was handed on not long ago, it came back.
+// gained updates the backoff when this node becomes the leader. If it transferred leadership recently, leadership has
+// bounced back, and the backoff doubles.
 func (w *wellness) gained() {
 	if !w.moved.IsZero() && time.Since(w.moved) < 2*w.pause+time.Minute {
 		w.pause = min(2*w.pause, patienceMax)
@@ -85,7 +87,8 @@ func (n *Node) duties(ctx context.Context, w *wellness) {
 	n.preferWitness(ctx, servers, w)
 }
 
-// follow makes Raft's configuration name whom the roster names. It reports that it has changed it.
+// follow makes one change to bring the Raft configuration in line with the membership table. It reports whether it
+// attempted one.
 func (n *Node) follow(ctx context.Context, servers []raft.Server) bool {
 	removed := n.fsm.removed()
 	for _, s := range servers {
@@ -130,8 +133,9 @@ func (n *Node) changed(ctx context.Context, what string, id raft.ServerID, f raf
 	return true
 }
 
-// press has entries follow a change of the configuration until it is committed. A new voter may have it before the library
-// counts that voter; then the library waits for its word on a later entry, and without one for ever.
+// press keeps appending empty entries until a configuration change is committed. A new voter may receive the change
+// before the library counts it as a voter. The library then waits for it to acknowledge a later entry, and would wait
+// forever if there were none.
 func (n *Node) press(ctx context.Context) {
 	t := time.NewTicker(leadEvery)
 	defer t.Stop()
@@ -145,7 +149,7 @@ func (n *Node) press(ctx context.Context) {
 	}
 }
 
-// wellServers asks the others how they are, side by side, and tells who follows this leader closely.
+// wellServers polls the other servers concurrently, and returns which are healthy and caught up with this leader.
 func (n *Node) wellServers(ctx context.Context, servers []raft.Server, w *wellness) map[raft.ServerID]bool {
 	need := false
 	for _, s := range servers {
@@ -188,7 +192,7 @@ func (n *Node) wellServers(ctx context.Context, servers []raft.Server, w *wellne
 	return well
 }
 
-// toAsk are the servers of which the leader has to know now how they are. One that is not asked gets no vote in that round.
+// toAsk returns the servers to poll in this round. A server that is not polled can't be promoted in this round.
 func (w *wellness) toAsk(servers []raft.Server, now time.Time) []raft.Server {
 	some, voters, missed := overseers(servers), 0, false
 	for _, s := range servers {
@@ -206,18 +210,18 @@ func (w *wellness) toAsk(servers []raft.Server, now time.Time) []raft.Server {
 	})
 }
 
-// knowsItself says that the member finds itself in its own log. Before that it votes for nobody (Ballot), however short the log is that it
-// lacks: with a vote it could keep a leader from being elected again.
+// knowsItself reports whether the member is in its own Raft configuration. Until then it grants no votes (see Ballot),
+// no matter how few entries it lacks, so as a voter it could block the next election.
 func (s Status) knowsItself() bool {
 	return slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.RaftID == s.RaftID })
 }
 
-// allVote says that there is nothing to change about who votes, whoever is well.
+// allVote reports whether all servers vote and their number is odd, so that no change is needed whatever their health.
 func (n *Node) allVote(servers []raft.Server) bool {
 	return len(servers)%2 == 1 && !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
-// seat changes who votes. It reports that it has changed something.
+// seat promotes or demotes one server if necessary, and reports whether it did.
 func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.ServerID]bool, w *wellness) bool {
 	seats := make([]seat, 0, len(servers))
 	for _, s := range servers {
@@ -250,7 +254,7 @@ func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.Se
 	return done
 }
 
-// preferWitness hands leadership to a witness that has been well for a while.
+// preferWitness transfers leadership to a witness that has been healthy for long enough.
 func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *wellness) {
 	if n.o.Self.Role == pki.RoleWitness {
 		return
@@ -273,7 +277,7 @@ func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *well
 	}
 }
 
-// register enters this member in the roster, and again when something of it has changed.
+// register adds this member to the membership table, and updates the record after a certificate renewal.
 func (n *Node) register(ctx context.Context) {
 	for {
 		self := n.Self()
@@ -307,7 +311,7 @@ func (n *Node) register(ctx context.Context) {
 	}
 }
 
-// catchUp finds out when the log has been applied up to where the cluster is.
+// catchUp waits until this node has caught up with the cluster, and then marks it as Current.
 func (n *Node) catchUp(ctx context.Context) {
 	for {
 		if n.caughtUp(ctx) {
@@ -340,8 +344,8 @@ func (n *Node) caughtUp(ctx context.Context) bool {
 		if s.ID != leader {
 			continue
 		}
-		// What the leader has applied after a barrier of now; when it is applied here, so is all that was
-		// decided before.
+		// Get the leader's applied index after a fresh barrier. Once that index is applied here, so is everything that
+		// was committed before.
 		st, err := n.ask(ctx, "barrier", string(s.Address), 2*time.Second)
 		if err != nil {
 			return false

@@ -20,33 +20,37 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Members of different versions share one log, and must come to the same state by it. A released voter refuses an entry with a field that
-// it does not know, and a later one would apply it. So the forms of entries have levels, and each member registers the highest one that its
-// program understands. The cluster's level is the lowest of them. An entry of a higher level is refused by everybody: by old voters because
-// they can't read it, by later ones because the roster names somebody who can't.
+// Members of different versions share one log and must reach the same state. An older voter rejects an entry with an
+// unknown field, which a newer one would apply. So entry formats have levels, and each member registers the highest
+// level that its binary supports. The cluster's level is the minimum of these. All voters reject an entry above it: old
+// voters because they can't decode it, and newer ones because the membership table lists a member that can't.
 //
-// Who adds something to an entry, wherever it lies, raises Level and tags the field with the new one: `level:"3"`. Such a field is left out where it is zero. A new value of an old
-// field has a method Level (see raftstate.Kind), and a change of what an entry does has to depend on roster.level in the same way.
+// To add a field anywhere in an entry, increase Level and tag the field with the new level, as in `level:"3"`. The
+// field must be omitted when it is zero. For a new value of an existing field, give its type a Level method (see
+// raftstate.Kind). A change to an entry's effect must likewise depend on roster.level.
 //
-// The log does not forget. Once it has an entry of a level, nobody below that can follow it any more: see roster.Floor. Members below it are
-// not registered, and a program below it does not start on the log of one that was: see burnBridges.
+// Using a level is irreversible. Once the log has an entry of some level, no member below that level can follow it (see
+// roster.Floor). Such members can't register, and an older binary does not start on an existing member's log (see
+// burnBridges).
 //
-// Code that is there only for members, or processes of guests, below a level says "until level N" in a comment. tests/layout names what is
-// due once no such member has to be understood any more. What older versions have stored is read for good: "stored before level N".
+// Code that exists only for members or guest processes below some level is marked "until level N" in a comment.
+// tests/layout lists the code that is due for removal once those are no longer supported. Data that older versions have
+// stored must stay readable forever; that code is marked "stored before level N".
 
-// Level is the highest level of log entries that this program understands. The program of commit bb233d4 is of level 1, and
-// says nothing of it; that of a5a6bb21 is of level 2, release 0.3.0 of level 3, 0.4.0 of level 4, and 0.5.0 of level 5.
+// Level is the highest level of log entries that this binary supports. Commit bb233d4 has level 1 and does not report
+// it. Commit a5a6bb21 has level 2, release 0.3.0 level 3, 0.4.0 level 4, and 0.5.0 level 5.
 const Level = 6
 
-// ErrOutdated says that the cluster's log has what this program does not understand.
+// ErrOutdated means that the cluster's log requires a higher level than this binary supports.
 var ErrOutdated = errors.New("this program is too old for the cluster")
 
-// levelMark stands in Member.Version between the version and the member's level. Voters of level 1 take any text there, and no further field.
+// levelMark separates the version from the level in Member.Version. The level is stored there because level 1 voters
+// accept any text in that field, but no additional field.
 const levelMark = " level "
 
 func withLevel(version string, level int) string { return version + levelMark + strconv.Itoa(level) }
 
-// splitVersion takes a Member.Version apart.
+// splitVersion splits a stored Member.Version into the version and the level.
 func splitVersion(text string) (version string, level int) {
 	if i := strings.LastIndex(text, levelMark); i >= 0 {
 		if n, err := strconv.Atoi(text[i+len(levelMark):]); err == nil && n > 0 {
@@ -56,17 +60,18 @@ func splitVersion(text string) (version string, level int) {
 	return text, 1
 }
 
-// told is the member with its version and its level apart, for those who look at the roster.
+// told returns the member as callers see it, with the level moved from Version to Level.
 func (m Member) told() Member {
 	m.Version, m.Level = splitVersion(m.Version)
 	return m
 }
 
-// need is the level that an entry needs: the highest one that is tagged to a field which is set, or that a value claims.
+// need returns the level that an entry requires: the maximum of the level tags on its non-zero fields and the Level
+// methods of its values.
 func (e entry) need() int {
 	level := levelOf(reflect.ValueOf(e))
 	if e.Level != 0 {
-		level = max(level, e.Level, 2) // voters of level 1 refuse the field itself
+		level = max(level, e.Level, 2) // level 1 voters reject the Level field itself
 	}
 	return level
 }
@@ -99,7 +104,7 @@ func levelOf(v reflect.Value) int {
 	return level
 }
 
-// level is the lowest level of the members.
+// level returns the lowest level of any member.
 func (r *roster) level() int {
 	lowest := 0
 	for _, m := range r.Members {
@@ -110,7 +115,7 @@ func (r *roster) level() int {
 	return max(lowest, 1)
 }
 
-// tooNew says why an entry of a level can't be taken yet; "": it can.
+// tooNew returns why an entry of level need can't be accepted yet, or "" if it can.
 func (r *roster) tooNew(need int) string {
 	if need <= r.level() {
 		return ""
@@ -124,8 +129,9 @@ func (r *roster) tooNew(need int) string {
 	return fmt.Sprintf("not all members support this yet: upgrade %s first", strings.Join(old, ", "))
 }
 
-// Level is the cluster's level, as this member's own log has it, and the names of the members that keep it below this program's. A cluster that
-// has only just begun has no member yet: this one is about to be the first.
+// Level returns the cluster's level according to this member's local state, and the members whose level is below this
+// binary's. A newly bootstrapped cluster has no members yet, and gets the level of this one, which is about to be the
+// first.
 func (n *Node) Level() (level int, behind []string) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -141,14 +147,14 @@ func (n *Node) Level() (level int, behind []string) {
 	return n.fsm.roster.level(), behind
 }
 
-// tooNew says why an entry is not proposed: some member would not understand it.
+// tooNew returns why e can't be proposed if some member would not understand it, and otherwise "".
 func (n *Node) tooNew(e entry) string {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.roster.tooNew(e.need())
 }
 
-// CheckLevel refuses what needs a higher level than the cluster has, and names the members to upgrade.
+// CheckLevel returns an error if the cluster's level is below need. The error names the members to upgrade.
 func (n *Node) CheckLevel(need int) error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -163,7 +169,8 @@ func (n *Node) CheckCommand(c raftstate.Command) error {
 	return n.CheckLevel(entry{Command: &c}.need())
 }
 
-// awaitFirst waits until a cluster that has only just begun has a member. Before that voters refuse every entry that needs a level.
+// awaitFirst waits until a newly bootstrapped cluster has a member. Until then, voters reject every entry above level
+// 1.
 func (n *Node) awaitFirst(ctx context.Context, e entry) {
 	none := func() bool {
 		n.fsm.mu.RLock()
@@ -174,8 +181,9 @@ func (n *Node) awaitFirst(ctx context.Context, e entry) {
 	}
 }
 
-// burnBridges takes a snapshot as soon as the log has an entry that earlier programs refuse, and removes all before it. An earlier program
-// can't read the snapshot and does not start; by the log alone it would come to another state, without a word.
+// burnBridges takes a snapshot as soon as the log has an entry that older versions reject, and deletes all earlier
+// snapshots. An older binary can't read the new snapshot, so it fails to start. If it replayed the log instead, it
+// would silently reach a different state.
 func (n *Node) burnBridges(ctx context.Context) {
 	for {
 		select {

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// raftLogger passes on what the Raft library says. It says the same thing many times a second while a
-// voter is away, so it is thinned out, and its levels are lowered: what matters is said by this package.
+// raftLogger adapts log for the Raft library. The library repeats the same message many times per second while a voter
+// is down, so its messages are sampled and logged at lower levels. This package logs the important events itself.
 func raftLogger(log *zap.Logger) hclog.Logger {
 	thin := log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Minute, 1, 1000)

@@ -26,54 +26,57 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Options is what a node needs.
+// Options configures a Node.
 type Options struct {
 	Identity *pki.Identity
 	Port     *rpc.Port
 	Client   *rpc.Client
 	// Self is this member. RaftID and Serial are filled in by Open.
 	Self     Member
-	Dir      string // of Raft's log
+	Dir      string // directory of the Raft log
 	Timeouts config.Timeouts
-	// Found lets the node begin a log where there is none; Founded is called once that has been done.
+	// Found lets the node bootstrap a new cluster if it has no log. Founded is called once that is done.
 	Found   bool
 	Founded func() error
-	// Seeds are asked where Raft's configuration names nobody yet.
+	// Seeds are the members to contact while the Raft configuration is still empty.
 	Seeds []pki.Seed
-	// Changed is told of every assignment that an applied entry has touched, in the log's order; exists
-	// is false when the guest is gone. It must not block.
+	// Changed is called, in log order, with every assignment that an applied entry has touched. exists is false if the
+	// guest was deleted. It must not block.
 	Changed func(a raftstate.Assignment, exists bool)
-	// Decided, which may be nil, is told of each change of who may run a guest, in the log's order. It must not block.
+	// Decided, if not nil, is called in log order for each change of who may run a guest. It must not block.
 	Decided func(Decision)
-	// Joined is told that the roster has changed. It must not block.
+	// Joined is called when the membership has changed. It must not block.
 	Joined func()
-	// Seated is told that this node, as the leader, has given a member the vote or taken it back; lost: because the
-	// member was away for too long. It must not block.
+	// Seated is called when this node, as the leader, has promoted a member to voter or demoted it. lost is true if the
+	// reason is that the member was unavailable for too long. It must not block.
 	Seated func(name string, role pki.Role, votes, lost bool)
-	// Outcast is told, once, that the cluster goes on without this member: whatever this one decides is void. Its error
+	// Outcast is called once if this member was removed from the cluster, which makes all its decisions void. The error
 	// wraps ErrOutcast. It must not block.
 	Outcast func(error)
-	// Stalled is told, once, that this node can't do its part any more until it is opened anew. Its error wraps ErrStalled. It must
-	// not block.
+	// Stalled is called once if this node can't work any more until it is reopened. The error wraps ErrStalled,
+	// ErrOutdated, ErrReverted or ErrCopied. It must not block.
 	Stalled func(error)
-	// Reverted is told, by Open, that the log in Dir had gone back in time, and where it is now. Its error wraps ErrReverted.
+	// Reverted is called by Open if the log in Dir was rolled back. why wraps ErrReverted, and aside is where the old
+	// log was moved.
 	Reverted func(why error, aside string)
-	// Place says where Dir lies. Another one than at the last start means that it was copied or moved. Empty: that is not looked at.
+	// Place identifies where Dir is stored. If it differs from the last start, the directory was copied or moved. Empty
+	// disables this check.
 	Place string
-	// Peers are addresses at which an operator says that other members are.
+	// Peers are addresses of other members, as configured by the operator.
 	Peers []string
-	// Movable says that this machine may be started elsewhere while it still runs here.
+	// Movable is true if this member may be started elsewhere while it is still running here.
 	Movable bool
-	// Copied is told that a member runs twice, again and again while it does. It must not block.
+	// Copied is called repeatedly while two instances of a member are running. It must not block.
 	Copied func(name, text string)
-	// Ordered is told what operators have had decided through other members that have asked this one. It must not block.
+	// Ordered is called for each applied operator request that another member has proposed through this one. It must
+	// not block.
 	Ordered func(Order)
-	// Pace, where set, sees each write to Raft's log.
+	// Pace, if set, monitors each write to the Raft log.
 	Pace *durable.Pace
 	Log  *zap.Logger
 }
 
-// Node is this member's part in Raft.
+// Node is this member's Raft node.
 type Node struct {
 	o     Options
 	raft  *raft.Raft
@@ -82,39 +85,39 @@ type Node struct {
 	trans *transport
 	fsm   *fsm
 	log   *zap.Logger
-	said  *hearsay            // by other voters
-	full  *cached.Value[bool] // there is next to no room for the log
+	said  *hearsay            // commit indexes reported by other voters
+	full  *cached.Value[bool] // the log's file system is nearly full
 
-	start Start // this one
-	met   met   // starts of others
+	start Start // this start of the daemon
+	met   met   // the latest known starts of other members
 
-	nudge chan struct{} // a decision was committed here: let the followers know
-	wake  chan struct{} // something has changed that a leader acts upon
-	// recheck: certificates may have been revoked.
+	nudge chan struct{} // an entry was committed here: notify the followers
+	wake  chan struct{} // something has changed that the leader must act on
+	// recheck signals that certificates may have been revoked.
 	recheck chan struct{}
-	rose    chan struct{} // the log has what earlier programs refuse
-	renewed chan struct{} // this member has something new to register
+	rose    chan struct{} // the log now has an entry that older versions reject
+	renewed chan struct{} // this member must register again
 	notify  chan bool
 	outcast sync.Once
 	refused refusals
 	decided verdicts
-	handed  atomic.Bool // a transfer of the leadership was begun, and its end has not been seen
+	handed  atomic.Bool // a leadership transfer was started and is not known to have ended
 	stalled atomic.Bool
-	waits   atomic.Bool // entries wait, and none is committed
+	waits   atomic.Bool // entries are pending and the commit index is not advancing
 	logFull atomic.Bool
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 
 	mu      sync.Mutex
-	current bool // the log has been applied up to where the cluster was after the start
+	current bool // the node has caught up with the cluster since it started
 }
 
 const (
 	applyQueue     = 256
 	snapshotRetain = 2
 	trailingLogs   = 4096
-	// commitTimeout is how often an idle leader tells followers the commit index: after this time, or up to twice as long. Decisions do not
-	// wait for it (tellFollowers).
+	// commitTimeout is how often an idle leader sends followers the commit index; the actual interval is up to twice as
+	// long. Committed decisions do not wait for it (see tellFollowers).
 	commitTimeout = 250 * time.Millisecond
 	warmEvery     = 10 * time.Second
 )
@@ -176,7 +179,7 @@ func Open(o Options) (*Node, error) {
 	return n, nil
 }
 
-// openKept opens the log, or begins a new one where it has gone back in time.
+// openKept opens the log, or starts a new one if it was rolled back.
 func (n *Node) openKept() (files, error) {
 	kept, err := openFiles(n.o.Dir, n.o.Self.Role, n.o.Self.Name, n.log)
 	if err != nil {
@@ -192,11 +195,11 @@ func (n *Node) openKept() (files, error) {
 	return n.beginAnew(was)
 }
 
-// beginAnew puts the log aside, which has gone back in time, and opens an empty one.
+// beginAnew moves a rolled-back log aside and opens an empty one.
 func (n *Node) beginAnew(was error) (files, error) {
 	aside, err := putAside(n.o.Dir)
 	if err != nil {
-		// It does not wrap ErrReverted: a new start would come to the same.
+		// Do not wrap ErrReverted: a restart would fail in the same way.
 		return files{}, fmt.Errorf("%s; the log can't be moved aside: %w; move the contents of %s elsewhere, and this voter rejoins under a new ID", was.Error(), err, n.o.Dir)
 	}
 	n.log.Error("this member is rejoining", zap.Error(was), zap.String("old_log", aside))
@@ -231,7 +234,8 @@ func (n *Node) open() error {
 		return errors.Join(err, n.store.Close())
 	}
 	logger := raftLogger(n.log)
-	// One request at a time: the library's pipeline to a follower can block for ever when a term ends, and Shutdown with it.
+	// Allow only one request in flight. The library's pipeline to a follower can block forever when a term ends, which
+	// also blocks Shutdown.
 	n.trans = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.o.Port.Raft(max(dialTimeout, n.o.Timeouts.RaftElection.D())), MaxPool: 3, MaxRPCsInFlight: 1, Logger: logger,
 		Timeout: max(time.Second, 2*n.o.Timeouts.RaftElection.D()),
@@ -281,16 +285,18 @@ func (n *Node) config(id string) *raft.Config {
 	return c
 }
 
-// at is the member's address as Raft's configuration has it: whoever dials it accepts no other name.
+// at returns the member's address as stored in the Raft configuration. It includes the member's name, and a dialer
+// accepts no peer with another name.
 func (m Member) at() raft.ServerAddress {
 	return raft.ServerAddress(rpc.At(m.Name, m.ClusterAddress))
 }
 
-// Close ends the node. A leader hands its leadership on first, so that nobody has to wait for an election.
+// Close shuts the node down. A leader first transfers leadership, so that the cluster need not wait for an election.
 func (n *Node) Close() error {
 	n.cancel()
 	if n.raft.State() == raft.Leader && n.voters() > 1 {
-		ctx, cancel := context.WithTimeout(context.Background(), 3*n.o.Timeouts.RaftElection.D()) // the library takes two at most
+		// The library needs at most two election timeouts.
+		ctx, cancel := context.WithTimeout(context.Background(), 3*n.o.Timeouts.RaftElection.D())
 		defer cancel()
 		if err := answer(ctx, n.raft.LeadershipTransfer()); err != nil {
 			n.log.Info("leadership could not be transferred", zap.Error(err))
@@ -301,8 +307,8 @@ func (n *Node) Close() error {
 	return errors.Join(err, n.trans.Close(), n.store.Close())
 }
 
-// answer waits for the library's answer, at most as long as ctx lasts: it forgets those to entries that were about to be
-// applied when it was shut down, and that to a transfer of the leadership that it had not begun yet.
+// answer waits for a future until ctx is done. On shutdown, the library never resolves the futures of entries that were
+// about to be applied, or of a leadership transfer that it had not started.
 func answer(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
@@ -332,10 +338,10 @@ func (n *Node) servers() []raft.Server {
 	return f.Configuration().Servers
 }
 
-// Guest returns the assignment that this member's own log has led to.
+// Guest returns a guest's assignment from this member's local state.
 func (n *Node) Guest(name string) (raftstate.Assignment, bool) { return n.fsm.guest(name) }
 
-// Guests returns all assignments, by name.
+// Guests returns all assignments, sorted by name.
 func (n *Node) Guests() []raftstate.Assignment {
 	shared := n.fsm.guests()
 	all := make([]raftstate.Assignment, len(shared))
@@ -345,17 +351,18 @@ func (n *Node) Guests() []raftstate.Assignment {
 	return all
 }
 
-// EachGuest yields all assignments, by name. It is for those who look at them all the time: to copy them costs more than the look. All callers
-// get the same ones, and nobody may change them.
+// EachGuest yields all assignments, sorted by name. It is for frequent readers, for which copying would cost more than
+// reading. The assignments are shared between all callers and must not be modified.
 func (n *Node) EachGuest() iter.Seq[*raftstate.Assignment] { return slices.Values(n.fsm.guests()) }
 
-// GuestsOf is EachGuest for those that list a host. It costs what that host has, however large the cluster is.
+// GuestsOf is like EachGuest, but yields only the guests whose spec lists host. Its cost depends on that host's guests,
+// not on the size of the cluster.
 func (n *Node) GuestsOf(host string) iter.Seq[*raftstate.Assignment] {
 	return slices.Values(n.fsm.guestsOf(host))
 }
 
-// CurrentGuest is Guest for background checks, which must not judge this host by assignments that the log's replay has yet to replace.
-// Until the node is Current there is no guest.
+// CurrentGuest is like Guest, but finds no guest until the node is Current. It is for background checks, which must not
+// evaluate this host against stale assignments while the log is being replayed.
 func (n *Node) CurrentGuest(name string) (raftstate.Assignment, bool) {
 	if !n.Current() {
 		return raftstate.Assignment{}, false
@@ -363,7 +370,7 @@ func (n *Node) CurrentGuest(name string) (raftstate.Assignment, bool) {
 	return n.Guest(name)
 }
 
-// CurrentGuestsOf is the same for GuestsOf.
+// CurrentGuestsOf is like GuestsOf, but yields nothing until the node is Current.
 func (n *Node) CurrentGuestsOf(host string) iter.Seq[*raftstate.Assignment] {
 	if !n.Current() {
 		return func(func(*raftstate.Assignment) bool) {}
@@ -371,11 +378,11 @@ func (n *Node) CurrentGuestsOf(host string) iter.Seq[*raftstate.Assignment] {
 	return n.GuestsOf(host)
 }
 
-// Members returns who belongs to the cluster, by name.
+// Members returns the cluster's members, sorted by name.
 func (n *Node) Members() []Member { return n.fsm.members() }
 
-// Voters are the members by Raft's own configuration, which this one knows before it hears from the cluster: names, roles and
-// Raft ids, and nothing else.
+// Voters returns the servers in the Raft configuration, which is available before this member has contacted the
+// cluster. Only Name, Role and RaftID are set.
 func (n *Node) Voters() []Member {
 	var all []Member
 	for _, v := range n.servers() {
@@ -387,18 +394,18 @@ func (n *Node) Voters() []Member {
 	return all
 }
 
-// Member returns one of Members.
+// Member returns the member with the given name.
 func (n *Node) Member(name string) (Member, bool) { return n.fsm.member(name) }
 
-// Self is this member.
+// Self returns this member.
 func (n *Node) Self() Member {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.o.Self
 }
 
-// Renewed takes up a new certificate: the member registers anew. Until that is committed the cluster goes by the
-// old one, and both are good.
+// Renewed makes the member register again with its new certificate. Until that is committed the cluster lists the old
+// certificate, and both are valid.
 func (n *Node) Renewed() error {
 	replaces, err := n.o.Identity.Replaces()
 	if err != nil {
@@ -411,25 +418,25 @@ func (n *Node) Renewed() error {
 	return nil
 }
 
-// Revoked are the serial numbers of certificates that count no more.
+// Revoked returns the serial numbers of revoked certificates.
 func (n *Node) Revoked() []string { return n.fsm.revokedSerials() }
 
-// Allowed turns away members whose certificate counts no more, with a word that they may hear.
+// Allowed returns an error if the peer's certificate is revoked. The error is safe to send to the peer.
 func (n *Node) Allowed(p pki.Peer) error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.roster.fate(p)
 }
 
-// Current says that this member has once, since its start, had all that the cluster had decided. Before
-// that, what it knows may be long past, and nobody is told to act on it.
+// Current reports whether this member has caught up with the cluster at least once since it started. Before that its
+// state may be very stale, and no process is told to act on it.
 func (n *Node) Current() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.current
 }
 
-// Voter is one server of Raft's configuration.
+// Voter is one server in the Raft configuration.
 type Voter struct {
 	Name   string `json:"name"`
 	RaftID string `json:"raft_id"`
@@ -444,36 +451,38 @@ type Status struct {
 	Applied  uint64 `json:"applied"`
 	Commit   uint64 `json:"commit"`
 	Last     uint64 `json:"last"`
-	LastTerm uint64 `json:"last_term"` // of the entry Last
-	// Decided is the last entry that is in this member's state.
+	LastTerm uint64 `json:"last_term"` // term of the entry at Last
+	// Decided is the index of the last entry applied to this member's state machine.
 	Decided uint64 `json:"decided"`
-	// Leader is the leader's name, and LeaderID its Raft id; empty: none is known.
+	// Leader is the leader's name, and LeaderID its Raft ID. Both are empty if no leader is known.
 	Leader   string  `json:"leader"`
 	LeaderID string  `json:"leader_id"`
 	RaftID   string  `json:"raft_id"`
-	Voters   []Voter `json:"voters"` // with those that have no vote
-	// NoRoom says that there is next to no room for its log: it must not lead.
+	Voters   []Voter `json:"voters"` // includes non-voters
+	// NoRoom is true if the log's file system is nearly full. The member must not become the leader then.
 	NoRoom bool `json:"no_room,omitempty"`
-	// Recalls is how far the asker's log had been committed, as this member remembers.
+	// Recalls is the highest commit index that this member remembers the caller reporting.
 	Recalls uint64 `json:"recalls,omitempty"`
-	// Start is this one of its daemon. Later is one of the asker's that came after the one that asks, LaterIs what has become of
-	// that one, and Elsewhere where the asker runs as well.
+	// Start identifies this start of the responding daemon. Later is a start of the calling member that is newer than
+	// the caller's own, and LaterIs is whether that instance is still running. Elsewhere is another address at which
+	// the calling member is also running.
 	Start     Start    `json:"start,omitzero"`
 	Later     Start    `json:"later,omitzero"`
 	LaterIs   standing `json:"later_is,omitempty"`
 	Elsewhere string   `json:"elsewhere,omitempty"`
 }
 
-// Name is whose status it is.
+// Name returns the name of the member that reported the status.
 func (s Status) Name() string {
 	name, _, _ := splitRaftID(s.RaftID)
 	return name
 }
 
-// logRoom is the least room for a log with which a member may lead, in bytes.
+// logRoom is the free space, in bytes, that a member needs for its log in order to lead.
 const logRoom = 16 << 20
 
-// noRoom says whether the log is about to have no room. Where that can't be found out the first write will tell.
+// noRoom returns a function that reports whether dir's file system is nearly out of space or has no free inodes. If
+// statfs fails it reports false, and the next write will reveal any problem.
 func noRoom(dir string) func() bool {
 	return func() bool {
 		var st unix.Statfs_t
@@ -481,7 +490,7 @@ func noRoom(dir string) func() bool {
 	}
 }
 
-// Status tells how things are.
+// Status returns the node's current Raft status.
 func (n *Node) Status() Status {
 	_, leader := n.raft.LeaderWithID()
 	full, _ := n.full.Get()
@@ -504,10 +513,10 @@ func (n *Node) Status() Status {
 	return s
 }
 
-// IsLeader says that this node believes to be the leader.
+// IsLeader reports whether this node believes that it is the leader.
 func (n *Node) IsLeader() bool { return n.raft.State() == raft.Leader }
 
-// HasLeader reports that this member is in contact with a leader, or leads.
+// HasLeader reports whether this member is the leader or is in contact with one.
 func (n *Node) HasLeader() bool {
 	_, leader := n.raft.LeaderWithID()
 	return leader != ""
@@ -520,8 +529,8 @@ func poke(c chan struct{}) {
 	}
 }
 
-// keepWarm keeps a connection to each voter open, so that a proposal in an emergency does not wait for
-// a handshake, and cuts off members who have been removed.
+// keepWarm keeps a connection to each voter open, so that an urgent proposal does not wait for a handshake. It also
+// disconnects members that have been removed.
 func (n *Node) keepWarm(ctx context.Context) {
 	t := time.NewTicker(warmEvery)
 	defer t.Stop()
@@ -545,7 +554,8 @@ func (n *Node) keepWarm(ctx context.Context) {
 	}
 }
 
-// keepInTouch asks another voter how it is, and what it remembers of this one: a machine can be taken back, or copied, while it runs.
+// keepInTouch asks another voter for its status and for what it remembers about this member. This detects that the
+// member was rolled back or cloned while running.
 func (n *Node) keepInTouch(ctx context.Context, at string) {
 	st, err := n.ask(ctx, "raft", at, time.Second)
 	if last := n.raft.LastIndex(); err == nil && st.Recalls > last && !n.stalled.Swap(true) {
@@ -564,13 +574,13 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 	return n.wait(ctx, func() bool { return n.raft.AppliedIndex() >= index && n.fsm.has(index) })
 }
 
-// WaitTerm waits until this member knows a guest in a term, as another member does, and the guest's process here was told. It does not wait for a
-// guest that it does not know.
+// WaitTerm waits until this member has caught up to a guest's term, as seen by another member, and has notified the
+// guest's local process. It returns immediately for an unknown guest.
 func (n *Node) WaitTerm(ctx context.Context, guest string, term raftstate.Term) error {
 	return n.wait(ctx, func() bool { return n.fsm.knows(guest, term) })
 }
 
-// wait waits for something that this member's log leads to.
+// wait polls until a condition on the applied state holds, for at most the proposal timeout.
 func (n *Node) wait(ctx context.Context, is func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, n.o.Timeouts.Propose.D())
 	defer cancel()

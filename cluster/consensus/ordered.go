@@ -11,21 +11,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Order is something that an operator wants, and that another member has had decided through this one.
+// Order describes an operator's request that another member has proposed through this one.
 type Order struct {
-	Member   string // that has signed it
-	User     string // whose token has signed it, too; empty: nobody's
-	Operator string // whom that member names
+	Member   string // the member that signed the entry
+	User     string // the user whose token also signed it, if any
+	Operator string // the operator's name, as claimed by that member
 	What     string
 	Guest    string
-	// Name is the user or the member that it is about; empty: it is about a guest.
+	// Name is the affected user, member or document. It is empty if the request concerns a guest.
 	Name string
-	Role string // of a new user
-	// Origin is from where it has come to that member, as the members on its way say.
+	Role string // the role of a new user
+	// Origin is where that member received the request from, as reported by the forwarding members.
 	Origin origin.Origin
 }
 
-// ordered tells of an entry that another member has proposed here, once it is applied. What hosts propose for their guests' processes is no order.
+// ordered calls Options.Ordered for an applied entry that another member has proposed through this one. It ignores what
+// hosts propose on behalf of their guests' processes.
 func (n *Node) ordered(ctx context.Context, q proposal, v raftstate.Verdict) {
 	if n.o.Ordered == nil || !v.Applied {
 		return
@@ -40,7 +41,7 @@ func (n *Node) ordered(ctx context.Context, q proposal, v raftstate.Verdict) {
 	}
 	who, err := n.o.Identity.Open(purposePropose, q.Signed)
 	if err != nil {
-		return // the leader would not have taken it
+		return // the leader would have rejected it
 	}
 	o.Member, o.Origin = who.Name, origin.Of(ctx)
 	if q.User != nil && bytes.Equal(q.User.Body, userSigns(who.Name, q.Signed)) {
@@ -51,10 +52,10 @@ func (n *Node) ordered(ctx context.Context, q proposal, v raftstate.Verdict) {
 	n.o.Ordered(o)
 }
 
-// purposeUser is what a user's signature under an entry is good for.
+// purposeUser is the signing purpose for a user's signature on an entry.
 const purposeUser = "pollux entry 1"
 
-// userSigns is what a user signs who has ordered an entry: the member that proposes it, and the entry.
+// userSigns returns the data that the requesting user signs: the entry's hash and the proposing member's name.
 func userSigns(member string, s pki.Signed) []byte {
 	sum := sha256.Sum256(s.Body)
 	return append(sum[:], member...)
@@ -62,7 +63,7 @@ func userSigns(member string, s pki.Signed) []byte {
 
 type shownKey struct{}
 
-// shows has a proposal carry the word of the user whose request it comes from, where it is one.
+// shows attaches the requesting user's signature of s to the context, if the proposal comes from a user's request.
 func (n *Node) shows(ctx context.Context, s pki.Signed) context.Context {
 	t, ok := auth.Shown(ctx)
 	if !ok {
@@ -117,7 +118,7 @@ func orderIn(e entry) (o Order, is bool) {
 	return o, false
 }
 
-// operators reports that commands of a kind are operators', who may give them on any member.
+// operators reports whether commands of kind k are operator requests, which any member may propose.
 func operators(k raftstate.Kind) bool {
 	switch k {
 	case raftstate.Create, raftstate.Delete, raftstate.SetDesired, raftstate.RestoreDisks, raftstate.Suspend, raftstate.Resume, raftstate.Discard:

@@ -2,7 +2,7 @@ package consensus
 
 import "github.com/pollux-ha/pollux/cluster/raftstate"
 
-// Out lists the hosts that are kept out, as this member's own log has it.
+// Out returns the quarantined hosts from this member's local state.
 func (n *Node) Out() []raftstate.Out { return n.fsm.out() }
 
 func (f *fsm) out() []raftstate.Out {

@@ -18,24 +18,26 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// A member that was removed or revoked, or given up by a recovery, may have been off at the time. Nothing in its own log says so, and
-// together with others of the kind, or by an operator's order, it could begin the cluster a second time. So every member tells it: its
-// certificate still opens the port for calls, and the only answer there is that it is out. The connection shows who says that. It keeps the
-// word beside its log, which counts no more, and takes part in nothing from then on.
+// A member may have been offline when it was removed, revoked, or dropped by a recovery. Its own log then has no record
+// of that, and it could form a second cluster, together with other such members or at an operator's request. So every
+// member informs it: its certificate is still accepted for RPC connections, but every call is answered with the removal
+// notice. The connection authenticates the sender. The removed member stores the notice next to its log, which is now
+// void, and no longer takes part in the cluster.
 
-// ErrOutcast says that the cluster goes on without this member.
+// ErrOutcast means that this member was removed from the cluster, or its certificate was revoked.
 var ErrOutcast = errors.New("this machine is no longer a member of its cluster")
 
 const (
-	codeGivenUp = "given_up" // until level 2: the only one that all members obey
-	outcastFile = "given-up" // in the directory of the log
-	// standingTimeout is how long a member that starts waits for somebody who says that it is out.
+	codeGivenUp = "given_up" // until level 2: the only code that all members act on
+	outcastFile = "given-up" // in the log's directory
+	// standingTimeout is how long a starting member waits for a removal notice from its peers.
 	standingTimeout = 500 * time.Millisecond
-	// Until level 2: refusedFor is how long a member has to refuse a certificate before that is taken for a word.
+	// Until level 2: refusedFor is how long a certificate must be rejected before that counts as a removal notice.
 	refusedFor = 5 * time.Second
 )
 
-// fate is what a member is told whose certificate counts no more; nil: it counts.
+// fate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the certificate
+// is valid.
 func (r *roster) fate(p pki.Peer) error {
 	told := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
 	_, member := r.Members[p.Name]
@@ -45,8 +47,8 @@ func (r *roster) fate(p pki.Peer) error {
 	case !r.isRevoked(p.Serial):
 		return nil
 	case member:
-		// Connections that were made before a renewal may show the old certificate still. Until level 2: a member can't tell that from
-		// its own end, and does not know this code.
+		// Connections opened before a renewal may still present the old certificate. Until level 2: a member can't
+		// distinguish that from its own removal, and does not know this code.
 		told.Code = rpc.CodeRevoked
 		told.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
 	default:
@@ -55,8 +57,8 @@ func (r *roster) fate(p pki.Peer) error {
 	return told
 }
 
-// Heard passes on the error of a call to another member, and takes note where it says that this one is out. A member that has not begun yet
-// has no node, and nothing to take note with.
+// Heard returns err, the result of a call to another member, unchanged. If err is a removal notice for this member,
+// Heard also acts on it. n may be nil if the member has not started yet; nothing is recorded then.
 func (n *Node) Heard(from string, err error) error {
 	if err == nil || n == nil {
 		return err
@@ -74,7 +76,7 @@ func (n *Node) castOut(why error) {
 	n.outcast.Do(func() { n.o.Outcast(Remember(n.o.Dir, why)) })
 }
 
-// lookAtOwnFate: the entry that takes a member out may still have reached its own log.
+// lookAtOwnFate checks the local state for this member's removal, because that entry may have reached its own log.
 func (n *Node) lookAtOwnFate() {
 	self := n.Self()
 	n.fsm.mu.RLock()
@@ -85,7 +87,8 @@ func (n *Node) lookAtOwnFate() {
 	}
 }
 
-// Remember keeps an ErrOutcast beside the log in dir, which is void, for a start when nobody is there to say it again.
+// Remember stores an ErrOutcast next to the now void log in dir, so that a later start knows of the removal even if no
+// peer is reachable.
 func Remember(dir string, was error) error {
 	path := filepath.Join(dir, outcastFile)
 	if err := errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(path, []byte(was.Error()+"\n"), 0o600)); err != nil {
@@ -94,8 +97,8 @@ func Remember(dir string, was error) error {
 	return was
 }
 
-// Told is the ErrOutcast that another member has answered a call of this one with; nil: it is no such word, or about a certificate that
-// this machine has replaced.
+// Told returns an error that wraps ErrOutcast if err, the result of a call to another member, is a removal notice. It
+// returns nil for other errors, and for a notice about a certificate that this member has since replaced.
 func Told(self *pki.Identity, from string, err error) error {
 	if refusedByOld(err) {
 		return fmt.Errorf("%w: %s refuses its certificate as revoked", ErrOutcast, whose(from))
@@ -115,21 +118,23 @@ func whose(at string) string {
 	return name
 }
 
-// Until level 2: refusedByOld says whether a member has refused this one's certificate as revoked. It ends the TLS connection then, with an
-// alert that it gives for nothing else. Only after the handshake an alert is that member's: before, any stranger can send one.
+// Until level 2: refusedByOld reports whether a peer has rejected this member's certificate as revoked. Such a peer
+// closes the TLS connection with an alert that it uses for nothing else. The alert is authentic only after the
+// handshake; before that, anyone could send it.
 func refusedByOld(err error) bool {
 	var remote *net.OpError
 	return !errors.Is(err, rpc.ErrNotSent) && errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: bad certificate"
 }
 
-// Until level 2: refusals are those alerts. A certificate that was replaced just now may have been shown last.
+// Until level 2: refusals tracks those alerts. One alert is not conclusive, because the connection may have used a
+// certificate that was just replaced.
 type refusals struct {
 	mu     sync.Mutex
 	serial string
 	since  time.Time
 }
 
-// again says that a certificate has been refused for long enough to be revoked.
+// again records an alert, and reports whether the certificate has been rejected for long enough to count as revoked.
 func (r *refusals) again(serial string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,8 +144,8 @@ func (r *refusals) again(serial string, now time.Time) bool {
 	return now.Sub(r.since) >= refusedFor
 }
 
-// Outcast is what somebody has told the member whose log lies in dir, if that was that it is out: an error that wraps ErrOutcast. nil: nobody
-// has. Any other error says that it can't be found out.
+// Outcast returns an error that wraps ErrOutcast if a removal notice is stored in the log directory dir, and nil if
+// there is none. Any other error means that the check failed.
 func Outcast(dir string) error {
 	text, err := os.ReadFile(filepath.Join(dir, outcastFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -152,13 +157,14 @@ func Outcast(dir string) error {
 	return &outcast{strings.TrimSpace(string(text))}
 }
 
-// outcast is an ErrOutcast that was written down, with its text.
+// outcast is a stored ErrOutcast, with its original text.
 type outcast struct{ text string }
 
 func (o *outcast) Error() string        { return o.text }
 func (o *outcast) Is(target error) bool { return target == ErrOutcast }
 
-// standing asks the members that this one knows of whether it is out. Who does not answer soon says nothing.
+// standing asks the seeds whether this member was removed. Seeds that do not respond within standingTimeout are
+// ignored.
 func (n *Node) standing() error {
 	if err := Outcast(n.o.Dir); err != nil {
 		return err

@@ -6,11 +6,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// AllOversee is up to how many members each of them is an overseer.
+// AllOversee is the largest cluster size at which every member is an overseer.
 const AllOversee = 10
 
-// Overseers are the members that follow all hosts and guests, whether somebody looks or not: the voters and the witnesses. If all did that, its
-// cost would grow with the square of their number. nil: the cluster is so small that all do.
+// Overseers returns the members that continuously monitor all hosts and guests, even if no user is watching: the voters
+// and the witnesses. If every member did so, the cost would be quadratic in the cluster's size. It returns nil if the
+// cluster is small enough for all members to do it.
 func (n *Node) Overseers() []string { return overseers(n.servers()) }
 
 func overseers(servers []raft.Server) (names []string) {
@@ -25,7 +26,7 @@ func overseers(servers []raft.Server) (names []string) {
 	return names
 }
 
-// VoterNames are those of the members that vote.
+// VoterNames returns the names of the voting members.
 func (n *Node) VoterNames() (names []string) {
 	for _, s := range n.servers() {
 		if name, _, _ := splitRaftID(string(s.ID)); s.Suffrage == raft.Voter {

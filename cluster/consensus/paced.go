@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// paced is the log with its writes, each of which ends in an fsync, under a Pace's eyes.
+// paced wraps the log store so that a durable.Pace monitors its writes, each of which ends in an fsync.
 type paced struct {
 	*raftboltdb.BoltStore
 	file string

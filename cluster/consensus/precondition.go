@@ -8,8 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// A precondition makes a read and a later write one atomic step. It travels in the context, and applies to the first entry that changes its
-// document or setting. If that was changed since the read, Raft refuses the entry, and the error is errdefs.ErrOutdated.
+// A precondition makes a read and a later write atomic. It is carried in the context, and applies to the first entry
+// that changes its document or setting. If that has changed since the read, the entry is rejected with
+// errdefs.ErrOutdated.
 type precondition struct {
 	version  uint64 // of a document
 	revision string // of a guest's setting
@@ -25,17 +26,19 @@ type (
 	}
 )
 
-// IfDocumentUnchanged returns a context in which a document is changed only if it is still as it is now. Call it before reading the document.
+// IfDocumentUnchanged returns a context in which a change to the document succeeds only if it still has its current
+// version. Call it before reading the document.
 func (n *Node) IfDocumentUnchanged(ctx context.Context, kind, name string) context.Context {
 	return context.WithValue(ctx, documentKey{kind, name}, &precondition{version: n.Document(kind, name).Version})
 }
 
-// IfSettingUnchanged returns a context in which a command of a kind is applied only if its setting is still as in a.
+// IfSettingUnchanged returns a context in which a command of the given kind is applied only if its setting still has
+// the same value as in a.
 func IfSettingUnchanged(ctx context.Context, a raftstate.Assignment, kind raftstate.Kind) context.Context {
 	return context.WithValue(ctx, settingKey{kind, a.Guest}, &precondition{revision: a.Revision(kind)})
 }
 
-// submit proposes an entry, under the precondition that the context has for it.
+// submit proposes an entry, subject to the matching precondition in ctx, if any.
 func (n *Node) submit(ctx context.Context, e entry) (raftstate.Verdict, error) {
 	var p *precondition
 	switch {

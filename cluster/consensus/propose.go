@@ -19,33 +19,33 @@ import (
 )
 
 var (
-	// ErrUnknown says that nobody can tell whether the command was or will be committed.
+	// ErrUnknown means that the command may or may not have been committed, and may still be committed later.
 	ErrUnknown = errors.New("the outcome is unknown")
-	// ErrNoQuorum says that the command was certainly not submitted: no leader took it.
+	// ErrNoQuorum means that the command was definitely not submitted, because no leader accepted it.
 	ErrNoQuorum = errors.New("no quorum: no cluster leader is reachable")
-	// ErrForbidden says that the member may not say that. It was not submitted.
+	// ErrForbidden means that the member is not authorized to propose the command. It was not submitted.
 	ErrForbidden = errors.New("forbidden")
 )
 
-// errNotLeader says that a member has not submitted the entry, because it does not lead.
+// errNotLeader means that a member did not submit the entry, because it is not the leader.
 var errNotLeader = errors.New("not the leader")
 
 const (
 	purposePropose = "pollux propose 1"
-	// hopsMax bounds the members through which a proposal passes on its way to the leader.
+	// hopsMax limits the number of members that a proposal passes through on its way to the leader.
 	hopsMax = 2
-	// stagger is how long one way is tried before the next is tried beside it.
+	// stagger is the delay before the next route is tried in parallel.
 	stagger = 120 * time.Millisecond
 	retry   = 25 * time.Millisecond
 )
 
-// proposal is a signed entry on its way.
+// proposal is a signed entry in transit to the leader.
 type proposal struct {
 	Signed pki.Signed `json:"signed"`
 	Via    []string   `json:"via,omitempty"` // names of the members that it has passed through
-	// TimeoutMs is what is left of the proposer's patience.
+	// TimeoutMs is the time left until the proposer's deadline.
 	TimeoutMs int64 `json:"timeout_ms"`
-	// User is the word of the user who has ordered it; see shown.
+	// User is the signature of the user who requested the entry; see shown.
 	User *auth.Signed `json:"user,omitempty"`
 }
 
@@ -63,15 +63,15 @@ func encodeEntry(e entry) ([]byte, error) {
 	return b, nil
 }
 
-// Propose submits a command and waits for its verdict, at most for the configured time. Its errors wrap
-// ErrUnknown, ErrNoQuorum or ErrForbidden. The command may be proposed again with the same ID.
+// Propose submits a command and waits for its verdict, for at most the proposal timeout. Its errors wrap ErrUnknown,
+// ErrNoQuorum or ErrForbidden. The command may be proposed again with the same ID.
 func (n *Node) Propose(ctx context.Context, cmd raftstate.Command) (raftstate.Verdict, error) {
 	cmd.Reason = raftstate.ShortReason(cmd.Reason)
 	return n.submit(ctx, entry{Command: &cmd})
 }
 
-// Issue notes that a member is about to be given a certificate: before that, so that there is none that the cluster
-// could not take back.
+// Issue records a certificate for a member. Call it before handing the certificate out, so that the cluster can revoke
+// every certificate that exists.
 func (n *Node) Issue(ctx context.Context, name, serial string) (raftstate.Verdict, error) {
 	return n.submit(ctx, entry{Issue: &certificate{Name: name, Serial: serial}})
 }
@@ -100,7 +100,7 @@ func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) 
 		case err == nil, errors.Is(err, ErrForbidden):
 			return v, err
 		case errors.Is(err, ErrUnknown):
-			// Another copy, by another way: the pact knows duplicates.
+			// It is safe to resend over another route, because the state machine detects duplicates.
 			unknown = true
 		}
 		select {
@@ -114,8 +114,8 @@ func (n *Node) deliver(ctx context.Context, e entry) (raftstate.Verdict, error) 
 	}
 }
 
-// pass submits an entry here, where this member leads, or hands it to members who may reach the leader:
-// the leader first, and after a while others beside it. The first verdict counts.
+// pass submits an entry locally if this member is the leader. Otherwise it forwards the entry: first to the leader, and
+// after a delay also to other members that may reach the leader. The first verdict wins.
 func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	if n.raft.State() == raft.Leader {
 		v, err := n.apply(ctx, s)
@@ -133,10 +133,11 @@ func (n *Node) pass(ctx context.Context, s pki.Signed, via []string) (raftstate.
 	return n.firstVerdict(ctx, ways, s, via)
 }
 
-// firstVerdict tries ways until one brings a verdict, or all have failed.
+// firstVerdict tries the routes in ways until one returns a verdict or all have failed.
 //
-// A leader that has lost its power neither answers nor fails. So while a way is open and no other is left, whoever leads by then is asked beside it:
-// a takeover waits for the election, and not for the end of ctx.
+// A request to a leader that has lost power neither completes nor fails. So while a request is outstanding and no
+// untried route is left, firstVerdict also tries any newly elected leader. A failover then waits only for the election,
+// not for ctx to expire.
 func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -194,15 +195,15 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 				try(leader)
 			}
 		case <-patience:
-			// No further way is tried. Those that are open end with the same context, and each knows best
-			// whether its member may have got the entry.
+			// Try no more routes, but wait for the outstanding requests. They end with the same context, and only they
+			// know whether their member may have received the entry.
 			patience, ways = nil, nil
 		}
 	}
 	return raftstate.Verdict{}, failed
 }
 
-// leaderAt is the leader in the form of rpc.At; "": none is known.
+// leaderAt returns the leader's address in the format of rpc.At, or "" if no leader is known.
 func (n *Node) leaderAt() string {
 	_, leader := n.raft.LeaderWithID()
 	for _, s := range n.servers() {
@@ -213,7 +214,7 @@ func (n *Node) leaderAt() string {
 	return ""
 }
 
-// ways lists the members to try, in the form of rpc.At, the leader first.
+// ways returns the members to try, in the format of rpc.At, with the leader first.
 func (n *Node) ways(via []string) []string {
 	var ways []string
 	add := func(at string) {
@@ -239,7 +240,7 @@ func (n *Node) ways(via []string) []string {
 	return ways
 }
 
-// hand gives an entry to another member and maps its answer. Whatever is not certain is ErrUnknown.
+// hand forwards an entry to another member and translates the response. Any uncertain outcome becomes ErrUnknown.
 func (n *Node) hand(ctx context.Context, at string, s pki.Signed, via []string) (raftstate.Verdict, error) {
 	left := n.o.Timeouts.Propose.D()
 	if d, ok := ctx.Deadline(); ok {
@@ -269,7 +270,7 @@ const (
 	codeUnknown   = "unknown"
 )
 
-// answerPropose is the other side of hand.
+// answerPropose is the RPC handler for hand.
 func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q proposal
 	if err := json.Unmarshal(body, &q); err != nil || q.TimeoutMs < 0 || len(q.Via) > hopsMax {
@@ -291,7 +292,7 @@ func (n *Node) answerPropose(ctx context.Context, _ pki.Peer, body []byte) (any,
 	return nil, &rpc.RPCError{Status: http.StatusGatewayTimeout, Code: codeUnknown, Message: err.Error()}
 }
 
-// apply submits an entry to this node's own log. errNotLeader: it was certainly not taken.
+// apply authorizes an entry and submits it to the local log. errNotLeader means that it was definitely not appended.
 func (n *Node) apply(ctx context.Context, s pki.Signed) (raftstate.Verdict, error) {
 	if err := n.authorize(s); err != nil {
 		return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrForbidden, err)
@@ -299,7 +300,7 @@ func (n *Node) apply(ctx context.Context, s pki.Signed) (raftstate.Verdict, erro
 	return n.decided.decide(ctx, s, func() (raftstate.Verdict, error) { return n.appendEntry(ctx, s.Body) })
 }
 
-// appendEntry gives the library an entry, and waits for the verdict.
+// appendEntry passes an entry to the Raft library and waits for the verdict.
 func (n *Node) appendEntry(ctx context.Context, body []byte) (raftstate.Verdict, error) {
 	left := time.Minute
 	if d, ok := ctx.Deadline(); ok {
@@ -319,13 +320,13 @@ func (n *Node) appendEntry(ctx context.Context, body []byte) (raftstate.Verdict,
 		}
 		return v, nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		// These are given before the entry is in the log. All others may come after.
+		// The library returns these errors before it appends the entry. Any other error may occur afterwards.
 		return raftstate.Verdict{}, errNotLeader
 	}
 	return raftstate.Verdict{}, fmt.Errorf("%w: %w", ErrUnknown, err)
 }
 
-// authorize checks that the signer may say what the entry says.
+// authorize checks that the signer is allowed to propose the entry.
 func (n *Node) authorize(s pki.Signed) error {
 	who, err := n.o.Identity.Open(purposePropose, s)
 	if err != nil {
@@ -354,7 +355,8 @@ func (n *Node) authorize(s pki.Signed) error {
 	return nil
 }
 
-// mayPropose: for a process speaks only the daemon of its own host. An operator may speak on any.
+// mayPropose checks that who may propose c. Only the daemon on a process's own host may propose for that process.
+// Operator requests may come from any member.
 func mayPropose(who pki.Peer, c raftstate.Command) error {
 	if operators(c.Kind) {
 		return nil
@@ -366,7 +368,7 @@ func mayPropose(who pki.Peer, c raftstate.Command) error {
 		}
 	case raftstate.KeepOut:
 		if c.By.Host == who.Name {
-			return nil // a witness may see it too
+			return nil // a witness may report this too
 		}
 	case raftstate.Readmit:
 		if c.Operator != "" || c.By.Host == who.Name {
@@ -381,7 +383,7 @@ func mayPropose(who pki.Peer, c raftstate.Command) error {
 	return nil
 }
 
-// Handlers are the calls that the node answers.
+// Handlers returns the node's RPC handlers.
 func (n *Node) Handlers() map[string]rpc.Handler {
 	return map[string]rpc.Handler{
 		"propose": n.answerPropose,
@@ -390,7 +392,7 @@ func (n *Node) Handlers() map[string]rpc.Handler {
 	}
 }
 
-// answerStatus tells the status, and what is remembered of the one who asks.
+// answerStatus returns the node's status, and what it remembers about the caller.
 func (n *Node) answerStatus(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q statusQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -408,7 +410,7 @@ func (n *Node) answerStatus(ctx context.Context, _ pki.Peer, body []byte) (any, 
 	return s, nil
 }
 
-// answerBarrier tells the status as of a moment at which everything decided before is applied here.
+// answerBarrier returns the leader's status after it has applied everything that was committed before the call.
 func (n *Node) answerBarrier(ctx context.Context, _ pki.Peer, _ []byte) (any, error) {
 	if n.raft.State() != raft.Leader || answer(ctx, n.raft.Barrier(time.Second)) != nil {
 		return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
@@ -417,7 +419,7 @@ func (n *Node) answerBarrier(ctx context.Context, _ pki.Peer, _ []byte) (any, er
 	return n.Status(), nil
 }
 
-// ask gets another member's view of Raft.
+// ask fetches another member's Raft status.
 func (n *Node) ask(ctx context.Context, call, at string, timeout time.Duration) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -15,41 +15,42 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// An operator may order a member to go on without a majority that will not come back. Its log becomes the cluster's:
-// whatever only the others had is lost, whatever it had is decided. The order ends in a snapshot in which it votes alone,
-// and which does not know those any more who were given up. Who was not follows it, and gets a vote as always.
+// If a majority is permanently lost, an operator can recover the cluster from one member. That member's log becomes the
+// cluster's log: entries that only the others had are lost, and all of its own count as committed. Recovery writes a
+// snapshot in which it is the only voter, and from which the abandoned members are removed. The remaining members
+// follow it, and are promoted to voters as usual.
 //
-// The others may come back, even as a majority of what they know. So the snapshot lies further on than any log of theirs,
-// in index and in term: what they have never fits behind it and never counts as newer. A member that hears that it was
-// given up ends (ErrOutcast).
+// The abandoned members may return, even as a majority of their old configuration. So the snapshot's index and term are
+// far beyond those of any log they can have: their entries can never follow it, and never count as newer. A member that
+// learns that it was abandoned shuts down (ErrOutcast).
 const (
-	// recoveryEntries and recoveryTerms are how far on: more than a log without a majority can grow, and more elections
-	// than there will be.
+	// recoveryEntries and recoveryTerms are the jumps in index and term. They exceed how far a log can grow without a
+	// quorum, and the number of elections that will ever be held.
 	recoveryEntries = 1 << 20
 	recoveryTerms   = 1 << 32
 )
 
-// Remains is what a member that does not run has in its log.
+// Remains summarizes the log of a member that is not running.
 type Remains struct {
-	Self     string // its Raft id
+	Self     string // its Raft ID
 	Servers  []Voter
 	Members  []Member
 	Guests   []raftstate.Assignment
-	Last     uint64 // the newest entry
+	Last     uint64 // index of the newest entry
 	LastTerm uint64
-	// Outcast says that the log itself takes this member out of the cluster. It wraps ErrOutcast.
+	// Outcast is set if the log itself records this member's removal. It wraps ErrOutcast.
 	Outcast error `json:"-"`
 }
 
-// Offline opens the log of a member whose daemon does not run.
+// Offline gives access to the log of a member whose daemon is not running.
 type Offline struct {
 	files  files
 	config *raft.Config
 	trans  raft.Transport
-	knows  []raft.Server // by its own log, once that has been read
+	knows  []raft.Server // the configuration in the log; set by Look
 }
 
-// OpenOffline opens it. It makes nothing where there is none.
+// OpenOffline opens the log in dir. It returns an error, and creates nothing, if there is no log.
 func OpenOffline(dir string, role pki.Role, name string, log *zap.Logger) (*Offline, error) {
 	if _, err := os.Stat(filepath.Join(dir, "raft.db")); errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("there is no log in %s: the cluster can't be recovered from this member", dir)
@@ -67,7 +68,7 @@ func OpenOffline(dir string, role pki.Role, name string, log *zap.Logger) (*Offl
 // Close closes the log.
 func (o *Offline) Close() error { return o.files.store.Close() }
 
-// Look reads what there is.
+// Look replays the log and returns a summary.
 func (o *Offline) Look() (Remains, error) {
 	state := newFSM()
 	c := *o.config
@@ -105,7 +106,7 @@ func (o *Offline) Look() (Remains, error) {
 	return r, state.why()
 }
 
-// Recover makes this member the only voter of a cluster that goes on without those who are given up, by name.
+// Recover makes this member the only voter, and removes the members named in givenUp from the cluster.
 func (o *Offline) Recover(givenUp []string) error {
 	r, err := o.Look()
 	if err != nil {
@@ -123,7 +124,7 @@ func (o *Offline) Recover(givenUp []string) error {
 	return o.files.raiseTerm()
 }
 
-// heir is the state in which those who were given up are no members.
+// heir is an fsm that removes the abandoned members before it takes a snapshot.
 type heir struct {
 	*fsm
 	givenUp []string
@@ -138,17 +139,17 @@ func (h *heir) Snapshot() (raft.FSMSnapshot, error) {
 	return h.fsm.Snapshot()
 }
 
-// further are snapshots that lie further on than any log.
+// further is a snapshot store that moves each new snapshot's index and term beyond those of any existing log.
 type further struct{ snapshots }
 
 func (f further) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	return f.snapshots.Create(v, index+recoveryEntries, (term/recoveryTerms+1)*recoveryTerms, conf, confIndex, t)
 }
 
-// raiseTerm brings a voter's term up to its newest snapshot's. Only after a recovery it is behind, also after one that
-// a crash has ended there.
+// raiseTerm raises the voter's stored term to that of its newest snapshot. The term is behind only after a recovery,
+// including one that crashed before this step.
 func (f *files) raiseTerm() error {
-	key := []byte("CurrentTerm") // the library's name for it
+	key := []byte("CurrentTerm") // the Raft library's key for the term
 	list, err := f.snaps.List()
 	if err != nil || len(list) == 0 {
 		return err

@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// reserved is how much space the log has for itself, whoever fills the disk: more than it takes between two snapshots. So votes
-	// are cast and guests taken over on a full disk, too.
+	// reserved is the disk space preallocated for the log, more than it uses between two snapshots. This keeps
+	// elections and failovers working when something else fills the disk.
 	reserved  = 32 << 20
 	roomEvery = 500 * time.Millisecond
-	// probeEvery is how often a log on a full disk is tested.
+	// probeEvery is the interval between test writes to a log on a full disk.
 	probeEvery = 2 * time.Second
 )
 
-// reserve gives the log its space. Where that fails, on a disk that is full already, the log is as any other file.
+// reserve preallocates the log's space. If that fails, for example on a disk that is already full, the log has no
+// reserve.
 func reserve(db string) {
 	f, err := os.OpenFile(db, os.O_RDWR, 0)
 	if err != nil {
@@ -30,7 +31,8 @@ func reserve(db string) {
 	_ = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, reserved)
 }
 
-// watchSpace keeps LogFull up to date. The reserve does not help where overwrites need space: on ZFS, or after a Btrfs snapshot.
+// watchSpace keeps LogFull up to date. Preallocation does not help where overwrites need new space: on ZFS, or after a
+// Btrfs snapshot.
 func (n *Node) watchSpace(ctx context.Context) {
 	for throttle.Sleep(ctx, probeEvery) {
 		low, _ := n.full.Get()
@@ -38,11 +40,12 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// LogFull reports that this member's log can't be written for lack of disk space. It then neither votes nor learns of decisions.
+// LogFull reports whether this member's log can't be written for lack of disk space. The member then neither votes nor
+// receives new entries.
 func (n *Node) LogFull() bool { return n.logFull.Load() }
 
-// withRoom writes a term or a vote, and waits while there is no room for it. The library would panic, and the daemon with it. Until then
-// this voter says nothing, as one whose disk hangs.
+// withRoom writes a term or a vote, and retries while the disk is full. On an error the library would panic and crash
+// the daemon. In the meantime this voter is unresponsive, as if its disk were hung.
 func withRoom(write func() error) error {
 	for {
 		err := write()

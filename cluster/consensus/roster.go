@@ -11,25 +11,26 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Member is a machine of the cluster, as it has registered itself.
+// Member is a cluster member's record, as registered by the member itself.
 type Member struct {
 	Name   string   `json:"name"`
 	Role   pki.Role `json:"role"`
 	RaftID string   `json:"raft_id"`
-	Serial string   `json:"serial"` // of its certificate
+	Serial string   `json:"serial"` // serial number of its certificate
 	// ClusterAddress is where its daemon listens, GossipAddress where memberlist does.
 	ClusterAddress     string `json:"cluster_address"`
 	GossipAddress      string `json:"gossip_address"`
 	ReplicationAddress string `json:"replication_address,omitempty"`
-	// Version is its program's. As registered, it has the program's level at its end (withLevel).
+	// Version is the member's software version. In the stored record it ends with the level (see withLevel).
 	Version string `json:"version,omitempty"`
-	// Level is the highest level of log entries that it understands, for those who look at the roster.
+	// Level is the highest level of log entries that the member supports. It is not stored, but filled in for readers.
 	Level int `json:"-"`
-	// CPU is what processor this host and its kernel can give to guests: the text of a vmm/cpu.Host. A
-	// member that comes back with another one registers anew. Empty: it has told nothing.
+	// CPU describes the CPU features that this host and its kernel can offer to guests, as the text of a vmm/cpu.Host.
+	// A member that restarts with a different CPU registers again. Empty means not reported.
 	CPU string `json:"cpu,omitempty"`
-	// Replaces is the serial number of the certificate that its own has replaced by a renewal. That one stays good
-	// until the member is removed or joins anew; a member that does not say so takes it back.
+	// Replaces is the serial number of the certificate that the current one has renewed. The old certificate stays
+	// valid until the member is removed or rejoins. A member that registers a new certificate without Replaces revokes
+	// the old one.
 	Replaces string `json:"replaces,omitempty"`
 }
 
@@ -57,27 +58,28 @@ func (m Member) check() error {
 	return nil
 }
 
-// roster is who belongs to the cluster. It is pure; the FSM guards it.
+// roster is the membership table. It is a pure state machine, guarded by the fsm's lock.
 type roster struct {
 	Members map[string]Member `json:"members"` // by name
-	// Removed are the Raft ids that must not be in Raft's configuration any more.
+	// Removed lists the Raft IDs that must no longer be in the Raft configuration.
 	Removed []string `json:"removed,omitempty"`
-	// Revoked are the serial numbers of certificates that count no more.
+	// Revoked lists the serial numbers of revoked certificates.
 	Revoked []string `json:"revoked,omitempty"`
-	// Replaced are the certificates that are still good beside those of the members, oldest first.
+	// Replaced lists renewed certificates that are still valid alongside the members' current ones, oldest first.
 	Replaced []certificate `json:"replaced,omitempty"`
-	// Issued are certificates that members have asked for and not registered with yet. They are known before they are
-	// handed out: one that somebody got with a stolen key dies with the others.
+	// Issued lists certificates that members have requested but not yet registered with. They are recorded before they
+	// are handed out, so that one obtained with a stolen key is revoked together with the member's others.
 	Issued []certificate `json:"issued,omitempty"`
-	// GivenUp are the certificates of members that a recovery goes on without. They count no more, and are told so.
+	// GivenUp lists the certificates of members that a recovery has abandoned. They are invalid, and their holders are
+	// told why.
 	GivenUp []certificate `json:"given_up,omitempty"`
-	// Floor is the highest level of what the log has said: a program below it can't follow. 0: level 1 can.
+	// Floor is the highest level of any entry so far. A binary below it can't follow the log. 0 means level 1.
 	Floor int `json:"floor,omitempty"`
-	// Gossip is the newest key of the members' gossip; missing: each has the one that it joined with.
+	// Gossip is the newest gossip key. If nil, each member uses the key that it received on joining.
 	Gossip *gossipKey `json:"gossip,omitempty"`
 }
 
-// certificate is one that a member has beside the one that it is registered with.
+// certificate identifies a member's certificate other than the one it is registered with.
 type certificate struct {
 	Name   string `json:"name"`
 	Serial string `json:"serial"`
@@ -86,13 +88,13 @@ type certificate struct {
 const (
 	membersMax = 1024
 	removedMax = 256
-	// replacedMax bounds the certificates of each of the two kinds that one member has beside its own.
+	// replacedMax limits a member's certificates in each of Replaced and Issued.
 	replacedMax = 4
 )
 
 func newRoster() roster { return roster{Members: map[string]Member{}} }
 
-// enter registers a member, or what has changed of it.
+// enter registers a member, or updates its record.
 func (r *roster) enter(m Member) string {
 	if err := m.check(); err != nil {
 		return err.Error()
@@ -101,7 +103,7 @@ func (r *roster) enter(m Member) string {
 		return fmt.Sprintf("%s was removed from the cluster; it can join again with a new token", m.Name)
 	}
 	if slices.Contains(r.Replaced, certificate{m.Name, m.Serial}) {
-		// Said by who holds an old key, or said again by who has heard it long ago.
+		// The sender holds an old key, or is replaying an old registration.
 		return fmt.Sprintf("the certificate %s of %s has been renewed", m.Serial, m.Name)
 	}
 	if version, level := splitVersion(m.Version); level < r.Floor {
@@ -121,19 +123,20 @@ func (r *roster) enter(m Member) string {
 	case m.Replaces == old.Serial:
 		r.replace(m.Name, old.Serial)
 	default:
-		// The name has joined anew, or fears for its key; whoever still holds the old certificate is not it.
+		// The member has rejoined, or suspects that its key is compromised. Any holder of the old certificate is not
+		// this member.
 		r.revoke(old)
 	}
 	r.Members[m.Name] = m
 	return ""
 }
 
-// replace keeps a certificate good beside the one that comes after it.
+// replace keeps a renewed certificate valid alongside its successor.
 func (r *roster) replace(name, serial string) {
 	r.Replaced = r.keep(r.Replaced, certificate{name, serial})
 }
 
-// issue notes a certificate before the member gets it.
+// issue records a certificate before the member receives it.
 func (r *roster) issue(c certificate) string {
 	m, ok := r.Members[c.Name]
 	switch {
@@ -148,7 +151,7 @@ func (r *roster) issue(c certificate) string {
 	return ""
 }
 
-// keep adds a certificate; a member that has many loses its oldest.
+// keep appends c to list. If the member then has more than replacedMax certificates there, its oldest is revoked.
 func (r *roster) keep(list []certificate, c certificate) []certificate {
 	list = append(list, c)
 	n := 0
@@ -165,7 +168,7 @@ func (r *roster) keep(list []certificate, c certificate) []certificate {
 	return list
 }
 
-// revoke takes back all certificates of a member.
+// revoke revokes all of a member's certificates.
 func (r *roster) revoke(m Member) {
 	r.Revoked = append(r.Revoked, m.Serial)
 	dead := func(o certificate) bool {
@@ -178,7 +181,7 @@ func (r *roster) revoke(m Member) {
 	r.Issued = slices.DeleteFunc(r.Issued, dead)
 }
 
-// leave removes a member for good.
+// leave permanently removes a member.
 func (r *roster) leave(name string) string {
 	m, ok := r.Members[name]
 	if !ok {
@@ -190,7 +193,7 @@ func (r *roster) leave(name string) string {
 	return ""
 }
 
-// giveUp removes a member that may come back with a log of its own, and has to hear what has become of it.
+// giveUp removes a member during a recovery. It may return with its own log, and must then be told what happened.
 func (r *roster) giveUp(name string) {
 	before := len(r.Revoked)
 	if r.leave(name) != "" {
@@ -202,7 +205,8 @@ func (r *roster) giveUp(name string) {
 	r.Revoked = r.Revoked[:before]
 }
 
-// takesOut says that the log has a member's end as its last word of it; nil: it has not, or never knew of it.
+// takesOut returns an error that wraps ErrOutcast if raftID was removed and has not registered again. It returns nil
+// otherwise, including for an unknown ID.
 func (f *fsm) takesOut(raftID string) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -235,7 +239,7 @@ func (r *roster) list() []Member {
 	return all
 }
 
-// raftID names a voter: its role, its name, and a number that is drawn anew with each log.
+// raftID builds a voter's ID from its role, its name, and a nonce that is generated for each new log.
 func raftID(role pki.Role, name, nonce string) string {
 	return string(role) + ":" + name + ":" + nonce
 }

@@ -2,23 +2,23 @@ package consensus
 
 import "slices"
 
-// seat is a server of Raft's configuration, as its leader sees it.
+// seat is a server in the Raft configuration, as the leader sees it.
 type seat struct {
 	id      string
 	witness bool
 	votes   bool
-	well    bool // it answers and follows the leader closely; the leader itself always does
-	lost    bool // it has not been well for longer than a voter is waited for
+	well    bool // responsive and caught up; always true for the leader
+	lost    bool // unhealthy for longer than the grace period for voters
 }
 
-// step is one change of Raft's configuration.
+// step is one change to the Raft configuration.
 type step struct {
 	id   string
-	vote bool // it gets a vote, or else loses it
+	vote bool // true to promote, false to demote
 }
 
-// voterTarget is how many of n members should vote: an odd number, since an even one tolerates no more
-// losses than the odd one below it and needs one more vote.
+// voterTarget returns how many of n members should vote. The number is odd, because an even number tolerates no more
+// failures than the odd number below it, but needs one more vote.
 func voterTarget(n int) int {
 	switch {
 	case n >= 5:
@@ -29,12 +29,12 @@ func voterTarget(n int) int {
 	return 1
 }
 
-// nextStep is the next change that makes the voters more able to lose one of them; false: there is none. leader is
-// never touched. Who has no vote receives the log like the others and stands by.
+// nextStep returns the next change that improves the voters' fault tolerance, or false if there is none. It never
+// changes the leader. Non-voters replicate the log like the others, and act as standbys.
 //
-// One change at a time, and none by which the loss of a machine becomes fatal that was none before. So a lost voter
-// gives up its vote first and another member gets one then: the other way round the new voter would be needed as well
-// until the lost one is out. Between members that are all well it is the other way round, for the same reason.
+// Changes are made one at a time, and none may make a failure fatal that the cluster could survive before. So a lost
+// voter is demoted before its replacement is promoted; in the opposite order, the quorum would also need the new voter
+// until the lost one is demoted. If all members involved are healthy, promotion comes first, for the same reason.
 func nextStep(seats []seat, leader string) (step, bool) {
 	voters, target := 0, voterTarget(len(seats))
 	for _, s := range seats {
@@ -51,16 +51,16 @@ func nextStep(seats []seat, leader string) (step, bool) {
 	}
 	switch {
 	case voters < target:
-		// From one odd number to the next, not half the way: the step between is less safe than either.
+		// Grow only if the next odd number can be reached. The even number in between is less safe than either.
 		if spares >= 2 || spares == 1 && voters%2 == 0 {
 			steps = append(steps, step{spare.id, true})
 		}
 	case voters > target && voters%2 == 0:
 		steps = append(steps, step{id: surplus(seats, leader)})
 	case voters%2 == 1 && spares > 0 && (spare.witness && witnesses(seats) == 0 || !spare.witness && witnesses(seats) > 1):
-		// One witness votes: it leads, so that no host's loss costs an election. And no second one in a host's place: hosts
-		// that reach each other and no witness go on deciding. Somebody else's vote is taken back next: a leader that votes alone
-		// has none to exchange.
+		// Exactly one witness should vote. It becomes the leader, so that the loss of a host needs no election. A
+		// second witness should not take a host's vote, so that hosts which reach each other but no witness keep a
+		// quorum. Another voter is demoted in the next step, so a leader that is the only voter makes no such swap.
 		if after := given(seats, spare.id); surplus(after, leader) != spare.id {
 			steps = append(steps, step{spare.id, true})
 		}
@@ -73,7 +73,7 @@ func nextStep(seats []seat, leader string) (step, bool) {
 	return step{}, false
 }
 
-// given are the seats after one more got a vote.
+// given returns a copy of seats in which id is a voter.
 func given(seats []seat, id string) []seat {
 	after := slices.Clone(seats)
 	for i := range after {
@@ -82,8 +82,8 @@ func given(seats []seat, id string) []seat {
 	return after
 }
 
-// nextVoter is who should get the next vote, and how many could: a witness where none that is well votes, then hosts,
-// then further witnesses.
+// nextVoter returns the best server to promote, and the number of eligible ones. It prefers a witness if no healthy
+// witness votes, then hosts, then other witnesses.
 func nextVoter(seats []seat) (best seat, ready int) {
 	first := witnesses(seats) == 0
 	for _, s := range seats {
@@ -97,7 +97,7 @@ func nextVoter(seats []seat) (best seat, ready int) {
 	return best, ready
 }
 
-// witnesses is how many of the voters that are well are witnesses.
+// witnesses counts the healthy voters that are witnesses.
 func witnesses(seats []seat) int {
 	n := 0
 	for _, s := range seats {
@@ -108,7 +108,7 @@ func witnesses(seats []seat) int {
 	return n
 }
 
-// surplus is the voter that is needed least: one that is not well, then a second witness, then a host.
+// surplus returns the best voter to demote: an unhealthy one, then a second witness, then a host.
 func surplus(seats []seat, leader string) string {
 	var id string
 	least := 0
@@ -131,8 +131,9 @@ func surplus(seats []seat, leader string) string {
 	return id
 }
 
-// harmless says that a change can be committed by those who are well, and that whoever may be lost now may be lost
-// after it too. Only the founder's being alone can't be ended that way.
+// harmless reports whether the healthy servers can commit the change, and whether every single failure that is
+// survivable now remains so afterwards. A cluster with one voter is exempt from the second condition, because it could
+// not grow otherwise.
 func harmless(seats []seat, next step) bool {
 	majority := func(after bool, without string) bool {
 		voters, there := 0, 0

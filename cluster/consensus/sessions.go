@@ -20,25 +20,28 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// sessionKind are the documents of sessions, by their ids. A session whose document is gone has ended, and nobody has to remember it: see gone.
+// sessionKind is the document kind for login sessions, which are named by session ID. A session whose document was
+// removed has ended, so no record of it needs to be kept: see gone.
 const sessionKind = "session"
 
-// postTries is how often a document of a session is posted before it counts as refused.
+// postTries limits the attempts to write a session's document.
 const postTries = 5
 
 type listed struct {
 	sessions.Grant
-	// Ended says that it was ended before its time. Until level 3: that is what ends it for members that take a session for good that has no
-	// document.
+	// Ended is true if the session was ended before it expired. Until level 3: this flag is what ends it on members
+	// that accept a session without a document.
 	Ended bool `json:"ended,omitempty"`
-	// Means is with what it was begun: another password, or a later user of the name, has ended it.
+	// Means identifies the credential that started the session. A password change, or a new user with the same name,
+	// ends the session.
 	Means string `json:"means,omitempty"`
 }
 
-// Applied is the index of the last entry that this member has applied.
+// Applied returns the index of the last entry that this member has applied.
 func (n *Node) Applied() uint64 { return n.fsm.lastApplied() }
 
-// Session opens the session that a user shows. The errors are sessions.ErrSession and sessions.ErrEnded.
+// Session verifies and decodes the session that a user presents. The errors are sessions.ErrSession and
+// sessions.ErrEnded.
 func (n *Node) Session(shown string) (*sessions.Session, auth.User, error) {
 	return n.judge().Parse(shown, time.Now())
 }
@@ -51,21 +54,22 @@ func (n *Node) judge() sessions.Judge {
 	}}
 }
 
-// gone reports that a session has no document any more. It may never have had one: its member had no majority when it began. That is believed as
-// long as no document of a session was removed since, which the log's order tells, and no clock. The lock of the fsm is held.
+// gone reports whether a session's document may have been removed. A session may also never have had a document, if its
+// member had no quorum when it began. Such a session is accepted as long as no session document has been removed since,
+// which is decided by log order and not by clocks. The caller must hold f.mu.
 func (f *fsm) gone(g sessions.Grant) bool {
 	_, there := f.board.Get(sessionKind, g.ID)
 	return !there && g.Seen < f.board.LastRemoval(sessionKind)
 }
 
-// requiresCode reports whether a user must give a one-time code to get a session. The lock of the fsm is held.
+// requiresCode reports whether a user needs a one-time code to get a session. The caller must hold f.mu.
 func (f *fsm) requiresCode(u auth.User) bool {
 	d, _ := f.board.Get(passwd.Kind, u.Name)
 	l, err := docstore.Read[passwd.Login](d)
 	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
 }
 
-// owns finds the user whose session has a grant. Where he has a key, he has signed it.
+// owns returns the user to whom a session's grant belongs. If the user has a key, it verifies the user's signature.
 func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.User, error) {
 	refuse := func(why string) (auth.User, error) {
 		return auth.User{}, fmt.Errorf("%w: %s", auth.ErrToken, why)
@@ -104,7 +108,7 @@ func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.Us
 	return refuse("this member does not support its login method")
 }
 
-// ListSession has all members know of a new session, so that it can be seen and ended.
+// ListSession replicates a new session to all members, so that it can be listed and ended.
 func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
 	means, _ := n.means(g)
 	l := listed{Grant: g, Means: means}
@@ -113,13 +117,13 @@ func (n *Node) ListSession(ctx context.Context, g sessions.Grant) error {
 		return err
 	}
 	n.forgetSessions(ctx)
-	if err != nil { // there may be room now
+	if err != nil { // the cleanup may have freed space
 		return n.postSession(ctx, l, "")
 	}
 	return nil
 }
 
-// KeepNewest has only the newest sessions of a user go on.
+// KeepNewest ends a user's oldest sessions if there are more than most.
 func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 	oldest, forgotten := crowd(n.Documents(sessionKind), user, most)
 	for _, o := range oldest {
@@ -128,18 +132,19 @@ func (n *Node) KeepNewest(ctx context.Context, user string, most int) error {
 		}
 	}
 	for _, d := range forgotten {
-		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, errdefs.ErrRefused) { // refused: another login has forgotten it
+		// ErrRefused means that another login has already removed the document.
+		if err := n.Post(ctx, d, nil, ""); err != nil && !errors.Is(err, errdefs.ErrRefused) {
 			return fmt.Errorf("delete an ended session: %w", err)
 		}
 	}
 	return nil
 }
 
-// Listed reports that all members know of a session, or will.
+// Listed reports whether a session has a document, so that all members know of it or will.
 func (n *Node) Listed(id string) bool { return n.Document(sessionKind, id).Version != 0 }
 
-// ListLate has all members know of a session that began while there was no majority. errdefs.ErrRefused says that it was ended since, or that
-// this can't be ruled out: it is over then.
+// ListLate replicates a session that began while there was no quorum. errdefs.ErrRefused means that the session was
+// ended in the meantime, or that this can't be ruled out. The session is over in both cases.
 func (n *Node) ListLate(ctx context.Context, g sessions.Grant) error {
 	means, has := n.means(g)
 	if !has {
@@ -149,11 +154,12 @@ func (n *Node) ListLate(ctx context.Context, g sessions.Grant) error {
 	if d.Version != 0 {
 		return nil
 	}
-	d.Seen = g.Seen // the board takes it only if no document of a session was removed since
+	d.Seen = g.Seen // the store accepts it only if no session document was removed since
 	return n.Post(ctx, d, listed{Grant: g, Means: means}, "")
 }
 
-// EndUnlisted ends all sessions that the members don't know of yet: the removal of a document, of whatever session, does.
+// EndUnlisted ends all sessions that have not been replicated yet. Removing any session document has that effect, so it
+// writes a dummy and removes it.
 func (n *Node) EndUnlisted(ctx context.Context, by string) error {
 	mark := sessions.Grant{ID: "unlisted-" + strings.ToLower(rand.Text())}
 	if err := n.EndSession(ctx, mark, by); err != nil {
@@ -162,8 +168,8 @@ func (n *Node) EndUnlisted(ctx context.Context, by string) error {
 	return n.Post(ctx, n.Document(sessionKind, mark.ID), nil, by)
 }
 
-// EndHidden ends the sessions of those whom the site's directory or single sign-on knows by the name of a user of the cluster. They are good for
-// nothing while there is that user, and must not be again once he is removed.
+// EndHidden ends the directory and single sign-on sessions that have the same user name as a local user. They are
+// unusable while the local user exists, and must not become valid again when that user is removed.
 func (n *Node) EndHidden(ctx context.Context, user, by string) error {
 	for _, d := range n.Documents(sessionKind) {
 		l, err := docstore.Read[listed](d)
@@ -177,8 +183,8 @@ func (n *Node) EndHidden(ctx context.Context, user, by string) error {
 	return nil
 }
 
-// postSession has all members know what has become of a session. The board takes no new document from a member that did not know yet that another
-// one was removed, and sessions are forgotten with every login: it is tried again.
+// postSession writes a session's document, with retries. The store rejects a new document from a member that has not
+// yet seen the latest removal, and every login may remove expired sessions.
 func (n *Node) postSession(ctx context.Context, l listed, by string) error {
 	for tries := postTries; ; tries-- {
 		d := n.Document(sessionKind, l.ID)
@@ -192,7 +198,7 @@ func (n *Node) postSession(ctx context.Context, l listed, by string) error {
 	}
 }
 
-// Sessions are those that are listed and go on, by id.
+// Sessions returns the replicated sessions that are still active, sorted by ID.
 func (n *Node) Sessions() (all []sessions.Grant) {
 	now := time.Now()
 	for _, d := range n.Documents(sessionKind) {
@@ -207,7 +213,8 @@ func (n *Node) Sessions() (all []sessions.Grant) {
 	return all
 }
 
-// means marks with what a user logs in, in the way of a session, by now. False: he can't.
+// means returns an identifier of the user's current credential for the session's login method. has is false if the user
+// can no longer log in that way.
 func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
@@ -223,28 +230,30 @@ func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 	return "", !known
 }
 
-// EndSession has all members refuse a session.
+// EndSession makes all members reject a session.
 func (n *Node) EndSession(ctx context.Context, g sessions.Grant, by string) error {
 	return n.postSession(ctx, listed{Grant: g, Ended: true}, by)
 }
 
 const (
-	// endedKept is how many documents stay of each user that only say that a session was ended. Until level 3: members may go by them.
+	// endedKept is how many tombstones, the documents of ended sessions, are kept per user. Until level 3: members may
+	// rely on them.
 	endedKept = 32
-	// Where the list is longer than crowded, each user has fewer places in it: there is room for those who log in next.
+	// With more than crowded documents, each user may keep only crowdedKept, which leaves space for new logins.
 	crowded, crowdedKept = 3072, 4
-	// sessionsKept is how many documents of sessions there may be before those go that only say that a session was ended.
+	// sessionsKept is the number of session documents above which tombstones are removed.
 	sessionsKept = 2048
-	// Until level 3: endedFor is after what time a session that was ended is good nowhere, even at such members, if none was cut off.
+	// Until level 3: endedFor is the time after which an ended session is invalid even on such members, provided that
+	// none was partitioned.
 	endedFor = sessions.Idle + 10*time.Minute
-	// lateKept is how many of those documents stay that seem to be over by themselves. A clock may be wrong.
+	// lateKept is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.
 	lateKept = 64
-	// forgetAtOnce bounds what a login waits for.
+	// forgetAtOnce limits the removals that one login waits for.
 	forgetAtOnce = 16
 )
 
-// crowd finds which sessions of a user are too many, and which documents only say that one of his was ended, and are. The log's order says which
-// are the oldest ones. So nobody fills the list but his own part of it.
+// crowd returns a user's excess sessions and excess tombstones, the oldest by log order. This keeps one user from
+// filling more than their share of the list.
 func crowd(all []docstore.Document, user string, most int) (oldest []sessions.Grant, forgotten []docstore.Document) {
 	kept := endedKept
 	if len(all) > crowded {
@@ -266,8 +275,8 @@ func crowd(all []docstore.Document, user string, most int) (oldest []sessions.Gr
 	return oldest[:min(len(oldest), forgetAtOnce)], forgotten[:min(len(forgotten), forgetAtOnce)]
 }
 
-// forgetSessions removes what tells of sessions that are over. Each member does so for those that it has granted, as they end by its clock, and for
-// those of members that have left: a wrong clock ends nobody's session elsewhere.
+// forgetSessions removes the documents of sessions that are over. Each member handles the sessions that it granted,
+// which expire by its clock, and those of members that have left. So a wrong clock can't end sessions on other members.
 func (n *Node) forgetSessions(ctx context.Context) {
 	others := map[string]bool{}
 	for _, m := range n.Members() {
@@ -285,7 +294,7 @@ func (n *Node) forgetSessions(ctx context.Context) {
 	}
 }
 
-// overSessions finds the documents that can go, and that need to.
+// overSessions returns the documents that can and should be removed.
 func overSessions(all []docstore.Document, now time.Time) []docstore.Document {
 	var over, late, ended []docstore.Document
 	for _, d := range all {

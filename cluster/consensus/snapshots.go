@@ -11,17 +11,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// snapshots are the library's, made to survive a loss of power on every file system: the library makes a
-// snapshot's content and its directory's name durable, and not the names within.
+// snapshots wraps the library's snapshot store to survive a power failure on any file system. The library syncs a
+// snapshot's content and its directory's name, but not the entries in that directory.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir string
 }
 
-// keepInode leaves a file where the library will make one at its next start, to see whether it can, and remove it: by then the file system
-// may have no inode left, and a member has to start all the same.
+// keepInode reserves an inode by creating the file that the library creates and removes at startup to test its
+// permissions. The member must be able to start even if the file system has no free inodes by then.
 func (s snapshots) keepInode() {
-	_ = os.WriteFile(filepath.Join(s.dir, "snapshots", "permTest"), nil, 0o600) // without it the next start needs an inode, as this one did
+	// If this fails, the next start needs a free inode, as this one did.
+	_ = os.WriteFile(filepath.Join(s.dir, "snapshots", "permTest"), nil, 0o600)
 }
 
 // Create begins a snapshot.
@@ -35,10 +36,10 @@ func (s snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.
 
 type snapshotSink struct {
 	raft.SnapshotSink
-	dir string // until Close; then ""
+	dir string // empty after Close
 }
 
-// Close ends the snapshot: from now on the log before it may go. A second call does nothing.
+// Close makes the snapshot durable, after which the log before it may be compacted. A second call does nothing.
 func (s *snapshotSink) Close() error {
 	if s.dir == "" {
 		return nil

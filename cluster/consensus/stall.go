@@ -13,14 +13,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A transfer of the leadership can hang in the library (https://github.com/hashicorp/raft/issues/696): it waits for a follower that was
-// slow just then, and goes on waiting when this node has ceased to lead and leads again. From then on the node refuses every entry as
-// long as it lives. Only a new start gets it out of that.
+// A leadership transfer can hang in the library (https://github.com/hashicorp/raft/issues/696). It waits for a follower
+// that was slow at the time, and keeps waiting even after this node has lost and regained leadership. From then on the
+// node rejects every entry, and only a restart helps.
 
-// ErrStalled says that this node leads and can't decide anything any more.
+// ErrStalled means that this node is the leader but can no longer commit entries.
 var ErrStalled = errors.New("a leadership transfer is stalled: the cluster can't make decisions")
 
-// stallLimit is how long a transfer may take, beyond what the library allows it: two elections.
+// stallLimit is how long a transfer may take beyond the two election timeouts that the library allows.
 const stallLimit = 3 * time.Second
 
 // handOver transfers the leadership to another voter.
@@ -29,8 +29,8 @@ func (n *Node) handOver(ctx context.Context, to raft.Server) error {
 	return answer(ctx, n.raft.LeadershipTransferToServer(to.ID, to.Address))
 }
 
-// watchHandover finds out, on a leader, whether a transfer that it has begun at some time has ended. since is when it was first found
-// not to have.
+// watchHandover runs on the leader, and calls Options.Stalled if a transfer that this node once started is stuck. since
+// is when the transfer was first found to be still in progress.
 func (n *Node) watchHandover(ctx context.Context, since *time.Time) {
 	if !n.handed.Load() {
 		return
@@ -49,10 +49,10 @@ func (n *Node) watchHandover(ctx context.Context, since *time.Time) {
 	n.o.Stalled(fmt.Errorf("%w since %s", ErrStalled, since.Format(time.TimeOnly)))
 }
 
-// hangs says whether this node leads and refuses entries because of a transfer that has not ended.
+// hangs reports whether this node is the leader and rejects entries because of an unfinished transfer.
 func (n *Node) hangs(ctx context.Context) bool {
-	// The library answers that before it looks at the rest of the question, which it refuses without a trace: no configuration has that
-	// index.
+	// Probe with a change that has no effect. The library checks for a transfer first, and then rejects the request
+	// because no configuration has that index.
 	err := answer(ctx, n.raft.AddNonvoter("nobody", "nowhere", math.MaxUint64, time.Second))
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return true
@@ -63,8 +63,8 @@ func (n *Node) hangs(ctx context.Context) bool {
 	return false
 }
 
-// waiting finds out, on a leader, for how long entries have waited and none was committed. The log of too many other voters may not take them, as on a
-// file system that has become read-only, while those voters answer heartbeats.
+// waiting measures how long a leader has had pending entries without committing any. This happens if too many voters
+// answer heartbeats but can't write their logs, for example on a file system that has become read-only.
 type waiting struct {
 	committed uint64
 	since     time.Time
@@ -77,20 +77,20 @@ func (w *waiting) look(leads bool, last, committed uint64, now time.Time) time.D
 	return now.Sub(w.since)
 }
 
-// watchCommits keeps Stalled informed.
+// watchCommits keeps n.waits up to date for Stalled.
 func (n *Node) watchCommits(ctx context.Context) {
 	var w waiting
 	for throttle.Sleep(ctx, time.Second) {
-		committed := n.raft.CommitIndex() // before the last index, which may move on
+		committed := n.raft.CommitIndex() // read before the last index, which may advance
 		n.waits.Store(w.look(n.raft.State() == raft.Leader, n.raft.LastIndex(), committed, time.Now()) >= n.stallTime())
 	}
 }
 
-// stallTime is how long a leader may decide nothing before it says so.
+// stallTime returns how long a leader may commit nothing before it reports a stall.
 func (n *Node) stallTime() time.Duration { return stallLimit + 2*n.o.Timeouts.RaftElection.D() }
 
-// Stalled says that nothing is decided through this node: it leads and is about to start anew, or its entries are not committed, or it knows no
-// leader. Members whose disks hang go on taking it for the leader in that case.
+// Stalled reports whether nothing can be committed through this node: it is about to be restarted, its entries are not
+// being committed, or it knows of no leader. In the last case, members with hung disks still regard it as the leader.
 func (n *Node) Stalled() bool {
 	leader, _ := n.raft.LeaderWithID()
 	return leader == "" || n.stalled.Load() || n.waits.Load()

@@ -25,49 +25,53 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// A voter has one vote. Where its machine is copied, or its platform starts it again in another room while it still runs in the first,
-// there are two: both halves of a cluster that is cut in the middle have a majority then. Three things stand against that:
+// A voter has one vote. If it is cloned, or its platform restarts it at another site while it still runs at the first,
+// it has two, and both sides of a network partition can have a majority. There are three defenses:
 //
-//   - Each start of a daemon has a number, which its log's directory keeps and the other members remember. Who meets two starts of one log
-//     tells the earlier one, and that takes part no more.
-//   - A member that starts says so to the others. One of them that reaches the same member elsewhere says where, and the new one ends.
-//   - A log that lies in another place than at its last start (Options.Place) takes no part before all other voters have answered that:
-//     who is cut off from one of them can't know whether the original runs there.
+//   - Each start of a daemon has a number, which is stored in the log's directory and remembered by the other members.
+//     A member that sees two starts of the same log notifies the earlier one, which stops taking part.
+//   - A starting member announces itself to the others. If one of them can reach the same member at another address, it
+//     reports that address, and the new instance exits.
+//   - If the log's location has changed since the last start (Options.Place), the member takes no part until all other
+//     voters have responded. While it can't reach one of them, it can't know whether the original is running on that
+//     side.
 //
-// A virtual machine that is started again from its own, mirrored disk lies where it lay. Between two rooms that don't reach each other
-// nobody can tell that from a restart, so such a member has to be told (Options.Movable).
+// A VM that is restarted from its own mirrored disk sees an unchanged location. If the two sites are partitioned, this
+// is indistinguishable from a normal restart, so such a member must be configured with Options.Movable.
 
 var (
-	// ErrCopied says that this member runs elsewhere as well, from the same log.
+	// ErrCopied means that another instance of this member is running from the same log.
 	ErrCopied = errors.New("this member is running twice")
-	// ErrMoved says that this member's log was copied or moved, and that it is not known yet whether the original runs.
+	// ErrMoved means that this member's log was copied or moved, and it is not yet known whether the original is
+	// running.
 	ErrMoved = errors.New("this member's state was copied or moved")
 )
 
 const (
 	startFile = "start.json"
-	// settleTime is how long others are waited for at one go. They may be starting, too.
+	// settleTime is how long one attempt waits for the other members, which may be starting too.
 	settleTime = 3 * time.Second
-	// liveTime is how long a member may take to show that it runs where it was. A copy asks with more patience, and gets it.
+	// liveTime is the timeout for probing a member at its previous address. A caller whose state was moved waits
+	// longer, so liveTimeMoved applies to it.
 	liveTime      = 300 * time.Millisecond
 	liveTimeMoved = 2 * time.Second
-	// overlap is how long after a later start a word of an earlier one may have been on its way.
+	// overlap is how long after a later start a message from an earlier one may still be in flight.
 	overlap = 2 * time.Second
-	// goneAfter is how long a start that runs may be silent at most. Members talk every warmEvery.
+	// goneAfter is the longest that a running instance can be silent. Members contact each other every warmEvery.
 	goneAfter = 5 * warmEvery / 2
 )
 
-// Start is one start of a member's daemon with its log.
+// Start identifies one start of a member's daemon with a given log.
 type Start struct {
 	Number uint64 `json:"number"`
-	Mark   string `json:"mark"` // a random one: copies may count alike
+	Mark   string `json:"mark"` // random, because clones may reach the same Number
 }
 
 func (s Start) after(o Start) bool {
 	return s.Number > o.Number || s.Number == o.Number && s.Mark > o.Mark
 }
 
-// lastStart is what the directory of a log keeps.
+// lastStart is the content of startFile in the log's directory.
 type lastStart struct {
 	Start
 	Place string `json:"place,omitempty"`
@@ -104,7 +108,7 @@ func (s Start) next() Start {
 	return Start{s.Number + 1, hex.EncodeToString(mark[:])}
 }
 
-// samePlace compares two places, word by word. A word that is "-" was not to be found out.
+// samePlace compares two Options.Place values field by field. A field of "-" is unknown and matches anything.
 func samePlace(a, b string) bool {
 	x, y := strings.Fields(a), strings.Fields(b)
 	for i := range min(len(x), len(y)) {
@@ -115,7 +119,7 @@ func samePlace(a, b string) bool {
 	return true
 }
 
-// begin notes that this start takes part from now on.
+// begin increments and persists the start number, before this instance takes part in Raft.
 func (n *Node) begin() error {
 	was, err := readStart(n.o.Dir)
 	if err != nil {
@@ -124,15 +128,17 @@ func (n *Node) begin() error {
 	n.start = was.next()
 	err = lastStart{n.start, n.o.Place}.write(n.o.Dir)
 	if durable.NoRoom(err) {
-		// It has no number then, as with a program that knows of none. To start matters more: its vote may be needed.
+		// Run without a start number, as older versions do. Starting matters more, because this member's vote may be
+		// needed.
 		n.log.Warn("a clone of this member would go undetected until its next start", zap.Error(err))
 		n.start, err = Start{}, nil
 	}
 	return err
 }
 
-// recall asks the others what they know of this voter, which is about to start with a log that goes up to entry last. reverted, which wraps
-// ErrReverted, says that this log has forgotten something. Any other error says that it must take no part now.
+// recall asks the other servers what they know about this voter, which is about to start with a log that ends at index
+// last. reverted wraps ErrReverted, and is set if the log has lost entries. err is set if the voter must not take part
+// now.
 func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, err error) {
 	was, err := readStart(n.o.Dir)
 	if err != nil {
@@ -143,7 +149,7 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	if moved {
 		limit = settleTime
 		self := Status{RaftID: id}
-		defer n.o.Port.Meanwhile(map[string]rpc.Handler{ // the others may be in the same position
+		defer n.o.Port.Meanwhile(map[string]rpc.Handler{ // the others may be waiting for this member too
 			"raft": func(context.Context, pki.Peer, []byte) (any, error) { return self, nil },
 			"propose": func(context.Context, pki.Peer, []byte) (any, error) {
 				return nil, &rpc.RPCError{Status: http.StatusMisdirectedRequest, Code: codeNotLeader, Message: errNotLeader.Error()}
@@ -154,8 +160,8 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	answered := map[string]bool{} // by Raft id
-	// ask asks the voter of an id, or whoever is at an address.
+	answered := map[string]bool{} // by Raft ID
+	// ask queries the member at an address. voter is its Raft ID, or "" if that is unknown.
 	ask := func(voter, at string) {
 		st, failed := n.askOf(ctx, statusQuestion{RaftID: id, Start: was.Start, At: string(n.o.Self.at()), Moved: moved}, at, moved)
 		if failed != nil {
@@ -182,7 +188,8 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 			wg.Go(func() { ask(string(s.ID), string(s.Address)) })
 		}
 	}
-	if moved { // the others may have been, too, and to other addresses. Where the originals are is asked all the same
+	// The others may have moved to new addresses too. Their old addresses are still queried above.
+	if moved {
 		for _, address := range n.o.Peers {
 			if _, own := rpc.Split(string(n.o.Self.at())); address != own {
 				wg.Go(func() { ask("", address) })
@@ -208,7 +215,8 @@ func (n *Node) recall(id string, last uint64, servers []raft.Server) (reverted, 
 	return reverted, nil
 }
 
-// askOf asks a member what it knows of this one, once or until there is an answer.
+// askOf asks a member what it knows about this one. If untilAnswered is set, it retries until it gets a response or ctx
+// is done.
 func (n *Node) askOf(ctx context.Context, q statusQuestion, at string, untilAnswered bool) (st Status, err error) {
 	for {
 		err = n.o.Client.Ask(ctx, at, "raft", q, &st)
@@ -223,7 +231,7 @@ func (n *Node) askOf(ctx context.Context, q statusQuestion, at string, untilAnsw
 	}
 }
 
-// met are the newest starts of other members that this one has heard of, by Raft id.
+// met holds the newest known start of each other member, by Raft ID.
 type met struct {
 	mu  sync.Mutex
 	all map[string]meeting
@@ -231,19 +239,19 @@ type met struct {
 
 type meeting struct {
 	start Start
-	heard time.Time // last
-	// rival is the last earlier start that spoke after this one, since for how long it has.
+	heard time.Time // when this start was last heard from
+	// rival is the last earlier start that was heard from after this one, and since is when that first happened.
 	rival Start
 	since time.Time
 }
 
-// note takes a start down, and returns the later one that is known, if there is one.
+// note records a start. If a later start of the same member is known, it returns that one.
 func (m *met) note(id string, s Start, now time.Time) (later meeting) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known, ok := m.all[id]
 	switch {
-	case s == (Start{}) || id == "": // until level 2: a member may tell of none
+	case s == (Start{}) || id == "": // until level 2: a member may report no start
 		return meeting{}
 	case ok && known.start.after(s):
 		if known.rival != s {
@@ -255,20 +263,20 @@ func (m *met) note(id string, s Start, now time.Time) (later meeting) {
 		known = meeting{start: s}
 	}
 	if m.all == nil || len(m.all) >= 4*membersMax {
-		m.all = map[string]meeting{} // ids come and go with lost logs
+		m.all = map[string]meeting{} // bound the map: every lost log leaves an unused ID behind
 	}
 	known.heard = now
 	m.all[id] = known
 	return meeting{}
 }
 
-// standing is what is known of a later start than the one that asks.
+// standing is the state of a start that is later than the caller's.
 type standing string
 
 const (
-	laterRuns standing = "runs" // it has spoken since the earlier one turned up
-	laterGone standing = "gone" // it should have spoken, and has not
-	// "": there is no later one, or one can't say yet
+	laterRuns standing = "runs" // it has been heard from since the earlier start appeared
+	laterGone standing = "gone" // it has been silent for goneAfter since then
+	// The empty value means that there is no later start, or that its state is not known yet.
 )
 
 func (m meeting) standing(now time.Time) standing {
@@ -282,7 +290,8 @@ func (m meeting) standing(now time.Time) standing {
 	return ""
 }
 
-// hears notes a start that a member tells of, and has people told where a later one runs, too.
+// hears records a start that a member reports, and returns any later start and its state. It calls Options.Copied if
+// both are running.
 func (n *Node) hears(id string, s Start) (Start, standing) {
 	now := time.Now()
 	m := n.met.note(id, s, now)
@@ -295,8 +304,8 @@ func (n *Node) hears(id string, s Start) (Start, standing) {
 	return m.start, how
 }
 
-// elsewhere looks for a member that is just being started where it was until now: the address at which it runs there, if it does. left:
-// nobody answers there any more.
+// elsewhere probes a starting member's previous address, and returns that address if another instance is running there.
+// left is true if no instance responds there any more.
 func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string, left bool) {
 	name, _, ok := splitRaftID(q.RaftID)
 	if q.At == "" || !ok {
@@ -317,7 +326,8 @@ func (n *Node) elsewhere(ctx context.Context, q statusQuestion) (address string,
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var st Status
-	if n.o.Client.Ask(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" { // the last is the asker itself
+	// An empty State means that the response came from the starting member itself.
+	if n.o.Client.Ask(ctx, string(servers[i].Address), "raft", statusQuestion{}, &st) != nil || st.RaftID != q.RaftID || st.State == "" {
 		return "", true
 	}
 	_, address = rpc.Split(string(servers[i].Address))

@@ -10,11 +10,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// A follower learns that an entry is committed only with the leader's next message, and a guest that moves to the follower's host waits for
-// that. The library sends the next message up to twice commitTimeout later, or with the next entry, which the leader's disk and then the
-// follower's would have to write first. So the leader sends what the library would send then, as soon as a decision is committed.
+// A follower learns that an entry is committed only from the leader's next message, and a guest that moves to the
+// follower's host has to wait for that. The library sends that message up to twice commitTimeout later, or with the
+// next entry, which the leader and then the follower would first have to write to disk. So the leader sends the same
+// message itself, as soon as an entry is committed.
 
-// tellFollowers tells followers of decisions. One that does not answer keeps no other waiting.
+// tellFollowers sends the commit index to the followers after each commit. An unresponsive follower does not delay the
+// others.
 func (n *Node) tellFollowers(ctx context.Context) {
 	tellers := map[raft.ServerID]chan raft.ServerAddress{}
 	untold := make(chan struct{}, 1)
@@ -40,13 +42,14 @@ func (n *Node) tellFollowers(ctx context.Context) {
 			}
 			select {
 			case due <- s.Address:
-			default: // it is about to be told of this decision too
+			default: // a notification is already queued, and covers this commit too
 			}
 		}
 	}
 }
 
-// tellFollower tells one follower how far the log is committed, whenever that is due. Where that does not work, it pokes untold.
+// tellFollower sends the commit index to one follower each time that due delivers its address. On failure it signals
+// untold.
 func (n *Node) tellFollower(ctx context.Context, id raft.ServerID, due <-chan raft.ServerAddress, untold chan struct{}) {
 	for {
 		select {
@@ -61,8 +64,8 @@ func (n *Node) tellFollower(ctx context.Context, id raft.ServerID, due <-chan ra
 	}
 }
 
-// tellByEntry has an empty entry take the news to followers that could not be told, once they can be reached. One entry serves all of them: in a large
-// cluster many are behind at any time.
+// tellByEntry commits an empty entry, which carries the commit index to the followers that could not be notified, once
+// they are reachable. One entry serves all of them, because in a large cluster many are behind at any time.
 func (n *Node) tellByEntry(ctx context.Context, untold <-chan struct{}) {
 	for {
 		select {
@@ -74,20 +77,21 @@ func (n *Node) tellByEntry(ctx context.Context, untold <-chan struct{}) {
 	}
 }
 
-// commitNothing commits an empty entry, and with it what the library holds back until another one follows.
+// commitNothing commits an empty entry, which also flushes whatever the library holds back until the next entry.
 func (n *Node) commitNothing(ctx context.Context) {
 	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.NoOp, ID: "noop"}})
 	if err != nil {
 		n.log.Error("encode the empty entry", zap.Error(err))
 		return
 	}
-	_ = answer(ctx, n.raft.Apply(b, time.Second)) // whoever leads next has the same duty
+	_ = answer(ctx, n.raft.Apply(b, time.Second)) // on failure, the next leader does the same
 }
 
-// tellCommitted tells a member that the log is committed up to an entry. It reports false if the member may not know that now.
+// tellCommitted sends the commit index to a member. It returns false if the member may not have learned it.
 //
-// The term has to be this node's, asked for after the commit index. If the library has sent entries in that term, this node has led in it, and
-// nobody else can have committed anything since: what is committed is in the log that the member has been sent.
+// term must be this node's term, read after the commit index. If the library has sent entries in that term, this node
+// was its leader, and no other node can have committed anything since. So the committed entries are in the log that the
+// member has been sent.
 func (t *transport) tellCommitted(id raft.ServerID, at raft.ServerAddress, commit, term uint64) bool {
 	t.mu.Lock()
 	q, ok := t.sent[id]
@@ -100,7 +104,8 @@ func (t *transport) tellCommitted(id raft.ServerID, at raft.ServerAddress, commi
 	return t.NetworkTransport.AppendEntries(id, at, &q, &a) == nil && a.Success
 }
 
-// sends notes the newest entry that the library sends to a member, in the form of a request without entries that follows it.
+// sends records the newest entry that the library sends to a member, in the form of an empty request that would follow
+// that entry.
 func (t *transport) sends(id raft.ServerID, q *raft.AppendEntriesRequest) {
 	if len(q.Entries) == 0 {
 		return

@@ -9,38 +9,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport spares a member that comes back the leader's retreat. The Raft library waits longer and longer
-// between its attempts to send entries to a member that does not answer, up to ten seconds, and nothing
-// cuts that short. Here an attempt that has failed does not return before the member answers heartbeats
-// again, so that the library counts one failure and tries again at once.
+// transport wraps the library's transport so that a returning member does not have to wait out the leader's backoff.
+// The library backs off for up to ten seconds between attempts to send entries to an unresponsive member, and nothing
+// interrupts that wait. Here a failed attempt does not return until the member answers heartbeats again, so the library
+// counts a single failure and retries immediately.
 type transport struct {
 	*raft.NetworkTransport
 	leading func() bool
-	// ballot judges who asks for this node's vote, as Ballot does.
+	// ballot filters vote requests; see Ballot.
 	ballot func(request any) (any, bool)
-	// hand gives the library what others ask, as Hand does.
+	// hand passes an incoming RPC to the library; see Hand.
 	hand func(raft.RPC)
-	// hangs says that a write to this node's log does not end.
+	// hangs reports whether a write to this node's log is stalled.
 	hangs func() bool
 
 	mu    sync.Mutex
-	heard map[raft.ServerID]chan struct{}             // closed at the next heartbeat that is answered, wherever the member is by then
-	sent  map[raft.ServerID]raft.AppendEntriesRequest // what may follow the newest entries (sends)
+	heard map[raft.ServerID]chan struct{}             // closed at the next answered heartbeat, at any address
+	sent  map[raft.ServerID]raft.AppendEntriesRequest // the empty request that may follow the newest entries (see sends)
 
-	beat  sync.RWMutex // held while a heartbeat is taken
+	beat  sync.RWMutex // held while a heartbeat is being handled
 	ended bool
 
-	passed  chan raft.RPC // what the library gets of what others ask
-	refused atomic.Uint64 // votes that this node must not give
+	passed  chan raft.RPC // incoming RPCs for the library, after filtering
+	refused atomic.Uint64 // counts the vote requests that ballot rejected
 	closed  chan struct{}
-	done    chan struct{} // pass has returned
+	done    chan struct{} // closed when pass has returned
 	once    sync.Once
 }
 
 const (
 	awaitCheck = 100 * time.Millisecond
 	awaitMax   = time.Minute
-	// dialTimeout bounds the wait for a connection to a member, unless an election may take longer.
+	// dialTimeout is the timeout for connecting to a member, unless the election timeout is longer.
 	dialTimeout = 500 * time.Millisecond
 )
 
@@ -63,19 +63,20 @@ func newTransport(t *raft.NetworkTransport) *transport {
 	return n
 }
 
-// errDiskHangs is what others hear of a node whose log can't be written. The library's leader writes an entry to its own log before it
-// sends it to anybody, and goes on with its heartbeats meanwhile: nothing would be decided until its disk answers, and nobody else be
-// elected (https://github.com/hashicorp/raft/issues/503). So it falls silent. A voter that leads no more, and whose disk hangs still, answers no heartbeat either: it could not take
-// what comes with the next one.
+// errDiskHangs fails the RPCs of a node whose log write is stalled. The library's leader writes an entry to its own log
+// before sending it, and keeps sending heartbeats in the meantime. Nothing would be committed until its disk responds,
+// and no other leader would be elected (https://github.com/hashicorp/raft/issues/503). So such a leader stops sending.
+// A voter that is no longer the leader does not answer heartbeats either while its disk hangs, because it could not
+// store what follows them.
 var errDiskHangs = errors.New("a write to this member's log is stalled")
 
-// errNoVote is the answer of a voter that must not vote.
+// errNoVote is the response of a voter that must not vote.
 var errNoVote = errors.New("no vote: this log does not contain its own member")
 
-// Consumer is where the library hears what others ask of it.
+// Consumer returns the channel from which the library receives incoming RPCs.
 func (t *transport) Consumer() <-chan raft.RPC { return t.passed }
 
-// pass hands on what others ask, but for votes that this node must not give.
+// pass forwards incoming RPCs to the library, except for vote requests that this node must reject.
 func (t *transport) pass() {
 	defer close(t.done)
 	for {
@@ -97,7 +98,7 @@ func (t *transport) pass() {
 	}
 }
 
-// give hands a request to the library; false: the node has ended.
+// give delivers an RPC to the library. It returns false if the transport is closed.
 func (t *transport) give(rpc raft.RPC) bool {
 	select {
 	case t.passed <- rpc:
@@ -107,8 +108,8 @@ func (t *transport) give(rpc raft.RPC) bool {
 	}
 }
 
-// SetHeartbeatHandler makes heartbeats end with the node. The library takes them on the connection's own
-// goroutine, which knows nothing of a shutdown and would write to a log that is closed.
+// SetHeartbeatHandler installs a heartbeat handler that stops when the transport is closed. The library handles
+// heartbeats on the connection's goroutine, which is unaware of a shutdown and would write to a closed log.
 func (t *transport) SetHeartbeatHandler(take func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		t.beat.RLock()
@@ -118,14 +119,14 @@ func (t *transport) SetHeartbeatHandler(take func(raft.RPC)) {
 			return
 		}
 		if t.stuck() {
-			rpc.Respond(nil, errDiskHangs) // the library would wait for the disk here, once more with every heartbeat
+			rpc.Respond(nil, errDiskHangs) // otherwise every heartbeat would block on the disk
 			return
 		}
 		take(rpc)
 	})
 }
 
-// Close ends the transport; when it returns, no heartbeat is taken any more.
+// Close closes the transport. After it returns, no more heartbeats are handled.
 func (t *transport) Close() error {
 	t.beat.Lock()
 	t.ended = true
@@ -164,7 +165,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return err
 }
 
-// await waits until a heartbeat to the member is answered, or this node leads no more.
+// await blocks until the member answers a heartbeat, this node is no longer the leader, or awaitMax has passed.
 func (t *transport) await(id raft.ServerID) {
 	t.mu.Lock()
 	c, ok := t.heard[id]

@@ -8,19 +8,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// ChangeAccess makes or removes a user of the API. Its errors are those of Propose.
+// ChangeAccess adds, changes or removes an API user. Its errors are those of Propose.
 func (n *Node) ChangeAccess(ctx context.Context, c auth.Change) (raftstate.Verdict, error) {
 	return n.submit(ctx, entry{Access: &c})
 }
 
-// Users returns the users of the API that this member's own log has led to, by name.
+// Users returns the API users from this member's local state.
 func (n *Node) Users() []auth.User {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.access.List()
 }
 
-// Fewer is closed as soon as a user or a session may do less than before. Ask anew then: it does not say who.
+// Fewer returns a channel that is closed as soon as a user or session may have lost permissions. It does not identify
+// which one, so callers must check their authorization again.
 func (n *Node) Fewer() <-chan struct{} {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
@@ -30,21 +31,22 @@ func (n *Node) Fewer() <-chan struct{} {
 	return n.fsm.fewer
 }
 
-// TellFewer has those who wait for Fewer ask anew: this member takes something no more that the others still take.
+// TellFewer wakes the callers that wait on Fewer. Call it when this member stops accepting a credential that the other
+// members still accept.
 func (n *Node) TellFewer() {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
 	n.fsm.tellFewer()
 }
 
-// Who finds the user that a token belongs to. Its errors are those of auth.Table.Who.
+// Who returns the user that a token belongs to. Its errors are those of auth.Table.Who.
 func (n *Node) Who(t auth.Token) (auth.User, error) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
 	return n.fsm.access.Who(t, time.Now())
 }
 
-// SignedBy tells which user has signed something.
+// SignedBy verifies a signature and returns the user who made it.
 func (n *Node) SignedBy(purpose string, s auth.Signed) (auth.User, error) {
 	if len(s.Session) > 0 {
 		return n.judge().Signer(purpose, s, time.Now())

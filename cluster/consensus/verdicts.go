@@ -10,24 +10,26 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// verdictStays is how long a leader remembers a verdict for copies that are late. Still later ones become entries, which the pact knows for duplicates.
+// verdictStays is how long the leader caches a verdict for late duplicates. Even later ones become log entries, which
+// the state machine recognizes as duplicates.
 const verdictStays = 5 * time.Second
 
-// verdicts are those on the proposals that a leader has put into its log lately.
+// verdicts caches the verdicts on the proposals that the leader has recently appended to its log.
 //
-// A proposer that waits tries further ways, and each brings a copy. If all of them became entries, a cluster that is slow would have several times as
-// much to decide, and stay slow.
+// A waiting proposer tries more routes, and each delivers a duplicate. If all of them became entries, a slow cluster
+// would have several times the load, and would stay slow.
 type verdicts struct{ bySignature sync.Map }
 
-// submission is what becomes of one proposal.
+// submission is the outcome of one proposal.
 type submission struct {
 	done    chan struct{}
 	verdict raftstate.Verdict
 	err     error
 }
 
-// decide submits a proposal whose signature has been checked, or returns the verdict on a copy of it: to the proposer that is an answer that
-// took longer. The signature tells copies from equal proposals, of which only one may be applied.
+// decide submits a proposal whose signature has been verified. For a duplicate it returns the original's verdict, which
+// to the proposer looks like a slow response. The signature distinguishes duplicates from separate proposals with equal
+// content, of which only one may be applied.
 func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (raftstate.Verdict, error)) (raftstate.Verdict, error) {
 	for key := string(s.Signature) + string(s.Body); ; {
 		found, isCopy := all.bySignature.LoadOrStore(key, &submission{done: make(chan struct{})})
@@ -45,7 +47,7 @@ func (all *verdicts) decide(ctx context.Context, s pki.Signed, submit func() (ra
 		case <-ctx.Done():
 			return raftstate.Verdict{}, fmt.Errorf("%w: no response from Raft: %w", ErrUnknown, ctx.Err())
 		case <-first.done:
-			if first.err == nil { // else the way of that copy may have broken, and not this one
+			if first.err == nil { // otherwise retry: the failure may be specific to the other copy's route
 				return first.verdict, nil
 			}
 		}
