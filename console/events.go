@@ -19,7 +19,7 @@ import (
 
 // Event is one line of a host's event log: GET /api/v1/events?limit=N. EventQuery has what else can be asked for; the newest are given.
 type Event struct {
-	Seq    uint64         `json:"seq,omitempty"` // its number in that log. Until level 2: 0 where the member does not tell
+	Seq    uint64         `json:"seq,omitempty"` // its number in that log.
 	Time   time.Time      `json:"time"`
 	Host   string         `json:"host"`
 	Kind   string         `json:"kind"`

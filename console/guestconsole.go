@@ -15,7 +15,7 @@ import (
 type GuestConsole struct {
 	Host string `json:"host"` // where it lies
 	Text string `json:"text" see:"operator"`
-	// Next is where the text ends, for a question about what comes behind it. Until level 2: a member may not tell.
+	// Next is where the text ends, for a question about what comes behind it.
 	Next string `json:"next,omitempty"`
 }
 

@@ -23,7 +23,7 @@ type AgentAnswer struct {
 	Command string `json:"command"`
 	// Answer is the agent's own, whose form QEMU's guest agent documents; null with DryRun.
 	Answer json.RawMessage `json:"answer"`
-	// ThawsAt is when file systems that were frozen are thawed, if nobody does it before. Until level 2: it may be missing, and nobody thaws them.
+	// ThawsAt is when file systems that were frozen are thawed, if nobody does it before. Before level 2: it may be missing, and nobody thaws them.
 	ThawsAt time.Time `json:"thaws_at,omitzero"`
 }
 

@@ -156,12 +156,5 @@ func (c *Client) StatusOf(ctx context.Context, q StatusQuery, unless string) (*C
 	if resp.StatusCode == http.StatusNotModified {
 		return nil, nil
 	}
-	s, err := answered[ClusterStatus](resp)
-	if err != nil || s.Page != nil {
-		return s, err
-	}
-	if q, err = ParseStatusQuery(q.Values()); err != nil { // until level 3: a daemon may read no query
-		return nil, err
-	}
-	return s, q.Select(s)
+	return answered[ClusterStatus](resp)
 }

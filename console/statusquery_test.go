@@ -1,13 +1,9 @@
 package console
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -66,21 +62,5 @@ func TestStatusQuery(t *testing.T) {
 		if !slices.EqualFunc(all, fourGuests().Guests, func(a, b Guest) bool { return a.Name == b.Name }) {
 			t.Errorf("%s has changed the list that others share", query)
 		}
-	}
-}
-
-// A daemon of the released version answers with all guests, whatever it is asked.
-func TestTheClientChoosesWhereTheDaemonDoesNot(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(fourGuests()) })}
-	go server.Serve(l)
-	defer server.Close()
-	s, err := NewClient(socket).StatusOf(t.Context(), StatusQuery{States: []string{"solo"}}, "0123")
-	if err != nil || s == nil || len(s.Guests) != 1 || s.Guests[0].Name != "ward-1" {
-		t.Errorf("%+v, %v", s, err)
 	}
 }

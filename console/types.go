@@ -111,10 +111,10 @@ type ClusterStatus struct {
 	Guests  []Guest  `json:"guests"`
 	// Page is there if Guests are those that a StatusQuery has chosen.
 	Page *StatusPage `json:"page,omitempty"`
-	// Revision changes with the answer, but not with its counters and measurements. It is the ETag as well. Until level 3: it may be missing.
+	// Revision changes with the answer, but not with its counters and measurements. It is the ETag as well.
 	Revision string `json:"revision,omitempty"`
 	// AtRisk are the guests that should run and don't, and those that the loss of some machine would stop, as in the answer to GET
-	// /api/v1/readiness. Until level 3: it may be missing.
+	// /api/v1/readiness.
 	AtRisk []string `json:"at_risk,omitzero"`
 	// WithoutBackupPlan are those of Guests that have a writable disk, and neither a backup plan nor a policy.
 	WithoutBackupPlan []string `json:"without_backup_plan,omitempty"`

@@ -116,7 +116,7 @@ func (t *twin) checkHealth(now time.Duration) {
 	}
 }
 
-// DiskHangs gives the guest to a replica that does not report its health, and says whether it did. Until level 5: there are such replicas.
+// DiskHangs gives the guest to a replica that does not report its health, and says whether it did. Before level 5: there are such replicas.
 func (e *Engine) DiskHangs(why string) bool {
 	e.mu.Lock()
 	defer e.unlock()

@@ -113,7 +113,7 @@ func (m *memorySync) copyDue() bool {
 
 func (m *memorySync) repairing() bool { return m.e.core.FetchesPages() || m.e.repairs.pages.Busy() }
 
-// staged reports whether the replica becomes a mirror before it gets the memory. Until level 4: it may not.
+// staged reports whether the replica becomes a mirror before it gets the memory. Before level 4: it may not.
 func (m *memorySync) staged() bool {
 	peer := m.e.twin.calls.Peer()
 	return peer.Staged && peer.Party == m.replica()

@@ -57,6 +57,8 @@ const (
 	anewPause  = time.Second
 	// barredPause is how long a member that may be a copy waits until it asks the others once more whether it may take part.
 	barredPause = 3 * time.Second
+	// tooOldPause is longer, because each attempt joins the cluster and is logged.
+	tooOldPause = time.Minute
 )
 
 func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) error {
@@ -87,7 +89,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 			}
 			continue
 		}
-		barred := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved)
+		barred := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
 		if barred && ctx.Err() != nil {
 			return nil // it was told to end while it waited, and has nothing to end
 		}
@@ -98,7 +100,9 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 		wait := anewPause
 		switch {
 		case barred:
-			wait = barredPause
+			if wait = barredPause; errors.Is(err, consensus.ErrPeerTooOld) {
+				wait = tooOldPause
+			}
 			manager.ready(err.Error())
 		case time.Since(begun) > anewAtOnce:
 			continue
@@ -116,7 +120,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 }
 
 // runOnce runs the daemon until ctx ends, or until it can't go on. An error that wraps consensus.ErrStalled or ErrReverted
-// says that a new one can, ErrCopied or ErrMoved that a later one may. waits is what such a later one may still have to wait for; nil: nothing is known.
+// says that a new one can, ErrCopied, ErrMoved or ErrPeerTooOld that a later one may. waits is what such a later one may still have to wait for; nil: nothing is known.
 func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waits error, manager *manager, log *zap.Logger) (err error) {
 	for _, dir := range []string{cfg.StateDir, cfg.GuestsDir(), cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -105,11 +106,58 @@ func TestRollingUpgrade(t *testing.T) {
 	rollingUpgrade(t, versions.Before(t))
 }
 
-// The same from older releases, which raises the cluster's level.
-func TestRollingUpgradeRaisesTheLevel(t *testing.T) {
+// A daemon refuses to run alongside members that are older than the previous release. Their state still opens once
+// they are all stopped. A member that stays down keeps the cluster at its level.
+func TestSkippingARelease(t *testing.T) {
 	t.Parallel()
 	for _, number := range []string{"0.2.0", "0.3.0", "0.4.0"} {
-		t.Run(number, func(t *testing.T) { rollingUpgrade(t, versions.Release(t, number)) })
+		t.Run(number, func(t *testing.T) {
+			before, ctx := versions.Release(t, number), t.Context()
+			all := releasedTrio(t, before.Member(t))
+			whole(all)
+			a, b, w := all["a"], all["b"], all["w"]
+			if _, err := b.client.Create(ctx, console.CreateRequest{Name: "g", Spec: spec(), Start: true}); err != nil {
+				t.Fatal(err)
+			}
+			protected := func(g *console.Guest) bool { return g.State == "protected" }
+			a.sees("protected", protected)
+
+			w.stop()
+			w.run = program.RunWitness
+			w.start()
+			w.eventually("the refusal", func() bool {
+				s, err := w.client.Status(ctx)
+				return err == nil && strings.Contains(s.Apart, "a (version") && strings.Contains(s.Apart, "b (version") &&
+					strings.Contains(s.Apart, "Upgrade all members to "+versions.Released.Number)
+			})
+			a.sees("still protected", protected)
+
+			for _, m := range []*machine{w, b, a} {
+				m.stop()
+			}
+			a.run, b.run = program.RunHost, program.RunHost
+			a.start()
+			w.start()
+			a.eventually("only b at the old level", func() bool {
+				s, err := a.client.Status(ctx)
+				return err == nil && s.Quorum.Healthy && s.Level == before.Level && slices.Equal(s.Behind, []string{"b"})
+			})
+			a.catchesUp()
+			refusedAtLevel(t, a, before.Level)
+
+			b.start()
+			whole(all)
+			a.eventually("the new level", func() bool {
+				s, err := a.client.Status(ctx)
+				return err == nil && s.Level == consensus.Level
+			})
+			a.sees("protected again", protected)
+			agree(all)
+			if _, err := a.client.SetRestartDelay(ctx, "g", console.SetRestartDelayRequest{RestartDelayMS: 30000}); err != nil {
+				t.Error(err)
+			}
+			noWayBack(t, b, before.Member(t))
+		})
 	}
 }
 
@@ -187,9 +235,6 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	g = m.sees("switched over", func(o *console.Guest) bool {
 		return o.State == "protected" && o.Primary == g.Replica && len(o.Processes) == 2
 	})
-	if level == 2 {
-		refusedAtLevel2(t, m, g, order[i+1:])
-	}
 	kill := console.FaultRequest{Fault: "process", Copy: "replica", Confirm: "g", Process: &ipc.ProcessFault{Kind: ipc.ProcessKilled}}
 	if g.Replica == order[i] {
 		// The copy on the upgraded host is still held by the process that the earlier daemon had started. It is replaced as the manual has it.
@@ -204,24 +249,13 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 
 	old := order[i+1:]
 	_, err := m.client.SetHardware(ctx, fmt.Sprintf("g-%d-%s", i, order[2]), console.SetHardwareRequest{Hardware: raftstate.Hardware{CPUs: 2}})
-	if (err == nil) != (level >= 3 || len(old) == 0) {
-		t.Errorf("an order of level 3 at level %d: %v", level, err)
+	err = errors.Join(err,
+		second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart})),
+		second(m.client.SetRestartDelay(ctx, "g", console.SetRestartDelayRequest{RestartDelayMS: 30000})))
+	if err != nil {
+		t.Fatalf("operations of levels 3 to 5: %v", err)
 	}
-	if err == nil {
-		_, err = m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart})
-	}
-	if (err == nil) != (level >= 4 || len(old) == 0) {
-		t.Errorf("an order of level 4 at level %d: %v", level, err)
-	}
-	if err == nil {
-		_, err = m.client.SetRestartDelay(ctx, "g", console.SetRestartDelayRequest{RestartDelayMS: 30000})
-	}
-	if (err == nil) != (level >= 5 || len(old) == 0) {
-		t.Errorf("an order of level 5 at level %d: %v", level, err)
-	}
-	if err == nil {
-		err = removeDisks(t, m, fmt.Sprintf("g-%d-%s", i, order[2]), level >= 6 || len(old) == 0)
-	}
+	err = removeDisks(t, m, fmt.Sprintf("g-%d-%s", i, order[2]), level >= 6 || len(old) == 0)
 	nic := spec()
 	nic.Nets = []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}
 	_, refused := m.client.Create(ctx, console.CreateRequest{Name: "untagged", Spec: nic, DryRun: true})
@@ -239,14 +273,6 @@ func upgraded(t *testing.T, all map[string]*machine, order []string, i, level in
 	}
 	if !isCode(err, console.CodeRefused) {
 		t.Fatalf("an order that %v can't understand: %v", old, err)
-	}
-	if level < 5 {
-		delayed := spec()
-		delayed.RestartDelayMS = 30000
-		says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
-	}
-	if level < 4 {
-		refusedBelowLevel4(t, m, all[old[0]].client, level)
 	}
 	for _, name := range order {
 		if strings.Contains(err.Error(), name+" (version") != slices.Contains(old, name) {
@@ -271,10 +297,21 @@ func removeDisks(t *testing.T, m *machine, guest string, hasIDs bool) error {
 	return second(change(raftstate.Hardware{RemoveDisks: []int{0}}))
 }
 
-// refusedBelowLevel4 gives orders that need level 4, through an upgraded member and a released one.
-func refusedBelowLevel4(t *testing.T, m *machine, released *console.Client, level int) {
+// refusedAtLevel checks that operations which need more than the given level, at most 4, are refused.
+func refusedAtLevel(t *testing.T, m *machine, level int) {
 	t.Helper()
 	ctx := t.Context()
+	delayed := spec()
+	delayed.RestartDelayMS = 30000
+	says(t, "a guest with a restart delay", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: delayed})), console.CodeRefused, "upgrade")
+	if level == 4 {
+		return
+	}
+	if level == 2 {
+		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
+		says(t, "a backup plan", second(m.client.SetBackupPlan(ctx, "g", plan)), console.CodeRefused, "not all members support this yet: upgrade")
+		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members support this yet: upgrade")
+	}
 	restarts := spec()
 	restarts.OnPoweroff = raftstate.PoweroffRestart
 	says(t, "a dry run of the setting", second(m.client.SetPoweroff(ctx, "g", console.SetPoweroffRequest{OnPoweroff: raftstate.PoweroffRestart, DryRun: true})), console.CodeRefused, "upgrade")
@@ -282,35 +319,9 @@ func refusedBelowLevel4(t *testing.T, m *machine, released *console.Client, leve
 	says(t, "mirror mode", second(m.client.SetMode(ctx, "g", console.SetModeRequest{Mode: raftstate.Mirror})), console.CodeRefused, "upgrade")
 	says(t, "the fallback to it", second(m.client.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeRefused, "upgrade")
 	says(t, "a guest in it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeRefused, "upgrade")
-	if level == 3 {
-		says(t, "mirror mode at an old member", second(released.SetMode(ctx, "g", console.SetModeRequest{Mode: raftstate.Mirror})), console.CodeInvalid, `mode "mirror"`)
-		says(t, "the fallback at an old member", second(released.SetSlow(ctx, "g", console.SetSlowRequest{MirrorAfterMS: 1000})), console.CodeInvalid, "mirror_after_ms")
-		says(t, "such a guest at an old member", second(released.Create(ctx, console.CreateRequest{Name: "new", Spec: mirrors})), console.CodeInvalid, `mode "mirror"`)
-	}
 	yearly := console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00", Calendar: backupplan.Calendar{KeepYearly: 1}}
 	says(t, "calendar retention", second(m.client.SetBackupPlan(ctx, "g", console.SetBackupPlanRequest{BackupPlan: yearly, DryRun: true})), console.CodeRefused, "upgrade")
 	says(t, "a dry run of a guest with it", second(m.client.Create(ctx, console.CreateRequest{Name: "new", Spec: restarts, DryRun: true})), console.CodeRefused, "upgrade")
-}
-
-// refusedAtLevel2 gives orders that must be refused while the members in old run release 0.2.0.
-func refusedAtLevel2(t *testing.T, m *machine, g *console.Guest, old []string) {
-	t.Helper()
-	ctx := t.Context()
-	if slices.Contains(old, g.Replica) {
-		if _, err := m.client.Backup(ctx, "g", console.BackupRequest{Directory: "/var/tmp"}); err == nil || !strings.Contains(err.Error(), "upgrade it first") {
-			t.Errorf("an order that the daemon of %s does not know: %v", g.Replica, err)
-		}
-		plan := console.SetBackupPlanRequest{BackupPlan: console.BackupPlan{Directory: "/var/tmp", When: "daily 02:00"}}
-		if _, err := m.client.SetBackupPlan(ctx, "g", plan); err == nil || !strings.Contains(err.Error(), "not all members support this yet: upgrade") {
-			t.Errorf("a plan that %s would not carry out: %v", g.Replica, err)
-		}
-	}
-	if _, err := m.client.Suspend(ctx, "g", console.SuspendRequest{}); len(old) > 0 && (err == nil || !strings.Contains(err.Error(), "support this yet: upgrade")) {
-		t.Errorf("a guest is suspended while %v are not upgraded: %v", old, err)
-	}
-	if len(old) > 0 {
-		says(t, "a clone", second(m.client.Clone(ctx, "g", console.RestoreRequest{As: "twin"})), console.CodeRefused, "not all members support this yet: upgrade")
-	}
 }
 
 // downgrade downgrades a host to a release of the same level. It must read what this version has stored, and take orders.

@@ -34,7 +34,7 @@ const (
 	ioapicLevel     = 1 << 15
 )
 
-// settle has the IOAPIC wait for the end of no interrupt that nobody has. Until level 2: a host may capture the LAPICs before
+// settle has the IOAPIC wait for the end of no interrupt that nobody has. Before level 2: a host may capture the LAPICs before
 // it, and send such a state: of a line that went up between (the power button's) the IOAPIC knows and no LAPIC. No end
 // would ever come, and the input would be dead. Its line is up still, so that the interrupt is delivered anew.
 func (v *pendingVectors) settle(chip *kvm.IRQChip) {

@@ -34,8 +34,7 @@ type Look struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// LookAway ends a member's looks at a guest that it does not follow any more. It has no sight. Until level 3: a member may take it for a look that
-// knows nothing.
+// LookAway ends a member's looks at a guest that it does not follow any more. It has no sight.
 func LookAway(guest string, at time.Time) Look { return Look{At: at, Guest: guest, State: Unknown} }
 
 // isStart says that the guest was ordered to start, and did not run yet. Its state is Stopped: whether the start has failed is known later.

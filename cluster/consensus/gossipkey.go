@@ -83,6 +83,6 @@ func (n *Node) GossipKey() []byte {
 // Remove permanently removes a member from the cluster. It takes away its vote, revokes its certificates, and has the
 // gossip key rotated.
 func (n *Node) Remove(ctx context.Context, name, operator string) (raftstate.Verdict, error) {
-	level, _ := n.Level() // until level 2
+	level, _ := n.Level() // a member that is down may be registered at level 1
 	return n.submit(ctx, entry{Leave: &leave{Name: name, Operator: operator, ChangeKey: level >= gossipKeyLevel}})
 }

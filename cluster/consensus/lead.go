@@ -315,6 +315,12 @@ func (n *Node) register(ctx context.Context) {
 func (n *Node) catchUp(ctx context.Context) {
 	for {
 		if n.caughtUp(ctx) {
+			if err := n.checkPeerLevels(ctx); err != nil {
+				if !n.stalled.Swap(true) {
+					n.o.Stalled(err)
+				}
+				return
+			}
 			n.mu.Lock()
 			n.current = true
 			n.mu.Unlock()

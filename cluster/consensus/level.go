@@ -33,9 +33,9 @@ import (
 // roster.Floor). Such members can't register, and an older binary does not start on an existing member's log (see
 // burnBridges).
 //
-// Code that exists only for members or guest processes below some level is marked "until level N" in a comment.
-// tests/layout lists the code that is due for removal once those are no longer supported. Data that older versions have
-// stored must stay readable forever; that code is marked "stored before level N".
+// Code that exists only for running members below some level is marked "until level N" in a comment. tests/layout lists
+// the code that is due for removal when MinLevel rises. Guest processes survive any number of upgrades, and stored data
+// must stay readable forever; code for those is marked "before level N".
 
 // Level is the highest level of log entries that this binary supports. Commit bb233d4 has level 1 and does not report
 // it. Commit a5a6bb21 has level 2, release 0.3.0 level 3, 0.4.0 level 4, and 0.5.0 level 5.

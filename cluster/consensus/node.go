@@ -54,7 +54,7 @@ type Options struct {
 	// wraps ErrOutcast. It must not block.
 	Outcast func(error)
 	// Stalled is called once if this node can't work any more until it is reopened. The error wraps ErrStalled,
-	// ErrOutdated, ErrReverted or ErrCopied. It must not block.
+	// ErrOutdated, ErrPeerTooOld, ErrReverted or ErrCopied. It must not block.
 	Stalled func(error)
 	// Reverted is called by Open if the log in Dir was rolled back. why wraps ErrReverted, and aside is where the old
 	// log was moved.
@@ -99,7 +99,6 @@ type Node struct {
 	renewed chan struct{} // this member must register again
 	notify  chan bool
 	outcast sync.Once
-	refused refusals
 	decided verdicts
 	handed  atomic.Bool // a leadership transfer was started and is not known to have ended
 	stalled atomic.Bool
@@ -470,6 +469,8 @@ type Status struct {
 	Later     Start    `json:"later,omitzero"`
 	LaterIs   standing `json:"later_is,omitempty"`
 	Elsewhere string   `json:"elsewhere,omitempty"`
+	// Level is the level of the responding binary. Until level 6: 0.
+	Level int `json:"level,omitempty"`
 }
 
 // Name returns the name of the member that reported the status.
@@ -497,7 +498,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		State: n.raft.State().String(), Term: n.raft.CurrentTerm(),
 		Applied: n.raft.AppliedIndex(), Commit: n.raft.CommitIndex(), Last: n.raft.LastIndex(), Decided: n.fsm.lastApplied(),
-		LeaderID: string(leader), RaftID: n.o.Self.RaftID, NoRoom: full, Start: n.start,
+		LeaderID: string(leader), RaftID: n.o.Self.RaftID, NoRoom: full, Start: n.start, Level: Level,
 	}
 	s.Leader, _, _ = splitRaftID(s.LeaderID)
 	stats := n.raft.Stats()

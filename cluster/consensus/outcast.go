@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -28,12 +27,10 @@ import (
 var ErrOutcast = errors.New("this machine is no longer a member of its cluster")
 
 const (
-	codeGivenUp = "given_up" // until level 2: the only code that all members act on
+	codeGivenUp = "given_up"
 	outcastFile = "given-up" // in the log's directory
 	// standingTimeout is how long a starting member waits for a removal notice from its peers.
 	standingTimeout = 500 * time.Millisecond
-	// Until level 2: refusedFor is how long a certificate must be rejected before that counts as a removal notice.
-	refusedFor = 5 * time.Second
 )
 
 // fate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the certificate
@@ -47,8 +44,7 @@ func (r *roster) fate(p pki.Peer) error {
 	case !r.isRevoked(p.Serial):
 		return nil
 	case member:
-		// Connections opened before a renewal may still present the old certificate. Until level 2: a member can't
-		// distinguish that from its own removal, and does not know this code.
+		// Connections opened before a renewal may still present the old certificate.
 		told.Code = rpc.CodeRevoked
 		told.Message = "this certificate of " + p.Name + " was revoked, and another machine has replaced it"
 	default:
@@ -61,9 +57,6 @@ func (r *roster) fate(p pki.Peer) error {
 // Heard also acts on it. n may be nil if the member has not started yet; nothing is recorded then.
 func (n *Node) Heard(from string, err error) error {
 	if err == nil || n == nil {
-		return err
-	}
-	if refusedByOld(err) && !n.refused.again(n.o.Identity.Serial(), time.Now()) {
 		return err
 	}
 	if why := Told(n.o.Identity, from, err); why != nil {
@@ -100,9 +93,6 @@ func Remember(dir string, was error) error {
 // Told returns an error that wraps ErrOutcast if err, the result of a call to another member, is a removal notice. It
 // returns nil for other errors, and for a notice about a certificate that this member has since replaced.
 func Told(self *pki.Identity, from string, err error) error {
-	if refusedByOld(err) {
-		return fmt.Errorf("%w: %s refuses its certificate as revoked", ErrOutcast, whose(from))
-	}
 	var e *rpc.RPCError
 	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != rpc.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
 		return nil
@@ -116,32 +106,6 @@ func whose(at string) string {
 		return "the member at " + address
 	}
 	return name
-}
-
-// Until level 2: refusedByOld reports whether a peer has rejected this member's certificate as revoked. Such a peer
-// closes the TLS connection with an alert that it uses for nothing else. The alert is authentic only after the
-// handshake; before that, anyone could send it.
-func refusedByOld(err error) bool {
-	var remote *net.OpError
-	return !errors.Is(err, rpc.ErrNotSent) && errors.As(err, &remote) && remote.Op == "remote error" && remote.Err.Error() == "tls: bad certificate"
-}
-
-// Until level 2: refusals tracks those alerts. One alert is not conclusive, because the connection may have used a
-// certificate that was just replaced.
-type refusals struct {
-	mu     sync.Mutex
-	serial string
-	since  time.Time
-}
-
-// again records an alert, and reports whether the certificate has been rejected for long enough to count as revoked.
-func (r *refusals) again(serial string, now time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.serial != serial {
-		r.serial, r.since = serial, now
-	}
-	return now.Sub(r.since) >= refusedFor
 }
 
 // Outcast returns an error that wraps ErrOutcast if a removal notice is stored in the log directory dir, and nil if

@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -82,28 +81,9 @@ func TestWhatAMemberIsTold(t *testing.T) {
 		}
 	}
 
-	// A member of the released version refuses the handshake itself.
-	if err := pki.StoreRevoked(b.Dir, []string{a.Serial()}); err != nil {
-		t.Fatal(err)
-	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", b.ServerConfig(pki.ALPNRPC))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	go func() {
-		if c, err := l.Accept(); err == nil {
-			_, _ = c.Read(make([]byte, 1))
-			c.Close()
-		}
-	}()
+	// Anyone at a member's address can send a TLS alert, so an alert is not a removal notice.
 	client := rpc.NewClient(a)
 	defer client.Close()
-	at := rpc.At("b", l.Addr().String())
-	if err := client.Call(t.Context(), at, "raft", nil, &Status{}); !errors.Is(Told(a, at, err), ErrOutcast) {
-		t.Errorf("the released version refuses a certificate: %v", err)
-	}
-	// Whoever has the address of a member can send the same alert, in plain, and is not believed.
 	stranger, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -116,21 +96,10 @@ func TestWhatAMemberIsTold(t *testing.T) {
 			c.Close()
 		}
 	}()
-	at = rpc.At("b", stranger.Addr().String())
+	at := rpc.At("b", stranger.Addr().String())
 	err = client.Call(t.Context(), at, "raft", nil, &Status{})
 	if err == nil || !strings.Contains(err.Error(), "bad certificate") || Told(a, at, err) != nil {
 		t.Errorf("a stranger's alert: %v, taken for %v", err, Told(a, at, err))
-	}
-	var r refusals
-	now := time.Now()
-	for _, c := range []struct {
-		serial string
-		at     time.Duration
-		want   bool
-	}{{"1", 0, false}, {"1", refusedFor / 2, false}, {"2", refusedFor, false}, {"2", 2*refusedFor - 1, false}, {"2", 2 * refusedFor, true}} {
-		if got := r.again(c.serial, now.Add(c.at)); got != c.want {
-			t.Errorf("certificate %s is refused at %v: %t", c.serial, c.at, got)
-		}
 	}
 }
 

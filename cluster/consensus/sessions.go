@@ -29,7 +29,7 @@ const postTries = 5
 
 type listed struct {
 	sessions.Grant
-	// Ended is true if the session was ended before it expired. Until level 3: this flag is what ends it on members
+	// Ended is true if the session was ended before it expired. Before level 3: this flag is what ends it on members
 	// that accept a session without a document.
 	Ended bool `json:"ended,omitempty"`
 	// Means identifies the credential that started the session. A password change, or a new user with the same name,
@@ -236,14 +236,14 @@ func (n *Node) EndSession(ctx context.Context, g sessions.Grant, by string) erro
 }
 
 const (
-	// endedKept is how many tombstones, the documents of ended sessions, are kept per user. Until level 3: members may
+	// endedKept is how many tombstones, the documents of ended sessions, are kept per user. Before level 3: members may
 	// rely on them.
 	endedKept = 32
 	// With more than crowded documents, each user may keep only crowdedKept, which leaves space for new logins.
 	crowded, crowdedKept = 3072, 4
 	// sessionsKept is the number of session documents above which tombstones are removed.
 	sessionsKept = 2048
-	// Until level 3: endedFor is the time after which an ended session is invalid even on such members, provided that
+	// Before level 3: endedFor is the time after which an ended session is invalid even on such members, provided that
 	// none was partitioned.
 	endedFor = sessions.Idle + 10*time.Minute
 	// lateKept is how many tombstones of apparently expired sessions are kept, in case a clock is wrong.

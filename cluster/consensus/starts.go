@@ -251,7 +251,7 @@ func (m *met) note(id string, s Start, now time.Time) (later meeting) {
 	defer m.mu.Unlock()
 	known, ok := m.all[id]
 	switch {
-	case s == (Start{}) || id == "": // until level 2: a member may report no start
+	case s == (Start{}) || id == "": // the member could not store a start number
 		return meeting{}
 	case ok && known.start.after(s):
 		if known.rival != s {

@@ -79,10 +79,8 @@ func (d *Daemon) calls() []call {
 		{collector.Call, everyMember, d.series.Answer},
 		{history.Call, everyMember, d.history.Answer},
 		{"renew", everyMember, d.certificates.Asked},
-		{observer.EvidenceCall, everyMember, d.availability.AnswerEvidence},
 		{observer.Call, everyMember, d.availability.Answer},
 		{observer.ComparedCall, everyMember, d.availability.AnswerCompared},
-		{observer.EventsCall, everyMember, d.availability.AnswerEvents},
 	}
 }
 

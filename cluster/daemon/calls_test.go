@@ -68,10 +68,6 @@ var asked = map[string]string{
 	"backup-directory": "host witness", // whether it can have backups there
 	"backup-mount":     "host witness", // where that directory is mounted
 
-	"evidence": "host witness", // what its event log has of a guest's takeovers and tests
-
-	"guest-events": "host witness", // what its event log has of a guest
-
 	"stop-task": "host witness", // an operator stops an order that the asked member has taken
 }
 

@@ -17,7 +17,7 @@ func (d *Daemon) newHistory() *history.History {
 		for _, m := range members {
 			if m.Name != d.name {
 				others = append(others, history.Member{
-					Name: m.Name, Alive: d.gossip.State(m.Name) == gossip.Alive, Silent: d.reports.Unresponsive(m.Name), Older: m.Level < sealLevel,
+					Name: m.Name, Alive: d.gossip.State(m.Name) == gossip.Alive, Silent: d.reports.Unresponsive(m.Name),
 				})
 			}
 		}

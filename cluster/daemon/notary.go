@@ -11,9 +11,6 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// sealLevel is that of the first version that seals logs. Until level 3: an older member counts as away.
-const sealLevel = 3
-
 func (d *Daemon) newNotary() *cosign.Notary {
 	p := cosign.Parts{
 		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Pace: cosign.Usual,
@@ -30,10 +27,10 @@ func (d *Daemon) newNotary() *cosign.Notary {
 	return cosign.New(p)
 }
 
-// sealers are the other members that seal logs.
+// sealers returns the other members, all of which seal logs.
 func sealers(self string, members []consensus.Member, state func(name string) gossip.State) (all []cosign.Other) {
 	for _, m := range members {
-		if m.Name != self && m.Level >= sealLevel {
+		if m.Name != self {
 			all = append(all, cosign.Other{Name: m.Name, Alive: state(m.Name) == gossip.Alive})
 		}
 	}

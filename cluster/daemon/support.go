@@ -49,7 +49,7 @@ func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, o
 			if host == d.name {
 				parts[i] = d.guestData(ctx, a)
 			} else if err := guestDataCall.Send(ctx, d.signatures, d.peers.Tell, host, guestDataRequest{a.Guest, operator}, &parts[i]); err != nil {
-				parts[i].Missing = []string{err.Error() + " (the host must be reachable and newer than 0.4.0)"}
+				parts[i].Missing = []string{err.Error()}
 			}
 		})
 	}

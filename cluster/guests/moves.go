@@ -25,8 +25,6 @@ const (
 	// movePatience is how long a move may get nowhere: a host restarts in less. One that was given up is told of for as long, and is not tried again meanwhile
 	// unless somebody orders it.
 	movePatience = 10 * time.Minute
-	// aheadLevel is that of members that know of moves.
-	aheadLevel = 3
 	// givenUpMax bounds the reason in a document, in characters.
 	givenUpMax = 1000
 )
@@ -76,11 +74,6 @@ func (s *Places) ahead(ctx context.Context, a raftstate.Assignment, hosts, befor
 	}
 	if m.To = s.successor(ctx, a, hosts); m.To == "" {
 		return m, false
-	}
-	for _, host := range []string{a.Primary.Host, m.From, m.To} {
-		if member, _ := s.p.Node.Member(host); member.Level < aheadLevel { // until level 3
-			return m, false
-		}
 	}
 	info, err := s.p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
 	// A primary's host that does not answer is no reason to give up protection sooner: if its process turns out to be old, it lets go by itself.

@@ -222,7 +222,7 @@ func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 			return fmt.Errorf("%w: %s accepted the request to continue without %s, and may still complete it: check `pollux guest status %s`, and run the command again",
 				errdefs.ErrTimeout, a.Primary.Host, a.Replica.Host, textfmt.Shell(a.Guest))
 		}
-		// Until level 2: a primary may not know the order. It goes on alone as well when its replica's process ends; but who is not sure that the
+		// Before level 2: a primary may not know the order. It goes on alone as well when its replica's process ends; but who is not sure that the
 		// primary lives must not end what may have to take over.
 		if !ended && s.mirrors(ctx, a) {
 			kill := ipc.ProcessFault{Kind: ipc.ProcessKilled}

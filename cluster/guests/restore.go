@@ -83,7 +83,7 @@ func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
 		return r.planMove(ctx, w.Order)
 	}
 	if w.Storage != "" {
-		if err := r.p.Node.CheckLevel(5); err != nil { // until level 5: a host would ignore it
+		if err := r.p.Node.CheckLevel(5); err != nil {
 			return p, err
 		}
 	}

@@ -98,11 +98,7 @@ func checkOwner(p *Plan, w Wish, a raftstate.Assignment, owner restorepoint.Owne
 // planHosts makes the host that stores the point one of the guest's. The host with the current disks stays if it can,
 // because it needs only the differences to become the replica.
 func (r *Restores) planHosts(ctx context.Context, p *Plan, a raftstate.Assignment) error {
-	why := r.p.Hosts.Bars(ctx, a, p.Host)
-	if !p.Found.KnowsPoints {
-		why = "it runs an older version; upgrade it first"
-	}
-	if why != "" {
+	if why := r.p.Hosts.Bars(ctx, a, p.Host); why != "" {
 		return fmt.Errorf("the restore point is on %s, which can't take the guest: %s", p.Host, why)
 	}
 	had := append([]string{a.CurrentDisk.Host}, without(a.Spec.Hosts, a.CurrentDisk.Host)...)
@@ -149,8 +145,6 @@ func (r *Restores) planUndoOn(ctx context.Context, p *Plan, a raftstate.Assignme
 	switch {
 	case current.err != nil:
 		return errors.New(current.failure())
-	case !current.KnowsPoints || !p.Found.KnowsPoints:
-		return errors.New("a host runs an older version")
 	case len(slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return !n.Undo || n.Host != host })) >= snapshotstore.Most:
 		return fmt.Errorf("%s has %d undo points of the guest already", host, snapshotstore.Most)
 	}

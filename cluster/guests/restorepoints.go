@@ -73,23 +73,18 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a raftstate.As
 	}
 	points := slices.DeleteFunc(listed, func(p restorepoint.Point) bool { return !p.In(w.From.Directory) || p.Name != "" })
 	var failures []string
-	var unlisted []restorepoint.Point // on hosts that run 0.3.0, which describe only the backup that they would restore
 	for _, answer := range r.ask(ctx, o, hosts...) {
 		switch {
 		case answer.err != nil:
 			if failures = append(failures, answer.failure()); a.Guest == "" || slices.Contains(a.Spec.Hosts, answer.host) {
 				p.Elsewhere = append(p.Elsewhere, answer.failure())
 			}
-		case !answer.KnowsPoints:
-			unlisted = append(unlisted, restorepoint.Point{
-				Kind: restorepoint.Backup, Guest: w.From.Guest, Capture: restorepoint.Capture{Time: answer.Time}, Hosts: []string{answer.host}, Directory: w.From.Directory, Number: answer.Backup,
-			})
 		default:
 			scan := restorepoint.Scan{Host: answer.host, Directory: w.From.Directory, Found: answer.Points, Adopt: func(restorepoint.Point) bool { return true }}
 			points = scan.Apply(points, time.Now())
 		}
 	}
-	if points = append(points, unlisted...); len(points) == 0 {
+	if len(points) == 0 {
 		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, textfmt.Shell(w.From.Directory))
 		return nil, refuse(errors.New(strings.Join(append([]string{none}, failures...), "; ")))
 	}

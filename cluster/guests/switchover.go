@@ -25,8 +25,6 @@ const (
 	// copyPoll is how often a host is asked whether it is still copying memory for a switchover.
 	copyPoll = time.Second
 	taskPoll = 200 * time.Millisecond
-	// taskLevel is the first at which a host runs a switchover as a task.
-	taskLevel = 5
 	// remirrorTime limits the wait for a guest to return to mirror mode after a switchover.
 	remirrorTime = 3 * time.Second
 )
@@ -45,26 +43,13 @@ type Switching struct {
 	Task   string // on the primary's host; empty: it runs none
 }
 
-func (c *Control) runsTasks(host string) bool {
-	m, _ := c.p.Node.Member(host)
-	return m.Level >= taskLevel
-}
-
-// CheckRestart says why a switchover can't restart the guest.
-func (c *Control) CheckRestart(a raftstate.Assignment) error {
-	if !c.runsTasks(a.Primary.Host) { // until level 5
-		return fmt.Errorf("%w: %s runs an earlier version, which only moves guests live: upgrade it first", errdefs.ErrRefused, a.Primary.Host)
-	}
-	return nil
-}
-
 // Switchover orders the exchange of roles; it does not wait for it.
 func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptions) (Switching, error) {
 	a, err := c.CheckSwitchover(ctx, name)
 	s := Switching{Before: a}
 	detail := evidence.Order{From: a.Primary.Host, To: a.Replica.Host, Term: a.Term, Drill: o.Drill, Mirrored: a.MayMirror()}.Detail()
-	if err == nil && o.Restart {
-		detail["restart"], err = true, c.CheckRestart(a)
+	if o.Restart {
+		detail["restart"] = true
 	}
 	if err == nil {
 		err = c.p.Log.Record(ctx, o.Operator, name, "switchover", detail)
@@ -72,7 +57,7 @@ func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptio
 	if err != nil {
 		return s, err
 	}
-	if (o.Restart || a.MayMirror()) && c.runsTasks(a.Primary.Host) {
+	if o.Restart || a.MayMirror() {
 		s.Task = cmp.Or(o.Task, origin.NewOrder())
 	}
 	return s, c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: dispatch.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
@@ -119,11 +104,7 @@ func (c *Control) SwitchoverClock(ctx context.Context, host, guest string) func(
 
 // AwaitMirrorSwitchover waits for the switchover of a guest that may be mirrored. limit applies to the time in which nothing is known to advance.
 func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit time.Duration) error {
-	await := c.awaitTask
-	if s.Task == "" { // until level 5
-		await = c.awaitProcess
-	}
-	if err := await(ctx, s, limit); err != nil {
+	if err := c.awaitTask(ctx, s, limit); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, remirrorTime)
@@ -168,23 +149,4 @@ func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duratio
 		}
 	}
 	return fmt.Errorf("%w: the switchover is not complete: %s", errdefs.ErrTimeout, step)
-}
-
-// awaitProcess follows a switchover that the guest's process runs by itself.
-func (c *Control) awaitProcess(ctx context.Context, s Switching, limit time.Duration) (failed error) {
-	before := s.Before
-	ctx, timeOut := context.WithCancel(ctx)
-	defer timeOut()
-	elapsed := c.SwitchoverClock(ctx, before.Primary.Host, before.Guest)
-	err := c.Await(ctx, before.Guest, func(a raftstate.Assignment) (done bool) {
-		switch done, failed = Switched(before, a); {
-		case done || failed != nil:
-		case !a.Runs():
-			failed = evacuation.ErrStopped
-		case elapsed() > limit:
-			timeOut()
-		}
-		return done || failed != nil
-	})
-	return cmp.Or(err, failed)
 }

@@ -115,7 +115,7 @@ type Host struct {
 	Processes []Process // of the guest, that live there
 	// Older says that the daemon may have said this before the guest's last change: a process that is not in it may live.
 	Older bool
-	// Note is what keeps the guest from being where it should be there, and NoteSince since when. Until level 2: the time may be missing.
+	// Note is what keeps the guest from being where it should be there, and NoteSince since when.
 	Note      string
 	NoteSince ipc.Moment
 	// Forced says why the guest was stopped by force there.

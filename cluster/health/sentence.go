@@ -75,7 +75,7 @@ func (f *Facts) doing(state string) string {
 		return f.mirrored()
 	}
 	if s := f.running(); s != nil && s.Facts == nil && s.Detail != "" {
-		return s.Detail // until level 2: a process may tell no facts, but a sentence
+		return s.Detail // before level 2: a process may tell no facts, but a sentence
 	}
 	switch state {
 	case Solo:
@@ -147,7 +147,7 @@ func (f *Facts) detail(h Health) string {
 	switch {
 	case p == nil || p.Status == nil || f.Guest.Suspended.Stands():
 	case p.Status.Facts == nil:
-		add(p.Status.Detail) // until level 2
+		add(p.Status.Detail) // before level 2
 	default:
 		for _, text := range beside(p.Status) {
 			add(text)

@@ -127,7 +127,7 @@ func fullBackupText(why ipc.FullBackup) string {
 	return risk + fmt.Sprintf("allow guest-exec in the agent, or set the DWORD %s to %d in %s", ipc.VSSOption, ipc.VSSCopyOnly, ipc.VSSKey)
 }
 
-// Told is what a process says of itself, as one sentence: Status.Detail, for whoever looks at one process. Until level 2: for daemons, too.
+// Told is what a process says of itself, as one sentence: Status.Detail, for whoever looks at one process.
 func Told(s *ipc.Status) string {
 	all := beside(s)
 	for _, t := range hear(s) {

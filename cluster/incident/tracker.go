@@ -101,7 +101,7 @@ func (t *Tracker) release(host string, since time.Time) (records []Record) {
 func change(c *raftstate.Command, was, is *raftstate.Assignment) Detail {
 	cause, evacuation := classify(c)
 	d := Detail{Mark: MarkChange, Reason: raftstate.ShortReason(strings.TrimPrefix(c.Reason, evacuationPrefix)), Process: was.Primary.String(), To: is.Primary.Host}
-	handover := c.Planned || strings.HasSuffix(c.ID, "-h") // until level 5, only its ID shows it
+	handover := c.Planned || strings.HasSuffix(c.ID, "-h") // before level 5, only its ID shows it
 	switch {
 	case !was.Runs() || is.Desired != raftstate.DesiredRunning:
 	case c.Kind == raftstate.Switchover && evacuation:

@@ -6,7 +6,7 @@ import (
 )
 
 // Fact is one thing that a part of a process knows of its guest's protection, and that holds now. cluster/health makes the sentence of all
-// facts that people read; no other place does. Until level 2: a process may tell none, and have a sentence of its own (Status.Detail).
+// facts that people read; no other place does. Before level 2: a process may tell none, and have a sentence of its own (Status.Detail).
 type Fact struct {
 	Kind  string `json:"kind"`
 	Host  string `json:"host,omitempty"`  // the other host that it is about

@@ -11,7 +11,7 @@ type Status struct {
 	Mode  string          `json:"mode"` // "stopped", "solo", "syncing", "protected", "mirrored", "deciding", "switching"
 	// Detail says why it is in that mode and what it waits for, for people. cluster/health makes it of the facts.
 	Detail string `json:"detail,omitempty"`
-	Facts  []Fact `json:"facts,omitzero"` // until level 2: nil where the process has made Detail itself
+	Facts  []Fact `json:"facts,omitzero"` // before level 2: nil where the process has made Detail itself
 	// Off says why the guest has switched itself off, of a primary that waits until the cluster has taken note of it.
 	Off string `json:"off,omitempty"`
 	// Kept says after what the guest stands still, until an operator resets or stops it: "crash", "panic" or
@@ -46,7 +46,7 @@ type Status struct {
 	// "detect" (from the primary's last sign of life to the question for the guest), "decide" (Raft), "activate" (until the
 	// guest runs) and "announce" (until a frame of its leaves); only "activate" and "announce" where the primary gave it away.
 	TimingsUs map[string]Summary `json:"timings_us,omitempty"`
-	// Histograms are of all epochs since the process became the primary, by name; nil: of no primary. Until level 2: of a primary, too.
+	// Histograms are of all epochs since the process became the primary, by name; nil: of no primary. Before level 2: of a primary, too.
 	Histograms map[string]Histogram `json:"histograms,omitempty"`
 
 	Heals  uint64 `json:"heals,omitempty"`  // damaged pages of guest memory that were replaced with the replica's copy
@@ -88,7 +88,7 @@ type Status struct {
 	Addresses []Address `json:"addresses,omitempty"`
 	// Balloon says what of its memory the guest has; only of a primary whose guest has a driver.
 	Balloon *Balloon `json:"balloon,omitempty"`
-	// Traffic is that of the guest's devices; only of a primary. Until level 3: a process may not tell.
+	// Traffic is that of the guest's devices; only of a primary. Before level 3: a process may not tell.
 	Traffic *Traffic `json:"traffic,omitempty"`
 	// Plugging is of devices that come or go; nil: none does.
 	Plugging *Plugging `json:"plugging,omitempty"`
@@ -144,7 +144,7 @@ type Dump struct {
 	Done  bool   `json:"done"`
 	Bytes int64  `json:"bytes,omitempty"` // of the file, holes included
 	Error string `json:"error,omitempty"` // why there is none
-	// Turn counts the dumps that the process was ordered to make, this one included: two may have the same path. Until level 2: 0.
+	// Turn counts the dumps that the process was ordered to make, this one included: two may have the same path. Before level 2: 0.
 	Turn int `json:"turn,omitempty"`
 }
 

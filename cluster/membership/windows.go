@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// windowLevel is that of members which keep to windows when they lead. Until level 3.
+	// windowLevel is that of members which keep to windows when they lead.
 	windowLevel = 3
 	// windowStep bounds one step.
 	windowStep = 30 * time.Second

@@ -81,14 +81,9 @@ func (r *Reports) follow(ctx, wanted context.Context, member string, i interest,
 		}
 		info, asked, err := r.put(ctx, member, q, patience)
 		switch {
-		case err != nil:
+		case err != nil || info.Part == nil:
 			q.Known = ""
 			told(nil)
-			throttle.Sleep(wanted, pause)
-		case info.Part == nil: // until level 3: it has told everything, and does not wait
-			q.Known = ""
-			r.hear(info, asked)
-			told(&info)
 			throttle.Sleep(wanted, pause)
 		default:
 			news := info.Part.Version != q.Known

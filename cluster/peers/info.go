@@ -23,21 +23,21 @@ type ProcessInfo struct {
 	Status  *ipc.Status     `json:"status,omitempty"`
 	// Outdated says that its program has been replaced since it was started.
 	Outdated bool `json:"outdated,omitempty"`
-	// CopiesAhead says that it follows ipc.OrderAhead. Until level 3: it may not.
+	// CopiesAhead says that it follows ipc.OrderAhead. Before level 3: it may not.
 	CopiesAhead bool `json:"copies_ahead,omitempty"`
-	// Runs says that it follows ipc.RunsBeside. Until level 3: it may not. Crowded says that its guest's mode would let it, and that the host has no
+	// Runs says that it follows ipc.RunsBeside. Before level 3: it may not. Crowded says that its guest's mode would let it, and that the host has no
 	// processors to spare.
 	Runs    bool `json:"runs,omitempty"`
 	Crowded bool `json:"crowded,omitempty"`
-	// Health says that it follows ipc.ReportsHealth. Until level 5: it may not.
+	// Health says that it follows ipc.ReportsHealth. Before level 5: it may not.
 	Health bool `json:"reports_health,omitempty"`
-	// Patches says that it follows ipc.ReadsPatches. Until level 4: it may not.
+	// Patches says that it follows ipc.ReadsPatches. Before level 4: it may not.
 	Patches bool `json:"patches,omitempty"`
-	// Bulk says that it follows ipc.ReadsBulk. Until level 5: it may not.
+	// Bulk says that it follows ipc.ReadsBulk. Before level 5: it may not.
 	Bulk bool `json:"bulk,omitempty"`
-	// Queries says that it follows ipc.AnswersQueries. Until level 5: it may not.
+	// Queries says that it follows ipc.AnswersQueries. Before level 5: it may not.
 	Queries bool `json:"queries,omitempty"`
-	// Mirrors says that it supports mirror mode. Until level 4: it may not.
+	// Mirrors says that it supports mirror mode. Before level 4: it may not.
 	Mirrors bool `json:"mirrors,omitempty"`
 	// AgeSeconds is how long ago it was started.
 	AgeSeconds float64 `json:"age_seconds,omitempty"`
@@ -52,11 +52,11 @@ type HostInfo struct {
 	Version   string            `json:"version"`
 	Processes []ProcessInfo     `json:"processes"`
 	Notes     map[string]string `json:"notes,omitempty"` // by guest: why it is not where it should be
-	// Inconsistent are the guests whose disk copies here are partly overwritten. Until level 5: a member may not tell.
+	// Inconsistent are the guests whose disk copies here are partly overwritten.
 	Inconsistent map[string]*health.Inconsistent `json:"inconsistent,omitempty"`
 	// Missing says, by guest, why a disk file here is not the recorded copy.
 	Missing map[string]string `json:"missing,omitempty"`
-	// NotesSince is when each note began. Until level 2: a member may not tell.
+	// NotesSince is when each note began.
 	NotesSince map[string]ipc.Moment `json:"notes_since,omitempty"`
 	Forced     map[string]string     `json:"forced,omitempty"`  // by guest: why it was stopped by force, until it starts again
 	Leaving    bool                  `json:"leaving,omitempty"` // it gives its guests away, and ends
@@ -83,11 +83,7 @@ type HostInfo struct {
 	Gossip *GossipKey `json:"gossip,omitempty"`
 	// Found is what its daemon has found wrong with itself.
 	Found []alarms.Trouble `json:"found,omitempty"`
-	// Troubles are the texts of that, and TroubleSubjects the subjects by text: see ToldToAll.
-	// until level 3: members may tell and hear of troubles by these two alone.
-	Troubles        []string          `json:"troubles,omitempty"`
-	TroubleSubjects map[string]string `json:"trouble_subjects,omitempty"`
-	// Fencing is what it knows of its fence devices and its watchdog, and how its last fencings went. until level 3: a member may not tell.
+	// Fencing is what it knows of its fence devices and its watchdog, and how its last fencings went.
 	Fencing *hostinfo.Fencing `json:"fencing,omitempty"`
 	// AlarmsSince is since when it has known of alarms, in seconds since 1970, by their identities: see alarms.Book.
 	AlarmsSince map[string]int64 `json:"alarms_since,omitempty"`
@@ -100,16 +96,16 @@ type HostInfo struct {
 	StateDir  string  `json:"state_dir,omitempty"`
 	// FileSystems are those that the product uses there; that of StateDir is the first.
 	FileSystems []hostinfo.FileSystem `json:"file_systems,omitempty"`
-	// Storage is that of a host, without its Guests. Until level 5: a host may not tell.
+	// Storage is that of a host, without its Guests.
 	Storage []hostinfo.Storage `json:"storage,omitempty"`
-	// Load is what the host has done so far; nil: it is a witness, or has not looked lately. Until level 3: a member may not tell.
+	// Load is what the host has done so far; nil: it is a witness, or has not looked lately.
 	Load *hostinfo.Load `json:"load,omitempty"`
-	// Offer is what a host has for copies of guests, and Placing what the member knows about their placement. until level 3: a host may have no Offer.
+	// Offer is what a host has for copies of guests, and Placing what the member knows about their placement.
 	Offer   *hostinfo.Offer   `json:"offer,omitempty"`
 	Placing *hostinfo.Placing `json:"placing,omitempty"`
 	// SwitchedOff are the hosts that its fence devices have confirmed to be off, and how many seconds ago.
 	SwitchedOff map[string]float64 `json:"switched_off,omitempty"`
-	// Wall is its clock as it answers, in nanoseconds since 1970. Until level 2: 0, where it does not tell.
+	// Wall is its clock as it answers, in nanoseconds since 1970.
 	Wall int64 `json:"wall,omitempty"`
 	// Ahead is by how much that clock is ahead of the asker's, who finds it out; half of the round trip may be wrong with it.
 	Ahead time.Duration `json:"-"`

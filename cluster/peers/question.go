@@ -11,8 +11,7 @@ import (
 // Call is the question with which a member has another one tell of itself.
 const Call = "host"
 
-// Question is the body of the Call. Its zero value asks for everything. Until level 3: a member may read none of it, and answer at once with
-// everything.
+// Question is the body of the Call. Its zero value asks for everything.
 type Question struct {
 	// Part asks for what is about Guests alone, and for how the host is for them.
 	Part   bool     `json:"part,omitempty"`

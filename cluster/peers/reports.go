@@ -89,7 +89,7 @@ func (r *Reports) put(ctx context.Context, member string, q Question, timeout ti
 	asked = time.Now()
 	if err = r.client.node.Heard(at, r.client.wire.Ask(limited, at, Call, q, &info)); err == nil {
 		r.learnCopy(info.Certificate)
-		return info.understood(), asked, nil
+		return info, asked, nil
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		r.Paths.Silent(rpc.Split(at))

@@ -61,9 +61,9 @@ func (t *Teller) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, erro
 	case q.Part:
 		return t.own().about(q.Guests), nil
 	case q.Untimed:
-		return t.own().untimed().ToldToAll(), nil
+		return t.own().untimed(), nil
 	}
-	return t.own().ToldToAll(), nil
+	return t.own(), nil
 }
 
 // news waits for a change, or until it is time for a sign of life.

@@ -35,29 +35,16 @@ func writeLog(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(l.Close())
 }
 
-// A follower sees each event once, though the daemon restarts in the middle of an answer, a log begins anew, and a member is away for a while.
+// A follower sees each event once, though the daemon restarts in the middle of an answer, and a member is away for a while.
 func TestFollowerSeesEachEventOnce(t *testing.T) {
 	event := func(host string, n int) string {
 		return fmt.Sprintf(`{"seq":%d,"time":"2026-01-01T00:00:00Z","host":"%s","kind":"%[2]s-%[1]d"}`+"\n", n, host)
 	}
-	t.Run("of a daemon that has only its own log", func(t *testing.T) {
-		t.Parallel()
-		end := func(through int) string { return fmt.Sprintf(`{"end":{"through":%d}}`+"\n", through) }
-		follows(t, "/api/v1/events/log", []followed{
-			{"", event("a", 1) + event("a", 2)}, // it breaks off
-			{"2", event("a", 3) + end(3)},
-			{"3", end(1)}, // another log
-			{"", event("a", 1) + end(1)},
-		}, "a-1", "a-2", "a-3", "a-1")
-	})
-	t.Run("of all members", func(t *testing.T) {
-		t.Parallel()
-		follows(t, "/api/v1/history", []followed{
-			{"", event("a", 1) + event("b", 7)}, // it breaks off
-			{"a:1,b:7", event("a", 2) + `{"end":{"logs":[{"name":"a","through":5},{"name":"b","missing":"it does not answer"}]}}` + "\n"},
-			{"a:5,b:7", event("b", 8)},
-		}, "a-1", "b-7", "a-2", "b-8")
-	})
+	follows(t, "/api/v1/history", []followed{
+		{"", event("a", 1) + event("b", 7)}, // it breaks off
+		{"a:1,b:7", event("a", 2) + `{"end":{"logs":[{"name":"a","through":5},{"name":"b","missing":"it does not answer"}]}}` + "\n"},
+		{"a:5,b:7", event("b", 8)},
+	}, "a-1", "b-7", "a-2", "b-8")
 }
 
 // followed is an answer, and the question that it is for.

@@ -3,11 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"reflect"
-	"strings"
 	"time"
 
 	"github.com/pollux-ha/pollux/audit"
@@ -20,7 +16,7 @@ type historySource func(ctx context.Context, q console.HistoryQuery, fn func(lin
 
 // historySource is the logs of all members, or what a file has.
 func (p *program) historySource(file string) historySource {
-	one, older := ofOneLog(p.eventSource(file)), false
+	one := ofOneLog(eventsOfFile(file))
 	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
 		if file != "" {
 			about, err := descriptionOf(file)
@@ -32,35 +28,18 @@ func (p *program) historySource(file string) historySource {
 			}
 			return one(ctx, q, fn, damaged)
 		}
-		if !older {
-			if len(q.After) > 0 && !throttle.Sleep(ctx, followPause) {
-				return nil, ctx.Err()
-			}
-			end, err := quietly(ctx, func(ctx context.Context, heard func()) (*console.HistoryEnd, error) {
-				return p.client().History(ctx, q, func(line []byte) error { heard(); return fn(line) }, damaged)
-			})
-			if older = noSuchRoute(err); !older {
-				return end, err
-			}
+		if len(q.After) > 0 && !throttle.Sleep(ctx, followPause) {
+			return nil, ctx.Err()
 		}
-		if needsHistory(&q) { // until level 3
-			return nil, console.Errorf(console.CodeRefused, "this member runs an older version without --member, --about, --order and --since-last-review: upgrade it or use another member")
-		}
-		end, err := one(ctx, q, fn, damaged)
-		if err == nil && len(q.After) == 0 {
-			end.Warnings = append(end.Warnings, "this member runs an older version and shows only its own events")
-		}
-		return end, err
+		return quietly(ctx, func(ctx context.Context, heard func()) (*console.HistoryEnd, error) {
+			return p.client().History(ctx, q, func(line []byte) error { heard(); return fn(line) }, damaged)
+		})
 	}
 }
 
 // needsHistory says that a query is none that one log answers.
 func needsHistory(q *console.HistoryQuery) bool {
 	return q.Member != "" || q.About != "" || q.Order != "" || q.SinceReview
-}
-
-func noSuchRoute(err error) bool {
-	return errors.Is(err, &console.Error{Code: console.CodeInvalid}) && strings.Contains(err.Error(), "there is no GET")
 }
 
 // ofOneLog makes a history of one log, which has no name there.
@@ -110,27 +89,6 @@ func (l *lastLines) flush() error {
 // eventSource hands on the lines of one event log, as console.Client.EventLog does.
 type eventSource func(ctx context.Context, q console.EventQuery, fn func(line []byte) error, damaged func(string)) (*console.EventsEnd, error)
 
-// eventSource is the daemon's log, or that in a file.
-func (p *program) eventSource(file string) eventSource {
-	if file != "" {
-		return eventsOfFile(file)
-	}
-	older := &olderDaemon{client: p.client()}
-	return func(ctx context.Context, q console.EventQuery, fn func([]byte) error, damaged func(string)) (*console.EventsEnd, error) {
-		if older.known {
-			return older.events(ctx, q, fn)
-		}
-		end, err := quietly(ctx, func(ctx context.Context, heard func()) (*console.EventsEnd, error) {
-			return p.client().EventLog(ctx, q, func(line []byte) error { heard(); return fn(line) }, damaged)
-		})
-		if noSuchRoute(err) {
-			older.known = true
-			return older.events(ctx, q, fn)
-		}
-		return end, err
-	}
-}
-
 // quietMax is how long a daemon may say nothing: it may have to make the index of a large log first.
 const quietMax = 2 * time.Minute
 
@@ -176,62 +134,4 @@ func eventsOfFile(path string) eventSource {
 		}
 		return end, newest.flush()
 	}
-}
-
-// olderDaemon gives the newest 10,000 events at most, and knows no filter but the guest. Until level 2: there are such daemons.
-type olderDaemon struct {
-	client *console.Client
-	known  bool // it is one
-	last   []console.Event
-}
-
-const olderMax = 10000
-
-func (o *olderDaemon) events(ctx context.Context, q console.EventQuery, fn func([]byte) error) (*console.EventsEnd, error) {
-	limit := olderMax
-	if q.Limit > 0 {
-		limit = min(q.Limit, limit)
-	}
-	if q.Wait > 0 && !throttle.Sleep(ctx, followPause) {
-		return nil, ctx.Err()
-	}
-	call, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	all, err := o.client.Events(call, limit, q.Guest)
-	if err != nil {
-		return nil, err
-	}
-	if q.Limit == 0 && q.Wait == 0 && len(all) == olderMax && !all[0].Time.Before(q.Since) {
-		return nil, fmt.Errorf("this member runs an older version and returns only its newest %d events: upgrade it, or read its log locally with --file", olderMax)
-	}
-	end := &console.EventsEnd{}
-	for _, e := range unseen(o.last, all) {
-		if !q.Filter().Match(audit.Event{Time: e.Time, Kind: audit.Kind(e.Kind), Guest: e.Guest, Actor: e.Actor}) {
-			continue
-		}
-		line, err := json.Marshal(e)
-		if err != nil {
-			return nil, err
-		}
-		end.Events++
-		if err := fn(append(line, '\n')); err != nil {
-			return nil, err
-		}
-	}
-	o.last = all
-	return end, nil
-}
-
-// unseen are the events of now that came after the last one of before.
-func unseen(before, now []console.Event) []console.Event {
-	if len(before) == 0 {
-		return now
-	}
-	last := before[len(before)-1]
-	for i := len(now) - 1; i >= 0; i-- {
-		if reflect.DeepEqual(now[i], last) {
-			return now[i+1:]
-		}
-	}
-	return now // more than the limit came at once
 }

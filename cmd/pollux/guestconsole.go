@@ -38,9 +38,6 @@ and the event log records who typed.`,
 			if err != nil {
 				return err
 			}
-			if at.Next == "" {
-				return notFollowed(at.Host)
-			}
 			t, err := openTerminal(os.Stdin, os.Stdout, false, "disconnects")
 			if err != nil {
 				return err
@@ -68,18 +65,11 @@ and the event log records who typed.`,
 	}
 }
 
-// Until level 2: members may tell all of a console each time.
-func notFollowed(host string) error {
-	return fmt.Errorf("the guest runs on %s, whose older version cannot stream the serial console: upgrade it first", host)
-}
-
 // follow prints what a guest writes until ctx ends.
 func follow(ctx context.Context, c *console.Client, name string, at *console.GuestConsole, print func([]byte)) error {
 	for heard := time.Now(); ctx.Err() == nil; {
 		more, err := c.FollowConsole(ctx, name, at, consoleWait)
 		switch {
-		case err == nil && more.Next == "": // the guest has moved there: each answer would be all of it
-			return notFollowed(more.Host)
 		case err == nil:
 			print([]byte(more.Text))
 			at, heard = more, time.Now()

@@ -45,24 +45,6 @@ func TestFollowAConsole(t *testing.T) {
 	}
 }
 
-// A guest may move to a host whose version tells all of a console each time.
-func TestAConsoleOfAnEarlierVersionIsNotRepeated(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(console.GuestConsole{Host: "b", Text: "all of it\n"})
-	})}
-	go func() { _ = s.Serve(l) }()
-	defer s.Close()
-	err = follow(t.Context(), console.NewClient(socket), "g", &console.GuestConsole{Next: "a/1"}, func(b []byte) { t.Errorf("shown: %q", b) })
-	if err == nil || !strings.Contains(err.Error(), "the guest runs on b, whose older version") {
-		t.Error(err)
-	}
-}
-
 // pieces are what is read, one at a time.
 type pieces []string
 

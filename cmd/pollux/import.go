@@ -140,8 +140,8 @@ func (p *program) importGuest(cmd *cobra.Command, name, path string, o *importer
 	o.folder = filepath.Dir(path)
 	c := p.client()
 	if o.host != nil {
-		status, err := c.Status(ctx)                                      // check reports an error
-		o.oldCluster = err == nil && status.Level > 0 && status.Level < 5 // until level 5
+		status, err := c.Status(ctx) // check reports an error
+		o.oldCluster = err == nil && status.Level > 0 && status.Level < 5
 	}
 	move, err := o.plan(ctx, d, archive)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -107,7 +108,7 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 			w.WriteHeader(http.StatusNotModified)
 			return
 		}
-		answer(w, console.ClusterStatus{
+		status := console.ClusterStatus{
 			Host: "a", Role: "host", Cluster: "c1", Leader: "w", Quorum: console.Quorum{Voters: 3, Reachable: 3, Needed: 2, Tolerates: 1, Healthy: true},
 			Level: 1, Behind: []string{"b", "w"},
 			Members: []console.Member{
@@ -116,27 +117,35 @@ func serveDaemon(ts *testscript.TestScript, _ bool, _ []string) {
 				{Name: "w", Role: "witness", State: "alive", Voter: true, Leader: true, Address: "10.0.0.3:7700"},
 			},
 			Guests: []console.Guest{guest, solo}, AtRisk: []string{"lonely"}, Alarms: []string{"lonely is not protected"},
-		})
+		}
+		q, err := console.ParseStatusQuery(r.URL.Query())
+		if err == nil {
+			err = q.Select(&status)
+		}
+		if err != nil {
+			answer(w, err)
+			return
+		}
+		answer(w, status)
 	})
 	mux.HandleFunc("GET /api/v1/guests", func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, []console.Guest{guest, solo})
 	})
 	mux.HandleFunc("GET /api/v1/guests/{name}", func(w http.ResponseWriter, r *http.Request) { answer(w, find(r)) })
-	mux.HandleFunc("GET /api/v1/events", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, []console.Event{
-			{Time: time.Date(2025, 1, 2, 3, 4, 5, 0, time.UTC), Host: "a", Kind: "start", Guest: "ledger", Term: 1, Actor: "alice"},
-			{Time: time.Date(2025, 1, 2, 3, 4, 6, 0, time.UTC), Host: "a", Kind: "protect", Guest: "ledger", Term: 2, Detail: map[string]any{"replica": "b"}},
-		})
+	mux.HandleFunc("GET /api/v1/history", func(w http.ResponseWriter, r *http.Request) {
+		for _, e := range []console.Event{
+			{Seq: 1, Time: time.Date(2025, 1, 2, 3, 4, 5, 0, time.UTC), Host: "a", Kind: "start", Guest: "ledger", Term: 1, Actor: "alice"},
+			{Seq: 2, Time: time.Date(2025, 1, 2, 3, 4, 6, 0, time.UTC), Host: "a", Kind: "protect", Guest: "ledger", Term: 2, Detail: map[string]any{"replica": "b"}},
+		} {
+			if kind := r.URL.Query().Get("kind"); kind == "" || kind == e.Kind {
+				json.NewEncoder(w).Encode(e)
+			}
+		}
+		fmt.Fprintln(w, `{"end":{}}`)
 	})
 	mux.HandleFunc("POST /api/v1/members/nobody/maintenance", func(w http.ResponseWriter, _ *http.Request) {
 		answer(w, &console.Error{Code: console.CodeRefused, Message: errdefs.NoMember("nobody").Error(), UnknownMember: "nobody"})
 	})
-	// As a daemon of the version before; newer ones are asked in ./cluster.
-	for _, newer := range []string{"GET /api/v1/events/log", "GET /api/v1/history"} {
-		mux.HandleFunc(newer, func(w http.ResponseWriter, r *http.Request) {
-			answer(w, console.Errorf(console.CodeInvalid, "there is no GET %s", r.URL.Path))
-		})
-	}
 	note := func(w http.ResponseWriter, r *http.Request) {
 		var body map[string]any
 		json.NewDecoder(r.Body).Decode(&body)

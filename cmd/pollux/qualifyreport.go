@@ -67,8 +67,8 @@ func (p *program) recordQualification(cmd *cobra.Command, cfg *config.Config, q 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), answerTime)
 	defer cancel()
 	err := p.client().Qualified(ctx, console.QualifiedRequest{Qualification: q, Operator: operator()})
-	// Until level 2: a daemon may not know the question. Several may write to the log.
-	silent := errors.Is(err, &console.Error{Code: console.CodeUnavailable}) || errors.Is(err, &console.Error{Code: console.CodeInvalid})
+	// Several processes may write to the log.
+	silent := errors.Is(err, &console.Error{Code: console.CodeUnavailable})
 	if silent && p.remote == nil && cfg != nil {
 		err = operations.QualifiedOffline(ctx, cfg, operations.Qualification(q), operator())
 	}

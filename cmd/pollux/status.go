@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pollux-ha/pollux/cluster/health/readiness"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
@@ -123,11 +122,6 @@ func atRisk(s *console.ClusterStatus) map[string]bool {
 	for _, name := range s.AtRisk {
 		risk[name] = true
 	}
-	for i := range s.Guests { // until level 3: a daemon may have no such list
-		if g := &s.Guests[i]; s.AtRisk == nil && readiness.IsAtRisk(&g.Assignment, g.State) {
-			risk[g.Name] = true
-		}
-	}
 	return risk
 }
 
@@ -149,9 +143,7 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 		return
 	}
 	statusIncidents(w, s)
-	if s.Sentence != "" { // until level 2: a daemon may have none
-		fmt.Fprintln(w, s.Sentence)
-	}
+	fmt.Fprintln(w, s.Sentence)
 	fmt.Fprintf(w, "cluster %s, seen from %s: %s, %d of %d voters reachable (%d needed), leader %s\n",
 		s.Cluster, s.Host, health, s.Quorum.Reachable, s.Quorum.Voters, s.Quorum.Needed, leader)
 	if s.Forecast != nil {
@@ -195,9 +187,9 @@ func statusTable(w io.Writer, s *console.ClusterStatus) {
 	}
 }
 
-// headlines are the alarms, with one line for many guests that suffer from one cause.
+// headlines returns the alarms, with one line for many guests that share a cause.
 func headlines(s *console.ClusterStatus) []string {
-	if s.Headlines == nil { // until level 3: the daemon may tell none
+	if s.Headlines == nil { // a daemon that takes no part in the cluster reports only alarms
 		return s.Alarms
 	}
 	return s.Headlines

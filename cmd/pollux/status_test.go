@@ -27,7 +27,7 @@ func TestCheckStatus(t *testing.T) {
 	pacs := guest("pacs", "solo")
 	pacs.Detail = "b: no kernel; the daemon of c does not answer"
 	pacs.Reasons = []console.Reason{{Text: "b: no kernel"}, {Text: "the daemon of c does not answer", Remedy: "start it on c"}, {Remedy: "start it on c"}}
-	s.Guests = append(s.Guests, pacs)
+	s.Guests, s.AtRisk = append(s.Guests, pacs), []string{"pacs"}
 	err := checkStatus(s)
 	if !errors.Is(err, &console.Error{Code: console.CodeUnprotected}) {
 		t.Errorf("with a guest that is not protected: %v", err)

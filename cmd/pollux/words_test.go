@@ -6,6 +6,7 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"encoding/xml"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -446,9 +447,14 @@ func (d *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	answer, ok := d.answers[d.asked]
 	switch {
-	case strings.HasSuffix(path, "/events/log"), strings.HasSuffix(path, "/history"): // as a version before
-		w.WriteHeader(http.StatusBadRequest)
-		json.NewEncoder(w).Encode(console.Errorf(console.CodeInvalid, "there is no %s", d.asked))
+	case ok && path == "/api/v1/history" && !d.refuses: // a stream of lines
+		for seq := range uint64(2) {
+			var e console.Event
+			d.fill(reflect.ValueOf(&e).Elem(), 0)
+			e.Seq = seq + 1
+			json.NewEncoder(w).Encode(e)
+		}
+		fmt.Fprintln(w, `{"end":{"events":2}}`)
 	case !ok || d.refuses:
 		w.WriteHeader(http.StatusConflict)
 		e := &console.Error{Code: console.CodeRefused, Message: "there is no " + d.asked}

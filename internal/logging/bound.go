@@ -32,7 +32,7 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// trim keeps the newer half. Until level 2: a daemon may have opened the file for writing only. Then the last lines are all that is known.
+// trim keeps the newer half. Before level 2: a daemon may have opened the file for writing only. Then the last lines are all that is known.
 func (b *bounded) trim(size int64, last []byte) error {
 	rest := make([]byte, b.limit/2)
 	if _, err := b.f.ReadAt(rest, size-int64(len(rest))); err != nil {

@@ -61,7 +61,7 @@ var Switchover = declare(Declaration{
 	}
 	before, err := c.Control.CheckSwitchover(c.ctx, c.name)
 	if c.before = before; err == nil && q.Restart {
-		err, c.conflict.Operation = c.Control.CheckRestart(before), conflicts.Stop
+		c.conflict.Operation = conflicts.Stop
 	}
 	switch {
 	case q.DryRun && q.Restart:

@@ -81,7 +81,7 @@ func announce(ctx context.Context, d Door, n *consensus.Node) (known bool, err e
 	if _ = json.Unmarshal(old.Body, &was); was.Address == d.Address {
 		return true, nil
 	}
-	if level, _ := n.Level(); level < 2 || !n.Current() { // until level 2: not all members know the board
+	if level, _ := n.Level(); level < 2 || !n.Current() { // documents need level 2
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceFor)

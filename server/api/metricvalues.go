@@ -127,7 +127,7 @@ func (e *exposition) process(guest string, s *ipc.Status) {
 		e.gauge("pollux_guest_lockstep_saved_seconds", l.SavedSeconds, guest)
 	}
 	for name, metric := range map[string]string{ipc.HistogramPause: "pollux_guest_pause_seconds", ipc.HistogramLatency: "pollux_guest_added_latency_seconds"} {
-		if h, told := s.Histograms[name]; told { // until level 2: not by every process
+		if h, told := s.Histograms[name]; told { // before level 2: not by every process
 			e.histogram(metric, h, guest)
 		}
 	}

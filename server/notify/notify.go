@@ -140,7 +140,7 @@ func (c *clerk) learn(doc docstore.Document) {
 		c.mine = theirs
 	}
 	c.known, c.seen = theirs, doc.Version
-	// Somebody sees to the receiver, so this member's turn comes later. Until level 5, the sender may know no incidents.
+	// Somebody sees to the receiver, so this member's turn comes later. A record from before level 5 has no incidents.
 	maps.DeleteFunc(c.due, func(what string, _ time.Time) bool { return !strings.HasPrefix(what, alarms.Incident+" ") })
 }
 

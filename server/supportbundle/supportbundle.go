@@ -211,8 +211,6 @@ func collect(ctx context.Context, o Options, m console.Member, status *console.C
 		_, part = o.Local(ctx)
 		part.Missing = append(part.Missing, "the daemon's recent log: "+err.Error())
 		return part
-	case status.Level < 4 && slices.Contains(status.Behind, m.Name): // until level 4
-		part.Missing = []string{fmt.Sprintf("configuration, logs and hardware details: version %s cannot collect them (%v)", m.Version, err)}
 	default:
 		part.Missing = []string{fmt.Sprintf("configuration, logs and hardware details: %v. Run `pollux support-bundle` on that member too", err)}
 	}

@@ -56,7 +56,7 @@ func TestOldMembersAndBadNames(t *testing.T) {
 	}
 	for name, want := range map[string]string{
 		"b/members/a/version.txt": "new", "b/members/old/version.txt": "0.3.0", "b/members/old/survey.json": "Example",
-		"b/members/old/events.jsonl": "set-labels", "b/README.txt": "members/old: configuration, logs and hardware details: version 0.3.0 cannot",
+		"b/members/old/events.jsonl": "set-labels", "b/README.txt": "members/old: configuration, logs and hardware details: ",
 	} {
 		if !strings.Contains(files[name], want) {
 			t.Errorf("%s lacks %q: %s", name, want, files[name])

@@ -16,7 +16,7 @@ import (
 type consoleText struct {
 	Host string `json:"host"`
 	Text string `json:"text"`
-	Next string `json:"next"` // until level 2: missing where the member does not tell
+	Next string `json:"next"`
 }
 
 const (

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
@@ -108,9 +107,7 @@ func reviewRestore(plan console.DiskJobBegun, q url.Values) *view {
 	q.Set("reviewed", "yes")
 	q.Set("host", plan.Host)
 	q.Set("point", plan.Point)
-	if q.Del("backup"); plan.Point == "" && plan.Backup > 0 { // the host runs 0.3.0
-		q.Set("backup", strconv.Itoa(plan.Backup))
-	}
+	q.Del("backup")
 	source, back := fmt.Sprintf("backup %d in %s", plan.Backup, plan.Directory), "/guests"
 	if plan.Snapshot != "" {
 		source = "snapshot " + plan.Snapshot

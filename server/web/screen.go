@@ -144,9 +144,6 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 			p = picture{}
 			continue
 		}
-		if text.Next == "" { // until level 2: of a member that tells all of it each time
-			k.Screen = terminal.New(screenCols, screenRows)
-		}
 		fresh := k.end == ""
 		k.Write(text.Text)
 		if p.Reply = k.Reply(); fresh {

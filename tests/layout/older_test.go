@@ -14,15 +14,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/consensus"
 )
 
-// oldest is the lowest level (consensus.Level) of members, and of guests' processes, that this program understands. Only the version before it
-// is promised, which is of level 5: whoever removes what is there for a lower level raises this.
-const oldest = 1
-
 // What is there only for older members says so (see consensus.Level), and goes with them.
 func TestNothingIsKeptForNobody(t *testing.T) {
-	due, early := keptIn(t, "../..", oldest, consensus.Level)
+	due, early := keptIn(t, "../..", consensus.MinLevel, consensus.Level)
 	if len(due) > 0 {
-		t.Errorf("All members are of level %d or above. Remove what these %d places have for those below:\n%s", oldest, len(due), strings.Join(due, "\n"))
+		t.Errorf("All members are of level %d or above. Remove what these %d places have for those below:\n%s", consensus.MinLevel, len(due), strings.Join(due, "\n"))
 	}
 	if len(early) > 0 {
 		t.Errorf("Nobody can tell yet when these %d places are due: this program is of level %d. Raise consensus.Level:\n%s", len(early), consensus.Level, strings.Join(early, "\n"))

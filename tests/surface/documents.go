@@ -62,6 +62,10 @@ func unwrap(server *source, e ast.Expr) ast.Expr {
 // addOutput adds what the command line encodes as JSON.
 func (s *schema) addOutput(cli *source) {
 	for f, n := range cli.nodes {
+		// `pollux events` passes the daemon's lines through, so no call encodes them.
+		if e, ok := n.(*ast.SelectorExpr); ok && f != nil && types.ExprString(e) == "console.Event" {
+			s.addValue("@cli", cli, f, e)
+		}
 		call, ok := n.(*ast.CallExpr)
 		if !ok {
 			continue

@@ -96,7 +96,7 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 	m.caches(at)
 	m.settle()
 	if f.MSRs != nil {
-		// ArchCaps stays as it is. Until level 2: a host may look there for all that a guest of its own was shown.
+		// ArchCaps stays as it is. Before level 2: a host may look there for all that a guest of its own was shown.
 		h.Model = h.Guests()
 		h.ArchCaps = f.ArchCaps
 		h.settle()
@@ -105,7 +105,7 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 }
 
 // Guests is what the host can give to guests: its model without the features whose registers its KVM does not save
-// and restore. Until level 2: a host may name such features among its own.
+// and restore. Before level 2: a host may name such features among its own.
 func (h *Host) Guests() Model {
 	m := h.Model
 	m.Features = m.Features.Without(h.MSRs.homeless(m.Features))

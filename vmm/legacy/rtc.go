@@ -335,7 +335,7 @@ func (r *RTC) StateID() string { return "rtc0" }
 func (r *RTC) StateVersion() uint16 { return 1 }
 
 // SaveState appends the index u8, the CMOS, the offset u64, the time at which the clock stands u64 (Unix seconds; 0: it runs), and the time that it would
-// show u64 (Unix nanoseconds). Until level 2: a host may look neither at the date in the CMOS nor at the flags of register C, and leave them 0.
+// show u64 (Unix nanoseconds). Before level 2: a host may look neither at the date in the CMOS nor at the flags of register C, and leave them 0.
 func (r *RTC) SaveState(b []byte) []byte {
 	now := r.loaded
 	if now.IsZero() {
@@ -367,7 +367,7 @@ func (r *RTC) RestoreState(_ uint16, b []byte) error {
 		return err
 	}
 	r.index, r.ram, r.offset, r.loaded, r.seen = index, ram, offset, loaded, loaded
-	if r.stands() && !r.fields().time().Equal(standing) { // until level 2: such a host has saved it
+	if r.stands() && !r.fields().time().Equal(standing) { // before level 2: such a host has saved it
 		if ram[rtcB]&rtcBSet == 0 {
 			standing = loaded
 		}

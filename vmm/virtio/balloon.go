@@ -68,7 +68,7 @@ type Balloon struct {
 	stats          BalloonStats
 	held           bool   // the driver's statistics buffer waits here
 	head           uint16 // of it
-	hintID         uint32 // hintDone. Until level 2: what a guest's host before this one has asked for
+	hintID         uint32 // hintDone. Before level 2: what a guest's host before this one has asked for
 	reported       uint64 // pages of the next chain with reports that are discarded already
 
 	// discarded counts bytes since the device was made, for status.

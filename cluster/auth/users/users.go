@@ -111,7 +111,7 @@ func (s *Users) checkExpires(expires time.Time) error {
 	return s.node.CheckLevel(lifeLevel)
 }
 
-// lifeLevel is the level of members that know of tokens' ends, of renewals and of the keys by which users sign. Until level 2.
+// lifeLevel is the level of members that know of tokens' ends, of renewals and of the keys by which users sign.
 const lifeLevel = 2
 
 // CheckAdd says why a user can't be made, or not with a token that ends at that time. The zero time means never.

@@ -2,9 +2,7 @@ package observer
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"sync"
@@ -13,33 +11,10 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/availability"
 	"github.com/pollux-ha/pollux/cluster/events/history"
-	"github.com/pollux-ha/pollux/cluster/pki"
 )
-
-// EventsCall is the name of the question for what a member's event log has of a guest. Only version 0.3.0 and earlier ask it.
-const EventsCall = "guest-events"
 
 // eventsMax is how many events of a guest a member tells at most, the newest.
 const eventsMax = 1000
-
-// eventsQuestion asks for the newest events of a guest.
-type eventsQuestion struct {
-	Guest string    `json:"guest"`
-	Since time.Time `json:"since"`
-	Limit int       `json:"limit"`
-}
-
-// AnswerEvents tells another member what this one's event log has of a guest.
-func (c *Availability) AnswerEvents(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q eventsQuestion
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("invalid query: %w", err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	wanted := audit.Query{Filter: audit.Filter{Guest: q.Guest, Since: q.Since, Kinds: guestKinds()}, Newest: max(1, min(q.Limit, eventsMax))}
-	return collect(c.Events.Events(ctx, wanted))
-}
 
 func guestKinds() []audit.Kind {
 	kinds := make([]audit.Kind, len(availability.Kinds))

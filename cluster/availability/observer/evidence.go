@@ -2,7 +2,6 @@ package observer
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -13,29 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 	"github.com/pollux-ha/pollux/cluster/events/history"
 	"github.com/pollux-ha/pollux/cluster/incident/evidence"
-	"github.com/pollux-ha/pollux/cluster/pki"
 )
-
-// EvidenceCall is the name of the question for what a member's event log has of a guest's takeovers and tests. Only version 0.3.0 asks it.
-const EvidenceCall = "evidence"
-
-type evidenceQuestion struct {
-	Guest string    `json:"guest"`
-	Until time.Time `json:"until,omitzero"`
-}
-
-// AnswerEvidence tells another member what this one's event log has of a guest's takeovers and tests.
-func (c *Availability) AnswerEvidence(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
-	var q evidenceQuestion
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, fmt.Errorf("invalid query: %w", err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
-	defer cancel()
-	return evidence.Gather(q.Guest, q.Until, func(f audit.Filter) iter.Seq2[audit.Event, error] {
-		return c.Events.Events(ctx, audit.Query{Filter: f, MayKeep: evidence.MayMatter})
-	})
-}
 
 // Evidence joins the records of a guest's takeovers and tests from all logs of all members. It says which are from copies, and which are missing.
 func (c *Availability) Evidence(ctx context.Context, guest string, until time.Time) *evidence.Report {

@@ -45,5 +45,5 @@ func (c *Catalog) AdvanceClock(ctx context.Context) (err error) {
 	return err
 }
 
-// enforces reports whether the cluster can have ages, locks and holds. It is needed until level 5.
+// enforces reports whether the cluster can have ages, locks and holds. That takes cluster level 5.
 func (c *Catalog) enforces() bool { return c.p.Node.CheckLevel(retention.Level) == nil }

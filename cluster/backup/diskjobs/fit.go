@@ -90,7 +90,7 @@ type Found struct {
 	// Point is the ID of the backup or snapshot, and Points are those in a directory.
 	Point  string               `json:"point,omitempty"`
 	Points []restorepoint.Point `json:"points,omitempty"`
-	// KnowsPoints is false for a host that runs 0.3.0, which ignores Order.List, UndoHost and NewHosts.
+	// KnowsPoints is always set. Until level 6: without it, a member does not use restore points on this host.
 	KnowsPoints bool `json:"knows_points,omitempty"`
 	// Index is that of the Raft log after an Import.
 	Index uint64 `json:"index,omitempty"`

@@ -41,7 +41,6 @@ type Member struct {
 	Name   string
 	Alive  bool // as far as gossip knows. Whoever asks one that is not waits, and hears nothing
 	Silent bool // it has not answered other questions lately
-	Older  bool // it runs a version that does not know the Call
 }
 
 // Parts are what a History gets from its daemon.
@@ -188,8 +187,6 @@ func (h *History) ask(ctx context.Context, m Member, q question, patience time.D
 		return p, errAway
 	case errors.Is(err, context.DeadlineExceeded):
 		return p, fmt.Errorf("it did not respond within %v", patience)
-	case err != nil && m.Older:
-		return p, errors.New("it runs an earlier version, which shows its events only to `pollux events` on that machine")
 	case err != nil:
 		return p, fmt.Errorf("%w (%w)", errAway, err)
 	}

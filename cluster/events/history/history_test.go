@@ -231,16 +231,6 @@ func TestAMemberFallsSilent(t *testing.T) {
 	}
 }
 
-func TestAMemberOfAnEarlierVersion(t *testing.T) {
-	c := newTrio(t)
-	c.write("a", at(1)...)
-	c.p.Others = func() []Member { return []Member{{Name: "b", Alive: true, Older: true}} }
-	c.alter = func(string, *page) error { return errors.New("answered 404 Not Found") }
-	if b := c.is(Query{}, "a1").Logs[1]; !strings.Contains(b.Missing, "an earlier version") {
-		t.Errorf("%+v", b)
-	}
-}
-
 // A review covers lines, not numbers: a log that was replaced is read from its beginning.
 func TestSinceAReview(t *testing.T) {
 	c := newTrio(t)

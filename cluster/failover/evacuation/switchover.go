@@ -327,7 +327,7 @@ func (s *Switchover) order(ctx context.Context, a raftstate.Assignment) error {
 		return nil
 	}
 	why := "the guest is already switching over"
-	if a.Mirrored { // until level 5
+	if a.Mirrored { // before level 5
 		why, s.copy.Latched = "the guest's process is too old to cancel a memory copy", true
 	}
 	if err := s.commit(why); err != nil {

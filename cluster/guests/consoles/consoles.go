@@ -72,7 +72,7 @@ var readCall = operations.Call[question]{Name: "console"}
 type Text struct {
 	Host string `json:"host"` // where it lies
 	Text string `json:"text"`
-	// Next is where the text ends, for a question about what comes behind it. Until level 2: a member may not tell.
+	// Next is where the text ends, for a question about what comes behind it.
 	Next string `json:"next,omitempty"`
 }
 

@@ -140,7 +140,7 @@ func (c *Consoles) typeHere(guest string, input []byte) error {
 	if a.Primary.Host != c.p.Host || p == nil || !p.Ready() {
 		return fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
 	}
-	if !p.Follows(ipc.OrderType) { // until level 2
+	if !p.Follows(ipc.OrderType) { // before level 2
 		return fmt.Errorf("%w: the guest's process runs an earlier version with a read-only serial console; switch the guest over once, or restart it", errdefs.ErrRefused)
 	}
 	p.Give(ipc.Order{Kind: ipc.OrderType, Input: input})

@@ -59,11 +59,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) error {
 	if a, exists := d.p.Node.Guest(o.Guest); exists {
 		o.Term = a.Term
 	}
-	err := orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
-	if m, ok := d.p.Node.Member(host); ok && err != nil && m.Level < 3 { // until level 3
-		err = fmt.Errorf("%w (it runs an earlier version, which may not support the operation: upgrade it first)", err)
-	}
-	return err
+	return orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
 }
 
 // Answer carries out an order that another member passes on.

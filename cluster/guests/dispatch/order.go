@@ -45,7 +45,7 @@ type Order struct {
 	// Drill and DrillID are of Drill.
 	Drill   *drill.Request `json:"drill,omitempty"`
 	DrillID string         `json:"drill_id,omitempty"`
-	// Task and Restart are of Switchover: see evacuation.Request. Until level 5: a host may ignore them.
+	// Task and Restart are of Switchover: see evacuation.Request.
 	Task    string `json:"task,omitempty"`
 	Restart bool   `json:"restart,omitempty"`
 	// Index is what the host's own log must have come to before the order makes sense.

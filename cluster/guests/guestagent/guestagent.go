@@ -53,7 +53,7 @@ type question struct {
 	Guest   string `json:"guest"`
 	Command string `json:"command"`
 	LimitMS int64  `json:"limit_ms,omitempty"` // of a freeze; 0: process.DefaultFreeze
-	// Whole asks for a process.AgentReply. Until level 2: without it the answer is the agent's alone.
+	// Whole is always set. Until level 6: without it, a member does not respond with a process.AgentReply.
 	Whole bool `json:"whole,omitempty"`
 	// Term is the guest's, as the other member knows it.
 	Term     raftstate.Term `json:"term,omitempty"`
@@ -95,16 +95,11 @@ func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r
 	if host == g.p.Host {
 		return g.askHere(ctx, q)
 	}
-	m, ok := g.p.Node.Member(host)
-	if !ok {
+	if _, ok := g.p.Node.Member(host); !ok {
 		return r, errdefs.NoMember(host)
 	}
-	var into any = &r.Answer
-	if q.Whole = m.Level >= 2; q.Whole {
-		into = &r
-	}
-	q.Term = a.Term
-	if err := agentCall.Send(ctx, g.p.Signatures, g.p.Peers.Tell, host, q, into); err != nil {
+	q.Whole, q.Term = true, a.Term
+	if err := agentCall.Send(ctx, g.p.Signatures, g.p.Peers.Tell, host, q, &r); err != nil {
 		return r, fmt.Errorf("query %s: %w", host, err)
 	}
 	return r, nil
@@ -128,11 +123,7 @@ func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, e
 			return nil, err
 		}
 	}
-	r, err := g.askHere(ctx, q)
-	if err != nil || q.Whole {
-		return r, err
-	}
-	return r.Answer, nil
+	return g.askHere(ctx, q)
 }
 
 // askHere asks the agent of a guest that runs on this host.

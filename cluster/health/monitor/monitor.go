@@ -125,7 +125,7 @@ func (l *Monitor) announce(guest string) {
 	if !exists || a.Primary.Host != l.p.Config.Name || !a.Runs() {
 		return
 	}
-	if p := l.p.Keepers.Keeper(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // until level 2: it may not know the order
+	if p := l.p.Keepers.Keeper(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2: it may not know the order
 		p.Order(ipc.OrderAnnounce)
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// FramesCall asks a host for test frames. Until level 5: it may not know the call, which leaves its networks untested.
+// FramesCall asks a host for test frames.
 const FramesCall = "test-frames"
 
 const framesEvery = 2 * time.Second

@@ -33,7 +33,7 @@ func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
 				safe = false
 			}
 		}
-		if stale && safe && p.Follows(ipc.OrderVLANs) { // until level 4
+		if stale && safe && p.Follows(ipc.OrderVLANs) { // before level 4
 			p.Give(ipc.Order{Kind: ipc.OrderVLANs, VLANs: spec.VLANs()})
 		}
 	}

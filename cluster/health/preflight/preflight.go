@@ -53,7 +53,7 @@ type Preflight struct {
 // New makes a Preflight.
 func New(p Parts) *Preflight { return &Preflight{p: p} }
 
-// surveyRequest is what a host is asked for. Until level 2: it may tell everything all the same.
+// surveyRequest is what a host is asked for.
 type surveyRequest struct {
 	Brief bool `json:"brief,omitempty"` // without what takes time
 }

@@ -51,7 +51,7 @@ type GuestFacts struct {
 type Filling struct {
 	Done, Total uint64 // bytes
 	For         time.Duration
-	Sync        *ipc.Sync // has the primary's own forecast. Until level 5: it may be nil
+	Sync        *ipc.Sync // has the primary's own forecast. Before level 5: it may be nil
 }
 
 // percent is at most 99 until all is there, and the guest protected.
@@ -432,7 +432,7 @@ func (g *GuestFacts) atShutdown(of int) string {
 	if of > 1 {
 		who += fmt.Sprintf(", the largest of %d mirrored guests,", of)
 	}
-	if g.AtShutdown.Within == 0 { // until level 5
+	if g.AtShutdown.Within == 0 { // before level 5
 		return who + " would restart on " + mirror + " unless its memory is copied in time"
 	}
 	return who + " " + g.AtShutdown.Text(mirror)

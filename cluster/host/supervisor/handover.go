@@ -88,7 +88,7 @@ func (k *Keeper) submit(ctx context.Context, c raftstate.Command) (raftstate.Ver
 	if h := k.handover.Load(); h != nil {
 		a, _ := k.host.guest(k.Guest)
 		if instead, ok := h.surrender(c, a); ok {
-			instead.Planned = node.CheckLevel(5) == nil // until level 5
+			instead.Planned = node.CheckLevel(5) == nil
 			if v, err := propose(instead); err != nil {
 				return v, err
 			}

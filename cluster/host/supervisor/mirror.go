@@ -31,7 +31,7 @@ func (k *Keeper) mirrorOverdue(a raftstate.Assignment) bool {
 	if k.exited.term != a.Term {
 		k.exited = exited{a.Term, time.Now()}
 	}
-	supported := k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Start, WithoutMirror: true}) == nil // until level 5
+	supported := k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Start, WithoutMirror: true}) == nil
 	return supported && time.Since(k.exited.at) >= raftstate.MirrorPrecedence
 }
 

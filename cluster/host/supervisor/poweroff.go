@@ -13,7 +13,7 @@ const restartEvery = 10 * time.Second
 
 // classifyStop completes a process's Stop. ordered says that this host has asked the guest to shut down; level is the cluster's.
 func classifyStop(c raftstate.Command, ordered bool, level int) raftstate.Command {
-	if level < raftstate.DiskSynced.Level() { // until level 4: the Stop would be refused
+	if level < raftstate.DiskSynced.Level() { // the Stop would be refused
 		c.FinalEpoch = 0
 	} else if !ordered {
 		c.Halt = ipc.HaltOf(c)

@@ -160,7 +160,7 @@ func setUp(tap netlink.Link) error {
 	return nil
 }
 
-// YieldAddress gives a tap that is on its bridge the address that it should have. Until level 2: it may have a random one. Where the bridge
+// YieldAddress gives a tap that is on its bridge the address that it should have. Before level 2: it may have a random one. Where the bridge
 // has taken that for its own, the bridge keeps it for good, because the host's neighbours know it by that address.
 func YieldAddress(tap, bridge netlink.Link, guest string) error {
 	mac, err := tapMAC(guest)

@@ -68,7 +68,7 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	m := &Import{l: l, image: i, guest: guest, job: images.ImportJob{
 		Options: o, Kind: i.Kind, Bridges: l.p.Config.Bridges, Unconfined: l.p.Config.DataPlane.Confine == ipc.ConfineOff,
 	}}
-	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil // until level 5
+	m.job.OldCluster = l.p.Node.CheckLevel(5) != nil
 	if o.VirtioWin != "" {
 		if m.job.DriverFile, err = l.Path(o.VirtioWin); err != nil {
 			return nil, errdefs.At("virtio_win", errdefs.Errorf("%w. Upload the driver ISO to this host", err))

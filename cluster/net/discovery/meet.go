@@ -85,7 +85,6 @@ func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 		if errors.Is(err, rpc.ErrNotSent) || ctx.Err() != nil {
 			return false
 		}
-		// Until level 2: a member may have no answer. It finds this one by Raft's log.
 		fresh, err := f.p.Book.Learn(a)
 		if err != nil {
 			f.p.Log.Debug("invalid addresses", zap.String("from", address), zap.Error(err))

@@ -183,8 +183,6 @@ func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 		t.State, t.Detail = Unknown, t.Member+" accepted the request and is not responding"
 	case request == nil && m.At.After(t.Began):
 		t.State, t.Detail = Unknown, t.Member+" accepted the request but is no longer working on it: its daemon may have exited"
-	case request != nil && request.Of > 0: // until level 4
-		l.progress(t, Steps, *request)
 	case long(t.Lane) || t.Lane == Maintenance || t.Lane == ReplicaMove: // there is nothing to stop unless Work shows it
 		t.run("", "")
 	default:

@@ -57,7 +57,6 @@ func TestList(t *testing.T) {
 		want   string // of each task its what and its state, and a part of the rest
 	}{
 		{"under way", []string{"w order #1 what=stop"}, reports("w", hostinfo.Task{ID: "1"}), "stop running can't"},
-		{"several guests on 0.3.0", []string{"w order #1 what=several"}, reports("w", hostinfo.Task{ID: "1", Done: 1, Of: 2}), "several running 50% operator"},
 		{"its member is silent", []string{"w order #1 what=stop"}, func(f *Facts) { delete(f.Members, "w") }, "stop unknown"},
 		{"its member has started anew", []string{"w order #1 what=stop"}, nil, "stop unknown"},
 		{"its member was heard before it", []string{"w order #1 what=stop"}, func(f *Facts) { f.Members["w"] = Member{At: noon.Add(-time.Second)} }, "stop running can't"},

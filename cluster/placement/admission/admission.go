@@ -71,7 +71,7 @@ func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) s
 		return why
 	}
 	there, err := h.room(ctx, host, a)
-	if m.Level < 2 || errors.As(err, new(*rpc.RPCError)) { // until level 2: it may not know the question
+	if errors.As(err, new(*rpc.RPCError)) { // the host responds, but could not measure its capacity
 		_, err = h.p.Reports.Of(ctx, host, peers.AnswerTime)
 		there = room{}
 	}

@@ -44,11 +44,11 @@ type room struct {
 	Storage []string `json:"storage,omitempty"`
 	// Fixed is why the guest's disks can't become larger while a process of this host has them.
 	Fixed string `json:"fixed,omitempty"`
-	// NoVLANs says that the guest's process here runs a version without VLANs. Until level 4.
+	// NoVLANs says that the guest's process here runs a version without VLANs. Before level 4.
 	NoVLANs bool `json:"no_vlans,omitempty"`
 	// NoUntagged says the same of NICs that carry only untagged frames (until level 6).
 	NoUntagged bool `json:"no_untagged,omitempty"`
-	// NoEmulation says the same of SATA disks and e1000 NICs (until level 5).
+	// NoEmulation says the same of SATA disks and e1000 NICs (before level 5).
 	NoEmulation bool `json:"no_emulation,omitempty"`
 	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
 	Plugging *ipc.Plugging `json:"plugging,omitempty"`

@@ -34,16 +34,13 @@ func (h *Hosts) Storage(ctx context.Context) []hostinfo.Storage {
 }
 
 func (h *Hosts) storageOf(ctx context.Context, m consensus.Member) (all []hostinfo.Storage) {
-	problem := "the host is not responding"
 	switch {
 	case m.Name == h.p.Config.Name:
 		return h.p.Storage.Measure(ctx)
-	case m.Level < 5: // until level 5
-		problem = "the host runs an earlier version, which does not report its storage"
 	case h.answers(m.Name) && h.p.Peers.Ask(ctx, m.Name, diskusage.Call, struct{}{}, &all) == nil:
 		return all
 	}
-	return []hostinfo.Storage{{Host: m.Name, Name: raftstate.DefaultStorage, Problem: problem}}
+	return []hostinfo.Storage{{Host: m.Name, Name: raftstate.DefaultStorage, Problem: "the host is not responding"}}
 }
 
 // storageDir is Config.StorageDir, but does not touch storage that is known to hang.
@@ -57,7 +54,7 @@ func (h *Hosts) storageDir(name string) (string, error) {
 // needs adds up what the disks of a copy need on each file system.
 func (r room) needs(bytes func(disk int) uint64) (all space.Needs) {
 	for i, disk := range r.Disks {
-		if disk.Budget.Path == "" { // until level 5
+		if disk.Budget.Path == "" { // no budget of its own
 			disk.Budget = space.Budget{Path: r.StateDir, FreeBytes: r.FreeBytes}
 		}
 		if !disk.Device && !disk.NoStorage {

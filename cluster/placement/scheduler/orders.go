@@ -41,7 +41,7 @@ func (s *Placer) Set(ctx context.Context, c Settings, operator string) error {
 
 // CheckRule refuses a rule that can't be meant: one with a host that there is not, or with labels that no two hosts have.
 func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
-	if err := s.p.Node.CheckLevel(level); err != nil { // until level 3
+	if err := s.p.Node.CheckLevel(level); err != nil {
 		return err
 	}
 	pool, err := s.pool(s.look(ctx))

@@ -76,8 +76,8 @@ func (v *survey) hosts(patience time.Duration) error {
 			continue
 		}
 		info, answers := v.pic.Hosts[m.Name]
-		if answers && info.Offer == nil { // until level 3
-			return fmt.Errorf("%w: %s does not report its capacity: upgrade it first", errdefs.ErrRefused, m.Name)
+		if answers && info.Offer == nil {
+			return fmt.Errorf("%w: %s has not reported its capacity yet", errdefs.ErrRefused, m.Name)
 		}
 		place := v.p.Quarantine.Place(raftstate.Assignment{}, m.Name)
 		decided := place.Bars(eligibility.NewReplica) != "" // by the cluster, and not for a moment

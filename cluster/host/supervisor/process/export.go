@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// ErrNoExport says that a process can't export its disks. Until level 3: there are such processes.
+// ErrNoExport says that a process can't export its disks. Before level 3: there are such processes.
 var ErrNoExport = errors.New("the replica's process runs an earlier version, which can't export disks: upgrade it with `pollux guest renew`")
 
 // Export has a replica's process serve a moment of its disks, and returns the socket on which it does. Closing that ends the export.

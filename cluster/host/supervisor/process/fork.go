@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// ErrNoFork says that a process can't be forked. Until level 3: there are such processes.
+// ErrNoFork says that a process can't be forked. Before level 3: there are such processes.
 var ErrNoFork = errors.New("the replica's process runs an earlier version, which can't be forked: upgrade it with `pollux guest renew`")
 
 const (

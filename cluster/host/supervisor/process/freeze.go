@@ -48,7 +48,7 @@ func (p *Process) Agent(ctx context.Context, command string, limit time.Duration
 		}
 		return answer, nil
 	}
-	limited := p.Follows(ipc.OrderThaw) // until level 2: else nobody thaws them in time
+	limited := p.Follows(ipc.OrderThaw) // before level 2: else nobody thaws them in time
 	switch {
 	case command == "freeze" && limited:
 		return p.freezeAsLongAsItCan(ctx, limit, ask)

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// ErrNoSeries says that a process can't tell the daemon what its disks hold. Until level 3: there are such processes.
+// ErrNoSeries says that a process can't tell the daemon what its disks hold. Before level 3: there are such processes.
 var ErrNoSeries = errors.New("the guest's process runs an earlier version without incremental backups: upgrade it with `pollux guest renew`")
 
 // Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backupstore.Receive). names say which disks;
@@ -22,7 +22,7 @@ func (p *Process) Stream(path string, names []string, options ipc.StreamOptions)
 
 // StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are ipc.Order's MemoryRoom and Alone.
 func (p *Process) StreamWithMemory(path string, names []string, options ipc.StreamOptions, room int64, alone bool) (*BackupJob, *os.File, error) {
-	if !p.Follows(ipc.BackupMemory) { // until level 3
+	if !p.Follows(ipc.BackupMemory) { // before level 3
 		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
 	}
 	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions, o.MemoryRoom, o.Alone = &options, room, alone })
