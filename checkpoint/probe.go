@@ -16,8 +16,8 @@ const FullProbe = 16 << 10
 // Probe opens a connection that only tests a link and never becomes a stream. It shows both ends that the link works
 // and that the primary is alive. Each Probe is echoed.
 type Probe struct {
-	Primary  raftstate.Party
-	Replica  raftstate.Party
+	Primary  raftstate.ProcessID
+	Replica  raftstate.ProcessID
 	Sequence uint64
 	Fill     int // bytes of zero padding, at most FullProbe
 }
@@ -28,7 +28,7 @@ func appendProbe(b []byte, m *Probe) ([]byte, error) {
 	if m.Fill < 0 || m.Fill > FullProbe {
 		return nil, fmt.Errorf("%w: a probe with %d bytes, at most %d", ErrLimit, m.Fill, FullProbe)
 	}
-	b = appendParty(appendParty(b, m.Primary), m.Replica)
+	b = appendProcessID(appendProcessID(b, m.Primary), m.Replica)
 	b = binary.LittleEndian.AppendUint64(b, m.Sequence)
 	b = binary.LittleEndian.AppendUint16(b, uint16(m.Fill))
 	return append(b, make([]byte, m.Fill)...), nil
@@ -36,7 +36,7 @@ func appendProbe(b []byte, m *Probe) ([]byte, error) {
 
 func parseProbe(p []byte) (Message, error) {
 	c := &cursor{b: p}
-	m := &Probe{Primary: c.party(), Replica: c.party(), Sequence: c.u64(), Fill: int(c.u16())}
+	m := &Probe{Primary: c.processID(), Replica: c.processID(), Sequence: c.u64(), Fill: int(c.u16())}
 	if m.Fill > FullProbe {
 		return nil, fmt.Errorf("%w: a probe with %d bytes, at most %d", ErrLimit, m.Fill, FullProbe)
 	}

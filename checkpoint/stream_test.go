@@ -175,10 +175,10 @@ func sameFrames(a, b []Frame) bool {
 }
 
 func TestMessages(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1 << 63}, raftstate.Party{Host: "b", Incarnation: 7}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1 << 63}, raftstate.ProcessID{Host: "b", Incarnation: 7}
 	messages := []Message{
 		&Hello{Version: 1, Guest: "ledger", Term: 9, Primary: a, Replica: b, Stream: 77, RAMPages: 65536, DiskSizes: []uint64{1 << 30, 512}, Resume: true, Boot: BootDigest([]byte("kernel"), nil)},
-		&Welcome{Version: 1, Stream: 77, Party: b, LastEpoch: 4, LastDigest: Digest{1, 2}, Lacking: true, Refused: "term 3 is over"},
+		&Welcome{Version: 1, Stream: 77, ProcessID: b, LastEpoch: 4, LastDigest: Digest{1, 2}, Lacking: true, Refused: "term 3 is over"},
 		&Ack{Epoch: 5, Digest: Digest{15: 1}},
 		&Durable{Epoch: 5},
 		&Heartbeat{Term: 9, Sequence: 1 << 40},
@@ -559,7 +559,7 @@ func FuzzParts(f *testing.F) {
 		&BlocksWanted{Epoch: 7, Offset: 512, Bytes: 4096}, &BlocksCopy{Epoch: 8, Data: make([]byte, 512)},
 		&BlockSums{Epoch: 9, Ranges: []BlockSum{SumBlocks(0, []byte{1})}}, &BlocksLost{Ranges: []BlockRange{{4096, 512}}},
 		&Health{Sequence: 7, TestDisk: true, Report: HealthReport{CPU: 1, Storage: 2, Busy: 3, Avoid: true, DiskTest: 4}},
-		&Probe{Primary: raftstate.Party{Host: "a", Incarnation: 1}, Replica: raftstate.Party{Host: "b", Incarnation: 2}, Fill: 30},
+		&Probe{Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Replica: raftstate.ProcessID{Host: "b", Incarnation: 2}, Fill: 30},
 		&Lane{Stream: 1, Index: 2}, &LanesLost{Reason: "why"},
 		&Ahead{Hello{Guest: "g", DiskSizes: []uint64{512}}}, &DiskData{DiskWrite{Data: []byte{1}}}, &DiskData{DiskWrite{Zeros: 512}},
 	} {

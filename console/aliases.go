@@ -178,7 +178,7 @@ type (
 	OutputMode          = raftstate.OutputMode
 	PanicPolicy         = raftstate.PanicPolicy
 	PoweroffPolicy      = raftstate.PoweroffPolicy
-	ProcessID           = raftstate.Party
+	ProcessID           = raftstate.ProcessID
 	Quarantine          = raftstate.Out
 	QuarantineKind      = raftstate.OutKind
 	RestoreRecord       = raftstate.Restored

@@ -29,7 +29,7 @@ type gate struct {
 	l         net.Listener
 	config    *tls.Config
 	log       *zap.Logger
-	strangers *connlimit.Lobby
+	strangers *connlimit.Limiter
 	ready     chan net.Conn
 	ctx       context.Context
 	cancel    context.CancelFunc

@@ -38,7 +38,7 @@ type HostMaintenance struct {
 }
 
 // GuestFate is what becomes of a guest whose host is in maintenance.
-type GuestFate = maintenance.Fate
+type GuestFate = maintenance.GuestOutcome
 
 // Maintenance is the planned work for which a host is left alone.
 type Maintenance struct {

@@ -119,7 +119,7 @@ func TestBackupOfAPair(t *testing.T) {
 		}
 		got := make([]byte, len(want))
 		if _, err := file.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("the backup of %v lacks what the guest has written: %v", m.p.cfg.Party, err)
+			t.Errorf("the backup of %v lacks what the guest has written: %v", m.p.cfg.ProcessID, err)
 		}
 		if info, err := file.Stat(); err != nil || info.Size() != disk.Size() {
 			t.Errorf("it has %d bytes of %d: %v", info.Size(), disk.Size(), err)
@@ -168,7 +168,7 @@ func TestBackupOfAPair(t *testing.T) {
 		}
 		defer c.Close()
 		if _, err := c.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, want) || c.Size() != disk.Size() {
-			t.Errorf("the series of %v lacks what the guest has written: %v", m.p.cfg.Party, err)
+			t.Errorf("the series of %v lacks what the guest has written: %v", m.p.cfg.ProcessID, err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestBootFilesAreJudged(t *testing.T) {
 
 // Rules that can't be read are not taken for none.
 func TestRulesThatCantBeRead(t *testing.T) {
-	cfg := ipc.ProcessConfig{Guest: "g", Party: raftstate.Party{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Kernel: builtinLedger, MemoryBytes: 1 << 20, CPUs: 1}, ControlSocket: "x", EventLog: "x"}
+	cfg := ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Kernel: builtinLedger, MemoryBytes: 1 << 20, CPUs: 1}, ControlSocket: "x", EventLog: "x"}
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		t.Fatal(err)

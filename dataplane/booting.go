@@ -15,7 +15,7 @@ type booting struct {
 
 // tell adds ipc.FactBooting to a status during the first ipc.BootTime.
 func (b *booting) tell(s *ipc.Status, a raftstate.Assignment, now time.Duration) {
-	if !a.Restarts() || a.Primary != s.Party || s.Fact(ipc.FactAwaitsBoot) != nil {
+	if !a.Restarts() || a.Primary != s.ProcessID || s.Fact(ipc.FactAwaitsBoot) != nil {
 		b.term = 0
 		return
 	}

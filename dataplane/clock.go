@@ -35,8 +35,8 @@ func clockOffset(s raftstate.Spec, now time.Time) time.Duration {
 	return clockBase(s.Clock, now) + time.Duration(s.ClockOffset)*time.Second
 }
 
-// clockKeeper has the cluster remember what the guest has made of its hardware clock, as the battery of a real one does.
-type clockKeeper struct {
+// clockRecorder has the cluster remember what the guest has made of its hardware clock, as the battery of a real one does.
+type clockRecorder struct {
 	set     chan struct{}
 	propose func(raftstate.Command)
 
@@ -45,12 +45,12 @@ type clockKeeper struct {
 	applied raftstate.Assignment
 }
 
-func newClockKeeper(propose func(raftstate.Command)) *clockKeeper {
-	return &clockKeeper{set: make(chan struct{}, 1), propose: propose}
+func newClockRecorder(propose func(raftstate.Command)) *clockRecorder {
+	return &clockRecorder{set: make(chan struct{}, 1), propose: propose}
 }
 
 // heard takes what the clock shows since the guest has set it. It returns at once.
-func (k *clockKeeper) heard(offset time.Duration) {
+func (k *clockRecorder) heard(offset time.Duration) {
 	k.mu.Lock()
 	k.offset = offset
 	k.mu.Unlock()
@@ -61,7 +61,7 @@ func (k *clockKeeper) heard(offset time.Duration) {
 }
 
 // follow takes the newest assignment.
-func (k *clockKeeper) follow(a raftstate.Assignment) {
+func (k *clockRecorder) follow(a raftstate.Assignment) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.applied = a
@@ -69,7 +69,7 @@ func (k *clockKeeper) follow(a raftstate.Assignment) {
 
 // command is what is to be proposed, if anything. A guest for which nobody has chosen a clock has none that the cluster keeps: from the first such
 // entry in its log on a cluster can't go back to the version before, and no guest is to decide that.
-func (k *clockKeeper) command(self raftstate.Party, now time.Time) (c raftstate.Command, ok bool) {
+func (k *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raftstate.Command, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a := k.applied
@@ -84,7 +84,7 @@ func (k *clockKeeper) command(self raftstate.Party, now time.Time) (c raftstate.
 }
 
 // run proposes what has settled. A word that is lost is not repeated: the guest sets its clock again, or nobody has missed it.
-func (k *clockKeeper) run(ctx context.Context, self raftstate.Party, settles time.Duration) {
+func (k *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settles time.Duration) {
 	for {
 		select {
 		case <-k.set:

@@ -30,7 +30,7 @@ func TestClockOffset(t *testing.T) {
 
 // The cluster hears of a clock that the guest has set to another time, from the process that runs it, and of no other.
 func TestClockIsRemembered(t *testing.T) {
-	self, other := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	self, other := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	berlin := time.FixedZone("CET", 3600)
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, berlin)
 	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockLocal}}
@@ -49,7 +49,7 @@ func TestClockIsRemembered(t *testing.T) {
 		{name: "elsewhere", change: func(a *raftstate.Assignment) { a.Primary = other }, refused: true},
 		{name: "stopped", change: func(a *raftstate.Assignment) { a.Mode = raftstate.Stopped }, refused: true},
 	} {
-		k, is := newClockKeeper(nil), a
+		k, is := newClockRecorder(nil), a
 		if c.change != nil {
 			c.change(&is)
 		}
@@ -64,9 +64,9 @@ func TestClockIsRemembered(t *testing.T) {
 
 // It is told once all that the guest writes has settled.
 func TestClockSettles(t *testing.T) {
-	self := raftstate.Party{Host: "a", Incarnation: 1}
+	self := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	told := make(chan raftstate.Command, 4)
-	k := newClockKeeper(func(c raftstate.Command) { told <- c })
+	k := newClockRecorder(func(c raftstate.Command) { told <- c })
 	k.follow(raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: self, Spec: raftstate.Spec{Clock: raftstate.ClockUTC}})
 	for _, d := range []time.Duration{time.Minute, time.Hour, 2 * time.Hour} {
 		k.heard(d)
@@ -112,7 +112,7 @@ func TestClockOfAPair(t *testing.T) {
 	_, to = forward(3)
 	r.ask(a, b) // what the guest was when it heard of this is on the other host
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b { // it runs there
 		t.Fatal("somebody else answered")
 	}

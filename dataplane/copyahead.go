@@ -73,16 +73,16 @@ func (p *process) orderAhead(to *ipc.Peer) {
 		return
 	}
 	c.end()
-	if engine == nil || a.Mode != raftstate.Protected || a.Primary != p.cfg.Party {
+	if engine == nil || a.Mode != raftstate.Protected || a.Primary != p.cfg.ProcessID {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	told, before, over := &ipc.Ahead{To: to.Party}, c.over, make(chan struct{})
-	if was != nil && was.To.Host == to.Party.Host {
+	told, before, over := &ipc.Ahead{To: to.ProcessID}, c.over, make(chan struct{})
+	if was != nil && was.To.Host == to.ProcessID.Host {
 		told.Sent, told.Broke = was.Sent, was.Broke
 	}
-	c.to, c.told, c.cancel, c.term, c.noted, c.over = *to, told, cancel, a.Term, to.Party.Host, over
-	hello := checkpoint.Hello{Guest: a.Guest, Term: a.Term, Primary: a.Primary, Replica: to.Party}
+	c.to, c.told, c.cancel, c.term, c.noted, c.over = *to, told, cancel, a.Term, to.ProcessID.Host, over
+	hello := checkpoint.Hello{Guest: a.Guest, Term: a.Term, Primary: a.Primary, Replica: to.ProcessID}
 	go func() {
 		defer close(over)
 		if before != nil {
@@ -119,7 +119,7 @@ func (p *process) copyAhead(ctx context.Context, to ipc.Peer, hello checkpoint.H
 		if ctx.Err() != nil {
 			return
 		}
-		p.log.Warn("copy the disks ahead", zap.Stringer("to", to.Party), zap.Error(err))
+		p.log.Warn("copy the disks ahead", zap.Stringer("to", to.ProcessID), zap.Error(err))
 		tell(func(t *ipc.Ahead) { t.Ready, t.Error = false, err.Error() })
 		if !throttle.Sleep(ctx, pause) {
 			return
@@ -172,7 +172,7 @@ func (p *process) copyRounds(ctx context.Context, to ipc.Peer, hello checkpoint.
 func (p *process) dialAny(ctx context.Context, to ipc.Peer) (_ net.Conn, failed error) {
 	for i, address := range to.Addresses() {
 		call, cancel := context.WithTimeout(ctx, aheadDial)
-		conn, err := p.dial(call, lockstep.Route{Party: to.Party, Address: address, Link: i})
+		conn, err := p.dial(call, lockstep.Route{ProcessID: to.ProcessID, Address: address, Link: i})
 		cancel()
 		if err == nil {
 			return conn, nil

@@ -10,11 +10,11 @@ import (
 // TestCutLinkOfAPair: the link between both hosts of a guest is cut by an operator's order. One of them goes on alone; once the
 // link is good, both are a pair again.
 func TestCutLinkOfAPair(t *testing.T) {
-	t.Run("primary wins", func(t *testing.T) { cutLink(t, partyA) })
-	t.Run("replica wins", func(t *testing.T) { cutLink(t, partyB) })
+	t.Run("primary wins", func(t *testing.T) { cutLink(t, processA) })
+	t.Run("replica wins", func(t *testing.T) { cutLink(t, processB) })
 }
 
-func cutLink(t *testing.T, wins raftstate.Party) {
+func cutLink(t *testing.T, wins raftstate.ProcessID) {
 	r, a, b, certs := pairUp(t)
 	r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	order := func(seconds float64) {
@@ -24,9 +24,9 @@ func cutLink(t *testing.T, wins raftstate.Party) {
 			t.Fatal(err)
 		}
 	}
-	winner, loser, next := a, b, partyB
-	if wins == partyB {
-		winner, loser, next = b, a, raftstate.Party{Host: "a", Incarnation: 0xa2}
+	winner, loser, next := a, b, processB
+	if wins == processB {
+		winner, loser, next = b, a, raftstate.ProcessID{Host: "a", Incarnation: 0xa2}
 	}
 	muteLoser := func(mute bool) {
 		r.mu.Lock()

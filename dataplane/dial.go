@@ -47,7 +47,7 @@ func listenStream(address string) (net.Listener, error) {
 	return l.Listen(context.Background(), "tcp", address)
 }
 
-// dial opens a connection to the twin.
+// dial opens a connection to the peer.
 func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) {
 	if p.identity == nil {
 		return nil, errors.New("this process has no certificate: no checkpoint stream can be opened")
@@ -71,7 +71,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 		c.Close()
 		return nil, err
 	}
-	t := tls.Client(onLink, p.identity.ClientConfig(r.Party.Host, pki.ALPNStream))
+	t := tls.Client(onLink, p.identity.ClientConfig(r.ProcessID.Host, pki.ALPNStream))
 	shake, cancel := context.WithTimeout(ctx, muteAfter)
 	defer cancel()
 	if err := t.HandshakeContext(shake); err != nil {

@@ -51,7 +51,7 @@ func TestSeveralLinks(t *testing.T) {
 	var sizes []int
 	for _, small := range []bool{false, true} {
 		for _, address := range []string{p.streamAddress(), p.streamAlso()[0]} {
-			c, err := p.dial(t.Context(), lockstep.Route{Party: raftstate.Party{Host: "a"}, Address: address, Small: small})
+			c, err := p.dial(t.Context(), lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: address, Small: small})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +74,7 @@ func TestMute(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := &process{identity: id}
-	r := lockstep.Route{Party: raftstate.Party{Host: "a"}, Address: l.Addr().String()}
+	r := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: l.Addr().String()}
 	if _, err := p.dial(t.Context(), r); !errors.Is(err, lockstep.ErrMute) {
 		t.Errorf("a mute connection: %v", err)
 	}

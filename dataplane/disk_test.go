@@ -25,7 +25,7 @@ func TestDiskFault(t *testing.T) {
 	if !a.p.diskError(fault) {
 		t.Error("the guest is told, although there is a replica")
 	}
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}
@@ -39,7 +39,7 @@ func TestDiskFault(t *testing.T) {
 	}
 }
 
-// TestDiscardIsMirrored: what a discard made zero here is zero on the twin, and what was around it is not.
+// TestDiscardIsMirrored: what a discard made zero here is zero on the peer, and what was around it is not.
 func TestDiscardIsMirrored(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	disk := a.p.store.Disks()[0]
@@ -61,7 +61,7 @@ func TestDiscardIsMirrored(t *testing.T) {
 		t.Fatal("somebody else answered")
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.CurrentDisk.Host == "b" })
 	got := make([]byte, written)
 	if _, err := b.p.store.Disks()[0].ReadAt(got, at); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestReadOnlyDisk(t *testing.T) {
 			r := newRaft(t, func(s *raftstate.Spec) {
 				s.Disks = append(s.Disks, raftstate.DiskSpec{SizeBytes: size, ReadOnly: true})
 			})
-			launch := func(p raftstate.Party, fill byte) *member {
+			launch := func(p raftstate.ProcessID, fill byte) *member {
 				dir := t.TempDir()
 				if err := os.WriteFile(filepath.Join(dir, "disk1.raw"), bytes.Repeat([]byte{fill}, size), 0o600); err != nil {
 					t.Fatal(err)
@@ -93,12 +93,12 @@ func TestReadOnlyDisk(t *testing.T) {
 			if same {
 				fill = 'a'
 			}
-			a, _ := launch(partyA, 'a'), launch(partyB, fill)
-			if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
+			a, _ := launch(processA, 'a'), launch(processB, fill)
+			if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: processA}); !v.Applied {
 				t.Fatal(v.Reason)
 			}
 			if same {
-				r.until("protected", protectedBy(partyA))
+				r.until("protected", protectedBy(processA))
 				return
 			}
 			r.until("a says why there is no replica", func(raftstate.Assignment) bool { return strings.Contains(a.status.Detail, "disk 1 is read-only") })

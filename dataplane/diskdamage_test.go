@@ -32,7 +32,7 @@ func TestRottenBlocksAreRepairedOnBothHosts(t *testing.T) {
 		})
 		got := make([]byte, len(want))
 		if _, err := m.p.store.Disks()[0].ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%v has bad data: %v", m.p.cfg.Party, err)
+			t.Errorf("%v has bad data: %v", m.p.cfg.ProcessID, err)
 		}
 	}
 }

@@ -112,16 +112,16 @@ func TestDeviceOfAPair(t *testing.T) {
 	if err := os.Symlink(loopdev.New(t, size+4<<20, 512), filepath.Join(dir, "disk0.raw")); err != nil {
 		t.Fatal(err)
 	}
-	a, b := r.launch(partyA, t.TempDir(), certs["a"]), r.launch(partyB, dir, certs["b"])
+	a, b := r.launch(processA, t.TempDir(), certs["a"]), r.launch(processB, dir, certs["b"])
 	disk, there := a.p.store.Disks()[0], b.p.store.Disks()[0]
 	before, later := bytes.Repeat([]byte("before"), 32<<10), bytes.Repeat([]byte("later"), 1000)
 	if _, err := disk.WriteAt(before, 8<<20); err != nil {
 		t.Fatal(err)
 	}
-	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: processA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	r.until("protected", protectedBy(partyA))
+	r.until("protected", protectedBy(processA))
 	if _, err := disk.WriteAt(later, size-int64(len(later))); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestDeviceOfAPair(t *testing.T) {
 		t.Fatal("somebody else answered")
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.CurrentDisk.Host == "b" })
 	for at, want := range map[int64][]byte{8 << 20: before, size - int64(len(later)): later} {
 		got := make([]byte, len(want))
 		if _, err := there.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {

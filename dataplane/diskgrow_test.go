@@ -17,7 +17,7 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	now := r.until("a knows that it is protected", func(raftstate.Assignment) bool { return a.status.Mode == "protected" })
 	for _, m := range []*member{a, b} {
 		if !slices.Contains(m.hello.Follows, ipc.GrowsDisks) {
-			t.Errorf("%v does not say that its disks can grow", m.p.cfg.Party)
+			t.Errorf("%v does not say that its disks can grow", m.p.cfg.ProcessID)
 		}
 	}
 	const at = diskBytes + 1<<20
@@ -42,12 +42,12 @@ func TestDiskOfAPairGrows(t *testing.T) {
 			t.Fatal("b answered while a is the primary")
 		}
 	}
-	if after := r.until("still protected", protectedBy(partyA)); after.Term != now.Term {
+	if after := r.until("still protected", protectedBy(processA)); after.Term != now.Term {
 		t.Errorf("protection was lost: %+v", after)
 	}
 
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}
@@ -55,8 +55,8 @@ func TestDiskOfAPairGrows(t *testing.T) {
 	if _, err := b.p.config.Disks[0].File.ReadAt(got, at); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("what was written to the new room is not on b: %v", err)
 	}
-	r.launch(raftstate.Party{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
-	r.until("protected again", protectedBy(partyB))
+	r.launch(raftstate.ProcessID{Host: "a", Incarnation: 0xa2}, a.dir, certs["a"])
+	r.until("protected again", protectedBy(processB))
 }
 
 func TestOnlyTheSameDisksGrow(t *testing.T) {

@@ -74,14 +74,14 @@ func TestDisksOfAPair(t *testing.T) {
 			t.Fatalf("not sent again (%v)", err)
 		}
 	}
-	if a := r.until("still protected", func(raftstate.Assignment) bool { return true }); !protectedBy(partyA)(a) {
+	if a := r.until("still protected", func(raftstate.Assignment) bool { return true }); !protectedBy(processA)(a) {
 		t.Errorf("%+v", a)
 	}
 
 	fail(b, ipc.DiskFault{Kind: ipc.DiskUnwritable})
 	write()
 	b.exited(t, ipc.ExitFailed)
-	r.until("a is alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == partyA })
+	r.until("a is alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == processA })
 	if r.ask(a) != a {
 		t.Error("the guest is gone")
 	}
@@ -107,7 +107,7 @@ func TestHangingDiskIsLeft(t *testing.T) {
 	}
 	t.Cleanup(answer)
 	a.p.machine.ReadDisk(0, at, 4096, func(int64, int64, []byte) {}, func(error) {})
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
 	}

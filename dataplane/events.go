@@ -33,20 +33,20 @@ type eventLog interface {
 // ownLog is the event log of a process that opens it itself.
 type ownLog struct{ *audit.Log }
 
-// Append writes the event as a scribe does.
+// Append writes the event as an event writer does.
 func (l ownLog) Append(ctx context.Context, e audit.Event) error { return l.Record(ctx, e) }
 
 // events writes to the host's event log: at once and durably before a change (Log), or beside it,
 // where the change may not wait or its record is a Raft entry (Note).
 type events struct {
-	log     eventLog
-	scribes *scribes // the same, of a process that is shut in
-	zap     *zap.Logger
-	guest   string
-	term    func() raftstate.Term
-	queue   chan audit.Event
-	ending  chan struct{}
-	done    chan struct{}
+	log          eventLog
+	eventWriters *eventWriters // the same, of a process that is shut in
+	zap          *zap.Logger
+	guest        string
+	term         func() raftstate.Term
+	queue        chan audit.Event
+	ending       chan struct{}
+	done         chan struct{}
 
 	mu     sync.RWMutex
 	closed bool
@@ -64,16 +64,16 @@ func newEvents(cfg ipc.ProcessConfig, log *zap.Logger, term func() raftstate.Ter
 // open opens the log, or has it opened by somebody whom the guest can't reach.
 func (e *events) open(cfg ipc.ProcessConfig) (err error) {
 	if cfg.Confine.Off() {
-		log, err := audit.Open(cfg.EventLog, cfg.Party.Host)
+		log, err := audit.Open(cfg.EventLog, cfg.ProcessID.Host)
 		e.log = ownLog{log}
 		return err
 	}
-	s, err := startScribe(cfg)
+	s, err := startEventWriter(cfg)
 	if err != nil {
 		return err
 	}
-	e.scribes = newScribes(s)
-	e.log = e.scribes
+	e.eventWriters = newEventWriters(s)
+	e.log = e.eventWriters
 	return nil
 }
 
@@ -112,7 +112,7 @@ func (e *events) write() {
 			}
 		}
 		err := e.append(ev)
-		for errors.Is(err, errScribe) && e.scribes.another(nil) {
+		for errors.Is(err, errEventWriter) && e.eventWriters.another(nil) {
 			err = e.again(ev, err)
 		}
 		if err != nil {
@@ -121,11 +121,11 @@ func (e *events) write() {
 	}
 }
 
-// LogOrder is Log for who may wait until the daemon has sent another scribe: not for whoever takes its messages.
+// LogOrder is Log for who may wait until the daemon has sent another event writer: not for whoever takes its messages.
 func (e *events) LogOrder(kind audit.Kind, detail map[string]any) error {
 	ev := e.event(kind, detail)
 	err := e.append(ev)
-	if errors.Is(err, errScribe) && e.scribes.another(time.After(logTimeout)) {
+	if errors.Is(err, errEventWriter) && e.eventWriters.another(time.After(logTimeout)) {
 		err = e.again(ev, err)
 	}
 	return err
@@ -147,16 +147,16 @@ func (e *events) append(ev audit.Event) error {
 	return e.log.Append(ctx, ev)
 }
 
-// unwritten says that nobody writes what is noted, until the daemon sends another scribe.
-func (e *events) unwritten() bool { return e.scribes != nil && e.scribes.gone() }
+// unwritten says that nobody writes what is noted, until the daemon sends another event writer.
+func (e *events) unwritten() bool { return e.eventWriters != nil && e.eventWriters.gone() }
 
-// takeScribe goes on with a scribe that the daemon has started.
-func (e *events) takeScribe(socket *os.File) {
-	if e.scribes == nil || socket == nil {
+// useEventWriter goes on with an event writer that the daemon has started.
+func (e *events) useEventWriter(socket *os.File) {
+	if e.eventWriters == nil || socket == nil {
 		e.zap.Warn("unusable event log writer")
 		return
 	}
-	if err := e.scribes.replace(socket); err != nil {
+	if err := e.eventWriters.replace(socket); err != nil {
 		e.zap.Error("another process for the event log", zap.Error(err))
 	}
 }
@@ -168,8 +168,8 @@ func (e *events) Close() {
 	close(e.queue)
 	close(e.ending)
 	e.mu.Unlock()
-	if e.scribes != nil {
-		e.scribes.hurry()
+	if e.eventWriters != nil {
+		e.eventWriters.hurry()
 	}
 	<-e.done
 	if err := e.log.Close(); err != nil {

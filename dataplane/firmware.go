@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// The disk of the pact is the flash memory of the machine.
+// The disk of the Raft state is the flash memory of the machine.
 const _ = uint(raftstate.FirmwareBytes-platform.FlashSize) + uint(platform.FlashSize-raftstate.FirmwareBytes)
 
 // firmwareConfig is the firmware of the guest whose flash memory is kept in disk. The code that a guest was

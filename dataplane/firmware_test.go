@@ -84,17 +84,17 @@ func TestFirmwareIsMirrored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := r.launch(partyA, t.TempDir(), certs["a"])
+	a := r.launch(processA, t.TempDir(), certs["a"])
 	other := bytes.Clone(image.Code)
 	other[0x1000] = 0x90
 	if err := os.WriteFile(r.firmware.Code, other, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b := r.launch(partyB, t.TempDir(), certs["b"])
-	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
+	b := r.launch(processB, t.TempDir(), certs["b"])
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: processA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
-	r.until("protected", protectedBy(partyA))
+	r.until("protected", protectedBy(processA))
 	at := len(a.said(t))
 	r.until("the guest counts while it is protected", func(raftstate.Assignment) bool { return len(a.said(t)) >= at+10 })
 	r.kill(a)
@@ -104,7 +104,7 @@ func TestFirmwareIsMirrored(t *testing.T) {
 			t.Fatalf("byte %d that the guest says is %#x, want %#x", n, c, counted(n))
 		}
 	}
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	r.until("the guest goes on", func(raftstate.Assignment) bool { return len(b.said(t)) >= 10 })
 	more := b.said(t)
 

@@ -19,8 +19,8 @@ const (
 	replayTellEvery = 250 * time.Millisecond
 	// A fork that hesitates is prompted after promptFirst, and then ever more rarely, up to promptMost.
 	promptFirst, promptMost = 5 * time.Millisecond, 500 * time.Millisecond
-	// askPatience is how long the fork has to ask for a neighbour as the guest has. It may have no reason to.
-	askPatience = 200 * time.Millisecond
+	// askTimeout is how long the fork has to ask for a neighbour as the guest has. It may have no reason to.
+	askTimeout = 200 * time.Millisecond
 )
 
 // replay gives a fork the frames that the running guest has received, and compares what both send. It is the fork's output: nothing of that goes anywhere
@@ -114,7 +114,7 @@ func (r *replay) await(p fork.Passage, offer func(int, []byte) bool) bool {
 	s := r.with(func(c *netcompare.Comparer) { c.Say(netcompare.Guest, p.Card, p.Data, p.At) })
 	patience := replayLimits.Patience
 	if !s.owed {
-		patience = askPatience
+		patience = askTimeout
 	}
 	// What a timer of the guest has sent, that of the fork sends no earlier.
 	early, pause := max(time.Until(r.began.Add(p.At)), 0), promptFirst

@@ -10,12 +10,12 @@ import (
 
 // Both hosts of a guest give it the same identity, whatever they are called, and no other guest has it.
 func TestIdentity(t *testing.T) {
-	a := ipc.ProcessConfig{Cluster: "c1", Guest: "ehr", Party: raftstate.Party{Host: "a"}}
+	a := ipc.ProcessConfig{Cluster: "c1", Guest: "ehr", ProcessID: raftstate.ProcessID{Host: "a"}}
 	if is, was := identity(a).UUID, smbios.Derive("c1/ehr").String(); is != was {
 		t.Errorf("the guest has the UUID %s, and had %s under the released version", is, was)
 	}
 	b, other, elsewhere := a, a, a
-	b.Party, other.Guest, elsewhere.Cluster = raftstate.Party{Host: "b", Incarnation: 9}, "his", "c2"
+	b.ProcessID, other.Guest, elsewhere.Cluster = raftstate.ProcessID{Host: "b", Incarnation: 9}, "his", "c2"
 	if identity(a) != identity(b) || identity(a) == identity(other) || identity(a) == identity(elsewhere) || raftstate.CheckUUID(identity(a).UUID) != nil {
 		t.Errorf("%+v, %+v, %+v, %+v", identity(a), identity(b), identity(other), identity(elsewhere))
 	}

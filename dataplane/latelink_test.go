@@ -27,7 +27,7 @@ func TestTheOnlyLinkComesLater(t *testing.T) {
 	s.run()
 	defer s.close()
 	p := &process{identity: id, streams: s}
-	twin := lockstep.Route{Party: raftstate.Party{Host: "a"}, Address: p.streamAddress()}
+	twin := lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Address: p.streamAddress()}
 	if _, err := p.dial(t.Context(), twin); err == nil {
 		t.Fatal("a connection to an address that nobody has")
 	}

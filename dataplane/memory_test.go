@@ -126,7 +126,7 @@ func TestHeal(t *testing.T) {
 	for range 10 {
 		r.ask(a, b)
 	}
-	if x := r.until("as before", func(x raftstate.Assignment) bool { return true }); x.Term != before.Term || x.Primary != partyA {
+	if x := r.until("as before", func(x raftstate.Assignment) bool { return true }); x.Term != before.Term || x.Primary != processA {
 		t.Errorf("healing has moved the guest: %+v, before %+v", x, before)
 	}
 	// The pages that nobody has touched are still bad. The others hold what they held.
@@ -156,7 +156,7 @@ func TestSurrenderOfADirtyPage(t *testing.T) {
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	got := r.until("b runs the guest", func(x raftstate.Assignment) bool { return x.Primary == partyB })
+	got := r.until("b runs the guest", func(x raftstate.Assignment) bool { return x.Primary == processB })
 	a.exited(t, ipc.ExitReplaced)
 	a.drain()
 	if r.ask(a, b) != b {
@@ -165,16 +165,16 @@ func TestSurrenderOfADirtyPage(t *testing.T) {
 	if got.Mode != raftstate.Solo {
 		t.Errorf("%+v", got)
 	}
-	a.awaitLogged(t, `"protect"`, `"replica":"`+partyB.String())
-	a.awaitLogged(t, `"surrender"`, `"to":"`+partyB.String(), "written since the last checkpoint")
+	a.awaitLogged(t, `"protect"`, `"replica":"`+processB.String())
+	a.awaitLogged(t, `"surrender"`, `"to":"`+processB.String(), "written since the last checkpoint")
 }
 
 // TestDamageWithoutReplica: nobody has the page. The guest's end has a name.
 func TestDamageWithoutReplica(t *testing.T) {
 	needsKVM(t)
 	r := newRaft(t)
-	a := r.launch(partyA, t.TempDir(), certificates(t)["a"])
-	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
+	a := r.launch(processA, t.TempDir(), certificates(t)["a"])
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: processA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	r.ask(a)
@@ -220,7 +220,7 @@ func TestReplicaLosesAPage(t *testing.T) {
 	a.awaitLogged(t, `"heal"`, `"replica-memory"`)
 	b.awaitLogged(t, `"fault"`, `"memory"`)
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}

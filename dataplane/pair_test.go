@@ -47,7 +47,7 @@ const (
 var whoHas, _ = hex.DecodeString(strings.Repeat("00", platform.FrameHeaderBytes) + "ffffffffffff" + "020000000009" + "0806" + "0001080006040001" +
 	"020000000009" + "0a000009" + "000000000000" + "0a000002")
 
-// raft is a pact that commits at once, and two daemons' worth of conversation with processes.
+// raft is a Raft state that commits at once, and two daemons' worth of conversation with processes.
 type raft struct {
 	t  *testing.T
 	mu sync.Mutex
@@ -55,7 +55,7 @@ type raft struct {
 	state *raftstate.State
 	index uint64
 	ids   int
-	procs map[raftstate.Party]*member
+	procs map[raftstate.ProcessID]*member
 	moved *sync.Cond // the assignment or a status has changed
 	mute  bool       // questions get no answer
 	asked uint32     // questions to the guest
@@ -80,7 +80,7 @@ type member struct {
 }
 
 func newRaft(t *testing.T, change ...func(*raftstate.Spec)) *raft {
-	r := &raft{t: t, state: raftstate.NewState(), procs: map[raftstate.Party]*member{}}
+	r := &raft{t: t, state: raftstate.NewState(), procs: map[raftstate.ProcessID]*member{}}
 	r.moved = sync.NewCond(&r.mu)
 	spec := &raftstate.Spec{
 		Hosts: []string{"a", "b"}, Kernel: builtinLedger, Cmdline: "ip=10.0.0.2/24", MemoryBytes: guestBytes, CPUs: 1,
@@ -121,14 +121,14 @@ func (r *raft) tell() {
 	if len(r.procs) > 2 { // a process calls the last peer that it was sent, which would depend on map order
 		r.t.Errorf("%d processes are registered for two hosts", len(r.procs))
 	}
-	for party, m := range r.procs {
+	for processID, m := range r.procs {
 		if m.conn == nil {
 			continue
 		}
 		_ = m.conn.Send(ipc.Message{Assignment: &a})
 		for other, o := range r.procs {
-			if other != party && o.hello != nil {
-				_ = m.conn.Send(ipc.Message{Peer: &ipc.Peer{Party: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, ipc.ReadsPatches), Queries: true}})
+			if other != processID && o.hello != nil {
+				_ = m.conn.Send(ipc.Message{Peer: &ipc.Peer{ProcessID: other, Address: o.hello.StreamAddress, Patches: slices.Contains(o.hello.Follows, ipc.ReadsPatches), Queries: true}})
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func (r *raft) until(what string, fn func(a raftstate.Assignment) bool) raftstat
 	}
 }
 
-func protectedBy(p raftstate.Party) func(raftstate.Assignment) bool {
+func protectedBy(p raftstate.ProcessID) func(raftstate.Assignment) bool {
 	return func(a raftstate.Assignment) bool { return a.Mode == raftstate.Protected && a.Primary == p }
 }
 
@@ -237,18 +237,18 @@ func certificates(t *testing.T) map[string]string {
 }
 
 // launch starts a process on a host's directory. As with a real daemon, it replaces the host's previous incarnation.
-func (r *raft) launch(party raftstate.Party, dir, certs string) *member {
+func (r *raft) launch(processID raftstate.ProcessID, dir, certs string) *member {
 	t := r.t
 	t.Helper()
 	nic := taptest.New(t, 1)
 	m := &member{wire: nic.Far[0], gone: make(chan struct{}), dir: dir}
 	r.mu.Lock()
 	a, _ := r.state.Guest("g")
-	maps.DeleteFunc(r.procs, func(p raftstate.Party, _ *member) bool { return p.Host == party.Host })
+	maps.DeleteFunc(r.procs, func(p raftstate.ProcessID, _ *member) bool { return p.Host == processID.Host })
 	r.mu.Unlock()
 	cfg := ipc.ProcessConfig{
-		Guest: "g", Party: party, Spec: a.Spec, Disks: []string{filepath.Join(dir, "disk0.raw")}, Journal: filepath.Join(dir, "journal"),
-		Taps: []string{"tap0"}, ControlSocket: filepath.Join(dir, fmt.Sprintf("%d.sock", party.Incarnation)), StreamListen: "127.0.0.1:0",
+		Guest: "g", ProcessID: processID, Spec: a.Spec, Disks: []string{filepath.Join(dir, "disk0.raw")}, Journal: filepath.Join(dir, "journal"),
+		Taps: []string{"tap0"}, ControlSocket: filepath.Join(dir, fmt.Sprintf("%d.sock", processID.Incarnation)), StreamListen: "127.0.0.1:0",
 		PKI: certs, EventLog: filepath.Join(dir, "events.jsonl"), ConsoleLog: filepath.Join(dir, "console.log"),
 		JournalBytes: 8 << 20,
 		// The machine under test has two cores for both hosts, and shares them: what matters here is
@@ -264,7 +264,7 @@ func (r *raft) launch(party raftstate.Party, dir, certs string) *member {
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(party.Host)
+	log := zaptest.NewLogger(t, zaptest.Level(zap.InfoLevel)).Named(processID.Host)
 	ctx, cancel := context.WithCancel(context.Background())
 	var err error
 	m.p, err = start(ctx, cfg, log, func(string, string, tap.Options) (netio.Tap, error) { return nic, nil })
@@ -282,7 +282,7 @@ func (r *raft) launch(party raftstate.Party, dir, certs string) *member {
 	}
 	m.conn = ipc.NewConn(conn)
 	r.mu.Lock()
-	r.procs[party] = m
+	r.procs[processID] = m
 	r.mu.Unlock()
 	go r.serve(m, m.conn)
 	t.Cleanup(func() {
@@ -373,23 +373,23 @@ func ledgerPair(t *testing.T, change ...func(*raftstate.Spec)) (r *raft, a, b *m
 	}
 	certs = certificates(t)
 	r = newRaft(t, change...)
-	a, b = r.launch(partyA, t.TempDir(), certs["a"]), r.launch(partyB, t.TempDir(), certs["b"])
-	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: partyA}); !v.Applied {
+	a, b = r.launch(processA, t.TempDir(), certs["a"]), r.launch(processB, t.TempDir(), certs["b"])
+	if v := r.propose(raftstate.Command{Kind: raftstate.Start, Guest: "g", By: processA}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
 	if r.ask(a) != a {
 		t.Fatal("somebody else answered")
 	}
-	r.until("protected", protectedBy(partyA))
+	r.until("protected", protectedBy(processA))
 	return r, a, b, certs
 }
 
-var partyA, partyB = raftstate.Party{Host: "a", Incarnation: 0xa1}, raftstate.Party{Host: "b", Incarnation: 0xb1}
+var processA, processB = raftstate.ProcessID{Host: "a", Incarnation: 0xa1}, raftstate.ProcessID{Host: "b", Incarnation: 0xb1}
 
 // kill ends a process without a word to anybody: its stream and its conversation with the daemon break.
 func (r *raft) kill(m *member) {
 	r.mu.Lock()
-	delete(r.procs, m.p.cfg.Party)
+	delete(r.procs, m.p.cfg.ProcessID)
 	r.mu.Unlock()
 	m.conn.Close()
 	if e := m.p.roles.Engine(); e != nil {
@@ -405,14 +405,14 @@ func (m *member) exited(t *testing.T, want int) {
 	select {
 	case <-m.gone:
 	case <-time.After(bound):
-		t.Fatalf("timed out: %v does not exit", m.p.cfg.Party)
+		t.Fatalf("timed out: %v does not exit", m.p.cfg.ProcessID)
 	}
 	if m.code != want {
-		t.Errorf("%v exits with %d, want %d", m.p.cfg.Party, m.code, want)
+		t.Errorf("%v exits with %d, want %d", m.p.cfg.ProcessID, m.code, want)
 	}
 }
 
-// TestTakeover: the primary's process is gone from one moment to the next; its guest goes on on the twin.
+// TestTakeover: the primary's process is gone from one moment to the next; its guest goes on on the peer.
 func TestTakeover(t *testing.T) {
 	r, a, b, certs := pairUp(t)
 	for range 20 {
@@ -421,7 +421,7 @@ func TestTakeover(t *testing.T) {
 		}
 	}
 	r.kill(a)
-	got := r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	got := r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("somebody else answered")
 	}
@@ -430,10 +430,10 @@ func TestTakeover(t *testing.T) {
 		t.Errorf("b's disk is marked %+v, %v", m, err)
 	}
 	// A new process on a becomes the next replica.
-	next := raftstate.Party{Host: "a", Incarnation: 0xa2}
+	next := raftstate.ProcessID{Host: "a", Incarnation: 0xa2}
 	a2 := r.launch(next, a.dir, certs["a"])
 	r.until("protected again", func(x raftstate.Assignment) bool {
-		return x.Mode == raftstate.Protected && x.Primary == partyB && x.Replica == next
+		return x.Mode == raftstate.Protected && x.Primary == processB && x.Replica == next
 	})
 	if r.ask(a2, b) != b {
 		t.Fatal("a2 answered while b is the primary")
@@ -450,7 +450,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 	r, a, b, _ := pairUp(t)
 	from, to := a, b
 	ahead := 0
-	for i, want := range []raftstate.Party{partyB, partyA, partyB} {
+	for i, want := range []raftstate.ProcessID{processB, processA, processB} {
 		before := r.until("marked", func(x raftstate.Assignment) bool { return x.CurrentDisk.Host == x.Primary.Host })
 		// An order is refused while the stream of the new roles is not there yet: it is given again.
 		got := r.until(fmt.Sprintf("switchover %d", i), func(x raftstate.Assignment) bool {
@@ -484,7 +484,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 	}
 }
 
-// accepted counts the process's open connections that its twin has made.
+// accepted counts the process's open connections that its peer has made.
 func (m *member) accepted() (n int) {
 	m.p.wires.mu.Lock()
 	defer m.p.wires.mu.Unlock()
@@ -496,7 +496,7 @@ func (m *member) accepted() (n int) {
 	return n
 }
 
-// TestLoserExits: a primary that is cut off from its twin and from Raft holds its output; when it
+// TestLoserExits: a primary that is cut off from its peer and from Raft holds its output; when it
 // learns of the higher term it ends with the code that makes it the next replica.
 func TestLoserExits(t *testing.T) {
 	r, a, b, _ := pairUp(t)
@@ -508,7 +508,7 @@ func TestLoserExits(t *testing.T) {
 	conn.Close()
 	b.p.streams.close()
 	b.p.roles.Side().Step(replicafsm.Silent{})
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	a.drain() // what a was entitled to say before
 	if r.ask(a, b) != b {
 		t.Fatal("a answered after b had taken over")
@@ -539,8 +539,8 @@ func TestRejoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.CurrentDisk.Host == "b" })
-	next := raftstate.Party{Host: "a", Incarnation: 0xa2}
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.CurrentDisk.Host == "b" })
+	next := raftstate.ProcessID{Host: "a", Incarnation: 0xa2}
 	a2 := r.launch(next, a.dir, certs["a"])
 	r.until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected && x.Replica == next })
 	r.until("b says how", func(raftstate.Assignment) bool { return b.status.Filled != "" })

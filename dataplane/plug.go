@@ -153,7 +153,7 @@ func (p *process) followPlugs(ctx context.Context) {
 func (p *process) plugView() hotplug.View {
 	s := &p.plugs
 	s.mu.Lock()
-	v := hotplug.View{Self: p.cfg.Party, Guest: s.applied, Has: s.has}
+	v := hotplug.View{Self: p.cfg.ProcessID, Guest: s.applied, Has: s.has}
 	s.mu.Unlock()
 	v.Lacks, v.Shown = s.lacks, s.shown.Load()|s.before.Load()
 	return v
@@ -170,7 +170,7 @@ func (p *process) stepPlugs() (busy bool) {
 	}
 	e, seen := p.roles.Engine(), uint32(0)
 	runs := e != nil && p.machine.Runs() // first: until then the machine may have an earlier state
-	for slot, there := range v.Wishes() {
+	for slot, there := range v.DesiredStates() {
 		wish := vmm.Ejected
 		if there {
 			wish = vmm.Plugged

@@ -16,9 +16,9 @@ import (
 
 // supply does what daemons do for processes that want a disk; r.mu is held.
 func (r *raft) supply(a raftstate.Assignment, sent map[string]bool) {
-	for party, m := range r.procs {
+	for processID, m := range r.procs {
 		for _, s := range a.Steps() {
-			id := fmt.Sprint(party, s.Place())
+			id := fmt.Sprint(processID, s.Place())
 			if m.status.Plugging == nil || !slices.Contains(m.status.Plugging.Wants, s.Place().Plug) || sent[id] {
 				continue
 			}
@@ -62,7 +62,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 			}
 		}
 	}()
-	// stopAt has the pact take so many words on a step, and no more; -1: all.
+	// stopAt has the Raft state take so many words on a step, and no more; -1: all.
 	stopAt := func(words int) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -111,14 +111,16 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 		})
 		r.ask(members[x.Primary.Host]) // it has booted: it measures its clocks meanwhile, which a takeover would spoil
 		r.kill(victim)
-		until("the other one runs it alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary != victim.p.cfg.Party })
+		until("the other one runs it alone", func(x raftstate.Assignment) bool {
+			return x.Mode == raftstate.Solo && x.Primary != victim.p.cfg.ProcessID
+		})
 		stopAt(-1)
 		x = until(fmt.Sprintf("%+v: the change is done", c), func(x raftstate.Assignment) bool {
 			letGo(x)
 			m := r.procs[x.Primary]
 			return x.Waiting.IsZero() && m.status.Plugging == nil && len(m.p.plugs.devices().Disks) == want && m.p.machine.Runs()
 		})
-		survivor, host := primary(), victim.p.cfg.Party.Host
+		survivor, host := primary(), victim.p.cfg.ProcessID.Host
 		if len(x.Spec.Disks) != want || len(survivor.p.store.Sizes()) != want || r.ask(survivor) != survivor {
 			t.Fatalf("%+v: %+v, and the process has %v", c, x.Spec.Disks, survivor.p.store.Sizes())
 		}
@@ -130,7 +132,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 			}
 		}
 		next++
-		members[host] = r.launch(raftstate.Party{Host: host, Incarnation: next}, victim.dir, certs[host])
+		members[host] = r.launch(raftstate.ProcessID{Host: host, Incarnation: next}, victim.dir, certs[host])
 		until("protected again", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Protected })
 		if !c.remove {
 			if got, err := members[host].p.store.Look(2, 0, len(word))(); err != nil || string(got) != string(word) {
@@ -146,7 +148,7 @@ func TestAHostDiesAtEachStepOfHotPlug(t *testing.T) {
 // What is written to a disk from the moment at which it was plugged in is on the replica, which was not filled for it.
 func TestAPluggedDiskIsMirrored(t *testing.T) {
 	r, a, b, _ := ledgerPair(t)
-	was, sent := r.until("protected", protectedBy(partyA)), map[string]bool{}
+	was, sent := r.until("protected", protectedBy(processA)), map[string]bool{}
 	r.propose(raftstate.Command{Kind: raftstate.SetHardware, Guest: "g", Term: was.Term, Hardware: raftstate.Hardware{AddDisks: []raftstate.DiskSpec{{SizeBytes: 1 << 20}}}})
 	r.until("the guest has the disk", func(x raftstate.Assignment) bool {
 		r.supply(x, sent)
@@ -170,5 +172,5 @@ func TestAPluggedDiskIsMirrored(t *testing.T) {
 	// A replica that lacks a device of the guest's must not pass for one.
 	b.p.plugs.slots.Store(0)
 	r.ask(a)
-	r.until("the primary goes on alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == partyA })
+	r.until("the primary goes on alone", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Solo && x.Primary == processA })
 }

@@ -57,7 +57,7 @@ func (m *member) reasons(t *testing.T, kind audit.Kind) (reasons []string) {
 // TestGuestResets: a guest boots again as often as it likes, on either host; the pair stays what it is.
 func TestGuestResets(t *testing.T) {
 	r, a, b, _ := pairUp(t)
-	before := r.until("protected", protectedBy(partyA))
+	before := r.until("protected", protectedBy(processA))
 	for n := 1; n <= 3; n++ {
 		at := a.boots(t)
 		a.meets(platform.Reset)
@@ -69,12 +69,12 @@ func TestGuestResets(t *testing.T) {
 	}
 	a.meets(platform.Crashed) // the policy that nobody has set
 	r.until("the guest has booted again", func(raftstate.Assignment) bool { return a.boots(t) == 5 })
-	now := r.until("protected", protectedBy(partyA))
+	now := r.until("protected", protectedBy(processA))
 	if now.Term != before.Term {
 		t.Errorf("resets have raised the term from %d to %d", before.Term, now.Term)
 	}
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	if r.ask(b) != b {
 		t.Fatal("the guest does not answer after the takeover")
 	}
@@ -96,7 +96,7 @@ func TestGuestResets(t *testing.T) {
 // What becomes of a guest that has died is said anew while it runs.
 func TestPanicStops(t *testing.T) {
 	r, a, b, _ := pairUp(t, func(s *raftstate.Spec) { s.OnPanic = raftstate.PanicKeep })
-	term := r.until("protected", protectedBy(partyA)).Term
+	term := r.until("protected", protectedBy(processA)).Term
 	if v := r.propose(raftstate.Command{Kind: raftstate.SetPanic, Guest: "g", Term: term, OnPanic: raftstate.PanicStop}); !v.Applied {
 		t.Fatal(v.Reason)
 	}
@@ -124,11 +124,11 @@ func TestPanicKeeps(t *testing.T) {
 	captured := a.p.status().EpochCaptured
 	r.until("the replica knows", func(raftstate.Assignment) bool { return a.status.EpochAcked >= captured })
 	r.kill(a)
-	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == partyB && x.Mode == raftstate.Solo })
+	r.until("b has taken over", func(x raftstate.Assignment) bool { return x.Primary == processB && x.Mode == raftstate.Solo })
 	r.until("kept on b", kept(b))
 	for _, m := range []*member{a, b} {
 		if got := m.reasons(t, audit.GuestKept); len(got) != 1 {
-			t.Errorf("%v: events of keeping it: %q", m.p.cfg.Party, got)
+			t.Errorf("%v: events of keeping it: %q", m.p.cfg.ProcessID, got)
 		}
 	}
 	path := filepath.Join(t.TempDir(), "core")
@@ -214,14 +214,14 @@ func TestCrashDumpAndCleanStop(t *testing.T) {
 			t.Errorf("reset %d: %s", n, got)
 		}
 	}
-	r.until("protected", protectedBy(partyA))
+	r.until("protected", protectedBy(processA))
 	a.meets(platform.PowerOff)
 	stop := r.until("stopped", func(x raftstate.Assignment) bool { return x.Mode == raftstate.Stopped })
 	a.exited(t, ipc.ExitDone)
 	b.exited(t, ipc.ExitDiscarded)
 	for _, host := range []*member{a, b} {
 		if m, err := diskstate.Read(host.p.cfg.Disks[0]); err != nil || m.State != diskstate.Current || m.Term != stop.Term {
-			t.Errorf("%v after the stop in term %d: %+v, %v", host.p.cfg.Party, stop.Term, m, err)
+			t.Errorf("%v after the stop in term %d: %+v, %v", host.p.cfg.ProcessID, stop.Term, m, err)
 		}
 	}
 }

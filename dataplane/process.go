@@ -73,7 +73,7 @@ type process struct {
 
 	diagnostics diagnostics
 
-	clock  *clockKeeper
+	clock  *clockRecorder
 	cdrom  cdrom
 	plugs  plugs
 	tpm    guestTPM
@@ -101,7 +101,7 @@ type process struct {
 // start makes the process: disks locked, machine ready, sockets open, no right to anything.
 func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
 	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan ipc.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
-	p.clock = newClockKeeper(p.proposeClock)
+	p.clock = newClockRecorder(p.proposeClock)
 	p.diagnostics.requests = make(chan ipc.Message, diagnoseQueue)
 	p.plugs.open(cfg.Spec)
 	var undo []func()
@@ -162,7 +162,7 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 	p.watchers.Go(func() { p.followOrders(watch) })
 	p.watchers.Go(func() { p.changeMedia(watch) })
 	p.watchers.Go(func() { p.followPlugs(watch) })
-	p.watchers.Go(func() { p.clock.run(watch, cfg.Party, clockSettles) })
+	p.watchers.Go(func() { p.clock.run(watch, cfg.ProcessID, clockSettles) })
 	p.watchers.Go(func() { p.thaw.run(watch) })
 	p.watchers.Go(func() { p.watchTPM(watch) })
 	p.watchers.Go(func() { p.serveDiagnostics(watch) })
@@ -181,7 +181,7 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 // openRoles makes the process a would-be replica.
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
-		Guest: p.cfg.Guest, Self: p.cfg.Party, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
+		Guest: p.cfg.Guest, Self: p.cfg.ProcessID, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
 		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
 			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock goes on from a saved state
@@ -288,7 +288,7 @@ func (p *process) wait(ctx context.Context) int {
 	}
 	// Nobody ends a data-plane process by SIGTERM as a matter of routine. What still runs here stops (shutDown has seen to a
 	// guest without a replica), its stream closes, and a replica that is entitled takes over.
-	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM", incident.Key: incident.MarkExit, "process": p.cfg.Party.String()})
+	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM", incident.Key: incident.MarkExit, "process": p.cfg.ProcessID.String()})
 	p.roles.Side().Step(replicafsm.Failed{Err: "terminated by a signal"})
 	return <-p.exit
 }

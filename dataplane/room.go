@@ -41,8 +41,8 @@ func (s *shortage) look(now time.Duration, why string) (began, over bool) {
 	return began, over
 }
 
-// lately says that there was none a short while ago.
-func (s *shortage) lately(now time.Duration) bool {
+// recent says that there was none a short while ago.
+func (s *shortage) recent(now time.Duration) bool {
 	return s.why != "" || s.ended != 0 && now-s.ended < roomDoubt
 }
 
@@ -56,7 +56,7 @@ func (p *process) tellRoom(s *ipc.Status, now time.Duration) {
 	}
 	p.mu.Lock()
 	began, over := p.room.look(now, why)
-	s.NoRoom, s.LackedRoom = why, p.room.lately(now)
+	s.NoRoom, s.LackedRoom = why, p.room.recent(now)
 	took := p.room.ended - p.room.since
 	p.mu.Unlock()
 	switch {

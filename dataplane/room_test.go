@@ -10,7 +10,7 @@ func TestShortage(t *testing.T) {
 	for i, c := range []struct {
 		at                  time.Duration
 		why                 string
-		began, over, lately bool
+		began, over, recent bool
 	}{
 		{1 * time.Second, "", false, false, false},
 		{2 * time.Second, "full", true, false, true},
@@ -27,8 +27,8 @@ func TestShortage(t *testing.T) {
 		{12 * time.Minute, "", false, false, false},
 	} {
 		began, over := s.look(c.at, c.why)
-		if began != c.began || over != c.over || s.lately(c.at) != c.lately {
-			t.Errorf("step %d: began %v, over %v, lately %v", i, began, over, s.lately(c.at))
+		if began != c.began || over != c.over || s.recent(c.at) != c.recent {
+			t.Errorf("step %d: began %v, over %v, lately %v", i, began, over, s.recent(c.at))
 		}
 	}
 }

@@ -59,7 +59,7 @@ func (p *process) balloon() *ipc.Balloon {
 	}
 }
 
-// generation is the VM generation ID with which a guest boots, or goes on from a snapshot. The pact knows what it depends on: which
+// generation is the VM generation ID with which a guest boots, or goes on from a snapshot. The Raft state knows what it depends on: which
 // guest of which cluster it is (Created tells it from an earlier one of its name, or a copy in another
 // cluster), and the term of the last start from a disk copy that was not known to be current (Rewound),
 // which begins another life of the same guest. All else keeps it: a takeover and a switchover, for it is part

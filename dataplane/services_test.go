@@ -15,7 +15,7 @@ func TestGeneration(t *testing.T) {
 		t.Fatal("no ID")
 	}
 	later := a
-	later.Term, later.Mode, later.Tenure, later.Primary = 40, raftstate.Protected, 39, raftstate.Party{Host: "b", Incarnation: 2}
+	later.Term, later.Mode, later.PrimaryTerm, later.Primary = 40, raftstate.Protected, 39, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	if generation("cluster", later) != id {
 		t.Error("a later term is another generation")
 	}

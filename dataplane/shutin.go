@@ -27,9 +27,9 @@ import (
 //   - the medium in the guest's drive: the daemon opens the file (ipc.OrderMedium);
 //   - a disk or a tap that is plugged in: the daemon opens it (ipc.OrderPlug);
 //   - the connection for an answer about its screen: the daemon makes it (ipc.OrderScreen);
-//   - the event log: the scribe has it, and the daemon starts another after its death (ipc.OrderScribe);
-//   - the sockets of another swtpm: its minder starts it, and sends them;
-//   - connections to the twin: TCP sockets are allowed.
+//   - the event log: the event writer has it, and the daemon starts another after its death (ipc.OrderEventWriter);
+//   - the sockets of another swtpm: its TPM launcher starts it, and sends them;
+//   - connections to the peer: TCP sockets are allowed.
 //
 // Kernel, initial RAM disk and firmware are read once, at the start; disks, journal, console log, taps, /dev/kvm and
 // sockets stay open.

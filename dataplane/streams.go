@@ -18,7 +18,7 @@ import (
 // handshakeTimeout bounds a TLS handshake.
 const handshakeTimeout = 5 * time.Second
 
-// pendingHandshakes bounds connections that have not shown a certificate yet. A twin's takes milliseconds.
+// pendingHandshakes bounds connections that have not shown a certificate yet. A peer's takes milliseconds.
 const pendingHandshakes = 32
 
 // complainEvery bounds how often strangers are mentioned in the log: they must not fill it.
@@ -37,7 +37,7 @@ type streams struct {
 	config  *tls.Config
 	server  server
 	log     *zap.Logger
-	pending *connlimit.Lobby
+	pending *connlimit.Limiter
 
 	complained time.Time // guarded by complaints
 	unsaid     int

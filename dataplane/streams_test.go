@@ -33,9 +33,9 @@ func (c callers) Serve(conn net.Conn, host string) {
 	c <- host
 }
 
-// Strangers open far more connections than there is room for, and say nothing on them. The twin gets
+// Strangers open far more connections than there is room for, and say nothing on them. The peer gets
 // through nevertheless.
-func TestStrangersKeepNoTwinOut(t *testing.T) {
+func TestStrangersKeepNoPeerOut(t *testing.T) {
 	_, id := founded(t)
 	called := make(callers)
 	s, err := listenStreams("127.0.0.1:0", nil, id, called, new(wires), zap.NewNop())

@@ -80,10 +80,10 @@ func (p *process) moment(t raftstate.Term, goOn func() error) (memimage.Moment, 
 }
 
 // save writes the image of a suspended guest. While there is no room for it the process keeps the memory: it may be the only one that has it.
-func (p *process) save(t raftstate.Term, still lockstep.Standstill) error {
+func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
 	began, path := time.Now(), ipc.MemoryFile(guestDir(p.cfg), t)
 	wanted := func() error {
-		if a, _ := p.roles.Applied(); !a.Suspended.Writes(p.cfg.Party) {
+		if a, _ := p.roles.Applied(); !a.Suspended.Writes(p.cfg.ProcessID) {
 			return errUnwanted
 		}
 		return nil

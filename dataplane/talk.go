@@ -24,7 +24,7 @@ import (
 func (p *process) hello() []ipc.Message {
 	s := p.status()
 	return []ipc.Message{
-		{Hello: &ipc.Hello{Guest: p.cfg.Guest, Party: p.cfg.Party, PID: os.Getpid(), StreamAddress: p.streamAddress(), StreamAlso: p.streamAlso(), TakesFiles: !p.cfg.Confine.Off(), Follows: p.follows(), ConsoleFrom: p.console.begun()}},
+		{Hello: &ipc.Hello{Guest: p.cfg.Guest, ProcessID: p.cfg.ProcessID, PID: os.Getpid(), StreamAddress: p.streamAddress(), StreamAlso: p.streamAlso(), TakesFiles: !p.cfg.Confine.Off(), Follows: p.follows(), ConsoleFrom: p.console.begun()}},
 		{Status: &s},
 	}
 }
@@ -55,8 +55,8 @@ func (p *process) take(m ipc.Message) {
 	}
 	switch {
 	case p.roles.Take(m):
-	case m.Order != nil && m.Order.Kind == ipc.OrderScribe:
-		go p.events.takeScribe(m.File) // which has its log to open first
+	case m.Order != nil && m.Order.Kind == ipc.OrderEventWriter:
+		go p.events.useEventWriter(m.File) // which has its log to open first
 	case m.Order != nil && m.Order.Kind == ipc.OrderMedium:
 		if !p.cdrom.take(m) {
 			p.log.Error("a CD-ROM change is dropped: earlier ones are still pending", zap.String("medium", m.Order.Path))
@@ -218,7 +218,7 @@ func (p *process) change(notice string) {
 
 // tell sends the status soon after a change, and now and then.
 func (p *process) tell(ctx context.Context) {
-	t := fencing.NewTicker(fencing.Boot, fencing.Beats(statusEvery, p.cfg.Timeouts.Heartbeat), p.cfg.Party.String())
+	t := fencing.NewTicker(fencing.Boot, fencing.Beats(statusEvery, p.cfg.Timeouts.Heartbeat), p.cfg.ProcessID.String())
 	defer t.Stop()
 	var last told
 	mode := ""
@@ -289,7 +289,7 @@ func (p *process) status() ipc.Status {
 	a, e := p.roles.Applied()
 	state, acked, _ := p.roles.Side().State()
 	s := ipc.Status{
-		Guest: p.cfg.Guest, Party: p.cfg.Party, Term: a.Term, Mode: "stopped", Role: ipc.RoleWaiting,
+		Guest: p.cfg.Guest, ProcessID: p.cfg.ProcessID, Term: a.Term, Mode: "stopped", Role: ipc.RoleWaiting,
 		EpochAcked: acked, EpochDurable: p.store.Durable(),
 		Confinement: p.confinement, SandboxGaps: p.sandboxGaps,
 	}
@@ -330,7 +330,7 @@ func (p *process) status() ipc.Status {
 			s.SuspectDisks = append(s.SuspectDisks, h)
 		}
 	}
-	s.ScribeGone = p.events.unwritten()
+	s.EventWriterGone = p.events.unwritten()
 	s.SlowDiskMs = p.slowDisks(fencing.Boot()).Milliseconds()
 	s.LogTrouble = logging.Stderr().Trouble()
 	p.tellRoom(&s, fencing.Boot())

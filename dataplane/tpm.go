@@ -28,12 +28,12 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/swtpm"
 )
 
-// MinderCommand is the hidden command of the process that starts swtpm for a guest's process (package swtpm). Its arguments are the guest's name,
+// TPMLauncherCommand is the hidden command of the process that starts swtpm for a guest's process (package swtpm). Its arguments are the guest's name,
 // for people who look at processes, and a minderConfig.
-const MinderCommand = "dataplane-tpm"
+const TPMLauncherCommand = "dataplane-tpm"
 
 const (
-	minderSocket = 3
+	launcherSocket = 3
 	// tpmEventEvery is how often the event log hears of a TPM: a guest may know a command at which swtpm dies.
 	tpmEventEvery = time.Minute
 	// A process whose TPM can't run looks at its role often, since it counts as a replica until it ends. It asks for a switchover less often.
@@ -41,27 +41,27 @@ const (
 	tpmLeaveEvery = 5 * time.Second
 )
 
-// The pact's disk has room for the machine's TPM.
+// The Raft state's disk has room for the machine's TPM.
 const _ = uint(raftstate.TPMBytes-tpm.StateBytes) + uint(tpm.StateBytes-raftstate.TPMBytes)
 
-type minderConfig struct {
+type launcherConfig struct {
 	Program string          `json:"program"`
 	Confine ipc.Confinement `json:"confine"`
 }
 
-// MindTPM is the life of a minder.
+// MindTPM is the life of a TPM launcher.
 func MindTPM(config string) error {
 	// It ends with the guest's process, which may need the TPM while its host shuts down.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
-	var c minderConfig
+	var c launcherConfig
 	if err := json.Unmarshal([]byte(config), &c); err != nil {
 		return fmt.Errorf("this command is started by a data-plane process: %w", err)
 	}
-	return swtpm.Serve(os.NewFile(minderSocket, "engine"), c.Program, c.shutIn)
+	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Program, c.shutIn)
 }
 
-// shutIn confines a minder, and with it each swtpm, which parses what the guest says. They are the guest's user, and see none of its files.
-func (m minderConfig) shutIn() error {
+// shutIn confines a TPM launcher, and with it each swtpm, which parses what the guest says. They are the guest's user, and see none of its files.
+func (m launcherConfig) shutIn() error {
 	c := m.Confine
 	if c.Off() {
 		return nil
@@ -76,13 +76,13 @@ func (m minderConfig) shutIn() error {
 	return nil
 }
 
-// startMinder starts one, before this process is confined, and returns the socket that leads to it.
-func startMinder(cfg ipc.ProcessConfig) (*os.File, error) {
+// startLauncher starts one, before this process is confined, and returns the socket that leads to it.
+func startLauncher(cfg ipc.ProcessConfig) (*os.File, error) {
 	program, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
 	if err != nil {
 		return nil, err
 	}
-	config, err := json.Marshal(minderConfig{program, cfg.Confine})
+	config, err := json.Marshal(launcherConfig{program, cfg.Confine})
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func startMinder(cfg ipc.ProcessConfig) (*os.File, error) {
 		return nil, err
 	}
 	defer theirs.Close()
-	cmd := exec.Command("/proc/self/exe", MinderCommand, cfg.Guest, string(config))
+	cmd := exec.Command("/proc/self/exe", TPMLauncherCommand, cfg.Guest, string(config))
 	cmd.Args[0], cmd.ExtraFiles = os.Args[0], []*os.File{theirs}
 	if cfg.Confine.Root != "" {
 		// It has no network and sees no other process. As the first process of its namespace it takes all others along when it ends.
@@ -121,7 +121,7 @@ func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Ki
 	if !cfg.Spec.Trust.TPM || m.Firmware == nil {
 		return nil
 	}
-	socket, err := startMinder(cfg)
+	socket, err := startLauncher(cfg)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func (p *process) watchTPM(ctx context.Context) {
 	defer again.Stop()
 	for asked := (time.Time{}); ; {
 		switch applied, engine := p.roles.Applied(); {
-		case engine == nil && applied.Primary != p.cfg.Party: // not one that is taking the guest over
+		case engine == nil && applied.Primary != p.cfg.ProcessID: // not one that is taking the guest over
 			p.roles.Side().Step(replicafsm.Failed{Err: why.Error()})
 		case engine != nil && applied.Mode == raftstate.Protected && time.Since(asked) >= tpmLeaveEvery:
 			asked = time.Now()

@@ -21,9 +21,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/tpmtest"
 )
 
-// TestMain has the tests' program stand in for the real one as a minder.
+// TestMain has the tests' program stand in for the real one as a TPM launcher.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 4 && os.Args[1] == MinderCommand {
+	if len(os.Args) == 4 && os.Args[1] == TPMLauncherCommand {
 		if MindTPM(os.Args[3]) != nil {
 			os.Exit(1)
 		}
@@ -73,8 +73,8 @@ func TestSWTPMIsConfined(t *testing.T) {
 		t.Fatalf("it does not work: %v", err)
 	}
 
-	minder := processWith(t, "cmdline", MinderCommand+"\x00"+cfg.Guest+"\x00")
-	pid := processWith(t, "status", fmt.Sprintf(`(?m)^PPid:\t%d$`, minder))
+	launcher := processWith(t, "cmdline", TPMLauncherCommand+"\x00"+cfg.Guest+"\x00")
+	pid := processWith(t, "status", fmt.Sprintf(`(?m)^PPid:\t%d$`, launcher))
 	proc := fmt.Sprintf("/proc/%d/", pid)
 	status, _ := os.ReadFile(proc + "status")
 	for _, want := range []string{"Uid:\t1899999998\t1899999998\t1899999998", "CapEff:\t0000000000000000", "Seccomp:\t2"} {
@@ -97,7 +97,7 @@ func TestSWTPMIsConfined(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.close()
-	if _, err := unix.Wait4(minder, nil, 0, nil); err != nil || unix.Kill(pid, 0) == nil {
+	if _, err := unix.Wait4(launcher, nil, 0, nil); err != nil || unix.Kill(pid, 0) == nil {
 		t.Errorf("swtpm is still there: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/socket"
 )
 
-// wires are this process's sockets on the links to the twin. All of them are made through here, so that a link can fail by an
+// wires are this process's sockets on the links to the peer. All of them are made through here, so that a link can fail by an
 // operator's order. The kernel drops what comes in, and a connection swallows what it is to send: neither side is told anything.
 type wires struct {
 	mu        sync.Mutex
@@ -30,7 +30,7 @@ type wires struct {
 type wireFault struct {
 	ipc.LinkFault
 	over chan struct{} // closed when it is
-	// held are duplicates of the cut sockets. The kernel says goodbye to the twin when a socket's last descriptor is
+	// held are duplicates of the cut sockets. The kernel says goodbye to the peer when a socket's last descriptor is
 	// closed: while the cable is cut, that must not be its owner's.
 	held []int
 }
@@ -63,7 +63,7 @@ func (w *linkConn) Close() error {
 func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
-		return nil, fmt.Errorf("a link to the twin is TCP, and not %T", c)
+		return nil, fmt.Errorf("a link to the peer is TCP, and not %T", c)
 	}
 	direct, err := socket.NewDirect(tcp)
 	if err != nil {
@@ -182,7 +182,7 @@ func (ws *wires) mend() {
 		}
 	}
 	for _, fd := range f.held {
-		// A reset: nothing of what the kernel still keeps for the twin is sent now.
+		// A reset: nothing of what the kernel still keeps for the peer is sent now.
 		_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 		_ = unix.Close(fd)
 	}
@@ -195,7 +195,7 @@ func deafen(fd int) error {
 	return os.NewSyscallError("attach a filter", unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &nothing}))
 }
 
-// injectLink has links to the twin fail at this end, by an operator's order. The event log has the order already.
+// injectLink has links to the peer fail at this end, by an operator's order. The event log has the order already.
 func (p *process) injectLink(f *ipc.LinkFault) {
 	err := errors.New("it does not say how")
 	if f != nil {

@@ -46,7 +46,7 @@ func newLinkedPair(t *testing.T) *linkedPair {
 }
 
 func (l *linkedPair) route(at int) lockstep.Route {
-	return lockstep.Route{Party: raftstate.Party{Host: "a"}, Link: at, Address: l.far.streams.all[at].Addr().String()}
+	return lockstep.Route{ProcessID: raftstate.ProcessID{Host: "a"}, Link: at, Address: l.far.streams.all[at].Addr().String()}
 }
 
 // call makes a connection over a link.

@@ -8,9 +8,9 @@ import (
 // Account is what a primary has let out, as of the moment from which it lets out nothing more. Set beside the epoch from which another host has gone
 // on, it shows whether anybody outside has seen something that the guest has forgotten.
 type Account struct {
-	Outcome primaryfsm.Outcome
-	Why     string
-	Tenure  raftstate.Term // in which this process became the primary
+	Outcome     primaryfsm.Outcome
+	Why         string
+	PrimaryTerm raftstate.Term // in which this process became the primary
 
 	Captured raftstate.Epoch // newest
 	Acked    raftstate.Epoch // newest whose acknowledgement has arrived here
@@ -26,7 +26,7 @@ func (e *Engine) giveAccount(o primaryfsm.Outcome, why string) {
 	}
 	e.accounted = true
 	a := Account{
-		Outcome: o, Why: why, Tenure: e.core.Tenure(),
+		Outcome: o, Why: why, PrimaryTerm: e.core.PrimaryTerm(),
 		Captured: e.core.Captured(), Acked: e.core.Acked(), Released: e.out.Left(), Agreed: e.out.Agreed(), Dropped: e.dropped + e.out.Held(),
 	}
 	e.later = append(e.later, func() { e.cfg.Account(a) })

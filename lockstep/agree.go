@@ -56,16 +56,16 @@ func (a *agreement) assigned(spec raftstate.Spec) {
 
 // whyNot says why the replica can't run; "": it can.
 func (a *agreement) whyNot() string {
-	s, peer := a.e.twin.live(), a.e.twin.calls.Peer()
+	s, peer := a.e.peer.live(), a.e.peer.calls.Peer()
 	switch {
-	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != raftstate.Protected || peer.Party != s.party:
+	case s == nil || s.fill != nil || a.e.core.Assignment().Mode != raftstate.Protected || peer.ProcessID != s.processID:
 		return "the guest has no replica just now"
 	case a.e.core.Mirrored():
 		return "the replica holds only the disks"
 	case peer.Crowded:
-		return peer.Party.Host + " needs its CPUs for its own guests"
+		return peer.ProcessID.Host + " needs its CPUs for its own guests"
 	case !peer.Runs:
-		return "the replica's process on " + peer.Party.Host + " is of an older release"
+		return "the replica's process on " + peer.ProcessID.Host + " is of an older release"
 	}
 	return ""
 }
@@ -74,7 +74,7 @@ func (a *agreement) whyNot() string {
 func (a *agreement) allow(now time.Duration) {
 	if a.wanted.Runs() {
 		why := a.whyNot()
-		if a.e.twin.calls.Peer().Crowded { // with a rest: it may be the run that has made it so
+		if a.e.peer.calls.Peer().Crowded { // with a rest: it may be the run that has made it so
 			a.governor.Failed(why, now)
 		}
 		a.governor.Allow(why, a.wanted == raftstate.AlwaysLockstep, now)

@@ -13,10 +13,10 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// callAhead has the twin make a connection over the first link.
+// callAhead has the peer make a connection over the first link.
 func (b *bench) callAhead() {
 	b.t.Helper()
-	c, err := b.r.dial(context.Background(), Route{Party: partyB, Address: "b:1"})
+	c, err := b.r.dial(context.Background(), Route{ProcessID: processB, Address: "b:1"})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestFirstCallAfterASwitchover(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.r.get(func() { b.r.gone = true }) // for other calls
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.m.send("waits for the stream")
 		b.until("the frame has left", func() bool { return len(b.m.left()) == 1 })
 		b.close()
@@ -54,15 +54,15 @@ func TestAStreamDoesNotMoveToWhatWasMadeForASwitchover(t *testing.T) {
 		if b.asked(raftstate.GoSolo) {
 			t.Errorf("asked %v", b.h.kinds)
 		}
-		if c, _ := b.ready(partyB); c != nil {
+		if c, _ := b.ready(processB); c != nil {
 			c.Close()
 		}
 		b.close()
 	})
 }
 
-// The twin of a switchover ends the stream when it runs the guest. Until Raft's word of that comes it is not called, whatever links there are.
-func TestTheTwinOfASwitchoverIsNotCalled(t *testing.T) {
+// The peer of a switchover ends the stream when it runs the guest. Until Raft's word of that comes it is not called, whatever links there are.
+func TestThePeerOfASwitchoverIsNotCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, _ := twoLinks(t)
 		b.h.setSilent(true)
@@ -94,7 +94,7 @@ func TestCallsAheadOverTheStreamsLink(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		c, to, err := b.e.CallAhead(ctx)
-		if err != nil || to != partyB {
+		if err != nil || to != processB {
 			t.Errorf("to %v: %v", to, err)
 		} else {
 			c.Close()

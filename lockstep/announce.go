@@ -82,17 +82,17 @@ func (e *Engine) StopAnnouncing() {
 // unchallenged reports that no replica can have taken over. Announcements wait for no epoch, and those of an isolated primary would draw
 // the guest's traffic away from its new host. e.mu is held.
 func (e *Engine) unchallenged() bool {
-	if s := e.twin.live(); s != nil && e.cfg.Now()-s.lastHeard <= min(announceEvery*e.cfg.Heartbeat, e.cfg.Silence) {
+	if s := e.peer.live(); s != nil && e.cfg.Now()-s.lastHeard <= min(announceEvery*e.cfg.Heartbeat, e.cfg.Silence) {
 		return true
 	}
-	return e.core.Entitled().IsZero() || e.twin.contact != 0
+	return e.core.Entitled().IsZero() || e.peer.contact != 0
 }
 
 // announce sends one round, if it is due. It is called from the pulse.
 func (e *Engine) announce() {
 	e.mu.Lock()
 	e.gap()
-	due := !e.core.Blocked() && !e.over && e.unchallenged() && e.announcing.due(e.cfg.Now(), e.cfg.Heartbeat, e.twin.live() != nil)
+	due := !e.core.Blocked() && !e.over && e.unchallenged() && e.announcing.due(e.cfg.Now(), e.cfg.Heartbeat, e.peer.live() != nil)
 	e.unlock()
 	if !due || e.cfg.MACs == nil {
 		return

@@ -37,7 +37,7 @@ func TestBusyGuestIsFilled(t *testing.T) {
 		b := newBench(t, 0)
 		b.e.cfg.DirtyBudget = 16
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		stood := 0
 		for n := 0; b.status().Mode != "protected"; n++ {
 			if n > 20000 {
@@ -71,7 +71,7 @@ func TestDiskWritesOfAFill(t *testing.T) {
 		b.e.cfg.WriteBytes = 64 << 10
 		b.r.setKeep(true)
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.until("as many epochs as may be on their way", func() bool { return int(b.status().EpochCaptured) == b.e.cfg.InFlight })
 		still, longest, ran := 0, 0, 0
 		for b.held() <= 4*b.e.cfg.WriteBytes {

@@ -44,7 +44,7 @@ type Record interface {
 // bases keeps the record of changes short while a replica follows: what was written before its newest base needs no comparison when one of the
 // hosts comes back. Both hosts agree on each base. The Engine's mutex guards its fields.
 type bases struct {
-	t      *twin
+	t      *peer
 	next   checkpoint.BaseID // begun, and not taken up by the replica yet; zero: none
 	epoch  raftstate.Epoch   // from which on the next one counts
 	stream uint64            // on which the replica was told last
@@ -107,7 +107,7 @@ func (b *bases) partialDue() (s *stream, synced []int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s, peer := b.t.live(), b.t.calls.Peer()
-	if s == nil || s.fill == nil || !b.stale || e.over || !peer.Queries || peer.Party != s.party || !b.next.IsZero() && b.stream == s.id {
+	if s == nil || s.fill == nil || !b.stale || e.over || !peer.Queries || peer.ProcessID != s.processID || !b.next.IsZero() && b.stream == s.id {
 		return nil, nil
 	}
 	last := max(b.syncBegan, b.taken)

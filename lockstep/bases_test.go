@@ -266,7 +266,7 @@ func TestBasesDuringAndAfterASync(t *testing.T) {
 			defer b.close()
 			b.m.slowDisk = make(chan struct{})
 			b.begin()
-			b.e.SetPeer(ipc.Peer{Party: partyB, Queries: supported, Address: "b:1"})
+			b.e.SetPeer(ipc.Peer{ProcessID: processB, Queries: supported, Address: "b:1"})
 			time.Sleep(3 * partialAfter)
 			var partial []checkpoint.PartialBase
 			b.r.get(func() { partial = b.r.partial })

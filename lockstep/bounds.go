@@ -27,7 +27,7 @@ type sizeCheck struct {
 
 // watchSize keeps the check on while epochs carry all dirty pages to a replica. e.mu is held.
 func (e *Engine) watchSize() {
-	on := !e.over && e.twin.live() != nil && e.memory.complete()
+	on := !e.over && e.peer.live() != nil && e.memory.complete()
 	if on == e.size.on {
 		return
 	}

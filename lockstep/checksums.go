@@ -16,17 +16,17 @@ type Checksums interface {
 func (r *repairs) connectStores() {
 	e := r.e
 	e.mu.Lock()
-	s, peer := e.twin.live(), e.twin.calls.Peer()
-	connect := s != nil && s.id != r.connected && peer.Queries && peer.Party == s.party
+	s, peer := e.peer.live(), e.peer.calls.Peer()
+	connect := s != nil && s.id != r.connected && peer.Queries && peer.ProcessID == s.processID
 	if connect {
 		r.connected = s.id
 		greeted := make(chan struct{})
 		defer close(greeted)
-		e.cfg.Checksums.Connect(func(m checkpoint.Message) { <-greeted; e.twin.write(s, m) }, s.closed)
+		e.cfg.Checksums.Connect(func(m checkpoint.Message) { <-greeted; e.peer.write(s, m) }, s.closed)
 	}
 	e.mu.Unlock()
 	if connect {
-		e.twin.write(s, &checkpoint.BlockQuery{})
+		e.peer.write(s, &checkpoint.BlockQuery{})
 	}
 }
 

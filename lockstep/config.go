@@ -74,7 +74,7 @@ type Host interface {
 	ReplicaLost(pages []uint32, differs bool)
 	// ReplicaDiskLost says the same of ranges of a disk.
 	ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool)
-	// LinkChanged says that a link to the twin has failed, or is good again.
+	// LinkChanged says that a link to the peer has failed, or is good again.
 	LinkChanged(ipc.Link)
 	// Changed says that Status would tell something new.
 	Changed()
@@ -90,7 +90,7 @@ func (c *Config) disks() []Disk {
 	return c.Disks()
 }
 
-// Route is one way to a twin.
+// Route is one way to a peer.
 type Route = dialer.Route
 
 // ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
@@ -99,14 +99,14 @@ var ErrMute = dialer.ErrMute
 // Config is what an Engine is made of. Zero values of tunables mean their defaults.
 type Config struct {
 	Guest   string
-	Self    raftstate.Party
+	Self    raftstate.ProcessID
 	Machine Machine
 	Host    Host
-	// Dial opens an authenticated connection to a twin.
+	// Dial opens an authenticated connection to a peer.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
 	// Ready returns a connection that the old primary of a switchover has made (see Engine.CallAhead), and its link; nil: there is none. It may be
 	// nil itself.
-	Ready func(raftstate.Party) (conn net.Conn, link int)
+	Ready func(raftstate.ProcessID) (conn net.Conn, link int)
 	// Disks are the guest's at the moment: one may be plugged in or out. Nil: it has none.
 	Disks func() []Disk
 	// Record says what was written to them since the replica's had the same. Nil: they are always compared as a whole.

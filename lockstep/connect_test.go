@@ -15,11 +15,11 @@ func TestAnotherHostIsFilled(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.setKeep(true)
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.until("the first one is filled", func() (is bool) { b.r.get(func() { is = b.r.fills == 1 }); return is })
-		c := raftstate.Party{Host: "c", Incarnation: 0xc1}
-		b.r.get(func() { b.r.party = c })
-		b.e.SetPeer(ipc.Peer{Party: c, Address: "c:1"})
+		c := raftstate.ProcessID{Host: "c", Incarnation: 0xc1}
+		b.r.get(func() { b.r.processID = c })
+		b.e.SetPeer(ipc.Peer{ProcessID: c, Address: "c:1"})
 		time.Sleep(time.Second) // less than it may take a replica to acknowledge something
 		synctest.Wait()
 		b.r.get(func() {

@@ -12,11 +12,11 @@
 //
 // Around them are parts with a narrow task each:
 //
-//	twin       the replica: the stream to it, and the epochs that it has not acknowledged
+//	peer       the replica: the stream to it, and the epochs that it has not acknowledged
 //	agreement  lockstep: frames leave that the replica's run has sent too
 //	repairs    what one host can't read, and the other can; the scrubs that look for it (types in mend)
 //	fill       copies the guest to a new replica while it runs
-//	calls      connections to the twin, and probes of the links
+//	calls      connections to the peer, and probes of the links
 //
 // An epoch passes these threads:
 //

@@ -124,7 +124,7 @@ func duringCapture(t *testing.T) (b *bench, slow chan struct{}) {
 // The replica's process ends during a capture. next is its successor, or nobody.
 func captureOutlivesStream(t *testing.T, next ipc.Peer) *bench {
 	b, slow := duringCapture(t)
-	b.r.get(func() { b.r.party, b.r.gone = next.Party, next.Party.IsZero() })
+	b.r.get(func() { b.r.processID, b.r.gone = next.ProcessID, next.ProcessID.IsZero() })
 	b.r.cut()
 	b.untilMode("solo")
 	b.e.SetPeer(next)
@@ -147,7 +147,7 @@ func TestCaptureOutlivesTheReplica(t *testing.T) {
 func TestMirrorModeBeginsDuringACapture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, slow := duringCapture(t)
-		b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Mirrors: true, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Mirrors: true, Address: "b:1"})
 		b.h.commit(raftstate.Command{Kind: raftstate.SetMode, Guest: "g", ID: "mode", Term: b.h.now().Term, Mode: raftstate.Mirror})
 		b.until("mirrored", func() bool { return b.h.now().Mirrored })
 		close(slow)
@@ -183,7 +183,7 @@ func (h *protectHost) Propose(c raftstate.Command) {
 
 func TestCaptureIsNotTheNextReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := captureOutlivesStream(t, ipc.Peer{Party: raftstate.Party{Host: "b", Incarnation: 0xb2}, Address: "b:1"})
+		b := captureOutlivesStream(t, ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 0xb2}, Address: "b:1"})
 		b.until("protected", func() bool { return b.h.now().Mode == raftstate.Protected })
 		if n := b.e.cfg.Host.(*protectHost).blank; n > 0 {
 			t.Errorf("a replica was to be entitled that lacked %d of %d pages", n, testPages)

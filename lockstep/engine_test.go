@@ -23,7 +23,7 @@ func TestFillWhileTheGuestRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3<<20+4096)
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		for i := range 400 {
 			b.m.guest(func() { b.m.writePage(i*37%testPages, byte(i)) })
 			if i%5 == 0 {
@@ -220,7 +220,7 @@ func TestSwitchover(t *testing.T) {
 			t.Error("the guest still runs")
 		}
 		a := b.h.now()
-		if a.Primary != partyB || a.Replica != partyA || a.Base != b.status().EpochCaptured || b.r.last != a.Base {
+		if a.Primary != processB || a.Replica != processA || a.Base != b.status().EpochCaptured || b.r.last != a.Base {
 			t.Errorf("assignment %+v, replica at %d", a, b.r.last)
 		}
 		b.r.get(func() {
@@ -264,7 +264,7 @@ func TestReceivedInStay(t *testing.T) {
 		})
 		// What is queued when the exchange is decided is sent before the stream is closed.
 		b.e.mu.Lock()
-		b.e.twin.incoming.add(checkpoint.Frame{Epoch: b.e.core.Captured() + 1, Data: []byte("late")})
+		b.e.peer.incoming.add(checkpoint.Frame{Epoch: b.e.core.Captured() + 1, Data: []byte("late")})
 		b.e.mu.Unlock()
 		b.h.setSilent(false)
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
@@ -328,8 +328,8 @@ func TestSwitchoverGivenUp(t *testing.T) {
 
 // handOver has the guest protected, with both sides at epoch 41, as a switchover leaves them.
 func (b *bench) handOver() {
-	b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
-	b.h.apply(raftstate.Command{Kind: raftstate.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: partyA, Other: partyB, Epoch: 41})
+	b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: processA})
+	b.h.apply(raftstate.Command{Kind: raftstate.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: processA, Other: processB, Epoch: 41})
 	copy(b.r.ram.Bytes(), b.m.ram.Bytes())
 	b.r.last, b.r.sum, b.r.whole = 41, checkpoint.Digest{1}, true
 }
@@ -347,7 +347,7 @@ func TestAfterSwitchover(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.e.Announce()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.m.send("new")
 		time.Sleep(200 * time.Millisecond)
 		synctest.Wait()
@@ -429,7 +429,7 @@ func TestLost(t *testing.T) {
 		b.m.send("lost with it")
 		synctest.Wait()
 		a := b.h.now()
-		v := b.h.apply(raftstate.Command{Kind: raftstate.Promote, Guest: "g", ID: "promote", Term: a.Term, By: partyB, Epoch: b.r.last})
+		v := b.h.apply(raftstate.Command{Kind: raftstate.Promote, Guest: "g", ID: "promote", Term: a.Term, By: processB, Epoch: b.r.last})
 		if !v.Applied {
 			t.Fatal(v.Reason)
 		}
@@ -504,7 +504,7 @@ func TestFaultySurrenders(t *testing.T) {
 		b.m.fail = fmt.Errorf("KVM_GET_DIRTY_LOG: no such luck")
 		b.m.send("held too")
 		b.until("ended", func() bool { return len(b.h.ended) == 1 })
-		if o := <-b.h.ended; o != primaryfsm.Lost || b.h.now().Primary != partyB {
+		if o := <-b.h.ended; o != primaryfsm.Lost || b.h.now().Primary != processB {
 			t.Fatalf("ended: %v, %+v", o, b.h.now())
 		}
 		b.close()
@@ -604,7 +604,7 @@ func TestNotProtectedBeforeTheDisksAreCopied(t *testing.T) {
 		b := newBench(t, 1<<20)
 		b.m.slowDisk = make(chan struct{})
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		for range 200 {
 			b.m.send("x")
 			time.Sleep(10 * time.Millisecond)
@@ -651,7 +651,7 @@ func TestRefusedReplicaIsCalledAgain(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.refuse = "not yet"
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.until("the reason shows", func() bool { return b.status().Detail != "" })
 		b.r.get(func() { b.r.refuse = "" })
 		b.untilMode("protected")

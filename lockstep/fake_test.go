@@ -24,8 +24,8 @@ import (
 )
 
 var (
-	partyA = raftstate.Party{Host: "a", Incarnation: 0xa1}
-	partyB = raftstate.Party{Host: "b", Incarnation: 0xb1}
+	processA = raftstate.ProcessID{Host: "a", Incarnation: 0xa1}
+	processB = raftstate.ProcessID{Host: "b", Incarnation: 0xb1}
 )
 
 // fakeMachine is a guest with one vCPU and one device lock, which the test moves by hand.
@@ -410,7 +410,7 @@ func newFakeHost(t testing.TB) *fakeHost {
 	h := &fakeHost{t: t, state: raftstate.NewState(), ended: make(chan primaryfsm.Outcome, 1)}
 	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1}
 	h.apply(raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "create", Spec: &spec})
-	h.apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "start", By: partyA})
+	h.apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "start", By: processA})
 	return h
 }
 
@@ -482,11 +482,11 @@ func (h *fakeHost) LinkChanged(l ipc.Link) {
 
 // fakeReplica holds an image and acknowledges, as far as the test lets it.
 type fakeReplica struct {
-	t     testing.TB
-	party raftstate.Party
-	ram   *memory.RAM
-	disks []*fakeDisk
-	zeros int64 // bytes of disks that came as zeros
+	t         testing.TB
+	processID raftstate.ProcessID
+	ram       *memory.RAM
+	disks     []*fakeDisk
+	zeros     int64 // bytes of disks that came as zeros
 
 	mu         sync.Mutex
 	held       string // the newest machine state that was acknowledged
@@ -538,7 +538,7 @@ func newFakeReplica(t testing.TB, pages int, disks ...*fakeDisk) *fakeReplica {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ram.Close() })
-	return &fakeReplica{t: t, party: partyB, ram: ram, disks: disks}
+	return &fakeReplica{t: t, processID: processB, ram: ram, disks: disks}
 }
 
 func (r *fakeReplica) dial(ctx context.Context, to Route) (net.Conn, error) {
@@ -601,7 +601,7 @@ func (r *fakeReplica) serve(conn net.Conn) {
 		<-busy
 		r.mu.Lock()
 	}
-	welcome := &checkpoint.Welcome{Version: checkpoint.Version, Stream: hello.Stream, Party: r.party, Refused: r.refuse}
+	welcome := &checkpoint.Welcome{Version: checkpoint.Version, Stream: hello.Stream, ProcessID: r.processID, Refused: r.refuse}
 	if hello.Resume {
 		// What it says here counts as acknowledged.
 		welcome.LastEpoch, welcome.LastDigest = r.last, r.sum
@@ -803,12 +803,12 @@ type bench struct {
 	mu sync.Mutex
 	// skew is how far the clock has jumped without anybody running.
 	skew time.Duration
-	// ahead is a connection that the twin has made over the first link; nil: there is none.
+	// ahead is a connection that the peer has made over the first link; nil: there is none.
 	ahead net.Conn
 }
 
 // ready is Config's.
-func (b *bench) ready(raftstate.Party) (net.Conn, int) {
+func (b *bench) ready(raftstate.ProcessID) (net.Conn, int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.ahead
@@ -839,7 +839,7 @@ func newBench(t testing.TB, diskBytes int) *bench {
 	start := time.Now()
 	cfg := Config{
 		ScrubPages: -1, ScrubBytes: -1, // what a test damages is its own to find
-		Guest: "g", Self: partyA, Machine: b.m, Host: b.h, Dial: b.r.dial, Ready: b.ready, FillPages: 128, MACs: func() []net.HardwareAddr { return []net.HardwareAddr{{2, 0, 0, 0, 0, 1}} },
+		Guest: "g", Self: processA, Machine: b.m, Host: b.h, Dial: b.r.dial, Ready: b.ready, FillPages: 128, MACs: func() []net.HardwareAddr { return []net.HardwareAddr{{2, 0, 0, 0, 0, 1}} },
 		Now: func() time.Duration {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -867,7 +867,7 @@ func (b *bench) begin() {
 }
 
 func (b *bench) status() ipc.Status {
-	s := ipc.Status{Party: partyA}
+	s := ipc.Status{ProcessID: processA}
 	b.e.Status(&s)
 	s.Detail = health.Told(&s)
 	return s
@@ -895,7 +895,7 @@ func (b *bench) untilMode(mode string) {
 func (b *bench) protect() {
 	b.t.Helper()
 	b.begin()
-	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})
 	b.untilMode("protected")
 }
 
@@ -919,7 +919,7 @@ func (b *bench) sendAll() {
 	b.e.cfg.FillPages = testPages
 	b.r.setKeep(true)
 	b.begin()
-	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})
 	b.until("everything sent", func() bool {
 		var sent bool
 		b.r.get(func() { sent = b.r.pages >= testPages })

@@ -129,7 +129,7 @@ func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.fre
 
 // provide makes room for all epochs that can be in flight, outside of any pause. The first gets room for as many pages as end an epoch, and
 // each further one for half as many: it only has what the guest writes while the others are on their way. It grows for a guest that needs more.
-func (t *twin) provide() {
+func (t *peer) provide() {
 	t.e.mu.Lock()
 	missing := t.flight.missing(t.cfg.InFlight)
 	if !t.e.core.NeedsMemory() {

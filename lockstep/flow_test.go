@@ -26,7 +26,7 @@ func TestFillWaitsForTheLink(t *testing.T) {
 		copy(b.m.disks[0].data, bytes.Repeat([]byte{1}, size))
 		b.r.setKeep(true) // as if it had not all of them yet
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		most := 0
 		for range 200 { // two seconds of the bubble's time
 			time.Sleep(10 * time.Millisecond)

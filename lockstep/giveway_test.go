@@ -32,7 +32,7 @@ func TestPoliteConn(t *testing.T) {
 	host := &crowded{}
 	to := &recorded{host: host}
 	looks := 0
-	c := &politeConn{Conn: to, courtesy: cpuyield.New(host, func() time.Duration { looks++; return host.now })}
+	c := &politeConn{Conn: to, yielder: cpuyield.New(host, func() time.Duration { looks++; return host.now })}
 	data := bytes.Repeat([]byte("0123456789"), 30_000)
 	if n, err := c.Write(data); n != len(data) || err != nil || looks > 0 || to.most != len(data) {
 		t.Errorf("urgent: %d bytes at once, %v, after %d looks at the guest", to.most, err, looks)

@@ -25,10 +25,10 @@ type pairHealth struct {
 	host       degradation.Host
 	replica    degradation.Report
 	reportedAt time.Duration
-	reporter   raftstate.Party // outlasts its stream, unlike reportedAt
-	pulseAt    time.Duration   // unlike Engine.lastPulse, only the pulse advances it
+	reporter   raftstate.ProcessID // outlasts its stream, unlike reportedAt
+	pulseAt    time.Duration       // unlike Engine.lastPulse, only the pulse advances it
 
-	peer     raftstate.Party           // of the latest stream
+	peer     raftstate.ProcessID       // of the latest stream
 	links    map[int]*degradation.Link // by their number
 	link     *degradation.Link         // that of the latest stream
 	sequence uint64                    // of the latest probe
@@ -41,15 +41,15 @@ type pairHealth struct {
 
 // connected notes a new stream. A link keeps its history for as long as it leads to the same host.
 func (h *pairHealth) connected(s *stream, now time.Duration) {
-	if h.peer.Host != s.party.Host {
+	if h.peer.Host != s.processID.Host {
 		h.links = map[int]*degradation.Link{}
 	}
 	if h.links[s.link] == nil {
 		h.links[s.link] = &degradation.Link{}
 	}
 	h.link, h.reportedAt = h.links[s.link], 0
-	h.link.Connected(now, s.party != h.peer)
-	h.peer = s.party
+	h.link.Connected(now, s.processID != h.peer)
+	h.peer = s.processID
 }
 
 func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
@@ -77,7 +77,7 @@ func (h *pairHealth) linkProblem() string {
 }
 
 // checkHealth runs once a pulse.
-func (t *twin) checkHealth(now time.Duration) {
+func (t *peer) checkHealth(now time.Duration) {
 	h, s := &t.health, t.live()
 	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
 		return
@@ -120,7 +120,7 @@ func (t *twin) checkHealth(now time.Duration) {
 func (e *Engine) DiskHangs(why string) bool {
 	e.mu.Lock()
 	defer e.unlock()
-	if h := &e.twin.health; e.twin.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
+	if h := &e.peer.health; e.peer.calls.Peer().Health || !h.reporter.IsZero() && h.reporter == h.peer {
 		return false // see checkHealth
 	}
 	e.step(primaryfsm.Faulty{Why: why, Cause: raftstate.CauseDisk})
@@ -128,7 +128,7 @@ func (e *Engine) DiskHangs(why string) bool {
 }
 
 // probe sends health probes until the stream ends. It also keeps the stream alive while a large epoch holds up the sender or the pulse.
-func (t *twin) probe(s *stream) {
+func (t *peer) probe(s *stream) {
 	tick := fencing.NewTicker(t.cfg.Now, t.cfg.Heartbeat, t.cfg.Self.String())
 	defer tick.Stop()
 	for p := (prober{}); ; tick.Next() {
@@ -152,13 +152,13 @@ type prober struct {
 }
 
 // next returns the message that is due, or nil.
-func (p *prober) next(t *twin, s *stream) *checkpoint.Health {
+func (p *prober) next(t *peer, s *stream) *checkpoint.Health {
 	t.e.mu.Lock()
 	defer t.e.mu.Unlock()
 	h, now, peer, written := &t.health, t.cfg.Now(), t.calls.Peer(), s.out.written.Load()
 	idle := written == p.written
 	p.written = written
-	p.supported = p.supported || peer.Health && peer.Party == s.party
+	p.supported = p.supported || peer.Health && peer.ProcessID == s.processID
 	switch {
 	case !p.supported || !s.up || now-h.pulseAt > t.cfg.AckLimit: // a pulse that is stuck for so long should cause a failover
 	case now >= p.due && !h.link.Waiting():

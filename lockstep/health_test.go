@@ -13,7 +13,7 @@ func TestOnlyAnOldReplicaGetsTheGuestUntested(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, readDisk)
 			b.protect()
-			b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Health: reports, Address: "b:1"})
+			b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Health: reports, Address: "b:1"})
 			if surrendered := b.e.DiskHangs("test"); surrendered == reports {
 				t.Errorf("the replica can report: %t, surrendered: %t", reports, surrendered)
 			}

@@ -107,7 +107,7 @@ func TestLockstepDoesNotWaitForARunThatAnsweredAnotherClient(t *testing.T) {
 				before, a := b.status().Epochs, &b.e.agree
 				b.e.mu.Lock()
 				a.wanted, a.words = raftstate.AlwaysLockstep, netcompare.NewAgreement(aheadBytes)
-				a.stream, a.common, a.begun = b.e.twin.stream, b.e.core.Captured(), b.e.cfg.Now()
+				a.stream, a.common, a.begun = b.e.peer.stream, b.e.core.Captured(), b.e.cfg.Now()
 				b.e.mu.Unlock()
 				for _, client := range test.guest {
 					b.m.guest(func() { b.m.out.Transmit(0, replyTo(client)) })

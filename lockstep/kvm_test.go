@@ -94,7 +94,7 @@ func newRealGuest(t testing.TB, diskBytes int, rings bool) *realGuest {
 		t.Fatal(err)
 	}
 	e, err := New(Config{
-		Guest: "g", Self: partyA, Machine: g.m, Host: g.h, Dial: g.r.listen(t), Disks: func() []Disk { return []Disk{diskFile{f}} },
+		Guest: "g", Self: processA, Machine: g.m, Host: g.h, Dial: g.r.listen(t), Disks: func() []Disk { return []Disk{diskFile{f}} },
 		Silence: time.Minute, // a busy emulated host stalls for longer than the default
 		Console: func(p []byte) {
 			g.mu.Lock()
@@ -238,7 +238,7 @@ func protectRealGuest(t *testing.T, rings bool) {
 	g := newRealGuest(t, 16<<20, rings)
 	g.boot(t)
 	ask(t, g.wire)
-	g.e.SetPeer(ipc.Peer{Party: partyB, Patches: true})
+	g.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true})
 	eventually(t, "protected", func() bool {
 		ask(t, g.wire)
 		return g.status().Mode == "protected"
@@ -253,7 +253,7 @@ func protectRealGuest(t *testing.T, rings bool) {
 		t.Fatalf("no switchover: %+v", g.status())
 	}
 	a := g.h.now()
-	if a.Primary != partyB || a.Base != g.status().EpochCaptured {
+	if a.Primary != processB || a.Base != g.status().EpochCaptured {
 		t.Fatalf("assignment %+v", a)
 	}
 	// What both sides hold is the same, to the byte.
@@ -305,7 +305,7 @@ func BenchmarkAnswer(b *testing.B) {
 			g := newRealGuest(b, 1<<20, false)
 			g.boot(b)
 			if mode == "protected" {
-				g.e.SetPeer(ipc.Peer{Party: partyB, Patches: true})
+				g.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true})
 				eventually(b, "protected", func() bool { return g.status().Mode == "protected" })
 			}
 			took := make([]time.Duration, 0, b.N)

@@ -120,7 +120,7 @@ func (s *stream) lanesFor(ep *epoch) []*checkpoint.LaneWriter {
 }
 
 // runLanes opens the lanes when they are first wanted, and closes them with the stream. The mutex is not held.
-func (t *twin) runLanes(s *stream) {
+func (t *peer) runLanes(s *stream) {
 	for allowed := false; !allowed; {
 		select {
 		case <-s.lanes.wanted:
@@ -157,7 +157,7 @@ func (t *twin) runLanes(s *stream) {
 }
 
 // openLane returns a lane that the replica has accepted. It is closed when ctx ends.
-func (t *twin) openLane(ctx context.Context, s *stream, index int) (*politeConn, *checkpoint.LaneWriter, error) {
+func (t *peer) openLane(ctx context.Context, s *stream, index int) (*politeConn, *checkpoint.LaneWriter, error) {
 	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
 	conn, _, err := t.calls.Ahead(dialing, s.link)
@@ -165,7 +165,7 @@ func (t *twin) openLane(ctx context.Context, s *stream, index int) (*politeConn,
 		return nil, nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = closeAtOnce(conn) })
-	out := &politeConn{Conn: conn, courtesy: t.newCourtesy()}
+	out := &politeConn{Conn: conn, yielder: t.newYielder()}
 	w, hello := checkpoint.NewWriter(out), checkpoint.Lane{Stream: s.id, Index: uint8(index)}
 	_ = conn.SetDeadline(time.Now().Add(handshakeLimit))
 	if err := w.Write(&hello); err != nil {
@@ -182,7 +182,7 @@ func (t *twin) openLane(ctx context.Context, s *stream, index int) (*politeConn,
 }
 
 // lanesLost has a stream replaced by one without lanes. It returns an error if the stream can't be resumed.
-func (t *twin) lanesLost(s *stream, m *checkpoint.LanesLost) error {
+func (t *peer) lanesLost(s *stream, m *checkpoint.LanesLost) error {
 	t.laneBackoff = max(2*t.laneBackoff, laneBackoff)
 	t.lanesFrom, s.lanes.lost = s.lastHeard+t.laneBackoff, true
 	t.e.log.Warn("a parallel connection to the replica failed; using one connection", zap.String("why", m.Reason), zap.Duration("for", t.laneBackoff))

@@ -19,7 +19,7 @@ import (
 type memorySync struct {
 	e       *Engine
 	wish    primaryfsm.MirrorWanted // what the core was told last
-	capable raftstate.Party         // the last peer that supported mirror mode. The daemon may name no peer for a while
+	capable raftstate.ProcessID     // the last peer that supported mirror mode. The daemon may name no peer for a while
 	off     bool                    // epochs carry only disk writes
 	copy    *memoryCopy             // nil: none is in progress
 	discard bool                    // the replica has lost pages of a copy, and forgets them with the next epoch without memory
@@ -42,26 +42,26 @@ func (m *memorySync) mirrorReason(now time.Duration) string {
 	case m.requested(now):
 	case m.e.core.Assignment().Spec.Mode == raftstate.Mirror:
 		return "its mode is mirror"
-	case now < m.e.twin.slow.mirrorUntil:
+	case now < m.e.peer.slow.mirrorUntil:
 		return tooSlow
 	}
 	return ""
 }
 
 // replica is the process that gets the next epoch, as far as is known.
-func (m *memorySync) replica() raftstate.Party {
-	if s := m.e.twin.stream; s != nil {
-		return s.party
+func (m *memorySync) replica() raftstate.ProcessID {
+	if s := m.e.peer.stream; s != nil {
+		return s.processID
 	}
-	return cmp.Or(m.e.core.Entitled(), m.e.twin.calls.Peer().Party)
+	return cmp.Or(m.e.core.Entitled(), m.e.peer.calls.Peer().ProcessID)
 }
 
 // decide tells the core whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
-	peer := m.e.twin.calls.Peer()
-	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.Party != m.replica()}
-	if peer.Mirrors && peer.Party == m.replica() {
-		m.capable = peer.Party
+	peer := m.e.peer.calls.Peer()
+	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.ProcessID != m.replica()}
+	if peer.Mirrors && peer.ProcessID == m.replica() {
+		m.capable = peer.ProcessID
 	}
 	if r := m.replica(); r.IsZero() || r == m.capable {
 		wish.Why = m.mirrorReason(now)
@@ -75,7 +75,7 @@ func (m *memorySync) decide(now time.Duration) {
 // tick is called once a pulse.
 func (m *memorySync) tick(now time.Duration) {
 	m.decide(now)
-	if m.e.core.Mirrored() && m.complete() && len(m.e.twin.flight.epochs) == 0 {
+	if m.e.core.Mirrored() && m.complete() && len(m.e.peer.flight.epochs) == 0 {
 		m.e.epochs.End() // ProtectMemory names an epoch, and an idle guest ends none
 		m.e.kick()
 	}
@@ -83,7 +83,7 @@ func (m *memorySync) tick(now time.Duration) {
 
 // follow runs after each step of the core.
 func (m *memorySync) follow() {
-	s := m.e.twin.stream
+	s := m.e.peer.stream
 	switch {
 	case !m.off && !m.e.core.NeedsMemory():
 		if m.stop(); s != nil && s.fill != nil {
@@ -97,7 +97,7 @@ func (m *memorySync) follow() {
 }
 
 func (m *memorySync) wake() {
-	if s := m.e.twin.stream; s != nil {
+	if s := m.e.peer.stream; s != nil {
 		select {
 		case s.memoryWork <- struct{}{}:
 		default:
@@ -115,8 +115,8 @@ func (m *memorySync) repairing() bool { return m.e.core.FetchesPages() || m.e.re
 
 // staged reports whether the replica becomes a mirror before it gets the memory. Before level 4: it may not.
 func (m *memorySync) staged() bool {
-	peer := m.e.twin.calls.Peer()
-	return peer.Staged && peer.Party == m.replica()
+	peer := m.e.peer.calls.Peer()
+	return peer.Staged && peer.ProcessID == m.replica()
 }
 
 // pauseless reports that the running epoch ends without a capture.
@@ -157,7 +157,7 @@ func (m *memorySync) pagesLost() {
 // run does the slow parts for as long as a stream lasts: it switches dirty logging, and copies. The mutex is not held.
 func (m *memorySync) run(s *stream) {
 	for {
-		m.e.twin.relaxLogging()
+		m.e.peer.relaxLogging()
 		c, err := m.startCopy()
 		if c != nil {
 			err = c.run(s)
@@ -182,11 +182,11 @@ func (m *memorySync) copyFailed(s *stream, err error) {
 	bad := (*initialsync.UnreadablePage)(nil)
 	machine, ok := m.e.cfg.Machine.(mender)
 	if !ok || !errors.As(err, &bad) {
-		m.e.twin.fillFailed(s, err)
+		m.e.peer.fillFailed(s, err)
 		return
 	}
 	machine.FoundDamaged(bad.Page)
-	m.e.twin.relaxLogging()
+	m.e.peer.relaxLogging()
 	for machine.StillDamaged(bad.Page) {
 		select {
 		case <-time.After(time.Second):
@@ -209,12 +209,12 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 	if err := e.cfg.Machine.Rewatch(); err != nil {
 		return nil, fmt.Errorf("start dirty logging: %w", err)
 	}
-	e.twin.provide()
+	e.peer.provide()
 	c = newMemoryCopy(e, false)
 	e.log.Info("copying the guest's memory to the mirror", zap.Int("used_pages", c.used))
 	e.mu.Lock()
 	defer e.unlock()
-	if e.twin.logging = true; !m.copyDue() { // the core may have changed its mind
+	if e.peer.logging = true; !m.copyDue() { // the core may have changed its mind
 		m.wake()
 		return nil, nil
 	}
@@ -224,24 +224,24 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 }
 
 func (m *memorySync) facts(now time.Duration) (all []ipc.Fact) {
-	s, peer := m.e.twin.live(), m.e.twin.calls.Peer()
+	s, peer := m.e.peer.live(), m.e.peer.calls.Peer()
 	if s == nil {
 		return nil
 	}
 	switch why := m.mirrorReason(now); {
-	case why != "" && s.party == peer.Party && peer.Address != "" && !peer.Mirrors:
-		all = append(all, ipc.Fact{Kind: ipc.FactNoMirror, Host: s.party.Host})
+	case why != "" && s.processID == peer.ProcessID && peer.Address != "" && !peer.Mirrors:
+		all = append(all, ipc.Fact{Kind: ipc.FactNoMirror, Host: s.processID.Host})
 	case why == tooSlow:
-		all = append(all, ipc.Fact{Kind: ipc.FactFallback, Host: s.party.Host, Text: why, Until: ipc.At(time.Now().Add(m.e.twin.slow.mirrorUntil - now))})
+		all = append(all, ipc.Fact{Kind: ipc.FactFallback, Host: s.processID.Host, Text: why, Until: ipc.At(time.Now().Add(m.e.peer.slow.mirrorUntil - now))})
 	}
 	if m.e.core.Mirrored() && m.e.core.NeedsMemory() {
-		all = append(all, ipc.Fact{Kind: ipc.FactMemoryCopy, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactMemoryCopy, Host: s.processID.Host})
 	}
 	if now < m.restart {
-		all = append(all, ipc.Fact{Kind: ipc.FactRestart, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactRestart, Host: s.processID.Host})
 	}
 	if m.e.core.Mirrored() && m.requested(now) && now >= m.mirror {
-		all = append(all, ipc.Fact{Kind: ipc.FactSwitchover, Host: s.party.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactSwitchover, Host: s.processID.Host})
 	}
 	return all
 }

@@ -45,7 +45,7 @@ func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
 
 // active reports that there is a copy, and that it waits neither for the disks nor for its turn.
 func (c *memoryCopy) active() bool {
-	return c != nil && c.e.core.Mirrored() && c.e.twin.live() != nil && !c.e.twin.progress.waiting
+	return c != nil && c.e.core.Mirrored() && c.e.peer.live() != nil && !c.e.peer.progress.waiting
 }
 
 func (c *memoryCopy) throttles() bool { return c.active() && c.rounds.Throttles() }
@@ -91,7 +91,7 @@ func (c *memoryCopy) load(ep *epoch, spoke bool) {
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
 	c.now = now
 	inFlight := 0
-	for _, o := range c.e.twin.flight.epochs {
+	for _, o := range c.e.peer.flight.epochs {
 		if o.source == c.fill {
 			inFlight++
 		}
@@ -147,7 +147,7 @@ func (c *memoryCopy) run(s *stream) error {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() { defer close(done); c.throttle(quit) }()
 	defer func() { close(quit); <-done }()
-	courtesy := c.e.twin.newCourtesy()
+	yielder := c.e.peer.newYielder()
 	for !c.fill.Over() {
 		copied, err := c.fill.Copy(nil)
 		if err == nil && !copied {
@@ -156,7 +156,7 @@ func (c *memoryCopy) run(s *stream) error {
 		if err != nil {
 			return err
 		}
-		if courtesy.GiveWay(); copied {
+		if yielder.GiveWay(); copied {
 			c.fill.Poke()
 		}
 		select {

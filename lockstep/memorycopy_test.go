@@ -55,7 +55,7 @@ type stagedBench struct {
 	next  int
 }
 
-var stagedPeer = ipc.Peer{Party: partyB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
+var stagedPeer = ipc.Peer{ProcessID: processB, Address: "b:1", Patches: true, Mirrors: true, Staged: true}
 
 // whileCopying runs a test from the moment at which the guest is mirrored, and then compares the copies.
 func whileCopying(t *testing.T, pagesPerSecond int64, test func(*testing.T, *stagedBench)) {
@@ -216,7 +216,7 @@ func TestStreamDoesNotResumeWithAHugeEpoch(t *testing.T) {
 		b.e.cfg.Machine = hugeMachine{b.m}
 		b.begin()
 		b.e.SetPeer(stagedPeer)
-		if b.untilMode("protected"); !b.e.twin.outgrown() {
+		if b.untilMode("protected"); !b.e.peer.outgrown() {
 			t.Error("a stream would resume while output waits")
 		}
 		term := b.status().Term

@@ -68,7 +68,7 @@ func (e *Engine) diskChanged(w checkpoint.DiskWrite) (mirrored bool) {
 		return false
 	}
 	e.mirror.add(w)
-	e.twin.wrote(&w)
+	e.peer.wrote(&w)
 	e.kick()
 	return true
 }

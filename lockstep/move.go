@@ -30,7 +30,7 @@ type move struct {
 
 // goBack has a stream move to a better link, once the replica has answered there: who had left the other link would have none
 // if that one failed just then. It also replaces a stream that has lost its lanes.
-func (t *twin) goBack(s *stream, p ipc.Peer) {
+func (t *peer) goBack(s *stream, p ipc.Peer) {
 	ctx, cancel := context.WithTimeout(t.e.ctx, backLimit)
 	defer cancel()
 	c, err := t.calls.Call(ctx, p)
@@ -50,7 +50,7 @@ func (t *twin) goBack(s *stream, p ipc.Peer) {
 
 // watchLinks looks at the links once a pulse: probes run where there are several, news is told, and a stream leaves
 // a link that fails, or goes back to a better one.
-func (t *twin) watchLinks(now time.Duration) {
+func (t *peer) watchLinks(now time.Duration) {
 	if t.e.over {
 		return
 	}
@@ -69,7 +69,7 @@ func (t *twin) watchLinks(now time.Duration) {
 }
 
 // watchStream decides whether a stream stays on its link.
-func (t *twin) watchStream(s *stream, now time.Duration) {
+func (t *peer) watchStream(s *stream, now time.Duration) {
 	before := s.bytesAcked
 	if p, ok := s.delivered(now); !ok || p {
 		s.lastDelivered, s.stuckPulses = now, 0
@@ -102,14 +102,14 @@ func (t *twin) watchStream(s *stream, now time.Duration) {
 	}
 }
 
-func (t *twin) callAgain(s *stream) {
+func (t *peer) callAgain(s *stream) {
 	t.calling = true
 	peer := t.calls.Peer()
 	t.e.wg.Go(func() { t.goBack(s, peer) })
 }
 
 // move has a stream go on over another link. why says what is wrong with its own; empty: it is only the second choice.
-func (t *twin) move(s *stream, now time.Duration, why string) {
+func (t *peer) move(s *stream, now time.Duration, why string) {
 	if why != "" {
 		s.links.Failed(s.link, now, why)
 	}
@@ -120,7 +120,7 @@ func (t *twin) move(s *stream, now time.Duration, why string) {
 }
 
 // moveFailed gives a move up: the stream is lost.
-func (t *twin) moveFailed(why string) {
+func (t *peer) moveFailed(why string) {
 	m := t.moving
 	t.endMove()
 	if m.why != "" {
@@ -131,7 +131,7 @@ func (t *twin) moveFailed(why string) {
 
 // nextLink reports that a stream has just left its link, and that the next one is to be called at once. A call that has
 // failed ends that.
-func (t *twin) nextLink(up bool, err error) bool {
+func (t *peer) nextLink(up bool, err error) bool {
 	t.e.mu.Lock()
 	defer t.e.unlock()
 	if t.moving != nil && !up {
@@ -140,7 +140,7 @@ func (t *twin) nextLink(up bool, err error) bool {
 	return t.moving != nil
 }
 
-func (t *twin) endMove() {
+func (t *peer) endMove() {
 	if m := t.moving; m != nil {
 		t.moving = nil
 		go m.old.Close() // TLS may want to say goodbye on a link that takes nothing
@@ -148,9 +148,9 @@ func (t *twin) endMove() {
 	t.calls.Drop()
 }
 
-// mayMove reports whether a stream whose connection broke may go on elsewhere. Where it was the twin that ended, the next
-// call says so at once. The twin of a switchover ends it as a rule, and has no time for calls then.
-func (t *twin) mayMove(s *stream, err error) bool {
+// mayMove reports whether a stream whose connection broke may go on elsewhere. Where it was the peer that ended, the next
+// call says so at once. The peer of a switchover ends it as a rule, and has no time for calls then.
+func (t *peer) mayMove(s *stream, err error) bool {
 	select {
 	case <-s.closed:
 		return false // this side did not want it any more
@@ -160,7 +160,7 @@ func (t *twin) mayMove(s *stream, err error) bool {
 }
 
 // vanishes reports that the replica was heard on its only link while nothing that was sent arrived. Where there are several links, probes tell of it.
-func (t *twin) vanishes(s *stream, now time.Duration) bool {
+func (t *peer) vanishes(s *stream, now time.Duration) bool {
 	delivered := max(s.lastDelivered, s.links.Awake(now))
 	// Time alone is no evidence: on a busy host the pulse is late, and may then find data that was sent a moment ago.
 	return s.links.Len() == 1 && !t.e.over && s.stuckPulses >= 2 && s.lastHeard-delivered > t.cfg.Silence/2

@@ -77,13 +77,13 @@ func (c *linkedConn) Delivered() (uint64, bool) {
 	return c.sent, c.lost
 }
 
-// twoLinks is a protected guest whose twin is reached over two links.
+// twoLinks is a protected guest whose peer is reached over two links.
 func twoLinks(t *testing.T) (b *bench, first, second *fakeLink) {
 	b = newBench(t, 0)
 	first, second = &fakeLink{}, &fakeLink{}
 	b.r.links = map[string]*fakeLink{"b:1": first, "b:2": second}
 	b.begin()
-	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1", Also: []string{"b:2"}})
+	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1", Also: []string{"b:2"}})
 	b.untilMode("protected")
 	b.until("both links are good", func() bool {
 		s := b.status().Links
@@ -192,8 +192,8 @@ func TestAllLinksCut(t *testing.T) {
 	})
 }
 
-// A twin that ends is no broken link: the next call says so, and nobody waits.
-func TestTwinEnds(t *testing.T) {
+// A peer that ends is no broken link: the next call says so, and nobody waits.
+func TestPeerEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, _, _ := twoLinks(t)
 		b.r.get(func() { b.r.gone = true })
@@ -246,7 +246,7 @@ func TestFullPacketsVanish(t *testing.T) {
 	})
 }
 
-// oneLink is a protected guest whose twin is reached over a single link, of which this host knows what arrives.
+// oneLink is a protected guest whose peer is reached over a single link, of which this host knows what arrives.
 func oneLink(t *testing.T) (*bench, *fakeLink) {
 	b, l := newBench(t, 0), &fakeLink{}
 	b.r.links = map[string]*fakeLink{"b:1": l}

@@ -23,7 +23,7 @@ func (e *Engine) Assigned(a raftstate.Assignment) {
 	e.mu.Lock()
 	defer e.unlock()
 	if a.Term >= e.core.Term() {
-		e.twin.slow.bear(a.Spec)
+		e.peer.slow.bear(a.Spec)
 		e.agree.assigned(a.Spec)
 	}
 	e.step(primaryfsm.Assigned{Assignment: a})
@@ -64,7 +64,7 @@ func (e *Engine) EndEpoch() {
 	e.mu.Lock()
 	sealed, from := e.sealed, e.core.Captured()
 	for {
-		if e.twin.live() == nil || e.over || e.epochs.Ordered() != epochs.Run || e.core.Captured() > from {
+		if e.peer.live() == nil || e.over || e.epochs.Ordered() != epochs.Run || e.core.Captured() > from {
 			e.mu.Unlock()
 			return
 		}
@@ -85,17 +85,17 @@ func (e *Engine) Kill(why string) { e.feed(primaryfsm.Killed{Why: why}) }
 
 // CallAhead makes a connection to the replica over which its new primary can call this host after a switchover. A handshake takes a while, and
 // the guest's output would wait for it. Without a stream there is nothing to switch to, and it returns nil.
-func (e *Engine) CallAhead(ctx context.Context) (net.Conn, raftstate.Party, error) {
+func (e *Engine) CallAhead(ctx context.Context) (net.Conn, raftstate.ProcessID, error) {
 	e.mu.Lock()
-	s := e.twin.live()
+	s := e.peer.live()
 	e.mu.Unlock()
 	if s == nil {
-		return nil, raftstate.Party{}, nil
+		return nil, raftstate.ProcessID{}, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.ctx, cancel)() // a process that ends does not wait for it
-	return e.twin.calls.Ahead(ctx, s.link)
+	return e.peer.calls.Ahead(ctx, s.link)
 }
 
 // RequestMemory has the guest's memory replicated for the time of a lease, whatever its mode. 0 withdraws the request.
@@ -129,11 +129,11 @@ func (e *Engine) Switchover() {
 	}
 }
 
-// SetPeer says where the would-be replica listens; a zero Party: there is none.
+// SetPeer says where the would-be replica listens; a zero ProcessID: there is none.
 func (e *Engine) SetPeer(p ipc.Peer) {
 	e.mu.Lock()
 	defer e.unlock()
-	if e.twin.setPeer(p) {
+	if e.peer.setPeer(p) {
 		e.later = append(e.later, e.cfg.Host.Changed)
 	}
 }

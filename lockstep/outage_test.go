@@ -27,16 +27,16 @@ func TestLogOfALongOutage(t *testing.T) {
 		b := newBench(t, 0)
 		c := &counted{}
 		b.e.log = logging.Thin(zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), c, zap.InfoLevel))).
-			With(zap.String("guest", "ehr"), zap.Stringer("party", partyA))
+			With(zap.String("guest", "ehr"), zap.Stringer("party", processA))
 		attempts := 0
 		b.r.called = func(context.Context, Route) (net.Conn, error) {
 			attempts++
 			return nil, fmt.Errorf("dial tcp 10.78.2.1:41881: connect: network is unreachable (after %v)", time.Duration(attempts))
 		}
-		b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
+		b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: processA})
 		b.begin()
 		b.e.MarkerDurable(b.h.now().Term)
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "10.78.2.1:41881"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "10.78.2.1:41881"})
 		time.Sleep(20 * time.Minute)
 		synctest.Wait()
 		b.close()

@@ -30,13 +30,13 @@ func TestOnlyAReplicaThatReadsPatchesGetsThem(t *testing.T) {
 			b := newBench(t, 0)
 			b.protect()
 			b.changeAndReply(40)
-			b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1", Patches: reads})
+			b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1", Patches: reads})
 			b.e.mu.Lock()
-			b.e.twin.flight.spare = nil
+			b.e.peer.flight.spare = nil
 			b.e.mu.Unlock()
 			b.changeAndReply(40)
 			b.e.mu.Lock()
-			used := b.e.twin.flight.spare
+			used := b.e.peer.flight.spare
 			if patched := len(used) > 0 && (&epoch{Epoch: checkpoint.Epoch{Patches: used[0]}}).brings(40); patched != reads {
 				t.Errorf("it reads patches: %t; the page was patched: %t", reads, patched)
 			}

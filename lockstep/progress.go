@@ -30,7 +30,7 @@ type progressSample struct {
 	wire, total, done, left uint64
 }
 
-func (t *twin) sampleProgress(now time.Duration) progressSample {
+func (t *peer) sampleProgress(now time.Duration) progressSample {
 	s := progressSample{at: now, wire: t.e.stats.wireBytes}
 	if c := t.e.memory.copy; c != nil {
 		s.done, s.left = uint64(c.sent)*checkpoint.PageSize, uint64(c.left())*checkpoint.PageSize
@@ -43,7 +43,7 @@ func (t *twin) sampleProgress(now time.Duration) progressSample {
 }
 
 // trackProgress is called once a pulse, and for a status.
-func (t *twin) trackProgress(s *stream, now time.Duration) {
+func (t *peer) trackProgress(s *stream, now time.Duration) {
 	p := &t.progress
 	source := s.fill
 	if c := t.e.memory.copy; c != nil {
@@ -64,7 +64,7 @@ func (t *twin) trackProgress(s *stream, now time.Duration) {
 	}
 }
 
-func (t *twin) progressStatus(status *ipc.Status) {
+func (t *peer) progressStatus(status *ipc.Status) {
 	p, s, now := &t.progress, t.live(), t.cfg.Now()
 	if s == nil {
 		return
@@ -73,7 +73,7 @@ func (t *twin) progressStatus(status *ipc.Status) {
 		return
 	}
 	last := t.sampleProgress(now)
-	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.party.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
+	sync := &ipc.Sync{Stage: ipc.StageDisks, To: s.processID.Host, Waiting: p.waiting, TakesTurn: now-p.began >= turnAfter}
 	status.Sync, status.SyncTotal, status.SyncDone = sync, last.total, last.total-last.left
 	if c := t.e.memory.copy; c != nil {
 		sync.Stage, sync.Round, sync.TakesTurn = ipc.StageMemory, c.rounds.Done+1, sync.TakesTurn && !c.rounds.Exhausted()

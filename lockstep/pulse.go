@@ -41,7 +41,7 @@ func (e *Engine) gapAt(now time.Duration) bool {
 	}
 	e.log.Warn("this process was stalled", zap.Duration("for", now-e.lastPulse))
 	e.lastPulse = now
-	e.twin.stoodStill(now)
+	e.peer.stoodStill(now)
 	e.step(primaryfsm.OwnGap{})
 	return true
 }
@@ -69,7 +69,7 @@ func (e *Engine) tick() {
 			e.step(primaryfsm.SwitchoverExpired{})
 		}
 	}
-	e.twin.tick(now)
+	e.peer.tick(now)
 	e.memory.tick(now)
 	e.agree.tick(now)
 }
@@ -80,7 +80,7 @@ func (e *Engine) measure() (again time.Duration) {
 	defer e.unlock()
 	now, c, epoch := e.cfg.Now(), e.memory.copy, e.core.Captured()
 	switch {
-	case e.over || e.twin.live() == nil:
+	case e.over || e.peer.live() == nil:
 	case !e.memory.complete():
 		e.epochs.Measured(e.epochFacts(), 0, now)
 		if c != nil && now-c.countedAt >= progressEvery {

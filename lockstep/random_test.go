@@ -54,7 +54,7 @@ func randomSchedule(t *testing.T, seed uint64) {
 		}
 	}
 	b.begin()
-	b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
+	b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})
 	sent := 0
 	for range 150 + rng.IntN(250) {
 		switch rng.IntN(24) {

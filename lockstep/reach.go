@@ -17,23 +17,23 @@ var errUnwanted = errors.New("the replica refuses")
 // reach is whether there is a stream to the replica, and why the last attempt has failed. What is over is forgotten: a failure once a stream is
 // there, or once the replica is another one or none.
 type reach struct {
-	named  raftstate.Party // the replica's process, as the daemon says; nobody: there is none
-	joined raftstate.Party // to which there is a stream
-	cause  string          // of the last failure; empty: none since the process was named, or since the last stream
+	named  raftstate.ProcessID // the replica's process, as the daemon says; nobody: there is none
+	joined raftstate.ProcessID // to which there is a stream
+	cause  string              // of the last failure; empty: none since the process was named, or since the last stream
 	why    string
 }
 
-func (r *reach) meet(p raftstate.Party) {
+func (r *reach) meet(p raftstate.ProcessID) {
 	if r.named != p {
 		r.named, r.cause, r.why = p, "", ""
 	}
 }
 
-func (r *reach) up(p raftstate.Party) { r.joined, r.cause, r.why = p, "", "" }
+func (r *reach) up(p raftstate.ProcessID) { r.joined, r.cause, r.why = p, "", "" }
 
 // failed takes the end of a stream, or of an attempt to make one.
-func (r *reach) failed(p raftstate.Party, wasUp bool, err error) {
-	r.joined = raftstate.Party{}
+func (r *reach) failed(p raftstate.ProcessID, wasUp bool, err error) {
+	r.joined = raftstate.ProcessID{}
 	if p != r.named {
 		return
 	}
@@ -73,14 +73,14 @@ func brief(err error) string {
 
 // facts are what the engine knows of why its guest is as it is. e.mu is held.
 func (e *Engine) facts() []ipc.Fact {
-	all := append(e.core.Facts(), e.twin.reach.facts()...)
+	all := append(e.core.Facts(), e.peer.reach.facts()...)
 	now := e.cfg.Now()
-	if why := e.twin.slow.resting(now); why != "" && !e.over && e.core.Mode() == "solo" {
-		all = append(all, ipc.Fact{Kind: ipc.FactReplicaOff, Host: e.twin.slow.host, Text: why, Until: ipc.At(time.Now().Add(e.twin.slow.until - now))})
+	if why := e.peer.slow.resting(now); why != "" && !e.over && e.core.Mode() == "solo" {
+		all = append(all, ipc.Fact{Kind: ipc.FactReplicaOff, Host: e.peer.slow.host, Text: why, Until: ipc.At(time.Now().Add(e.peer.slow.until - now))})
 	}
 	if e.waits() {
-		all = append(all, ipc.Fact{Kind: ipc.FactCatchUp, Host: e.twin.reach.joined.Host})
+		all = append(all, ipc.Fact{Kind: ipc.FactCatchUp, Host: e.peer.reach.joined.Host})
 	}
-	all = append(all, e.twin.health.facts()...)
+	all = append(all, e.peer.health.facts()...)
 	return append(all, e.memory.facts(now)...)
 }

@@ -16,7 +16,7 @@ import (
 
 // A failure is told for as long as it holds: not once there is a stream, nor once the replica is another one or none.
 func TestReachForgetsWhatIsOver(t *testing.T) {
-	b, next := raftstate.Party{Host: "b", Incarnation: 2}, raftstate.Party{Host: "b", Incarnation: 3}
+	b, next := raftstate.ProcessID{Host: "b", Incarnation: 2}, raftstate.ProcessID{Host: "b", Incarnation: 3}
 	refused := &net.OpError{Op: "dial", Net: "tcp", Addr: &net.TCPAddr{IP: net.IPv4(10, 1, 0, 2), Port: 4001}, Err: syscall.ECONNREFUSED}
 	var r reach
 	is := func(when, want string) {
@@ -48,7 +48,7 @@ func TestReachForgetsWhatIsOver(t *testing.T) {
 	is("a call to the one before fails late", "no-stream b  ")
 	r.failed(next, false, context.DeadlineExceeded)
 	is("it does not answer", "no-stream b unreachable context deadline exceeded")
-	r.meet(raftstate.Party{})
+	r.meet(raftstate.ProcessID{})
 	is("nobody is named any more", "")
 }
 
@@ -68,7 +68,7 @@ func TestWhyThereIsNoStream(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.refuse = "no kernel"
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.until("the refusal shows", func() bool {
 			return strings.Contains(b.status().Detail, "no checkpoint stream to the replica on b: the replica refuses: no kernel")
 		})

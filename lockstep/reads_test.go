@@ -61,7 +61,7 @@ func TestFetchBlocksWithoutAReplica(t *testing.T) {
 		if _, done := b.read(0, 4096); <-done == nil {
 			t.Error("read from nowhere")
 		}
-		b.e.SetPeer(ipc.Peer{Party: partyB, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Address: "b:1"})
 		b.untilMode("protected")
 		b.h.setSilent(true)
 		b.r.get(func() { b.r.deaf, b.r.gone = true, true })
@@ -124,7 +124,7 @@ func TestReplicaThatAcknowledgesNothing(t *testing.T) {
 		b.r.setKeep(true)
 		b.m.send("someone waits")
 		b.until("it has left", func() bool { return len(b.m.left()) == 1 })
-		if a := b.h.now(); a.Mode != "solo" || a.Primary != partyA {
+		if a := b.h.now(); a.Mode != "solo" || a.Primary != processA {
 			t.Errorf("%+v", a)
 		}
 		for range 200 { // whatever it says, or does not, from now on

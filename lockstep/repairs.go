@@ -90,7 +90,7 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 			continue // the answer is of another epoch than the question
 		}
 		r.pages.Found(page, now)
-		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.twin.brings(page), Needed: !f.Optional})
+		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.peer.brings(page), Needed: !f.Optional})
 		return
 	}
 }
@@ -112,11 +112,11 @@ func (r *repairs) look(page int) (damaged, dirty bool) {
 
 // fetch is primaryfsm.Fetch.
 func (r *repairs) fetch(a primaryfsm.Fetch) {
-	e, s := r.e, r.e.twin.stream
+	e, s := r.e, r.e.peer.stream
 	switch {
 	case s == nil || s.id != a.Stream:
 	case a.Epoch <= e.core.Acked(): // not behind an epoch that is being sent: somebody may stand still
-		e.later = append(e.later, func() { e.twin.write(s, &checkpoint.PagesWanted{Epoch: a.Epoch, Pages: []uint32{a.Page}}) })
+		e.later = append(e.later, func() { e.peer.write(s, &checkpoint.PagesWanted{Epoch: a.Epoch, Pages: []uint32{a.Page}}) })
 	default:
 		s.questions.AskPage(a.Page, a.Epoch)
 		s.poke()
@@ -186,7 +186,7 @@ func (r *repairs) read(disk int, p []byte, offset int64) error {
 
 // fetchBlocks is primaryfsm.FetchBlocks.
 func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
-	s := r.e.twin.stream
+	s := r.e.peer.stream
 	if s == nil || s.id != a.Stream {
 		return
 	}

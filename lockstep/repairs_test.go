@@ -79,7 +79,7 @@ func TestDirtyPageSurrenders(t *testing.T) {
 		if o := <-b.h.ended; o != primaryfsm.Lost {
 			t.Errorf("ended: %v", o)
 		}
-		if a := b.h.now(); a.Primary != partyB {
+		if a := b.h.now(); a.Primary != processB {
 			t.Errorf("%+v", a)
 		}
 		b.m.guest(func() {})

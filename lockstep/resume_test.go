@@ -45,7 +45,7 @@ func TestAFillThatHasNotArrivedBeginsAnew(t *testing.T) {
 		b := newBench(t, 0)
 		b.r.keepWhole = true
 		b.begin()
-		b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})
 		b.until("a whole epoch has been sent", func() bool {
 			var whole bool
 			b.r.get(func() { whole = b.r.whole })
@@ -101,8 +101,8 @@ func TestAnAcknowledgementOfSomethingElse(t *testing.T) {
 func TestFirstWritesAfterASwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1<<20)
-		b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: partyA})
-		b.h.apply(raftstate.Command{Kind: raftstate.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: partyA, Other: partyB, Epoch: 41})
+		b.h.apply(raftstate.Command{Kind: raftstate.Mark, Guest: "g", Term: b.h.now().Term, By: processA})
+		b.h.apply(raftstate.Command{Kind: raftstate.Protect, Guest: "g", ID: "p", Term: b.h.now().Term, By: processA, Other: processB, Epoch: 41})
 		copy(b.r.ram.Bytes(), b.m.ram.Bytes())
 		copy(b.r.disks[0].data, b.m.disks[0].data)
 		b.r.last, b.r.sum, b.r.whole = 41, checkpoint.Digest{1}, true
@@ -115,7 +115,7 @@ func TestFirstWritesAfterASwitchover(t *testing.T) {
 		}
 		b.m.guest(func() { b.m.writePage(9, 99) })
 		b.m.writeDisk(0, 8192, []byte("written first"))
-		b.e.SetPeer(ipc.Peer{Party: partyB, Patches: true, Address: "b:1"})
+		b.e.SetPeer(ipc.Peer{ProcessID: processB, Patches: true, Address: "b:1"})
 		b.m.send("said first")
 		b.until("the frame has left", func() bool { return len(b.m.left()) == 1 })
 		b.settled()

@@ -88,19 +88,19 @@ func (s *slowness) backOff(now time.Duration) time.Duration {
 }
 
 // drains reports that the oldest epoch is late only because the link is slow. That is for the guest's policy on a slow replica to decide.
-func (t *twin) drains(s *stream, now, limit time.Duration) bool {
+func (t *peer) drains(s *stream, now, limit time.Duration) bool {
 	return now-max(cmp.Or(t.flight.epochs[0].sentAt, s.lastProgress), s.lastDrained) <= limit
 }
 
 // fallBack makes the replica a mirror for a while, if the guest's policy says so.
-func (t *twin) fallBack(now time.Duration) {
+func (t *peer) fallBack(now time.Duration) {
 	if t.slow.mirrorAfter != 0 && !t.e.memory.off && now >= t.slow.mirrorUntil {
 		t.slow.mirrorUntil = t.slow.backOff(now)
 	}
 }
 
 // bearSlowness has the guest go on without a replica that it has waited for long enough, and reports that it does.
-func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
+func (t *peer) bearSlowness(s *stream, now time.Duration) bool {
 	waits := t.e.waits() || t.health.delaysOutput() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
 	throttled := t.e.memory.copy.throttles() && !t.e.memory.requested(now)
 	waited := t.slow.count(now, waits || throttled)
@@ -132,7 +132,7 @@ func (t *twin) bearSlowness(s *stream, now time.Duration) bool {
 }
 
 // endRest calls the replica again when its time has come.
-func (t *twin) endRest(now time.Duration) {
+func (t *peer) endRest(now time.Duration) {
 	if t.slow.until == 0 || now < t.slow.until {
 		return
 	}
@@ -148,6 +148,6 @@ func (e *Engine) Release() {
 	if !e.core.Steady() {
 		return
 	}
-	e.twin.slow.until, e.twin.slow.why = e.cfg.Now()+releaseRest, "the replica was released"
+	e.peer.slow.until, e.peer.slow.why = e.cfg.Now()+releaseRest, "the replica was released"
 	e.step(primaryfsm.Shed{Why: "another host is to have the replica"})
 }

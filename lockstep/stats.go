@@ -163,7 +163,7 @@ func (e *Engine) Status(s *ipc.Status) {
 	s.Heals, s.Resent, s.Scrubbed, s.Diverged = e.stats.heals, e.stats.resent, e.stats.scrubbed, e.stats.diverged
 	s.DiskResent, s.DiskScrubbed, s.DiskDiverged = e.stats.diskResent, e.stats.diskScrubbed, e.stats.diskDiverged
 	s.FramesHeld, s.Lockstep = e.out.Held(), e.agree.status()
-	e.twin.status(s)
+	e.peer.status(s)
 	s.TimingsUs = e.stats.timings(&fresh)
 	s.Histograms = map[string]ipc.Histogram{ipc.HistogramPause: e.stats.pause, ipc.HistogramLatency: e.stats.waits.measured}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// Standstill is the machine of a guest that is suspended, beside its memory and disks.
-type Standstill struct {
+// SuspendedState is the machine of a guest that is suspended, beside its memory and disks.
+type SuspendedState struct {
 	State []byte        // for Machine.LoadState; nil: the guest may still run
 	At    time.Duration // when it was taken, on the clock of Config.Now
 }
@@ -26,16 +26,16 @@ func (e *Engine) Suspend() {
 	}
 }
 
-// Standstill returns what a suspended guest's machine was when it stood still.
-func (e *Engine) Standstill() Standstill {
+// SuspendedState returns what a suspended guest's machine was when it stood still.
+func (e *Engine) SuspendedState() SuspendedState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.standstill
 }
 
-// keepStandstill is the end of a pause of a guest that is to be suspended. A lone guest has no final epoch that would hold its state. e.mu is held.
-func (e *Engine) keepStandstill(p Pause) {
-	e.standstill = Standstill{}
+// saveSuspendedState is the end of a pause of a guest that is to be suspended. A lone guest has no final epoch that would hold its state. e.mu is held.
+func (e *Engine) saveSuspendedState(p Pause) {
+	e.standstill = SuspendedState{}
 	if e.epochs.Ordered() != epochs.Stand {
 		return
 	}
@@ -44,5 +44,5 @@ func (e *Engine) keepStandstill(p Pause) {
 		e.step(primaryfsm.Faulty{Why: "the guest can't be suspended: " + err.Error(), Cause: raftstate.CauseHost})
 		return
 	}
-	e.standstill = Standstill{State: state, At: e.cfg.Now()}
+	e.standstill = SuspendedState{State: state, At: e.cfg.Now()}
 }

@@ -25,7 +25,7 @@ func TestSuspendKeepsTheLastState(t *testing.T) {
 			if o := <-b.h.ended; o != primaryfsm.Stopped || !a.Suspended.Stands() || (len(a.Suspended.Writing) == 2) != protected {
 				t.Fatalf("protected %t: ended %v, %+v", protected, o, a)
 			}
-			if got := b.e.Standstill().State; got == nil || string(got) != b.m.state() || !slices.Equal(b.m.left(), []string{"last words"}) {
+			if got := b.e.SuspendedState().State; got == nil || string(got) != b.m.state() || !slices.Equal(b.m.left(), []string{"last words"}) {
 				t.Errorf("protected %t: the state is %q, and %q has left", protected, got, b.m.left())
 			}
 			b.close()

@@ -9,11 +9,11 @@ import (
 )
 
 // synchronize is the goroutine that copies the guest to a replica, until everything has been sent or the stream ends.
-func (t *twin) synchronize(s *stream, f *initialsync.Fill) {
+func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
 	go f.Settle()
 	var buf []byte
 	var pauses bool // the replica supports DigestFlow
-	courtesy := t.newCourtesy()
+	yielder := t.newYielder()
 	for {
 		select {
 		case <-f.Wake():
@@ -27,7 +27,7 @@ func (t *twin) synchronize(s *stream, f *initialsync.Fill) {
 			t.e.mu.Lock()
 			waiting, peer := t.progress.waiting, t.calls.Peer()
 			t.e.mu.Unlock()
-			if pauses = pauses || peer.Queries && peer.Party == s.party; pauses {
+			if pauses = pauses || peer.Queries && peer.ProcessID == s.processID; pauses {
 				if m := f.Flow(); m != nil {
 					t.write(s, m)
 				}
@@ -43,7 +43,7 @@ func (t *twin) synchronize(s *stream, f *initialsync.Fill) {
 				t.fillFailed(s, err)
 				return
 			}
-			courtesy.GiveWay()
+			yielder.GiveWay()
 			t.e.mu.Lock()
 			full := t.e.mirror.copyFull(t.cfg.WriteBytes) // the next epoch comes first
 			t.e.mu.Unlock()
@@ -66,7 +66,7 @@ func (t *twin) synchronize(s *stream, f *initialsync.Fill) {
 	}
 }
 
-func (t *twin) fillFailed(s *stream, err error) {
+func (t *peer) fillFailed(s *stream, err error) {
 	bad := (*initialsync.UnreadablePage)(nil)
 	if m, ok := t.cfg.Machine.(mender); ok && errors.As(err, &bad) {
 		m.FoundDamaged(bad.Page)
@@ -77,7 +77,7 @@ func (t *twin) fillFailed(s *stream, err error) {
 }
 
 // filled notes how the replica's disks were filled.
-func (t *twin) filled(f *initialsync.Fill) {
+func (t *peer) filled(f *initialsync.Fill) {
 	if t.howFilled = f.Summary(); t.howFilled != "" {
 		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.howFilled))
 	}

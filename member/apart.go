@@ -28,12 +28,12 @@ const apartEvery = time.Second
 
 // isApart says whether an error of a daemon means that its machine has no place in its cluster now.
 func isApart(err error) bool {
-	return errors.Is(err, consensus.ErrOutcast) || errors.Is(err, pki.ErrEnded)
+	return errors.Is(err, consensus.ErrRemoved) || errors.Is(err, pki.ErrEnded)
 }
 
 // apart is why this machine has no place in its cluster, by what it keeps; nil: it has one, as far as it knows, or there is no cluster.
 func apart(cfg *config.Config) error {
-	if err := consensus.Outcast(cfg.RaftDir()); err != nil {
+	if err := consensus.Removed(cfg.RaftDir()); err != nil {
 		return err
 	}
 	if _, err := pki.Load(cfg.PKIDir()); errors.Is(err, pki.ErrEnded) {

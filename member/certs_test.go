@@ -229,7 +229,7 @@ func TestARevokedHost(t *testing.T) {
 	}
 	recovers := func(what string) {
 		t.Helper()
-		if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, errdefs.ErrRefused) || !errors.Is(err, consensus.ErrOutcast) {
+		if _, err := Recover(ctx, b.cfg, RecoverOrder{Lost: []string{"a", "w"}, Loss: "all"}); !errors.Is(err, errdefs.ErrRefused) || !errors.Is(err, consensus.ErrRemoved) {
 			t.Errorf("%s: the cluster can go on from b: %v", what, err)
 		}
 	}

@@ -28,7 +28,7 @@ func screenOf(host string) *image.RGBA { return displaytest.Pattern(80, 60, host
 func (f *fake) answerScreen(m ipc.Message) {
 	if f.monitor == nil {
 		machine := &displaytest.Machine{}
-		machine.Show(screenOf(f.cfg.Party.Host))
+		machine.Show(screenOf(f.cfg.ProcessID.Host))
 		f.monitor = display.NewMonitor(machine, display.Unprotected)
 	}
 	go m.Order.Screen.Answer(context.Background(), f.monitor, m.File)

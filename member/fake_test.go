@@ -84,12 +84,12 @@ type fake struct {
 	stream net.Conn // to the twin, either way
 	lost   bool     // there was one
 	asked  map[string]raftstate.Command
-	faults string          // that were ordered
-	off    string          // the guest has switched itself off
-	full   bool            // its disk finds no room
-	lacked bool            // or did
-	from   int64           // how long its console's log was at its start
-	alone  raftstate.Party // the replica that was released: it is not called again
+	faults string              // that were ordered
+	off    string              // the guest has switched itself off
+	full   bool                // its disk finds no room
+	lacked bool                // or did
+	from   int64               // how long its console's log was at its start
+	alone  raftstate.ProcessID // the replica that was released: it is not called again
 	// daemons is how many connections there were from this host's daemon.
 	daemons int
 	backup  *ipc.Backup // the last one; nil: none
@@ -174,7 +174,7 @@ func (f *fake) serve(c *ipc.Conn, address string) {
 	if f.cfg.Spec.Cmdline == "stays" { // it never switches over, and its replica move never ends
 		follows = append(follows, ipc.OrderAhead)
 	}
-	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: f.cfg.Guest, Party: f.cfg.Party, PID: os.Getpid(), StreamAddress: address, Follows: follows, ConsoleFrom: f.from}})
+	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: f.cfg.Guest, ProcessID: f.cfg.ProcessID, PID: os.Getpid(), StreamAddress: address, Follows: follows, ConsoleFrom: f.from}})
 	f.mu.Unlock()
 	f.status()
 	for {
@@ -190,9 +190,9 @@ func (f *fake) serve(c *ipc.Conn, address string) {
 func (f *fake) status() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := ipc.Status{Guest: f.cfg.Guest, Party: f.cfg.Party, Role: ipc.RoleWaiting, VLANs: f.cfg.Spec.VLANs(), Term: f.a.Term, Mode: string(f.a.ReportedMode()),
+	s := ipc.Status{Guest: f.cfg.Guest, ProcessID: f.cfg.ProcessID, Role: ipc.RoleWaiting, VLANs: f.cfg.Spec.VLANs(), Term: f.a.Term, Mode: string(f.a.ReportedMode()),
 		Detail: fmt.Sprintf("drops after %d ms %s; %d daemons", f.a.Spec.DropReplicaMS, f.faults, f.daemons)}
-	switch f.cfg.Party {
+	switch f.cfg.ProcessID {
 	case f.a.Primary:
 		s.Role = ipc.RolePrimary
 	case f.a.Replica:
@@ -274,7 +274,7 @@ func (f *fake) propose(c raftstate.Command) {
 	}
 	var id [8]byte
 	rand.Read(id[:])
-	c.Guest, c.By, c.Term, c.ID = f.cfg.Guest, f.cfg.Party, f.a.Term, hex.EncodeToString(id[:])
+	c.Guest, c.By, c.Term, c.ID = f.cfg.Guest, f.cfg.ProcessID, f.a.Term, hex.EncodeToString(id[:])
 	f.asked[c.ID] = c
 	if f.conn != nil {
 		_ = f.conn.Send(ipc.Message{Proposal: &c})
@@ -313,18 +313,18 @@ func (f *fake) take(m ipc.Message) {
 	case m.Peer != nil:
 		f.peer = *m.Peer
 	case m.Order != nil:
-		primary := f.a.Runs() && f.a.Primary == f.cfg.Party
+		primary := f.a.Runs() && f.a.Primary == f.cfg.ProcessID
 		switch {
 		case m.Order.Kind == ipc.OrderPowerButton && primary && f.cfg.Spec.Cmdline == "slow":
 			f.faults += m.Order.Kind
 		case m.Order.Kind == ipc.OrderPowerButton && f.cfg.Spec.Cmdline == "agent only":
 		case m.Order.Kind == ipc.OrderPowerButton && f.cfg.Spec.Cmdline == "switching":
-		case m.Order.Kind == ipc.OrderKill && f.cfg.Spec.Cmdline == "switching" && f.cfg.Party.Host == "a":
+		case m.Order.Kind == ipc.OrderKill && f.cfg.Spec.Cmdline == "switching" && f.cfg.ProcessID.Host == "a":
 			f.propose(raftstate.Command{Kind: raftstate.Switchover, Epoch: 50})
 		case m.Order.Kind == ipc.OrderReset && f.cfg.Spec.Cmdline == "agent only": // stands for a shutdown from within
 			f.propose(raftstate.Command{Kind: raftstate.Stop, Reason: ipc.StopPoweroff})
 		case m.Order.Kind == ipc.OrderType && primary:
-			f.write(strings.ReplaceAll(string(m.Order.Input), "\r", "\r\n"+f.cfg.Party.Host+"$ "))
+			f.write(strings.ReplaceAll(string(m.Order.Input), "\r", "\r\n"+f.cfg.ProcessID.Host+"$ "))
 		case m.Order.Kind == ipc.OrderMedium && f.cfg.Spec.Cmdline == readsMedia:
 			f.drive.insert(m)
 		case m.Order.Kind == ipc.OrderScreen:
@@ -361,12 +361,12 @@ func (f *fake) backUp(m ipc.Message) {
 		f.backups++
 		f.backupFiles = 0
 	}
-	if _, err := os.Stat(filepath.Join(filepath.Dir(m.Order.Path), holdsBackups+f.cfg.Party.Host)); err == nil {
+	if _, err := os.Stat(filepath.Join(filepath.Dir(m.Order.Path), holdsBackups+f.cfg.ProcessID.Host)); err == nil {
 		f.held, f.backup.Bytes, f.backup.Of = append(f.held, m.File), 1, 4
 		return
 	}
 	defer m.File.Close()
-	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.Party.Host), "", ""
+	text, note, why := fmt.Sprintf("disk %d of %s", m.Order.Disk, f.cfg.ProcessID.Host), "", ""
 	if strings.Contains(m.Order.Path, "full") {
 		why = "no space left on device"
 	} else {
@@ -440,7 +440,7 @@ func (f *fake) assigned(a raftstate.Assignment) {
 	was := f.a
 	f.mirror.switchover = f.mirror.switchover && a.RoleChanges() == was.RoleChanges()
 	f.a = a
-	if a.Runs() && a.Primary == f.cfg.Party && was.Primary != a.Primary {
+	if a.Runs() && a.Primary == f.cfg.ProcessID && was.Primary != a.Primary {
 		_ = os.WriteFile(filepath.Join(filepath.Dir(f.cfg.ControlSocket), f.cfg.Guest+tookSuffix), nil, 0o600)
 	}
 	for id, c := range f.asked {
@@ -448,7 +448,7 @@ func (f *fake) assigned(a raftstate.Assignment) {
 			delete(f.asked, id)
 		}
 	}
-	self := f.cfg.Party
+	self := f.cfg.ProcessID
 	if f.cfg.Spec.Cmdline == "slow" && a.Desired == raftstate.DesiredRunning && strings.Contains(f.faults, ipc.OrderPowerButton) {
 		f.propose(raftstate.Command{Kind: raftstate.Stop}) // the guest has come to its end only now
 	}
@@ -465,12 +465,12 @@ func (f *fake) assigned(a raftstate.Assignment) {
 
 // act does what the assignment lets it do; mu is held.
 func (f *fake) act() {
-	self := f.cfg.Party
+	self := f.cfg.ProcessID
 	f.mourn()
 	if !f.a.Runs() || f.a.Primary != self || f.a.IsGone(self) || f.awaitsBoot() {
 		return
 	}
-	if f.a.CurrentDisk.Host != self.Host || f.a.CurrentDisk.Term < f.a.Tenure {
+	if f.a.CurrentDisk.Host != self.Host || f.a.CurrentDisk.Term < f.a.PrimaryTerm {
 		for i, d := range f.cfg.Disks {
 			mark := fmt.Sprintf(`{"format":1,"guest":%q,"state":"current","term":%d,"epoch":1}`, f.cfg.Guest, f.a.Term)
 			// At once or not at all: tests kill it at any time.
@@ -484,10 +484,10 @@ func (f *fake) act() {
 		return
 	}
 	f.changeMode()
-	if f.peer.Party == f.alone {
+	if f.peer.ProcessID == f.alone {
 		return
 	}
-	if f.stream == nil && !f.peer.Party.IsZero() {
+	if f.stream == nil && !f.peer.ProcessID.IsZero() {
 		c, err := net.DialTimeout("tcp", f.peer.Address, time.Second)
 		if err != nil {
 			return
@@ -495,8 +495,8 @@ func (f *fake) act() {
 		f.stream, f.lost = c, false
 		go f.watch(c)
 	}
-	if f.stream != nil && f.a.Mode == raftstate.Solo && !f.peer.Party.IsZero() {
-		f.propose(raftstate.Command{Kind: raftstate.Protect, Other: f.peer.Party, Epoch: 40, Mirrored: f.wantsMirror()})
+	if f.stream != nil && f.a.Mode == raftstate.Solo && !f.peer.ProcessID.IsZero() {
+		f.propose(raftstate.Command{Kind: raftstate.Protect, Other: f.peer.ProcessID, Epoch: 40, Mirrored: f.wantsMirror()})
 	}
 }
 
@@ -529,12 +529,12 @@ func (f *fake) watch(c net.Conn) {
 // mourn asks Raft where the stream of a protected pair is gone, also where it ended before the word of the
 // protection had come; mu is held. A primary may have called the next process by then, so a replica that is gone counts as well.
 func (f *fake) mourn() {
-	lost := f.lost || f.a.Primary == f.cfg.Party && f.a.IsGone(f.a.Replica)
+	lost := f.lost || f.a.Primary == f.cfg.ProcessID && f.a.IsGone(f.a.Replica)
 	switch {
 	case !lost || f.a.Mode != raftstate.Protected:
-	case f.a.Primary == f.cfg.Party:
+	case f.a.Primary == f.cfg.ProcessID:
 		f.propose(raftstate.Command{Kind: raftstate.GoSolo})
-	case f.a.Replica == f.cfg.Party:
+	case f.a.Replica == f.cfg.ProcessID:
 		f.propose(raftstate.Command{Kind: raftstate.Promote, Epoch: 60})
 	}
 }

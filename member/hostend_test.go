@@ -67,21 +67,21 @@ func TestAllHostsShutDown(t *testing.T) {
 	}
 
 	var wg sync.WaitGroup
-	fates := make([]map[string]string, 2)
+	results := make([]map[string]string, 2)
 	for i, m := range []*machine{a, b} {
 		// As it happens where a UPS tells both: neither takes the other's guests.
 		if _, err := m.client.HostShutdown(ctx, console.HostShutdownRequest{Confirm: m.cfg.Name, Wait: console.Wait{WaitSeconds: -1}}); err != nil {
 			t.Fatal(err)
 		}
-		wg.Go(func() { fates[i] = m.shutsDown() })
+		wg.Go(func() { results[i] = m.shutsDown() })
 	}
 	wg.Wait()
 	for _, name := range []string{"db", "app"} {
 		g := w.finds(name, "has ended, and is wanted", func(g *console.Guest) bool {
 			return g.Mode == raftstate.Stopped && g.Desired == raftstate.DesiredRunning && len(g.Processes) == 0
 		})
-		if !slices.ContainsFunc(fates, func(f map[string]string) bool { return strings.Contains(f[name], "shut down") }) {
-			t.Errorf("%s: %+v; the hosts say %v", name, g, fates)
+		if !slices.ContainsFunc(results, func(f map[string]string) bool { return strings.Contains(f[name], "shut down") }) {
+			t.Errorf("%s: %+v; the hosts say %v", name, g, results)
 		}
 	}
 	if stopped(t, a, b, "app") >= stopped(t, a, b, "db") {
@@ -147,9 +147,9 @@ func TestOneHostShutsDown(t *testing.T) {
 	if _, err := a.client.HostShutdown(t.Context(), console.HostShutdownRequest{}); !isCode(err, console.CodeNeedsConfirmation) {
 		t.Errorf("unconfirmed: %v", err)
 	}
-	fates := a.shutsDown()
-	if !strings.Contains(fates["g"], "goes on on b") || !strings.Contains(fates["alone"], "shut down") || len(fates) != 2 {
-		t.Errorf("%v", fates)
+	results := a.shutsDown()
+	if !strings.Contains(results["g"], "goes on on b") || !strings.Contains(results["alone"], "shut down") || len(results) != 2 {
+		t.Errorf("%v", results)
 	}
 	for _, name := range []string{"g", "other"} {
 		g := w.finds(name, "runs on b alone", func(g *console.Guest) bool { return g.Mode == raftstate.Solo && g.Primary == "b" })
@@ -172,14 +172,14 @@ func TestTheLastHostShutsDownAlone(t *testing.T) {
 	t.Parallel()
 	a, b, w := trio(t)
 	w.make("g", spec(), protectedBy("a", "b"))
-	if fates := b.shutsDown(); len(fates) != 0 {
-		t.Errorf("%v", fates)
+	if results := b.shutsDown(); len(results) != 0 {
+		t.Errorf("%v", results)
 	}
 	a.sees("alone", func(g *console.Guest) bool { return g.Mode == raftstate.Solo && marked(g) })
 	b.stop()
 	w.stop()
-	if fates := a.shutsDown(); !strings.Contains(fates["g"], "shut down") {
-		t.Errorf("%v", fates)
+	if results := a.shutsDown(); !strings.Contains(results["g"], "shut down") {
+		t.Errorf("%v", results)
 	}
 	a.stop()
 	a.start()

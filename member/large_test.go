@@ -93,13 +93,13 @@ func TestALargeCluster(t *testing.T) {
 		})
 	})
 
-	// Its process ends, too: the third host, whose keeper has rested, takes its place.
+	// Its process ends, too: the third host, whose supervisor has rested, takes its place.
 	if err := syscall.Kill(process(g, replica.cfg.Name).PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	outsider.sees("protected by the third host", protectedBy(primary.cfg.Name, third.cfg.Name))
 	recorded := func(m *machine) bool {
-		files, _ := filepath.Glob(filepath.Join(m.cfg.ChronicleDir(), "*.jsonl"))
+		files, _ := filepath.Glob(filepath.Join(m.cfg.AvailabilityDir(), "*.jsonl"))
 		return slices.ContainsFunc(files, func(file string) bool {
 			looks, err := os.ReadFile(file)
 			return err == nil && strings.Contains(string(looks), `"replica":"`+third.cfg.Name)

@@ -78,9 +78,9 @@ func TestAGuestLeavesForAHostThatIsKeptOut(t *testing.T) {
 	}
 	w.finds("ehr", "is back", protectedBy("b", "a"))
 
-	fate := b.shutsDown()["ehr"]
+	outcome := b.shutsDown()["ehr"]
 	if is := w.finds("ehr", "is known", func(*console.Guest) bool { return true }); is.Mode == raftstate.Stopped || is.Primary != "a" {
-		t.Errorf("b has shut down, and the guest is %s: %s", is.State, fate)
+		t.Errorf("b has shut down, and the guest is %s: %s", is.State, outcome)
 	}
 }
 
@@ -96,8 +96,8 @@ func TestAGuestThatIsSlowToLeave(t *testing.T) {
 	slow.Cmdline = "stays"
 	w.make("g", slow, protectedBy("a", "b"))
 	a.sees("a knows that it is protected", protectedBy("a", "b"))
-	if fate := a.shutsDown()["g"]; !strings.Contains(fate, "goes on on b, which has taken it over") {
-		t.Errorf("g: %s", fate)
+	if outcome := a.shutsDown()["g"]; !strings.Contains(outcome, "goes on on b, which has taken it over") {
+		t.Errorf("g: %s", outcome)
 	}
 	w.sees("b runs it", runsOn("b"))
 }

@@ -155,7 +155,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 			return errors.Join(err, api.Close(), d.Close())
 		}
 		api.Mount(web.New(api, func() (all []web.Member) {
-			for _, door := range api.Doors() {
+			for _, door := range api.Endpoints() {
 				all = append(all, web.Member{Name: door.Name, URL: "https://" + door.Address})
 			}
 			return all
@@ -238,7 +238,7 @@ func Join(ctx context.Context, cfg *config.Config, token string) (*JoinResult, e
 	var c *pki.Cluster
 	var issuer string
 	var err error
-	if errors.Is(consensus.Outcast(cfg.RaftDir()), consensus.ErrOutcast) {
+	if errors.Is(consensus.Removed(cfg.RaftDir()), consensus.ErrRemoved) {
 		c, issuer, former, err = joinAgain(ctx, cfg, token)
 	} else {
 		c, issuer, err = pki.Join(ctx, cfg.PKIDir(), cfg.Name, token)

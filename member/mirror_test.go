@@ -178,8 +178,8 @@ func TestSwitchoversOfAMirroredGuest(t *testing.T) {
 	}
 
 	b.simulate("g", copyHangs)
-	if fate := b.shutsDown()["g"]; !strings.Contains(fate, "it has shut down, and restarts on a") {
-		t.Errorf("after a host shutdown with too little time: %s", fate)
+	if outcome := b.shutsDown()["g"]; !strings.Contains(outcome, "it has shut down, and restarts on a") {
+		t.Errorf("after a host shutdown with too little time: %s", outcome)
 	}
 }
 

@@ -61,7 +61,7 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 	if err != nil {
 		return nil, err
 	}
-	if err := consensus.Outcast(cfg.RaftDir()); errors.Is(err, consensus.ErrOutcast) {
+	if err := consensus.Removed(cfg.RaftDir()); errors.Is(err, consensus.ErrRemoved) {
 		return nil, refuse(err)
 	} else if err != nil {
 		return nil, advise(err)
@@ -86,8 +86,8 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 	if err != nil {
 		return nil, refuse(consensus.Remember(cfg.RaftDir(), err))
 	}
-	if r.Outcast != nil {
-		return nil, refuse(r.Outcast)
+	if r.Removed != nil {
+		return nil, refuse(r.Removed)
 	}
 	if err := mayRecover(r, answers, id.Name(), o.Lost); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func refuse(why error) error {
 
 // reach asks all members that this machine has ever heard of how they are; those that are silent are missing in the answer. Who has only
 // moved is not silent, and neither is who takes the connection and can't answer. powered are silent ones whose machine refuses connections. An
-// error wraps consensus.ErrOutcast: one of them says that this machine is no member any more.
+// error wraps consensus.ErrRemoved: one of them says that this machine is no member any more.
 func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []consensus.Member) (answers map[string]consensus.Status, powered []string, outcast error) {
 	client := rpc.NewClient(id)
 	ways := map[string]bool{} // in the form of rpc.At
@@ -186,7 +186,7 @@ func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []
 				}
 				return
 			}
-			if why := consensus.Told(id, at, err); why != nil {
+			if why := consensus.RemovalNotice(id, at, err); why != nil {
 				outcast = why
 			}
 			if name = cmp.Or(name, s.Name(), address); err == nil || answers[name].RaftID == "" {

@@ -125,7 +125,7 @@ func TestRecoveryOfManyGuestsIsRecorded(t *testing.T) {
 	for _, n := range []int{0, 1, guestsPerEvent, 10_000} {
 		var all []raftstate.Assignment
 		for i := range n {
-			a := raftstate.Assignment{Guest: fmt.Sprintf("%04d%s", i, long), Mode: raftstate.Protected, Primary: raftstate.Party{Host: "a" + long}, Replica: raftstate.Party{Host: "b" + long}}
+			a := raftstate.Assignment{Guest: fmt.Sprintf("%04d%s", i, long), Mode: raftstate.Protected, Primary: raftstate.ProcessID{Host: "a" + long}, Replica: raftstate.ProcessID{Host: "b" + long}}
 			a.Spec.Hosts = []string{a.Primary.Host, a.Replica.Host}
 			all = append(all, a)
 		}

@@ -82,7 +82,7 @@ func (s *standIn) run(ctx context.Context) {
 
 func (s *standIn) serve(c *ipc.Conn) {
 	defer c.Close()
-	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: s.cfg.Guest, Party: s.cfg.Party, PID: s.pid, StreamAddress: "127.0.0.1:9"}})
+	_ = c.Send(ipc.Message{Hello: &ipc.Hello{Guest: s.cfg.Guest, ProcessID: s.cfg.ProcessID, PID: s.pid, StreamAddress: "127.0.0.1:9"}})
 	s.step(func() { s.conn = c })
 	ended := make(chan struct{})
 	defer close(ended)
@@ -119,19 +119,19 @@ func (s *standIn) step(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	a, self := s.a, s.cfg.Party
+	a, self := s.a, s.cfg.ProcessID
 	ask := func(c raftstate.Command) {
 		c.Guest, c.By, c.Term, c.ID = a.Guest, self, a.Term, fmt.Sprintf("%s-%x-%d-%x", c.Kind, uint64(self.Incarnation), a.Term, uint64(c.Other.Incarnation))
 		_ = s.conn.Send(ipc.Message{Proposal: &c})
 	}
 	switch {
 	case !a.Runs() || a.Primary != self:
-	case a.CurrentDisk.Host != self.Host || a.CurrentDisk.Term < a.Tenure:
+	case a.CurrentDisk.Host != self.Host || a.CurrentDisk.Term < a.PrimaryTerm:
 		ask(raftstate.Command{Kind: raftstate.Mark})
 	case a.Mode == raftstate.Protected && a.IsGone(a.Replica):
 		ask(raftstate.Command{Kind: raftstate.GoSolo})
-	case a.Mode == raftstate.Solo && !s.peer.Party.IsZero():
-		ask(raftstate.Command{Kind: raftstate.Protect, Other: s.peer.Party, Epoch: 40})
+	case a.Mode == raftstate.Solo && !s.peer.ProcessID.IsZero():
+		ask(raftstate.Command{Kind: raftstate.Protect, Other: s.peer.ProcessID, Epoch: 40})
 	}
 	status := s.status()
 	_ = s.conn.Send(ipc.Message{Status: &status})
@@ -140,11 +140,11 @@ func (s *standIn) step(change func()) {
 func (s *standIn) status() ipc.Status {
 	n := s.epochs
 	st := ipc.Status{
-		Guest: s.cfg.Guest, Party: s.cfg.Party, Role: ipc.RoleWaiting, Term: s.a.Term, Mode: string(s.a.Mode), Facts: []ipc.Fact{},
+		Guest: s.cfg.Guest, ProcessID: s.cfg.ProcessID, Role: ipc.RoleWaiting, Term: s.a.Term, Mode: string(s.a.Mode), Facts: []ipc.Fact{},
 		Confinement:   "full",
 		EpochCaptured: raftstate.Epoch(n), EpochAcked: raftstate.Epoch(n), EpochDurable: raftstate.Epoch(n), Epochs: n,
 	}
-	switch s.cfg.Party {
+	switch s.cfg.ProcessID {
 	case s.a.Replica:
 		st.Role = ipc.RoleReplica
 	case s.a.Primary:

@@ -408,13 +408,13 @@ func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
 		}
 		guest := pick("g", "h")
 		a, _ := state.Guest(guest)
-		party := func() raftstate.Party {
-			return raftstate.Party{Host: pick("a", "a", "a", "b", "b", "b", "c"), Incarnation: raftstate.Incarnation(1 + r.IntN(4))}
+		processID := func() raftstate.ProcessID {
+			return raftstate.ProcessID{Host: pick("a", "a", "a", "b", "b", "b", "c"), Incarnation: raftstate.Incarnation(1 + r.IntN(4))}
 		}
 		c := raftstate.Command{
 			Kind: raftstate.Kind(pick("set-desired", "set-cpu", "set-slow", "set-panic", "set-hosts", "set-hardware", "start", "start", "stop", "protect", "protect", "protect", "protect", "protect", "promote", "promote", "go-solo",
 				"surrender", "switchover", "switchover", "cancel", "cancel", "mark", "disclaim", "confirm", "keep-out", "readmit", "readmit", "noop", "fly")),
-			Guest: guest, ID: fmt.Sprint(r.IntN(n)), Term: a.Term, By: a.Primary, Other: party(), Epoch: raftstate.Epoch(r.IntN(9)), MarkerTerm: raftstate.Term(r.IntN(int(a.Term) + 1)),
+			Guest: guest, ID: fmt.Sprint(r.IntN(n)), Term: a.Term, By: a.Primary, Other: processID(), Epoch: raftstate.Epoch(r.IntN(9)), MarkerTerm: raftstate.Term(r.IntN(int(a.Term) + 1)),
 			Desired: raftstate.Desired(pick("running", "stopped", "")), DropReplicaMS: uint32(500 * r.IntN(4)), NoMarker: r.IntN(2) == 0, CPU: &raftstate.CPUSpec{Policy: "pair", Model: pick("one", "two")},
 			Out: raftstate.OutKind(pick("fencing", "flapping", "failing", "flying")), Reason: strings.Repeat(pick("x", "ж"), r.IntN(600)), Operator: pick("", "jane"),
 		}
@@ -427,7 +427,7 @@ func randomLog(r *rand.Rand, n, clusterLevel int) []versions.Entry {
 		case r.IntN(8) == 0:
 			c.Term = raftstate.Term(r.IntN(20))
 		case r.IntN(4) == 0 || c.Kind == raftstate.Start:
-			c.By = party()
+			c.By = processID()
 		case c.Kind == raftstate.Promote:
 			c.By = a.Replica
 		}

@@ -36,7 +36,7 @@ func (x *session) takeAhead(m *checkpoint.Ahead) error {
 	if err != nil {
 		return x.refuse(replicafsm.Refuse{Why: "prepare the disks: " + err.Error()})
 	}
-	if err := x.writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, Party: s.cfg.Self}); err != nil {
+	if err := x.writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, ProcessID: s.cfg.Self}); err != nil {
 		return err
 	}
 	if err = preseed.Receive(disks, to, x.reader, x.writer, x.abort); errors.Is(err, store.ErrNoRoom) {

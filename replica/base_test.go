@@ -19,7 +19,7 @@ func TestRejoinByRecord(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", tc), func(t *testing.T) {
 			dir := t.TempDir()
 			r := newRigIn(t, dir, 0)
-			r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+			r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 			p := r.dial(checkpoint.Hello{Term: 1})
 			if b := expect[*checkpoint.DiskBase](p); !b.Base.IsZero() {
 				t.Errorf("new disks have a base: %+v", b)
@@ -51,7 +51,7 @@ func TestRejoinByRecord(t *testing.T) {
 			}
 
 			r = newRigIn(t, dir, 0)
-			r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+			r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 			p = r.dial(checkpoint.Hello{Term: 1})
 			if b := expect[*checkpoint.DiskBase](p); b.Base != id {
 				t.Fatalf("the host comes back with %+v", b)
@@ -73,7 +73,7 @@ func TestRejoinByRecord(t *testing.T) {
 
 func TestPartialBaseWaitsForItsEpoch(t *testing.T) {
 	id, r := checkpoint.BaseID{7}, newRigIn(t, t.TempDir(), 0)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	expect[*checkpoint.DiskBase](p)
 	expect[*checkpoint.DiskDigests](p)
@@ -98,7 +98,7 @@ func TestDigestsPause(t *testing.T) {
 	if !r.store.TakeBase(checkpoint.BaseID{7}) { // so that the digests wait for DiskChanges
 		t.Fatal("no base")
 	}
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	send := func(m checkpoint.Message) {
 		if err := p.w.Write(m); err != nil {

@@ -14,7 +14,7 @@ import (
 // A primary whose disk can't be read gets the range as of the newest epoch, though its writes may still be in the journal.
 func TestBlocksCopy(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	ask := func(epoch raftstate.Epoch, offset int64) *checkpoint.BlocksCopy {
 		t.Helper()
@@ -52,7 +52,7 @@ func TestBlocksCopy(t *testing.T) {
 // is asked for again from a primary that answers no queries.
 func TestDiskScrubFindsAChange(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	disk := make([]byte, diskBytes)
 	write := func(e raftstate.Epoch) {

@@ -44,7 +44,7 @@ func hold(call *chan struct{}) (release func()) {
 // protect makes the Side the replica of a1, as of epoch 1, which has been applied. It is called in a synctest bubble.
 func (r *rig) protect() *twin {
 	r.t.Helper()
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
@@ -102,7 +102,7 @@ func TestAnAcknowledgementThatBreaksOffCounts(t *testing.T) {
 		if ask := await(t, r.h.proposals, "proposal"); ask.Kind != raftstate.Promote || ask.Epoch != 2 {
 			t.Fatalf("%+v", ask)
 		}
-		r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 2)
+		r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, 2)
 		r.holds(p, await(t, r.h.activated, "activation"), 2, "write 2")
 	})
 }
@@ -134,7 +134,7 @@ func TestATakeoverWaitsForTheLastEpoch(t *testing.T) {
 		p.send(2, 2, 0, nil)
 		p.acked(2)
 		r.side.Step(replicafsm.Silent{})
-		r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 2)
+		r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, 2)
 		synctest.Wait()
 		if len(r.h.activated) > 0 {
 			t.Fatal("the guest runs, and its disk lacks writes")
@@ -158,7 +158,7 @@ func TestANewStreamWaitsForTheLastEpoch(t *testing.T) {
 				term := raftstate.Term(2)
 				if !resume {
 					term = 3
-					r.applied(term, raftstate.Solo, a1, raftstate.Party{}, 0)
+					r.applied(term, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 				}
 				answered := make(chan *checkpoint.Welcome, 1)
 				go func() { answered <- r.dial(checkpoint.Hello{Term: term, Resume: resume}).welcome }()

@@ -26,7 +26,7 @@ func TestOthersComeFirstWhileNobodyWaits(t *testing.T) {
 		c.First = &others
 		c.Clock = func() time.Duration { return time.Duration(now.Add(int64(time.Millisecond))) } // each piece of work takes long
 	})
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, checkpoint.FlagSyncing, func(ep *checkpoint.Epoch) {
 		ep.Pages, ep.Data = nil, p.ram

@@ -1,4 +1,4 @@
-// Package replica is the twin's side of a guest: it receives checkpoints, commits them, keeps memory
+// Package replica is the peer's side of a guest: it receives checkpoints, commits them, keeps memory
 // and disks as of the newest committed epoch, and hands the image over when Raft gives it the guest.
 //
 // What to do is decided by replica/replicafsm, a pure state machine. Side drives it: it owns the streams, the

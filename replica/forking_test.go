@@ -120,7 +120,7 @@ func (r *forkRig) takesOver() {
 	r.t.Helper()
 	r.twin.conn.Close()
 	await(r.t, r.h.proposals, "proposal")
-	r.applied(3, raftstate.Solo, b2, raftstate.Party{}, r.epoch)
+	r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, r.epoch)
 	if i := await(r.t, r.h.activated, "activation"); i.Epoch != r.epoch {
 		r.t.Errorf("the guest goes on from epoch %d, not %d", i.Epoch, r.epoch)
 	}

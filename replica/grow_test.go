@@ -24,7 +24,7 @@ func TestThePrimarysDiskGrowsFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			grown := make(chan struct{})
 			r := newRig(t, func(c *Config) { c.Grown = grown })
-			r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+			r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 			p := r.dial(checkpoint.Hello{Term: 1})
 			if err := use(p); err != nil {
 				t.Fatal(err)
@@ -53,7 +53,7 @@ func TestThePrimarysDiskGrowsFirst(t *testing.T) {
 func TestAWriteBehindADiskThatDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(c *Config) { c.Grown = make(chan struct{}) })
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, func(e *checkpoint.Epoch) {
 		e.Writes = []checkpoint.DiskWrite{{Offset: diskBytes, Data: []byte("no room")}}

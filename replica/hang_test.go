@@ -66,7 +66,7 @@ func (r *rig) gone(p *twin) {
 // A replica whose journal hangs takes what it has room for, and then ends; it does not leave its primary waiting.
 func TestReplicaWithAHangingDisk(t *testing.T) {
 	r, hang := hangingRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
@@ -88,7 +88,7 @@ func TestReplicaWithAHangingDisk(t *testing.T) {
 // Two operations that hang at the same time are no less noticed than one: what is compared and what is written.
 func TestReplicaHangsWhileItIsFilled(t *testing.T) {
 	r, hang := hangingRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	if _, err := r.store.Disks()[0].WriteAt([]byte{1}, 0); err != nil { // no hole
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 		return f, fmt.Errorf("%w: lane %d is not open", checkpoint.ErrCorrupt, index)
 	}
 	if x.reader.Unhurried() {
-		x.courtesy.GiveWay()
+		x.yielder.GiveWay()
 	}
 	x.beginWait()
 	defer x.endWait()

@@ -61,7 +61,7 @@ func TestWaitingToWelcomeIsNoSilence(t *testing.T) {
 			c.Clock, c.Silence, c.Heartbeat = func() time.Duration { return time.Since(start) }, ipc.DefaultSilence, ipc.DefaultHeartbeat
 			c.Handler = slowHandover{c.Handler, 3 * time.Second}
 		})
-		r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+		r.applied(1, raftstate.Solo, b2, raftstate.ProcessID{}, 0)
 		r.settle()
 		r.applied(3, raftstate.Protected, a1, b2, 7)
 		if p := r.dial(checkpoint.Hello{Term: 3, Stream: 1, Resume: true}); p.welcome.LastEpoch != 7 {

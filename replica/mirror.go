@@ -123,22 +123,22 @@ func (s *Side) clearMemory() error {
 
 // markEarly writes and proposes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
 // here without the lost one.
-func (s *Side) markEarly(tenure raftstate.Term) {
+func (s *Side) markEarly(primaryTerm raftstate.Term) {
 	s.waitSessions(0)
 	err := s.adoptRunWrites()
 	if err == nil {
 		err = s.cfg.Store.Flush()
 	}
 	if err == nil {
-		err = s.cfg.Store.WriteMarker(tenure, s.image.Epoch)
+		err = s.cfg.Store.WriteMarker(primaryTerm, s.image.Epoch)
 	}
 	if err != nil {
 		s.Step(replicafsm.Failed{Err: "mark the mirror's disks as current: " + err.Error()})
 		return
 	}
-	s.image.Marker = tenure
+	s.image.Marker = primaryTerm
 	// If this is lost, the primary's side repeats it after the boot.
-	s.cfg.Handler.Propose(raftstate.Command{Kind: raftstate.Mark, Guest: s.cfg.Guest, Term: tenure, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", tenure)})
+	s.cfg.Handler.Propose(raftstate.Command{Kind: raftstate.Mark, Guest: s.cfg.Guest, Term: primaryTerm, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", primaryTerm)})
 }
 
 // AwaitsBoot reports that a restart waits for replicafsm.MayBoot.

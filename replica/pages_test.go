@@ -22,7 +22,7 @@ func protectedRig(t *testing.T) (*rig, *twin, *realmemory.RAM) {
 	}
 	t.Cleanup(func() { ram.Close() })
 	r := newRig(t, func(c *Config) { c.RAM = window{ram} })
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	for e := raftstate.Epoch(1); e <= 4; e++ {
 		p.send(e, 1, 0, nil)
@@ -283,7 +283,7 @@ func (c diverted) Write(p []byte) (int, error) { return c.buffered.Write(p) }
 // The patches that follow a dropped epoch don't match the image, although it is intact.
 func TestPatchesAfterADroppedEpochLoseNoPages(t *testing.T) {
 	r, buffered := newRig(t), &bytes.Buffer{}
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	r.over = func(c net.Conn) net.Conn { return readAhead{c, buffered} }
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(3, 1, 0, nil)
@@ -329,7 +329,7 @@ func TestNoTakeoverWithADivergedPage(t *testing.T) {
 				p.cut.Conn = ignoreErrors{p.conn}
 				run(r, p)
 				synctest.Wait()
-				r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 4)
+				r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, 4)
 				select {
 				case <-r.h.activated:
 					t.Error("the guest runs")

@@ -36,7 +36,7 @@ func (x *session) answerProbes(m checkpoint.Message) error {
 }
 
 // probed notes a probe. The primary's is a sign of life as long as its stream may be moving.
-func (s *Side) probed(x *session, primary raftstate.Party) {
+func (s *Side) probed(x *session, primary raftstate.ProcessID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.cfg.Clock()
@@ -48,7 +48,7 @@ func (s *Side) probed(x *session, primary raftstate.Party) {
 
 // livesOn reports whether the primary whose connection has broken still speaks over another link. If the primary's
 // process has ended, its probes end too, a moment earlier or later.
-func (s *Side) livesOn(primary raftstate.Party) bool {
+func (s *Side) livesOn(primary raftstate.ProcessID) bool {
 	s.mu.Lock()
 	var others []*session
 	for _, x := range s.sessions {

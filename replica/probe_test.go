@@ -48,7 +48,7 @@ func protected(t *testing.T) (*rig, *twin) {
 		start := time.Now()
 		c.Clock = func() time.Duration { return time.Hour + time.Since(start) }
 	})
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)

@@ -26,8 +26,8 @@ func (s *Side) newRunner() *shadow.Runner {
 	})
 }
 
-// wish is the primary's for a run from its next epoch.
-type wish struct {
+// runRequest is the primary's for a run from its next epoch.
+type runRequest struct {
 	epoch    raftstate.Epoch
 	captured time.Duration // on this host's clock
 }
@@ -39,7 +39,7 @@ func (x *session) wished(m *checkpoint.Run) error {
 	if x.declineRun(m.Epoch) {
 		return nil
 	}
-	x.wish = wish{m.Epoch, x.s.cfg.Clock() - m.Age}
+	x.wish = runRequest{m.Epoch, x.s.cfg.Clock() - m.Age}
 	return nil
 }
 

@@ -68,7 +68,7 @@ type Handler interface {
 // Config makes a Side.
 type Config struct {
 	Guest string
-	Self  raftstate.Party
+	Self  raftstate.ProcessID
 	RAM   checkpoint.Base
 	Disks Disks
 	Store *store.Store // the same, for a copy ahead and for runs; nil: no copy ahead is taken
@@ -238,7 +238,7 @@ func (s *Side) step(e replicafsm.Event) {
 		s.dropFork(endOfFork(after))
 		if s.core.AwaitsBoot() {
 			a, _ := s.core.Assignment()
-			s.later(func() { s.markEarly(a.Tenure) })
+			s.later(func() { s.markEarly(a.PrimaryTerm) })
 		}
 		s.log.Info("role", zap.String("from", string(before)), zap.String("to", string(after)))
 	}

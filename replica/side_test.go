@@ -27,7 +27,7 @@ const (
 	bound = 20 * time.Second
 )
 
-var a1, b2 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+var a1, b2 = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 
 type memory []byte
 
@@ -119,7 +119,7 @@ func newRigIn(t *testing.T, dir string, hang time.Duration, change ...func(*Conf
 	return r
 }
 
-func (r *rig) applied(term raftstate.Term, mode raftstate.Mode, primary, replica raftstate.Party, base raftstate.Epoch) {
+func (r *rig) applied(term raftstate.Term, mode raftstate.Mode, primary, replica raftstate.ProcessID, base raftstate.Epoch) {
 	r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{
 		Guest: "g", Term: term, Mode: mode, Primary: primary, Replica: replica, Base: base, BaseTerm: term - 1,
 		CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
@@ -135,7 +135,7 @@ func (r *rig) settle() {
 	}
 }
 
-// twin is a primary's end of a stream.
+// peer is a primary's end of a stream.
 type twin struct {
 	t        *testing.T
 	conn     net.Conn
@@ -242,7 +242,7 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 
 func TestProtectAndTakeOver(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	if p.welcome.Refused != "" || p.welcome.LastEpoch != 0 {
 		t.Fatalf("%+v", p.welcome)
@@ -279,7 +279,7 @@ func TestProtectAndTakeOver(t *testing.T) {
 	if again.ID != c.ID {
 		t.Fatalf("repeated as %+v", again)
 	}
-	r.applied(3, raftstate.Solo, b2, raftstate.Party{}, 20)
+	r.applied(3, raftstate.Solo, b2, raftstate.ProcessID{}, 20)
 	img := await(t, r.h.activated, "activation")
 	if img.Epoch != 20 || string(img.State) != "state 20" {
 		t.Errorf("goes on from %+v", img)
@@ -308,7 +308,7 @@ func TestProtectAndTakeOver(t *testing.T) {
 func TestSilenceAsks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Silence = 50 * time.Millisecond })
-		r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+		r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 		p := r.dial(checkpoint.Hello{Term: 1})
 		p.send(1, 1, 0, nil)
 		p.acked(1)
@@ -349,7 +349,7 @@ func TestSlowDisksAreNoSilence(t *testing.T) {
 			c.Silence = 50 * time.Millisecond
 			c.Disks = slowDisks{c.Disks, 5 * time.Second}
 		})
-		r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+		r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 		p := r.dial(checkpoint.Hello{Term: 1})
 		p.send(1, 1, checkpoint.FlagSyncing, nil)
 		p.acked(1)
@@ -358,7 +358,7 @@ func TestSlowDisksAreNoSilence(t *testing.T) {
 
 func TestAPartialEpochIsDiscarded(t *testing.T) {
 	r := newRig(t)
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, 0, nil)
 	p.acked(1)
@@ -420,7 +420,7 @@ func TestResume(t *testing.T) {
 	r := newRig(t)
 	r.h.take = &Image{Epoch: 9, Digest: checkpoint.Digest{1}, State: []byte("final")}
 	// This process is the primary and hands over.
-	r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, b2, raftstate.ProcessID{}, 0)
 	waitState(t, r.side, replicafsm.Primary)
 	r.side.Step(replicafsm.Applied{Assignment: raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: a1, Replica: b2, Base: 9, BaseTerm: 2, CurrentDisk: raftstate.DiskCopy{Host: "b", Term: 1}}})
 	p := r.dial(checkpoint.Hello{Term: 3, Resume: true})
@@ -447,12 +447,12 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// TestStreamBeforeItsTerm: after a switchover the twin may call before this host's log says so.
+// TestStreamBeforeItsTerm: after a switchover the peer may call before this host's log says so.
 func TestStreamBeforeItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.h.take = &Image{Epoch: 9, Digest: checkpoint.Digest{1}, State: []byte("final")}
-		r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
+		r.applied(1, raftstate.Solo, b2, raftstate.ProcessID{}, 0)
 		waitState(t, r.side, replicafsm.Primary)
 		if p := r.dial(checkpoint.Hello{Term: 3, Resume: true}); p.welcome.Refused == "" {
 			t.Fatal("a stream of a term that never came was accepted")
@@ -481,7 +481,7 @@ func waitState(t *testing.T, s *Side, want replicafsm.State) {
 
 func TestRefusals(t *testing.T) {
 	r := newRig(t)
-	r.applied(5, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(5, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 4})
 	if p.welcome.Refused == "" {
 		t.Error("an older term was accepted")
@@ -499,7 +499,7 @@ func TestRefusals(t *testing.T) {
 
 func TestHigherTermIsTold(t *testing.T) {
 	r := newRig(t)
-	r.applied(5, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(5, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	here, there := net.Pipe()
 	go r.side.Serve(there, "a")
 	go func() {
@@ -514,7 +514,7 @@ func TestHigherTermIsTold(t *testing.T) {
 func TestNothingUnloggedIsOverwritten(t *testing.T) {
 	r := newRig(t)
 	r.h.logErr = errors.New("disk full")
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	if p := r.dial(checkpoint.Hello{Term: 1}); p.welcome.Refused == "" {
 		t.Error("accepted")
 	}
@@ -528,7 +528,7 @@ func TestAStateThatCannotBeLoadedIsNotAcknowledged(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Check = func([]byte) error { return errors.New("no such CPU feature") }
 	})
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	p := r.dial(checkpoint.Hello{Term: 1})
 	p.send(1, 1, checkpoint.FlagSyncing, nil)
 	p.acked(1)
@@ -591,8 +591,8 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 	r.side.mu.Lock()
 	r.side.later(func() { <-busy })
 	r.side.mu.Unlock()
-	r.applied(1, raftstate.Solo, b2, raftstate.Party{}, 0)
-	r.applied(2, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, b2, raftstate.ProcessID{}, 0)
+	r.applied(2, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	close(busy)
 	select {
 	case how := <-r.h.ended:
@@ -613,7 +613,7 @@ func TestNothingBeginsAfterTheEnd(t *testing.T) {
 func TestAnotherKernelIsRefused(t *testing.T) {
 	same := checkpoint.BootDigest([]byte("kernel"), []byte("initrd"))
 	r := newRig(t, func(c *Config) { c.Boot = same })
-	r.applied(1, raftstate.Solo, a1, raftstate.Party{}, 0)
+	r.applied(1, raftstate.Solo, a1, raftstate.ProcessID{}, 0)
 	r.settle() // the new primary's disk is the current one from now on, and this one is marked so
 	before, _ := diskstate.Read(r.disk)
 	if p := r.dial(checkpoint.Hello{Term: 1, Boot: checkpoint.BootDigest([]byte("kernelinitrd"), nil)}); !strings.Contains(p.welcome.Refused, "kernel") {

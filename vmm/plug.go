@@ -17,13 +17,13 @@ import (
 // Hot plug has two halves. That a machine has a device is the host's matter: AddDisk, AddNet and Remove. That the guest sees it is part of the
 // machine's state, and so of a checkpoint. Want says what it should see, and a machine that runs brings its state to that.
 
-// Wish is what should become of the device in a slot.
-type Wish int
+// DesiredState is what should become of the device in a slot.
+type DesiredState int
 
 const (
-	AsItIs  Wish = iota // the guest sees it if its state says so
-	Plugged             // the guest sees it. If it ejects the device it finds it again
-	Ejected             // the guest is asked to let go of it. A reset ends its hold
+	AsItIs  DesiredState = iota // the guest sees it if its state says so
+	Plugged                     // the guest sees it. If it ejects the device it finds it again
+	Ejected                     // the guest is asked to let go of it. A reset ends its hold
 )
 
 // askAgain is the pause before a guest is asked again for a device. Windows says no while the device is in use, and does not come back to it.
@@ -43,7 +43,7 @@ type plugs struct {
 	m       *Machine
 	host    *pci.Host
 	devices [platform.LastSlot + 1]pluggable
-	wishes  [platform.LastSlot + 1]Wish
+	desired [platform.LastSlot + 1]DesiredState
 	asked   [platform.LastSlot + 1]time.Time // when the guest was asked last for a device that is wished away
 	booted  bool                             // the guest has got its ACPI tables from this machine
 
@@ -62,13 +62,13 @@ func (m *Machine) addPlugs() error {
 		if err := m.addNet(c); err != nil {
 			return err
 		}
-		p.wishes[c.Slot] = Plugged
+		p.desired[c.Slot] = Plugged
 	}
 	for _, c := range m.cfg.Disks[len(m.devices.disks.all()):] {
 		if err := m.addDisk(c); err != nil {
 			return err
 		}
-		p.wishes[c.Slot] = Plugged
+		p.desired[c.Slot] = Plugged
 	}
 	if m.cfg.FirstSlot == 0 {
 		return nil
@@ -122,7 +122,7 @@ func (p *plugs) free(slot int) error {
 // add takes a device that was made for a slot. It is active whenever the others are, seen or not: a disk's worker also serves replication.
 func (p *plugs) add(slot int, device pluggable) error {
 	d := &p.m.devices
-	p.devices[slot], p.wishes[slot], d.all = device, AsItIs, append(d.all, device)
+	p.devices[slot], p.desired[slot], d.all = device, AsItIs, append(d.all, device)
 	if d.suspended {
 		return nil
 	}
@@ -159,15 +159,15 @@ func (m *Machine) Remove(slot int) error {
 
 // Want says what should become of the device in a slot, and reports whether the guest sees it. It has to be repeated while the guest is to let go
 // of one: a system that is booting forgets that it was asked.
-func (m *Machine) Want(slot int, w Wish) (seen bool) {
+func (m *Machine) Want(slot int, w DesiredState) (seen bool) {
 	m.Lock()
 	defer m.Unlock()
 	p := &m.plugs
 	if p.at(slot) == nil {
 		return false
 	}
-	if p.wishes[slot] != w {
-		p.wishes[slot], p.asked[slot] = w, time.Time{}
+	if p.desired[slot] != w {
+		p.desired[slot], p.asked[slot] = w, time.Time{}
 	}
 	p.follow()
 	return p.shows(slot)
@@ -249,10 +249,10 @@ func (p *plugs) follow() {
 	for slot, device := range p.devices {
 		switch bit := uint32(1) << slot; {
 		case device == nil:
-		case p.wishes[slot] == Plugged && !p.shows(slot):
+		case p.desired[slot] == Plugged && !p.shows(slot):
 			p.show(slot, true)
 			p.tell(&p.notices.Inserted, slot)
-		case p.wishes[slot] != Ejected:
+		case p.desired[slot] != Ejected:
 			p.notices.Asked &^= bit
 		case p.shows(slot) && (time.Since(p.asked[slot]) >= askAgain || p.notices.Asked&bit != 0):
 			p.asked[slot] = time.Now()
@@ -272,8 +272,8 @@ func (p *plugs) ejected(slot int) {
 // powerOn has a guest that boots find the devices that it is to have.
 func (p *plugs) powerOn() {
 	for slot, device := range p.devices {
-		if device != nil && p.wishes[slot] != AsItIs {
-			p.show(slot, p.wishes[slot] == Plugged)
+		if device != nil && p.desired[slot] != AsItIs {
+			p.show(slot, p.desired[slot] == Plugged)
 		}
 	}
 	p.booted, p.notices.Inserted, p.notices.Asked = true, 0, 0

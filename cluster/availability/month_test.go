@@ -64,14 +64,14 @@ func TestMonths(t *testing.T) {
 }
 
 func TestWhatAMemberSees(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	pair := raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: a, Replica: b, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	ordered := pair
 	ordered.Mode = raftstate.Stopped
 	unheard := pair
 	unheard.Primary.Host = "c"
 	alone := pair
-	alone.Spec.Hosts, alone.Replica = []string{"a"}, raftstate.Party{}
+	alone.Spec.Hosts, alone.Replica = []string{"a"}, raftstate.ProcessID{}
 	reason := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is silent"}, {Code: health.NoMajority}}
 	for name, c := range map[string]struct {
 		guest    raftstate.Assignment

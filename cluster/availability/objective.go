@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// ObjectiveKind is the kind of the board's documents that keep objectives, each under the guest's name.
+// ObjectiveKind is the kind of the documents that keep objectives, each under the guest's name.
 const ObjectiveKind = "objective"
 
 // ObjectiveMax is the longest objective: a month.

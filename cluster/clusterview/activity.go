@@ -22,7 +22,7 @@ func (w *work) add(lane tasks.Lane, what, guest, host string, id ...any) *tasks.
 }
 
 // Activity is what a picture knows of tasks: all but their records.
-func (p *Picture) Activity() *tasks.Facts {
+func (p *ClusterView) Activity() *tasks.Facts {
 	f := &tasks.Facts{Now: p.Now, Members: map[string]tasks.Member{}, Guests: make(map[string]string, len(p.Guests))}
 	w := (*work)(&f.Work)
 	copied := map[[2]string]bool{} // guests whose disks a job reads on a host, by a backup of its own
@@ -138,13 +138,13 @@ func (w *work) addJobs(g *Guest, copied map[[2]string]bool) {
 			continue
 		}
 		if b := p.Status.Backup; b != nil && !b.Done && !copied[[2]string{g.Guest, p.Host}] {
-			w.add(tasks.Backup, "backup", g.Guest, p.Host, p.Party, b.Turn).Percent = tasks.Share(b.Bytes, b.Of)
+			w.add(tasks.Backup, "backup", g.Guest, p.Host, p.ProcessID, b.Turn).Percent = tasks.Share(b.Bytes, b.Of)
 		}
 		if x := p.Status.Export; x != nil {
 			w.add(tasks.Export, "export", g.Guest, p.Host, x.Since.UnixNano()).Began = x.Since
 		}
 		if d := p.Status.Dump; d != nil && !d.Done {
-			w.add(tasks.Dump, "dump", g.Guest, p.Host, p.Party, d.Turn)
+			w.add(tasks.Dump, "dump", g.Guest, p.Host, p.ProcessID, d.Turn)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestEveryTransitionIsATask(t *testing.T) {
 		guests = append(guests, Guest{Health: health.Health{State: state}})
 	}
 	for _, g := range guests {
-		running := tasks.List((&Picture{Guests: []Guest{g}}).Activity())
+		running := tasks.List((&ClusterView{Guests: []Guest{g}}).Activity())
 		if slices.Contains(steady, g.Health.State) != (len(running) == 0) || len(running) > 0 && (!running[0].Open() || running[0].Unstoppable == "") {
 			t.Errorf("state %q: %+v", g.Health.State, running)
 		}

@@ -1,6 +1,6 @@
 // Package clusterview is what one member knows of its cluster at one moment: what Raft has decided, what each member says, and how each guest is by that.
 //
-// A Picture is a value. The daemon makes it in one place (daemon.Picture), and nobody changes it afterwards. Whoever says something about the cluster,
+// A ClusterView is a value. The daemon makes it in one place (daemon.ClusterView), and nobody changes it afterwards. Whoever says something about the cluster,
 // be it an alarm, a page, a figure or a promise of what may fail, reads it here, so that all of them speak of the same moment.
 package clusterview
 
@@ -24,8 +24,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// Picture is what one member knows.
-type Picture struct {
+// ClusterView is what one member knows.
+type ClusterView struct {
 	Self string // the member's name
 	Now  time.Time
 	// Hosts are the members that answer, this one included, with what they say of themselves.
@@ -77,7 +77,7 @@ type Member struct {
 }
 
 // Unbegun is a host's window for maintenance that is ahead, late or missed; nil: it has none, or is in maintenance for it.
-func (p *Picture) Unbegun(host string) *maintenanceplan.Window {
+func (p *ClusterView) Unbegun(host string) *maintenanceplan.Window {
 	w := p.Windows[host]
 	for _, work := range p.Maintenance {
 		if w != nil && work.Name == host && (work.Timed || w.Due(p.Now)) {
@@ -88,7 +88,7 @@ func (p *Picture) Unbegun(host string) *maintenanceplan.Window {
 }
 
 // Readiness is what may fail, by the picture and the alarms in it.
-func (p *Picture) Readiness(all []alarms.Alarm) readiness.Cluster {
+func (p *ClusterView) Readiness(all []alarms.Alarm) readiness.Cluster {
 	f := readiness.Facts{Alarms: all, Guests: make([]readiness.GuestFacts, 0, len(p.Guests))}
 	reprotected := map[string][]string{}
 	if p.Forecast != nil {

@@ -24,20 +24,20 @@ func TestDecide(t *testing.T) {
 	stalled["a"] = peers.HostInfo{Stalled: true}
 	for _, c := range []struct {
 		name      string
-		p         Picture
+		p         ClusterView
 		behind    bool // what was decided is not known here yet
 		healthy   bool
 		tolerates int
 		standby   bool
 	}{
-		{"all is well", Picture{Leader: "a", Members: three, Hosts: answer("a", "b", "w", "c")}, false, true, 1, true},
-		{"one voter is away", Picture{Leader: "a", Members: three, Hosts: answer("a", "w", "c")}, false, true, 0, true},
-		{"two are", Picture{Leader: "a", Members: three, Hosts: answer("a", "c")}, false, false, 0, true},
-		{"nobody leads", Picture{Members: three, Hosts: answer("a", "b", "w")}, false, false, 1, true},
-		{"the leader stalls", Picture{Leader: "a", Members: three, Hosts: stalled}, false, false, 1, true},
-		{"it has just come back", Picture{Leader: "a", Members: three, Hosts: answer("a", "b", "w")}, true, false, 1, true},
-		{"two voters, who need each other", Picture{Leader: "a", Members: []Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c"}}, Hosts: answer("a", "b")}, false, true, 0, false},
-		{"a machine that has just joined", Picture{}, true, false, 0, false},
+		{"all is well", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "b", "w", "c")}, false, true, 1, true},
+		{"one voter is away", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "w", "c")}, false, true, 0, true},
+		{"two are", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "c")}, false, false, 0, true},
+		{"nobody leads", ClusterView{Members: three, Hosts: answer("a", "b", "w")}, false, false, 1, true},
+		{"the leader stalls", ClusterView{Leader: "a", Members: three, Hosts: stalled}, false, false, 1, true},
+		{"it has just come back", ClusterView{Leader: "a", Members: three, Hosts: answer("a", "b", "w")}, true, false, 1, true},
+		{"two voters, who need each other", ClusterView{Leader: "a", Members: []Member{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c"}}, Hosts: answer("a", "b")}, false, true, 0, false},
+		{"a machine that has just joined", ClusterView{}, true, false, 0, false},
 	} {
 		p := c.p
 		p.Members = append([]Member(nil), p.Members...)
@@ -61,7 +61,7 @@ func TestWhatIsToldOfAGuest(t *testing.T) {
 		"b": {Processes: []peers.ProcessInfo{{Guest: "ehr", Status: &ipc.Status{Role: ipc.RoleReplica}}}},
 		"c": {Processes: []peers.ProcessInfo{{Guest: "ehr"}}, OldCopies: map[string]string{"ehr": "/old"}, Forced: map[string]string{"ehr": "it did not react"}},
 	})
-	a := raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"b", "a"}}}
+	a := raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"b", "a"}}}
 	g := told.Guest(a, health.Health{})
 	if len(g.Processes) != 2 || g.Processes[0].Host != "b" || g.Processes[1].Host != "a" || len(g.OldCopies) != 1 || g.OldCopies[0] != (OldCopy{"c", "/old"}) || g.Forced != "" {
 		t.Errorf("%+v", g)
@@ -69,7 +69,7 @@ func TestWhatIsToldOfAGuest(t *testing.T) {
 	if f := g.filling(now); f == nil || f.Done != 1 || f.Total != 4 || f.For != time.Minute {
 		t.Errorf("its replica: %+v", f)
 	}
-	a.Mode, a.Primary = raftstate.Stopped, raftstate.Party{Host: "c"}
+	a.Mode, a.Primary = raftstate.Stopped, raftstate.ProcessID{Host: "c"}
 	if g := told.Guest(a, health.Health{}); g.Forced != "it did not react" || g.filling(now) != nil {
 		t.Errorf("stopped: %+v", g)
 	}

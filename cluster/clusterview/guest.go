@@ -132,7 +132,7 @@ func (g *Guest) KnowMove(d docstore.Document) {
 	}
 	g.Move = &replicamove.Status{From: m.From, To: m.To, Hosts: m.Hosts, GivenUp: m.GivenUp}
 	for _, p := range g.Processes {
-		if p.Party == g.Primary && p.Status != nil && m.GivenUp == "" {
+		if p.ProcessID == g.Primary && p.Status != nil && m.GivenUp == "" {
 			g.Move.Copy = p.Status.Ahead
 		}
 	}

@@ -17,7 +17,7 @@ const enoughVoters = 3
 
 // Decide completes a picture with what follows from its members: whether they can decide, and who of them stands by to vote. current says that this
 // member has a place in the cluster, and knows all that was decided.
-func (p *Picture) Decide(current bool) {
+func (p *ClusterView) Decide(current bool) {
 	var votes eligibility.Votes
 	for _, m := range p.Members {
 		if m.Voter {

@@ -385,15 +385,15 @@ func hostPort(s string) error {
 
 // Paths of what lies in the two directories.
 
-func (c Config) KeysDir() string      { return filepath.Join(c.StateDir, "keys") }
-func (c Config) PKIDir() string       { return filepath.Join(c.StateDir, "pki") }
-func (c Config) RaftDir() string      { return filepath.Join(c.StateDir, "raft") }
-func (c Config) EventLog() string     { return filepath.Join(c.StateDir, "events.jsonl") }
-func (c Config) Contacts() string     { return filepath.Join(c.StateDir, "contacts.json") }
-func (c Config) ChronicleDir() string { return filepath.Join(c.StateDir, "chronicle") }
-func (c Config) LoadDir() string      { return filepath.Join(c.StateDir, "load") }
-func (c Config) SealedDir() string    { return filepath.Join(c.StateDir, "sealed") }
-func (c Config) GuestsDir() string    { return filepath.Join(c.StateDir, "guests") }
+func (c Config) KeysDir() string         { return filepath.Join(c.StateDir, "keys") }
+func (c Config) PKIDir() string          { return filepath.Join(c.StateDir, "pki") }
+func (c Config) RaftDir() string         { return filepath.Join(c.StateDir, "raft") }
+func (c Config) EventLog() string        { return filepath.Join(c.StateDir, "events.jsonl") }
+func (c Config) Contacts() string        { return filepath.Join(c.StateDir, "contacts.json") }
+func (c Config) AvailabilityDir() string { return filepath.Join(c.StateDir, "chronicle") }
+func (c Config) LoadDir() string         { return filepath.Join(c.StateDir, "load") }
+func (c Config) SealedDir() string       { return filepath.Join(c.StateDir, "sealed") }
+func (c Config) GuestsDir() string       { return filepath.Join(c.StateDir, "guests") }
 
 // CollectorsDir has how far each collector has got in the event log.
 func (c Config) CollectorsDir() string { return filepath.Join(c.StateDir, "collectors") }

@@ -60,5 +60,5 @@ func isOfLevel(t *testing.T, s snapshots, m *raft.SnapshotMeta, level int) bool 
 	if err := f.Restore(io.NopCloser(bytes.NewReader(b))); err != nil {
 		t.Fatal(err)
 	}
-	return f.roster.Floor == level
+	return f.membership.Floor == level
 }

@@ -11,19 +11,19 @@ import (
 // catalog caches copies of the assignments for frequent readers. A log entry replaces only the copy for its own guest,
 // and the copies are immutable. The fsm's lock guards the catalog.
 type catalog struct {
-	all    shelf
-	byHost map[string]*shelf // the guests whose spec lists the host
+	all    guestList
+	byHost map[string]*guestList // the guests whose spec lists the host
 }
 
-// shelf is a list of assignments, sorted by name.
-type shelf struct {
+// guestList is a list of assignments, sorted by name.
+type guestList struct {
 	guests []*raftstate.Assignment
 	// lent is a copy of guests that readers share and iterate without the lock. nil means that it must be rebuilt.
 	lent atomic.Pointer[[]*raftstate.Assignment]
 }
 
 func newCatalog(guests []raftstate.Assignment) *catalog {
-	c := &catalog{byHost: map[string]*shelf{}}
+	c := &catalog{byHost: map[string]*guestList{}}
 	for _, a := range guests {
 		c.set(a.Guest, &a)
 	}
@@ -42,13 +42,13 @@ func (c *catalog) set(guest string, a *raftstate.Assignment) {
 	}
 	for _, host := range a.Spec.Hosts {
 		if c.byHost[host] == nil {
-			c.byHost[host] = &shelf{}
+			c.byHost[host] = &guestList{}
 		}
 		c.byHost[host].set(guest, a)
 	}
 }
 
-func (s *shelf) set(guest string, a *raftstate.Assignment) (was *raftstate.Assignment) {
+func (s *guestList) set(guest string, a *raftstate.Assignment) (was *raftstate.Assignment) {
 	s.lent.Store(nil)
 	i, there := slices.BinarySearchFunc(s.guests, guest, func(o *raftstate.Assignment, name string) int { return strings.Compare(o.Guest, name) })
 	switch {
@@ -64,7 +64,7 @@ func (s *shelf) set(guest string, a *raftstate.Assignment) (was *raftstate.Assig
 }
 
 // lend returns the shared copy of the list. Several readers may call it concurrently, and s may be nil.
-func (s *shelf) lend() []*raftstate.Assignment {
+func (s *guestList) lend() []*raftstate.Assignment {
 	if s == nil {
 		return nil
 	}

@@ -31,10 +31,10 @@ func values(shared []*raftstate.Assignment) []raftstate.Assignment {
 	return all
 }
 
-// Whatever is applied or refused, readers get what the pact has, and what they have got before stays as it was.
-func TestTheCatalogFollowsThePact(t *testing.T) {
+// Whatever is applied or refused, readers get what the Raft state has, and what they have got before stays as it was.
+func TestTheCatalogFollowsTheState(t *testing.T) {
 	r, f, hosts := rand.New(rand.NewPCG(32, 5)), newFSM(), []string{"a", "b", "c", "d"}
-	f.roster.Members["a"] = Member{Name: "a", Version: withLevel("dev", Level)}
+	f.membership.Members["a"] = Member{Name: "a", Version: withLevel("dev", Level)}
 	applied := map[raftstate.Kind]int{}
 	for i := range 2000 {
 		c := raftstate.Command{Guest: fmt.Sprint("g", r.IntN(12)), ID: fmt.Sprint(i)}
@@ -56,7 +56,7 @@ func TestTheCatalogFollowsThePact(t *testing.T) {
 		if !reflect.DeepEqual(values(lent), was) {
 			t.Fatalf("%+v has changed what a reader holds", c)
 		}
-		want := f.pact.Guests()
+		want := f.state.Guests()
 		if got := values(f.guests()); !reflect.DeepEqual(got, want) {
 			t.Fatalf("after %+v: %+v, want %+v", c, got, want)
 		}
@@ -137,7 +137,7 @@ func TestWhoOverseesAndIsAsked(t *testing.T) {
 	if got := overseers(servers); !slices.Equal(got, []string{"h0", "h1", "h2", "h3", "h4", "spare"}) {
 		t.Errorf("of a large one: %v", got)
 	}
-	w, now := wellness{away: map[raft.ServerID]time.Time{}}, time.Now()
+	w, now := memberHealth{away: map[raft.ServerID]time.Time{}}, time.Now()
 	asks := func(what string, want int) {
 		t.Helper()
 		if got := len(w.toAsk(servers, now)); got != want {

@@ -96,7 +96,7 @@ func (n *Node) FindRunning(guest string) (raftstate.Assignment, error) {
 // ReadGuest is a linearizable Find: the assignment was current at some point during the call. It needs a quorum, and
 // only hosts can use it. It commits a Confirm that names no process, which every version rejects without effect.
 func (n *Node) ReadGuest(ctx context.Context, guest string) (raftstate.Assignment, error) {
-	v, err := n.Propose(ctx, raftstate.Command{Kind: raftstate.Confirm, Guest: guest, ID: NewID(), By: raftstate.Party{Host: n.o.Self.Name}})
+	v, err := n.Propose(ctx, raftstate.Command{Kind: raftstate.Confirm, Guest: guest, ID: NewID(), By: raftstate.ProcessID{Host: n.o.Self.Name}})
 	if err != nil {
 		return raftstate.Assignment{}, err
 	}

@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	pa = raftstate.Party{Host: "a", Incarnation: 1}
-	pb = raftstate.Party{Host: "b", Incarnation: 1}
+	pa = raftstate.ProcessID{Host: "a", Incarnation: 1}
+	pb = raftstate.ProcessID{Host: "b", Incarnation: 1}
 )
 
 func create(id string) raftstate.Command {

@@ -40,7 +40,7 @@ type leave struct {
 	Name     string `json:"name"`
 	Operator string `json:"operator,omitempty"`
 	// ChangeKey requests a gossip key rotation after the removal. It has no direct effect: as a level 2 field, it makes
-	// the operator's request raise the minimum level for members (roster.Floor).
+	// the operator's request raise the minimum level for members (membership.Floor).
 	ChangeKey bool `json:"change_key,omitempty" level:"2"`
 }
 
@@ -84,15 +84,15 @@ type fsm struct {
 	joined func()
 	// outdated is called if the log requires a higher level than this binary supports. It must not block.
 	outdated func(error)
-	// rose is called when roster.Floor has increased, or was restored from a snapshot. It must not block.
+	// rose is called when membership.Floor has increased, or was restored from a snapshot. It must not block.
 	rose func()
 
-	mu     sync.RWMutex
-	pact   *raftstate.State
-	list   *catalog // cached copies of the assignments in pact
-	roster roster
-	access auth.Table
-	board  docstore.Table
+	mu         sync.RWMutex
+	state      *raftstate.State
+	list       *catalog // cached copies of the assignments in Raft state
+	membership membership
+	access     auth.Table
+	documents  docstore.Table
 	// postedAt is when this process last applied a change to each kind of document, and restoredAt when it last
 	// replaced them all from a snapshot. Neither is replicated.
 	postedAt   map[string]time.Time
@@ -111,7 +111,7 @@ type fsm struct {
 }
 
 func newFSM() *fsm {
-	return &fsm{sure: true, pact: raftstate.NewState(), list: newCatalog(nil), roster: newRoster(), changed: func(raftstate.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
+	return &fsm{sure: true, state: raftstate.NewState(), list: newCatalog(nil), membership: newMembership(), changed: func(raftstate.Assignment, bool) {}, joined: func() {}, outdated: func(error) {}, rose: func() {}}
 }
 
 // has reports whether the entry at index, and all before it, have been applied.
@@ -121,8 +121,8 @@ func (f *fsm) has(index uint64) bool {
 	return f.applied >= index || !f.sure
 }
 
-// tellFewer wakes the goroutines that wait on fewer. The caller must hold f.mu.
-func (f *fsm) tellFewer() {
+// notifyPermissionsReduced wakes the goroutines that wait on fewer. The caller must hold f.mu.
+func (f *fsm) notifyPermissionsReduced() {
 	if f.fewer != nil {
 		close(f.fewer)
 		f.fewer = nil
@@ -134,7 +134,7 @@ func (f *fsm) tellFewer() {
 func (f *fsm) knows(guest string, term raftstate.Term) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	a, exists := f.pact.Guest(guest)
+	a, exists := f.state.Guest(guest)
 	return !exists || a.Term >= term && !f.telling
 }
 
@@ -164,13 +164,13 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		refused := f.access.Apply(*e.Access)
-		f.tellFewer()
+		f.notifyPermissionsReduced()
 		return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
 	}
 	if e.Post != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		refused := f.board.Apply(*e.Post, l.Index)
+		refused := f.documents.Apply(*e.Post, l.Index)
 		if refused == "" {
 			if f.postedAt == nil {
 				f.postedAt = map[string]time.Time{}
@@ -178,17 +178,17 @@ func (f *fsm) apply(l *raft.Log) raftstate.Verdict {
 			f.postedAt[e.Post.Kind] = time.Now()
 		}
 		if e.Post.Kind == passwd.Kind || e.Post.Kind == sessionKind {
-			f.tellFewer()
+			f.notifyPermissionsReduced()
 		}
 		return raftstate.Verdict{Applied: refused == "", Reason: refused, Index: l.Index}
 	}
 	if e.Command == nil {
-		return f.applyRoster(e, l.Index)
+		return f.applyMembership(e, l.Index)
 	}
 	f.mu.Lock()
-	was, _ := f.pact.Guest(e.Command.Guest)
-	v := f.pact.Apply(*e.Command, l.Index)
-	is, exists := f.pact.Guest(e.Command.Guest)
+	was, _ := f.state.Guest(e.Command.Guest)
+	v := f.state.Apply(*e.Command, l.Index)
+	is, exists := f.state.Guest(e.Command.Guest)
 	if !exists {
 		f.list.set(e.Command.Guest, nil)
 	} else if v.Applied {
@@ -225,7 +225,7 @@ func (f *fsm) admit(e entry, err error, l *raft.Log) string {
 		}
 		need = later.Level
 	}
-	if refused := f.roster.tooNew(need); refused != "" {
+	if refused := f.membership.tooNew(need); refused != "" {
 		return refused
 	}
 	if need > Level {
@@ -233,25 +233,25 @@ func (f *fsm) admit(e entry, err error, l *raft.Log) string {
 		f.outdated(f.stuck)
 		return f.stuck.Error()
 	}
-	if need > max(f.roster.Floor, 1) {
-		f.roster.Floor = need
+	if need > max(f.membership.Floor, 1) {
+		f.membership.Floor = need
 		f.rose()
 	}
 	return ""
 }
 
-func (f *fsm) applyRoster(e entry, index uint64) raftstate.Verdict {
+func (f *fsm) applyMembership(e entry, index uint64) raftstate.Verdict {
 	f.mu.Lock()
 	var refused string
 	switch {
 	case e.Enter != nil:
-		refused = f.roster.enter(*e.Enter)
+		refused = f.membership.enter(*e.Enter)
 	case e.Issue != nil:
-		refused = f.roster.issue(*e.Issue)
+		refused = f.membership.issue(*e.Issue)
 	case e.Gossip != nil:
-		refused = f.roster.takeKey(*e.Gossip)
+		refused = f.membership.takeKey(*e.Gossip)
 	default:
-		refused = f.roster.leave(e.Leave.Name)
+		refused = f.membership.leave(e.Leave.Name)
 	}
 	f.mu.Unlock()
 	if refused == "" {
@@ -261,12 +261,12 @@ func (f *fsm) applyRoster(e entry, index uint64) raftstate.Verdict {
 }
 
 type image struct {
-	Version int             `json:"version"`
-	Pact    json.RawMessage `json:"pact"`
-	Roster  roster          `json:"roster"`
-	Access  auth.Table      `json:"access,omitzero"`
-	Board   docstore.Table  `json:"board,omitzero"`
-	Index   uint64          `json:"index,omitempty"` // last applied entry. Stored before level 2: 0
+	Version    int             `json:"version"`
+	State      json.RawMessage `json:"pact"`
+	Membership membership      `json:"roster"`
+	Access     auth.Table      `json:"access,omitzero"`
+	Documents  docstore.Table  `json:"board,omitzero"`
+	Index      uint64          `json:"index,omitempty"` // last applied entry. Stored before level 2: 0
 }
 
 const imageVersion = 1
@@ -278,11 +278,11 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stuck != nil {
 		return nil, f.stuck
 	}
-	p, err := f.pact.Snapshot()
+	p, err := f.state.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(image{Version: imageVersion, Pact: p, Roster: f.roster, Access: f.access, Board: f.board, Index: f.applied})
+	b, err := json.Marshal(image{Version: imageVersion, State: p, Membership: f.membership, Access: f.access, Documents: f.documents, Index: f.applied})
 	if err != nil {
 		return nil, fmt.Errorf("encode the snapshot: %w", err)
 	}
@@ -314,38 +314,38 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	d.DisallowUnknownFields()
 	if err := d.Decode(&i); err != nil {
 		var later image
-		if json.Unmarshal(b, &later) == nil && later.Roster.Floor > Level {
-			return f.tooOldFor(later.Roster.Floor)
+		if json.Unmarshal(b, &later) == nil && later.Membership.Floor > Level {
+			return f.tooOldFor(later.Membership.Floor)
 		}
 		return fmt.Errorf("decode the snapshot: %w", err)
 	}
-	if i.Roster.Floor > Level {
-		return f.tooOldFor(i.Roster.Floor)
+	if i.Membership.Floor > Level {
+		return f.tooOldFor(i.Membership.Floor)
 	}
 	if i.Version != imageVersion {
 		return fmt.Errorf("the snapshot has version %d, this program reads %d", i.Version, imageVersion)
 	}
-	p, err := raftstate.Restore(i.Pact)
+	p, err := raftstate.Restore(i.State)
 	if err != nil {
 		return err
 	}
-	if i.Roster.Members == nil {
-		i.Roster.Members = map[string]Member{}
+	if i.Membership.Members == nil {
+		i.Membership.Members = map[string]Member{}
 	}
 	if err := i.Access.Check(); err != nil {
 		return fmt.Errorf("the snapshot's users: %w", err)
 	}
-	if err := i.Board.Check(); err != nil {
+	if err := i.Documents.Check(); err != nil {
 		return fmt.Errorf("the snapshot's documents: %w", err)
 	}
 	f.mu.Lock()
-	old := f.pact
-	f.pact, f.roster, f.access, f.board = p, i.Roster, i.Access, i.Board
+	old := f.state
+	f.state, f.membership, f.access, f.documents = p, i.Membership, i.Access, i.Documents
 	f.postedAt, f.restoredAt = nil, time.Now()
 	f.list = newCatalog(p.Guests())
 	f.applied, f.sure, f.stuck = i.Index, i.Index > 0, nil
-	f.tellFewer()
-	if f.roster.Floor > 1 {
+	f.notifyPermissionsReduced()
+	if f.membership.Floor > 1 {
 		f.rose()
 	}
 	f.mu.Unlock()
@@ -383,7 +383,7 @@ func (f *fsm) why() error {
 func (f *fsm) guest(name string) (raftstate.Assignment, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.pact.Guest(name)
+	return f.state.Guest(name)
 }
 
 // guests returns all assignments. They are read often and change rarely, so callers share the list and must not modify
@@ -404,7 +404,7 @@ func (f *fsm) guestsOf(host string) []*raftstate.Assignment {
 func (f *fsm) members() []Member {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	all := f.roster.list()
+	all := f.membership.list()
 	for i, m := range all {
 		all[i] = m.told()
 	}
@@ -414,7 +414,7 @@ func (f *fsm) members() []Member {
 func (f *fsm) member(name string) (Member, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	m, ok := f.roster.Members[name]
+	m, ok := f.membership.Members[name]
 	return m.told(), ok
 }
 
@@ -422,7 +422,7 @@ func (f *fsm) member(name string) (Member, bool) {
 func (f *fsm) registered(m Member) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.roster.Members[m.Name] == m
+	return f.membership.Members[m.Name] == m
 }
 
 // removed returns the Raft IDs that must not be in the Raft configuration. It omits IDs that are registered again:
@@ -430,17 +430,17 @@ func (f *fsm) registered(m Member) bool {
 func (f *fsm) removed() []string {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return slices.DeleteFunc(slices.Clone(f.roster.Removed), func(id string) bool {
+	return slices.DeleteFunc(slices.Clone(f.membership.Removed), func(id string) bool {
 		name, _, _ := splitRaftID(id)
-		return f.roster.Members[name].RaftID == id
+		return f.membership.Members[name].RaftID == id
 	})
 }
 
 func (f *fsm) revokedSerials() []string {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	serials := slices.Clone(f.roster.Revoked)
-	for _, c := range f.roster.GivenUp {
+	serials := slices.Clone(f.membership.Revoked)
+	for _, c := range f.membership.GivenUp {
 		serials = append(serials, c.Serial)
 	}
 	return serials

@@ -25,8 +25,8 @@ func member(name, nonce, serial string) Member {
 	}
 }
 
-func TestRoster(t *testing.T) {
-	r := newRoster()
+func TestMembershipTable(t *testing.T) {
+	r := newMembership()
 	ok := func(refused string) {
 		t.Helper()
 		if refused != "" {
@@ -57,13 +57,13 @@ func TestRoster(t *testing.T) {
 
 // A renewal keeps the old certificate good until the member leaves, joins anew or fears for its key; who comes with an
 // old one can't make it the member's again.
-func TestRosterOfRenewals(t *testing.T) {
+func TestMembershipRenewals(t *testing.T) {
 	renewed := func(serial, replaces string) Member {
 		m := member("a", "1", serial)
 		m.Replaces = replaces
 		return m
 	}
-	r := newRoster()
+	r := newMembership()
 	enter := func(m Member, want bool) {
 		t.Helper()
 		if why := r.enter(m); (why == "") != want {
@@ -99,8 +99,8 @@ func TestRosterOfRenewals(t *testing.T) {
 }
 
 // What a thief has had issued with a member's key dies with the member's certificates, registered or not.
-func TestRosterOfIssues(t *testing.T) {
-	r := newRoster()
+func TestMembershipIssuedCertificates(t *testing.T) {
+	r := newMembership()
 	for _, m := range []Member{member("a", "1", "s1"), member("b", "1", "t1")} {
 		if why := r.enter(m); why != "" {
 			t.Fatal(why)

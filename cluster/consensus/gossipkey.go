@@ -27,10 +27,10 @@ type gossipKey struct {
 const gossipKeyBytes = 32
 
 // ended returns the number of revoked certificates. It never decreases.
-func (r *roster) ended() int { return len(r.Revoked) + len(r.GivenUp) }
+func (r *membership) ended() int { return len(r.Revoked) + len(r.GivenUp) }
 
 // wantsKey reports whether a revoked member may know the gossip key.
-func (r *roster) wantsKey() bool {
+func (r *membership) wantsKey() bool {
 	covered := 0
 	if r.Gossip != nil {
 		covered = r.Gossip.Covers
@@ -42,7 +42,7 @@ func (r *roster) wantsKey() bool {
 const gossipKeyLevel = 2
 
 // takeKey stores a new key. If two leaders generated a key for the same revocation, the first one wins.
-func (r *roster) takeKey(k gossipKey) string {
+func (r *membership) takeKey(k gossipKey) string {
 	switch {
 	case len(k.Key) != gossipKeyBytes:
 		return fmt.Sprintf("a key for gossip has %d bytes, and not %d", gossipKeyBytes, len(k.Key))
@@ -56,7 +56,7 @@ func (r *roster) takeKey(k gossipKey) string {
 // drawKey proposes a new gossip key if one is needed. It runs on the leader.
 func (n *Node) drawKey(ctx context.Context) {
 	n.fsm.mu.RLock()
-	wants := n.fsm.roster.wantsKey()
+	wants := n.fsm.membership.wantsKey()
 	n.fsm.mu.RUnlock()
 	if !wants {
 		return
@@ -74,7 +74,7 @@ func (n *Node) drawKey(ctx context.Context) {
 func (n *Node) GossipKey() []byte {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	if k := n.fsm.roster.Gossip; k != nil {
+	if k := n.fsm.membership.Gossip; k != nil {
 		return k.Key
 	}
 	return nil

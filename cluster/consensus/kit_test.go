@@ -132,7 +132,7 @@ type machine struct {
 	server  *rpc.Server
 	client  *rpc.Client
 	node    *Node
-	outcast chan error // it was told that it was given up
+	removal chan error // it was told that it was given up
 	stalled chan error
 	disk    sync.RWMutex // held: its log can't be written
 
@@ -233,9 +233,9 @@ func (m *machine) start() {
 		m.issuer.Seeds = func() []pki.Seed { return []pki.Seed{{Name: m.name, ClusterAddress: m.address}} }
 	}
 	m.applied, m.signal = map[string]raftstate.Assignment{}, make(chan struct{}, 1)
-	m.outcast, m.stalled = make(chan error, 1), make(chan error, 1)
+	m.removal, m.stalled = make(chan error, 1), make(chan error, 1)
 	m.node, err = Open(Options{
-		Outcast:  func(err error) { m.outcast <- err },
+		Removed:  func(err error) { m.removal <- err },
 		Stalled:  func(err error) { m.stalled <- err },
 		Identity: m.id, Port: m.port, Client: m.client, Dir: filepath.Join(m.dir, "raft"), Timeouts: timeouts(),
 		Self:  Member{Name: m.name, Role: m.cluster.Role, ClusterAddress: m.address, GossipAddress: "127.0.0.1:1"},
@@ -257,8 +257,8 @@ func (m *machine) start() {
 			poke(m.signal)
 		},
 	})
-	if errors.Is(err, ErrOutcast) {
-		m.outcast <- err
+	if errors.Is(err, ErrRemoved) {
+		m.removal <- err
 		m.client.Close()
 		m.port.Close()
 		m.node = nil

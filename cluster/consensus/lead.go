@@ -18,10 +18,10 @@ const (
 	lagMax = 64
 	// standbysEvery is how often the leader of a large cluster polls the non-voting hosts while no voter is needed.
 	standbysEvery = 10 * time.Second
-	// patience is how long a member must have been healthy before leadership is transferred to it. It is also the
+	// transferDelay is how long a member must have been healthy before leadership is transferred to it. It is also the
 	// initial backoff after leadership has come back from that member. The backoff doubles, up to patienceMax.
-	patience    = 2 * time.Second
-	patienceMax = 5 * time.Minute
+	transferDelay    = 2 * time.Second
+	transferDelayMax = 5 * time.Minute
 )
 
 // lead runs the leader's background tasks. It keeps the Raft configuration in line with the membership table, and
@@ -29,7 +29,7 @@ const (
 func (n *Node) lead(ctx context.Context) {
 	t := time.NewTicker(leadEvery)
 	defer t.Stop()
-	w := wellness{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}, pause: patience}
+	w := memberHealth{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}, pause: transferDelay}
 	for {
 		select {
 		case <-ctx.Done():
@@ -56,8 +56,8 @@ func (n *Node) lead(ctx context.Context) {
 	}
 }
 
-// wellness is the leader's record of member health. since holds the time at which each member became healthy.
-type wellness struct {
+// memberHealth is the leader's record of member health. since holds the time at which each member became healthy.
+type memberHealth struct {
 	since map[raft.ServerID]time.Time
 	away  map[raft.ServerID]time.Time // when each unhealthy member became unhealthy
 	pause time.Duration
@@ -68,20 +68,20 @@ type wellness struct {
 
 // gained updates the backoff when this node becomes the leader. If it transferred leadership recently, leadership has
 // bounced back, and the backoff doubles.
-func (w *wellness) gained() {
+func (w *memberHealth) gained() {
 	if !w.moved.IsZero() && time.Since(w.moved) < 2*w.pause+time.Minute {
-		w.pause = min(2*w.pause, patienceMax)
+		w.pause = min(2*w.pause, transferDelayMax)
 	} else {
-		w.pause = patience
+		w.pause = transferDelay
 	}
 }
 
-func (n *Node) duties(ctx context.Context, w *wellness) {
+func (n *Node) duties(ctx context.Context, w *memberHealth) {
 	servers := n.servers()
 	if n.follow(ctx, servers) {
 		return // one change at a time
 	}
-	if well := n.wellServers(ctx, servers, w); well != nil && n.seat(ctx, servers, well, w) {
+	if well := n.healthyServers(ctx, servers, w); well != nil && n.seat(ctx, servers, well, w) {
 		return
 	}
 	n.preferWitness(ctx, servers, w)
@@ -149,8 +149,8 @@ func (n *Node) press(ctx context.Context) {
 	}
 }
 
-// wellServers polls the other servers concurrently, and returns which are healthy and caught up with this leader.
-func (n *Node) wellServers(ctx context.Context, servers []raft.Server, w *wellness) map[raft.ServerID]bool {
+// healthyServers polls the other servers concurrently, and returns which are healthy and caught up with this leader.
+func (n *Node) healthyServers(ctx context.Context, servers []raft.Server, w *memberHealth) map[raft.ServerID]bool {
 	need := false
 	for _, s := range servers {
 		_, role, _ := splitRaftID(string(s.ID))
@@ -193,7 +193,7 @@ func (n *Node) wellServers(ctx context.Context, servers []raft.Server, w *wellne
 }
 
 // toAsk returns the servers to poll in this round. A server that is not polled can't be promoted in this round.
-func (w *wellness) toAsk(servers []raft.Server, now time.Time) []raft.Server {
+func (w *memberHealth) toAsk(servers []raft.Server, now time.Time) []raft.Server {
 	some, voters, missed := overseers(servers), 0, false
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {
@@ -222,7 +222,7 @@ func (n *Node) allVote(servers []raft.Server) bool {
 }
 
 // seat promotes or demotes one server if necessary, and reports whether it did.
-func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.ServerID]bool, w *wellness) bool {
+func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.ServerID]bool, w *memberHealth) bool {
 	seats := make([]seat, 0, len(servers))
 	for _, s := range servers {
 		_, role, _ := splitRaftID(string(s.ID))
@@ -255,7 +255,7 @@ func (n *Node) seat(ctx context.Context, servers []raft.Server, well map[raft.Se
 }
 
 // preferWitness transfers leadership to a witness that has been healthy for long enough.
-func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *wellness) {
+func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *memberHealth) {
 	if n.o.Self.Role == pki.RoleWitness {
 		return
 	}
@@ -269,7 +269,7 @@ func (n *Node) preferWitness(ctx context.Context, servers []raft.Server, w *well
 		delete(w.since, s.ID)
 		if err := n.handOver(ctx, s); err != nil {
 			n.log.Info("leadership could not be handed to the witness", zap.Error(err))
-			w.pause = min(2*w.pause, patienceMax)
+			w.pause = min(2*w.pause, transferDelayMax)
 			return
 		}
 		n.log.Info("leadership handed to the witness", zap.String("server", string(s.ID)))

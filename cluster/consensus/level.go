@@ -27,11 +27,11 @@ import (
 //
 // To add a field anywhere in an entry, increase Level and tag the field with the new level, as in `level:"3"`. The
 // field must be omitted when it is zero. For a new value of an existing field, give its type a Level method (see
-// raftstate.Kind). A change to an entry's effect must likewise depend on roster.level.
+// raftstate.Kind). A change to an entry's effect must likewise depend on membership.level.
 //
 // Using a level is irreversible. Once the log has an entry of some level, no member below that level can follow it (see
-// roster.Floor). Such members can't register, and an older binary does not start on an existing member's log (see
-// burnBridges).
+// membership.Floor). Such members can't register, and an older binary does not start on an existing member's log (see
+// preventDowngrade).
 //
 // Code that exists only for running members below some level is marked "until level N" in a comment. tests/layout lists
 // the code that is due for removal when MinLevel rises. Guest processes survive any number of upgrades, and stored data
@@ -105,7 +105,7 @@ func levelOf(v reflect.Value) int {
 }
 
 // level returns the lowest level of any member.
-func (r *roster) level() int {
+func (r *membership) level() int {
 	lowest := 0
 	for _, m := range r.Members {
 		if _, l := splitVersion(m.Version); lowest == 0 || l < lowest {
@@ -116,7 +116,7 @@ func (r *roster) level() int {
 }
 
 // tooNew returns why an entry of level need can't be accepted yet, or "" if it can.
-func (r *roster) tooNew(need int) string {
+func (r *membership) tooNew(need int) string {
 	if need <= r.level() {
 		return ""
 	}
@@ -135,30 +135,30 @@ func (r *roster) tooNew(need int) string {
 func (n *Node) Level() (level int, behind []string) {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	if len(n.fsm.roster.Members) == 0 {
+	if len(n.fsm.membership.Members) == 0 {
 		return Level, nil
 	}
-	for _, m := range n.fsm.roster.Members {
+	for _, m := range n.fsm.membership.Members {
 		if _, l := splitVersion(m.Version); l < Level {
 			behind = append(behind, m.Name)
 		}
 	}
 	slices.Sort(behind)
-	return n.fsm.roster.level(), behind
+	return n.fsm.membership.level(), behind
 }
 
 // tooNew returns why e can't be proposed if some member would not understand it, and otherwise "".
 func (n *Node) tooNew(e entry) string {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return n.fsm.roster.tooNew(e.need())
+	return n.fsm.membership.tooNew(e.need())
 }
 
 // CheckLevel returns an error if the cluster's level is below need. The error names the members to upgrade.
 func (n *Node) CheckLevel(need int) error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	if why := n.fsm.roster.tooNew(need); why != "" && len(n.fsm.roster.Members) > 0 {
+	if why := n.fsm.membership.tooNew(need); why != "" && len(n.fsm.membership.Members) > 0 {
 		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
 	return nil
@@ -175,16 +175,16 @@ func (n *Node) awaitFirst(ctx context.Context, e entry) {
 	none := func() bool {
 		n.fsm.mu.RLock()
 		defer n.fsm.mu.RUnlock()
-		return len(n.fsm.roster.Members) == 0
+		return len(n.fsm.membership.Members) == 0
 	}
 	for e.need() > 1 && none() && throttle.Sleep(ctx, retry) {
 	}
 }
 
-// burnBridges takes a snapshot as soon as the log has an entry that older versions reject, and deletes all earlier
+// preventDowngrade takes a snapshot as soon as the log has an entry that older versions reject, and deletes all earlier
 // snapshots. An older binary can't read the new snapshot, so it fails to start. If it replayed the log instead, it
 // would silently reach a different state.
-func (n *Node) burnBridges(ctx context.Context) {
+func (n *Node) preventDowngrade(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -222,12 +222,12 @@ func TestSnapshotOfALaterLevel(t *testing.T) {
 	b.say(command(raftstate.Create, "1"))
 	b.say(command(raftstate.SetPanic, "2"))
 	f := newFSM()
-	if err := f.Restore(io.NopCloser(strings.NewReader(b.bytes()))); err != nil || f.roster.Floor != 2 {
-		t.Errorf("%v: %+v", err, f.roster)
+	if err := f.Restore(io.NopCloser(strings.NewReader(b.bytes()))); err != nil || f.membership.Floor != 2 {
+		t.Errorf("%v: %+v", err, f.membership)
 	}
 	var i image
-	if err := json.Unmarshal([]byte(b.bytes()), &i); err != nil || i.Roster.Floor != 2 {
-		t.Errorf("%v: floor %d", err, i.Roster.Floor)
+	if err := json.Unmarshal([]byte(b.bytes()), &i); err != nil || i.Membership.Floor != 2 {
+		t.Errorf("%v: floor %d", err, i.Membership.Floor)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestADocumentsLevelBlocksDowngrades(t *testing.T) {
 	}{{0, true, false}, {Level + 1, false, false}, {Level, true, true}} {
 		err := n.Post(t.Context(), n.Document("note", "n"), c.level, "")
 		n.fsm.mu.RLock()
-		floor := n.fsm.roster.Floor
+		floor := n.fsm.membership.Floor
 		n.fsm.mu.RUnlock()
 		if (err == nil) != c.posted || (floor == Level) != c.blocked {
 			t.Errorf("level %d: floor %d, %v", c.level, floor, err)

@@ -43,7 +43,7 @@ func TestWhoHasNothingOfTheLogGetsNoVote(t *testing.T) {
 	id := func(m *machine) raft.ServerID { return raft.ServerID(m.node.Status().RaftID) }
 	var well map[raft.ServerID]bool
 	eventually(t, "b is well", func() bool {
-		well = a.node.wellServers(t.Context(), a.node.servers(), &wellness{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}})
+		well = a.node.healthyServers(t.Context(), a.node.servers(), &memberHealth{since: map[raft.ServerID]time.Time{}, away: map[raft.ServerID]time.Time{}})
 		return well[id(b)]
 	})
 	if well[id(w)] {

@@ -50,9 +50,9 @@ type Options struct {
 	// Seated is called when this node, as the leader, has promoted a member to voter or demoted it. lost is true if the
 	// reason is that the member was unavailable for too long. It must not block.
 	Seated func(name string, role pki.Role, votes, lost bool)
-	// Outcast is called once if this member was removed from the cluster, which makes all its decisions void. The error
-	// wraps ErrOutcast. It must not block.
-	Outcast func(error)
+	// Removed is called once if this member was removed from the cluster, which makes all its decisions void. The error
+	// wraps ErrRemoved. It must not block.
+	Removed func(error)
 	// Stalled is called once if this node can't work any more until it is reopened. The error wraps ErrStalled,
 	// ErrOutdated, ErrPeerTooOld, ErrReverted or ErrCopied. It must not block.
 	Stalled func(error)
@@ -85,7 +85,7 @@ type Node struct {
 	trans *transport
 	fsm   *fsm
 	log   *zap.Logger
-	said  *hearsay            // commit indexes reported by other voters
+	said  *peerCommits        // commit indexes reported by other voters
 	full  *cached.Value[bool] // the log's file system is nearly full
 
 	start Start // this start of the daemon
@@ -98,7 +98,7 @@ type Node struct {
 	rose    chan struct{} // the log now has an entry that older versions reject
 	renewed chan struct{} // this member must register again
 	notify  chan bool
-	outcast sync.Once
+	removal sync.Once
 	decided verdicts
 	handed  atomic.Bool // a leadership transfer was started and is not known to have ended
 	stalled atomic.Bool
@@ -132,8 +132,8 @@ func Open(o Options) (*Node, error) {
 	if o.Seated == nil {
 		o.Seated = func(string, pki.Role, bool, bool) {}
 	}
-	if o.Outcast == nil {
-		o.Outcast = func(error) {}
+	if o.Removed == nil {
+		o.Removed = func(error) {}
 	}
 	if o.Reverted == nil {
 		o.Reverted = func(error, string) {}
@@ -173,8 +173,8 @@ func Open(o Options) (*Node, error) {
 	n.wg.Go(func() { n.watchSpace(ctx) })
 	n.wg.Go(func() { n.register(ctx) })
 	n.wg.Go(func() { n.catchUp(ctx) })
-	n.wg.Go(func() { n.keepWarm(ctx) })
-	n.wg.Go(func() { n.burnBridges(ctx) })
+	n.wg.Go(func() { n.keepConnections(ctx) })
+	n.wg.Go(func() { n.preventDowngrade(ctx) })
 	return n, nil
 }
 
@@ -191,12 +191,12 @@ func (n *Node) openKept() (files, error) {
 	if err := errors.Join(err, kept.store.Close()); err != nil {
 		return files{}, err
 	}
-	return n.beginAnew(was)
+	return n.resetLog(was)
 }
 
-// beginAnew moves a rolled-back log aside and opens an empty one.
-func (n *Node) beginAnew(was error) (files, error) {
-	aside, err := putAside(n.o.Dir)
+// resetLog moves a rolled-back log aside and opens an empty one.
+func (n *Node) resetLog(was error) (files, error) {
+	aside, err := moveAside(n.o.Dir)
 	if err != nil {
 		// Do not wrap ErrReverted: a restart would fail in the same way.
 		return files{}, fmt.Errorf("%s; the log can't be moved aside: %w; move the contents of %s elsewhere, and this voter rejoins under a new ID", was.Error(), err, n.o.Dir)
@@ -214,7 +214,7 @@ func (n *Node) open() error {
 	if err := n.begin(); err != nil {
 		return errors.Join(err, kept.store.Close())
 	}
-	if n.said, err = openHearsay(n.o.Dir); err != nil {
+	if n.said, err = openPeerCommits(n.o.Dir); err != nil {
 		return errors.Join(err, kept.store.Close())
 	}
 	id, snaps := kept.id, kept.snaps
@@ -424,7 +424,7 @@ func (n *Node) Revoked() []string { return n.fsm.revokedSerials() }
 func (n *Node) Allowed(p pki.Peer) error {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	return n.fsm.roster.fate(p)
+	return n.fsm.membership.checkCertificate(p)
 }
 
 // Current reports whether this member has caught up with the cluster at least once since it started. Before that its
@@ -530,15 +530,15 @@ func poke(c chan struct{}) {
 	}
 }
 
-// keepWarm keeps a connection to each voter open, so that an urgent proposal does not wait for a handshake. It also
+// keepConnections keeps a connection to each voter open, so that an urgent proposal does not wait for a handshake. It also
 // disconnects members that have been removed.
-func (n *Node) keepWarm(ctx context.Context) {
+func (n *Node) keepConnections(ctx context.Context) {
 	t := time.NewTicker(warmEvery)
 	defer t.Stop()
 	for {
 		for _, s := range n.servers() {
 			if s.Suffrage == raft.Voter && string(s.ID) != n.o.Self.RaftID {
-				n.wg.Go(func() { n.keepInTouch(ctx, string(s.Address)) })
+				n.wg.Go(func() { n.pollVoter(ctx, string(s.Address)) })
 			}
 		}
 		if err := n.said.save(n.servers(), time.Now()); err != nil {
@@ -549,15 +549,15 @@ func (n *Node) keepWarm(ctx context.Context) {
 			return
 		case <-n.recheck:
 			n.o.Port.Recheck()
-			n.lookAtOwnFate()
+			n.checkOwnCertificate()
 		case <-t.C:
 		}
 	}
 }
 
-// keepInTouch asks another voter for its status and for what it remembers about this member. This detects that the
+// pollVoter asks another voter for its status and for what it remembers about this member. This detects that the
 // member was rolled back or cloned while running.
-func (n *Node) keepInTouch(ctx context.Context, at string) {
+func (n *Node) pollVoter(ctx context.Context, at string) {
 	st, err := n.ask(ctx, "raft", at, time.Second)
 	if last := n.raft.LastIndex(); err == nil && st.Recalls > last && !n.stalled.Swap(true) {
 		if err := n.said.keep(n.o.Self.RaftID, st.Recalls); err != nil {

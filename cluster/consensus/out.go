@@ -8,5 +8,5 @@ func (n *Node) Out() []raftstate.Out { return n.fsm.out() }
 func (f *fsm) out() []raftstate.Out {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.pact.Out()
+	return f.state.Out()
 }

@@ -12,7 +12,7 @@ import (
 func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 	a, w := pki.Peer{Name: "a", Role: pki.RoleHost}, pki.Peer{Name: "w", Role: pki.RoleWitness}
 	out := func(kind raftstate.Kind, by, operator string) raftstate.Command {
-		return raftstate.Command{Kind: kind, Out: raftstate.OutFlapping, By: raftstate.Party{Host: by}, Other: raftstate.Party{Host: "b"}, Operator: operator}
+		return raftstate.Command{Kind: kind, Out: raftstate.OutFlapping, By: raftstate.ProcessID{Host: by}, Other: raftstate.ProcessID{Host: "b"}, Operator: operator}
 	}
 	for i, c := range []struct {
 		who pki.Peer
@@ -23,7 +23,7 @@ func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 		{w, out(raftstate.KeepOut, "w", ""), true},
 		{a, out(raftstate.KeepOut, "c", ""), false},
 		{w, out(raftstate.KeepOut, "a", "op"), false},
-		{a, out(raftstate.Readmit, "a", ""), true}, // whether it is its to end, the pact decides
+		{a, out(raftstate.Readmit, "a", ""), true}, // whether it is its to end, the Raft state decides
 		{a, out(raftstate.Readmit, "c", ""), false},
 		{w, out(raftstate.Readmit, "", "op"), true},
 	} {
@@ -35,7 +35,7 @@ func TestWhoMaySayThatAHostIsKeptOut(t *testing.T) {
 
 func TestWhoIsKeptOutIsInTheSnapshot(t *testing.T) {
 	f := newFSM()
-	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.KeepOut, ID: "1", Out: raftstate.OutFlapping, By: raftstate.Party{Host: "a"}, Other: raftstate.Party{Host: "b"}}})
+	b, err := encodeEntry(entry{Command: &raftstate.Command{Kind: raftstate.KeepOut, ID: "1", Out: raftstate.OutFlapping, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -165,7 +165,7 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 		}()
 	}
 	failed := errNotLeader
-	for patience := ctx.Done(); len(ways) > 0 || len(open) > 0; {
+	for transferDelay := ctx.Done(); len(ways) > 0 || len(open) > 0; {
 		if len(open) == 0 {
 			try(ways[0])
 			ways = ways[1:]
@@ -174,7 +174,7 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 		switch {
 		case len(ways) > 0:
 			next = time.After(stagger)
-		case patience != nil:
+		case transferDelay != nil:
 			look = time.After(retry)
 		}
 		select {
@@ -194,10 +194,10 @@ func (n *Node) firstVerdict(ctx context.Context, ways []string, s pki.Signed, vi
 			if name, _ := rpc.Split(leader); leader != "" && !open[leader] && !slices.Contains(via, name) {
 				try(leader)
 			}
-		case <-patience:
+		case <-transferDelay:
 			// Try no more routes, but wait for the outstanding requests. They end with the same context, and only they
 			// know whether their member may have received the entry.
-			patience, ways = nil, nil
+			transferDelay, ways = nil, nil
 		}
 	}
 	return raftstate.Verdict{}, failed
@@ -248,7 +248,7 @@ func (n *Node) hand(ctx context.Context, at string, s pki.Signed, via []string) 
 	}
 	q := proposal{Signed: s, Via: append(slices.Clone(via), n.o.Self.Name), TimeoutMs: left.Milliseconds(), User: shown(ctx)}
 	var v raftstate.Verdict
-	err := n.Heard(at, n.o.Client.Call(ctx, at, "propose", q, &v))
+	err := n.ObserveError(at, n.o.Client.Call(ctx, at, "propose", q, &v))
 	if err == nil {
 		return v, nil
 	}
@@ -424,7 +424,7 @@ func (n *Node) ask(ctx context.Context, call, at string, timeout time.Duration) 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var s Status
-	err := n.Heard(at, n.o.Client.Ask(ctx, at, call, statusQuestion{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
+	err := n.ObserveError(at, n.o.Client.Ask(ctx, at, call, statusQuestion{RaftID: n.o.Self.RaftID, Start: n.start}, &s))
 	if err == nil {
 		if _, later := n.hears(s.RaftID, s.Start); later == laterRuns {
 			err = fmt.Errorf("%s: %w", at, ErrCopied)

@@ -22,7 +22,7 @@ import (
 //
 // The abandoned members may return, even as a majority of their old configuration. So the snapshot's index and term are
 // far beyond those of any log they can have: their entries can never follow it, and never count as newer. A member that
-// learns that it was abandoned shuts down (ErrOutcast).
+// learns that it was abandoned shuts down (ErrRemoved).
 const (
 	// recoveryEntries and recoveryTerms are the jumps in index and term. They exceed how far a log can grow without a
 	// quorum, and the number of elections that will ever be held.
@@ -38,8 +38,8 @@ type Remains struct {
 	Guests   []raftstate.Assignment
 	Last     uint64 // index of the newest entry
 	LastTerm uint64
-	// Outcast is set if the log itself records this member's removal. It wraps ErrOutcast.
-	Outcast error `json:"-"`
+	// Removed is set if the log itself records this member's removal. It wraps ErrRemoved.
+	Removed error `json:"-"`
 }
 
 // Offline gives access to the log of a member whose daemon is not running.
@@ -101,8 +101,8 @@ func (o *Offline) Look() (Remains, error) {
 		}
 		r.Last, r.LastTerm = l.Index, l.Term
 	}
-	r.Members, r.Guests = state.members(), state.pact.Guests()
-	r.Outcast = state.takesOut(o.files.id)
+	r.Members, r.Guests = state.members(), state.state.Guests()
+	r.Removed = state.takesOut(o.files.id)
 	return r, state.why()
 }
 
@@ -133,7 +133,7 @@ type heir struct {
 func (h *heir) Snapshot() (raft.FSMSnapshot, error) {
 	h.mu.Lock()
 	for _, name := range h.givenUp {
-		h.roster.giveUp(name)
+		h.membership.giveUp(name)
 	}
 	h.mu.Unlock()
 	return h.fsm.Snapshot()

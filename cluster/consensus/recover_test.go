@@ -65,8 +65,8 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 	hear := func(m *machine) {
 		t.Helper()
 		select {
-		case err := <-m.outcast:
-			if !errors.Is(err, ErrOutcast) {
+		case err := <-m.removal:
+			if !errors.Is(err, ErrRemoved) {
 				t.Errorf("%s: %v", m.name, err)
 			}
 		case <-time.After(limit):
@@ -80,7 +80,7 @@ func TestARecoveryAndThoseGivenUp(t *testing.T) {
 	a.start()
 	hear(a) // from its own notes
 	wit.stop()
-	if err := os.Remove(filepath.Join(wit.dir, "raft", outcastFile)); err != nil {
+	if err := os.Remove(filepath.Join(wit.dir, "raft", removalFile)); err != nil {
 		t.Fatal(err)
 	}
 	wit.cluster.Seeds = []pki.Seed{{Name: "b", ClusterAddress: b.address}} // as the daemon keeps them

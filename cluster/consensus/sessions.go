@@ -58,13 +58,13 @@ func (n *Node) judge() sessions.Judge {
 // member had no quorum when it began. Such a session is accepted as long as no session document has been removed since,
 // which is decided by log order and not by clocks. The caller must hold f.mu.
 func (f *fsm) gone(g sessions.Grant) bool {
-	_, there := f.board.Get(sessionKind, g.ID)
-	return !there && g.Seen < f.board.LastRemoval(sessionKind)
+	_, there := f.documents.Get(sessionKind, g.ID)
+	return !there && g.Seen < f.documents.LastRemoval(sessionKind)
 }
 
 // requiresCode reports whether a user needs a one-time code to get a session. The caller must hold f.mu.
 func (f *fsm) requiresCode(u auth.User) bool {
-	d, _ := f.board.Get(passwd.Kind, u.Name)
+	d, _ := f.documents.Get(passwd.Kind, u.Name)
 	l, err := docstore.Read[passwd.Login](d)
 	return err == nil && l.Of == u.Origin() && len(l.Secret) > 0
 }
@@ -87,7 +87,7 @@ func (n *Node) owns(g sessions.Grant, purpose string, word auth.Signed) (auth.Us
 		}
 		return n.fsm.access.Open(purpose, word, time.Now())
 	case sessions.ByPassword:
-		d, _ := n.fsm.board.Get(passwd.Kind, g.User)
+		d, _ := n.fsm.documents.Get(passwd.Kind, g.User)
 		l, err := docstore.Read[passwd.Login](d)
 		switch {
 		case !known || err != nil || l.Of != u.Origin():
@@ -223,7 +223,7 @@ func (n *Node) means(g sessions.Grant) (mark string, has bool) {
 	case sessions.ByToken:
 		return u.Origin(), known && !n.fsm.requiresCode(u)
 	case sessions.ByPassword:
-		d, _ := n.fsm.board.Get(passwd.Kind, g.User)
+		d, _ := n.fsm.documents.Get(passwd.Kind, g.User)
 		l, err := docstore.Read[passwd.Login](d)
 		return hex.EncodeToString(l.Key), known && err == nil && l.Of == u.Origin()
 	}

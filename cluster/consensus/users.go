@@ -20,9 +20,9 @@ func (n *Node) Users() []auth.User {
 	return n.fsm.access.List()
 }
 
-// Fewer returns a channel that is closed as soon as a user or session may have lost permissions. It does not identify
+// PermissionsReduced returns a channel that is closed as soon as a user or session may have lost permissions. It does not identify
 // which one, so callers must check their authorization again.
-func (n *Node) Fewer() <-chan struct{} {
+func (n *Node) PermissionsReduced() <-chan struct{} {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
 	if n.fsm.fewer == nil {
@@ -31,12 +31,12 @@ func (n *Node) Fewer() <-chan struct{} {
 	return n.fsm.fewer
 }
 
-// TellFewer wakes the callers that wait on Fewer. Call it when this member stops accepting a credential that the other
+// NotifyPermissionsReduced wakes the callers that wait on PermissionsReduced. Call it when this member stops accepting a credential that the other
 // members still accept.
-func (n *Node) TellFewer() {
+func (n *Node) NotifyPermissionsReduced() {
 	n.fsm.mu.Lock()
 	defer n.fsm.mu.Unlock()
-	n.fsm.tellFewer()
+	n.fsm.notifyPermissionsReduced()
 }
 
 // Who returns the user that a token belongs to. Its errors are those of auth.Table.Who.

@@ -13,9 +13,9 @@ import (
 
 // newAvailability makes the record of what this member sees of guests.
 func (d *Daemon) newAvailability() *observer.Availability {
-	return observer.New(observer.Parts{
-		Host: d.name, Dir: d.cfg.ChronicleDir(), Log: d.log.Named("chronicle"), Events: d.events, Every: d.cfg.Timeouts.Standby.D() / 4,
-		Logs: d.history, Copies: func() []seal.Copy { return d.notary.Copies(seal.Reports) },
+	return observer.New(observer.Deps{
+		Host: d.name, Dir: d.cfg.AvailabilityDir(), Log: d.log.Named("chronicle"), Events: d.events, Every: d.cfg.Timeouts.Standby.D() / 4,
+		Logs: d.history, Copies: func() []seal.Copy { return d.cosigner.Copies(seal.Reports) },
 		Guests: d.node.EachGuest, Followed: d.reports.Followed, Hear: d.reports.Refresh, Judge: d.reports.Judge,
 		Exists: func(guest string) bool {
 			_, is := d.node.Guest(guest)

@@ -8,7 +8,7 @@ import (
 )
 
 func (d *Daemon) newBlackBox() *blackbox.Recorder {
-	return blackbox.New(blackbox.Parts{
+	return blackbox.New(blackbox.Deps{
 		Name: d.name, Log: d.log, Records: d.records, Events: d.events, Processes: d.processNames,
 		Proc: "/proc", File: filepath.Join(d.cfg.StateDir, "measurements.json"),
 		Votes:    func() bool { return !d.isHost() || slices.Contains(d.node.VoterNames(), d.name) },
@@ -25,8 +25,8 @@ func (d *Daemon) beginBlackBox() {
 }
 
 func (d *Daemon) processNames() (names []string) {
-	for _, p := range d.keepers.Processes() {
-		names = append(names, p.Party.String())
+	for _, p := range d.supervisors.Processes() {
+		names = append(names, p.ProcessID.String())
 	}
 	return names
 }

@@ -43,7 +43,7 @@ var (
 func (d *Daemon) calls() []call {
 	return []call{
 		{peers.Call, everyMember, d.teller().Answer},
-		{peers.HearsayCall, everyMember, d.reports.AnswerHearsay},
+		{peers.RelayedCall, everyMember, d.reports.AnswerRelayed},
 		{"order", everyMember, d.guests.Orders.Answer},
 		{stopCall, everyMember, d.answerStop},
 		{"agent", everyMember, d.guests.Agents.Answer},
@@ -71,10 +71,10 @@ func (d *Daemon) calls() []call {
 		{library.ProgressCall, everyMember, d.guests.Library.AnswerProgress},
 		{diskjobs.Call, everyMember, d.guests.DiskJobs.Answer},
 		{diskjobs.RefreshCall, hostsOnly, d.guests.DiskJobs.AnswerRefresh},
-		{cosign.HeadsCall, everyMember, d.notary.AnswerHeads},
-		{cosign.RecordsCall, everyMember, d.notary.AnswerRecords},
-		{cosign.ConfirmCall, everyMember, d.notary.AnswerConfirm},
-		{cosign.AcceptCall, everyMember, d.notary.AnswerAccept},
+		{cosign.HeadsCall, everyMember, d.cosigner.AnswerHeads},
+		{cosign.RecordsCall, everyMember, d.cosigner.AnswerRecords},
+		{cosign.ConfirmCall, everyMember, d.cosigner.AnswerConfirm},
+		{cosign.AcceptCall, everyMember, d.cosigner.AnswerAccept},
 		{loadCall, everyMember, d.answerLoad},
 		{collector.Call, everyMember, d.series.Answer},
 		{history.Call, everyMember, d.history.Answer},

@@ -71,28 +71,28 @@ type Daemon struct {
 	// recentLog is the end of log, for support bundles.
 	recentLog *logging.Recent
 
-	audit     *audit.Log
-	id        *pki.Identity
-	site      *pki.Site // the API's certificate for browsers; nil: the member's own
-	cluster   *pki.Cluster
-	issuer    *pki.Issuer
-	port      *rpc.Port
-	server    *rpc.Server
-	client    *rpc.Client
-	node      *consensus.Node
-	gossip    *gossip.List
-	book      *addressbook.Book // where the others are
-	discovery *discovery.Discovery
-	peers     *peers.Client // asks the other members, and gives them orders
-	reports   *peers.Reports
-	twins     *peers.Twins
-	ways      *pathmtu.Paths
-	series    *collector.Recorder // what guests and hosts did lately
-	load      *sensors.Load       // of this host
+	audit           *audit.Log
+	id              *pki.Identity
+	site            *pki.Site // the API's certificate for browsers; nil: the member's own
+	cluster         *pki.Cluster
+	issuer          *pki.Issuer
+	port            *rpc.Port
+	server          *rpc.Server
+	client          *rpc.Client
+	node            *consensus.Node
+	gossip          *gossip.List
+	book            *addressbook.Book // where the others are
+	discovery       *discovery.Discovery
+	peers           *peers.Client // asks the other members, and gives them orders
+	reports         *peers.Reports
+	remoteProcesses *peers.RemoteProcesses
+	ways            *pathmtu.Paths
+	series          *collector.Recorder // what guests and hosts did lately
+	load            *sensors.Load       // of this host
 	// availability is the record of how guests were.
 	availability *observer.Availability
-	// notary seals this member's logs, and keeps copies of the others'.
-	notary *cosign.Notary
+	// cosigner seals this member's logs, and keeps copies of the others'.
+	cosigner *cosign.Cosigner
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -102,7 +102,7 @@ type Daemon struct {
 	cpu    cpumodel.Own // this host's
 	guests Guests       // what operators order about them
 
-	roster chan struct{} // the members, or their certificates, have changed
+	membershipChanged chan struct{} // the members, or their certificates, have changed
 
 	records   *eventqueue.Recorder
 	blackBox  *blackbox.Recorder
@@ -119,23 +119,23 @@ type Daemon struct {
 	// condition is what is wrong with the event log, if anything.
 	condition *eventqueue.Condition
 
-	keepers    *supervisor.Host // of this host's guests
-	quarantine *quarantine.Quarantine
-	fencer     *stonith.Fencer
-	dog        *stonith.Watchdog // nil: none
-	monitor    *monitor.Monitor
-	memory     sensors.Memory
-	pace       durable.Pace // of the event log and Raft's
-	selfcheck  *selfcheck.Check
-	alarms     alarms.Book
-	preflight  *preflight.Preflight
-	evacuation *evacuation.Evacuation
-	members    *membership.Members
-	placer     *scheduler.Placer
-	offers     *admission.Offers
-	givenUp    chan error  // the cluster goes on without this machine
-	stalled    chan error  // the daemon has to be opened anew
-	outcast    atomic.Bool // the same
+	supervisors *supervisor.Host // of this host's guests
+	quarantine  *quarantine.Quarantine
+	fencer      *stonith.Fencer
+	dog         *stonith.Watchdog // nil: none
+	monitor     *monitor.Monitor
+	memory      sensors.Memory
+	pace        durable.Pace // of the event log and Raft's
+	selfcheck   *selfcheck.Check
+	alarms      alarms.Book
+	preflight   *preflight.Preflight
+	evacuation  *evacuation.Evacuation
+	members     *membership.Members
+	placer      *scheduler.Placer
+	offers      *admission.Offers
+	givenUp     chan error  // the cluster goes on without this machine
+	stalled     chan error  // the daemon has to be opened anew
+	removed     atomic.Bool // the same
 }
 
 // Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
@@ -153,7 +153,7 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	log, recentLog := logging.Remember(log)
 	d := &Daemon{
 		cfg: cfg, name: cfg.Name, role: role, version: version, log: log, recentLog: recentLog,
-		roster: make(chan struct{}, 1), records: eventqueue.New(log),
+		membershipChanged: make(chan struct{}, 1), records: eventqueue.New(log),
 		givenUp: make(chan error, 2), stalled: make(chan error, 1), load: sensors.NewLoad("/proc", "/sys"),
 	}
 	d.series = d.newRecorder()
@@ -172,13 +172,13 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	propose := func(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 		return d.node.Propose(ctx, c)
 	} // there is no node yet
-	d.quarantine = quarantine.New(quarantine.Parts{
+	d.quarantine = quarantine.New(quarantine.Deps{
 		Host: d.name, Flapping: cfg.Flapping, Log: log, Records: d.records, Tasks: d.tasks, Propose: propose,
 		Out:      func() []raftstate.Out { return d.node.Out() },
 		Document: func(kind, name string) docstore.Document { return d.node.Document(kind, name) },
 		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // there are none yet
 	})
-	d.keepers = supervisor.New(supervisor.Parts{
+	d.supervisors = supervisor.New(supervisor.Deps{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
 		IsUp:      func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
 		Keys:      func() encryption.Keys { return d.keyring.Keys() },
@@ -228,13 +228,13 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		return err
 	}
 	d.client = rpc.NewClient(d.id)
-	d.discovery = discovery.New(discovery.Parts{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.book, Client: d.client, Log: d.log, Tasks: d.tasks})
+	d.discovery = discovery.New(discovery.Deps{Config: d.cfg, Identity: d.id, Cluster: d.cluster, Book: d.book, Client: d.client, Log: d.log, Tasks: d.tasks})
 	d.issuer.Seeds = d.discovery.Seeds
 	if d.port, err = rpc.Listen(d.cfg.ClusterAddress, d.id, d.issuer, allowed, d.log.Named("port")); err != nil {
 		return err
 	}
 	d.client.Find, d.port.Find = d.book.At, d.book.At
-	d.ways = pathmtu.New(pathmtu.Parts{
+	d.ways = pathmtu.New(pathmtu.Deps{
 		Identity: d.id, Address: d.cfg.ClusterAddress, Log: d.log, Records: d.records, Tasks: d.tasks,
 		Alive: func(member string) bool { return d.up.Load() && d.gossip.State(member) == gossip.Alive },
 	})
@@ -242,7 +242,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	d.client.Mute, d.port.Mute = d.ways.Silent, d.ways.Silent
 	if d.isHost() {
 		// Before anybody is told that a process has ended, those that live must be known.
-		if err := d.keepers.Adopt(); err != nil {
+		if err := d.supervisors.Adopt(); err != nil {
 			return err
 		}
 	}
@@ -266,7 +266,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		},
 		Changed: d.changed, Decided: d.recordAssignments(), Seated: d.seated, Pace: &d.pace,
 		Place: discovery.Whereabouts(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Copied: d.discovery.Copied,
-		Outcast: func(why error) { go d.giveUp(why) }, // which has the daemon ended, and is waited for by that
+		Removed: func(why error) { go d.giveUp(why) }, // which has the daemon ended, and is waited for by that
 		Ordered: d.operators.Decided,
 		Stalled: func(why error) { d.stalled <- why },
 		Reverted: func(why error, aside string) {
@@ -274,65 +274,65 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		},
 		Joined: func() {
 			select {
-			case d.roster <- struct{}{}:
+			case d.membershipChanged <- struct{}{}:
 			default:
 			}
 		},
 	})
-	if errors.Is(err, consensus.ErrOutcast) {
+	if errors.Is(err, consensus.ErrRemoved) {
 		d.giveUp(err)
 	}
 	if err != nil {
 		return err
 	}
 	node.Store(d.node)
-	d.fencer = stonith.New(stonith.Parts{
+	d.fencer = stonith.New(stonith.Deps{
 		Host: d.name, Config: d.cfg.Fencing, Log: d.log, Records: d.records, Tasks: d.tasks, Operators: d.operators, Watchdog: d.dog, Grace: supervisor.Grace,
 		Guests: d.node.Guests, Out: d.node.Out, Propose: d.node.Propose, Acting: d.acting, Fenced: d.fenced,
 	})
 	d.peers = peers.New(d.node, d.client)
-	d.reports = peers.NewReports(d.peers, peers.Parts{
+	d.reports = peers.NewReports(d.peers, peers.Deps{
 		Name: d.name, Identity: d.id, Log: d.log, Records: d.records, Paths: d.ways, Standby: d.cfg.Timeouts.Standby.D(), Own: d.Info, Snapshots: d.snapshotsOf, Told: d.series.Take,
 	})
 	d.history = d.newHistory()
-	d.twins = peers.NewTwins(d.reports, d.keepers)
+	d.remoteProcesses = peers.NewRemoteProcesses(d.reports, d.supervisors)
 	d.availability = d.newAvailability()
-	d.notary = d.newNotary()
-	d.monitor = monitor.New(monitor.Parts{
-		Config: d.cfg, Role: d.role, Log: d.log, Records: d.records, Operators: d.operators, Tasks: d.tasks, Node: d.node, Keepers: d.keepers,
-		Quarantine: d.quarantine, Twins: d.twins, Peers: d.peers,
+	d.cosigner = d.newCosigner()
+	d.monitor = monitor.New(monitor.Deps{
+		Config: d.cfg, Role: d.role, Log: d.log, Records: d.records, Operators: d.operators, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors,
+		Quarantine: d.quarantine, RemoteProcesses: d.remoteProcesses, Peers: d.peers,
 	})
-	d.evacuation = evacuation.New(evacuation.Parts{
-		Config: d.cfg, Operators: d.operators, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Quarantine: d.quarantine,
+	d.evacuation = evacuation.New(evacuation.Deps{
+		Config: d.cfg, Operators: d.operators, Role: d.role, Log: d.log, Records: d.records, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Quarantine: d.quarantine,
 		Ask: func(ctx context.Context, host string) (peers.HostInfo, error) {
 			return d.reports.Of(ctx, host, pollTimeout)
 		},
 	})
-	d.preflight = preflight.New(preflight.Parts{
+	d.preflight = preflight.New(preflight.Deps{
 		Config: d.cfg, Role: d.role, Version: d.version, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Peers: d.peers, CPU: d.cpu,
 	})
-	d.certificates = rotation.NewCertificates(rotation.Parts{
+	d.certificates = rotation.NewCertificates(rotation.Deps{
 		Dir: d.cfg.PKIDir(), Identity: d.id, Issuer: d.issuer, Log: d.log, Events: d.audit, Operators: d.operators,
-		Node: d.node, Peers: d.peers, Reports: d.reports, Roster: d.roster,
+		Node: d.node, Peers: d.peers, Reports: d.reports, MembershipChanged: d.membershipChanged,
 	})
 	d.gossipKey = rotation.NewGossipKey(d.node, d.gossip, d.reports, d.log, d.discovery.Others, func(key []byte) error {
 		return d.discovery.Keep(func(c *pki.Cluster) { c.GossipKey = key })
 	})
 	d.users = users.New(d.node, d.id.CAFingerprint(), d.operators)
 	d.signatures = operations.NewSignatures(d.name, d.node.SignedBy, d.records, d.log)
-	d.keyring = keyring.Open(keyring.Parts{Config: d.cfg, Role: d.role, Node: d.node, Peers: d.peers, Keepers: d.keepers})
+	d.keyring = keyring.Open(keyring.Deps{Config: d.cfg, Role: d.role, Node: d.node, Peers: d.peers, Supervisors: d.supervisors})
 	d.guests = d.newGuests()
 	d.placer, d.offers = d.newPlacer(), admission.NewOffers(d.guests.Hosts)
-	d.members = membership.New(membership.Parts{
+	d.members = membership.New(membership.Deps{
 		Host: d.name, Address: d.cfg.ClusterAddress, Issuer: d.issuer, Events: d.audit, Operators: d.operators, Node: d.node, Gossip: d.gossip,
 		Client: d.client, Reports: d.reports, Quarantine: d.quarantine,
 		Hosting: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, Others: d.discovery.Others,
 		Pool: d.placer, Backups: d.guests.Backups, Catalog: d.guests.Catalog,
 	})
 	d.alarms.Patience = alarmsStay * d.cfg.Timeouts.Standby.D()
-	d.selfcheck = selfcheck.New(selfcheck.Parts{
+	d.selfcheck = selfcheck.New(selfcheck.Deps{
 		Config: d.cfg, Log: d.log, Records: d.records, Tasks: d.tasks, EventLog: d.condition, Pace: &d.pace, Memory: &d.memory,
-		Node: d.node, Keepers: d.keepers, Monitor: d.monitor, Discovery: d.discovery, Paths: d.ways, Site: d.site, Seals: d.notary.Troubles,
+		Node: d.node, Supervisors: d.supervisors, Monitor: d.monitor, Discovery: d.discovery, Paths: d.ways, Site: d.site, Seals: d.cosigner.Troubles,
 		Busy: d.series.Busy, Keys: d.keyring.Troubles, Storage: d.guests.Storage.Troubles,
 	})
 	h := d.node.Handlers()
@@ -341,7 +341,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	}
 	d.server = d.port.Serve(h)
 	if d.isHost() {
-		d.keepers.Begin(d.node, d.cluster.ID, d.audit)
+		d.supervisors.Begin(d.node, d.cluster.ID, d.audit)
 	}
 	d.discovery.Begin(d.node, d.gossip)
 	d.up.Store(true)
@@ -355,7 +355,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	d.tasks.Begin(func() { d.reports.Listen(d.ctx) })
 	d.tasks.Begin(func() { d.availability.Run(d.ctx) })
 	d.tasks.Begin(func() { d.availability.Watch(d.ctx) })
-	d.tasks.Begin(func() { d.notary.Run(d.ctx) })
+	d.tasks.Begin(func() { d.cosigner.Run(d.ctx) })
 	d.beginLoad()
 	d.beginBlackBox()
 	d.tasks.Begin(d.endFencings)
@@ -364,9 +364,9 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	d.tasks.Begin(func() { d.placer.Run(d.ctx) })
 	d.monitor.Begin()
 	if d.isHost() {
-		d.tasks.Begin(func() { d.twins.Run(d.ctx) })
+		d.tasks.Begin(func() { d.remoteProcesses.Run(d.ctx) })
 		relief := monitor.Relief{
-			Host: d.name, Log: d.log, Events: d.audit, Node: d.node, Keepers: d.keepers, Reports: d.reports, Evacuation: d.evacuation, Quarantine: d.quarantine,
+			Host: d.name, Log: d.log, Events: d.audit, Node: d.node, Supervisors: d.supervisors, Reports: d.reports, Evacuation: d.evacuation, Quarantine: d.quarantine,
 		}
 		d.tasks.Begin(func() { relief.Run(d.ctx) })
 		planned = append(planned,
@@ -424,7 +424,7 @@ func (d *Daemon) Close() error {
 	}
 	d.cancel() // from here on nothing is begun any more
 	d.dog.Close()
-	for _, p := range d.keepers.Processes() {
+	for _, p := range d.supervisors.Processes() {
 		p.GoOn()
 	}
 	var errs []error
@@ -446,7 +446,7 @@ func (d *Daemon) Close() error {
 		errs = append(errs, d.port.Close())
 	}
 	d.tasks.Wait()
-	if d.outcast.Load() {
+	if d.removed.Load() {
 		d.killAll() // also what was being started at the time
 	}
 	if d.audit != nil {
@@ -524,9 +524,9 @@ func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
 	}
 	d.follow(a, exists)
 	d.reports.Changed(a, exists)
-	own := d.isHost() && d.keepers.Changed(a, exists)
+	own := d.isHost() && d.supervisors.Changed(a, exists)
 	if own {
-		d.twins.Nudge()
+		d.remoteProcesses.Nudge()
 	}
 	if own || d.reports.Oversees() {
 		d.availability.Nudge()
@@ -538,7 +538,7 @@ func (d *Daemon) refresh() {
 	for _, a := range d.node.Guests() {
 		d.changed(a, true)
 	}
-	d.keepers.Nudge()
+	d.supervisors.Nudge()
 }
 
 // memberChanged notes what gossip has seen.
@@ -553,6 +553,6 @@ func (d *Daemon) memberChanged(m gossip.Member) {
 		d.blackBox.Gone(m.Name)
 	}
 	if d.up.Load() {
-		d.keepers.Nudge()
+		d.supervisors.Nudge()
 	}
 }

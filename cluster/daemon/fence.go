@@ -10,14 +10,14 @@ import (
 )
 
 // acting asks a host's daemon which processes there may still run their guests.
-func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.Party, err error) {
+func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.ProcessID, err error) {
 	info, err := d.reports.Of(ctx, host, pollTimeout)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range info.Processes {
 		if p.Status == nil || p.Status.Role == ipc.RolePrimary {
-			all = append(all, p.Party)
+			all = append(all, p.ProcessID)
 		}
 	}
 	return all, nil

@@ -37,10 +37,10 @@ type Guests struct {
 	Drills     *drillrunner.Drills // runs forks of their replicas
 	Hosts      *admission.Hosts    // knows which hosts can have them
 	Restores   *guests.Restores    // plans their restores, clones and snapshots
-	DiskJobs   *diskjobs.Desk      // carries those out
+	DiskJobs   *diskjobs.Manager   // carries those out
 	Sites      *sitesync.Sites     // sends their backups to other clusters, and takes those of others
 	Processors *cpumodel.Processors
-	Orders     *dispatch.Desk // brings orders to the hosts that carry them out
+	Orders     *dispatch.Dispatcher // brings orders to the hosts that carry them out
 
 	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
 	Catalog   *catalog.Catalog      // lists and verifies their restore points
@@ -53,45 +53,45 @@ type Guests struct {
 // newGuests makes the parts, once there is a node.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = cpumodel.New(d.name, d.cpu, d.node)
-	g.Catalog = catalog.New(catalog.Parts{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
-	g.Agents = guestagent.New(guestagent.Parts{
-		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Peers: d.peers, Reports: d.reports, Log: d.operators,
+	g.Catalog = catalog.New(catalog.Deps{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
+	g.Agents = guestagent.New(guestagent.Deps{
+		Host: d.name, Role: d.role, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Peers: d.peers, Reports: d.reports, Log: d.operators,
 		Signatures: d.signatures,
 	})
 	g.Storage = d.newStorage()
-	g.DiskJobs = diskjobs.New(diskjobs.Parts{
-		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Agents: g.Agents, Peers: d.peers,
+	g.DiskJobs = diskjobs.New(diskjobs.Deps{
+		Config: d.cfg, Role: d.role, Cluster: d.cluster.ID, Logger: d.log, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Agents: g.Agents, Peers: d.peers,
 		Storage: g.Storage, Catalog: g.Catalog, Keyring: d.keyring, Records: d.records, Log: d.operators, Signatures: d.signatures,
 	})
-	plans := backupjobs.Parts{
-		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Keepers: d.keepers,
-		Operators: d.operators, Records: d.records, Events: d.audit, Desk: g.DiskJobs, Catalog: g.Catalog, Keyring: d.keyring,
+	plans := backupjobs.Deps{
+		Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Peers: d.peers, Supervisors: d.supervisors,
+		Operators: d.operators, Records: d.records, Events: d.audit, DiskJobs: g.DiskJobs, Catalog: g.Catalog, Keyring: d.keyring,
 	}
 	g.Backups = backupjobs.New(plans)
 	g.Catalog.AddSource(g.Backups.Locations)
-	g.Drills = drillrunner.New(drillrunner.Parts{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Keepers: d.keepers, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
-	g.Orders = dispatch.New(dispatch.Parts{Config: d.cfg, Role: d.role, Node: d.node, Keepers: d.keepers, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
-	g.Library = library.New(library.Parts{
-		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, Changed: d.keepers.ImageChanged,
+	g.Drills = drillrunner.New(drillrunner.Deps{Config: d.cfg, Log: d.log, Tasks: d.tasks, Node: d.node, Supervisors: d.supervisors, Records: d.records, Operators: d.operators, SavesMemory: g.DiskJobs.SavesMemory})
+	g.Orders = dispatch.New(dispatch.Deps{Config: d.cfg, Role: d.role, Node: d.node, Supervisors: d.supervisors, Evacuation: d.evacuation, Backups: g.Backups, Drills: g.Drills, Done: d.Done(), Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Library = library.New(library.Deps{
+		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Peers: d.peers, Changed: d.supervisors.ImageChanged,
 	})
-	g.Hosts = admission.New(admission.Parts{
-		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Keepers: d.keepers, Peers: d.peers, Reports: d.reports,
+	g.Hosts = admission.New(admission.Deps{
+		Config: d.cfg, Role: d.role, Log: d.log, Node: d.node, Gossip: d.gossip, Supervisors: d.supervisors, Peers: d.peers, Reports: d.reports,
 		Processors: g.Processors, Quarantine: d.quarantine, Library: g.Library, Storage: g.Storage,
 	})
 	g.Volumes = &volumes.Service{
 		Config: d.cfg, Node: d.node, Storage: g.Storage, Hosts: g.Hosts, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Signatures: d.signatures,
 	}
-	parts := guests.Parts{
+	parts := guests.Deps{
 		Config: d.cfg, Role: d.role, Node: d.node, Gossip: d.gossip, Reports: d.reports, Log: d.operators, Logger: d.log, Orders: g.Orders, Hosts: g.Hosts,
-		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Keepers: d.keepers, Records: d.records,
+		Processors: g.Processors, Quarantine: d.quarantine, Evacuation: d.evacuation, Fencer: d.fencer, Supervisors: d.supervisors, Records: d.records,
 	}
 	g.Register, g.Control, g.Places = guests.NewRegister(parts), guests.NewControl(parts), guests.NewPlaces(parts)
-	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Keepers: d.keepers, Log: d.operators, RefreshTracking: g.DiskJobs.RefreshTracking}
+	g.Exports = &exports.Exports{Host: d.name, Node: d.node, Supervisors: d.supervisors, Log: d.operators, RefreshTracking: g.DiskJobs.RefreshTracking}
 	g.Points = &exports.Points{Config: d.cfg, Tasks: d.tasks, Catalog: g.Catalog, Peers: d.peers, Log: d.operators, Records: d.records, Signatures: d.signatures}
-	g.Consoles = consoles.New(consoles.Parts{Config: d.cfg, Host: d.name, Node: d.node, Keepers: d.keepers, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
+	g.Consoles = consoles.New(consoles.Deps{Config: d.cfg, Host: d.name, Node: d.node, Supervisors: d.supervisors, Peers: d.peers, Log: d.operators, Signatures: d.signatures})
 	g.Snapshots = backupjobs.NewSnapshots(plans)
 	g.Restores = guests.NewRestores(parts, g.DiskJobs, g.Catalog)
-	g.Sites = sitesync.New(sitesync.Parts{
+	g.Sites = sitesync.New(sitesync.Deps{
 		Config: d.cfg, Identity: d.id, Log: d.log, Tasks: d.tasks, Node: d.node, Gossip: d.gossip, Backups: g.Backups, DiskJobs: g.DiskJobs,
 		Operators: d.operators, Records: d.records, Events: d.audit, Catalog: g.Catalog, Keyring: d.keyring,
 	})
@@ -101,7 +101,7 @@ func (d *Daemon) newGuests() (g Guests) {
 		g.Backups.OnDamage(ctx, p)
 	}
 	g.Faults = faultinject.NewFaults(d.node, d.operators, g.Orders)
-	g.Trials = faultinject.New(faultinject.Parts{
+	g.Trials = faultinject.New(faultinject.Deps{
 		Config: d.cfg, Role: d.role, Log: d.log, Tasks: d.tasks, Node: d.node, Reports: d.reports, Register: g.Register, Control: g.Control,
 	})
 	return g

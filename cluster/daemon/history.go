@@ -8,8 +8,8 @@ import (
 
 // newHistory makes what reads the event logs of all members.
 func (d *Daemon) newHistory() *history.History {
-	caveats := func() []string { return d.notary.Caveats() }
-	return history.New(history.Parts{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.copies, Caveats: caveats, Others: func() (others []history.Member) {
+	caveats := func() []string { return d.cosigner.Caveats() }
+	return history.New(history.Deps{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.copies, Caveats: caveats, Others: func() (others []history.Member) {
 		members := d.node.Members()
 		if len(members) == 0 { // since its start it has not heard what the cluster has decided
 			members = d.node.Voters()
@@ -26,7 +26,7 @@ func (d *Daemon) newHistory() *history.History {
 }
 
 // copies are the sealed event logs that this member holds.
-func (d *Daemon) copies() []history.Copy { return d.notary.Copies(seal.Events) }
+func (d *Daemon) copies() []history.Copy { return d.cosigner.Copies(seal.Events) }
 
 // History reads the event logs of all members.
 func (d *Daemon) History() *history.History { return d.history }

@@ -32,7 +32,7 @@ const (
 func (d *Daemon) loadPace() time.Duration { return min(d.cfg.Timeouts.Standby.D()/2, 5*time.Second) }
 
 func (d *Daemon) newRecorder() *collector.Recorder {
-	return collector.New(collector.Parts{
+	return collector.New(collector.Deps{
 		Name: d.name, Dir: d.cfg.LoadDir(), Log: d.log.Named("load"), Pace: d.loadPace(), Hear: d.askForLoad, Others: d.loadHelpers,
 		// The daemon has neither yet.
 		Guest: func(name string) (raftstate.Assignment, bool) { return d.node.Guest(name) },
@@ -53,10 +53,10 @@ func (d *Daemon) beginLoad() {
 // watchLoad looks at this host and its guests' processes until the daemon ends.
 func (d *Daemon) watchLoad() {
 	for failed := false; d.ctx.Err() == nil; throttle.Sleep(d.ctx, d.loadPace()/2) {
-		processes := map[raftstate.Party]hostinfo.Usage{}
-		for _, p := range d.keepers.Processes() {
+		processes := map[raftstate.ProcessID]hostinfo.Usage{}
+		for _, p := range d.supervisors.Processes() {
 			if u, err := p.Usage(); err == nil { // else it has just ended
-				processes[p.Party] = u
+				processes[p.ProcessID] = u
 			}
 		}
 		err := d.load.Look(fencing.Boot(), processes)

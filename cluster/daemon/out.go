@@ -15,17 +15,17 @@ func (d *Daemon) follow(a raftstate.Assignment, exists bool) {
 	}
 	was, lost := d.quarantine.Follow(a, exists, d.node.Current())
 	if lost != "" && a.Primary.Host == d.name && !was.IsGone(was.Primary) {
-		d.fencer.Lost(stonith.Loser{Guest: a.Guest, Term: a.Term, Party: was.Primary})
+		d.fencer.Lost(stonith.Loser{Guest: a.Guest, Term: a.Term, ProcessID: was.Primary})
 	}
 }
 
 const outEvery = time.Second
 
-// tellOut tells the event log and the keepers when other hosts are kept out than before.
+// tellOut tells the event log and the supervisors when other hosts are kept out than before.
 func (d *Daemon) tellOut() {
 	for throttle.Sleep(d.ctx, outEvery) {
 		if d.quarantine.Tell() {
-			d.keepers.Nudge()
+			d.supervisors.Nudge()
 		}
 	}
 }

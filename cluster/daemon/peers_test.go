@@ -9,7 +9,7 @@ import (
 
 // Of a guest's hosts exactly one wants its replica, as long as all see the same; but a replica that is being filled stays.
 func TestWhereAReplicaIsWanted(t *testing.T) {
-	g := raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
+	g := raftstate.Assignment{Guest: "g", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
 	for name, c := range map[string]struct {
 		barred, away string // hosts
 		filled       string

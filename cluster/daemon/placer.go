@@ -6,8 +6,8 @@ import "github.com/pollux-ha/pollux/cluster/placement/scheduler"
 func (d *Daemon) Placer() *scheduler.Placer { return d.placer }
 
 func (d *Daemon) newPlacer() *scheduler.Placer {
-	return scheduler.New(scheduler.Parts{
+	return scheduler.New(scheduler.Deps{
 		Config: d.cfg, Logger: d.log, Log: d.operators, Node: d.node, Reports: d.reports, Quarantine: d.quarantine,
-		Processors: d.guests.Processors, Hosts: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, Picture: d.present,
+		Processors: d.guests.Processors, Hosts: d.guests.Hosts, Control: d.guests.Control, Places: d.guests.Places, ClusterView: d.present,
 	})
 }

@@ -38,7 +38,7 @@ func (d *Daemon) recordAssignments() func(consensus.Decision) {
 }
 
 // GivenUp tells that the cluster goes on without this machine, by an operator's order. The daemon has nothing to do any more. The error wraps
-// consensus.ErrOutcast.
+// consensus.ErrRemoved.
 func (d *Daemon) GivenUp() <-chan error { return d.givenUp }
 
 // Stalled tells that this daemon has to be closed and opened anew, because its part in Raft is stuck. Guests don't notice.
@@ -48,11 +48,11 @@ func (d *Daemon) Stalled() <-chan error { return d.stalled }
 // this machine's log says does not count any more, so nothing is begun either.
 func (d *Daemon) giveUp(why error) {
 	d.cancel() // from here on nothing is begun any more
-	d.outcast.Store(true)
+	d.removed.Store(true)
 	d.log.Error("the guests of this machine are stopped", zap.Error(why))
 	var events []audit.Event
 	for _, guest := range d.killAll() {
-		events = append(events, audit.Event{Kind: audit.GuestStop, Guest: guest, Actor: "daemon", Detail: map[string]any{"reason": consensus.ErrOutcast.Error()}})
+		events = append(events, audit.Event{Kind: audit.GuestStop, Guest: guest, Actor: "daemon", Detail: map[string]any{"reason": consensus.ErrRemoved.Error()}})
 	}
 	events = append(events, audit.Event{Kind: audit.Membership, Actor: "daemon", Detail: map[string]any{"member": d.name, "state": "no member any more", "reason": why.Error()}})
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -67,7 +67,7 @@ func (d *Daemon) giveUp(why error) {
 
 // killAll ends all processes of guests, and names their guests.
 func (d *Daemon) killAll() (guests []string) {
-	for _, p := range d.keepers.Processes() {
+	for _, p := range d.supervisors.Processes() {
 		p.Kill()
 		guests = append(guests, p.Guest)
 	}

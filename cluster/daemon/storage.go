@@ -14,12 +14,12 @@ func (d *Daemon) newStorage() *diskusage.Watch {
 	if err := d.cfg.StorageRegistry().Configure(); err != nil { // the first measurement reports it as the storage's problem
 		d.log.Error("record the configured storage", zap.Error(err))
 	}
-	return diskusage.New(diskusage.Parts{
+	return diskusage.New(diskusage.Deps{
 		Config: d.cfg, Guest: d.node.CurrentGuest, GuestsOf: d.node.CurrentGuestsOf,
 		Snapshots: func() []*snapshotstore.Entry { return d.guests.DiskJobs.Shelved() },
 		Changed: func() {
 			d.guests.DiskJobs.StorageChanged()
-			for _, k := range d.keepers.Keepers() {
+			for _, k := range d.supervisors.Supervisors() {
 				k.Retry()
 			}
 		},

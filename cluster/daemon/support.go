@@ -16,7 +16,7 @@ import (
 // Support returns a member's part of a support bundle. It needs no quorum.
 func (d *Daemon) Support(ctx context.Context, member string) (part hostinfo.Support, err error) {
 	if member == d.name {
-		return support.Collect(ctx, d.cfg, d.version, d.recentLog.Bytes(), d.keepers.Processes()), nil
+		return support.Collect(ctx, d.cfg, d.version, d.recentLog.Bytes(), d.supervisors.Processes()), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, support.Time+10*time.Second)
 	defer cancel()
@@ -68,7 +68,7 @@ func (d *Daemon) SupportGuestData(ctx context.Context, a raftstate.Assignment, o
 }
 
 func (d *Daemon) guestData(ctx context.Context, a raftstate.Assignment) hostinfo.Support {
-	return support.GuestData(ctx, d.cfg, a.Guest, a.Spec.Screen, d.keepers.Processes())
+	return support.GuestData(ctx, d.cfg, a.Guest, a.Spec.Screen, d.supervisors.Processes())
 }
 
 func (d *Daemon) answerGuestData(ctx context.Context, from pki.Peer, body []byte) (any, error) {

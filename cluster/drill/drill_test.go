@@ -92,7 +92,7 @@ func TestStatus(t *testing.T) {
 		"the guest was stopped":                 {record: none, now: day, change: func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredStopped }, due: true},
 		"under way":                             {record: ran(none, 0, Probing), now: time.Minute, last: Probing},
 		"its host is silent":                    {record: ran(none, 0, Probing), now: 7 * time.Minute, last: BrokenOff},
-		"its host has lost the replica":         {record: ran(none, 0, Copying), now: time.Minute, change: func(a *raftstate.Assignment) { a.Replica = raftstate.Party{} }, last: BrokenOff},
+		"its host has lost the replica":         {record: ran(none, 0, Copying), now: time.Minute, change: func(a *raftstate.Assignment) { a.Replica = raftstate.ProcessID{} }, last: BrokenOff},
 		"passed":                                {record: ran(none, 0, Passed), now: day - time.Minute, last: Passed},
 		"passed yesterday":                      {record: ran(none, 0, Passed), now: day, due: true, last: Passed},
 		"failed":                                {record: ran(none, 0, Failed), now: 2 * time.Minute, overdue: true, last: Failed},
@@ -103,7 +103,7 @@ func TestStatus(t *testing.T) {
 		"missed for days, and made up for":      {record: ran(none, 9*day+time.Hour, Passed), now: 9*day + 2*time.Hour, last: Passed},
 		"passed by a clock that was years fast": {record: ran(none, 3*year, Passed), now: 2 * time.Hour, due: true, overdue: true, last: Passed},
 	} {
-		a := raftstate.Assignment{Created: 5, Desired: raftstate.DesiredRunning, Primary: raftstate.Party{Host: "a"}, Replica: raftstate.Party{Host: "b"}}
+		a := raftstate.Assignment{Created: 5, Desired: raftstate.DesiredRunning, Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}}
 		if c.change != nil {
 			c.change(&a)
 		}
@@ -131,17 +131,17 @@ func TestRetryAfterAChangeOfPrimary(t *testing.T) {
 		attempt int
 		overdue bool
 	}{
-		"aborted":           {Result{State: BrokenOff, Attempt: 1, Tenure: 1}, 3 * time.Second, 2, false},
-		"aborted again":     {Result{State: BrokenOff, Attempt: 2, Tenure: 1}, 61 * time.Second, 3, false},
-		"the retry runs":    {Result{State: Probing, Attempt: 2, Tenure: 2}, tomorrow, 1, false},
-		"no attempt left":   {Result{State: BrokenOff, Attempt: 5, Tenure: 1}, tomorrow, 1, true},
-		"same primary":      {Result{State: BrokenOff, Attempt: 1, Tenure: 2}, tomorrow, 1, true},
-		"manual or stopped": {Result{State: BrokenOff, Tenure: 1}, tomorrow, 1, true},
-		"failed":            {Result{State: Failed, Attempt: 1, Tenure: 1}, tomorrow, 1, true},
+		"aborted":           {Result{State: BrokenOff, Attempt: 1, PrimaryTerm: 1}, 3 * time.Second, 2, false},
+		"aborted again":     {Result{State: BrokenOff, Attempt: 2, PrimaryTerm: 1}, 61 * time.Second, 3, false},
+		"the retry runs":    {Result{State: Probing, Attempt: 2, PrimaryTerm: 2}, tomorrow, 1, false},
+		"no attempt left":   {Result{State: BrokenOff, Attempt: 5, PrimaryTerm: 1}, tomorrow, 1, true},
+		"same primary":      {Result{State: BrokenOff, Attempt: 1, PrimaryTerm: 2}, tomorrow, 1, true},
+		"manual or stopped": {Result{State: BrokenOff, PrimaryTerm: 1}, tomorrow, 1, true},
+		"failed":            {Result{State: Failed, Attempt: 1, PrimaryTerm: 1}, tomorrow, 1, true},
 	} {
 		c.last.Began = due
 		s := Status{Record: Record{Last: &c.last, Ended: due.Add(time.Second)}}
-		s.follow(Plan{Schedule: "daily 02:00", Since: due.Add(-time.Hour)}, &raftstate.Assignment{Tenure: 2, Desired: raftstate.DesiredRunning}, due.Add(2*time.Second))
+		s.follow(Plan{Schedule: "daily 02:00", Since: due.Add(-time.Hour)}, &raftstate.Assignment{PrimaryTerm: 2, Desired: raftstate.DesiredRunning}, due.Add(2*time.Second))
 		if s.Next.Sub(due) != c.next || s.NextAttempt() != c.attempt || s.Overdue.IsZero() == c.overdue {
 			t.Errorf("%s: attempt %d at %v, overdue since %v", name, s.NextAttempt(), s.Next, s.Overdue)
 		}

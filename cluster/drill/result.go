@@ -29,9 +29,9 @@ type Result struct {
 	Began   time.Time       `json:"began"`
 	State   State           `json:"state"`
 	Epoch   raftstate.Epoch `json:"epoch,omitempty"` // that the fork is of
-	// Attempt counts the tries of a scheduled drill from 1; 0: it is never retried. Tenure is the guest's when it began.
-	Attempt int            `json:"attempt,omitempty"`
-	Tenure  raftstate.Term `json:"tenure,omitempty"`
+	// Attempt counts the tries of a scheduled drill from 1; 0: it is never retried. PrimaryTerm is the guest's when it began.
+	Attempt     int            `json:"attempt,omitempty"`
+	PrimaryTerm raftstate.Term `json:"tenure,omitempty"`
 	// Booted says that the guest was mirrored: the fork boots from its disks, and no responses are compared.
 	Booted bool `json:"booted,omitempty"`
 	// CopiedPercent is how much of its memory the fork has.

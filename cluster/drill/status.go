@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// The kinds of the board's documents, each under a guest's name. Hosts post a Record, and operators a Plan.
+// The kinds of the documents, each under a guest's name. Hosts post a Record, and operators a Plan.
 const (
 	RecordKind = "drill"
 	PlanKind   = "drill-plan"
@@ -116,7 +116,7 @@ func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
 	}
 	// A change of primary says nothing about the guest: retry, and raise no alarm yet.
 	l, pauses := s.Last, backupplan.RetryPauses
-	retry := l != nil && l.State == BrokenOff && l.Attempt > 0 && l.Attempt <= len(pauses) && a.Tenure > l.Tenure && !l.Began.Before(p.Since)
+	retry := l != nil && l.State == BrokenOff && l.Attempt > 0 && l.Attempt <= len(pauses) && a.PrimaryTerm > l.PrimaryTerm && !l.Began.Before(p.Since)
 	if retry && now.Before(s.Next) {
 		if at := later(l.Began, s.Ended, now).Add(pauses[l.Attempt-1]); at.Before(s.Next) {
 			s.Next, s.aborted = at, l.Attempt

@@ -76,7 +76,7 @@ func (r *Restores) Admit(ctx context.Context, o diskjobs.Order, host string) (wa
 }
 
 // operations lists a guest's replica move, and what is running for it on those of hosts that answer in time.
-func (p *Parts) operations(ctx context.Context, a raftstate.Assignment, hosts []string, timeout time.Duration) (all []conflicts.Running) {
+func (p *Deps) operations(ctx context.Context, a raftstate.Assignment, hosts []string, timeout time.Duration) (all []conflicts.Running) {
 	reports := p.Reports.Poll(ctx, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return !p.tells(h) }), a.Guest, timeout)
 	claim := backupplan.Read(&a, p.Node.Document(backupplan.PlanKind, a.Guest), p.Node.Document(backupplan.RecordKind, a.Guest)).Claim
 	drill := drillrunner.Status(p.Node, &a).Running()
@@ -86,7 +86,7 @@ func (p *Parts) operations(ctx context.Context, a raftstate.Assignment, hosts []
 			Planned: claim != nil && claim.Host == host, Drill: drill != nil && drill.Host == host,
 		}
 		for _, o := range reports[host].Processes {
-			if o.Guest == a.Guest && o.Status != nil && (o.Party == a.Primary || o.Party == a.Replica) {
+			if o.Guest == a.Guest && o.Status != nil && (o.ProcessID == a.Primary || o.ProcessID == a.Replica) {
 				f.Status = *o.Status
 			}
 		}
@@ -99,7 +99,7 @@ func (p *Parts) operations(ctx context.Context, a raftstate.Assignment, hosts []
 }
 
 // replicaBusy reports whether a move has to wait before it releases the replica on a host.
-func (p *Parts) replicaBusy(ctx context.Context, a raftstate.Assignment, host string) bool {
+func (p *Deps) replicaBusy(ctx context.Context, a raftstate.Assignment, host string) bool {
 	q := conflicts.Request{Operation: conflicts.Move, Host: host}
 	return slices.ContainsFunc(p.operations(ctx, a, []string{host}, peers.AnswerTime), func(r conflicts.Running) bool { return q.During(r) == conflicts.Waits })
 }

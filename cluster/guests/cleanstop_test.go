@@ -18,7 +18,7 @@ func TestCopyOnAfterCleanStop(t *testing.T) {
 		{false, "b", "", ""},
 	} {
 		a := raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Term: 3, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}}
-		a.CleanStop = raftstate.CleanStop{Term: 3, Replica: raftstate.Party{Host: "b"}, Synced: c.synced}
+		a.CleanStop = raftstate.CleanStop{Term: 3, Replica: raftstate.ProcessID{Host: "b"}, Synced: c.synced}
 		if got, err := copyOn(a, c.wanted, func(host string) bool { return host != c.down }); got != c.want {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}

@@ -26,10 +26,10 @@ const minBalloon = 64 << 20
 const replicaOrderTime = 3 * time.Second
 
 // Control starts, stops and resets guests, and has them change hosts with their replicas.
-type Control struct{ p Parts }
+type Control struct{ p Deps }
 
 // NewControl makes a Control.
-func NewControl(p Parts) *Control { return &Control{p} }
+func NewControl(p Deps) *Control { return &Control{p} }
 
 // StartOptions go with Start.
 type StartOptions struct {
@@ -68,7 +68,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 	if slices.Contains(o.HostsOff, o.Host) {
 		return fmt.Errorf("%w: %s can't be off and start the guest", errdefs.ErrRefused, o.Host)
 	}
-	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 		if a.Runs() && !p.IsZero() && !a.IsGone(p) && p.Host != o.Host && !slices.Contains(o.HostsOff, p.Host) {
 			return fmt.Errorf("%w: %v may still have the guest in its memory; confirm that %s is off, but only if it is", errdefs.ErrRefused, p, p.Host)
 		}
@@ -77,7 +77,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 }
 
 // worked refuses to start a guest on a host that is in maintenance, and may be switched off at any moment.
-func (p *Parts) worked(host string) error {
+func (p *Deps) worked(host string) error {
 	if m, is := p.Quarantine.Maintenance(host); is {
 		return fmt.Errorf("%w: the guest would start on %s, and %s", errdefs.ErrRefused, host, m.Text())
 	}
@@ -121,7 +121,7 @@ func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) e
 	if err != nil {
 		return err
 	}
-	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 		if !a.Runs() || p.IsZero() || a.IsGone(p) || !slices.Contains(o.HostsOff, p.Host) {
 			continue
 		}

@@ -34,32 +34,32 @@ import (
 // waitEvery is how often this member's log is looked at by whoever waits for a change.
 const waitEvery = 20 * time.Millisecond
 
-// Parts are what the types of this package get from their daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Node       *consensus.Node
-	Gossip     *gossip.List
-	Reports    *peers.Reports
-	Log        *operations.Log
-	Logger     *zap.Logger // of the daemon
-	Orders     *dispatch.Desk
-	Hosts      *admission.Hosts
-	Processors *cpumodel.Processors
-	Quarantine *quarantine.Quarantine
-	Evacuation *evacuation.Evacuation
-	Fencer     *stonith.Fencer
-	Keepers    *supervisor.Host
-	Records    *eventqueue.Recorder
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role // the daemon's own
+	Node        *consensus.Node
+	Gossip      *gossip.List
+	Reports     *peers.Reports
+	Log         *operations.Log
+	Logger      *zap.Logger // of the daemon
+	Orders      *dispatch.Dispatcher
+	Hosts       *admission.Hosts
+	Processors  *cpumodel.Processors
+	Quarantine  *quarantine.Quarantine
+	Evacuation  *evacuation.Evacuation
+	Fencer      *stonith.Fencer
+	Supervisors *supervisor.Host
+	Records     *eventqueue.Recorder
 }
 
 // tells says whether it makes sense to tell a host something now.
-func (p *Parts) tells(host string) bool {
+func (p *Deps) tells(host string) bool {
 	return host == p.Config.Name || p.Gossip.State(host) == gossip.Alive
 }
 
 // give brings an operator's order to the host that has to carry it out.
-func (p *Parts) give(ctx context.Context, host string, o dispatch.Order) error {
+func (p *Deps) give(ctx context.Context, host string, o dispatch.Order) error {
 	o.Operator = operations.Name(o.Operator)
 	if err := p.Orders.Give(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)

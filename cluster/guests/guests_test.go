@@ -41,24 +41,24 @@ func TestMain(m *testing.M) {
 }
 
 // alone are the parts of the host a, which has no other member beside it. Nobody keeps its guests.
-func alone(t *testing.T) Parts {
+func alone(t *testing.T) Deps {
 	t.Helper()
 	dir, log := t.TempDir(), zap.NewNop()
 	ctx, cancel := context.WithCancel(t.Context())
 	group, noted := taskgroup.New(ctx), eventqueue.New(log)
-	p := Parts{Config: &config.Config{Name: "a", StateDir: dir, RunDir: dir}, Role: pki.RoleHost, Node: consensustest.Alone(t, "a")}
+	p := Deps{Config: &config.Config{Name: "a", StateDir: dir, RunDir: dir}, Role: pki.RoleHost, Node: consensustest.Alone(t, "a")}
 	events := audit.OpenPatient(p.Config.EventLog(), "a", audit.Limits{})
 	t.Cleanup(func() { cancel(); group.Wait(); events.Close() })
 	p.Log = operations.NewLog("a", events, noted, log)
-	p.Quarantine = quarantine.New(quarantine.Parts{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Out, Document: p.Node.Document})
+	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: noted, Tasks: group, Propose: p.Node.Propose, Out: p.Node.Out, Document: p.Node.Document})
 	p.Processors = cpumodel.New("a", cpumodel.Own{}, p.Node)
-	keepers := supervisor.New(supervisor.Parts{Config: p.Config, Log: log, Tasks: group, Records: noted})
-	p.Hosts = admission.New(admission.Parts{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Keepers: keepers, Processors: p.Processors, Quarantine: p.Quarantine})
-	p.Evacuation = evacuation.New(evacuation.Parts{
-		Config: p.Config, Role: p.Role, Log: log, Records: noted, Tasks: group, Node: p.Node, Keepers: keepers, Quarantine: p.Quarantine,
+	supervisors := supervisor.New(supervisor.Deps{Config: p.Config, Log: log, Tasks: group, Records: noted})
+	p.Hosts = admission.New(admission.Deps{Config: p.Config, Role: p.Role, Log: log, Node: p.Node, Supervisors: supervisors, Processors: p.Processors, Quarantine: p.Quarantine})
+	p.Evacuation = evacuation.New(evacuation.Deps{
+		Config: p.Config, Role: p.Role, Log: log, Records: noted, Tasks: group, Node: p.Node, Supervisors: supervisors, Quarantine: p.Quarantine,
 		Ask: func(_ context.Context, host string) (peers.HostInfo, error) { return peers.HostInfo{Name: host}, nil },
 	})
-	p.Orders = dispatch.New(dispatch.Parts{Config: p.Config, Role: p.Role, Node: p.Node, Keepers: keepers, Log: p.Log})
+	p.Orders = dispatch.New(dispatch.Deps{Config: p.Config, Role: p.Role, Node: p.Node, Supervisors: supervisors, Log: p.Log})
 	return p
 }
 
@@ -141,7 +141,7 @@ func TestNoGuestStartsInMaintenance(t *testing.T) {
 // An old copy starts only where nobody can still have the guest in memory, as far as the operator says.
 func TestCheckStart(t *testing.T) {
 	p := alone(t)
-	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
 		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	c := NewControl(p)
@@ -175,7 +175,7 @@ func TestCheckStart(t *testing.T) {
 // What would be refused is refused when it is only tried, too.
 func TestWhatIsOnlyTried(t *testing.T) {
 	p := alone(t)
-	a1 := raftstate.Party{Host: "a", Incarnation: 1}
+	a1 := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, p.Node, "runs", spec, raftstate.Command{Kind: raftstate.Start, By: a1})
 	consensustest.Guest(t, p.Node, "waits", spec, raftstate.Command{Kind: raftstate.SetDesired, Desired: raftstate.DesiredRunning})
@@ -193,7 +193,7 @@ func TestWhatIsOnlyTried(t *testing.T) {
 // A switchover is refused where it can be known to fail, or would be undone at once, also when it is only tried.
 func TestCheckSwitchover(t *testing.T) {
 	p := alone(t)
-	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}},
 		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	for name, c := range map[string]struct {
@@ -207,7 +207,7 @@ func TestCheckSwitchover(t *testing.T) {
 		"b has no network":    {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost}}}, want: errdefs.ErrRefused},
 		"nor another one's":   {says: peers.HostInfo{Networks: map[string]diagnosis.Network{"dmz": {Bridge: "br1", State: fencing.Lost}}}},
 	} {
-		p.Evacuation = evacuation.New(evacuation.Parts{
+		p.Evacuation = evacuation.New(evacuation.Deps{
 			Config: p.Config, Quarantine: p.Quarantine, Ask: func(context.Context, string) (peers.HostInfo, error) { return c.says, c.silent },
 		})
 		if _, err := NewControl(p).CheckSwitchover(t.Context(), "g"); !errors.Is(err, c.want) {
@@ -219,7 +219,7 @@ func TestCheckSwitchover(t *testing.T) {
 // A replica's host may leave at once. A host with what nobody else has stays, and the operator reads what to do first.
 func TestPlaces(t *testing.T) {
 	p := alone(t)
-	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	consensustest.Guest(t, p.Node, "g", raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1},
 		raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Mark, By: a1}, raftstate.Command{Kind: raftstate.Protect, By: a1, Other: b1, Epoch: 1})
 	s := NewPlaces(p)
@@ -245,7 +245,7 @@ func TestPlaces(t *testing.T) {
 
 // A primary that has taken the order to let go of its replica is waited for, whatever else answers meanwhile.
 func TestAPrimaryThatIsSlowToLetGo(t *testing.T) {
-	a1, b1 := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+	a1, b1 := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 	for name, c := range map[string]struct {
 		silent  int   // so many questions find the primary's host too busy to answer
 		refusal error // of the replica's host, when it is to end its process

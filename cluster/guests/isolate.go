@@ -12,7 +12,7 @@ import (
 
 // isolateCopy disconnects a new guest whose original runs or is meant to. A copy has the original's static IP addresses, so it would take that
 // guest's clients and acknowledge their writes.
-func (r *Restores) isolateCopy(p *Plan, w Wish, bridges netmap.Bridges) {
+func (r *Restores) isolateCopy(p *Plan, w RestoreOptions, bridges netmap.Bridges) {
 	why := ""
 	if !w.Isolated && !w.Connected {
 		why = r.liveOriginal(p, bridges)

@@ -22,9 +22,9 @@ import (
 const (
 	// moveEvery is how often a move is looked at.
 	moveEvery = 250 * time.Millisecond
-	// movePatience is how long a move may get nowhere: a host restarts in less. One that was given up is told of for as long, and is not tried again meanwhile
+	// moveTimeout is how long a move may get nowhere: a host restarts in less. One that was given up is told of for as long, and is not tried again meanwhile
 	// unless somebody orders it.
-	movePatience = 10 * time.Minute
+	moveTimeout = 10 * time.Minute
 	// givenUpMax bounds the reason in a document, in characters.
 	givenUpMax = 1000
 )
@@ -77,7 +77,7 @@ func (s *Places) ahead(ctx context.Context, a raftstate.Assignment, hosts, befor
 	}
 	info, err := s.p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
 	// A primary's host that does not answer is no reason to give up protection sooner: if its process turns out to be old, it lets go by itself.
-	return m, err != nil || slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool { return p.Party == a.Primary && p.CopiesAhead })
+	return m, err != nil || slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool { return p.ProcessID == a.Primary && p.CopiesAhead })
 }
 
 // successor is the host that gets a guest's next replica; "": none can.
@@ -140,7 +140,7 @@ func (s *Places) CarryOutMoves(ctx context.Context) {
 				throttle.Sleep(ctx, moveOnEvery)
 			}
 		}
-		for _, p := range s.p.Keepers.Processes() {
+		for _, p := range s.p.Supervisors.Processes() {
 			if _, status, _ := p.Said(); status.Ahead != nil {
 				if _, moves := s.Moving(p.Guest); !moves {
 					p.Order(ipc.OrderAhead)
@@ -156,7 +156,7 @@ func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) erro
 	a, exists := s.p.Node.Guest(d.Name)
 	m, ok := replicamove.Of(d, &a)
 	if ok && m.To == self && m.GivenUp == "" {
-		s.p.Keepers.Keeper(d.Name).Nudge() // it rests while others protect the guest, and no document wakes it
+		s.p.Supervisors.Supervisor(d.Name).Nudge() // it rests while others protect the guest, and no document wakes it
 	}
 	if exists && (a.Runs() && a.Primary.Host != self || !slices.Contains(a.Spec.Hosts, self)) {
 		return nil // it is the primary's host's; without a primary, that of any of the guest's hosts
@@ -194,7 +194,7 @@ func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) erro
 	}
 	switch step {
 	case replicamove.Copy:
-		if p := s.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil {
+		if p := s.p.Supervisors.Supervisor(a.Guest).Process(a.Primary); p != nil {
 			p.Give(ipc.Order{Kind: ipc.OrderAhead, Ahead: &taker})
 		}
 	case replicamove.Finish:
@@ -241,7 +241,7 @@ func (s *Places) finish(ctx context.Context, a raftstate.Assignment, d docstore.
 func (s *Places) facts(ctx context.Context, a raftstate.Assignment, m Move) (f replicamove.Facts, taker ipc.Peer, trouble string) {
 	_, f.Maintenance = s.p.Quarantine.Maintenance(m.From)
 	f.Others = m.ForMaintenance() && s.lacksReplica()
-	if p := s.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil && p.Ready() {
+	if p := s.p.Supervisors.Supervisor(a.Guest).Process(a.Primary); p != nil && p.Ready() {
 		_, status, _ := p.Said()
 		f.Old, f.Copy = !p.Follows(ipc.OrderAhead), status.Ahead
 	}
@@ -252,8 +252,8 @@ func (s *Places) facts(ctx context.Context, a raftstate.Assignment, m Move) (f r
 	trouble = cmp.Or(info.Notes[a.Guest], m.To+" is not accepting the disks")
 	for _, p := range info.Processes {
 		if p.Guest == a.Guest && p.Address != "" && p.Status != nil && p.Status.Role != ipc.RoleLoser {
-			taker = ipc.Peer{Party: p.Party, Address: p.Address, Also: p.Also}
-			f.Taker, f.Full, f.Old = p.Party, p.Status.AheadFull, f.Old || !p.CopiesAhead
+			taker = ipc.Peer{ProcessID: p.ProcessID, Address: p.Address, Also: p.Also}
+			f.Taker, f.Full, f.Old = p.ProcessID, p.Status.AheadFull, f.Old || !p.CopiesAhead
 		}
 	}
 	if f.Copy != nil && f.Copy.To == f.Taker {

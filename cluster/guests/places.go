@@ -30,7 +30,7 @@ const (
 
 // Places gives guests other hosts, also while they run.
 type Places struct {
-	p        Parts
+	p        Deps
 	give     func(ctx context.Context, host string, o dispatch.Order) error
 	mirrors  func(context.Context, raftstate.Assignment) bool
 	release  time.Duration // releaseTime
@@ -39,8 +39,8 @@ type Places struct {
 }
 
 // NewPlaces makes a Places.
-func NewPlaces(p Parts) *Places {
-	return &Places{p: p, give: p.Orders.Give, mirrors: p.mirrors, release: releaseTime, limit: hostsTime, patience: movePatience}
+func NewPlaces(p Deps) *Places {
+	return &Places{p: p, give: p.Orders.Give, mirrors: p.mirrors, release: releaseTime, limit: hostsTime, patience: moveTimeout}
 }
 
 // Check says why a guest can't have these hosts, or how it would be with them.
@@ -93,7 +93,7 @@ func (s *Places) marked(ctx context.Context, name string) (raftstate.Assignment,
 // Released is the assignment as it is once the primary has let go of its replica.
 func Released(a raftstate.Assignment) raftstate.Assignment {
 	if a.Mode == raftstate.Protected && !a.IsGone(a.Primary) {
-		a.Mode, a.Replica = raftstate.Solo, raftstate.Party{}
+		a.Mode, a.Replica = raftstate.Solo, raftstate.ProcessID{}
 	}
 	return a
 }
@@ -233,10 +233,10 @@ func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 }
 
 // mirrors says whether a guest's primary lives, and mirrors it in this very term.
-func (p *Parts) mirrors(ctx context.Context, a raftstate.Assignment) bool {
+func (p *Deps) mirrors(ctx context.Context, a raftstate.Assignment) bool {
 	info, err := p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
 	return err == nil && slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool {
-		return p.Party == a.Primary && p.Status != nil && p.Status.Term == a.Term && p.Status.Mode == string(raftstate.Protected)
+		return p.ProcessID == a.Primary && p.Status != nil && p.Status.Term == a.Term && p.Status.Mode == string(raftstate.Protected)
 	})
 }
 

@@ -18,10 +18,10 @@ import (
 )
 
 // Register makes and deletes guests, and changes their settings.
-type Register struct{ p Parts }
+type Register struct{ p Deps }
 
 // NewRegister makes a Register.
-func NewRegister(p Parts) *Register { return &Register{p} }
+func NewRegister(p Deps) *Register { return &Register{p} }
 
 // CheckCreate says why a guest can't be made.
 func (r *Register) CheckCreate(name string, spec raftstate.Spec) error {
@@ -129,7 +129,7 @@ func (r *Register) Create(ctx context.Context, name string, spec raftstate.Spec,
 
 // startNow tells a guest's hosts that an operator has ordered this very guest to start, so that it waits for no other. Where it was meant to run
 // already, and did not, somebody may have mended what kept it from that: it is tried again at once.
-func (p *Parts) startNow(ctx context.Context, guest string, index uint64, again bool) {
+func (p *Deps) startNow(ctx context.Context, guest string, index uint64, again bool) {
 	a, _ := p.Node.Guest(guest)
 	if len(a.Spec.StartAfter) == 0 && !again {
 		return
@@ -149,7 +149,7 @@ func (r *Register) CheckDelete(name string) (raftstate.Assignment, error) {
 	case a.Desired != raftstate.DesiredStopped:
 		err = fmt.Errorf("%w: the guest is %s; stop it first", errdefs.ErrRefused, a.ReportedMode())
 	default:
-		for _, p := range a.Parties() {
+		for _, p := range a.ProcessIDs() {
 			if _, member := r.p.Node.Member(p.Host); !a.IsGone(p) && member {
 				err = fmt.Errorf("%w: the guest is %s, and its host %s has not stopped it yet; if that machine is permanently lost, run `pollux member revoke %s` first", errdefs.ErrRefused, a.ReportedMode(), p.Host, textfmt.Shell(p.Host))
 				break
@@ -176,14 +176,14 @@ func (r *Register) Delete(ctx context.Context, name, operator string) error {
 }
 
 // disclaimLost records that a guest's processes on hosts that have left the cluster are gone.
-func (p *Parts) disclaimLost(ctx context.Context, a raftstate.Assignment, operator string) error {
-	for _, party := range a.Parties() {
-		if _, member := p.Node.Member(party.Host); member || a.IsGone(party) {
+func (p *Deps) disclaimLost(ctx context.Context, a raftstate.Assignment, operator string) error {
+	for _, processID := range a.ProcessIDs() {
+		if _, member := p.Node.Member(processID.Host); member || a.IsGone(processID) {
 			continue
 		}
-		_, err := p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: party, Operator: operations.Name(operator), Reason: party.Host + " is no longer a member"})
+		_, err := p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: processID, Operator: operations.Name(operator), Reason: processID.Host + " is no longer a member"})
 		if err != nil {
-			return fmt.Errorf("record that %s is lost: %w", party.Host, err)
+			return fmt.Errorf("record that %s is lost: %w", processID.Host, err)
 		}
 	}
 	return nil

@@ -28,18 +28,18 @@ const lookTime = 25 * time.Second
 
 // Restores plans restores, clones and snapshots, and gives them to the hosts that carry them out.
 type Restores struct {
-	p       Parts
-	desk    *diskjobs.Desk
-	catalog *catalog.Catalog
+	p        Deps
+	diskJobs *diskjobs.Manager
+	catalog  *catalog.Catalog
 }
 
 // NewRestores makes Restores.
-func NewRestores(p Parts, desk *diskjobs.Desk, c *catalog.Catalog) *Restores {
-	return &Restores{p, desk, c}
+func NewRestores(p Deps, diskJobs *diskjobs.Manager, c *catalog.Catalog) *Restores {
+	return &Restores{p, diskJobs, c}
 }
 
-// Wish is a job as an operator asks for it.
-type Wish struct {
+// RestoreOptions is a job as an operator asks for it.
+type RestoreOptions struct {
 	diskjobs.Order        // without ID, Created, Term and Spec
 	Host           string // that is to do it; "": whichever can
 	// Hosts and Bridge are those of a new guest; empty: those of the original.
@@ -75,7 +75,7 @@ type Plan struct {
 func refuse(err error) error { return fmt.Errorf("%w: %w", errdefs.ErrRefused, err) }
 
 // Plan finds the host for a job and what it would do there. Nothing changes.
-func (r *Restores) Plan(ctx context.Context, w Wish) (p Plan, err error) {
+func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err error) {
 	if err := w.Check(); err != nil {
 		return p, err
 	}
@@ -174,7 +174,7 @@ func (p *Plan) checkSpace() error {
 }
 
 // planNew is about a guest that is made.
-func (r *Restores) planNew(p *Plan, w Wish) error {
+func (r *Restores) planNew(p *Plan, w RestoreOptions) error {
 	hosts := w.Hosts
 	if len(hosts) == 0 && p.Found.Description != nil {
 		hosts = newHosts(p.Host, p.Found.Description.Spec.Hosts, NewRegister(r.p).hosts())
@@ -219,7 +219,7 @@ func without(hosts []string, host string) []string {
 }
 
 // candidates are the hosts that have what a snapshot, revert or clone is to copy.
-func (r *Restores) candidates(w Wish, reports map[string]peers.HostInfo) ([]string, error) {
+func (r *Restores) candidates(w RestoreOptions, reports map[string]peers.HostInfo) ([]string, error) {
 	of, err := r.p.Node.Find(w.From.Guest)
 	if err != nil {
 		return nil, err
@@ -288,7 +288,7 @@ func (r *Restores) ask(ctx context.Context, o diskjobs.Order, hosts ...string) [
 	for i, h := range hosts {
 		wg.Go(func() {
 			if answers[i] = (hostAnswer{host: h, err: errdefs.ErrUnreachable}); r.p.tells(h) {
-				answers[i].Found, answers[i].err = r.desk.Give(ctx, h, o)
+				answers[i].Found, answers[i].err = r.diskJobs.Give(ctx, h, o)
 			}
 		})
 	}
@@ -315,7 +315,7 @@ func (r *Restores) Begin(ctx context.Context, p Plan) error {
 
 func (r *Restores) give(ctx context.Context, host string, o diskjobs.Order) error {
 	o.Operator = operations.Name(o.Operator)
-	if _, err := r.desk.Give(ctx, host, o); err != nil {
+	if _, err := r.diskJobs.Give(ctx, host, o); err != nil {
 		return fmt.Errorf("send the request to %s: %w", host, err)
 	}
 	return nil

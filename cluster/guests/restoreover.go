@@ -27,10 +27,10 @@ import (
 // left the cluster counts as stopped, and is returned as it will be after stopLost.
 func (r *Restores) checkStopped(p *Plan, a raftstate.Assignment) (raftstate.Assignment, error) {
 	isMember := func(host string) bool { _, is := r.p.Node.Member(host); return is }
-	mayRun := slices.ContainsFunc(a.Parties(), func(party raftstate.Party) bool { return !a.IsGone(party) && isMember(party.Host) })
+	mayRun := slices.ContainsFunc(a.ProcessIDs(), func(processID raftstate.ProcessID) bool { return !a.IsGone(processID) && isMember(processID.Host) })
 	if a.Runs() && !mayRun && !isMember(a.Primary.Host) {
 		p.lost = new(a.Clone())
-		a.Gone, a.Desired = a.Parties(), raftstate.DesiredStopped
+		a.Gone, a.Desired = a.ProcessIDs(), raftstate.DesiredStopped
 	}
 	if _, err := NewRegister(r.p).CheckDelete(a.Guest); err != nil && mayRun && a.Desired == raftstate.DesiredStopped {
 		return a, err // it names the host that has not stopped the guest
@@ -49,7 +49,7 @@ func (r *Restores) stopLost(ctx context.Context, a raftstate.Assignment, operato
 	return r.p.disclaimLost(ctx, a, operator)
 }
 
-func (r *Restores) planReplace(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment) error {
+func (r *Restores) planReplace(ctx context.Context, p *Plan, w RestoreOptions, a raftstate.Assignment) error {
 	p.Memory = p.Found.Memory && !w.DisksOnly
 	fits := planOver(p, a)
 	if err := cmp.Or(checkOwner(p, w, a, r.catalog.Owner(a)), fits); err != nil {
@@ -80,7 +80,7 @@ func planOver(p *Plan, a raftstate.Assignment) error {
 }
 
 // checkOwner refuses the backup of another guest with the same name, unless the operator has asked for it.
-func checkOwner(p *Plan, w Wish, a raftstate.Assignment, owner restorepoint.Owner) error {
+func checkOwner(p *Plan, w RestoreOptions, a raftstate.Assignment, owner restorepoint.Owner) error {
 	switch d := p.Found.Description; {
 	case d == nil || p.From.Snapshot != "":
 	case !owner.Owns(d.UUID, d.Capture):
@@ -109,7 +109,7 @@ func (r *Restores) planHosts(ctx context.Context, p *Plan, a raftstate.Assignmen
 }
 
 // planUndo chooses the host that keeps the replaced disks. Only --no-undo goes without one, and never under a hold.
-func (r *Restores) planUndo(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment, reports map[string]peers.HostInfo) error {
+func (r *Restores) planUndo(ctx context.Context, p *Plan, w RestoreOptions, a raftstate.Assignment, reports map[string]peers.HostInfo) error {
 	if w.NoUndo {
 		return r.catalog.CheckDiscard(a.Guest)
 	}

@@ -19,7 +19,7 @@ import (
 
 // selectPoint sets the origin of a restore to the point that the operator means, and returns the hosts that can read
 // it, the best first. a is the guest that gets the disks; zero if it is new.
-func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment) ([]string, error) {
+func (r *Restores) selectPoint(ctx context.Context, p *Plan, w RestoreOptions, a raftstate.Assignment) ([]string, error) {
 	points := r.catalog.List(w.From.Guest)
 	if w.From.Directory != "" {
 		var err error
@@ -66,7 +66,7 @@ func (r *Restores) selectPoint(ctx context.Context, p *Plan, w Wish, a raftstate
 }
 
 // pointsIn asks the hosts for the points in a directory. For hosts that don't answer, the listed points stand in.
-func (r *Restores) pointsIn(ctx context.Context, p *Plan, w Wish, a raftstate.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
+func (r *Restores) pointsIn(ctx context.Context, p *Plan, w RestoreOptions, a raftstate.Assignment, listed []restorepoint.Point) ([]restorepoint.Point, error) {
 	o, hosts := w.Order, NewRegister(r.p).hosts()
 	if o.Kind, o.List = diskjobs.Look, true; w.Host != "" {
 		hosts = []string{w.Host}

@@ -65,8 +65,8 @@ func (c *Control) CheckResume(name, host string) (raftstate.Assignment, error) {
 		return a, err
 	}
 	why := c.p.Quarantine.Bars(a, host, eligibility.Departure)
-	if keepers := a.Suspended.Keepers(); !slices.Contains(keepers, host) {
-		why = fmt.Sprintf("%s does not have the guest's memory; %s does", textfmt.Shell(host), strings.Join(keepers, " and "))
+	if supervisors := a.Suspended.ImageHosts(); !slices.Contains(supervisors, host) {
+		why = fmt.Sprintf("%s does not have the guest's memory; %s does", textfmt.Shell(host), strings.Join(supervisors, " and "))
 	} else if !c.p.tells(host) {
 		why = host + " is not responding"
 	}
@@ -85,7 +85,7 @@ func (c *Control) Resume(ctx context.Context, name, host, operator string) error
 	if err := c.p.Log.Record(ctx, operator, name, "resume", map[string]any{"host": host}); err != nil {
 		return err
 	}
-	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Resume, Guest: name, Term: a.Term, Other: raftstate.Party{Host: host}, Operator: operator})
+	v, err := c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Resume, Guest: name, Term: a.Term, Other: raftstate.ProcessID{Host: host}, Operator: operator})
 	if err == nil {
 		c.p.startNow(ctx, name, v.Index, a.Desired == raftstate.DesiredRunning)
 	}
@@ -113,7 +113,7 @@ func (c *Control) Discard(ctx context.Context, name, operator string) error {
 	if err != nil {
 		return err
 	}
-	if err := c.p.Log.Record(ctx, operator, name, "discard-memory", map[string]any{"hosts": a.Suspended.Keepers()}); err != nil {
+	if err := c.p.Log.Record(ctx, operator, name, "discard-memory", map[string]any{"hosts": a.Suspended.ImageHosts()}); err != nil {
 		return err
 	}
 	_, err = c.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.Discard, Guest: name, Term: a.Term, Operator: operator})

@@ -66,9 +66,9 @@ func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptio
 // Switched compares a guest with its assignment before a switchover. An error says that the switchover has failed.
 func Switched(before, a raftstate.Assignment) (bool, error) {
 	switch {
-	case a.Restarted > before.Tenure:
+	case a.Restarted > before.PrimaryTerm:
 		return false, evacuation.ErrRestarted
-	case a.Tenure > before.Tenure:
+	case a.PrimaryTerm > before.PrimaryTerm:
 		return true, nil
 	case a.Desired == raftstate.DesiredRunning && a.RoleChanges() > before.RoleChanges():
 		return false, evacuation.ErrReplicaLost
@@ -111,7 +111,7 @@ func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit 
 	defer cancel()
 	// The guest has moved even if this times out.
 	_ = c.Await(ctx, s.Before.Guest, func(a raftstate.Assignment) bool {
-		return a.Tenure > s.Before.Tenure && (!a.FaultTolerant() || a.Spec.Mode != raftstate.Mirror)
+		return a.PrimaryTerm > s.Before.PrimaryTerm && (!a.FaultTolerant() || a.Spec.Mode != raftstate.Mirror)
 	})
 	return nil
 }
@@ -138,7 +138,7 @@ func (c *Control) awaitTask(ctx context.Context, s Switching, limit time.Duratio
 		}
 		a, _ := c.p.Node.Guest(s.Before.Guest)
 		switch done, err := Switched(s.Before, a); {
-		case done || a.HandedOver > s.Before.Tenure:
+		case done || a.HandedOver > s.Before.PrimaryTerm:
 			return nil
 		case err != nil:
 			return err

@@ -13,7 +13,7 @@ import (
 func TestAMemoryCopyDoesNotCountTowardsTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		status := &ipc.Status{Facts: []ipc.Fact{{Kind: ipc.FactSwitchover}}}
-		c := NewControl(Parts{Reports: peers.NewReports(nil, peers.Parts{Name: "a", Own: func() peers.HostInfo {
+		c := NewControl(Deps{Reports: peers.NewReports(nil, peers.Deps{Name: "a", Own: func() peers.HostInfo {
 			return peers.HostInfo{Processes: []peers.ProcessInfo{{Guest: "g", Status: status}}}
 		}})})
 		own, other, host := c.SwitchoverClock(t.Context(), "a", "g"), c.SwitchoverClock(t.Context(), "a", "h"), c.SwitchoverClock(t.Context(), "a", "")

@@ -14,18 +14,18 @@ import (
 func TestAdviceIsOneCommand(t *testing.T) {
 	for _, name := range []string{"ehr", "ehr;reboot #", "$(reboot)", "it's \"a\" \\ name", "a\nreboot", "*", "&& reboot", "می\u200cخواهم", "-rf ~"} {
 		a := raftstate.Assignment{
-			Guest: name, Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Term: 3, Primary: raftstate.Party{Host: "a" + name, Incarnation: 1}, Replica: raftstate.Party{Host: "b" + name, Incarnation: 2},
+			Guest: name, Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Term: 3, Primary: raftstate.ProcessID{Host: "a" + name, Incarnation: 1}, Replica: raftstate.ProcessID{Host: "b" + name, Incarnation: 2},
 			CurrentDisk: raftstate.DiskCopy{Host: "a" + name}, Spec: raftstate.Spec{Hosts: []string{"a" + name, "b" + name, "c" + name}, Disks: []raftstate.DiskSpec{{SizeBytes: 512}}},
 		}
 		solo := a
-		solo.Mode, solo.Replica = raftstate.Solo, raftstate.Party{}
+		solo.Mode, solo.Replica = raftstate.Solo, raftstate.ProcessID{}
 		here := map[string]Host{"c" + name: {}, "w": {}}
 		for _, c := range []struct {
 			facts Facts
 			want  []string
 		}{
 			{Facts{Guest: a, Hosts: here, Voters: []string{"w"}}, []string{"guest", "start", name, "--host", "c" + name, "--host-off", "a" + name, "--host-off", "b" + name, "--accept-loss", "REASON"}},
-			{Facts{Guest: solo, Hosts: map[string]Host{"a" + name: {Processes: []Process{{Party: a.Primary}}}, "w": {}}, Voters: []string{"w"}}, []string{"guest", "hosts", name, "a" + name + ",NEW"}},
+			{Facts{Guest: solo, Hosts: map[string]Host{"a" + name: {Processes: []Process{{ProcessID: a.Primary}}}, "w": {}}, Voters: []string{"w"}}, []string{"guest", "hosts", name, "a" + name + ",NEW"}},
 		} {
 			said := ""
 			for _, r := range Judge(c.facts).Reasons {

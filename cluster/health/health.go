@@ -134,9 +134,9 @@ type Host struct {
 
 // Process is a data-plane process. Status is nil while it has not said anything.
 type Process struct {
-	Party   raftstate.Party
-	Status  *ipc.Status
-	Mirrors bool // it supports mirror mode
+	ProcessID raftstate.ProcessID
+	Status    *ipc.Status
+	Mirrors   bool // it supports mirror mode
 }
 
 // IsDown says of a state that nobody runs the guest, as far as the member knows that was asked, and that nobody is about to.
@@ -173,7 +173,7 @@ const (
 	lives
 )
 
-func (f *Facts) life(p raftstate.Party) life {
+func (f *Facts) life(p raftstate.ProcessID) life {
 	h, answers := f.Hosts[p.Host]
 	switch {
 	case p.IsZero() || f.Guest.IsGone(p):
@@ -186,16 +186,16 @@ func (f *Facts) life(p raftstate.Party) life {
 	return ended
 }
 
-func (f *Facts) process(p raftstate.Party) *Process {
+func (f *Facts) process(p raftstate.ProcessID) *Process {
 	ps := f.Hosts[p.Host].Processes
-	if i := slices.IndexFunc(ps, func(o Process) bool { return o.Party == p }); i >= 0 {
+	if i := slices.IndexFunc(ps, func(o Process) bool { return o.ProcessID == p }); i >= 0 {
 		return &ps[i]
 	}
 	return nil
 }
 
 // says is what a process says that it does in the guest's present term; "": nothing.
-func (f *Facts) says(p raftstate.Party) string {
+func (f *Facts) says(p raftstate.ProcessID) string {
 	if o := f.process(p); o != nil && o.Status != nil && o.Status.Term == f.Guest.Term {
 		return o.Status.Mode
 	}
@@ -464,7 +464,7 @@ func (f *Facts) down(state string) []Reason {
 		all = append(all, f.noMajority(""))
 	}
 	if s := a.Suspended; s.Stands() {
-		if !slices.ContainsFunc(s.Keepers(), f.answers) {
+		if !slices.ContainsFunc(s.ImageHosts(), f.answers) {
 			all = append(all, f.unreachedMemory())
 		}
 		return all
@@ -473,7 +473,7 @@ func (f *Facts) down(state string) []Reason {
 		return append(all, f.missingCopy(host))
 	}
 	if a.Runs() {
-		for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+		for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 			did := map[bool]string{true: "ran it last", false: "held its replica"}[p == a.Primary]
 			switch {
 			case p.IsZero():
@@ -525,7 +525,7 @@ func (f *Facts) order() string {
 		back = fmt.Sprintf("%s starts it without its mirror after %v, if its disks are current and all members are upgraded. Otherwise %s", host, raftstate.MirrorPrecedence, back)
 	}
 	order := []string{"pollux", "guest", "start", a.Guest, "--host", host}
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		if p.Host != host && !p.IsZero() && !a.IsGone(p) {
 			order = append(order, "--host-off", p.Host)
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	onA = raftstate.Party{Host: "a", Incarnation: 1}
-	onB = raftstate.Party{Host: "b", Incarnation: 2}
+	onA = raftstate.ProcessID{Host: "a", Incarnation: 1}
+	onB = raftstate.ProcessID{Host: "b", Incarnation: 2}
 )
 
 // facts are those of a guest in term 5 with its primary on a and its replica on b, all well; w is the witness.
@@ -30,8 +30,8 @@ func facts(change ...func(*Facts)) Facts {
 	return f
 }
 
-func saying(p raftstate.Party, mode string) Process {
-	return Process{Party: p, Status: &ipc.Status{Term: 5, Mode: mode}}
+func saying(p raftstate.ProcessID, mode string) Process {
+	return Process{ProcessID: p, Status: &ipc.Status{Term: 5, Mode: mode}}
 }
 
 func silence(names ...string) func(*Facts) {
@@ -72,12 +72,12 @@ func assigned(change func(*raftstate.Assignment)) func(*Facts) {
 	return func(f *Facts) { change(&f.Guest) }
 }
 
-func solo(a *raftstate.Assignment)    { a.Mode, a.Replica = raftstate.Solo, raftstate.Party{} }
-func stopped(a *raftstate.Assignment) { a.Mode, a.Replica = raftstate.Stopped, raftstate.Party{} }
+func solo(a *raftstate.Assignment)    { a.Mode, a.Replica = raftstate.Solo, raftstate.ProcessID{} }
+func stopped(a *raftstate.Assignment) { a.Mode, a.Replica = raftstate.Stopped, raftstate.ProcessID{} }
 func unwanted(a *raftstate.Assignment) {
 	a.Desired = raftstate.DesiredStopped
 }
-func gone(ps ...raftstate.Party) func(*Facts) {
+func gone(ps ...raftstate.ProcessID) func(*Facts) {
 	return assigned(func(a *raftstate.Assignment) { a.Gone = ps })
 }
 
@@ -102,13 +102,13 @@ func TestJudge(t *testing.T) {
 		}), Unprotected, "host-silent b", "start it on b"},
 		{"the replica has ended", facts(says("b")), Unprotected, "replica-ended b", "starts a new one"},
 		{"the replica may be younger than what its host said", facts(func(f *Facts) { f.Hosts["b"] = Host{Older: true} }), Protected, "", ""},
-		{"the replica has said nothing yet", facts(says("b", Process{Party: onB})), Protected, "", ""},
+		{"the replica has said nothing yet", facts(says("b", Process{ProcessID: onB})), Protected, "", ""},
 		{"the primary's daemon is away, and its process mirrors", facts(silence("a")), Unprotected, "host-silent a", "start it on a"},
-		{"the replica's disk is full", facts(says("b", Process{Party: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
-		{"the replica's journal lags", facts(says("b", Process{Party: onB, Status: &ipc.Status{
-			Party: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
-		{"the replica's host lacks the medium", facts(says("b", Process{Party: onB, Status: &ipc.Status{
-			Party: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
+		{"the replica's disk is full", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{Term: 5, Mode: "protected", NoRoom: "disk 0"}})), Unprotected, "no-room b", "free up disk space there"},
+		{"the replica's journal lags", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{
+			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactLag, Text: "slow"}}}})), Unprotected, "replica-lag b", "check the storage of b"},
+		{"the replica's host lacks the medium", facts(says("b", Process{ProcessID: onB, Status: &ipc.Status{
+			ProcessID: onB, Term: 5, Mode: "protected", Facts: []ipc.Fact{{Kind: ipc.FactMedium, Text: "no such file"}}}})), Unprotected, "no-medium b", "cdrom ehr --eject"},
 		{"the replica's host has a hindrance", facts(func(f *Facts) {
 			h := f.Hosts["b"]
 			h.Hindrances = []Reason{{Code: "x", Host: "b", Text: "b has no network", Remedy: "mend it"}}
@@ -132,7 +132,7 @@ func TestJudge(t *testing.T) {
 		{"solo, and no other host answers", facts(assigned(solo), silence("b")), Solo, "host-silent b", "pollux guest hosts ehr a,NEW"},
 		{"solo, and its other host can't have it", facts(assigned(solo), notes("b", "no bridge lan")), Solo, "no-copy b", "is not protected (solo): b: no bridge lan"},
 		{"a replica is being filled", facts(assigned(solo), says("a", saying(onA, "syncing"))), Syncing, "", "is not protected (syncing)"},
-		{"a word of an earlier term", facts(says("a", Process{Party: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
+		{"a word of an earlier term", facts(says("a", Process{ProcessID: onA, Status: &ipc.Status{Term: 4, Mode: "syncing"}})), Protected, "", ""},
 		{"the roles are being exchanged", facts(says("a", saying(onA, "switching"))), Switching, "", "is not protected (switching)"},
 		{"the primary has ended", facts(says("a")), Deciding, "", "is not protected (deciding)"},
 		{"the primary's host is lost", facts(silence("a"), says("b", saying(onB, "deciding"))), Deciding, "", "is not protected (deciding)"},
@@ -211,7 +211,7 @@ func TestNoStateLies(t *testing.T) {
 					delete(f.Hosts, name)
 				}
 			}
-			for i, p := range []raftstate.Party{onA, onB} {
+			for i, p := range []raftstate.ProcessID{onA, onB} {
 				if h, ok := f.Hosts[p.Host]; ok {
 					h.Processes[0].Status.Mode = mode
 					if n>>(3+i)&1 != 0 {
@@ -224,14 +224,14 @@ func TestNoStateLies(t *testing.T) {
 				}
 			}
 			if n>>7&1 != 0 {
-				f.Guest.Mode, f.Guest.Replica = raftstate.Solo, raftstate.Party{}
+				f.Guest.Mode, f.Guest.Replica = raftstate.Solo, raftstate.ProcessID{}
 			}
 			if n>>8&1 != 0 {
 				f.Guest.CurrentDisk.Host = "b"
 			}
 			h := Judge(f)
 			runs := slices.Contains([]string{Solo, Syncing, Protected, Unprotected, Switching}, h.State)
-			living := func(p raftstate.Party) bool { return len(f.Hosts[p.Host].Processes) > 0 && !f.Guest.IsGone(p) }
+			living := func(p raftstate.ProcessID) bool { return len(f.Hosts[p.Host].Processes) > 0 && !f.Guest.IsGone(p) }
 			if runs && !living(onA) && !living(onB) {
 				t.Fatalf("%s: nobody runs it: %+v", h.State, f)
 			}

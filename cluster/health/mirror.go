@@ -64,9 +64,9 @@ func (f *Facts) pendingMirror() string {
 	if !a.FaultTolerant() || !a.MayMirror() {
 		return ""
 	}
-	for _, party := range a.Parties() {
-		if p := f.process(party); p != nil && p.Status != nil && !p.Mirrors {
-			return fmt.Sprintf("it keeps using checkpoints: its process on %s is too old for mirror mode, and `pollux guest renew %s` replaces it", party.Host, textfmt.Shell(a.Guest))
+	for _, processID := range a.ProcessIDs() {
+		if p := f.process(processID); p != nil && p.Status != nil && !p.Mirrors {
+			return fmt.Sprintf("it keeps using checkpoints: its process on %s is too old for mirror mode, and `pollux guest renew %s` replaces it", processID.Host, textfmt.Shell(a.Guest))
 		}
 	}
 	if a.Spec.Mode == raftstate.Mirror {
@@ -99,7 +99,7 @@ func (f *Facts) restart() *Reason {
 	if p == nil || !Restarts(&f.Guest, p.Status) {
 		return nil
 	}
-	r := &Reason{Code: Restarting, Host: p.Party.Host, Text: fmt.Sprintf("restarting on %s after a failover", p.Party.Host)}
+	r := &Reason{Code: Restarting, Host: p.ProcessID.Host, Text: fmt.Sprintf("restarting on %s after a failover", p.ProcessID.Host)}
 	if fact := p.Status.Fact(ipc.FactAwaitsBoot, ipc.FactBooting); fact != nil {
 		r.Since = fact.Since
 	}

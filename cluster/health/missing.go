@@ -12,7 +12,7 @@ func (f *Facts) missingHost() string {
 	a := f.Guest
 	host := a.CurrentDisk.Host
 	if n := len(a.Unproven); n > 0 {
-		host = a.Unproven[n-1].Party.Host
+		host = a.Unproven[n-1].ProcessID.Host
 	}
 	if second := a.SecondDisk(); f.Hosts[host].Missing == "" || second != "" && f.Hosts[second].Missing == "" {
 		return ""

@@ -9,7 +9,7 @@ import (
 
 func TestAMissingCopyIsReported(t *testing.T) {
 	rolledBack := func(f *Facts) {
-		f.Guest.Gone = []raftstate.Party{f.Guest.Primary}
+		f.Guest.Gone = []raftstate.ProcessID{f.Guest.Primary}
 		f.Hosts["a"] = Host{Missing: "it is from January"}
 	}
 	for _, c := range []struct {

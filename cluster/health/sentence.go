@@ -164,7 +164,7 @@ func (f *Facts) detail(h Health) string {
 		}
 		for _, fact := range c.Status.Facts {
 			if fact.Kind == ipc.FactAsks { // what else a copy tells is of that process alone
-				add(tell(fact, c.Party.Host).text(false))
+				add(tell(fact, c.ProcessID.Host).text(false))
 			}
 		}
 	}

@@ -21,7 +21,7 @@ func (f *Facts) answers(host string) bool {
 // suspendedState is that of a guest whose memory some host has, or may have.
 func (f *Facts) suspendedState() string {
 	s := f.Guest.Suspended
-	writes := slices.ContainsFunc(s.Writing, func(p raftstate.Party) bool { return f.answers(p.Host) })
+	writes := slices.ContainsFunc(s.Writing, func(p raftstate.ProcessID) bool { return f.answers(p.Host) })
 	switch {
 	case f.Guest.Desired != raftstate.DesiredRunning && (writes || len(s.Hosts) == 0):
 		return Suspending
@@ -29,7 +29,7 @@ func (f *Facts) suspendedState() string {
 		return Suspended
 	case !f.majority(""):
 		return Unknown
-	case slices.ContainsFunc(s.Keepers(), f.answers):
+	case slices.ContainsFunc(s.ImageHosts(), f.answers):
 		return Starting
 	}
 	return Down
@@ -45,7 +45,7 @@ func Starter(a raftstate.Assignment, answers func(host string) bool) string {
 
 // unreachedMemory is why nobody resumes a guest.
 func (f *Facts) unreachedMemory() Reason {
-	hosts := f.Guest.Suspended.Keepers()
+	hosts := f.Guest.Suspended.ImageHosts()
 	return Reason{
 		Code: NoMemory, Host: hosts[0], Since: f.Silent[hosts[0]],
 		Text: fmt.Sprintf("it is suspended, and no host with its saved memory is responding (%s)", strings.Join(hosts, ", ")),
@@ -62,7 +62,7 @@ func (f *Facts) savedMemory() (all []string) {
 	} else if len(s.Lost) > 0 && !s.Stands() {
 		all = append(all, "it was suspended, and its memory is lost: its next start is a boot")
 	}
-	for _, host := range s.Keepers() {
+	for _, host := range s.ImageHosts() {
 		m := f.memory(host)
 		switch {
 		case s.Has(host) && m == nil:

@@ -10,11 +10,11 @@ import (
 
 func TestASuspendedGuest(t *testing.T) {
 	type changes = []func(*Facts)
-	works := func(p raftstate.Party, m ipc.Memory) func(*Facts) {
-		return says(p.Host, Process{Party: p, Status: &ipc.Status{Memory: &m}})
+	works := func(p raftstate.ProcessID, m ipc.Memory) func(*Facts) {
+		return says(p.Host, Process{ProcessID: p, Status: &ipc.Status{Memory: &m}})
 	}
 	wanted := assigned(func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredRunning })
-	both, onlyB := raftstate.Suspension{Hosts: []string{"b", "a"}}, raftstate.Suspension{Hosts: []string{"b"}, Writing: []raftstate.Party{onA}}
+	both, onlyB := raftstate.Suspension{Hosts: []string{"b", "a"}}, raftstate.Suspension{Hosts: []string{"b"}, Writing: []raftstate.ProcessID{onA}}
 	for _, c := range []struct {
 		s             raftstate.Suspension
 		changes       changes
@@ -25,7 +25,7 @@ func TestASuspendedGuest(t *testing.T) {
 		{onlyB, changes{works(onA, ipc.Memory{Bytes: 1, Of: 4})}, Suspending, "its memory is saved on b; a has saved 25 % of its memory"},
 		{onlyB, changes{works(onA, ipc.Memory{NoRoom: true})}, Suspending, "a has no disk space to save"},
 		{onlyB, changes{silence("a")}, Suspended, "a is not responding, and may not have saved its memory"},
-		{raftstate.Suspension{Writing: []raftstate.Party{onA}}, changes{silence("a")}, Suspending, "a is not responding"},
+		{raftstate.Suspension{Writing: []raftstate.ProcessID{onA}}, changes{silence("a")}, Suspending, "a is not responding"},
 		{raftstate.Suspension{Lost: []raftstate.LostImage{{Host: "a", Reason: "cut off"}}}, nil, Stopped, "its memory is lost: its next start is a boot; a: cut off"},
 		{both, changes{wanted, silence("a"), works(onB, ipc.Memory{Bytes: 1, Of: 2})}, Starting, "b has read 50 % of it"},
 		{both, changes{wanted, silence("a"), notes("b", "no bridge")}, Starting, "b: no bridge"},

@@ -32,7 +32,7 @@ func hear(s *ipc.Status) (all []told) {
 	}
 	slices.SortStableFunc(facts, func(a, b ipc.Fact) int { return weight(a) - weight(b) })
 	for _, f := range facts {
-		if t := tell(f, s.Party.Host); t.Text != "" {
+		if t := tell(f, s.ProcessID.Host); t.Text != "" {
 			all = append(all, t)
 		}
 	}

@@ -22,9 +22,9 @@ func tells(mode string, known ...ipc.Fact) func(*Facts) {
 	return func(f *Facts) { f.Hosts["a"] = Host{Processes: []Process{knowing(onA, mode, known...)}} }
 }
 
-func knowing(p raftstate.Party, mode string, known ...ipc.Fact) Process {
+func knowing(p raftstate.ProcessID, mode string, known ...ipc.Fact) Process {
 	o := saying(p, mode)
-	o.Status.Party = p
+	o.Status.ProcessID = p
 	for _, k := range known {
 		k.Since = nine
 		o.Status.Facts = append(o.Status.Facts, k)

@@ -23,7 +23,7 @@ type Survey struct {
 
 	Networks []Network `json:"networks"`
 	Links    []Link    `json:"links"`
-	// SilenceMs is how long a twin may be silent until this host asks for its guests.
+	// SilenceMs is how long a peer may be silent until this host asks for its guests.
 	SilenceMs float64 `json:"silence_ms"`
 	// Synchronized says that a time service keeps this host's clock.
 	Synchronized bool `json:"synchronized"`

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// DocumentKind is the kind of the images' documents on the board.
+	// DocumentKind is the kind of the images' documents in the document store.
 	DocumentKind = "image"
 	// Prefix marks a CD-ROM medium that is an image of the library, as opposed to a path.
 	Prefix = "library:"

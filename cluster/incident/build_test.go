@@ -153,7 +153,7 @@ func TestEvacuationLastsWithTheFault(t *testing.T) {
 	s := newScene(t)
 	s.decide("ehr", raftstate.Command{Kind: raftstate.Switchover, Reason: evacuationPrefix + "the network lan is down here"})
 	a := s.guest("ehr")
-	a.Tenure = a.Term
+	a.PrimaryTerm = a.Term
 	for _, cutOff := range []bool{true, false} {
 		if i := Update(s.build(1), func(string) Present { return Present{Assignment: *a, ReplicaCutOff: cutOff} }, nil)[0]; i.Open() != cutOff {
 			t.Errorf("cut off %v: %+v", cutOff, i)
@@ -163,7 +163,7 @@ func TestEvacuationLastsWithTheFault(t *testing.T) {
 
 func TestBlackout(t *testing.T) {
 	s := newScene(t)
-	s.guest("lab").Primary = s.party("b")
+	s.guest("lab").Primary = s.processID("b")
 	last := []Sample{{At: s.now}}
 	s.wait(6 * time.Hour)
 	for _, guest := range []string{"ehr", "lab"} {
@@ -269,7 +269,7 @@ func FuzzBuild(f *testing.F) {
 }
 
 func TestCodesDecideWhateverTheWording(t *testing.T) {
-	was := &raftstate.Assignment{Mode: raftstate.Protected, Mirrored: true, Primary: raftstate.Party{Host: "a", Incarnation: 1}}
+	was := &raftstate.Assignment{Mode: raftstate.Protected, Mirrored: true, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}}
 	is := &raftstate.Assignment{Desired: raftstate.DesiredRunning}
 	for cause, want := range map[raftstate.Cause]Cause{raftstate.CauseNetwork: Network, raftstate.CauseStall: Stall, raftstate.CauseMemory: Memory, raftstate.CauseDisk: Disk, raftstate.CauseHost: HostFault} {
 		r := Record{Detail: change(&raftstate.Command{Kind: raftstate.Switchover, Evacuation: true, Cause: cause, Reason: "the network of a disk"}, was, is)}

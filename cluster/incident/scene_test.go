@@ -13,12 +13,12 @@ import (
 
 // scene is a cluster whose members b and w record. Its guests are protected on a, unless a test changes them.
 type scene struct {
-	t        *testing.T
-	now      time.Time
-	guests   map[string]*raftstate.Assignment
-	trackers map[string]*Tracker
-	records  []Record
-	parties  raftstate.Incarnation
+	t          *testing.T
+	now        time.Time
+	guests     map[string]*raftstate.Assignment
+	trackers   map[string]*Tracker
+	records    []Record
+	processIDs raftstate.Incarnation
 }
 
 func newScene(t *testing.T) *scene {
@@ -30,15 +30,15 @@ func newScene(t *testing.T) *scene {
 
 func (s *scene) wait(d time.Duration) { s.now = s.now.Add(d) }
 
-func (s *scene) party(host string) raftstate.Party {
-	s.parties++
-	return raftstate.Party{Host: host, Incarnation: s.parties}
+func (s *scene) processID(host string) raftstate.ProcessID {
+	s.processIDs++
+	return raftstate.ProcessID{Host: host, Incarnation: s.processIDs}
 }
 
 func (s *scene) guest(name string) *raftstate.Assignment {
 	if s.guests[name] == nil {
 		s.guests[name] = &raftstate.Assignment{
-			Guest: name, Term: 3, Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: s.party("a"), Replica: s.party("b"),
+			Guest: name, Term: 3, Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: s.processID("a"), Replica: s.processID("b"),
 			Spec: raftstate.Spec{Hosts: []string{"a", "b"}},
 		}
 	}
@@ -73,16 +73,16 @@ func (s *scene) gone(host string) { s.track(func(t *Tracker) []Record { return t
 func (s *scene) decide(guest string, c raftstate.Command) string {
 	a := s.guest(guest)
 	was := *a
-	a.Term, a.Mode, a.Replica = a.Term+1, raftstate.Solo, raftstate.Party{}
+	a.Term, a.Mode, a.Replica = a.Term+1, raftstate.Solo, raftstate.ProcessID{}
 	switch c.Kind {
 	case raftstate.Promote, raftstate.Surrender:
 		a.Primary = was.Replica
 	case raftstate.Switchover:
 		a.Mode, a.Primary, a.Replica = raftstate.Protected, was.Replica, was.Primary
 	case raftstate.Protect:
-		a.Mode, a.Mirrored, a.Replica = raftstate.Protected, c.Mirrored, s.party(map[string]string{"a": "b", "b": "a"}[a.Primary.Host])
+		a.Mode, a.Mirrored, a.Replica = raftstate.Protected, c.Mirrored, s.processID(map[string]string{"a": "b", "b": "a"}[a.Primary.Host])
 	case raftstate.Start:
-		if a.Primary = s.party("a"); c.AcceptLoss != "" {
+		if a.Primary = s.processID("a"); c.AcceptLoss != "" {
 			a.Rewound = a.Term
 		}
 	case raftstate.Stop:

@@ -57,5 +57,5 @@ func (i Incident) lasts(e Effect, now func(guest string) Present) bool {
 	if a := &p.Assignment; unrecorded && (!recovered(a) || a.Guest != "" && a.Term < e.Term) {
 		return true
 	}
-	return p.ReplicaCutOff && p.Assignment.Tenure == e.Term
+	return p.ReplicaCutOff && p.Assignment.PrimaryTerm == e.Term
 }

@@ -8,7 +8,7 @@ const OrderAhead = "copy-ahead"
 
 // Ahead is how far a primary is with that.
 type Ahead struct {
-	To raftstate.Party `json:"to"`
+	To raftstate.ProcessID `json:"to"`
 	// Round counts from 1. The first goes through all of the disks, and each further one through what was written during the one before.
 	Round int   `json:"round"`
 	Bytes int64 `json:"bytes"` // that the round has passed, of Of: of the disks, holes included

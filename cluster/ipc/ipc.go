@@ -35,7 +35,7 @@ type Message struct {
 	// Answer settles a proposal of this process, or says that its outcome is not known yet (the
 	// process holds its output and asks again).
 	Answer *Answer `json:"answer,omitempty"`
-	// Peer tells a primary where its guest's would-be replica listens; a zero Party: there is none.
+	// Peer tells a primary where its guest's would-be replica listens; a zero ProcessID: there is none.
 	Peer *Peer `json:"peer,omitempty"`
 	// Order is an operator's wish. File, which travels beside the message, is what it needs open.
 	Order *Order   `json:"order,omitempty"`
@@ -60,10 +60,10 @@ type Answer struct {
 	Verdict *raftstate.Verdict `json:"verdict,omitempty"`
 }
 
-// Peer is the twin's data-plane process.
+// Peer is the peer's data-plane process.
 type Peer struct {
-	Party   raftstate.Party `json:"party"`
-	Address string          `json:"address"` // host:port of its checkpoint stream
+	ProcessID raftstate.ProcessID `json:"party"`
+	Address   string              `json:"address"` // host:port of its checkpoint stream
 	// Also are the same for further links, in the operator's order.
 	Also []string `json:"also,omitempty"`
 	// Shared says that other guests' checkpoints go over the links as well: filling a replica makes room for them.
@@ -91,7 +91,7 @@ type Peer struct {
 
 // Same reports that two are the same process, to be reached in the same ways.
 func (p Peer) Same(o Peer) bool {
-	return p.Party == o.Party && p.Address == o.Address && slices.Equal(p.Also, o.Also)
+	return p.ProcessID == o.ProcessID && p.Address == o.Address && slices.Equal(p.Also, o.Also)
 }
 
 // Equal reports that two are the same, and that the same is said of them.
@@ -145,9 +145,9 @@ type Order struct {
 
 // Hello introduces a process.
 type Hello struct {
-	Guest string          `json:"guest"`
-	Party raftstate.Party `json:"party"`
-	PID   int             `json:"pid"`
+	Guest     string              `json:"guest"`
+	ProcessID raftstate.ProcessID `json:"party"`
+	PID       int                 `json:"pid"`
 	// TakesFiles says that the process can't open files of the host, and takes them with orders instead.
 	TakesFiles bool `json:"takes_files,omitempty"`
 	// Follows are the orders that it knows beside those of the first release.

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// OrderLinkFault has the links to the twin fail at this end.
+// OrderLinkFault has the links to the peer fail at this end.
 const OrderLinkFault = "link-fault"
 
 // LinkCut is how a link can be made to fail: nothing passes, either way, as with a cable that is cut.
 const LinkCut = "cut"
 
-// AllLinks stands for all links to the twin.
+// AllLinks stands for all links to the peer.
 const AllLinks = -1
 
 // MaxLinkFault is how long a link may be made to fail.
 const MaxLinkFault = time.Hour
 
-// LinkFault says how the links to the twin are to fail.
+// LinkFault says how the links to the peer are to fail.
 type LinkFault struct {
 	Link    int     `json:"link"` // from 0, in the order of replication_addresses, or AllLinks
 	Kind    string  `json:"kind"`

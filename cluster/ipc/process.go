@@ -20,10 +20,10 @@ const LastWords = "pollux dataplane: "
 // start. The daemon writes it (JSON, mode 0600); what changes later arrives over the control socket.
 type ProcessConfig struct {
 	Guest string `json:"guest"`
-	// Party is this process: the host's name in the cluster and the incarnation that the daemon
+	// ProcessID is this process: the host's name in the cluster and the incarnation that the daemon
 	// has drawn for it. No incarnation is ever used twice.
-	Party raftstate.Party `json:"party"`
-	// Spec is the guest as the pact has it. Spec.Kernel and Spec.Initrd are paths on this host,
+	ProcessID raftstate.ProcessID `json:"party"`
+	// Spec is the guest as the Raft state has it. Spec.Kernel and Spec.Initrd are paths on this host,
 	// or "builtin:ledger".
 	Spec raftstate.Spec `json:"spec"`
 
@@ -58,7 +58,7 @@ type ProcessConfig struct {
 	// StreamListen is the host:port on which a checkpoint stream is accepted; port 0 takes a free
 	// one (Hello.StreamAddress tells which). Empty: this guest is never a replica here.
 	StreamListen string `json:"stream_listen,omitempty"`
-	// StreamAlso are the same for further links to the twin. One that can't be had is left out.
+	// StreamAlso are the same for further links to the peer. One that can't be had is left out.
 	StreamAlso []string `json:"stream_also,omitempty"`
 	PKI        string   `json:"pki"`                   // directory with ca.crt, host.crt, host.key
 	EventLog   string   `json:"event_log"`             // the host's event log, shared with the daemon
@@ -181,7 +181,7 @@ const (
 	ExitFailed    = 1  // the log says why
 	ExitUsage     = 2  // the configuration can't be used
 	ExitDiskBusy  = 10 // another process holds a disk
-	ExitReplaced  = 11 // it lost the guest to its twin, has drained its disks and marked them outdated: start a new incarnation as the next replica
+	ExitReplaced  = 11 // it lost the guest to its peer, has drained its disks and marked them outdated: start a new incarnation as the next replica
 	ExitDiscarded = 12 // its copy of the memory is of no use any more (stream replaced, guest gone solo): start a new incarnation as the next replica
 )
 
@@ -199,7 +199,7 @@ const (
 	OrderAnnounce    = "announce" // the network is told anew where the guest is
 	OrderMedium      = "medium"   // the file that comes along is in the guest's Drive from now on; without one nothing is, and Lacks says why if that is not meant so
 	OrderType        = "type"     // Input was typed on the guest's console
-	OrderScribe      = "scribe"   // the file that comes along leads to a scribe, for a process whose own is gone
+	OrderEventWriter = "scribe"   // the file that comes along leads to an event writer, for a process whose own is gone
 	// An operator accepts a disk that a synchronization has left half overwritten. Sent before the
 	// Start entry that carries the accepted loss is proposed: without it the process refuses to boot
 	// from such a disk. (For one that is merely outdated the applied Start is enough.)
@@ -238,8 +238,8 @@ func (c ProcessConfig) Validate() error {
 		}
 	}
 	need(c.Guest != "", "guest is not named")
-	need(c.Party.Host != "", "party.host is empty")
-	need(c.Party.Incarnation != 0, "party.incarnation must not be 0")
+	need(c.ProcessID.Host != "", "party.host is empty")
+	need(c.ProcessID.Incarnation != 0, "party.incarnation must not be 0")
 	need(c.Spec.MemoryBytes > 0, "spec.memory_bytes is 0")
 	need(c.Spec.CPUs > 0, "spec.cpus is 0")
 	need(c.Spec.Kernel != "" || c.Spec.Firmware != "", "spec.kernel and spec.firmware are empty")

@@ -4,11 +4,11 @@ import "github.com/pollux-ha/pollux/cluster/raftstate"
 
 // Status is what a process tells about itself. Counters count from the process's start. Its JSON is one flat object.
 type Status struct {
-	Guest string          `json:"guest"`
-	Party raftstate.Party `json:"party"`
-	Role  Role            `json:"role"`
-	Term  raftstate.Term  `json:"term"`
-	Mode  string          `json:"mode"` // "stopped", "solo", "syncing", "protected", "mirrored", "deciding", "switching"
+	Guest     string              `json:"guest"`
+	ProcessID raftstate.ProcessID `json:"party"`
+	Role      Role                `json:"role"`
+	Term      raftstate.Term      `json:"term"`
+	Mode      string              `json:"mode"` // "stopped", "solo", "syncing", "protected", "mirrored", "deciding", "switching"
 	// Detail says why it is in that mode and what it waits for, for people. cluster/health makes it of the facts.
 	Detail string `json:"detail,omitempty"`
 	Facts  []Fact `json:"facts,omitzero"` // before level 2: nil where the process has made Detail itself
@@ -38,7 +38,7 @@ type Status struct {
 	Lockstep   *Lockstep   `json:"lockstep,omitempty"`
 	SecondCopy *SecondCopy `json:"second_copy,omitempty"`
 
-	// Links are those to the twin, in the operator's order; only of a primary that has one.
+	// Links are those to the peer, in the operator's order; only of a primary that has one.
 	Links []Link `json:"links,omitempty"`
 
 	// Timings are the last epochs' and the last takeover's phases in microseconds, by name:
@@ -64,8 +64,8 @@ type Status struct {
 	Confinement string `json:"confinement,omitempty"`
 	// SandboxGaps are the measures that a partial Confinement lacks.
 	SandboxGaps []SandboxGap `json:"sandbox_gaps,omitempty"`
-	// ScribeGone says that nobody writes the process's events any more: it needs another scribe.
-	ScribeGone bool `json:"scribe_gone,omitempty"`
+	// EventWriterGone says that nobody writes the process's events any more: it needs another event writer.
+	EventWriterGone bool `json:"scribe_gone,omitempty"`
 	// SuspectDisks are those of this host's that have failed under the guest.
 	SuspectDisks []DiskHealth `json:"suspect_disks,omitempty"`
 	// DiskDamage lists what could not be repaired in this host's copy, by disk.
@@ -128,9 +128,9 @@ type DiskHealth struct {
 	Reason string `json:"reason"`           // of the last
 }
 
-// Link is one way from a primary to its twin.
+// Link is one way from a primary to its peer.
 type Link struct {
-	Address string `json:"address"` // of the twin
+	Address string `json:"address"` // of the peer
 	Used    bool   `json:"used"`    // by the checkpoint stream
 	// State is "good", "narrow" (full packets vanish on the way: small ones are used) or "down".
 	State  string  `json:"state"`

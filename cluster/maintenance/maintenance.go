@@ -1,6 +1,6 @@
 // Package maintenance decides whether a host can be left by its guests for planned work, and what becomes of each of them. It is pure.
 //
-// A host is in maintenance as long as the board has a document for it. So it stays that over restarts, and all members know it. Who acts on it:
+// A host is in maintenance as long as the document store has a document for it. So it stays that over restarts, and all members know it. Who acts on it:
 //
 //	package quarantine  no replica is placed there, and no guest is switched over to it
 //	package monitor     guests that run there go to their replicas
@@ -85,8 +85,8 @@ type Facts struct {
 	Pooled func(guest string) bool
 }
 
-// Fate is what becomes of one guest.
-type Fate struct {
+// GuestOutcome is what becomes of one guest.
+type GuestOutcome struct {
 	Guest string `json:"guest"`
 	Step  string `json:"step,omitempty"` // for people
 	// Alone says that the guest has no protection while the host is off.
@@ -98,34 +98,34 @@ type Fate struct {
 }
 
 // Judge says what becomes of the guests that have something on the host.
-func Judge(f Facts) []Fate {
-	fates := []Fate{}
+func Judge(f Facts) []GuestOutcome {
+	outcomes := []GuestOutcome{}
 	for _, a := range f.Guests {
 		if !slices.Contains(a.Spec.Hosts, f.Host) || a.IsTrial() {
 			continue
 		}
-		if fate := f.judge(a); fate.Step != "" || fate.Problem != "" {
-			fate.Guest = a.Guest
-			fates = append(fates, fate)
+		if outcome := f.judge(a); outcome.Step != "" || outcome.Problem != "" {
+			outcome.Guest = a.Guest
+			outcomes = append(outcomes, outcome)
 		}
 	}
-	return fates
+	return outcomes
 }
 
-func (f *Facts) judge(a raftstate.Assignment) Fate {
+func (f *Facts) judge(a raftstate.Assignment) GuestOutcome {
 	runs := a.Runs() && !a.IsGone(a.Primary)
 	mirrored := runs && a.Mode == raftstate.Protected && !a.IsGone(a.Replica)
 	switch {
 	case runs && a.Primary.Host == f.Host && len(a.Spec.Hosts) == 1:
-		return Fate{Problem: fmt.Sprintf("%s is its only host: stop it, or give it another one (`pollux guest hosts %s %s,NEW`)", f.Host, textfmt.Shell(a.Guest), textfmt.Shell(f.Host))}
+		return GuestOutcome{Problem: fmt.Sprintf("%s is its only host: stop it, or give it another one (`pollux guest hosts %s %s,NEW`)", f.Host, textfmt.Shell(a.Guest), textfmt.Shell(f.Host))}
 	case runs && a.Primary.Host == f.Host && !mirrored:
-		return Fate{Problem: fmt.Sprintf("it runs on %s without a replica: `pollux guest protect %s` creates one, or shows why it can't", f.Host, textfmt.Shell(a.Guest))}
+		return GuestOutcome{Problem: fmt.Sprintf("it runs on %s without a replica: `pollux guest protect %s` creates one, or shows why it can't", f.Host, textfmt.Shell(a.Guest))}
 	case runs && a.Primary.Host == f.Host:
 		if why := f.Spoilt(a); why != "" {
-			return Fate{Problem: fmt.Sprintf("its replica on %s could not take over: %s", a.Replica.Host, why)}
+			return GuestOutcome{Problem: fmt.Sprintf("its replica on %s could not take over: %s", a.Replica.Host, why)}
 		}
 		if why := f.Closed(a.Replica.Host); why != "" {
-			return Fate{Problem: why}
+			return GuestOutcome{Problem: why}
 		}
 		if a.Mirrored {
 			return f.copied(a, a.Replica.Host, "moves to "+a.Replica.Host+" once its memory is copied")
@@ -134,24 +134,24 @@ func (f *Facts) judge(a raftstate.Assignment) Fate {
 	case mirrored && a.Replica.Host == f.Host:
 		return f.copied(a, a.Primary.Host, "stays on "+a.Primary.Host)
 	case a.CurrentDisk.Host == f.Host && a.SecondDisk() != "" && f.Closed(a.SecondDisk()) == "" && f.Answers(a.SecondDisk()):
-		return Fate{Step: "is stopped, and can start on " + a.SecondDisk()}
+		return GuestOutcome{Step: "is stopped, and can start on " + a.SecondDisk()}
 	case !runs && a.Desired == raftstate.DesiredRunning && a.CurrentDisk.Host == f.Host:
-		return Fate{Problem: fmt.Sprintf("it is down, and its current disk is on %s: `pollux guest status %s` shows what to do", f.Host, textfmt.Shell(a.Guest))}
+		return GuestOutcome{Problem: fmt.Sprintf("it is down, and its current disk is on %s: `pollux guest status %s` shows what to do", f.Host, textfmt.Shell(a.Guest))}
 	case !a.Runs() && a.CurrentDisk.Host == f.Host:
-		return Fate{Step: fmt.Sprintf("is stopped, and can start only once %s is back", f.Host)}
+		return GuestOutcome{Step: fmt.Sprintf("is stopped, and can start only once %s is back", f.Host)}
 	}
-	return Fate{}
+	return GuestOutcome{}
 }
 
 // copied says where a guest that will run on a host has its copy then.
-func (f *Facts) copied(a raftstate.Assignment, runsOn, step string) Fate {
+func (f *Facts) copied(a raftstate.Assignment, runsOn, step string) GuestOutcome {
 	for _, h := range a.Spec.Hosts {
 		if h != runsOn && h != f.Host && f.Bars(a, h) == "" {
-			return Fate{Step: fmt.Sprintf("%s, and gets a replica on %s", step, h), ReplicaMoves: true}
+			return GuestOutcome{Step: fmt.Sprintf("%s, and gets a replica on %s", step, h), ReplicaMoves: true}
 		}
 	}
 	if f.Pooled != nil && f.Pooled(a.Guest) {
-		return Fate{Step: step + ", and gets a replica on another host of the pool", ReplicaMoves: true}
+		return GuestOutcome{Step: step + ", and gets a replica on another host of the pool", ReplicaMoves: true}
 	}
-	return Fate{Step: fmt.Sprintf("%s, and is unprotected while %s is off", step, f.Host), Alone: true}
+	return GuestOutcome{Step: fmt.Sprintf("%s, and is unprotected while %s is off", step, f.Host), Alone: true}
 }

@@ -39,25 +39,25 @@ func TestJudge(t *testing.T) {
 		"it is down":                           {change: func(*raftstate.Assignment) {}, host: "a", problem: "it is down"},
 		"its replica has ended": {change: func(a *raftstate.Assignment) {
 			raftstatetest.Protected(a)
-			a.Gone = []raftstate.Party{raftstatetest.B1}
+			a.Gone = []raftstate.ProcessID{raftstatetest.B1}
 		}, host: "a", problem: "it runs on a without a replica"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fates := Judge(Facts{
+			outcomes := Judge(Facts{
 				Host: c.host, Guests: []raftstate.Assignment{raftstatetest.Guest(c.change)},
 				Spoilt: func(raftstate.Assignment) string { return c.spoilt },
 				Bars:   func(_ raftstate.Assignment, host string) string { return c.bars[host] },
 				Closed: func(host string) string { return c.closed[host] },
 			})
 			if c.step == "" && c.problem == "" {
-				if len(fates) != 0 {
-					t.Errorf("%+v", fates)
+				if len(outcomes) != 0 {
+					t.Errorf("%+v", outcomes)
 				}
 				return
 			}
-			if len(fates) != 1 || !strings.Contains(fates[0].Step, c.step) || !strings.Contains(fates[0].Problem, c.problem) ||
-				(fates[0].Problem != "") != (c.problem != "") || fates[0].Alone != c.alone {
-				t.Errorf("%+v", fates)
+			if len(outcomes) != 1 || !strings.Contains(outcomes[0].Step, c.step) || !strings.Contains(outcomes[0].Problem, c.problem) ||
+				(outcomes[0].Problem != "") != (c.problem != "") || outcomes[0].Alone != c.alone {
+				t.Errorf("%+v", outcomes)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ import (
 
 // CheckMaintenance says what becomes of the guests of a host that is to be left alone for planned work. An error says that it can't be: which guest
 // would lose its last good copy, or that the cluster needs the host's vote.
-func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintenance.Fate, error) {
+func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintenance.GuestOutcome, error) {
 	if err := m.isHost(name); err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintena
 	if err := m.canDecideWithout(hosts, name); err != nil {
 		return nil, err
 	}
-	fates := maintenance.Judge(maintenance.Facts{
+	outcomes := maintenance.Judge(maintenance.Facts{
 		Host: name, Guests: m.p.Node.Guests(), Pooled: m.p.Pool.Elsewhere(ctx, name),
 		Answers: func(host string) bool { _, answers := hosts[host]; return answers },
 		Spoilt: func(a raftstate.Assignment) string {
@@ -41,25 +41,25 @@ func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintena
 			return m.p.Quarantine.Bars(raftstate.Assignment{}, host, eligibility.Departure)
 		},
 	})
-	if all := problems(fates); all != "" {
-		return fates, fmt.Errorf("%w: %s has the last good copy of a guest that should run. %s", errdefs.ErrRefused, name, all)
+	if all := problems(outcomes); all != "" {
+		return outcomes, fmt.Errorf("%w: %s has the last good copy of a guest that should run. %s", errdefs.ErrRefused, name, all)
 	}
 	for other := range hosts { // one in maintenance may be switched off at any moment
 		if _, worked := m.p.Quarantine.Maintenance(other); worked && other != name {
 			delete(hosts, other)
 		}
 	}
-	return fates, m.canDecideWithout(hosts, name)
+	return outcomes, m.canDecideWithout(hosts, name)
 }
 
 // problemsMax is how many guests a refusal names: a host may have thousands.
 const problemsMax = 10
 
 // problems are the guests that would lose their last good copy, for people; "": there are none.
-func problems(fates []maintenance.Fate) string {
+func problems(outcomes []maintenance.GuestOutcome) string {
 	var all []string
 	more := 0
-	for _, f := range fates {
+	for _, f := range outcomes {
 		switch {
 		case f.Problem == "":
 		case len(all) == problemsMax:
@@ -105,20 +105,20 @@ func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string)
 
 // Maintain has the guests leave a host, and keeps them away until EndMaintenance. It does not wait for them. Ordered again, it changes the note,
 // and takes away the end that a window has given it.
-func (m *Members) Maintain(ctx context.Context, name, note, operator string) ([]maintenance.Fate, error) {
-	fates, err := m.CheckMaintenance(ctx, name)
+func (m *Members) Maintain(ctx context.Context, name, note, operator string) ([]maintenance.GuestOutcome, error) {
+	outcomes, err := m.CheckMaintenance(ctx, name)
 	if err != nil {
-		return fates, err
+		return outcomes, err
 	}
 	if err := m.p.Operators.Record(ctx, operator, "", begins, map[string]any{"name": name, "note": note}); err != nil {
 		return nil, err
 	}
-	m.p.Operators.Concerns(ctx, operator, guestsOf(fates), begins, map[string]any{"name": name, "note": note})
-	return fates, m.p.Node.Post(ctx, m.p.Node.Document(maintenance.Kind, name), maintenance.Order{Note: note}, operations.Name(operator))
+	m.p.Operators.Concerns(ctx, operator, guestsOf(outcomes), begins, map[string]any{"name": name, "note": note})
+	return outcomes, m.p.Node.Post(ctx, m.p.Node.Document(maintenance.Kind, name), maintenance.Order{Note: note}, operations.Name(operator))
 }
 
-func guestsOf(fates []maintenance.Fate) (guests []string) {
-	for _, f := range fates {
+func guestsOf(outcomes []maintenance.GuestOutcome) (guests []string) {
+	for _, f := range outcomes {
 		guests = append(guests, f.Guest)
 	}
 	return guests

@@ -37,8 +37,8 @@ import (
 // guestsPerEvent keeps an event far below audit.MaxLine.
 const guestsPerEvent = 40
 
-// Parts are what Members get from their daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Host       string // the daemon's own
 	Address    string // at which machines join
 	Issuer     *pki.Issuer
@@ -71,10 +71,10 @@ type Pool interface {
 }
 
 // Members changes who belongs to the cluster.
-type Members struct{ p Parts }
+type Members struct{ p Deps }
 
 // New makes Members.
-func New(p Parts) *Members { return &Members{p} }
+func New(p Deps) *Members { return &Members{p} }
 
 // CheckRemove says why a member can't be removed.
 func (m *Members) CheckRemove(ctx context.Context, name string) error {
@@ -271,7 +271,7 @@ func (m *Members) Readmit(ctx context.Context, name, operator string) error {
 		return err
 	}
 	for _, o := range all {
-		readmit := raftstate.Command{Kind: raftstate.Readmit, Out: o.Kind, By: raftstate.Party{Host: m.p.Host}, Other: raftstate.Party{Host: name}, Operator: operations.Name(operator)}
+		readmit := raftstate.Command{Kind: raftstate.Readmit, Out: o.Kind, By: raftstate.ProcessID{Host: m.p.Host}, Other: raftstate.ProcessID{Host: name}, Operator: operations.Name(operator)}
 		if _, err := m.p.Node.Commit(ctx, readmit); err != nil {
 			return err
 		}

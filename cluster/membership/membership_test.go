@@ -67,7 +67,7 @@ func TestAMemberIsTakenOutTwice(t *testing.T) {
 	log := zap.NewNop()
 	events := audit.OpenPatient(filepath.Join(t.TempDir(), "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
-	m := New(Parts{Host: "a", Node: consensustest.Alone(t, "a"), Operators: operations.NewLog("a", events, eventqueue.New(log), log)})
+	m := New(Deps{Host: "a", Node: consensustest.Alone(t, "a"), Operators: operations.NewLog("a", events, eventqueue.New(log), log)})
 	if err := m.takeOut(t.Context(), "b", "remove a member", "op", nil); err != nil {
 		t.Error(err)
 	}
@@ -79,9 +79,9 @@ func TestReadmit(t *testing.T) {
 	node, recorder := consensustest.Alone(t, "a"), eventqueue.New(log)
 	events := audit.OpenPatient(filepath.Join(dir, "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
-	m := New(Parts{
+	m := New(Deps{
 		Host: "a", Node: node, Operators: operations.NewLog("a", events, recorder, log),
-		Quarantine: quarantine.New(quarantine.Parts{Host: "a", Log: log, Records: recorder, Tasks: taskgroup.New(t.Context()), Propose: node.Propose, Out: node.Out, Document: node.Document}),
+		Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: taskgroup.New(t.Context()), Propose: node.Propose, Out: node.Out, Document: node.Document}),
 	})
 	if err := m.Readmit(t.Context(), "a", "op"); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("a host that is not kept out: %v", err)
@@ -90,7 +90,7 @@ func TestReadmit(t *testing.T) {
 		t.Errorf("no member: %v", err)
 	}
 	for _, why := range []raftstate.OutKind{raftstate.OutFlapping, raftstate.OutFailing} {
-		if _, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.KeepOut, Out: why, By: raftstate.Party{Host: "a"}, Other: raftstate.Party{Host: "b"}, Reason: "a test"}); err != nil {
+		if _, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.KeepOut, Out: why, By: raftstate.ProcessID{Host: "a"}, Other: raftstate.ProcessID{Host: "b"}, Reason: "a test"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -137,7 +137,7 @@ func TestTheDeadMakeRoom(t *testing.T) {
 	defer client.Close()
 	events := audit.OpenPatient(filepath.Join(t.TempDir(), "events.jsonl"), "a", audit.Limits{})
 	defer events.Close()
-	m := New(Parts{Host: "a", Events: events, Gossip: list, Client: client, Others: func() []pki.Seed { return others }})
+	m := New(Deps{Host: "a", Events: events, Gossip: list, Client: client, Others: func() []pki.Seed { return others }})
 	for name, taken := range map[string]bool{"a": true, "b": true, "c": false, "d": false} {
 		err := m.Admit(t.Context(), name, pki.RoleHost)
 		if errors.Is(err, pki.ErrTaken) != taken || !taken && err != nil {
@@ -148,16 +148,16 @@ func TestTheDeadMakeRoom(t *testing.T) {
 
 // A refusal names some of the guests that it is about, however many there are.
 func TestProblemsOfManyGuests(t *testing.T) {
-	var fates []maintenance.Fate
+	var outcomes []maintenance.GuestOutcome
 	for i := range 10_000 {
-		fates = append(fates, maintenance.Fate{Guest: fmt.Sprint("g", i)}, maintenance.Fate{Guest: fmt.Sprint("h", i), Problem: "b has none"})
+		outcomes = append(outcomes, maintenance.GuestOutcome{Guest: fmt.Sprint("g", i)}, maintenance.GuestOutcome{Guest: fmt.Sprint("h", i), Problem: "b has none"})
 	}
 	for n, want := range map[int]string{1: "", 2: "guest h0: b has none", 4: "guest h0: b has none. guest h1: b has none"} {
-		if got := problems(fates[:n]); got != want {
+		if got := problems(outcomes[:n]); got != want {
 			t.Errorf("%d guests: %q", n, got)
 		}
 	}
-	if got := problems(fates); len(got) > 500 || !strings.HasSuffix(got, "guest h9: b has none. The same is true of 9990 more") {
+	if got := problems(outcomes); len(got) > 500 || !strings.HasSuffix(got, "guest h9: b has none. The same is true of 9990 more") {
 		t.Errorf("%d bytes: %.600s", len(got), got)
 	}
 }

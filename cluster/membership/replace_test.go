@@ -35,7 +35,7 @@ func TestPlanMove(t *testing.T) {
 		{name: "it runs elsewhere alone", guest: raftstatetest.Guest(raftstatetest.Solo), old: "b", by: "c", hosts: "a,c", done: true, says: "gets a replica"},
 		{name: "stopped there", guest: raftstatetest.Guest(stopped), old: "a", by: "c", hosts: "a,b,c", says: "guest start g"},
 		{name: "stopped there, and the host is lost", guest: raftstatetest.Guest(stopped), old: "a", by: "c", silent: true, hosts: "a,b", says: "--accept-loss"},
-		{name: "it died there alone", guest: change(raftstatetest.Solo, func(a *raftstate.Assignment) { a.Gone = []raftstate.Party{raftstatetest.A1} }), old: "a", by: "c", silent: true, hosts: "a,b", says: "--host-off a"},
+		{name: "it died there alone", guest: change(raftstatetest.Solo, func(a *raftstate.Assignment) { a.Gone = []raftstate.ProcessID{raftstatetest.A1} }), old: "a", by: "c", silent: true, hosts: "a,b", says: "--host-off a"},
 	} {
 		m := planMove(c.guest, c.old, c.by, !c.silent)
 		if got := strings.Join(m.Hosts, ","); got != c.hosts || m.Done != c.done || m.switchover != c.over || !strings.Contains(m.Step+m.Problem, c.says) || m.Done == (m.Problem != "") {

@@ -176,13 +176,13 @@ func (m *Members) keepWindow(ctx context.Context, name string) error {
 func (m *Members) beginWindow(ctx context.Context, quit <-chan struct{}, w maintenanceplan.Window, planned, working docstore.Document) error {
 	name := planned.Name
 	detail := map[string]any{"name": name, "note": w.Note}
-	fates, err := m.CheckMaintenance(ctx, name)
+	outcomes, err := m.CheckMaintenance(ctx, name)
 	if err == nil {
 		if m.p.Node.Document(maintenanceplan.WindowKind, name).Version != planned.Version {
 			return nil // it was called off or moved while the hosts were asked
 		}
 		err = m.p.Operators.AsPlanned(ctx, w.By, begins, detail, operations.Begun, func(ctx context.Context) error {
-			m.p.Operators.Concerns(ctx, m.p.Operators.Self(), guestsOf(fates), begins, detail)
+			m.p.Operators.Concerns(ctx, m.p.Operators.Self(), guestsOf(outcomes), begins, detail)
 			err := m.p.Node.Post(ctx, working, maintenance.Order{Note: w.Note, Timed: true}, w.By)
 			if err == nil {
 				task := m.p.Operators.Start(ctx, tasks.Maintenance.Task(begins, "", name))

@@ -1,5 +1,5 @@
 // Package peers is how a member speaks with the others. It asks them and gives them orders (Client), knows what they say of themselves (Reports)
-// and where the replicas of its guests listen (Twins).
+// and where the replicas of its guests listen (RemoteProcesses).
 package peers
 
 import (

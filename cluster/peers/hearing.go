@@ -47,7 +47,7 @@ type word struct {
 func sorted(all []ProcessInfo) map[string][]health.Process {
 	guests := map[string][]health.Process{}
 	for _, p := range all {
-		guests[p.Guest] = append(guests[p.Guest], health.Process{Party: p.Party, Status: p.Status, Mirrors: p.Mirrors})
+		guests[p.Guest] = append(guests[p.Guest], health.Process{ProcessID: p.ProcessID, Status: p.Status, Mirrors: p.Mirrors})
 	}
 	return guests
 }
@@ -209,7 +209,7 @@ func (h *hearing) hosts(a raftstate.Assignment, voters []string, since time.Time
 // concerned are the hosts whose words decide how a guest is.
 func concerned(a *raftstate.Assignment) []string {
 	hosts := slices.Clip(a.Spec.Hosts)
-	for _, name := range append(a.Suspended.Keepers(), a.Primary.Host, a.Replica.Host, a.CurrentDisk.Host) {
+	for _, name := range append(a.Suspended.ImageHosts(), a.Primary.Host, a.Replica.Host, a.CurrentDisk.Host) {
 		if name != "" && !slices.Contains(hosts, name) {
 			hosts = append(hosts, name)
 		}
@@ -255,7 +255,7 @@ func (w word) lacks(guest string, patience time.Duration) string {
 // misses is why a guest's primary has no stream to a host that it calls.
 func (w word) misses(a raftstate.Assignment, host string, patience time.Duration) string {
 	for _, p := range w.processes[a.Guest] {
-		if p.Party != a.Primary || p.Status == nil {
+		if p.ProcessID != a.Primary || p.Status == nil {
 			continue
 		}
 		for _, f := range p.Status.Facts {

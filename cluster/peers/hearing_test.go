@@ -13,7 +13,7 @@ import (
 
 // A member that restarts, or answers late, is no loss; one that stays away is.
 func TestAShortSilenceIsNoLoss(t *testing.T) {
-	onA, onB := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	onA, onB := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	g := raftstate.Assignment{
 		Guest: "g", Term: 3, Mode: raftstate.Protected, Primary: onA, Replica: onB, Desired: raftstate.DesiredRunning,
 		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Nets: []raftstate.NetSpec{{Bridge: "lan"}}},
@@ -34,16 +34,16 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 		t.Error("no guest runs")
 	}
 	for _, host := range []string{"a", "b", "w"} {
-		says(time.Second, host, ProcessInfo{Guest: "g", Party: onA}, ProcessInfo{Guest: "g", Party: onB})
+		says(time.Second, host, ProcessInfo{Guest: "g", ProcessID: onA}, ProcessInfo{Guest: "g", ProcessID: onB})
 	}
 	is(2*time.Second, health.Protected)
 	for s := range 19 {
-		says(time.Duration(s+2)*time.Second, "a", ProcessInfo{Guest: "g", Party: onA})
+		says(time.Duration(s+2)*time.Second, "a", ProcessInfo{Guest: "g", ProcessID: onA})
 		says(time.Duration(s+2)*time.Second, "w")
 	}
 	is(10*time.Second, health.Protected)
 	is(12*time.Second, health.Unprotected) // b has been silent for 11 s
-	says(13*time.Second, "b", ProcessInfo{Guest: "g", Party: onB})
+	says(13*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: onB})
 	is(14*time.Second, health.Protected)
 
 	// A replica may be younger than the last word of its host, which is not taken for the word that it has ended.
@@ -52,24 +52,24 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 	is(15*time.Second, health.Protected)
 	says(15*time.Second, "b")
 	is(16*time.Second, health.Unprotected)
-	says(16*time.Second, "b", ProcessInfo{Guest: "g", Party: g.Replica})
+	says(16*time.Second, "b", ProcessInfo{Guest: "g", ProcessID: g.Replica})
 	is(17*time.Second, health.Protected)
 
 	// An older word that arrives late changes nothing.
 	says(15*time.Second, "b")
 	is(17*time.Second, health.Protected)
 
-	h.heard(HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", Party: g.Replica}}, Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost, Reason: "no carrier"}}}, now.Add(18*time.Second))
+	h.heard(HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}, Networks: map[string]diagnosis.Network{"lan": {Bridge: "br0", State: fencing.Lost, Reason: "no carrier"}}}, now.Add(18*time.Second))
 	is(18*time.Second, health.Unprotected)
 
-	card := HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", Party: g.Replica}}}
+	card := HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}}
 	for i, c := range []diagnosis.Card{{Network: "lan", Reason: "its tap is switched off"}, {Network: "lan", Warning: "it may be soon"}} {
 		card.Cards = map[string][]diagnosis.Card{"g": {c}, "other": {{Network: "lan", Reason: "gone"}}}
 		h.heard(card, now.Add(time.Duration(19+i)*time.Second))
 		is(time.Duration(19+i)*time.Second, []string{health.Unprotected, health.Protected}[i])
 	}
 
-	h.heard(HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", Party: g.Replica}}, Ending: true}, now.Add(21*time.Second))
+	h.heard(HostInfo{Name: "b", Processes: []ProcessInfo{{Guest: "g", ProcessID: g.Replica}}, Ending: true}, now.Add(21*time.Second))
 	is(21*time.Second, health.Unprotected)
 
 	h.changed(g, false, now)
@@ -83,10 +83,10 @@ func TestAShortSilenceIsNoLoss(t *testing.T) {
 func TestSinceWhen(t *testing.T) {
 	now := time.Now()
 	began := ipc.At(now.Add(-time.Hour))
-	onA := raftstate.Party{Host: "a", Incarnation: 1}
+	onA := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	g := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Solo, Primary: onA, Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: []string{"a", "b", "c", "d"}}}
 	h := newHearing()
-	h.heard(HostInfo{Name: "a", Processes: []ProcessInfo{{Guest: "g", Party: onA}}}, now)
+	h.heard(HostInfo{Name: "a", Processes: []ProcessInfo{{Guest: "g", ProcessID: onA}}}, now)
 	h.heard(HostInfo{Name: "b", Notes: map[string]string{"g": "no kernel"}, NotesSince: map[string]ipc.Moment{"g": began}}, now)
 	h.heard(HostInfo{Name: "c", Notes: map[string]string{"g": "no bridge"}}, now)
 	h.heard(HostInfo{Name: "d"}, now.Add(-time.Minute))
@@ -123,7 +123,7 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 		c.info.Name, c.info.Wall = "b", now.UnixNano()
 		h := newHearing()
 		h.heard(c.info, now.Add(24*time.Hour)) // the clocks differ
-		g := raftstate.Assignment{Guest: "g", Primary: raftstate.Party{Host: "a", Incarnation: 1}}
+		g := raftstate.Assignment{Guest: "g", Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}}
 		if got := h.unable(g, "b", patience, now); got != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -136,19 +136,19 @@ func TestAHostThatCantHoldACopy(t *testing.T) {
 // A host that a guest's primary does not reach is passed over for long enough that another one can take the stream.
 func TestAHostThatIsNotReached(t *testing.T) {
 	now, patience := time.Now(), 10*time.Second
-	a1 := raftstate.Party{Host: "a", Incarnation: 1}
+	a1 := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	g, h := raftstate.Assignment{Guest: "g", Primary: a1}, newHearing()
-	after := func(d time.Duration, by raftstate.Party, to, want string) {
+	after := func(d time.Duration, by raftstate.ProcessID, to, want string) {
 		t.Helper()
 		at := now.Add(d)
 		fact := ipc.Fact{Kind: ipc.FactNoStream, Host: to, Text: "no route", Since: ipc.At(now)}
-		h.heard(HostInfo{Name: "a", Wall: at.UnixNano(), Processes: []ProcessInfo{{Guest: "g", Party: by, Status: &ipc.Status{Facts: []ipc.Fact{fact}}}}}, at)
+		h.heard(HostInfo{Name: "a", Wall: at.UnixNano(), Processes: []ProcessInfo{{Guest: "g", ProcessID: by, Status: &ipc.Status{Facts: []ipc.Fact{fact}}}}}, at)
 		if got := h.unable(g, "b", patience, at); got != want {
 			t.Errorf("after %v: %q", d, got)
 		}
 	}
 	after(time.Second, a1, "b", "")
-	after(11*time.Second, raftstate.Party{Host: "a", Incarnation: 9}, "b", "") // an earlier primary
+	after(11*time.Second, raftstate.ProcessID{Host: "a", Incarnation: 9}, "b", "") // an earlier primary
 	after(12*time.Second, a1, "b", "no route")
 	after(13*time.Second, a1, "c", "no route") // it calls another one
 	after(70*time.Second, a1, "c", "no route")

@@ -15,12 +15,12 @@ import (
 
 // ProcessInfo is a data-plane process of some host.
 type ProcessInfo struct {
-	Guest   string          `json:"guest"`
-	Party   raftstate.Party `json:"party"`
-	PID     int             `json:"pid"`
-	Address string          `json:"address"`        // of its checkpoint stream
-	Also    []string        `json:"also,omitempty"` // the same over further links
-	Status  *ipc.Status     `json:"status,omitempty"`
+	Guest     string              `json:"guest"`
+	ProcessID raftstate.ProcessID `json:"party"`
+	PID       int                 `json:"pid"`
+	Address   string              `json:"address"`        // of its checkpoint stream
+	Also      []string            `json:"also,omitempty"` // the same over further links
+	Status    *ipc.Status         `json:"status,omitempty"`
 	// Outdated says that its program has been replaced since it was started.
 	Outdated bool `json:"outdated,omitempty"`
 	// CopiesAhead says that it follows ipc.OrderAhead. Before level 3: it may not.

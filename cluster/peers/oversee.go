@@ -51,37 +51,37 @@ func (r *Reports) AskOverseer(ctx context.Context, what string, in, out any) boo
 	})
 }
 
-// HearsayCall is the question for what another member has said last.
-const HearsayCall = "hearsay"
+// RelayedCall is the question for what another member has said last.
+const RelayedCall = "hearsay"
 
-type hearsay struct {
+type relayedReports struct {
 	Info HostInfo      `json:"info"`
 	Age  time.Duration `json:"age"` // 0: it was never heard
 }
 
-// AnswerHearsay answers HearsayCall.
-func (r *Reports) AnswerHearsay(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+// AnswerRelayed answers HearsayCall.
+func (r *Reports) AnswerRelayed(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var member string
 	if err := json.Unmarshal(body, &member); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
 	w := r.heard.whole(member)
 	if w.asked.IsZero() {
-		return hearsay{}, nil
+		return relayedReports{}, nil
 	}
-	return hearsay{w.info.steady(), time.Since(w.asked)}, nil
+	return relayedReports{w.info.steady(), time.Since(w.asked)}, nil
 }
 
-// hearsayTime bounds the wait for it: somebody waits for a status.
-const hearsayTime = 300 * time.Millisecond
+// relayedTime bounds the wait for it: somebody waits for a status.
+const relayedTime = 300 * time.Millisecond
 
 // borrow takes from an overseer what a member has said last that does not answer now. Without that, whoever has not followed the member could not
 // tell a daemon that restarts from a host that is lost, nor say since when it is.
 func (r *Reports) borrow(ctx context.Context, member string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), hearsayTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayedTime)
 	defer cancel()
-	var h hearsay
-	if asked := time.Now(); r.AskOverseer(ctx, HearsayCall, member, &h) && h.Age > 0 {
+	var h relayedReports
+	if asked := time.Now(); r.AskOverseer(ctx, RelayedCall, member, &h) && h.Age > 0 {
 		h.Info.Name = member
 		r.heard.heard(h.Info, asked.Add(-h.Age))
 	}

@@ -21,8 +21,8 @@ import (
 // AnswerTime is how long a member may usually take to say what runs there.
 const AnswerTime = 2 * time.Second
 
-// Parts are what Reports get from their daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Name     string // of this member
 	Identity *pki.Identity
 	Log      *zap.Logger
@@ -40,7 +40,7 @@ type Parts struct {
 
 // Reports are what the members, this one included, have said of themselves.
 type Reports struct {
-	Parts
+	Deps
 	client *Client
 	heard  *hearing
 	latest *latest
@@ -48,8 +48,8 @@ type Reports struct {
 }
 
 // NewReports makes Reports in which nobody has said anything yet.
-func NewReports(c *Client, p Parts) *Reports {
-	return &Reports{Parts: p, client: c, heard: newHearing(), latest: newLatest()}
+func NewReports(c *Client, p Deps) *Reports {
+	return &Reports{Deps: p, client: c, heard: newHearing(), latest: newLatest()}
 }
 
 // Of asks one member.
@@ -87,7 +87,7 @@ func (r *Reports) put(ctx context.Context, member string, q Question, timeout ti
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	asked = time.Now()
-	if err = r.client.node.Heard(at, r.client.wire.Ask(limited, at, Call, q, &info)); err == nil {
+	if err = r.client.node.ObserveError(at, r.client.wire.Ask(limited, at, Call, q, &info)); err == nil {
 		r.learnCopy(info.Certificate)
 		return info, asked, nil
 	}

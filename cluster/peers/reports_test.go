@@ -6,7 +6,7 @@ import (
 )
 
 func TestAMemberThatNobodyAskedIsNotUnresponsive(t *testing.T) {
-	r := NewReports(nil, Parts{Standby: time.Hour})
+	r := NewReports(nil, Deps{Standby: time.Hour})
 	r.heard.heard(HostInfo{Name: "b"}, time.Now().Add(-2*time.Hour))
 	if r.Unresponsive("b") {
 		t.Error("b has answered every question")

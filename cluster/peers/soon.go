@@ -22,7 +22,7 @@ type latest struct {
 	changed chan struct{} // closed by the next change
 }
 
-// lately is what one member has answered.
+// recent is what one member has answered.
 type lately struct {
 	info    HostInfo
 	answers bool          // to the last question that is settled

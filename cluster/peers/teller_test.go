@@ -127,13 +127,13 @@ func TestAHostLooksOnceForAllWhoWait(t *testing.T) {
 }
 
 func TestInterests(t *testing.T) {
-	on := func(host string) raftstate.Party { return raftstate.Party{Host: host, Incarnation: 1} }
+	on := func(host string) raftstate.ProcessID { return raftstate.ProcessID{Host: host, Incarnation: 1} }
 	for what, c := range map[string]struct {
 		raftstate.Assignment
 		want string // by host: whom it follows, and ! where that is urgent
 	}{
 		"protected":           {raftstate.Assignment{Mode: raftstate.Protected, Primary: on("a"), Replica: on("b")}, "a:[b] b:[a] c:[] "},
-		"its replica is gone": {raftstate.Assignment{Mode: raftstate.Protected, Primary: on("a"), Replica: on("b"), Gone: []raftstate.Party{on("b")}}, "a:[b c] b:[a c] c:[a b] "},
+		"its replica is gone": {raftstate.Assignment{Mode: raftstate.Protected, Primary: on("a"), Replica: on("b"), Gone: []raftstate.ProcessID{on("b")}}, "a:[b c] b:[a c] c:[a b] "},
 		"solo":                {raftstate.Assignment{Mode: raftstate.Solo, Primary: on("a")}, "a:[b! c!] b:[a c] c:[a b] "},
 		"about to start":      {raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredRunning}, "a:[b c] b:[a c] c:[a b] "},
 		"stopped":             {raftstate.Assignment{Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped}, "a:[] b:[] c:[] "},
@@ -158,7 +158,7 @@ func TestInterests(t *testing.T) {
 
 // That a host tells nothing of a guest for which it was not asked does not say that the guest's process has ended.
 func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
-	onA, onB := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	onA, onB := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	h, now := newHearing(), time.Now()
 	is := func(guest, want string) {
 		t.Helper()
@@ -168,8 +168,8 @@ func TestAPartTellsOfItsGuestsAlone(t *testing.T) {
 			t.Errorf("%s is %s (%s), want %s", guest, got.State, got.Detail, want)
 		}
 	}
-	both := func(p raftstate.Party) HostInfo {
-		return HostInfo{Name: p.Host, Processes: []ProcessInfo{{Guest: "g", Party: p}, {Guest: "other", Party: p}}}
+	both := func(p raftstate.ProcessID) HostInfo {
+		return HostInfo{Name: p.Host, Processes: []ProcessInfo{{Guest: "g", ProcessID: p}, {Guest: "other", ProcessID: p}}}
 	}
 	h.heard(both(onA), now)
 	h.heard(both(onB), now)

@@ -29,10 +29,10 @@ type Rule struct {
 	Rooms int `json:"rooms,omitempty"`
 }
 
-// RuleKind is the kind of the board's documents that hold a PostedRule under each guest's name.
+// RuleKind is the kind of the documents that hold a PostedRule under each guest's name.
 const RuleKind = "placement"
 
-// PostedRule is a rule as the board has it.
+// PostedRule is a rule as the document store has it.
 type PostedRule struct {
 	Created uint64 `json:"created"` // of the guest: it does not apply to a later one of that name
 	Rule    *Rule  `json:"rule"`

@@ -218,11 +218,11 @@ func TestColdStartAfterATakeover(t *testing.T) {
 	t.Run("marked, and stopped", func(t *testing.T) {
 		w := newWorld(t)
 		w.must(promoted...)
-		tenure := w.must(Command{Kind: Mark, By: b1}).Tenure
+		primaryTerm := w.must(Command{Kind: Mark, By: b1}).PrimaryTerm
 		w.must(Command{Kind: GoSolo, By: b1}, Command{Kind: Stop, By: b1})
 		w.refused(Command{Kind: Start, By: a2, MarkerTerm: 1})
 		w.refused(Command{Kind: Start, By: b2})
-		w.must(Command{Kind: Start, By: b2, MarkerTerm: tenure})
+		w.must(Command{Kind: Start, By: b2, MarkerTerm: primaryTerm})
 	})
 	t.Run("over and back before any marker", func(t *testing.T) {
 		w := newWorld(t)
@@ -255,7 +255,7 @@ func TestAnOrderAgainstTheRules(t *testing.T) {
 	nameless.Operator = ""
 	w.refused(nameless)
 	a := w.must(order)
-	if a.CurrentDisk.Host != "a" || a.Unproven[0].Party != b2 {
+	if a.CurrentDisk.Host != "a" || a.Unproven[0].ProcessID != b2 {
 		t.Errorf("until its mark the previous disk is the current one: %+v", a)
 	}
 	if a.Rewound != a.Term {
@@ -266,7 +266,7 @@ func TestAnOrderAgainstTheRules(t *testing.T) {
 	if a.Rewound != rewound {
 		t.Errorf("rewound in term %d, which was %d", a.Rewound, rewound)
 	}
-	if a.CurrentDisk != (DiskCopy{"b", a.Tenure}) {
+	if a.CurrentDisk != (DiskCopy{"b", a.PrimaryTerm}) {
 		t.Errorf("current disk %+v", a.CurrentDisk)
 	}
 }
@@ -278,7 +278,7 @@ func TestOneClaimAHost(t *testing.T) {
 	w.must(Command{Kind: Switchover, By: a1, Epoch: 9}, Command{Kind: Promote, By: a1, Epoch: 10}, // b, then a, and neither has marked its disk
 		Command{Kind: Disclaim, By: a1})
 	a := w.must(Command{Kind: Start, By: b2, AcceptLoss: "what a wrote", Operator: "op"})
-	if len(a.Unproven) != 2 || a.Unproven[0].Party != a1 || a.Unproven[1] != (Claim{b2, a.Tenure}) {
+	if len(a.Unproven) != 2 || a.Unproven[0].ProcessID != a1 || a.Unproven[1] != (Claim{b2, a.PrimaryTerm}) {
 		t.Errorf("claims %+v", a.Unproven)
 	}
 }

@@ -10,10 +10,10 @@ import (
 // An acknowledgement only proves that the epoch is in the replica's memory. The replica then flushes its disks and
 // writes a marker of Term, and its host commits DiskSynced. From then on either host may start the guest.
 type CleanStop struct {
-	Term    Term  `json:"term"` // the term of the Stop; 0 if there was no clean stop
-	Replica Party `json:"replica"`
-	Epoch   Epoch `json:"epoch"` // the final epoch
-	Synced  bool  `json:"synced,omitempty"`
+	Term    Term      `json:"term"` // the term of the Stop; 0 if there was no clean stop
+	Replica ProcessID `json:"replica"`
+	Epoch   Epoch     `json:"epoch"` // the final epoch
+	Synced  bool      `json:"synced,omitempty"`
 }
 
 // SecondDisk returns the host whose disks are as current as those of CurrentDisk, or "" if there is none.
@@ -73,7 +73,7 @@ func diskChanged(a *Assignment, cmd Command) string {
 	}
 	if cmd.NoMarker && c.Synced && host == a.CurrentDisk.Host {
 		a.CurrentDisk = DiskCopy{Host: c.Replica.Host, Term: c.Term}
-		a.CleanStop.Replica, a.CleanStop.Synced = Party{Host: host}, false
+		a.CleanStop.Replica, a.CleanStop.Synced = ProcessID{Host: host}, false
 		return ""
 	}
 	a.CleanStop = CleanStop{}

@@ -2,7 +2,7 @@ package raftstate
 
 import "testing"
 
-var stopA, stopB = Party{"a", 1}, Party{"b", 1}
+var stopA, stopB = ProcessID{"a", 1}, ProcessID{"b", 1}
 
 // stopRig is a guest that is protected in term 2, so that a Stop has term 3.
 type stopRig struct {
@@ -48,7 +48,7 @@ func (r *stopRig) must(cmds ...Command) (a Assignment) {
 func TestSecondDiskAfterCleanStop(t *testing.T) {
 	clean, synced := Command{Kind: Stop, By: stopA, FinalEpoch: 9}, Command{Kind: DiskSynced, By: stopB, MarkerTerm: 3}
 	add := Command{Kind: SetHardware, Hardware: Hardware{AddDisks: []DiskSpec{{SizeBytes: 1 << 20}}}}
-	startB := Command{Kind: Start, By: Party{"b", 2}, MarkerTerm: 3}
+	startB := Command{Kind: Start, By: ProcessID{"b", 2}, MarkerTerm: 3}
 	for name, c := range map[string]struct {
 		cmds   []Command
 		starts bool
@@ -65,7 +65,7 @@ func TestSecondDiskAfterCleanStop(t *testing.T) {
 		"resized":                {[]Command{clean, synced, {Kind: SetHardware, Hardware: Hardware{DiskBytes: []uint64{2 << 20}}}}, false},
 		"host left and returned": {[]Command{clean, synced, {Kind: SetHosts, Hosts: []string{"a"}}, {Kind: SetHosts, Hosts: []string{"a", "b"}}}, false},
 		"restored":               {[]Command{clean, synced, {Kind: RestoreDisks, ID: "r", Restoration: &Restoration{Host: "a", DiskBytes: []uint64{1 << 20}, Created: 1}}}, false},
-		"ran solo since":         {[]Command{clean, synced, {Kind: Start, By: Party{"a", 2}, MarkerTerm: 3}, {Kind: Stop, By: Party{"a", 2}, FinalEpoch: 9}}, false},
+		"ran solo since":         {[]Command{clean, synced, {Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 3}, {Kind: Stop, By: ProcessID{"a", 2}, FinalEpoch: 9}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newStopRig(t)
@@ -83,15 +83,15 @@ func TestSecondDiskAfterCleanStop(t *testing.T) {
 	if r.must(synced); r.try(Command{Kind: Start, By: startB.By}).Applied {
 		t.Fatal("b starts without the marker")
 	}
-	if r.must(startB, Command{Kind: Stop, By: startB.By}); r.try(Command{Kind: Start, By: Party{"a", 2}, MarkerTerm: 3}).Applied {
+	if r.must(startB, Command{Kind: Stop, By: startB.By}); r.try(Command{Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 3}).Applied {
 		t.Fatal("a starts after the guest ran on b")
 	}
 }
 
 func TestFirstDiskReturnsAfterCleanStop(t *testing.T) {
-	r, startA := newStopRig(t), Command{Kind: Start, By: Party{"a", 2}, MarkerTerm: 3}
+	r, startA := newStopRig(t), Command{Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 3}
 	r.must(Command{Kind: Stop, By: stopA, FinalEpoch: 9}, Command{Kind: DiskSynced, By: stopB, MarkerTerm: 3})
-	lost := Command{Kind: DiskChanged, By: Party{Host: "a"}, NoMarker: true}
+	lost := Command{Kind: DiskChanged, By: ProcessID{Host: "a"}, NoMarker: true}
 	a := r.must(lost, lost)
 	if r.try(startA).Applied {
 		t.Fatal("a starts while its disks are reported lost")
@@ -110,7 +110,7 @@ func TestHaltPolicy(t *testing.T) {
 		"default":   {[]Command{off}, HaltPoweroff, DesiredStopped},
 		"confirmed": {[]Command{off, order}, "", DesiredStopped},
 		"restart":   {[]Command{restart, off}, HaltPoweroff, DesiredRunning},
-		"restarted": {[]Command{restart, off, {Kind: Start, By: Party{"a", 2}, MarkerTerm: 1}}, "", DesiredRunning},
+		"restarted": {[]Command{restart, off, {Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 1}}, "", DesiredRunning},
 		"ordered":   {[]Command{restart, order, off}, "", DesiredStopped},
 		"crash":     {[]Command{restart, {Kind: Stop, By: stopA, Halt: HaltCrash}}, HaltCrash, DesiredStopped},
 	} {

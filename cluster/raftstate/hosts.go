@@ -24,7 +24,7 @@ func setHosts(a *Assignment, cmd Command) string {
 			a.CurrentDisk.Host = a.Primary.Host
 		}
 	}
-	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return !slices.Contains(a.Spec.Hosts, c.Party.Host) })
+	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return !slices.Contains(a.Spec.Hosts, c.ProcessID.Host) })
 	return ""
 }
 
@@ -38,16 +38,16 @@ func Holds(a Assignment, leaves func(host string) bool) string {
 		return fmt.Sprintf("%s is the guest's replica and may take it over", a.Replica.Host)
 	}
 	if s := a.Suspended; s.Stands() && !slices.ContainsFunc(s.Hosts, func(host string) bool { return !leaves(host) }) {
-		if i := slices.IndexFunc(s.Keepers(), leaves); i >= 0 {
-			return fmt.Sprintf("the guest is suspended, and its memory is on %s", s.Keepers()[i])
+		if i := slices.IndexFunc(s.ImageHosts(), leaves); i >= 0 {
+			return fmt.Sprintf("the guest is suspended, and its memory is on %s", s.ImageHosts()[i])
 		}
 	}
 	if a.Term == 0 || !a.Spec.KeepsState() {
 		return ""
 	}
 	for _, c := range slices.Backward(a.Unproven) {
-		if leaves(c.Party.Host) {
-			return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk than all others", c.Party.Host, c.Term)
+		if leaves(c.ProcessID.Host) {
+			return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk than all others", c.ProcessID.Host, c.Term)
 		}
 	}
 	if leaves(a.CurrentDisk.Host) {

@@ -49,7 +49,7 @@ func TestSetHostsOfGuestsThatNeverWrote(t *testing.T) {
 	if a := w.must(Command{Kind: SetHosts, Hosts: []string{"c", "a"}}); a.CurrentDisk.Host != "c" {
 		t.Errorf("the first of its hosts starts it: %+v", a.CurrentDisk)
 	}
-	w.must(Command{Kind: Start, By: Party{"c", 1}}, Command{Kind: Stop, By: Party{"c", 1}})
+	w.must(Command{Kind: Start, By: ProcessID{"c", 1}}, Command{Kind: Stop, By: ProcessID{"c", 1}})
 
 	w = newWorld(t) // one without disks
 	bare := spec()
@@ -62,7 +62,7 @@ func TestSetHostsOfGuestsThatNeverWrote(t *testing.T) {
 	if a := w.must(Command{Kind: SetHosts, Hosts: []string{"c"}}); a.CurrentDisk.Host != "c" || len(a.Unproven) > 0 {
 		t.Errorf("nothing is lost with b: %+v", a)
 	}
-	w.must(Command{Kind: Start, By: Party{"c", 1}})
+	w.must(Command{Kind: Start, By: ProcessID{"c", 1}})
 }
 
 // A host that ran the guest last, and whose disk is not the current one, may leave.

@@ -81,7 +81,7 @@ func (s *State) delete(cmd Command, index uint64) Verdict {
 		return refuse("it names term %d, the guest is at term %d", cmd.Term, a.Term)
 	}
 	// If every process that could stop the guest has exited, it is enough that the desired state is stopped.
-	if slices.ContainsFunc(a.Parties(), func(p Party) bool { return !a.IsGone(p) }) || a.Runs() && a.Desired != DesiredStopped {
+	if slices.ContainsFunc(a.ProcessIDs(), func(p ProcessID) bool { return !a.IsGone(p) }) || a.Runs() && a.Desired != DesiredStopped {
 		return refuse("the guest is %s; stop it first", a.Mode)
 	}
 	s.floor = max(s.floor, a.Term)
@@ -159,7 +159,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 	if unproven != "" {
 		a.Rewound = a.Term
 	}
-	a.Mode, a.Replica = Solo, Party{}
+	a.Mode, a.Replica = Solo, ProcessID{}
 	a.Base, a.BaseTerm = 0, 0
 	return ""
 }
@@ -168,7 +168,7 @@ func start(a *Assignment, cmd Command, floor Term) string {
 // primary. The start replaces the host's old claim with a new one, whose marker may never be written. Without this
 // record, an older copy could then be mistaken for the current one.
 func keepProven(a *Assignment, host string, marker Term) {
-	i := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == host })
+	i := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.ProcessID.Host == host })
 	if i < 0 || marker < a.Unproven[i].Term || marker > a.Term {
 		return
 	}
@@ -186,8 +186,8 @@ func proves(a *Assignment, host string, marker Term) string {
 		return fmt.Sprintf("the disk on %s bears a marker of term %d, the guest is at term %d: it is not this guest's disk, or Raft's log was lost", host, marker, a.Term)
 	}
 	for _, c := range slices.Backward(a.Unproven) {
-		if c.Party.Host != host {
-			return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; it must say first that it has no durable marker", c.Party.Host, c.Term)
+		if c.ProcessID.Host != host {
+			return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; it must say first that it has no durable marker", c.ProcessID.Host, c.Term)
 		}
 		if marker >= c.Term {
 			return ""
@@ -238,25 +238,25 @@ func stop(a *Assignment, cmd Command) string {
 		}
 	}
 	a.Term++
-	a.Mode, a.Replica, a.Gone = Stopped, Party{}, nil
+	a.Mode, a.Replica, a.Gone = Stopped, ProcessID{}, nil
 	a.Base, a.BaseTerm = 0, 0
 	a.Desired = desired
 	return ""
 }
 
 // install increments the term and makes p the primary. CurrentDisk does not change until p commits a Mark.
-func install(a *Assignment, p Party) {
+func install(a *Assignment, p ProcessID) {
 	a.Term++
-	a.Primary, a.Tenure, a.Gone = p, a.Term, nil
+	a.Primary, a.PrimaryTerm, a.Gone = p, a.Term, nil
 	if len(a.Unproven) == 0 && a.CurrentDisk.Host == p.Host {
 		return
 	}
-	if n := len(a.Unproven); n > 0 && a.Unproven[n-1].Party.Host == p.Host {
+	if n := len(a.Unproven); n > 0 && a.Unproven[n-1].ProcessID.Host == p.Host {
 		// The same host is primary twice in a row, so a marker from either time is proof.
-		a.Unproven[n-1].Party = p
+		a.Unproven[n-1].ProcessID = p
 		return
 	}
 	// A host has one disk copy, so it has one claim. Keep the later claim, which requires the newer marker.
-	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return c.Party.Host == p.Host })
-	a.Unproven = append(a.Unproven, Claim{Party: p, Term: a.Term})
+	a.Unproven = slices.DeleteFunc(a.Unproven, func(c Claim) bool { return c.ProcessID.Host == p.Host })
+	a.Unproven = append(a.Unproven, Claim{ProcessID: p, Term: a.Term})
 }

@@ -7,10 +7,10 @@ import (
 )
 
 var (
-	a1 = Party{"a", 1} // the first primary
-	b1 = Party{"b", 1} // its replica
-	a2 = Party{"a", 2} // later processes
-	b2 = Party{"b", 2}
+	a1 = ProcessID{"a", 1} // the first primary
+	b1 = ProcessID{"b", 1} // its replica
+	a2 = ProcessID{"a", 2} // later processes
+	b2 = ProcessID{"b", 2}
 )
 
 func spec() *Spec {
@@ -128,9 +128,9 @@ var allowed = map[string][]string{
 }
 
 func TestEveryCommandInEveryState(t *testing.T) {
-	parties := []struct {
+	processIDs := []struct {
 		name string
-		p    Party
+		p    ProcessID
 	}{{"a1", a1}, {"b1", b1}, {"a2", a2}, {"b2", b2}}
 	for name, way := range states {
 		t.Run(name, func(t *testing.T) {
@@ -159,7 +159,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 					}
 				}
 			}
-			for _, p := range parties {
+			for _, p := range processIDs {
 				other := b2
 				if p.p.Host == "b" {
 					other = a2

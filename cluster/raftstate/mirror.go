@@ -40,7 +40,7 @@ func (a Assignment) CanStartWithoutMirror(host string) bool {
 func (a Assignment) FaultTolerant() bool { return a.Mode == Protected && !a.Mirrored }
 
 // Restarts reports whether the primary was promoted from a mirror, and therefore boots the guest from its disks.
-func (a Assignment) Restarts() bool { return a.Restarted != 0 && a.Restarted == a.Tenure }
+func (a Assignment) Restarts() bool { return a.Restarted != 0 && a.Restarted == a.PrimaryTerm }
 
 // ModeMirrored is the ReportedMode of a mirrored guest. It is never stored.
 const ModeMirrored Mode = "mirrored"
@@ -100,9 +100,9 @@ func protectMemory(a *Assignment, cmd Command) string {
 func failOver(a *Assignment) {
 	install(a, a.Replica)
 	if a.Mirrored {
-		a.Restarted = a.Tenure
+		a.Restarted = a.PrimaryTerm
 	}
-	a.Mode, a.Replica = Solo, Party{}
+	a.Mode, a.Replica = Solo, ProcessID{}
 }
 
 // CheckSlow validates a Spec's DropReplicaMS and MirrorAfterMS.

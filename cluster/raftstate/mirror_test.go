@@ -4,7 +4,7 @@ import "testing"
 
 func TestStartWithoutMirror(t *testing.T) {
 	mirror, gone, promote := Command{Kind: DropMemory, By: stopA}, Command{Kind: Disclaim, By: stopA}, Command{Kind: Promote, By: stopB, Epoch: 1}
-	start := Command{Kind: Start, By: Party{"a", 2}, MarkerTerm: 1, WithoutMirror: true}
+	start := Command{Kind: Start, By: ProcessID{"a", 2}, MarkerTerm: 1, WithoutMirror: true}
 	old, stale, elsewhere := start, start, start
 	old.WithoutMirror, elsewhere.By.Host = false, "b"
 	stale.MarkerTerm, stale.AcceptLoss, stale.Operator = 0, "all", "eve"

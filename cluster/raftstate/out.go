@@ -175,7 +175,7 @@ func (s *State) keptOut(cmd Command) string {
 // took over, or it surrendered the guest. It returns "" if the change had another cause.
 func LostBy(was, is Assignment) string {
 	if was.Guest == is.Guest && was.Created == is.Created && was.Mode == Protected && is.Mode == Solo &&
-		is.Primary == was.Replica && is.Tenure == is.Term && is.Term == was.Term+1 && is.HandedOver != is.Term {
+		is.Primary == was.Replica && is.PrimaryTerm == is.Term && is.Term == was.Term+1 && is.HandedOver != is.Term {
 		return was.Primary.Host
 	}
 	return ""

@@ -8,11 +8,11 @@ import (
 )
 
 func keepOut(kind OutKind, host, by string) Command {
-	return Command{Kind: KeepOut, Other: Party{Host: host}, By: Party{Host: by}, Out: kind, Reason: "it was silent"}
+	return Command{Kind: KeepOut, Other: ProcessID{Host: host}, By: ProcessID{Host: by}, Out: kind, Reason: "it was silent"}
 }
 
 func readmit(kind OutKind, host, by, operator string) Command {
-	return Command{Kind: Readmit, Other: Party{Host: host}, By: Party{Host: by}, Out: kind, Operator: operator}
+	return Command{Kind: Readmit, Other: ProcessID{Host: host}, By: ProcessID{Host: by}, Out: kind, Operator: operator}
 }
 
 // taken is a guest that b has taken over from a.
@@ -53,13 +53,13 @@ func TestNoFenceAgainstWhoIsNeeded(t *testing.T) {
 	w.refused(keepOut(OutFencing, "a", "b")) // who may take over
 	// Of another guest it is the primary: the hosts must not shoot each other.
 	w.must(Command{Kind: GoSolo, By: b1})
-	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: Party{"a", 9}})
+	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: ProcessID{"a", 9}})
 	if why := w.refused(keepOut(OutFencing, "a", "b")); !strings.Contains(why, "primary of guest h") {
 		t.Error(why)
 	}
-	w.must(Command{Kind: Disclaim, Guest: "h", By: Party{"a", 9}}, keepOut(OutFencing, "a", "b"))
+	w.must(Command{Kind: Disclaim, Guest: "h", By: ProcessID{"a", 9}}, keepOut(OutFencing, "a", "b"))
 	// And it does not become one behind the fencer's back.
-	if why := w.refused(Command{Kind: Start, Guest: "h", By: Party{"a", 10}}); !strings.Contains(why, "kept out") {
+	if why := w.refused(Command{Kind: Start, Guest: "h", By: ProcessID{"a", 10}}); !strings.Contains(why, "kept out") {
 		t.Error(why)
 	}
 }
@@ -72,7 +72,7 @@ func TestAFlappingHost(t *testing.T) {
 	w.refused(keepOut("dancing", "a", "b"))
 	w.refused(keepOut(OutFlapping, "A B", "b"))
 	// What has no other place starts there nevertheless.
-	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: Party{"a", 9}})
+	w.must(Command{Kind: Create, Guest: "h", Spec: spec()}, Command{Kind: Start, Guest: "h", By: ProcessID{"a", 9}})
 	w.must(readmit(OutFlapping, "a", "", "op"), Command{Kind: Protect, By: b1, Other: a2, Epoch: 7})
 	// A right that it has stays: the loss of b is no time for scruples.
 	w.must(keepOut(OutFlapping, "a", "b"), Command{Kind: Promote, By: a2, Epoch: 8})

@@ -250,7 +250,7 @@ func plug(a *Assignment, cmd Command) string {
 	switch {
 	case i < 0:
 		return "no such change of the guest's devices is under way"
-	case !slices.Contains(a.Parties(), cmd.By) || a.IsGone(cmd.By):
+	case !slices.Contains(a.ProcessIDs(), cmd.By) || a.IsGone(cmd.By):
 		return fmt.Sprintf("%v is neither the guest's primary nor its replica", cmd.By)
 	case cmd.By != a.Primary && !steps[i].Begun:
 		return "the primary is not ready yet"

@@ -15,13 +15,13 @@ var (
 func (w *world) set(h Hardware) Assignment { return w.must(Command{Kind: SetHardware, Hardware: h}) }
 
 // ready is a process's word on the first step.
-func (w *world) ready(by Party) Command {
+func (w *world) ready(by ProcessID) Command {
 	return Command{Kind: Plug, By: by, Ready: w.now().Steps()[0].Ready}
 }
 
 func (w *world) plugIn(h Hardware) Assignment {
 	for w.set(h); len(w.now().Steps()) > 0; {
-		for _, p := range w.now().Parties() {
+		for _, p := range w.now().ProcessIDs() {
 			w.must(w.ready(p))
 		}
 	}

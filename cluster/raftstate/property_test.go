@@ -15,10 +15,10 @@ import (
 func TestProperties(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := NewState()
-		parties := []Party{{"a", 1}, {"b", 1}, {"a", 2}, {"b", 2}, {"a", 3}, {"b", 3}, {}}
-		primaries := map[Term]Party{} // who was let run in a term
-		marker := map[string]Term{}   // durable markers by host
-		newest := ""                  // the host that wrote the last one: whatever was said outside is on its disk
+		processIDs := []ProcessID{{"a", 1}, {"b", 1}, {"a", 2}, {"b", 2}, {"a", 3}, {"b", 3}, {}}
+		primaries := map[Term]ProcessID{} // who was let run in a term
+		marker := map[string]Term{}       // durable markers by host
+		newest := ""                      // the host that wrote the last one: whatever was said outside is on its disk
 		var sent []Command
 		var highest Term
 		images := map[string]Term{} // by host: of which suspension it has said that it has a whole one
@@ -39,7 +39,7 @@ func TestProperties(t *testing.T) {
 				Guest: "g", ID: fmt.Sprint(i),
 				Term:    before.Term,
 				By:      before.Primary,
-				Other:   rapid.SampledFrom(parties).Draw(rt, "other"),
+				Other:   rapid.SampledFrom(processIDs).Draw(rt, "other"),
 				Epoch:   Epoch(rapid.IntRange(0, 9).Draw(rt, "epoch")),
 				Desired: rapid.SampledFrom([]Desired{DesiredRunning, DesiredStopped, ""}).Draw(rt, "desired"),
 				CPU:     &CPUSpec{Policy: "pair", Model: fmt.Sprint("of step ", i)}, DropReplicaMS: uint32(500 * i), Mode: []OutputMode{Lockstep, Checkpoints, "colo"}[i%3],
@@ -48,7 +48,7 @@ func TestProperties(t *testing.T) {
 			}
 			if s := before.Suspended; s.Stands() && rapid.Bool().Draw(rt, "on its way") { // chance alone seldom comes to a resume
 				cmd.Kind = rapid.SampledFrom([]Kind{Saved, Resume, Start}).Draw(rt, "next")
-				if cmd.Other = (Party{}); cmd.Kind == Saved && len(s.Writing) > 0 {
+				if cmd.Other = (ProcessID{}); cmd.Kind == Saved && len(s.Writing) > 0 {
 					cmd.By = rapid.SampledFrom(s.Writing).Draw(rt, "writer")
 				}
 			}
@@ -58,7 +58,7 @@ func TestProperties(t *testing.T) {
 				cmd.Term = Term(rapid.IntRange(0, 12).Draw(rt, "term"))
 			}
 			if rapid.IntRange(0, 2).Draw(rt, "who") == 0 {
-				cmd.By = rapid.SampledFrom(parties).Draw(rt, "by")
+				cmd.By = rapid.SampledFrom(processIDs).Draw(rt, "by")
 			} else if cmd.Kind == Promote {
 				cmd.By = before.Replica
 			}
@@ -66,7 +66,7 @@ func TestProperties(t *testing.T) {
 			case Start:
 				cmd.MarkerTerm = marker[cmd.By.Host]
 				if cmd.By == before.Primary {
-					cmd.By = rapid.SampledFrom(parties).Draw(rt, "starter")
+					cmd.By = rapid.SampledFrom(processIDs).Draw(rt, "starter")
 					cmd.MarkerTerm = marker[cmd.By.Host]
 				}
 				if rapid.IntRange(0, 3).Draw(rt, "order") == 0 {
@@ -75,13 +75,13 @@ func TestProperties(t *testing.T) {
 			case RestoreDisks:
 				cmd.Restoration = &Restoration{Host: cmd.Other.Host, DiskBytes: before.Spec.DiskBytes(), Created: before.Created}
 			case Mark:
-				if marker[cmd.By.Host] < before.Tenure {
+				if marker[cmd.By.Host] < before.PrimaryTerm {
 					continue
 				}
 			case Disclaim:
 				cmd.NoMarker = true
 				for _, c := range before.Unproven {
-					if c.Party == cmd.By && marker[cmd.By.Host] >= c.Term {
+					if c.ProcessID == cmd.By && marker[cmd.By.Host] >= c.Term {
 						cmd.NoMarker = false
 					}
 				}
@@ -177,7 +177,7 @@ func judgeSuspension(t *rapid.T, cmd Command, before, after Assignment, images m
 	switch cmd.Kind {
 	case Stop:
 		for _, p := range after.Suspended.Writing {
-			if !cmd.Suspend || !slices.Contains(before.Parties(), p) {
+			if !cmd.Suspend || !slices.Contains(before.ProcessIDs(), p) {
 				t.Fatalf("%v is to save a guest that it could not have run: %+v at %+v", p, cmd, before)
 			}
 		}

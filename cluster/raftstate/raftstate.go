@@ -21,16 +21,16 @@ type Incarnation uint64
 // Epoch numbers the checkpoints of a guest, without gaps.
 type Epoch uint64
 
-// Party identifies one data-plane process by its host and incarnation.
-type Party struct {
+// ProcessID identifies one data-plane process by its host and incarnation.
+type ProcessID struct {
 	Host        string      `json:"host"`
 	Incarnation Incarnation `json:"incarnation"`
 }
 
 // IsZero reports whether p identifies no process.
-func (p Party) IsZero() bool { return p == Party{} }
+func (p ProcessID) IsZero() bool { return p == ProcessID{} }
 
-func (p Party) String() string {
+func (p ProcessID) String() string {
 	if p.IsZero() {
 		return "nobody"
 	}
@@ -53,9 +53,9 @@ type Assignment struct {
 	Term  Term   `json:"term"`
 	Mode  Mode   `json:"mode"`
 	// Primary is the process that runs the guest. In mode Stopped it is the process that ran it last.
-	Primary Party `json:"primary"`
+	Primary ProcessID `json:"primary"`
 	// Replica is the process that may take over. It is set only in mode Protected.
-	Replica Party `json:"replica"`
+	Replica ProcessID `json:"replica"`
 	// Mirrored is true if the replica holds only the disks, so that a failover restarts the guest. It is set only in
 	// mode Protected.
 	Mirrored bool `json:"mirrored,omitempty" level:"4"`
@@ -77,12 +77,12 @@ type Assignment struct {
 	// never committed a Mark. To start from an older copy, each later host must first report that it has no durable
 	// marker.
 	Unproven []Claim `json:"unproven,omitempty"`
-	// Tenure is the term in which Primary became the primary. Any durable marker on its host with this term or a later
+	// PrimaryTerm is the term in which Primary became the primary. Any durable marker on its host with this term or a later
 	// one was written by Primary.
-	Tenure Term `json:"tenure"`
+	PrimaryTerm Term `json:"tenure"`
 	// Gone lists Primary, Replica or both if the process is known to have exited. Its proposals that are still in
 	// flight are rejected.
-	Gone []Party `json:"gone,omitempty"`
+	Gone []ProcessID `json:"gone,omitempty"`
 	// Created is the Raft index of the guest's Create. It distinguishes the guest from a later one of the same name.
 	Created uint64 `json:"created"`
 	// Rewound is the term of the last start from a disk copy that was not known to be current, or 0 if there was none.
@@ -119,8 +119,8 @@ type DiskCopy struct {
 // Claim is the disk copy of a primary that has not committed a Mark, so the cluster does not know whether the copy has
 // a durable marker.
 type Claim struct {
-	Party Party `json:"party"`
-	Term  Term  `json:"term"` // the term in which Party became the primary
+	ProcessID ProcessID `json:"party"`
+	Term      Term      `json:"term"` // the term in which ProcessID became the primary
 }
 
 // Desired is the run state that the operator has requested.
@@ -381,10 +381,10 @@ type Command struct {
 	ID string `json:"id"`
 	// Term is the guest's term as the proposer knows it. The command is rejected if the assignment has a different
 	// term. Fencing consists of this check alone.
-	Term  Term  `json:"term,omitempty"`
-	By    Party `json:"by,omitzero"`
-	Other Party `json:"other,omitzero"`
-	Epoch Epoch `json:"epoch,omitempty"`
+	Term  Term      `json:"term,omitempty"`
+	By    ProcessID `json:"by,omitzero"`
+	Other ProcessID `json:"other,omitzero"`
+	Epoch Epoch     `json:"epoch,omitempty"`
 	// EpochTerm is the term whose epoch numbering Epoch uses. 0 means the numbering of the assignment's Base if that
 	// continues, and otherwise the numbering of Term.
 	EpochTerm Term `json:"epoch_term,omitempty"`

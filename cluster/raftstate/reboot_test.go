@@ -3,7 +3,7 @@ package raftstate
 import "testing"
 
 func TestReboot(t *testing.T) {
-	a, b := Party{Host: "a", Incarnation: 1}, Party{Host: "b", Incarnation: 2}
+	a, b := ProcessID{Host: "a", Incarnation: 1}, ProcessID{Host: "b", Incarnation: 2}
 	reboot := Command{Kind: SetDesired, Desired: DesiredRunning, Reboot: true}
 	off, promote := Command{Kind: Stop, By: a, Halt: HaltPoweroff}, Command{Kind: Promote, By: b, Epoch: 9}
 	for name, c := range map[string]struct {
@@ -20,7 +20,7 @@ func TestReboot(t *testing.T) {
 		"a mirror boots only once":   {mirrored: true, then: []Command{promote}, desired: DesiredRunning},
 		"unless changes are pending": {mirrored: true, pending: Hardware{CPUs: 2}, then: []Command{promote}, desired: DesiredRunning, reboots: true},
 	} {
-		got := Assignment{Guest: "g", Term: 2, Tenure: 1, Mode: Protected, Mirrored: c.mirrored, Primary: a, Replica: b, Desired: DesiredRunning,
+		got := Assignment{Guest: "g", Term: 2, PrimaryTerm: 1, Mode: Protected, Mirrored: c.mirrored, Primary: a, Replica: b, Desired: DesiredRunning,
 			Spec: Spec{Hosts: []string{"a", "b"}}, CurrentDisk: DiskCopy{Host: "a", Term: 1}, Waiting: c.pending}
 		s := &State{guests: map[string]*record{"g": {Assignment: got}}}
 		for i, cmd := range append([]Command{reboot}, c.then...) {

@@ -42,7 +42,7 @@ func (s Spec) DiskBytes() (sizes []uint64) {
 // MayRestore returns why the guest's disks can't be restored on host now, or "" if they can.
 func (a Assignment) MayRestore(host string) string {
 	switch {
-	case slices.ContainsFunc(a.Parties(), func(p Party) bool { return !a.IsGone(p) }):
+	case slices.ContainsFunc(a.ProcessIDs(), func(p ProcessID) bool { return !a.IsGone(p) }):
 		return fmt.Sprintf("the guest is %s; stop it first", a.Mode)
 	case a.Desired != DesiredStopped:
 		return "the guest is meant to run; stop it first"
@@ -75,7 +75,7 @@ func restore(a *Assignment, cmd Command, floor Term) string {
 		return why
 	}
 	a.Term = max(a.Term, floor) + 1
-	a.Mode, a.Replica, a.Gone, a.Base, a.BaseTerm = Stopped, Party{}, nil, 0, 0
+	a.Mode, a.Replica, a.Gone, a.Base, a.BaseTerm = Stopped, ProcessID{}, nil, 0, 0
 	a.CurrentDisk, a.Unproven = DiskCopy{Host: r.Host, Term: a.Term}, nil
 	a.Rewound, a.Restored = a.Term, Restored{ID: cmd.ID, Term: a.Term}
 	if r.MemoryOf != nil {

@@ -38,7 +38,7 @@ func TestRestoreDisks(t *testing.T) {
 	if a.Term != before.Term+1 || a.CurrentDisk != (DiskCopy{"b", a.Term}) || a.Rewound != a.Term || a.Restored != (Restored{"once", a.Term}) || !a.Spec.Nets[0].Pulled {
 		t.Errorf("%+v", a)
 	}
-	refused(Command{Kind: Start, By: Party{"a", 9}, MarkerTerm: before.CurrentDisk.Term}, "the current disk is on b")
+	refused(Command{Kind: Start, By: ProcessID{"a", 9}, MarkerTerm: before.CurrentDisk.Term}, "the current disk is on b")
 	refused(Command{Kind: Start, By: b1, MarkerTerm: before.Term}, "bears a marker")
 	w.must(Command{Kind: Start, By: b1, MarkerTerm: a.Term})
 
@@ -55,7 +55,7 @@ func TestRestoreDisks(t *testing.T) {
 	if a.Term <= last || a.CurrentDisk != (DiskCopy{"b", a.Term}) || a.Desired != DesiredRunning || a.Check() != nil {
 		t.Errorf("%+v, %v", a, a.Check())
 	}
-	refused(Command{Kind: Start, By: Party{"b", 9}}, "bears a marker")
+	refused(Command{Kind: Start, By: ProcessID{"b", 9}}, "bears a marker")
 }
 
 // With the memory of a snapshot the guest is suspended on the restored disks, by the same entry.
@@ -75,7 +75,7 @@ func TestRestoreWithMemory(t *testing.T) {
 		t.Errorf("%+v, %v", a, a.Check())
 	}
 	w.refused(Command{Kind: Start, By: b1, MarkerTerm: a.Term})
-	w.refused(Command{Kind: Start, By: Party{"a", 9}, Resume: true})
+	w.refused(Command{Kind: Start, By: ProcessID{"a", 9}, Resume: true})
 	if a = w.must(Command{Kind: Start, By: b1, Resume: true}); a.BaseTerm != a.Rewound {
 		t.Errorf("the process can't tell that the guest has gone back: %+v", a)
 	}

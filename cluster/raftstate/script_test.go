@@ -64,13 +64,13 @@ func play(t *testing.T, script string) string {
 		}
 		fmt.Fprintf(&out, ", disk %s", a.CurrentDisk.Host)
 		for _, c := range a.Unproven {
-			fmt.Fprintf(&out, " unless %s/%d", c.Party.Host, c.Term)
+			fmt.Fprintf(&out, " unless %s/%d", c.ProcessID.Host, c.Term)
 		}
 		for _, p := range a.Gone {
 			fmt.Fprintf(&out, ", %s gone", brief(p))
 		}
 		if s := a.Suspended; s.Term != 0 {
-			fmt.Fprintf(&out, ", memory saved on %v of %v, meant to be %s", s.Hosts, s.Keepers(), a.Desired)
+			fmt.Fprintf(&out, ", memory saved on %v of %v, meant to be %s", s.Hosts, s.ImageHosts(), a.Desired)
 		}
 		if strings.HasPrefix(line, string(SetHosts)) {
 			fmt.Fprintf(&out, ", hosts %s", strings.Join(a.Spec.Hosts, ","))
@@ -80,7 +80,7 @@ func play(t *testing.T, script string) string {
 	return out.String()
 }
 
-func brief(p Party) string {
+func brief(p ProcessID) string {
 	if p.IsZero() {
 		return "nobody"
 	}
@@ -91,23 +91,23 @@ func brief(p Party) string {
 func parse(t *testing.T, line string) Command {
 	f := strings.Fields(line)
 	c := Command{Kind: Kind(f[0])}
-	party := func(s string) Party {
+	processID := func(s string) ProcessID {
 		n, err := strconv.Atoi(s[1:])
 		if err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}
-		return Party{Host: s[:1], Incarnation: Incarnation(n)}
+		return ProcessID{Host: s[:1], Incarnation: Incarnation(n)}
 	}
 	for _, s := range f[1:] {
 		k, v, ok := strings.Cut(s, "=")
 		if !ok {
-			c.By = party(k)
+			c.By = processID(k)
 			continue
 		}
 		n, _ := strconv.ParseUint(v, 10, 64)
 		switch k {
 		case "other":
-			c.Other = party(v)
+			c.Other = processID(v)
 		case "epoch":
 			c.Epoch = Epoch(n)
 		case "term":

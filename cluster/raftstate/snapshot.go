@@ -97,7 +97,7 @@ func (a Assignment) Check() error {
 	if !a.Desired.valid() {
 		return fmt.Errorf("desired %q", a.Desired)
 	}
-	has := func(p Party) bool { return p.Host != "" && p.Incarnation != 0 }
+	has := func(p ProcessID) bool { return p.Host != "" && p.Incarnation != 0 }
 	switch a.Mode {
 	case Stopped:
 		if !a.Replica.IsZero() || len(a.Gone) > 0 {
@@ -114,8 +114,8 @@ func (a Assignment) Check() error {
 	default:
 		return fmt.Errorf("mode %q", a.Mode)
 	}
-	if a.Mirrored && a.Mode != Protected || a.Restarted > a.Tenure {
-		return fmt.Errorf("%s since term %d, yet mirrored or restarted later", a.Mode, a.Tenure)
+	if a.Mirrored && a.Mode != Protected || a.Restarted > a.PrimaryTerm {
+		return fmt.Errorf("%s since term %d, yet mirrored or restarted later", a.Mode, a.PrimaryTerm)
 	}
 	if a.Term == 0 && (a.Mode != Stopped || !a.Primary.IsZero()) {
 		return errors.New("term 0, yet it was started")
@@ -135,8 +135,8 @@ func (a Assignment) Check() error {
 	if a.CurrentDisk.Host == "" {
 		return errors.New("no host has the current disk")
 	}
-	if a.Tenure > a.Term || a.CurrentDisk.Term > a.Term || a.BaseTerm > a.Term {
-		return fmt.Errorf("tenure %d, current disk of term %d, base of term %d at term %d", a.Tenure, a.CurrentDisk.Term, a.BaseTerm, a.Term)
+	if a.PrimaryTerm > a.Term || a.CurrentDisk.Term > a.Term || a.BaseTerm > a.Term {
+		return fmt.Errorf("tenure %d, current disk of term %d, base of term %d at term %d", a.PrimaryTerm, a.CurrentDisk.Term, a.BaseTerm, a.Term)
 	}
 	for i, p := range a.Gone {
 		if (p != a.Primary && p != a.Replica) || p.IsZero() || slices.Contains(a.Gone[:i], p) {
@@ -144,11 +144,11 @@ func (a Assignment) Check() error {
 		}
 	}
 	for i, c := range a.Unproven {
-		if !has(c.Party) || c.Term > a.Term || !slices.Contains(a.Spec.Hosts, c.Party.Host) {
-			return fmt.Errorf("claim of %v in term %d", c.Party, c.Term)
+		if !has(c.ProcessID) || c.Term > a.Term || !slices.Contains(a.Spec.Hosts, c.ProcessID.Host) {
+			return fmt.Errorf("claim of %v in term %d", c.ProcessID, c.Term)
 		}
 		for _, d := range a.Unproven[:i] {
-			if d.Party.Host == c.Party.Host || d.Term >= c.Term {
+			if d.ProcessID.Host == c.ProcessID.Host || d.Term >= c.Term {
 				return errors.New("claims out of order")
 			}
 		}

@@ -25,13 +25,13 @@ type record struct {
 
 // memory is the recorded outcome of one command.
 type memory struct {
-	ID      string `json:"id"`
-	Kind    Kind   `json:"kind"`
-	Guest   string `json:"guest,omitempty"`
-	By      Party  `json:"by,omitzero"`
-	Index   uint64 `json:"index"`
-	Term    Term   `json:"term,omitempty"` // term of the assignment after the command
-	Refused string `json:"refused,omitempty"`
+	ID      string    `json:"id"`
+	Kind    Kind      `json:"kind"`
+	Guest   string    `json:"guest,omitempty"`
+	By      ProcessID `json:"by,omitzero"`
+	Index   uint64    `json:"index"`
+	Term    Term      `json:"term,omitempty"` // term of the assignment after the command
+	Refused string    `json:"refused,omitempty"`
 }
 
 const (
@@ -86,22 +86,22 @@ func (s Spec) Clone() Spec {
 }
 
 // IsGone reports whether the process p is known to have exited.
-func (a Assignment) IsGone(p Party) bool { return slices.Contains(a.Gone, p) }
+func (a Assignment) IsGone(p ProcessID) bool { return slices.Contains(a.Gone, p) }
 
 // Runs reports whether the assignment lets its primary run the guest.
 func (a Assignment) Runs() bool { return a.Mode == Solo || a.Mode == Protected }
 
 // RanAfter reports whether the guest is running, or got a new primary after term t. That primary may have started and
 // stopped between two polls.
-func (a Assignment) RanAfter(t Term) bool { return a.Runs() || a.Tenure > t }
+func (a Assignment) RanAfter(t Term) bool { return a.Runs() || a.PrimaryTerm > t }
 
-// Parties returns the processes that may run the guest or take it over.
-func (a Assignment) Parties() []Party {
+// ProcessIDs returns the processes that may run the guest or take it over.
+func (a Assignment) ProcessIDs() []ProcessID {
 	switch a.Mode {
 	case Solo:
-		return []Party{a.Primary}
+		return []ProcessID{a.Primary}
 	case Protected:
-		return []Party{a.Primary, a.Replica}
+		return []ProcessID{a.Primary, a.Replica}
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ type Suspension struct {
 	// Term is the term of the entry that suspended the guest, and also names the images. 0 means not suspended.
 	Term Term `json:"term"`
 	// Writing lists the processes that hold the memory, and whose hosts have not yet reported whether it was saved.
-	Writing []Party `json:"writing,omitempty"`
+	Writing []ProcessID `json:"writing,omitempty"`
 	// Hosts lists the hosts with a complete image.
 	Hosts []string `json:"hosts,omitempty"`
 	// Lost lists the hosts whose image is unusable.
@@ -37,10 +37,10 @@ func (s Suspension) Stands() bool { return len(s.Writing)+len(s.Hosts) > 0 }
 func (s Suspension) Has(host string) bool { return slices.Contains(s.Hosts, host) }
 
 // Writes reports whether the process p is expected to write an image.
-func (s Suspension) Writes(p Party) bool { return slices.Contains(s.Writing, p) }
+func (s Suspension) Writes(p ProcessID) bool { return slices.Contains(s.Writing, p) }
 
-// Keepers returns the hosts that have an image, followed by those that may have one.
-func (s Suspension) Keepers() []string {
+// ImageHosts returns the hosts that have an image, followed by those that may have one.
+func (s Suspension) ImageHosts() []string {
 	all := slices.Clone(s.Hosts)
 	for _, p := range s.Writing {
 		all = append(all, p.Host)
@@ -53,7 +53,7 @@ func (s Suspension) Keepers() []string {
 // disagree on which host is able, the first Start wins.
 func (a Assignment) Resumer(able func(host string) bool) string {
 	s := a.Suspended
-	if slices.Contains(s.Keepers(), s.ResumeOn) && able(s.ResumeOn) {
+	if slices.Contains(s.ImageHosts(), s.ResumeOn) && able(s.ResumeOn) {
 		return s.ResumeOn
 	}
 	for _, host := range slices.Concat([]string{a.Primary.Host}, s.Hosts) {
@@ -92,15 +92,15 @@ func (s Suspension) clone() Suspension {
 
 // without removes the images of the hosts for which leaves is true.
 func (s *Suspension) without(leaves func(host string) bool) {
-	s.Writing = slices.DeleteFunc(s.Writing, func(p Party) bool { return leaves(p.Host) })
+	s.Writing = slices.DeleteFunc(s.Writing, func(p ProcessID) bool { return leaves(p.Host) })
 	s.Hosts = slices.DeleteFunc(s.Hosts, leaves)
 }
 
 // suspension returns the Suspension for a Stop that is about to increment the term. Every process that holds the
 // guest's memory is to write an image.
 func suspension(a *Assignment) Suspension {
-	lacksMemory := func(p Party) bool { return a.IsGone(p) || a.Mirrored && p == a.Replica }
-	return Suspension{Term: a.Term + 1, Writing: slices.DeleteFunc(a.Parties(), lacksMemory)}
+	lacksMemory := func(p ProcessID) bool { return a.IsGone(p) || a.Mirrored && p == a.Replica }
+	return Suspension{Term: a.Term + 1, Writing: slices.DeleteFunc(a.ProcessIDs(), lacksMemory)}
 }
 
 // saved records that a process's image is complete and durable.
@@ -118,7 +118,7 @@ func saved(a *Assignment, cmd Command) string {
 // the operator did not ask for a cold boot.
 func imageLost(a *Assignment, cmd Command) string {
 	s, host := &a.Suspended, cmd.By.Host
-	if !slices.Contains(s.Keepers(), host) {
+	if !slices.Contains(s.ImageHosts(), host) {
 		return fmt.Sprintf("%s has no memory of the guest", host)
 	}
 	if len(cmd.Reason) > MaxTextBytes {
@@ -137,7 +137,7 @@ func wantResumed(a *Assignment, cmd Command) string {
 	switch host := cmd.Other.Host; {
 	case !a.Suspended.Stands():
 		return "the guest is not suspended"
-	case host != "" && !slices.Contains(a.Suspended.Keepers(), host):
+	case host != "" && !slices.Contains(a.Suspended.ImageHosts(), host):
 		return fmt.Sprintf("%s has no memory of the guest", host)
 	}
 	a.Desired, a.Suspended.ResumeOn = DesiredRunning, cmd.Other.Host
@@ -179,9 +179,9 @@ func (a Assignment) checkSuspension() error {
 	if a.Mode != Stopped || s.Term != a.Term {
 		return fmt.Errorf("%s at term %d, yet suspended in term %d", a.Mode, a.Term, s.Term)
 	}
-	keepers := s.Keepers()
-	for i, host := range keepers {
-		if !slices.Contains(a.Spec.Hosts, host) || slices.Contains(keepers[:i], host) {
+	supervisors := s.ImageHosts()
+	for i, host := range supervisors {
+		if !slices.Contains(a.Spec.Hosts, host) || slices.Contains(supervisors[:i], host) {
 			return errors.New("its memory is kept on " + host + " twice, or that is none of its hosts")
 		}
 	}

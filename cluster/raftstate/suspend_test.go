@@ -8,10 +8,10 @@ import (
 func TestEveryCommandWhileSuspended(t *testing.T) {
 	suspend, wanted := Command{Kind: Stop, By: a1, Suspend: true}, Command{Kind: Resume}
 	savedA, savedB := Command{Kind: Saved, By: a1}, Command{Kind: Saved, By: b1}
-	lostA, lostB := Command{Kind: ImageLost, By: Party{Host: "a"}}, Command{Kind: ImageLost, By: Party{Host: "b"}}
+	lostA, lostB := Command{Kind: ImageLost, By: ProcessID{Host: "a"}}, Command{Kind: ImageLost, By: ProcessID{Host: "b"}}
 	tries := map[string]Command{
 		"suspend": {Kind: Suspend}, "saved a": savedA, "saved b": savedB, "saved b2": {Kind: Saved, By: b2}, "lost a": lostA, "lost b": lostB,
-		"resume": wanted, "resume on b": {Kind: Resume, Other: Party{Host: "b"}}, "discard": {Kind: Discard}, "delete": {Kind: Delete},
+		"resume": wanted, "resume on b": {Kind: Resume, Other: ProcessID{Host: "b"}}, "discard": {Kind: Discard}, "delete": {Kind: Delete},
 		"go on a": {Kind: Start, By: a2, Resume: true}, "go on b": {Kind: Start, By: b2, Resume: true},
 		"boot": {Kind: Start, By: a2, MarkerTerm: 1}, "boot with a loss": {Kind: Start, By: b2, AcceptLoss: "all", Operator: "op"},
 		"memory": {Kind: SetHardware, Hardware: Hardware{MemoryBytes: 1 << 30}}, "grow": {Kind: SetHardware, Hardware: Hardware{DiskBytes: []uint64{1 << 30}}},
@@ -36,7 +36,7 @@ func TestEveryCommandWhileSuspended(t *testing.T) {
 		"only b has it":          {toProtected, []Command{suspend, savedB, lostA, wanted}, append([]string{"lost b", "resume on b", "go on b"}, stands...)},
 		"nobody has it any more": {toProtected, []Command{suspend, savedB, wanted, lostA, lostB}, stopped},
 		"discarded":              {toProtected, []Command{suspend, savedA, wanted, {Kind: Discard}}, stopped},
-		"resumed and stopped":    {toProtected, []Command{suspend, savedA, savedB, wanted, {Kind: Start, By: Party{"a", 3}, Resume: true}, {Kind: Stop, By: Party{"a", 3}}}, stopped},
+		"resumed and stopped":    {toProtected, []Command{suspend, savedA, savedB, wanted, {Kind: Start, By: ProcessID{"a", 3}, Resume: true}, {Kind: Stop, By: ProcessID{"a", 3}}}, stopped},
 	} {
 		var got []string
 		for label, try := range tries {
@@ -61,10 +61,10 @@ func TestWhoResumes(t *testing.T) {
 		{Suspension{Hosts: []string{"b", "a"}}, "ab", "a"},
 		{Suspension{Hosts: []string{"b", "a"}}, "b", "b"},
 		{Suspension{Hosts: []string{"a"}}, "b", ""},
-		{Suspension{Hosts: []string{"b"}, Writing: []Party{a1}}, "ab", "b"},
+		{Suspension{Hosts: []string{"b"}, Writing: []ProcessID{a1}}, "ab", "b"},
 		{Suspension{Hosts: []string{"a", "b"}, ResumeOn: "b"}, "ab", "b"},
 		{Suspension{Hosts: []string{"a", "b"}, ResumeOn: "b"}, "a", "a"},
-		{Suspension{Hosts: []string{"a"}, Writing: []Party{b1}, ResumeOn: "b"}, "ab", "b"},
+		{Suspension{Hosts: []string{"a"}, Writing: []ProcessID{b1}, ResumeOn: "b"}, "ab", "b"},
 		{Suspension{Hosts: []string{"a"}, ResumeOn: "b"}, "ab", "a"},
 	} {
 		a := Assignment{Primary: a1, Suspended: c.s}

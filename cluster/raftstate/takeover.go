@@ -71,7 +71,7 @@ func goSolo(a *Assignment, cmd Command) string {
 		return r
 	}
 	a.Term++
-	a.Mode, a.Replica, a.Gone = Solo, Party{}, nil
+	a.Mode, a.Replica, a.Gone = Solo, ProcessID{}, nil
 	a.Base, a.BaseTerm = 0, 0
 	return ""
 }
@@ -85,7 +85,7 @@ func surrender(a *Assignment, cmd Command) string {
 		return fmt.Sprintf("the replica %v is gone, nobody could go on", a.Replica)
 	}
 	if failOver(a); cmd.Planned {
-		a.HandedOver = a.Tenure
+		a.HandedOver = a.PrimaryTerm
 	}
 	return ""
 }
@@ -128,8 +128,8 @@ func mark(a *Assignment, cmd Command) string {
 	if r := byPrimary(a, cmd); r != "" {
 		return r
 	}
-	// The marker was written in Tenure or a later term. The command does not say which, so only Tenure is proven.
-	a.CurrentDisk = DiskCopy{Host: a.Primary.Host, Term: a.Tenure}
+	// The marker was written in PrimaryTerm or a later term. The command does not say which, so only PrimaryTerm is proven.
+	a.CurrentDisk = DiskCopy{Host: a.Primary.Host, Term: a.PrimaryTerm}
 	a.Unproven = nil
 	return ""
 }
@@ -137,15 +137,15 @@ func mark(a *Assignment, cmd Command) string {
 // disclaim records that a process has exited, as reported by its own host or by an operator.
 func disclaim(a *Assignment, cmd Command) string {
 	by := cmd.By
-	party := a.Runs() && !by.IsZero() && (by == a.Primary || by == a.Replica)
-	claim := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.Party == by })
+	processID := a.Runs() && !by.IsZero() && (by == a.Primary || by == a.Replica)
+	claim := slices.IndexFunc(a.Unproven, func(c Claim) bool { return c.ProcessID == by })
 	switch {
 	case cmd.NoMarker && cmd.Operator != "":
 		return "only a host itself knows whether its disk bears a marker"
-	case !party && (claim < 0 || !cmd.NoMarker):
+	case !processID && (claim < 0 || !cmd.NoMarker):
 		return fmt.Sprintf("%v is no party of the guest (primary %v, replica %v)", by, a.Primary, a.Replica)
 	}
-	if party && !a.IsGone(by) {
+	if processID && !a.IsGone(by) {
 		a.Gone = append(a.Gone, by)
 	}
 	if cmd.NoMarker && claim >= 0 {

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// Kinds of the board's documents: a Site under its name, and a Record under RecordName.
+// Kinds of the documents: a Site under its name, and a Record under RecordName.
 const (
 	Kind       = "site"
 	RecordKind = "site-copy"
@@ -23,7 +23,7 @@ const (
 	RetentionKind = "site-retention"
 )
 
-// Limits and defaults. All sites together have no more records than the board takes of a kind.
+// Limits and defaults. All sites together have no more records than the document store takes of a kind.
 const (
 	MaxSites  = 16
 	MaxGuests = 200 // of a site

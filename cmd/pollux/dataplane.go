@@ -46,11 +46,11 @@ func newForkCommand() *cobra.Command {
 	}
 }
 
-// newScribeCommand is what such a process starts to have its events written.
-func newScribeCommand() *cobra.Command {
-	var s dataplane.Scribe
+// newEventWriterCommand is what such a process starts to have its events written.
+func newEventWriterCommand() *cobra.Command {
+	var s dataplane.RunEventWriter
 	cmd := &cobra.Command{
-		Use:    ipc.ScribeCommand + " --log FILE --host NAME --guest NAME",
+		Use:    ipc.EventWriterCommand + " --log FILE --host NAME --guest NAME",
 		Short:  "Write a guest's events (started by its data-plane process)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
@@ -68,10 +68,10 @@ func newScribeCommand() *cobra.Command {
 	return cmd
 }
 
-// newMinderCommand is what such a process starts if its guest has a TPM.
-func newMinderCommand() *cobra.Command {
+// newTPMLauncherCommand is what such a process starts if its guest has a TPM.
+func newTPMLauncherCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    dataplane.MinderCommand + " GUEST CONFIGURATION",
+		Use:    dataplane.TPMLauncherCommand + " GUEST CONFIGURATION",
 		Short:  "Start swtpm for a guest (started by its data-plane process)",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),

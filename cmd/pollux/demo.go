@@ -102,12 +102,12 @@ figures are those of one slow core and the run takes several times longer than r
 	f.BoolVar(&o.Keep, "keep", false, "keep configuration files and logs")
 	f.BoolVarP(&o.Verbose, "verbose", "v", false, "enable debug logging in the daemons")
 	f.Bool(emulatedFlag, false, "use an emulated host even if KVM is available")
-	cmd.AddCommand(keeperCommand(), agentCommand())
+	cmd.AddCommand(demoInitCommand(), agentCommand())
 	return p.withOutput(cmd)
 }
 
-// keeperCommand is what the lab starts as the first process of a machine.
-func keeperCommand() *cobra.Command {
+// demoInitCommand is what the lab starts as the first process of a machine.
+func demoInitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "keeper",
 		Hidden: true,
@@ -119,6 +119,6 @@ func keeperCommand() *cobra.Command {
 			return nil
 		},
 	}
-	testbed.KeeperCommand = []string{"demo", "keeper"}
+	testbed.InitCommand = []string{"demo", "keeper"}
 	return cmd
 }

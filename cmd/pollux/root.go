@@ -126,7 +126,7 @@ Results go to standard output and errors to standard error.
 		p.userCommand(), p.certCommand(), p.cpuCommand(), p.upgradeCommand(), p.placementCommand())
 	addGroup(root, "Testing", p.qualifyCommand(), p.faultCommand(), p.demoCommand(), newVMCommand(), p.benchCommand())
 	root.AddCommand(p.versionCommand(), openAPICommand())
-	root.AddCommand(newDataplaneCommand(), newScribeCommand(), newForkCommand(), newMinderCommand(), importImageCommand(), serveFilesCommand(), manPagesCommand())
+	root.AddCommand(newDataplaneCommand(), newEventWriterCommand(), newForkCommand(), newTPMLauncherCommand(), importImageCommand(), serveFilesCommand(), manPagesCommand())
 	p.addHabits(root)
 	p.completeNames(root)
 	p.addHelp(root)

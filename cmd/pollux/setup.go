@@ -23,7 +23,7 @@ import (
 type settingUp struct {
 	p    *program
 	ask  *asker
-	wish setup.Wish
+	wish setup.Options
 
 	config, stateDir string
 	tokenFile        string

@@ -132,7 +132,7 @@ func rules(pid uint32, els uint32) []rule {
 		// Signals to itself: preemption, kicks, and an end by one's own hand.
 		guarded(unix.SYS_TGKILL, is(0, pid)),
 		guarded(unix.SYS_KILL, is(0, pid)),
-		// TCP to the twin, and nothing raw, local or of the kernel's. The protocol is named, too: streams are also those of SCTP, MPTCP and
+		// TCP to the peer, and nothing raw, local or of the kernel's. The protocol is named, too: streams are also those of SCTP, MPTCP and
 		// SMC. 0 stands for TCP.
 		guarded(unix.SYS_SOCKET, is(0, unix.AF_INET, unix.AF_INET6), []cond{{arg: 1, mask: 0xf, value: unix.SOCK_STREAM}}, is(2, 0, unix.IPPROTO_TCP)),
 		options(unix.SYS_SETSOCKOPT, setOptions),

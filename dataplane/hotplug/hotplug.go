@@ -14,7 +14,7 @@ import (
 
 // View is what a process knows.
 type View struct {
-	Self  raftstate.Party
+	Self  raftstate.ProcessID
 	Guest raftstate.Assignment // the newest
 	Has   raftstate.Spec       // with the devices that its machine has
 	// Lacks says why devices could not be had, by raftstate.Place.Plug.
@@ -26,8 +26,8 @@ type View struct {
 	Runs, Fills, Pluggable bool
 }
 
-// party says that the process runs the guest, or may. Others are replaced when the guest's devices change.
-func (v View) party() bool { return slices.Contains(v.Guest.Parties(), v.Self) }
+// processID says that the process runs the guest, or may. Others are replaced when the guest's devices change.
+func (v View) processID() bool { return slices.Contains(v.Guest.ProcessIDs(), v.Self) }
 
 func same(a, b raftstate.Device) bool {
 	return a.Number == b.Number && (a.Card == nil) == (b.Card == nil) && a.Place() == b.Place()
@@ -49,7 +49,7 @@ func coming(a raftstate.Assignment) (all []raftstate.Device) {
 
 // Gone are the devices that the process has and the guest will never need, the last of each kind first.
 func (v View) Gone() (all []raftstate.Device) {
-	if !v.party() {
+	if !v.processID() {
 		return nil
 	}
 	needed := append(v.Guest.Spec.Placed(), coming(v.Guest)...)
@@ -63,7 +63,7 @@ func (v View) Gone() (all []raftstate.Device) {
 
 // Missing are the devices that the process needs next. One of the Spec is among them only where a replica was entitled just as it came.
 func (v View) Missing() (all []raftstate.Device) {
-	if !v.party() {
+	if !v.processID() {
 		return nil
 	}
 	for _, d := range append(v.Guest.Spec.Placed(), coming(v.Guest)...) {
@@ -74,11 +74,11 @@ func (v View) Missing() (all []raftstate.Device) {
 	return all
 }
 
-// Wishes says of the slots with the Spec's devices whether the guest should have them, or let go of them.
-func (v View) Wishes() map[int]bool {
+// DesiredStates says of the slots with the Spec's devices whether the guest should have them, or let go of them.
+func (v View) DesiredStates() map[int]bool {
 	wishes := map[int]bool{}
 	for _, d := range v.Guest.Spec.Placed() {
-		if v.party() && among(v.Has.Placed(), d) {
+		if v.processID() && among(v.Has.Placed(), d) {
 			wishes[d.Place().Slot] = !slices.ContainsFunc(v.Guest.Steps(), func(s raftstate.Step) bool { return s.Remove && same(s.Device, d) })
 		}
 	}
@@ -99,7 +99,7 @@ func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 // Decide returns what the daemon is told, and the steps for which the process says that it is ready. told is nil where nothing is on its way.
 func (v View) Decide() (told *ipc.Plugging, ready []raftstate.Ready) {
 	steps, missing := v.Guest.Steps(), v.Missing()
-	if !v.party() || len(steps)+len(missing) == 0 {
+	if !v.processID() || len(steps)+len(missing) == 0 {
 		return nil, nil
 	}
 	told = &ipc.Plugging{Turn: v.Guest.Plugging.Turn}

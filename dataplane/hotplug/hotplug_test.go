@@ -9,7 +9,7 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	const slot = 1 << 7
 	first, disk := raftstate.DiskSpec{SizeBytes: 1}, raftstate.DiskSpec{SizeBytes: 1, Place: raftstate.Place{Slot: 7, Plug: 3}}
 	one, two := raftstate.Spec{Disks: []raftstate.DiskSpec{first}}, raftstate.Spec{Disks: []raftstate.DiskSpec{first, disk}}
@@ -34,7 +34,7 @@ func TestDecide(t *testing.T) {
 		"and an epoch before its log":   {View{Self: b, Guest: guest(one, add, 5), Has: two, Shown: slot}, "ready", 2},
 		"the spec has it":               {primary(View{Guest: guest(two, raftstate.Hardware{}, 0), Has: two}), "in", 2},
 		"and a late replica has not":    {View{Self: b, Guest: guest(two, raftstate.Hardware{}, 0), Has: one}, "wants", 1},
-		"nor one that is being filled":  {View{Self: raftstate.Party{Host: "b", Incarnation: 9}, Guest: guest(two, raftstate.Hardware{}, 0), Has: one}, "", 1},
+		"nor one that is being filled":  {View{Self: raftstate.ProcessID{Host: "b", Incarnation: 9}, Guest: guest(two, raftstate.Hardware{}, 0), Has: one}, "", 1},
 		"it is taken back":              {primary(View{Guest: guest(one, raftstate.Hardware{}, 0), Has: two}), "gone", 1},
 		"a guest of an earlier version": {View{Self: a, Runs: true, Guest: guest(one, add, 0), Has: one}, "does not handle", 1},
 		"a replica is being filled":     {primary(View{Guest: guest(one, add, 0), Has: one, Fills: true}), "is synchronized", 1},
@@ -51,7 +51,7 @@ func TestDecide(t *testing.T) {
 			}
 		}
 		told, ready := c.v.Decide()
-		in, wished := c.v.Wishes()[7]
+		in, wished := c.v.DesiredStates()[7]
 		note(len(c.v.Gone()) > 0, "gone")
 		note(in, "in")
 		note(wished && !in, "out")

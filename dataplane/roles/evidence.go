@@ -31,7 +31,7 @@ func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
 	defer r.mu.Unlock()
 	t := &testimony{engine: r.engine, took: r.takeover, Survivor: evidence.Survivor{
 		Process: r.cfg.Self.String(), Term: a.Term, Mode: a.Mode, Cause: r.takeover.ask.Reason,
-		From: r.before.Primary.String(), FromTenure: r.before.Tenure, FromTerm: r.before.Term,
+		From: r.before.Primary.String(), FromPrimaryTerm: r.before.PrimaryTerm, FromTerm: r.before.Term,
 		Acked: acked, Epoch: i.Epoch, Digest: fmt.Sprintf("%x", i.Digest), Resent: len(i.Resend), Injected: len(i.Received), Ran: i.Ran,
 		Restarted: a.Restarts(),
 	}}
@@ -74,7 +74,7 @@ func (r *Roles) account(a lockstep.Account) {
 		return
 	}
 	record := evidence.Loser{
-		Process: r.cfg.Self.String(), Tenure: a.Tenure, Reason: a.Why, Captured: a.Captured, Acked: a.Acked, Released: a.Released, Agreed: a.Agreed, Dropped: a.Dropped,
+		Process: r.cfg.Self.String(), PrimaryTerm: a.PrimaryTerm, Reason: a.Why, Captured: a.Captured, Acked: a.Acked, Released: a.Released, Agreed: a.Agreed, Dropped: a.Dropped,
 	}
 	if a.Outcome == primaryfsm.Lost {
 		stall, ago := r.monitor.snapshot().LastStall(r.cfg.Clock())

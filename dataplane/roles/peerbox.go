@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// peerBox keeps the newest word on who the twin is, for whoever follows it: an engine that comes and goes. Its mutex is held while the
+// peerBox keeps the newest word on who the peer is, for whoever follows it: an engine that comes and goes. Its mutex is held while the
 // follower is told, so that a newer word is never overtaken by an older one.
 type peerBox struct {
 	mu     sync.Mutex

@@ -25,7 +25,7 @@ func (h *primarySide) Propose(c raftstate.Command) {
 	r := (*Roles)(h)
 	if c.Kind != raftstate.Confirm && c.Kind != raftstate.Mark { // which change nothing for anybody
 		r.mu.Lock()
-		if e := r.evacuation.Load(); e != nil && e.tenure == r.applied.Tenure && c.Kind == raftstate.Switchover {
+		if e := r.evacuation.Load(); e != nil && e.primaryTerm == r.applied.PrimaryTerm && c.Kind == raftstate.Switchover {
 			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
 		r.asked = c

@@ -27,7 +27,7 @@ import (
 
 const diskBytes = 64 << 10
 
-var a1, b1 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+var a1, b1 = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 
 // fakeMachine is a guest that does nothing by itself. Hooks may be nil.
 type fakeMachine struct {
@@ -145,9 +145,9 @@ func (b *bench) endsWith(want int) {
 }
 
 // gives is an assignment by which a party runs the guest alone.
-func gives(term raftstate.Term, to raftstate.Party) raftstate.Assignment {
+func gives(term raftstate.Term, to raftstate.ProcessID) raftstate.Assignment {
 	return raftstate.Assignment{
-		Guest: "g", Term: term, Tenure: term, Mode: raftstate.Solo, Primary: to, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
+		Guest: "g", Term: term, PrimaryTerm: term, Mode: raftstate.Solo, Primary: to, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
 		Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Disks: []raftstate.DiskSpec{{SizeBytes: diskBytes}}},
 	}
 }

@@ -14,10 +14,10 @@ import (
 // Suspended has this process's copy saved, of which i is the replica's side. What the copy is made of is at rest by then.
 func (h *replicaSide) Suspended(t raftstate.Term, i *replica.Image) error {
 	r := (*Roles)(h)
-	still := lockstep.Standstill{State: i.State, At: i.Arrived}
+	still := lockstep.SuspendedState{State: i.State, At: i.Arrived}
 	if e := r.Engine(); e != nil {
 		<-e.Ended() // the vCPUs have stopped, the disks' workers have drained
-		still = e.Standstill()
+		still = e.SuspendedState()
 	}
 	if still.State == nil {
 		return errors.New("the machine's state was not taken")

@@ -35,15 +35,15 @@ func (r *Roles) Switchover() {
 
 // evacuation is why this process has started a switchover by itself.
 type evacuation struct {
-	tenure raftstate.Term
-	cause  raftstate.Cause
-	why    string
+	primaryTerm raftstate.Term
+	cause       raftstate.Cause
+	why         string
 }
 
 // Evacuate switches the guest over because a part of this host is failing, which makes the move an incident.
 func (r *Roles) Evacuate(cause raftstate.Cause, why string) {
 	if a, e := r.Applied(); e != nil {
-		r.evacuation.Store(&evacuation{a.Tenure, cause, why})
+		r.evacuation.Store(&evacuation{a.PrimaryTerm, cause, why})
 		e.Switchover()
 	}
 }

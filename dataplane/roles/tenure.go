@@ -5,10 +5,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// tenureEvent is what the event log of a primary's host says when one assignment has followed another: that a replica
+// primaryTermEvent is what the event log of a primary's host says when one assignment has followed another: that a replica
 // may take over now, that none may any more, or that the guest was given away. asked is the primary's last question;
 // it knows the reason. An empty kind: nothing that others do not tell of.
-func tenureEvent(self raftstate.Party, from, to raftstate.Assignment, asked raftstate.Command) (audit.Kind, map[string]any) {
+func primaryTermEvent(self raftstate.ProcessID, from, to raftstate.Assignment, asked raftstate.Command) (audit.Kind, map[string]any) {
 	if from.Primary != self || !from.Runs() || !to.Runs() || to.Term <= from.Term {
 		return "", nil
 	}

@@ -7,16 +7,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-func TestTenureEvents(t *testing.T) {
-	a, b, c := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}, raftstate.Party{Host: "c", Incarnation: 3}
-	is := func(term raftstate.Term, primary, replica raftstate.Party) raftstate.Assignment {
+func TestPrimaryTermEvents(t *testing.T) {
+	a, b, c := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}, raftstate.ProcessID{Host: "c", Incarnation: 3}
+	is := func(term raftstate.Term, primary, replica raftstate.ProcessID) raftstate.Assignment {
 		mode := raftstate.Solo
 		if !replica.IsZero() {
 			mode = raftstate.Protected
 		}
 		return raftstate.Assignment{Guest: "db", Term: term, Mode: mode, Primary: primary, Replica: replica, Base: 7}
 	}
-	nobody := raftstate.Party{}
+	nobody := raftstate.ProcessID{}
 	for _, test := range []struct {
 		name     string
 		from, to raftstate.Assignment
@@ -36,7 +36,7 @@ func TestTenureEvents(t *testing.T) {
 		{"stopped", is(2, a, b), raftstate.Assignment{Term: 3, Mode: raftstate.Stopped}, raftstate.Command{Kind: raftstate.Stop, Term: 2}, "", nil},
 		{"started", raftstate.Assignment{Term: 3, Mode: raftstate.Stopped}, is(4, a, nobody), raftstate.Command{}, "", nil},
 	} {
-		kind, detail := tenureEvent(a, test.from, test.to, test.asked)
+		kind, detail := primaryTermEvent(a, test.from, test.to, test.asked)
 		if kind != test.want || detail["reason"] != test.reason {
 			t.Errorf("%s: %q, %v", test.name, kind, detail)
 		}

@@ -41,10 +41,10 @@ func (a *Accepter) Next() (net.Conn, bool) {
 	}
 }
 
-// Lobby holds connections that have not shown yet who they are. It has room for few: where one comes
+// Limiter holds connections that have not shown yet who they are. It has room for few: where one comes
 // and there is none, the one that has waited longest has to go, of those from the busiest address. So
 // connections that say nothing keep nobody out for longer than a member needs to show its certificate.
-type Lobby struct {
+type Limiter struct {
 	room int
 
 	mu      sync.Mutex
@@ -58,12 +58,12 @@ type visitor struct {
 	from  string
 }
 
-// New makes a lobby for that many connections.
-func New(room int) *Lobby { return &Lobby{room: room, waiting: map[*visitor]struct{}{}} }
+// New makes a connection limiter for that many connections.
+func New(room int) *Limiter { return &Limiter{room: room, waiting: map[*visitor]struct{}{}} }
 
 // Enter takes a connection in until leave is called; if it has to go before, it is closed. False: the
-// lobby is closed, and so is conn now.
-func (l *Lobby) Enter(conn net.Conn) (leave func(), ok bool) {
+// connection limiter is closed, and so is conn now.
+func (l *Limiter) Enter(conn net.Conn) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -85,7 +85,7 @@ func (l *Lobby) Enter(conn net.Conn) (leave func(), ok bool) {
 }
 
 // Waiting is how many connections are in it.
-func (l *Lobby) Waiting() int {
+func (l *Limiter) Waiting() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.waiting)
@@ -93,7 +93,7 @@ func (l *Lobby) Waiting() int {
 
 // Receive takes in the connections that come to a listener, until either is closed, and has each served, which must
 // not keep the next one waiting. Errors of accept are told now and then.
-func (l *Lobby) Receive(from net.Listener, trouble func(error), serve func(conn net.Conn, leave func())) {
+func (l *Limiter) Receive(from net.Listener, trouble func(error), serve func(conn net.Conn, leave func())) {
 	next := Accepter{From: from, Trouble: trouble}
 	for {
 		conn, ok := next.Next()
@@ -109,7 +109,7 @@ func (l *Lobby) Receive(from net.Listener, trouble func(error), serve func(conn 
 }
 
 // longest is the one that has to go; mu is held.
-func (l *Lobby) longest() *visitor {
+func (l *Limiter) longest() *visitor {
 	count := map[string]int{}
 	for v := range l.waiting {
 		count[v.from]++
@@ -124,7 +124,7 @@ func (l *Lobby) longest() *visitor {
 }
 
 // Close closes all that wait, and all that come.
-func (l *Lobby) Close() {
+func (l *Limiter) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true

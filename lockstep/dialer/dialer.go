@@ -1,4 +1,4 @@
-// Package dialer makes connections to the twin over the links between the two hosts, and finds out by probes which links work. Which link is taken is
+// Package dialer makes connections to the peer over the links between the two hosts, and finds out by probes which links work. Which link is taken is
 // decided in lockstep/multipath.
 package dialer
 
@@ -15,12 +15,12 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/multipath"
 )
 
-// Route is one way to a twin.
+// Route is one way to a peer.
 type Route struct {
-	Party   raftstate.Party
-	Link    int    // from 0, in the operator's order
-	Address string // host:port of its checkpoint stream there
-	Small   bool   // packets must be small: full ones vanish there
+	ProcessID raftstate.ProcessID
+	Link      int    // from 0, in the operator's order
+	Address   string // host:port of its checkpoint stream there
+	Small     bool   // packets must be small: full ones vanish there
 }
 
 // ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
@@ -31,11 +31,11 @@ const Vanished = "full-size packets are dropped: a switch, tunnel or interface o
 
 // Config is what a Caller is made of.
 type Config struct {
-	Self raftstate.Party
-	// Dial opens an authenticated connection to a twin.
+	Self raftstate.ProcessID
+	// Dial opens an authenticated connection to a peer.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
-	// Ready returns a connection that a twin has made, on which nobody has spoken, and its link; nil: there is none. It may be nil itself.
-	Ready     func(raftstate.Party) (conn net.Conn, link int)
+	// Ready returns a connection that a peer has made, on which nobody has spoken, and its link; nil: there is none. It may be nil itself.
+	Ready     func(raftstate.ProcessID) (conn net.Conn, link int)
 	Heartbeat time.Duration // between two probes
 	Silence   time.Duration // after which a link counts as down
 	Now       func() time.Duration
@@ -43,7 +43,7 @@ type Config struct {
 	Lock sync.Locker
 }
 
-// Caller calls one twin at a time.
+// Caller calls one peer at a time.
 type Caller struct {
 	cfg  Config
 	ctx  context.Context // of the probes
@@ -53,30 +53,30 @@ type Caller struct {
 	links      *multipath.Set     // to the peer; nil: there has been none
 	stopProbes context.CancelFunc // nil: no probes run
 	kept       *Call
-	ahead      raftstate.Party // it may have made a connection for the first call to it; nobody: none is looked for
-	pulse      time.Duration   // the newest Watch
+	ahead      raftstate.ProcessID // it may have made a connection for the first call to it; nobody: none is looked for
+	pulse      time.Duration       // the newest Watch
 }
 
-// Call is a connection to the twin over one of its links.
+// Call is a connection to the peer over one of its links.
 type Call struct {
 	Conn  net.Conn
 	Links *multipath.Set
 	Link  int
 }
 
-// New makes a Caller that has no twin yet. It sends probes until ctx ends.
+// New makes a Caller that has no peer yet. It sends probes until ctx ends.
 func New(ctx context.Context, cfg Config) *Caller { return &Caller{cfg: cfg, ctx: ctx} }
 
 // Wait returns when the probes have ended.
 func (c *Caller) Wait() { c.work.Wait() }
 
-// Peer is the twin; a zero Party: there is none.
+// Peer is the peer; a zero ProcessID: there is none.
 func (c *Caller) Peer() ipc.Peer { return c.peer }
 
-// Links are the links to the twin; nil: there has been none.
+// Links are the links to the peer; nil: there has been none.
 func (c *Caller) Links() *multipath.Set { return c.links }
 
-// SetPeer names the twin, and reports whether it is another one or has other addresses. Then nothing is known of its links.
+// SetPeer names the peer, and reports whether it is another one or has other addresses. Then nothing is known of its links.
 func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
 	if c.peer.Same(p) {
 		c.peer = p // with what is said of it
@@ -93,7 +93,7 @@ func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
 	return true
 }
 
-// Call calls the twin over the link that is best now, or returns the connection that Keep was given.
+// Call calls the peer over the link that is best now, or returns the connection that Keep was given.
 func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	c.cfg.Lock.Lock()
 	if !c.peer.Same(p) {
@@ -107,11 +107,11 @@ func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	}
 	set, now := c.links, c.cfg.Now()
 	r := route(p, set, set.Pick(now), now)
-	ahead := c.ahead == p.Party && c.cfg.Ready != nil
-	c.ahead = raftstate.Party{}
+	ahead := c.ahead == p.ProcessID && c.cfg.Ready != nil
+	c.ahead = raftstate.ProcessID{}
 	c.cfg.Lock.Unlock()
 	if ahead {
-		switch conn, i := c.cfg.Ready(p.Party); {
+		switch conn, i := c.cfg.Ready(p.ProcessID); {
 		case conn == nil:
 		case i < set.Len():
 			return &Call{conn, set, i}, nil
@@ -127,25 +127,25 @@ func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	return &Call{conn, set, r.Link}, nil
 }
 
-// Expect says that a twin may have made a connection for the first call to it. No other call takes one: it may be on a link that has failed since.
-func (c *Caller) Expect(p raftstate.Party) { c.ahead = p }
+// Expect says that a peer may have made a connection for the first call to it. No other call takes one: it may be on a link that has failed since.
+func (c *Caller) Expect(p raftstate.ProcessID) { c.ahead = p }
 
-// Ahead makes a connection to the twin over a link, for later. Its failure says nothing of the link.
-func (c *Caller) Ahead(ctx context.Context, over int) (net.Conn, raftstate.Party, error) {
+// Ahead makes a connection to the peer over a link, for later. Its failure says nothing of the link.
+func (c *Caller) Ahead(ctx context.Context, over int) (net.Conn, raftstate.ProcessID, error) {
 	c.cfg.Lock.Lock()
 	p := c.peer
-	if p.Party.IsZero() || over >= c.links.Len() {
+	if p.ProcessID.IsZero() || over >= c.links.Len() {
 		c.cfg.Lock.Unlock()
-		return nil, p.Party, errors.New("the replica has changed")
+		return nil, p.ProcessID, errors.New("the replica has changed")
 	}
 	r := route(p, c.links, over, c.cfg.Now())
 	c.cfg.Lock.Unlock()
 	conn, err := c.cfg.Dial(ctx, r)
-	return conn, p.Party, err
+	return conn, p.ProcessID, err
 }
 
 func route(p ipc.Peer, set *multipath.Set, i int, now time.Duration) Route {
-	return Route{Party: p.Party, Link: i, Address: p.Addresses()[i], Small: set.Small(i, now)}
+	return Route{ProcessID: p.ProcessID, Link: i, Address: p.Addresses()[i], Small: set.Small(i, now)}
 }
 
 // failed notes what a failed call says about its link. It says nothing if this process stood still after the call had begun.
@@ -177,7 +177,7 @@ func (c *Caller) Drop() {
 }
 
 // Watch is called with every pulse of the guest's process, and keeps probes running where there are several links. The end of a single link looks the
-// same as the end of the twin.
+// same as the end of the peer.
 func (c *Caller) Watch(now time.Duration) {
 	c.pulse = now
 	if c.links == nil {
@@ -209,9 +209,9 @@ func (c *Caller) News(now time.Duration) (news []ipc.Link) {
 	return news
 }
 
-// States tells of all links to the twin.
+// States tells of all links to the peer.
 func (c *Caller) States(now time.Duration) (all []ipc.Link) {
-	if c.links == nil || c.peer.Party.IsZero() {
+	if c.links == nil || c.peer.ProcessID.IsZero() {
 		return nil
 	}
 	for i, address := range c.peer.Addresses() {

@@ -14,9 +14,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-var twin = ipc.Peer{Party: raftstate.Party{Host: "b", Incarnation: 1}, Address: "b:1", Also: []string{"b:2"}}
+var twin = ipc.Peer{ProcessID: raftstate.ProcessID{Host: "b", Incarnation: 1}, Address: "b:1", Also: []string{"b:2"}}
 
-// network has a twin that sends back whatever it gets. fail makes calls over a link fail.
+// network has a peer that sends back whatever it gets. fail makes calls over a link fail.
 type network struct {
 	sync.Mutex
 	fail  map[string]error
@@ -45,7 +45,7 @@ func (n *network) dial(_ context.Context, r Route) (net.Conn, error) {
 func start(t *testing.T, p ipc.Peer) (*Caller, *network, *sync.Mutex) {
 	n, lock := &network{fail: map[string]error{}, small: map[string]bool{}}, &sync.Mutex{}
 	ctx, cancel := context.WithCancel(t.Context())
-	c := New(ctx, Config{Self: raftstate.Party{Host: "a", Incarnation: 1}, Dial: n.dial, Heartbeat: 25 * time.Millisecond, Silence: 100 * time.Millisecond, Now: n.now, Lock: lock})
+	c := New(ctx, Config{Self: raftstate.ProcessID{Host: "a", Incarnation: 1}, Dial: n.dial, Heartbeat: 25 * time.Millisecond, Silence: 100 * time.Millisecond, Now: n.now, Lock: lock})
 	lock.Lock()
 	c.SetPeer(p)
 	lock.Unlock()
@@ -90,7 +90,7 @@ func TestCall(t *testing.T) {
 			t.Error("a connection that was kept is taken once")
 		}
 		other := twin
-		other.Party.Incarnation++
+		other.ProcessID.Incarnation++
 		if _, err := c.Call(t.Context(), other); err == nil {
 			t.Error("somebody else is called")
 		}
@@ -131,7 +131,7 @@ func TestProbes(t *testing.T) {
 func TestAStandstillSaysNothingOfACall(t *testing.T) {
 	for standstill, small := range map[time.Duration]bool{0: true, 8 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
-			one := ipc.Peer{Party: twin.Party, Address: twin.Address}
+			one := ipc.Peer{ProcessID: twin.ProcessID, Address: twin.Address}
 			c, n, lock := start(t, one)
 			run(c, n, lock, time.Second)
 			mute := func(context.Context, Route) (net.Conn, error) {
@@ -151,21 +151,21 @@ func TestAStandstillSaysNothingOfACall(t *testing.T) {
 	}
 }
 
-// The first call to the new twin of a switchover takes the connection that the twin has made, on the link on which it has made it. Later ones
+// The first call to the new peer of a switchover takes the connection that the peer has made, on the link on which it has made it. Later ones
 // take none: what is left of a switchover that was given up may be on the very link that has failed.
-func TestOnlyTheFirstCallTakesWhatTheTwinHasMade(t *testing.T) {
+func TestOnlyTheFirstCallTakesWhatThePeerHasMade(t *testing.T) {
 	c, _, lock := start(t, twin)
 	var made [2]net.Conn
 	for i := range made {
 		made[i], _ = net.Pipe()
 	}
 	left := made[:]
-	c.cfg.Ready = func(raftstate.Party) (conn net.Conn, link int) {
+	c.cfg.Ready = func(raftstate.ProcessID) (conn net.Conn, link int) {
 		conn, left = left[0], left[1:]
 		return conn, 1
 	}
 	lock.Lock()
-	c.Expect(twin.Party)
+	c.Expect(twin.ProcessID)
 	lock.Unlock()
 	for i := range made {
 		k, err := c.Call(t.Context(), twin)

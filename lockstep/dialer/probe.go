@@ -164,7 +164,7 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 		sent++
 		sentAt[sent%64] = now
 		_ = conn.SetWriteDeadline(time.Now().Add(probeDial))
-		if err := w.Write(&checkpoint.Probe{Primary: c.cfg.Self, Replica: r.Party, Sequence: sent, Fill: fill}); err != nil {
+		if err := w.Write(&checkpoint.Probe{Primary: c.cfg.Self, Replica: r.ProcessID, Sequence: sent, Fill: fill}); err != nil {
 			return fmt.Errorf("send a probe: %w", err)
 		}
 	}

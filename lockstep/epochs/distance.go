@@ -17,9 +17,9 @@ const (
 	// farFrom is from which round trip on a link is long. On a shorter one the epochs that are saved are worth more than the wait, and
 	// timers are not exact enough.
 	farFrom = 2 * time.Millisecond
-	// tripsLately are as many acknowledgements as it takes to believe that a link has become longer. Other processes delay many of them, but
+	// recentTrips are as many acknowledgements as it takes to believe that a link has become longer. Other processes delay many of them, but
 	// not all.
-	tripsLately = 16
+	recentTrips = 16
 	// companyShare is the part of a round trip that output waits for company, at most.
 	companyShare = 8
 )
@@ -30,7 +30,7 @@ func (d *distance) acknowledged(after time.Duration) {
 		d.least = after
 	}
 	d.count++
-	if d.trip = min(d.trip, after); d.count == tripsLately {
+	if d.trip = min(d.trip, after); d.count == recentTrips {
 		d.trip, d.count = d.least, 0
 	}
 }

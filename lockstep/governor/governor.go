@@ -100,7 +100,7 @@ type Governor struct {
 	failedWait time.Duration // of an answer when the account was overdrawn; 0 once checkpoints have been measured again
 
 	compared, differed int    // in this trial
-	lately             uint16 // a bit for each of its last answers that was agreed upon
+	recent             uint16 // a bit for each of its last answers that was agreed upon
 }
 
 // Figures are those of now.
@@ -191,11 +191,11 @@ func (g *Governor) tried(agreed bool, now time.Duration) {
 		return
 	}
 	g.compared++
-	if g.lately <<= 1; agreed {
-		g.lately |= 1
+	if g.recent <<= 1; agreed {
+		g.recent |= 1
 	}
 	switch {
-	case bits.OnesCount16(g.lately) >= trialAgreed:
+	case bits.OnesCount16(g.recent) >= trialAgreed:
 		g.begin(Lockstep, "", now)
 	case g.differed >= trialDiffered:
 		g.fallBack(tooDifferent, now)
@@ -283,7 +283,7 @@ func (g *Governor) rests(now time.Duration) bool {
 
 // compare has the replica run.
 func (g *Governor) compare(s State, why string, now time.Duration) {
-	g.compared, g.differed, g.lately, g.f.Differed = 0, 0, 0, ""
+	g.compared, g.differed, g.recent, g.f.Differed = 0, 0, 0, ""
 	g.begin(s, why, now)
 }
 

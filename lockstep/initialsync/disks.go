@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	copySpan     = 1 << 20 // bytes of one CopyDisk
-	copyAtOnce   = 4 << 20 // bytes asked for and not reported yet
-	copyPatience = 3 * time.Second
-	maxChunk     = 64 << 20 // bytes of a chunk that a replica may digest
+	copySpan    = 1 << 20 // bytes of one CopyDisk
+	copyAtOnce  = 4 << 20 // bytes asked for and not reported yet
+	copyTimeout = 3 * time.Second
+	maxChunk    = 64 << 20 // bytes of a chunk that a replica may digest
 )
 
 // CopiedAhead bounds the bytes of a disk that are copied before an epoch takes them.
@@ -229,7 +229,7 @@ func (f *Fill) CopyDisks(full bool) bool {
 	now := f.cfg.Now()
 	for i := range f.disks {
 		d := &f.disks[i]
-		if len(d.jobs) > 0 && now-f.touched > copyPatience {
+		if len(d.jobs) > 0 && now-f.touched > copyTimeout {
 			for _, j := range d.jobs { // forgotten, by an I/O error or a drained worker
 				ask, f.stalled = append(ask, request{i, j}), append(f.stalled, request{i, j})
 			}

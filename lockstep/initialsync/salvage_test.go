@@ -14,7 +14,7 @@ func (stalledMachine) CopyDisk(int, int64, int64) {}
 
 func TestStalledCopyLeavesOutTheBadSector(t *testing.T) {
 	f := &Fill{left: 3 * 4096, disks: []diskFill{{jobs: []span{{0, 3 * 4096}}}}, cfg: Config{
-		Machine: stalledMachine{}, Now: func() time.Duration { return 2 * copyPatience },
+		Machine: stalledMachine{}, Now: func() time.Duration { return 2 * copyTimeout },
 		Salvage: func(int, int64, int64, error) ([]checkpoint.BlockRange, error) {
 			return []checkpoint.BlockRange{{Offset: 4096, Bytes: 4096}}, nil
 		},

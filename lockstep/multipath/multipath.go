@@ -1,4 +1,4 @@
-// Package multipath chooses among the links to a twin: which one a checkpoint stream takes, when it leaves that one, when
+// Package multipath chooses among the links to a peer: which one a checkpoint stream takes, when it leaves that one, when
 // it goes back. It is pure: times come from the caller, on a clock that never steps and is never 0. Nothing here
 // decides who may run a guest; a stream that has moved to another link is the same pair's.
 package multipath
@@ -19,7 +19,7 @@ const (
 	shunned = 5
 )
 
-// Set is what is known of the links to one twin, in the operator's order.
+// Set is what is known of the links to one peer, in the operator's order.
 type Set struct {
 	silence time.Duration
 	links   []state
@@ -70,7 +70,7 @@ func (s *Set) Awake(now time.Duration) time.Duration {
 	return s.awake
 }
 
-// Heard notes a word of the twin's over a link, and how long it took to come back (0: not known).
+// Heard notes a word of the peer's over a link, and how long it took to come back (0: not known).
 func (s *Set) Heard(i int, now, rtt time.Duration) {
 	l := &s.links[i]
 	if now < l.shun {
@@ -159,8 +159,8 @@ func (s *Set) best(now time.Duration, but int) int {
 	return narrow
 }
 
-// Elsewhere reports whether the twin has spoken over another link after the stream fell silent: then it is the
-// link that fails, and not the twin. silent is when the stream last gave a sign of life or, where that is earlier,
+// Elsewhere reports whether the peer has spoken over another link after the stream fell silent: then it is the
+// link that fails, and not the peer. silent is when the stream last gave a sign of life or, where that is earlier,
 // of progress.
 func (s *Set) Elsewhere(now, silent time.Duration) bool {
 	i := s.best(now, s.used)
@@ -204,7 +204,7 @@ type Link struct {
 
 // News tells of a link whose condition is another one than News has told last, and has been so for a while: one that
 // comes and goes makes no long story. A link is known to have failed only while another one works; else it may be the
-// twin.
+// peer.
 func (s *Set) News(i int, now time.Duration) (Link, bool) {
 	l := &s.links[i]
 	state := s.State(i, now)

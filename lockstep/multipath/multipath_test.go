@@ -11,7 +11,7 @@ const (
 	silence = 100 * ms
 )
 
-// The first good link is taken; a stream leaves its link when the twin speaks elsewhere, and not when it is silent
+// The first good link is taken; a stream leaves its link when the peer speaks elsewhere, and not when it is silent
 // everywhere.
 func TestLeave(t *testing.T) {
 	s := New(2, silence)

@@ -168,7 +168,7 @@ func (c *Core) decision() (raftstate.Command, bool) {
 	case c.asked.protect:
 		return protect()
 	case c.sealed != 0 && c.acked >= c.sealed && c.stream.state == streamUp && !c.doubtful():
-		c.asked.protect, c.asked.target = true, c.stream.party
+		c.asked.protect, c.asked.target = true, c.stream.processID
 		return protect()
 	}
 	return c.modeChange()

@@ -31,11 +31,11 @@ type (
 	// later ones will be resent; otherwise it needs an initial sync. If Lacking is set, some pages of Last are missing:
 	// the replica requests them and acknowledges nothing meanwhile.
 	StreamUp struct {
-		Stream  uint64
-		Party   raftstate.Party
-		Resumed bool
-		Last    raftstate.Epoch
-		Lacking bool
+		Stream    uint64
+		ProcessID raftstate.ProcessID
+		Resumed   bool
+		Last      raftstate.Epoch
+		Lacking   bool
 	}
 
 	// StreamDown reports that the stream was closed or reset, or timed out. Stream is 0 if no stream could be

@@ -9,13 +9,13 @@ import (
 // Config identifies the guest and the local process.
 type Config struct {
 	Guest string
-	Self  raftstate.Party
+	Self  raftstate.ProcessID
 }
 
 // Core is the state machine of one primary. Create it with New. It is inactive until Begin.
 type Core struct {
 	guest string
-	self  raftstate.Party
+	self  raftstate.ProcessID
 
 	begun, over bool
 
@@ -68,10 +68,10 @@ type Core struct {
 
 // stream is the known state of the checkpoint stream.
 type stream struct {
-	id     uint64
-	state  streamState
-	party  raftstate.Party
-	filled bool // the replica has been sent a complete copy as of some captured epoch
+	id        uint64
+	state     streamState
+	processID raftstate.ProcessID
+	filled    bool // the replica has been sent a complete copy as of some captured epoch
 }
 
 type streamState int
@@ -86,7 +86,7 @@ const (
 type asked struct {
 	protect    bool
 	refused    bool // one submission of Protect was rejected; another may still be committed
-	target     raftstate.Party
+	target     raftstate.ProcessID
 	goSolo     bool
 	cancel     bool
 	switchover bool
@@ -141,12 +141,12 @@ func (c *Core) act(a Action) { c.actions = append(c.actions, a) }
 
 func (c *Core) begin(b Begin) {
 	c.begun = true
-	c.a, c.since, c.heard = b.Assignment, tenure(b.Assignment), b.Assignment.Term
+	c.a, c.since, c.heard = b.Assignment, primaryTerm(b.Assignment), b.Assignment.Term
 	c.captured, c.acked = b.Last, b.Last
 	c.marker = b.Marker
 	if c.a.Mode == raftstate.Protected {
 		// The peer holds the final epoch and is waiting for this process to connect.
-		c.stream = stream{state: streamPending, party: c.a.Replica, filled: true}
+		c.stream = stream{state: streamPending, processID: c.a.Replica, filled: true}
 	}
 }
 
@@ -157,10 +157,10 @@ func (c *Core) shedReplica(why string) {
 	}
 }
 
-// tenure returns the term in which the assignment's primary became primary.
-func tenure(a raftstate.Assignment) raftstate.Term {
-	if a.Tenure != 0 {
-		return a.Tenure
+// primaryTerm returns the term in which the assignment's primary became primary.
+func primaryTerm(a raftstate.Assignment) raftstate.Term {
+	if a.PrimaryTerm != 0 {
+		return a.PrimaryTerm
 	}
 	return a.Term
 }
@@ -296,7 +296,7 @@ func (c *Core) adopt(a raftstate.Assignment) {
 			c.end(Lost, fmt.Sprintf("the term rose from %d to %d without this process", old.Term, a.Term))
 			return
 		}
-		c.since = tenure(a)
+		c.since = primaryTerm(a)
 	}
 	// This process remains primary. The new term settles all proposals of the old one.
 	if a.Term >= c.heard {
@@ -376,8 +376,8 @@ func (c *Core) answered(ev Answered) {
 	}
 }
 
-// entitled returns the only process that may be entitled to take over, or the zero Party.
-func (c *Core) entitled() raftstate.Party {
+// entitled returns the only process that may be entitled to take over, or the zero ProcessID.
+func (c *Core) entitled() raftstate.ProcessID {
 	if c.a.Mode == raftstate.Protected {
 		return c.a.Replica
 	}
@@ -401,7 +401,7 @@ func (c *Core) streamUp(ev StreamUp) {
 	case ev.Resumed && ev.Last < c.acked:
 		refuse = fmt.Sprintf("it holds epoch %d only and has acknowledged %d", ev.Last, c.acked)
 	case e.IsZero():
-	case e != ev.Party:
+	case e != ev.ProcessID:
 		refuse = fmt.Sprintf("%s may be entitled to take over", e)
 	case !ev.Resumed:
 		refuse = "it may be entitled to take over, and has lost its image"
@@ -415,7 +415,7 @@ func (c *Core) streamUp(ev StreamUp) {
 		}
 		return
 	}
-	c.stream = stream{id: ev.Stream, state: streamUp, party: ev.Party, filled: ev.Resumed}
+	c.stream = stream{id: ev.Stream, state: streamUp, processID: ev.ProcessID, filled: ev.Resumed}
 	c.hurried = false
 	if ev.Resumed {
 		if !ev.Lacking {

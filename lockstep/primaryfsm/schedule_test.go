@@ -17,7 +17,7 @@ var (
 	schedules = flag.Int("schedules", 4000, "number of random schedules")
 )
 
-// TestSchedules drives the core through random schedules against the real pact, a small model of the rest of Raft, of a replica
+// TestSchedules drives the core through random schedules against the real Raft state, a small model of the rest of Raft, of a replica
 // and of a network that loses, delays, repeats and reorders. What must hold is checked against what
 // the model knows, never against what the core says of itself.
 func TestSchedules(t *testing.T) {
@@ -63,7 +63,7 @@ type world struct {
 	trace []string
 	c     *Core
 
-	// Raft, with the real pact.
+	// Raft, with the real Raft state.
 	state    *raftstate.State
 	index    uint64
 	history  []raftstate.Assignment // all that was ever committed; the last is the truth
@@ -115,22 +115,22 @@ type world struct {
 }
 
 type replicaModel struct {
-	party    raftstate.Party
-	seen     int // index into history
-	holds    raftstate.Epoch
-	complete bool
-	whole    raftstate.Epoch // first epoch with which it was complete
-	asked    raftstate.Term  // in which Promote was asked
-	stream   uint64
+	processID raftstate.ProcessID
+	seen      int // index into history
+	holds     raftstate.Epoch
+	complete  bool
+	whole     raftstate.Epoch // first epoch with which it was complete
+	asked     raftstate.Term  // in which Promote was asked
+	stream    uint64
 }
 
 func newWorld(seed uint64) *world {
-	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), running: true, c: New(Config{Guest: "g", Self: parties["a"]}), gapIDs: map[string]bool{}, damaged: map[uint32]raftstate.Epoch{}, reads: map[uint64]raftstate.Epoch{}}
-	w.r.party = parties["b"]
+	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), running: true, c: New(Config{Guest: "g", Self: processIDs["a"]}), gapIDs: map[string]bool{}, damaged: map[uint32]raftstate.Epoch{}, reads: map[uint64]raftstate.Epoch{}}
+	w.r.processID = processIDs["b"]
 	w.state = raftstate.NewState()
 	spec := raftstate.Spec{Hosts: []string{"a", "b", "c"}, Kernel: "builtin:ledger", MemoryBytes: 64 << 20, CPUs: 1}
 	w.state.Apply(raftstate.Command{Kind: raftstate.Create, Guest: "g", ID: "create", Spec: &spec}, 1)
-	if v := w.state.Apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "start", By: parties["a"]}, 2); !v.Applied {
+	if v := w.state.Apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", ID: "start", By: processIDs["a"]}, 2); !v.Applied {
 		panic(v.Reason)
 	}
 	w.index = 2
@@ -252,7 +252,7 @@ func (w *world) random() error {
 		case 5:
 			w.logf("replica dies")
 			w.cut()
-			w.r = replicaModel{party: raftstate.Party{Host: "b", Incarnation: w.r.party.Incarnation + 1}, seen: w.r.seen}
+			w.r = replicaModel{processID: raftstate.ProcessID{Host: "b", Incarnation: w.r.processID.Incarnation + 1}, seen: w.r.seen}
 		}
 	}
 	return nil
@@ -368,7 +368,7 @@ func (w *world) network() error {
 	if len(w.toReplica) > 0 && w.maybe(2) {
 		e := w.toReplica[0]
 		w.toReplica = w.toReplica[1:]
-		if view := w.history[w.r.seen]; view.Primary != parties["a"] || w.r.asked != 0 && w.r.asked >= view.Term {
+		if view := w.history[w.r.seen]; view.Primary != processIDs["a"] || w.r.asked != 0 && w.r.asked >= view.Term {
 			w.cut() // it has asked to promote: acknowledges nothing any more
 			return nil
 		}
@@ -426,13 +426,13 @@ func (w *world) dial() error {
 	w.streamID++
 	w.streamOn, w.wire = true, true
 	w.r.stream = w.streamID
-	up := StreamUp{Stream: w.streamID, Party: w.r.party, Resumed: resume, Last: w.r.holds}
+	up := StreamUp{Stream: w.streamID, ProcessID: w.r.processID, Resumed: resume, Last: w.r.holds}
 	if resume {
 		w.acked = w.r.holds
 		w.captured = slices.DeleteFunc(w.captured, func(e raftstate.Epoch) bool { return e <= w.r.holds })
 		w.toReplica = slices.Clone(w.captured)
 	} else {
-		if view.Mode == raftstate.Protected && view.Replica == w.r.party && view.Term == hello {
+		if view.Mode == raftstate.Protected && view.Replica == w.r.processID && view.Term == hello {
 			return fmt.Errorf("an entitled replica is told to forget its image in term %d", hello)
 		}
 		w.filled = false
@@ -450,7 +450,7 @@ func (w *world) replicaActs() {
 	if view.Term > w.c.Term() && w.wire && w.maybe(2) {
 		w.toPrimary = append(w.toPrimary, Word{view.Term})
 	}
-	if view.Mode == raftstate.Protected && view.Replica == w.r.party && w.r.complete && w.r.holds >= view.Base && w.r.asked < view.Term && w.maybe(4) {
+	if view.Mode == raftstate.Protected && view.Replica == w.r.processID && w.r.complete && w.r.holds >= view.Base && w.r.asked < view.Term && w.maybe(4) {
 		w.r.asked = view.Term
 		w.inFlight = append(w.inFlight, w.promote(view.Term))
 		w.logf("replica asks to promote from %d in term %d", w.r.holds, view.Term)
@@ -458,7 +458,7 @@ func (w *world) replicaActs() {
 }
 
 func (w *world) promote(t raftstate.Term) raftstate.Command {
-	return raftstate.Command{Kind: raftstate.Promote, Guest: "g", ID: fmt.Sprintf("%s-promote-%d", w.r.party.Host, t), Term: t, By: w.r.party, Epoch: w.r.holds}
+	return raftstate.Command{Kind: raftstate.Promote, Guest: "g", ID: fmt.Sprintf("%s-promote-%d", w.r.processID.Host, t), Term: t, By: w.r.processID, Epoch: w.r.holds}
 }
 
 // raft lets something happen to a question: committed, lost, repeated; its answer known or not.
@@ -480,7 +480,7 @@ func (w *world) raft() {
 		return
 	}
 	v := w.apply(q)
-	if q.By == parties["a"] && !w.maybe(4) {
+	if q.By == processIDs["a"] && !w.maybe(4) {
 		w.answers = append(w.answers, Answered{ID: q.ID, Verdict: &v})
 	}
 }
@@ -500,7 +500,7 @@ func (w *world) apply(q raftstate.Command) raftstate.Verdict {
 	}
 	w.history = append(w.history, after)
 	w.logf("committed: %s %s -> term %d %s primary %s", q.Kind, q.ID, after.Term, after.Mode, after.Primary.Host)
-	if after.Primary == before.Primary || before.Replica != w.r.party {
+	if after.Primary == before.Primary || before.Replica != w.r.processID {
 		// Nobody new, or one that is dead: then both have failed, and the guest is lost whatever is done.
 		return v
 	}
@@ -516,12 +516,12 @@ func (w *world) apply(q raftstate.Command) raftstate.Verdict {
 // forcedStart is an operator's order to start the guest elsewhere, on his word that this host is off.
 func (w *world) forcedStart() {
 	a := w.truth()
-	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 		if !p.IsZero() {
 			w.apply(raftstate.Command{Kind: raftstate.Disclaim, Guest: "g", Term: a.Term, By: p, Operator: "op"})
 		}
 	}
-	w.apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", Term: a.Term, ID: "forced", By: parties["c"], AcceptLoss: "all of it", Operator: "op"})
+	w.apply(raftstate.Command{Kind: raftstate.Start, Guest: "g", Term: a.Term, ID: "forced", By: processIDs["c"], AcceptLoss: "all of it", Operator: "op"})
 }
 
 func (w *world) deliverAssignment(to int) error {
@@ -546,7 +546,7 @@ func (w *world) deliverAnswer() error {
 	i := w.rng.IntN(len(w.answers))
 	a := w.answers[i]
 	w.answers = slices.Delete(w.answers, i, i+1)
-	if a.Verdict != nil && a.Verdict.Assignment.Primary != parties["a"] {
+	if a.Verdict != nil && a.Verdict.Assignment.Primary != processIDs["a"] {
 		w.told = max(w.told, a.Verdict.Assignment.Term)
 	}
 	return w.step(a)
@@ -560,7 +560,7 @@ func (w *world) step(ev Event) error {
 	}
 	before := w.c.Term()
 	actions := w.c.Step(ev)
-	if a, ok := ev.(Assigned); ok && w.c.Term() > before && a.Assignment.Primary == parties["a"] {
+	if a, ok := ev.(Assigned); ok && w.c.Term() > before && a.Assignment.Primary == processIDs["a"] {
 		w.toldOther = false
 	}
 	for _, a := range actions {
@@ -656,10 +656,10 @@ func (w *world) check() error {
 	if w.promoted && w.maxReleased > w.promotedAt {
 		return fmt.Errorf("output of epoch %d has left, but the guest goes on elsewhere from %d", w.maxReleased, w.promotedAt)
 	}
-	if truth.Mode == raftstate.Protected && truth.Primary == parties["a"] && truth.Replica == w.r.party && w.maxReleased > w.r.holds {
+	if truth.Mode == raftstate.Protected && truth.Primary == processIDs["a"] && truth.Replica == w.r.processID && w.maxReleased > w.r.holds {
 		return fmt.Errorf("protected: output of epoch %d has left, the replica holds %d", w.maxReleased, w.r.holds)
 	}
-	if truth.Mode == raftstate.Protected && truth.Primary == parties["a"] && w.gateOpen {
+	if truth.Mode == raftstate.Protected && truth.Primary == processIDs["a"] && w.gateOpen {
 		return fmt.Errorf("the gate is open while the committed assignment says protected")
 	}
 	if w.told > w.c.Term() && (w.gateOpen || w.running) && w.outcome == 0 {
@@ -690,14 +690,14 @@ func (w *world) settle() error {
 		if err := w.step(Retry{}); err != nil {
 			return err
 		}
-		if t := w.truth(); w.r.asked == t.Term && t.Replica == w.r.party {
+		if t := w.truth(); w.r.asked == t.Term && t.Replica == w.r.processID {
 			w.inFlight = append(w.inFlight, w.promote(t.Term)) // it goes on asking, too
 		}
 		for len(w.inFlight) > 0 {
 			q := w.inFlight[0]
 			w.inFlight = w.inFlight[1:]
 			v := w.apply(q)
-			if q.By == parties["a"] {
+			if q.By == processIDs["a"] {
 				w.answers = append(w.answers, Answered{ID: q.ID, Verdict: &v})
 			}
 		}

@@ -16,7 +16,7 @@ import (
 // changed line and know why it is right: the scripts are the protocol's specification.
 var update = flag.Bool("update", false, "rewrite the golden output in testdata")
 
-var parties = map[string]raftstate.Party{
+var processIDs = map[string]raftstate.ProcessID{
 	"a":  {Host: "a", Incarnation: 0xa1},
 	"b":  {Host: "b", Incarnation: 0xb1},
 	"b2": {Host: "b", Incarnation: 0xb2},
@@ -71,7 +71,7 @@ func firstDifference(want, got string) string {
 func runScript(t *testing.T, script string) string {
 	t.Helper()
 	var out strings.Builder
-	c := New(Config{Guest: "g", Self: parties["a"]})
+	c := New(Config{Guest: "g", Self: processIDs["a"]})
 	for n, line := range strings.Split(strings.TrimRight(script, "\n"), "\n") {
 		if strings.HasPrefix(line, "    ") {
 			continue
@@ -136,11 +136,11 @@ func (w words) has(s string) bool {
 func (w words) text() string { return strings.Join(w.bare, " ") }
 
 func (w words) assignment() raftstate.Assignment {
-	a := raftstate.Assignment{Guest: "g", Term: raftstate.Term(w.num("term")), Mode: raftstate.Solo, Primary: parties["a"], Base: raftstate.Epoch(w.num("base"))}
+	a := raftstate.Assignment{Guest: "g", Term: raftstate.Term(w.num("term")), Mode: raftstate.Solo, Primary: processIDs["a"], Base: raftstate.Epoch(w.num("base"))}
 	if p, ok := w.keys["primary"]; ok {
-		a.Primary = parties[p]
+		a.Primary = processIDs[p]
 	}
-	a.Replica = parties[w.keys["replica"]]
+	a.Replica = processIDs[w.keys["replica"]]
 	switch {
 	case w.has("stopped"):
 		a.Mode = raftstate.Stopped
@@ -174,7 +174,7 @@ func parseEvent(f []string) (Event, error) {
 	case "retry":
 		return Retry{}, nil
 	case "stream-up":
-		return StreamUp{Stream: w.num("stream"), Party: parties[w.keys["party"]], Resumed: w.has("resumed"), Last: raftstate.Epoch(w.num("last")), Lacking: w.has("lacking")}, nil
+		return StreamUp{Stream: w.num("stream"), ProcessID: processIDs[w.keys["party"]], Resumed: w.has("resumed"), Last: raftstate.Epoch(w.num("last")), Lacking: w.has("lacking")}, nil
 	case "stream-down":
 		return StreamDown{Stream: w.num("stream"), Why: w.text()}, nil
 	case "captured":

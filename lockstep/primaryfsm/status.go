@@ -10,8 +10,8 @@ import (
 // Term returns the term of the latest applied assignment.
 func (c *Core) Term() raftstate.Term { return c.a.Term }
 
-// Tenure returns the term in which this process became primary.
-func (c *Core) Tenure() raftstate.Term { return c.since }
+// PrimaryTerm returns the term in which this process became primary.
+func (c *Core) PrimaryTerm() raftstate.Term { return c.since }
 
 // Assignment returns the latest applied assignment.
 func (c *Core) Assignment() raftstate.Assignment { return c.a }
@@ -108,8 +108,8 @@ func (c *Core) Blocked() bool {
 	return !c.begun || c.over || c.marker < c.since || c.doubtful() || c.killed != ""
 }
 
-// Entitled returns the only process that may be entitled to take over, or the zero Party.
-func (c *Core) Entitled() raftstate.Party { return c.entitled() }
+// Entitled returns the only process that may be entitled to take over, or the zero ProcessID.
+func (c *Core) Entitled() raftstate.ProcessID { return c.entitled() }
 
 // Steady reports whether the guest is protected or mirrored, with no failure, stop or switchover being decided.
 func (c *Core) Steady() bool {

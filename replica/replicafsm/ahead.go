@@ -21,7 +21,7 @@ func (c *Core) RefusesAhead(e Opened) string {
 		return fmt.Sprintf("this is %v", c.self)
 	case a.Mode != raftstate.Protected || a.Primary.Host == here || a.Replica.Host == here:
 		return "the guest is not protected by two other hosts"
-	case a.CurrentDisk.Host == here || slices.ContainsFunc(a.Unproven, func(u raftstate.Claim) bool { return u.Party.Host == here }):
+	case a.CurrentDisk.Host == here || slices.ContainsFunc(a.Unproven, func(u raftstate.Claim) bool { return u.ProcessID.Host == here }):
 		return "this host's disk may be the current one"
 	case c.state != Waiting || c.img.touched:
 		return "this process has held the guest's memory"

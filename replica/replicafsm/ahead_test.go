@@ -8,7 +8,7 @@ import (
 )
 
 func TestRefusesAhead(t *testing.T) {
-	a, b, c := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}, raftstate.Party{Host: "c", Incarnation: 1}
+	a, b, c := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}, raftstate.ProcessID{Host: "c", Incarnation: 1}
 	for name, test := range map[string]struct {
 		change func(*Core, *Opened)
 		want   string
@@ -22,7 +22,7 @@ func TestRefusesAhead(t *testing.T) {
 		"the guest is alone":          {func(c *Core, _ *Opened) { c.a.Mode = raftstate.Solo }, "two other hosts"},
 		"this host has the replica":   {func(c *Core, _ *Opened) { c.a.Replica.Host = "c" }, "two other hosts"},
 		"it has the current disk":     {func(c *Core, _ *Opened) { c.a.CurrentDisk.Host = "c" }, "current"},
-		"it may have a newer one":     {func(k *Core, _ *Opened) { k.a.Unproven = []raftstate.Claim{{Party: c}} }, "current"},
+		"it may have a newer one":     {func(k *Core, _ *Opened) { k.a.Unproven = []raftstate.Claim{{ProcessID: c}} }, "current"},
 		"an image that could resume":  {func(c *Core, _ *Opened) { c.img.touched = true }, "memory"},
 		"the process is about to end": {func(c *Core, _ *Opened) { c.state = Ended }, "memory"},
 	} {

@@ -31,8 +31,8 @@ type (
 		Conn    Conn
 		Host    string // the host named in the peer's certificate
 		Term    raftstate.Term
-		Primary raftstate.Party
-		Replica raftstate.Party
+		Primary raftstate.ProcessID
+		Replica raftstate.ProcessID
 		Resume  bool
 	}
 

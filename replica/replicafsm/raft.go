@@ -53,7 +53,7 @@ func (c *Core) applied(a raftstate.Assignment) []Action {
 // process, which was named primary but was replaced before it ran. Its host can disclaim it only after it has exited.
 func (c *Core) blocksStart() bool {
 	return c.a.Mode == raftstate.Solo && c.a.Primary != c.self && c.a.IsGone(c.a.Primary) &&
-		slices.ContainsFunc(c.a.Unproven, func(u raftstate.Claim) bool { return u.Party == c.self })
+		slices.ContainsFunc(c.a.Unproven, func(u raftstate.Claim) bool { return u.ProcessID == c.self })
 }
 
 func (c *Core) appliedStopped() []Action {

@@ -87,14 +87,14 @@ type world struct {
 	bFrom   raftstate.Epoch
 }
 
-var partyA, partyB = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+var processA, processB = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 
 func schedule(seed uint64, logf func(string, ...any)) (tally, error) {
 	if logf == nil {
 		logf = func(string, ...any) {}
 	}
-	w := &world{r: rand.New(rand.NewPCG(seed, 1)), log: logf, b: New("g", partyB)}
-	w.commit(raftstate.Assignment{Guest: "g", Term: 1, Mode: raftstate.Solo, Primary: partyA, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}})
+	w := &world{r: rand.New(rand.NewPCG(seed, 1)), log: logf, b: New("g", processB)}
+	w.commit(raftstate.Assignment{Guest: "g", Term: 1, Mode: raftstate.Solo, Primary: processA, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}})
 	w.a.next, w.a.running = 1, true
 	for i := 0; i < 400; i++ {
 		if err := w.step(); err != nil {
@@ -162,7 +162,7 @@ func (w *world) raft() {
 	case 1:
 		w.proposals = append(w.proposals[:i], w.proposals[i+1:]...)
 		if w.r.IntN(2) == 0 {
-			if c.By == partyB {
+			if c.By == processB {
 				w.answers = append(w.answers, Answered{ID: c.ID, Unknown: true})
 			}
 			return // lost
@@ -171,12 +171,12 @@ func (w *world) raft() {
 		w.proposals = append(w.proposals[:i], w.proposals[i+1:]...)
 	}
 	v := w.apply(c)
-	if c.By == partyB && w.r.IntN(3) > 0 {
+	if c.By == processB && w.r.IntN(3) > 0 {
 		w.answers = append(w.answers, Answered{ID: c.ID, Verdict: v})
 	}
 }
 
-// apply is the pact in small.
+// apply is the Raft state in small.
 func (w *world) apply(c raftstate.Command) raftstate.Verdict {
 	a := w.head()
 	v := raftstate.Verdict{Assignment: a}
@@ -194,10 +194,10 @@ func (w *world) apply(c raftstate.Command) raftstate.Verdict {
 		n.Mode, n.Replica, n.Base, n.BaseTerm = raftstate.Protected, c.Other, c.Epoch, a.Term
 	case raftstate.Promote:
 		ok = a.Mode == raftstate.Protected && c.By == a.Replica && c.Epoch >= a.Base
-		n.Mode, n.Primary, n.Replica, n.Base, n.BaseTerm = raftstate.Solo, c.By, raftstate.Party{}, c.Epoch, a.Term
+		n.Mode, n.Primary, n.Replica, n.Base, n.BaseTerm = raftstate.Solo, c.By, raftstate.ProcessID{}, c.Epoch, a.Term
 	case raftstate.GoSolo:
 		ok = c.By == a.Primary && a.Mode != raftstate.Stopped
-		n.Mode, n.Replica = raftstate.Solo, raftstate.Party{}
+		n.Mode, n.Replica = raftstate.Solo, raftstate.ProcessID{}
 	case raftstate.Switchover:
 		ok = a.Mode == raftstate.Protected && c.By == a.Primary
 		n.Primary, n.Replica, n.Base, n.BaseTerm = a.Replica, a.Primary, c.Epoch, a.Term
@@ -236,7 +236,7 @@ func (w *world) primary() {
 		return
 	}
 	propose := func(k raftstate.Kind, e raftstate.Epoch) {
-		c := raftstate.Command{Kind: k, Guest: "g", ID: fmt.Sprintf("a%d", w.r.Uint32()), Term: a.term, By: partyA, Other: partyB, Epoch: e}
+		c := raftstate.Command{Kind: k, Guest: "g", ID: fmt.Sprintf("a%d", w.r.Uint32()), Term: a.term, By: processA, Other: processB, Epoch: e}
 		a.asked = &c
 		w.log("A asks %s %d in term %d", k, e, a.term)
 		w.proposals = append(w.proposals, c)
@@ -254,7 +254,7 @@ func (w *world) primary() {
 		case a.conn == 0 && a.mode == raftstate.Solo && a.asked == nil:
 			w.conns++
 			a.conn, a.opened, a.acked, a.syncLeft, a.holding = w.conns, false, a.next-1, 1+w.r.IntN(3), false
-			w.toB = append(w.toB, Opened{Conn: a.conn, Host: "a", Term: a.term, Primary: partyA, Replica: partyB})
+			w.toB = append(w.toB, Opened{Conn: a.conn, Host: "a", Term: a.term, Primary: processA, Replica: processB})
 		case a.conn == 0 && a.mode == raftstate.Protected && a.asked == nil:
 			propose(raftstate.GoSolo, 0)
 		case a.switching && a.acked == a.next-1 && a.asked == nil:
@@ -292,7 +292,7 @@ func (w *world) primaryApplied(n raftstate.Assignment) error {
 		return nil
 	}
 	a.term, a.mode, a.asked = n.Term, n.Mode, nil
-	if n.Primary != partyA {
+	if n.Primary != processA {
 		a.running, a.switching = false, false
 		w.breakConn("loser")
 		return nil
@@ -483,7 +483,7 @@ func (w *world) asking(t raftstate.Term) bool {
 
 func (w *world) appliedPrimaryB(a raftstate.Assignment) bool {
 	for _, c := range w.committed[:w.appliedB] {
-		if c.Term == a.Term && c.Primary == partyB {
+		if c.Term == a.Term && c.Primary == processB {
 			return true
 		}
 	}

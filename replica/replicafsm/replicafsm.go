@@ -21,15 +21,15 @@ const (
 
 // image describes the copy of the guest in this process's memory.
 type image struct {
-	touched  bool            // the memory is no longer blank
-	from     raftstate.Party // the primary that it came from
-	since    raftstate.Term  // the term in which its stream began
-	acked    raftstate.Epoch // the latest acknowledged epoch; 0 if none
-	complete bool            // memory, machine state and disks are complete as of that epoch
-	noMemory bool            // qualifies complete: only the disks are
-	final    bool            // that epoch is the final one of a switchover in the current term
-	lost     bool            // some pages are unreadable, and the primary has not resent them yet
-	run      run             // the run from epoch acked; zero if none
+	touched  bool                // the memory is no longer blank
+	from     raftstate.ProcessID // the primary that it came from
+	since    raftstate.Term      // the term in which its stream began
+	acked    raftstate.Epoch     // the latest acknowledged epoch; 0 if none
+	complete bool                // memory, machine state and disks are complete as of that epoch
+	noMemory bool                // qualifies complete: only the disks are
+	final    bool                // that epoch is the final one of a switchover in the current term
+	lost     bool                // some pages are unreadable, and the primary has not resent them yet
+	run      run                 // the run from epoch acked; zero if none
 }
 
 // stream is the one connection from which epochs are accepted.
@@ -45,7 +45,7 @@ type stream struct {
 // Core is the state machine. The zero value is not usable; see New.
 type Core struct {
 	guest string
-	self  raftstate.Party
+	self  raftstate.ProcessID
 
 	state  State
 	a      raftstate.Assignment // the latest from the local Raft log
@@ -74,7 +74,7 @@ type Core struct {
 }
 
 // New returns the state machine of a fresh process: blank memory, no assignment known.
-func New(guest string, self raftstate.Party) *Core {
+func New(guest string, self raftstate.ProcessID) *Core {
 	return &Core{guest: guest, self: self, state: Waiting}
 }
 

@@ -65,7 +65,7 @@ func firstDifference(want, got string) string {
 // writes each command's actions, indented, with the state after it where it changed.
 func runScript(in string) (string, error) {
 	var out strings.Builder
-	c := New("g", party("b/2"))
+	c := New("g", processID("b/2"))
 	last := c.State()
 	s := bufio.NewScanner(strings.NewReader(in))
 	for n := 1; s.Scan(); n++ {
@@ -123,12 +123,12 @@ func parseEvent(f []string) (Event, error) {
 	case "again":
 		return Again{}, nil
 	case "opened":
-		e := Opened{Conn: conn, Term: raftstate.Term(num("term")), Primary: party("a/1"), Replica: party("b/2"), Resume: has("resume")}
+		e := Opened{Conn: conn, Term: raftstate.Term(num("term")), Primary: processID("a/1"), Replica: processID("b/2"), Resume: has("resume")}
 		if has("primary") {
-			e.Primary = party(args["primary"])
+			e.Primary = processID(args["primary"])
 		}
 		if has("replica") {
-			e.Replica = party(args["replica"])
+			e.Replica = processID(args["replica"])
 		}
 		e.Host = e.Primary.Host
 		if has("host") {
@@ -168,9 +168,9 @@ func parseEvent(f []string) (Event, error) {
 func assignment(args map[string]string, num func(string) uint64) raftstate.Assignment {
 	a := raftstate.Assignment{
 		Guest: "g", Term: raftstate.Term(num("term")), Mode: raftstate.Mode(args["mode"]),
-		Primary: party(args["primary"]), Replica: party(args["replica"]),
+		Primary: processID(args["primary"]), Replica: processID(args["replica"]),
 		Base: raftstate.Epoch(num("base")), BaseTerm: raftstate.Term(num("baseterm")),
-		Mirrored: args["mirrored"] != "", Restarted: raftstate.Term(num("restarted")), Tenure: raftstate.Term(num("restarted")),
+		Mirrored: args["mirrored"] != "", Restarted: raftstate.Term(num("restarted")), PrimaryTerm: raftstate.Term(num("restarted")),
 		Spec: raftstate.Spec{StartAfter: strings.Fields(args["after"]), RestartDelayMS: uint32(num("delay"))},
 	}
 	if host, term, ok := strings.Cut(args["disk"], ":"); ok {
@@ -178,25 +178,25 @@ func assignment(args map[string]string, num func(string) uint64) raftstate.Assig
 		a.CurrentDisk = raftstate.DiskCopy{Host: host, Term: raftstate.Term(n)}
 	}
 	if p, ok := args["writing"]; ok {
-		a.Suspended = raftstate.Suspension{Term: a.Term, Writing: []raftstate.Party{party(p)}}
+		a.Suspended = raftstate.Suspension{Term: a.Term, Writing: []raftstate.ProcessID{processID(p)}}
 	}
 	if p, ok := args["gone"]; ok {
-		a.Gone = []raftstate.Party{party(p)}
+		a.Gone = []raftstate.ProcessID{processID(p)}
 	}
 	if p, ok := args["unproven"]; ok {
-		a.Unproven = []raftstate.Claim{{Party: party(p), Term: 1}}
+		a.Unproven = []raftstate.Claim{{ProcessID: processID(p), Term: 1}}
 	}
 	return a
 }
 
-// party reads "a/1".
-func party(s string) raftstate.Party {
+// processID reads "a/1".
+func processID(s string) raftstate.ProcessID {
 	host, inc, ok := strings.Cut(s, "/")
 	if !ok {
-		return raftstate.Party{}
+		return raftstate.ProcessID{}
 	}
 	n, _ := strconv.ParseUint(inc, 10, 64)
-	return raftstate.Party{Host: host, Incarnation: raftstate.Incarnation(n)}
+	return raftstate.ProcessID{Host: host, Incarnation: raftstate.Incarnation(n)}
 }
 
 func describe(a Action) string {
@@ -220,4 +220,4 @@ func describe(a Action) string {
 	return strings.TrimSpace(name + " " + strings.NewReplacer(" Run:0", "", " Restart:false", "", " Reset:false", "").Replace(strings.Trim(s, "{}")))
 }
 
-func short(p raftstate.Party) string { return fmt.Sprintf("%s/%d", p.Host, p.Incarnation) }
+func short(p raftstate.ProcessID) string { return fmt.Sprintf("%s/%d", p.Host, p.Incarnation) }

@@ -157,7 +157,7 @@ func (m *mirror) epoch(e raftstate.Epoch, last bool) (writes []checkpoint.DiskWr
 }
 
 // TestMirror runs a guest's writes, discards and zeroed ranges, on several queues and over each other,
-// through the virtio disk, epochs, the journal and the twin's disk: the twin ends as the disk is, and after
+// through the virtio disk, epochs, the journal and the peer's disk: the peer ends as the disk is, and after
 // a loss of power at any moment it is as of an epoch.
 func TestMirror(t *testing.T) {
 	for seed := uint64(1); seed <= 4; seed++ {

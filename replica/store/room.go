@@ -15,9 +15,9 @@ var ErrNoRoom = errors.New("the guest's disk copy is out of disk space")
 const (
 	// roomEvery is how often a write that found no room is tried again.
 	roomEvery = 500 * time.Millisecond
-	// roomPatience is how long a replica waits for room before it takes no more epochs. Until then the journal takes them, as long
+	// diskFullTimeout is how long a replica waits for room before it takes no more epochs. Until then the journal takes them, as long
 	// as it can; a takeover would have to wait for the disks.
-	roomPatience = 5 * time.Second
+	diskFullTimeout = 5 * time.Second
 	// A replica that has run out of room accepts streams again roomAgainMin after there is room. That time doubles, up
 	// to roomAgainMax, each time that it runs out again within roomSteady, because filling it costs both hosts time.
 	roomAgainMin = time.Second
@@ -81,7 +81,7 @@ func (w *worker) awaitRoom(why error) error {
 	r.short = why
 	w.less.Broadcast()
 	w.mu.Unlock()
-	if w.hungry.Load() || time.Since(r.since) >= roomPatience {
+	if w.hungry.Load() || time.Since(r.since) >= diskFullTimeout {
 		w.refuseWhereShort()
 	}
 	select {

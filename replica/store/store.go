@@ -378,13 +378,13 @@ func (s *Store) overwrite(term raftstate.Term) error {
 	return s.w.discard()
 }
 
-// BeginJournal prepares for the writes of a twin that goes on from this host's own state, as after a
+// BeginJournal prepares for the writes of a peer that goes on from this host's own state, as after a
 // switchover: what this host wrote itself is made durable first.
 func (s *Store) BeginJournal() error {
 	s.w.setDirect(false)
 	s.own.Store(false)
-	s.record.Abandon() // the twin that was to adopt the new base is the primary now
-	// This happens before any write of the twin's, without making the twin wait. No epoch counts as durable until then.
+	s.record.Abandon() // the peer that was to adopt the new base is the primary now
+	// This happens before any write of the peer's, without making the peer wait. No epoch counts as durable until then.
 	s.w.mu.Lock()
 	s.w.pending++
 	s.w.mu.Unlock()

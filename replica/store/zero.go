@@ -10,7 +10,7 @@ import (
 // zeroStep is how much of a range is looked at, and written where it has to be, at a time, in bytes.
 const zeroStep = 256 << 10
 
-// zero makes a range zero: the way the twin did, or keeping its space, or by writing where this host's storage
+// zero makes a range zero: the way the peer did, or keeping its space, or by writing where this host's storage
 // can do neither. Then only what is not zero yet is written, and pause is called after each step. It returns how many
 // bytes were written.
 func zero(d file, w *checkpoint.DiskWrite, pause func() error) (int64, error) {

@@ -1,5 +1,5 @@
 // Package writeintent remembers, on each host that holds a guest's disks, which of their regions were written since
-// both copies last held the same. A host that comes back is then compared with its twin only there.
+// both copies last held the same. A host that comes back is then compared with its peer only there.
 //
 // A *base* is a random name for a content of all the guest's disks that both hosts have held. Each record speaks
 // of its own host's disks alone:

@@ -46,7 +46,7 @@ func TestGrow(t *testing.T) {
 	b.want(baseB, 0, 65*64)
 }
 
-// What was begun before a disk grows goes on: the twin may have adopted the new base already.
+// What was begun before a disk grows goes on: the peer may have adopted the new base already.
 func TestGrowKeepsTheNextBase(t *testing.T) {
 	b := newBed(t, RegionBytes)
 	b.begin(baseA)

@@ -201,7 +201,7 @@ func (p *pair) step() error {
 		return p.fill(p.rnd.IntN(3) > 0)
 	case n == 94: // the replica's host loses its power
 		return p.crash(1 - p.p)
-	case n == 95 && p.whole: // the primary's does, and the twin takes over
+	case n == 95 && p.whole: // the primary's does, and the peer takes over
 		return p.takeover()
 	case n == 96: // both do
 		for i := range p.hosts {
@@ -374,7 +374,7 @@ func (p *pair) switchover() error {
 			return err
 		}
 	}
-	for i := range p.flight { // the disk is drained, the twin issues them again
+	for i := range p.flight { // the disk is drained, the peer issues them again
 		if err := p.land(i); err != nil {
 			return err
 		}

@@ -157,7 +157,7 @@ func (r *Record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {
 		return &checkpoint.DiskChanges{Why: "the other copy has no record"}
 	case id == r.base:
 		set = r.marked
-	case id == r.next: // the twin has adopted it, and its answer was lost
+	case id == r.next: // the peer has adopted it, and its answer was lost
 		set = r.fresh
 	case r.base.IsZero():
 		return &checkpoint.DiskChanges{Why: r.why}

@@ -120,7 +120,7 @@ func TestRecord(t *testing.T) {
 	b.mark(0, 10*RegionBytes, 512) // under way, or written again
 	b.mark(0, RegionBytes, 512)
 	b.want(baseA, 0, 1, 10)
-	b.want(baseB, 0, 1, 10) // the twin may have it
+	b.want(baseB, 0, 1, 10) // the peer may have it
 	b.want(baseB, 1)
 	if err := b.Commit(baseB); err != nil {
 		t.Fatal(err)

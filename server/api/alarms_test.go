@@ -17,7 +17,7 @@ import (
 
 // What a fence agent has said may hold a password: only operators read it, in the alarm and in the sentence.
 func TestWhatAlarmsHide(t *testing.T) {
-	all := found(alarms.FenceFailed, clusterview.Picture{Hosts: map[string]peers.HostInfo{
+	all := found(alarms.FenceFailed, clusterview.ClusterView{Hosts: map[string]peers.HostInfo{
 		"a": {Fencing: &console.Fencing{Reports: []hostinfo.FenceReport{{Host: "b", Stage: string(hostinfo.FenceFailed), Detail: "login admin:secret refused"}}}},
 	}})
 	for role, sees := range map[auth.Role]bool{auth.Viewer: false, auth.Auditor: false, auth.Operator: true} {
@@ -34,6 +34,6 @@ func TestWhatAlarmsHide(t *testing.T) {
 }
 
 // found are the alarms of a code.
-func found(code string, f clusterview.Picture) []alarms.Alarm {
+func found(code string, f clusterview.ClusterView) []alarms.Alarm {
 	return slices.DeleteFunc(alarmrules.Find(&f), func(a alarms.Alarm) bool { return !strings.HasPrefix(a.Code, code) })
 }

@@ -75,7 +75,7 @@ func (g goal) reached(before, a raftstate.Assignment, elapsed time.Duration, sta
 	if done, err := guests.Switched(before, a); g == goalSwitched && (done || err != nil) {
 		return done, err
 	}
-	wanted, newPrimary := a.Desired == raftstate.DesiredRunning, a.Tenure > before.Tenure
+	wanted, newPrimary := a.Desired == raftstate.DesiredRunning, a.PrimaryTerm > before.PrimaryTerm
 	protected := a.Mode == raftstate.Protected && len(a.Gone) == 0
 	switch {
 	case g == goalRunning && (newPrimary && !wanted || a.Runs() && !a.IsGone(a.Primary) && (newPrimary || !health.IsDown(state()))),
@@ -102,7 +102,7 @@ func renewed(before, a raftstate.Assignment) bool {
 }
 
 func rebooted(before, a raftstate.Assignment) bool {
-	return !a.Reboot && a.Tenure > before.Tenure && a.Runs() && !a.IsGone(a.Primary)
+	return !a.Reboot && a.PrimaryTerm > before.PrimaryTerm && a.Runs() && !a.IsGone(a.Primary)
 }
 
 func supersededIf(superseded bool) error {

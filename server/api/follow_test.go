@@ -13,8 +13,8 @@ import (
 )
 
 func TestGoals(t *testing.T) {
-	guest := func(mode raftstate.Mode, desired raftstate.Desired, term, tenure raftstate.Term) raftstate.Assignment {
-		return raftstate.Assignment{Mode: mode, Desired: desired, Term: term, Tenure: tenure}
+	guest := func(mode raftstate.Mode, desired raftstate.Desired, term, primaryTerm raftstate.Term) raftstate.Assignment {
+		return raftstate.Assignment{Mode: mode, Desired: desired, Term: term, PrimaryTerm: primaryTerm}
 	}
 	const on, off = raftstate.DesiredRunning, raftstate.DesiredStopped
 	before := guest(raftstate.Protected, on, 2, 1)

@@ -118,6 +118,6 @@ func (s *Server) checkNew(r *http.Request, name string, spec *raftstate.Spec, st
 
 // planned is a guest as it would be after an order that is only tried, or as it was before it was deleted.
 func (s *Server) planned(a raftstate.Assignment) console.Guest {
-	g := s.d.PictureGuest(a, nil)
+	g := s.d.ViewGuest(a, nil)
 	return asGuest(&g)
 }

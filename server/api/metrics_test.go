@@ -34,7 +34,7 @@ import (
 // crowd is a cluster in which a number of guests run on the member that answers. Each metric has something to say about it.
 func crowd(guests int) view {
 	percent := 25.0
-	v := view{&overview.View{Picture: &clusterview.Picture{}}, &console.ClusterStatus{
+	v := view{&overview.View{ClusterView: &clusterview.ClusterView{}}, &console.ClusterStatus{
 		Host: "a", Role: "host", Version: "1.2", Cluster: "c", Leader: "w", RaftTerm: 7, RaftIndex: 1e6, Quorum: console.Quorum{Voters: 3, Reachable: 2, Healthy: true},
 		Members: []console.Member{
 			{Name: "a", Role: "host", State: "alive", FileSystems: []hostinfo.FileSystem{{Path: `/srv/"new"\disk`, TotalBytes: 100, FreeBytes: 40}}},
@@ -169,7 +169,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	// A cluster without guests, and of which nothing is known yet, has metrics too.
-	if text := expose(t, view{&overview.View{Picture: &clusterview.Picture{}}, &console.ClusterStatus{}}); !strings.Contains(text, "pollux_quorum_healthy 0\n") {
+	if text := expose(t, view{&overview.View{ClusterView: &clusterview.ClusterView{}}, &console.ClusterStatus{}}); !strings.Contains(text, "pollux_quorum_healthy 0\n") {
 		t.Error(text)
 	}
 }

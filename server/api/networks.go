@@ -18,10 +18,10 @@ func (s *Server) networks(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return networksOf(v.Picture), nil
+	return networksOf(v.ClusterView), nil
 }
 
-func networksOf(p *clusterview.Picture) []console.Network {
+func networksOf(p *clusterview.ClusterView) []console.Network {
 	all, guests, hosts := []console.Network{}, map[string][]string{}, map[string][]string{}
 	for i := range p.Guests {
 		g := &p.Guests[i]

@@ -18,7 +18,7 @@ func TestNetworks(t *testing.T) {
 	}
 	spec := raftstate.Spec{Hosts: []string{"b", "a", "silent"}, Nets: []raftstate.NetSpec{{Bridge: "lan", VLAN: 100}, {Bridge: "lan", VLAN: 20}, {Bridge: "dmz"}, {Bridge: "dmz"}}}
 	var got []string
-	for _, n := range networksOf(&clusterview.Picture{
+	for _, n := range networksOf(&clusterview.ClusterView{
 		Guests: []clusterview.Guest{{Assignment: raftstate.Assignment{Guest: "g", Spec: spec}}},
 		Hosts: map[string]peers.HostInfo{
 			"a": {Networks: map[string]diagnosis.Network{"lan/20": with("b", diagnosis.Reachable), "lan/100": with("b", diagnosis.MissingThere), "dmz": {State: fencing.Lost}}},

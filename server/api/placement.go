@@ -26,7 +26,7 @@ func (s *Server) planFor(r *http.Request, c scheduler.Settings) (*console.Placem
 	if err != nil {
 		return out, err
 	}
-	forecast, plan, err := s.d.Placer().Plan(v.Picture)
+	forecast, plan, err := s.d.Placer().Plan(v.ClusterView)
 	if err != nil {
 		return out, err
 	}

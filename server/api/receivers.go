@@ -17,14 +17,14 @@ import (
 
 // pageAddresses are those of the members' pages, that of this member first. Those of members that do not answer would lead nowhere.
 func (s *Server) pageAddresses() []string {
-	own := Door{Name: s.d.Name()}
+	own := Endpoint{Name: s.d.Name()}
 	if address := s.d.Config().PageAddress(); address != "" {
 		own.Address = reachable(address, s.d.Config().ClusterAddress)
 	}
-	return pagesOf(own, s.Doors(), s.overview.Alive())
+	return pagesOf(own, s.Endpoints(), s.overview.Alive())
 }
 
-func pagesOf(own Door, doors []Door, alive []string) (all []string) {
+func pagesOf(own Endpoint, doors []Endpoint, alive []string) (all []string) {
 	if own.Address != "" {
 		all = append(all, "https://"+own.Address)
 	}

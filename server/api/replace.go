@@ -49,7 +49,7 @@ func guestResource(command raftstate.Kind, document string, revision func(*conso
 		if document != "" {
 			c.watch(document, c.name)
 		}
-		g := asGuest(new(c.d.PictureGuest(c.before, nil)))
+		g := asGuest(new(c.d.ViewGuest(c.before, nil)))
 		s := state{revision: revision(&g)}
 		if kept != nil {
 			s.kept = kept(&g, request)

@@ -56,7 +56,7 @@ func restore(kind string) func(*call, *console.RestoreRequest, *console.DiskJobB
 		case q.As == name, kind == hostinfo.JobClone && q.As == "":
 			return nil, console.Errorf(console.CodeInvalid, "the new guest needs a name of its own")
 		}
-		return c.diskJob(out, guests.Wish{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Connected: q.Connected, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: diskjobs.Order{
+		return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Hosts: q.Hosts, Bridge: q.Bridge, Connected: q.Connected, DisksOnly: q.DisksOnly || q.Salvage, At: q.At, OtherGuest: q.OtherGuest, NoUndo: q.NoUndo, Order: diskjobs.Order{
 			Kind: kind, Guest: cmp.Or(q.As, name), Isolated: q.Isolated, Start: q.Start, Storage: q.Storage, Operator: q.Operator,
 			From: diskjobs.Origin{Guest: name, Directory: q.Directory, Backup: q.Backup, Snapshot: q.Snapshot, Point: q.Point, Salvage: q.Salvage},
 		}})
@@ -69,14 +69,14 @@ var CreateSnapshot = declare(Declaration{
 	Audit: logged("create", "began to create", "a snapshot[ {snapshot}] of {guest}", opinfo.Data),
 }, func(c *call, q *console.SnapshotRequest, out *console.DiskJobBegun) (action, error) {
 	keep := time.Duration(min(max(q.KeepSeconds, -1), diskjobs.MaxKeep.Seconds()+1) * float64(time.Second)) // what is out of bounds stays so
-	return c.diskJob(out, guests.Wish{Host: q.Host, Order: diskjobs.Order{
+	return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Order: diskjobs.Order{
 		Kind: hostinfo.JobSnapshot, Guest: c.name, From: diskjobs.Origin{Guest: c.name}, Snapshot: q.Snapshot, Note: q.Note, Keep: keep, NoFreeze: q.NoFreeze, Memory: q.Memory,
 		Operator: q.Operator,
 	}})
 })
 
 // diskJob plans a job. Its action begins it.
-func (c *call) diskJob(answer *console.DiskJobBegun, w guests.Wish) (action, error) {
+func (c *call) diskJob(answer *console.DiskJobBegun, w guests.RestoreOptions) (action, error) {
 	p, err := c.Restores.Plan(c.ctx, w)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 func (s *Server) seals(*http.Request) (any, error) { return s.sealed(), nil }
 
 func (s *Server) sealed() console.Seals {
-	held := s.d.Notary().Status()
+	held := s.d.Cosigner().Status()
 	all := console.Seals{Member: s.d.Name(), Logs: []console.SealedLog{}, Findings: []console.SealFinding{}}
 	for _, l := range held.Logs {
 		name := l.Head.Log
@@ -78,9 +78,11 @@ var AcceptLog = declare(Declaration{
 		return err
 	}
 	if q.DryRun { // other members can't be asked without accepting, so their findings are missing here
-		return nil, report(c.d.Notary().WouldAccept(c.ctx, q.Name))
+		return nil, report(c.d.Cosigner().WouldAccept(c.ctx, q.Name))
 	}
-	return func() error { return report(c.d.Notary().Accept(c.ctx, q.Name, q.Reason, operations.Name(q.Operator))) }, nil
+	return func() error {
+		return report(c.d.Cosigner().Accept(c.ctx, q.Name, q.Reason, operations.Name(q.Operator)))
+	}, nil
 })
 
 var ArchiveLogs = declare(Declaration{
@@ -89,7 +91,7 @@ var ArchiveLogs = declare(Declaration{
 	Audit: logged("archive", "archived", "the sealed logs", 0),
 }, func(c *call, q *console.ArchiveRequest, _ *struct{}) (action, error) {
 	return func() error {
-		contents, err := c.d.Notary().Export(c.ctx, q.For, operations.Name(q.Operator))
+		contents, err := c.d.Cosigner().Export(c.ctx, q.For, operations.Name(q.Operator))
 		c.response = page(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", c.op.stream.Media)
 			if err := contents.Write(taken{w, r}); err != nil {

@@ -77,7 +77,7 @@ func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 	if login := d.Config().Login; login.OIDC.Issuer != "" {
 		s.provider = sso.NewProvider(login.OIDC, fenceagent.ReadSecrets)
 	}
-	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().Fewer, d.Identity().Sign
+	s.guard.session, s.guard.fewer, s.seal = d.Users().Session, d.Node().PermissionsReduced, d.Identity().Sign
 	s.guard.requiresCode = d.Users().RequiresCode
 	s.overview = overview.New(d, log, s.pageAddresses)
 	s.latest, s.incidentLog = s.overview.Now, s.overview

@@ -25,8 +25,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// heardLately is for how long a request of a site speaks against its being off.
-const heardLately = 5 * time.Minute
+// heardRecently is for how long a request of a site speaks against its being off.
+const heardRecently = 5 * time.Minute
 
 func (s *Server) sites(*http.Request) (any, error) {
 	all := s.d.Guests().Sites.Status(time.Now())
@@ -135,7 +135,7 @@ var TakeOverSite = declare(Declaration{
 		return nil, console.Errorf(console.CodeRefused, "no copy has arrived from %s", t.Name)
 	case len(failures) == len(steps) && !q.DryRun: // a dry run lists them, with the age of each copy
 		return nil, console.Errorf(console.CodeRefused, "no guest can be failed over; %s", strings.Join(failures, "; "))
-	case since < heardLately:
+	case since < heardRecently:
 		c.warn(fmt.Sprintf("%s was still running %v ago: it contacted this site", t.Name, since.Round(time.Second)))
 	}
 	return func() error {
@@ -194,7 +194,7 @@ func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeo
 func (s *Server) planCopy(r *http.Request, q console.SiteTakeoverRequest, from diskjobs.Origin) (p guests.Plan, err error) {
 	if _, exists := s.d.Node().Guest(from.Guest); !exists {
 		order := diskjobs.Order{Kind: hostinfo.JobRestore, Guest: from.Guest, From: from, Start: true, Operator: q.Operator}
-		p, err = s.d.Guests().Restores.Plan(r.Context(), guests.Wish{Host: s.d.Name(), Connected: true, Order: order})
+		p, err = s.d.Guests().Restores.Plan(r.Context(), guests.RestoreOptions{Host: s.d.Name(), Connected: true, Order: order})
 	}
 	if err == nil && p.Spec == nil {
 		err = errors.New("a guest with this name already exists here, and is left unchanged")

@@ -52,7 +52,7 @@ func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string,
 	if a, _ := s.d.Node().Guest(name); a.Suspended.Stands() {
 		limit = imageWait(a)
 	} else if inTurn(ctx) && len(a.Spec.StartAfter) > 0 {
-		limit += supervisor.StartPatience
+		limit += supervisor.StartTimeout
 	}
 	if w.WaitSeconds > 0 {
 		limit = seconds(w.WaitSeconds)

@@ -35,14 +35,14 @@ func (s *Server) among(hosts map[string]peers.HostInfo, name string) (*console.G
 	if err != nil {
 		return nil, err
 	}
-	p := s.d.PictureGuest(a, hosts)
+	p := s.d.ViewGuest(a, hosts)
 	g := asGuest(&p)
 	g.Revisions = guestRevisions(&g)
 	return &g, nil
 }
 
 func (s *Server) guests(r *http.Request) (any, error) {
-	return asGuests(s.d.PictureGuests(s.hosts(r))), nil
+	return asGuests(s.d.ViewGuests(s.hosts(r))), nil
 }
 
 func asGuests(all []clusterview.Guest) []console.Guest {
@@ -70,11 +70,11 @@ func asGuest(p *clusterview.Guest) console.Guest {
 		g.OldCopies = append(g.OldCopies, console.OldCopy(o))
 	}
 	for _, o := range p.Processes {
-		if a.Runs() && o.Party == a.Primary && o.Status != nil {
+		if a.Runs() && o.ProcessID == a.Primary && o.Status != nil {
 			g.Addresses = o.Status.ValidAddresses(len(a.Spec.Nets))
 		}
 		g.Processes = append(g.Processes, console.Process{
-			Host: o.Host, Incarnation: fmt.Sprintf("%016x", uint64(o.Party.Incarnation)), PID: o.PID, Address: o.Address, Status: o.Status, Outdated: o.Outdated,
+			Host: o.Host, Incarnation: fmt.Sprintf("%016x", uint64(o.ProcessID.Incarnation)), PID: o.PID, Address: o.Address, Status: o.Status, Outdated: o.Outdated,
 		})
 	}
 	return g
@@ -103,7 +103,7 @@ func (s *Server) status(r *http.Request) (any, error) {
 }
 
 // asStatus is a picture as the API has it, without what follows from it.
-func (s *Server) asStatus(p *clusterview.Picture) *console.ClusterStatus {
+func (s *Server) asStatus(p *clusterview.ClusterView) *console.ClusterStatus {
 	q := p.Quorum
 	out := &console.ClusterStatus{
 		Host: p.Self, Role: string(s.d.Role()), Version: s.d.Version(), Cluster: s.d.ClusterID(),

@@ -50,7 +50,7 @@ func (s *Server) comesToRest(ctx context.Context, w console.Wait, before raftsta
 	for {
 		look, end := context.WithTimeout(ctx, startLook)
 		err := s.d.Guests().Control.Await(look, before.Guest, func(a raftstate.Assignment) bool {
-			return a.Tenure != before.Tenure || !a.Runs() && len(a.Suspended.Writing) == 0
+			return a.PrimaryTerm != before.PrimaryTerm || !a.Runs() && len(a.Suspended.Writing) == 0
 		})
 		end()
 		if err != nil && (ctx.Err() != nil || !errors.Is(err, errdefs.ErrTimeout)) {

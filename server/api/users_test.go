@@ -36,7 +36,7 @@ func TestAlarmsBeforeATokenEnds(t *testing.T) {
 		as("hurriedly", auth.Viewer):    "",
 		as("brief", auth.Administrator): "late soon hurried",
 	} {
-		got := sentences(heard(caller, found("token-", clusterview.Picture{Users: users, Now: now})))
+		got := sentences(heard(caller, found("token-", clusterview.ClusterView{Users: users, Now: now})))
 		if len(got) != len(strings.Fields(want)) {
 			t.Errorf("%v gets %q", caller.Context().Value(callerKey{}), got)
 		}

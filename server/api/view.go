@@ -67,7 +67,7 @@ func (s *Server) hosts(r *http.Request) map[string]peers.HostInfo {
 
 // told is a view as the API says it.
 func (s *Server) told(v *overview.View) view {
-	status := s.asStatus(v.Picture)
+	status := s.asStatus(v.ClusterView)
 	status.Alarms, status.Troubles = sentences(v.Alarms), sentences(alarmrules.Hosts(v.Hosts))
 	status.Sentence, status.AtRisk = v.Readiness.Sentence, v.Readiness.AtRisk
 	if f := v.Forecast; f != nil {

@@ -28,12 +28,12 @@ func BenchmarkLook(b *testing.B) {
 	for i := range 1000 {
 		a := raftstate.Assignment{
 			Guest: fmt.Sprintf("guest%d", i), Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Term: 2, Spec: raftstate.Spec{Hosts: []string{"a", "b"}},
-			Primary: raftstate.Party{Host: "a", Incarnation: raftstate.Incarnation(i + 1)}, Replica: raftstate.Party{Host: "b", Incarnation: raftstate.Incarnation(i + 1)},
+			Primary: raftstate.ProcessID{Host: "a", Incarnation: raftstate.Incarnation(i + 1)}, Replica: raftstate.ProcessID{Host: "b", Incarnation: raftstate.Incarnation(i + 1)},
 		}
 		all = append(all, a)
-		for _, p := range a.Parties() {
+		for _, p := range a.ProcessIDs() {
 			h := hosts[p.Host]
-			h.Processes = append(h.Processes, peers.ProcessInfo{Guest: a.Guest, Party: p, Status: &ipc.Status{Guest: a.Guest, Party: p, Term: 2, Mode: "protected"}})
+			h.Processes = append(h.Processes, peers.ProcessInfo{Guest: a.Guest, ProcessID: p, Status: &ipc.Status{Guest: a.Guest, ProcessID: p, Term: 2, Mode: "protected"}})
 			hosts[p.Host] = h
 		}
 	}
@@ -44,14 +44,14 @@ func BenchmarkLook(b *testing.B) {
 				continue // as if it were silent
 			}
 			h := f.Hosts[p.Host]
-			h.Processes = append(h.Processes, health.Process{Party: p.Party, Status: p.Status})
+			h.Processes = append(h.Processes, health.Process{ProcessID: p.ProcessID, Status: p.Status})
 			f.Hosts[p.Host] = h
 		}
 		return health.Judge(f)
 	}
 	for b.Loop() {
 		told := clusterview.Sort(hosts)
-		p := clusterview.Picture{Hosts: hosts, Quorum: clusterview.Quorum{Voters: 3, Tolerates: 1, Healthy: true}}
+		p := clusterview.ClusterView{Hosts: hosts, Quorum: clusterview.Quorum{Voters: 3, Tolerates: 1, Healthy: true}}
 		for _, a := range all {
 			g := told.Guest(a, health.Health{})
 			g.Health = judge(a, g)

@@ -128,7 +128,7 @@ var seen = map[string]string{
 		raftstate.NetSpec: Bridge MAC Model
 		raftstate.NICChange: MAC Model
 		raftstate.Out: By Host Kind Reason
-		raftstate.Party: Host
+		raftstate.ProcessID: Host
 		raftstate.Spec: Clock Firmware Hosts Initrd Kernel Mode OnPanic OnPoweroff StartAfter
 		raftstate.Restored: ID
 		ipc.BackupOutcome: Error Note Path

@@ -28,20 +28,20 @@ type Lag struct {
 	Error  string    `json:"error"`
 }
 
-// couriers are those of this member.
-type couriers struct {
+// forwarders are those of this member.
+type forwarders struct {
 	mu      sync.Mutex
-	all     map[string]*courier // by the collector's name
-	lagging map[string]bool     // as the event log has it
+	all     map[string]*forwarder // by the collector's name
+	lagging map[string]bool       // as the event log has it
 	sharing bool
 }
 
 // forward has this member's events go to the collectors, and the others know where that takes too long.
-func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.WaitGroup) {
-	cs := &d.couriers
+func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.WaitGroup) {
+	cs := &d.forwarders
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	maps.DeleteFunc(cs.all, func(name string, c *courier) bool {
+	maps.DeleteFunc(cs.all, func(name string, c *forwarder) bool {
 		gone := !slices.ContainsFunc(collectors, func(e Entry) bool { return e.Name == name })
 		if gone {
 			c.cancel()
@@ -50,7 +50,7 @@ func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.Wait
 		return gone
 	})
 	wanted := map[string]*Lag{} // by the document's name; nil: there should be none
-	for _, doc := range d.Board.Documents(lagKind) {
+	for _, doc := range d.DocumentStore.Documents(lagKind) {
 		if strings.HasPrefix(doc.Name, d.Member+" ") {
 			wanted[doc.Name] = nil
 		}
@@ -58,7 +58,7 @@ func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.Wait
 	for _, e := range collectors {
 		c := cs.all[e.Name]
 		if c == nil {
-			c = &courier{desk: d, name: e.Name}
+			c = &forwarder{notifier: d, name: e.Name}
 			cs.all[e.Name] = c
 		}
 		p, doc := c.now(), d.Member+" "+e.Name
@@ -66,7 +66,7 @@ func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.Wait
 		switch _, shared := wanted[doc]; {
 		case lag != nil && !shared:
 			wanted[doc] = lag
-		case lag != nil, p.Tried.IsZero(): // the board is right, or nobody knows better yet
+		case lag != nil, p.Tried.IsZero(): // the document store is right, or nobody knows better yet
 			delete(wanted, doc)
 		}
 		if (lag != nil) != cs.lagging[e.Name] {
@@ -85,14 +85,14 @@ func (d *Desk) forward(ctx context.Context, collectors []Entry, under *sync.Wait
 	}
 }
 
-func (d *Desk) lagOf(p Progress) *Lag {
+func (d *Notifier) lagOf(p Progress) *Lag {
 	if p.Since.IsZero() || time.Since(p.Since) < d.Patience {
 		return nil
 	}
 	return &Lag{d.Member, p.Since.UTC(), textfmt.Short(cmp.Or(p.Error, "it accepts them too slowly"), 1000)}
 }
 
-func (d *Desk) shareLags(ctx context.Context, wanted map[string]*Lag) {
+func (d *Notifier) shareLags(ctx context.Context, wanted map[string]*Lag) {
 	ctx, cancel := context.WithTimeout(ctx, shareTime)
 	defer cancel()
 	for name, lag := range wanted {
@@ -100,34 +100,34 @@ func (d *Desk) shareLags(ctx context.Context, wanted map[string]*Lag) {
 		if lag != nil {
 			body = lag
 		}
-		if err := d.Board.Post(ctx, d.Board.Document(lagKind, name), body, ""); err != nil {
+		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(lagKind, name), body, ""); err != nil {
 			d.Log.Info("share whether a collector lags", zap.String("document", name), zap.Error(err))
 		}
 	}
-	d.couriers.mu.Lock()
-	defer d.couriers.mu.Unlock()
-	d.couriers.sharing = false
+	d.forwarders.mu.Lock()
+	defer d.forwarders.mu.Unlock()
+	d.forwarders.sharing = false
 }
 
 // Progress is how this member is doing with each collector.
-func (d *Desk) Progress() map[string]Progress {
-	d.couriers.mu.Lock()
-	defer d.couriers.mu.Unlock()
+func (d *Notifier) Progress() map[string]Progress {
+	d.forwarders.mu.Lock()
+	defer d.forwarders.mu.Unlock()
 	all := map[string]Progress{}
-	for name, c := range d.couriers.all {
+	for name, c := range d.forwarders.all {
 		all[name] = c.now()
 	}
 	return all
 }
 
 // Lags are those of a collector, the longest first. A member that is away has an alarm of its own.
-func (d *Desk) Lags(collector string) (all []Lag) {
+func (d *Notifier) Lags(collector string) (all []Lag) {
 	own := d.Progress()[collector]
 	for _, member := range d.Alive() {
 		var l Lag
 		if lag := d.lagOf(own); member == d.Member && lag != nil {
 			all = append(all, *lag)
-		} else if (member != d.Member || own.Tried.IsZero()) && json.Unmarshal(d.Board.Document(lagKind, member+" "+collector).Body, &l) == nil {
+		} else if (member != d.Member || own.Tried.IsZero()) && json.Unmarshal(d.DocumentStore.Document(lagKind, member+" "+collector).Body, &l) == nil {
 			all = append(all, l)
 		}
 	}
@@ -136,7 +136,7 @@ func (d *Desk) Lags(collector string) (all []Lag) {
 }
 
 // lagAlarm says that a collector lacks events, if it does.
-func (d *Desk) lagAlarm(collector string) []alarms.Alarm {
+func (d *Notifier) lagAlarm(collector string) []alarms.Alarm {
 	lags := d.Lags(collector)
 	if len(lags) == 0 {
 		return nil

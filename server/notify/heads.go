@@ -34,14 +34,14 @@ type errand struct {
 }
 
 // RunHeads sends the heads once a day to the receivers that want them, until ctx ends.
-func (d *Desk) RunHeads(ctx context.Context, h Heads) {
+func (d *Notifier) RunHeads(ctx context.Context, h Heads) {
 	errands := map[string]*errand{}
 	for throttle.Sleep(ctx, lookEvery) {
 		errands = d.sendHeads(ctx, h, errands, time.Now())
 	}
 }
 
-func (d *Desk) sendHeads(ctx context.Context, h Heads, before map[string]*errand, now time.Time) map[string]*errand {
+func (d *Notifier) sendHeads(ctx context.Context, h Heads, before map[string]*errand, now time.Time) map[string]*errand {
 	errands := map[string]*errand{}
 	for _, r := range d.Receivers() {
 		if !r.Heads {

@@ -14,7 +14,7 @@ import (
 // Heads leave once a day, also over restarts, and soon again after a failure.
 func TestHeadsLeaveOnceADay(t *testing.T) {
 	h := openHall()
-	d := h.desk("a")
+	d := h.notifier("a")
 	wants := receiver("auditor")
 	wants.Heads = true
 	if err := errors.Join(d.Add(t.Context(), wants, false, ""), d.Add(t.Context(), receiver("night"), false, "")); err != nil {

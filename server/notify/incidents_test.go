@@ -34,7 +34,7 @@ func withReceiver(t *testing.T, change func(*alert.Receiver), test func(t *testi
 		if change != nil {
 			change(&r)
 		}
-		if err := h.desk("a").Add(t.Context(), r, false, "op"); err != nil {
+		if err := h.notifier("a").Add(t.Context(), r, false, "op"); err != nil {
 			t.Fatal(err)
 		}
 		test(t, h, end)

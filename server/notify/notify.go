@@ -29,7 +29,7 @@ const (
 )
 
 // Run looks at the alarms until ctx ends, and has receivers told. look returns all alarms that there are now.
-func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Alarm, error)) {
+func (d *Notifier) Run(ctx context.Context, look func(context.Context) ([]alarms.Alarm, error)) {
 	var under sync.WaitGroup
 	defer under.Wait()
 	for throttle.Sleep(ctx, lookEvery) {
@@ -43,7 +43,7 @@ func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Ala
 		}
 		d.forward(ctx, collectors, &under)
 		if len(receivers) == 0 {
-			d.watch, d.clerks = alertpolicy.Watch{}, map[string]*clerk{}
+			d.watch, d.clerks = alertpolicy.Watch{}, map[string]*sender{}
 			continue
 		}
 		all, err := look(ctx)
@@ -56,11 +56,11 @@ func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Ala
 		if d.Incidents != nil {
 			d.watch.LookIncidents(now, d.Incidents(ctx))
 		}
-		clerks := map[string]*clerk{}
+		clerks := map[string]*sender{}
 		for _, e := range receivers {
 			c := d.clerks[e.Name]
 			if c == nil || c.version != e.version {
-				c = &clerk{desk: d, receiver: e.Receiver, version: e.version}
+				c = &sender{notifier: d, receiver: e.Receiver, version: e.version}
 			}
 			clerks[e.Name] = c
 			c.step(ctx, now, &under)
@@ -70,7 +70,7 @@ func (d *Desk) Run(ctx context.Context, look func(context.Context) ([]alarms.Ala
 }
 
 // line are the members that take turns with a receiver.
-func (d *Desk) line(r alertpolicy.Record) []string {
+func (d *Notifier) line(r alertpolicy.Record) []string {
 	if d.Overseers == nil {
 		return d.Alive()
 	}
@@ -78,7 +78,7 @@ func (d *Desk) line(r alertpolicy.Record) []string {
 }
 
 // onDuty says whether this member is one of them. To look at the alarms it has to ask all others.
-func (d *Desk) onDuty(e Entry) bool {
+func (d *Notifier) onDuty(e Entry) bool {
 	if c := d.clerks[e.Name]; c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -86,21 +86,21 @@ func (d *Desk) onDuty(e Entry) bool {
 			return true
 		}
 	}
-	return slices.Contains(d.line(readRecord(d.Board.Document(recordKind, e.Name), e.version)), d.Member)
+	return slices.Contains(d.line(readRecord(d.DocumentStore.Document(recordKind, e.Name), e.version)), d.Member)
 }
 
-// clerk sees to one receiver on this member.
-type clerk struct {
-	desk     *Desk
+// sender sees to one receiver on this member.
+type sender struct {
+	notifier *Notifier
 	receiver alert.Receiver
 	version  uint64
 
 	mu sync.Mutex // below is what goroutines that send and share change
-	// known is the record as the board has it, and mine with what this member has done since.
+	// known is the record as the document store has it, and mine with what this member has done since.
 	known, mine alertpolicy.Record
 	posted      alertpolicy.Record // what was shared last
 	seen        uint64             // version of the document that known is from
-	changed     bool               // mine has what the board has not
+	changed     bool               // mine has what the document store has not
 	sending     bool
 	sharing     bool
 	shared      time.Time            // the last attempt
@@ -108,10 +108,10 @@ type clerk struct {
 	beat        time.Time            // the last heartbeat
 }
 
-func (c *clerk) step(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+func (c *sender) step(ctx context.Context, now time.Time, under *sync.WaitGroup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	doc := c.desk.Board.Document(recordKind, c.receiver.Name)
+	doc := c.notifier.DocumentStore.Document(recordKind, c.receiver.Name)
 	c.learn(doc)
 	if !c.sending {
 		c.tell(ctx, now, under)
@@ -122,7 +122,7 @@ func (c *clerk) step(ctx context.Context, now time.Time, under *sync.WaitGroup) 
 }
 
 // learn takes in what others have done; mu is held.
-func (c *clerk) learn(doc docstore.Document) {
+func (c *sender) learn(doc docstore.Document) {
 	if doc.Version == c.seen && c.mine.For == c.version {
 		return
 	}
@@ -131,7 +131,7 @@ func (c *clerk) learn(doc docstore.Document) {
 	case c.mine.For != c.version:
 		c.mine = theirs
 	case err == nil && bytes.Equal(b, doc.Body):
-		theirs = c.posted // which knows more than has room on the board
+		theirs = c.posted // which knows more than has room in the document store
 		b, err = json.Marshal(c.mine)
 		c.changed = err != nil || !bytes.Equal(b, doc.Body)
 	case c.changed:
@@ -145,8 +145,8 @@ func (c *clerk) learn(doc docstore.Document) {
 }
 
 // tell sends what there is to tell, if it is this member's turn; mu is held.
-func (c *clerk) tell(ctx context.Context, now time.Time, under *sync.WaitGroup) {
-	d, next, to := c.desk, c.mine, c.receiver
+func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup) {
+	d, next, to := c.notifier, c.mine, c.receiver
 	var message alertpolicy.Message
 	var again []int // addresses that have not got what the others have; nil: the message is for all
 	if c.receiver.Kind == alert.Heartbeat {
@@ -230,7 +230,7 @@ func misses(err error, places []int) (all []alertpolicy.Miss) {
 }
 
 // waits says for how long something of a message has waited to be told; mu is held. What others have told meanwhile is in it no more.
-func (c *clerk) waits(now time.Time, m alertpolicy.Message) (longest time.Duration) {
+func (c *sender) waits(now time.Time, m alertpolicy.Message) (longest time.Duration) {
 	due := map[string]time.Time{}
 	since := func(what string) {
 		at, known := c.due[what]
@@ -252,14 +252,14 @@ func (c *clerk) waits(now time.Time, m alertpolicy.Message) (longest time.Durati
 	return longest
 }
 
-func (c *clerk) wishes(now time.Time) alertpolicy.Wishes {
+func (c *sender) wishes(now time.Time) alertpolicy.Subscription {
 	hours, err := c.receiver.Schedule()
-	return alertpolicy.Wishes{
+	return alertpolicy.Subscription{
 		Wants: func(a *alarms.Alarm) bool {
 			return c.receiver.Wants(a) && (a.Code != alarms.ReceiverLost || a.Subject != c.receiver.Name)
 		},
 		Open: err != nil || hours.Open(now), After: time.Duration(c.receiver.AfterSeconds) * time.Second, Remind: c.receiver.Reminder(),
-		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.desk.Board.Document(ReceiverKind, c.receiver.Name).AtUnix, 0),
+		AtOnce: !c.receiver.ForPeople(), Created: time.Unix(c.notifier.DocumentStore.Document(ReceiverKind, c.receiver.Name).AtUnix, 0),
 		Incident: func(i incident.Incident) (alarms.Alarm, bool) {
 			concerned := true
 			if len(c.receiver.Guests) > 0 {
@@ -272,8 +272,8 @@ func (c *clerk) wishes(now time.Time) alertpolicy.Wishes {
 }
 
 // done notes what has become of a letter; mu is held. again says that it was for addresses that had not got what the others have.
-func (c *clerk) done(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
-	d, at := c.desk, l.At.Unix()
+func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
+	d, at := c.notifier, l.At.Unix()
 	detail := map[string]any{"receiver": c.receiver.Name, "kind": string(c.receiver.Kind)}
 	_, wasFailing := c.mine.Failures[d.Member]
 	_, arrived := deliver.Missed(err)
@@ -322,19 +322,19 @@ func ids(all []alarms.Alarm) []string {
 }
 
 // share has the other members know; mu is held.
-func (c *clerk) share(ctx context.Context, now time.Time, doc docstore.Document, under *sync.WaitGroup) {
+func (c *sender) share(ctx context.Context, now time.Time, doc docstore.Document, under *sync.WaitGroup) {
 	c.sharing, c.shared = true, now
 	mine := c.mine
 	c.posted = mine
 	under.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, shareTime)
 		defer cancel()
-		err := c.desk.Board.Post(ctx, doc, mine, "")
+		err := c.notifier.DocumentStore.Post(ctx, doc, mine, "")
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.sharing = false
 		if err != nil {
-			c.desk.Log.Info("share a receiver's delivery state", zap.String("receiver", c.receiver.Name), zap.Error(err))
+			c.notifier.Log.Info("share a receiver's delivery state", zap.String("receiver", c.receiver.Name), zap.Error(err))
 		}
 	})
 }

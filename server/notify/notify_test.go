@@ -25,7 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/deliver"
 )
 
-// hall is a cluster as its desks see it: one board, some alarms, and what has arrived at receivers.
+// hall is a cluster as its desks see it: one document store, some alarms, and what has arrived at receivers.
 type hall struct {
 	mu        sync.Mutex
 	table     docstore.Table
@@ -42,7 +42,7 @@ type hall struct {
 	send      func(context.Context, alert.Receiver, deliver.Letter) error // nil: to arrived
 }
 
-// seat is the board as one member has it. One that is cut off goes on with what it knew.
+// seat is the document store as one member has it. One that is cut off goes on with what it knew.
 type seat struct {
 	*hall
 	member string
@@ -100,10 +100,10 @@ func openHall() *hall {
 
 var all = []string{"a", "b", "w"}
 
-// desk is the one of a member. w leads where it can.
-func (h *hall) desk(member string) *Desk {
-	return New(Parts{
-		Member: member, Cluster: "c", Board: seat{h, member, &docstore.Table{}}, Log: zap.NewNop(), Pages: func() []string { return nil },
+// notifier is the one of a member. w leads where it can.
+func (h *hall) notifier(member string) *Notifier {
+	return New(Deps{
+		Member: member, Cluster: "c", DocumentStore: seat{h, member, &docstore.Table{}}, Log: zap.NewNop(), Pages: func() []string { return nil },
 		Alive: func() (alive []string) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -157,7 +157,7 @@ func (h *hall) begin(t *testing.T) (end func(member string)) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			h.desk(m).Run(ctx, func(context.Context) (list []alarms.Alarm, err error) {
+			h.notifier(m).Run(ctx, func(context.Context) (list []alarms.Alarm, err error) {
 				h.mu.Lock()
 				defer h.mu.Unlock()
 				for _, a := range h.alarms {
@@ -225,7 +225,7 @@ func TestOneTells(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		end := h.begin(t)
-		if err := h.desk("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
+		if err := h.notifier("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
 			t.Fatal(err)
 		}
 		h.raise("x", "y")
@@ -244,10 +244,10 @@ func TestOneTells(t *testing.T) {
 		h.clear("y", "z")
 		time.Sleep(5 * time.Minute)
 		h.expect(t, "a has no route to the receiver", "b night over:y over:z")
-		if got := h.desk("b").Receivers()[0].Record; got.By != "b" || !strings.Contains(got.Failures["a"].Text, "no route") {
+		if got := h.notifier("b").Receivers()[0].Record; got.By != "b" || !strings.Contains(got.Failures["a"].Text, "no route") {
 			t.Errorf("the record is %+v", got)
 		}
-		if got := h.desk("b").Alarms(); len(got) != 0 {
+		if got := h.notifier("b").Alarms(); len(got) != 0 {
 			t.Errorf("an alarm although b reaches the receiver: %+v", got)
 		}
 	})
@@ -258,7 +258,7 @@ func TestOneTellsMoreMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
-		if err := h.desk("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
+		if err := h.notifier("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
 			t.Fatal(err)
 		}
 		h.set(func() { h.slow["w"] = 25 * time.Second })
@@ -284,7 +284,7 @@ func TestWithoutAMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
-		if err := h.desk("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
+		if err := h.notifier("a").Add(t.Context(), receiver("night"), false, "op"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -311,13 +311,13 @@ func TestNobodyReachesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
-		d := h.desk("a")
+		d := h.notifier("a")
 		if err := d.Add(t.Context(), receiver("night"), false, "op"); err != nil {
 			t.Fatal(err)
 		}
 		h.set(func() { h.lame["a"], h.lame["b"], h.lame["w"] = true, true, true })
 		h.raise("x")
-		time.Sleep(6*time.Hour + lookEvery/2) // between two ticks, so that no desk sends during the next steps
+		time.Sleep(6*time.Hour + lookEvery/2) // between two ticks, so that no notifier sends during the next steps
 		if got := d.Alarms(); len(got) != 1 || got[0].Subject != "night" || !strings.Contains(got[0].Detail, "no route") {
 			t.Errorf("the alarms are %+v", got)
 		}
@@ -346,7 +346,7 @@ func TestNobodyReachesIt(t *testing.T) {
 	})
 }
 
-// Programs hear of each alarm at once, and the board still changes at most once a minute.
+// Programs hear of each alarm at once, and the document store still changes at most once a minute.
 func TestProgramsAndTheBoard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
@@ -354,7 +354,7 @@ func TestProgramsAndTheBoard(t *testing.T) {
 		r := alert.Receiver{Settings: alert.Settings{Name: "siem", Kind: alert.Syslog, Server: "log.example"}}
 		r.Complete()
 		beat := alert.Receiver{Settings: alert.Settings{Name: "beat", Kind: alert.Heartbeat}, Secrets: alert.Secrets{URL: "https://beat.example/x"}}
-		if err := errors.Join(h.desk("a").Add(t.Context(), r, false, "op"), h.desk("a").Add(t.Context(), beat, false, "op")); err != nil {
+		if err := errors.Join(h.notifier("a").Add(t.Context(), r, false, "op"), h.notifier("a").Add(t.Context(), beat, false, "op")); err != nil {
 			t.Fatal(err)
 		}
 		before := h.posts
@@ -384,7 +384,7 @@ func TestReceiversChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := openHall()
 		h.begin(t)
-		d := h.desk("b")
+		d := h.notifier("b")
 		if err := d.Add(t.Context(), receiver("night"), false, "op"); err != nil {
 			t.Fatal(err)
 		}
@@ -411,11 +411,11 @@ func TestReceiversChange(t *testing.T) {
 	})
 }
 
-// Each part may be as long as it is, and all together have no room on the board. That is said before the order is noted.
+// Each part may be as long as it is, and all together have no room in the document store. That is said before the order is noted.
 func TestAReceiverThatIsTooLong(t *testing.T) {
 	r := alert.Receiver{Settings: alert.Settings{Name: "chat", Kind: alert.Webhook, Format: alert.Template, Template: `{"text":"` + strings.Repeat("<", 4000) + `"}`}, Secrets: alert.Secrets{URL: "https://chat.example/x"}}
 	r.Complete()
-	d := openHall().desk("a")
+	d := openHall().notifier("a")
 	d.Order = func(context.Context, string, string, map[string]any) error {
 		t.Error("it was ordered")
 		return nil
@@ -484,7 +484,7 @@ func (o *office) tell(t *testing.T, h *hall, to ...string) {
 	for _, name := range to {
 		r.To = append(r.To, name+"@hospital.example")
 	}
-	if err := h.desk("a").Add(t.Context(), r, false, "op"); err != nil {
+	if err := h.notifier("a").Add(t.Context(), r, false, "op"); err != nil {
 		t.Fatal(err)
 	}
 	h.raise("x")
@@ -512,7 +512,7 @@ func TestAnAddressIsToldLater(t *testing.T) {
 		if want := map[string]int{"ann": 1, "bob": 1}; !maps.Equal(o.taken, want) {
 			t.Errorf("mails were taken for %v, want %v", o.taken, want)
 		}
-		if got := h.desk("b").Alarms(); len(got) != 1 || got[0].Subject == "night" || !strings.Contains(got[0].Text, "1 of the 3 addresses") || !strings.Contains(got[0].Detail, "gone@") {
+		if got := h.notifier("b").Alarms(); len(got) != 1 || got[0].Subject == "night" || !strings.Contains(got[0].Text, "1 of the 3 addresses") || !strings.Contains(got[0].Detail, "gone@") {
 			t.Errorf("the alarms are %+v", got)
 		}
 	})

@@ -1,7 +1,7 @@
-// Package notify has a member tell receivers of alarms. It keeps the receivers on the board, looks at the alarms again and again, and sends what
+// Package notify has a member tell receivers of alarms. It keeps the receivers in the document store, looks at the alarms again and again, and sends what
 // server/notify/alertpolicy has decided.
 //
-// Invariants. Every member looks, and one sends; the others do so after it. What was sent is on the board, at most once a minute for each
+// Invariants. Every member looks, and one sends; the others do so after it. What was sent is in the document store, at most once a minute for each
 // receiver, so that another member can go on. Without a majority a member goes on by itself, and tells the others later.
 //
 // Collectors are different: each member sends its own event log, at least once and in order (courier.go).
@@ -28,7 +28,7 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/eventformat"
 )
 
-// Kinds of documents of the board.
+// Kinds of replicated documents.
 const (
 	ReceiverKind = "alert-receiver"
 	recordKind   = "alert-record"
@@ -37,18 +37,18 @@ const (
 // receiversMax bounds the receivers of a cluster.
 const receiversMax = 50
 
-// Board is where members share documents, as consensus.Node has it.
-type Board interface {
+// DocumentStore is where members share documents, as consensus.Node has it.
+type DocumentStore interface {
 	Document(kind, name string) docstore.Document
 	Documents(kind string) []docstore.Document
 	Post(ctx context.Context, old docstore.Document, body any, by string) error
 }
 
-// Parts are what a desk works with.
-type Parts struct {
-	Member  string // this one
-	Cluster string // its id
-	Board   Board
+// Deps are what a notifier works with.
+type Deps struct {
+	Member        string // this one
+	Cluster       string // its id
+	DocumentStore DocumentStore
 	// Alive are the members that this one sees, itself included, and Leader the one that leads; empty: none is known.
 	Alive  func() []string
 	Leader func() string
@@ -60,7 +60,7 @@ type Parts struct {
 	Now func() string
 	// Incidents returns all incidents, newest first. It may be left out.
 	Incidents func(context.Context) []incident.Incident
-	// Order writes an operator's order into the event log before it is carried out, and Note what the desk itself has done.
+	// Order writes an operator's order into the event log before it is carried out, and Note what the notifier itself has done.
 	Order func(ctx context.Context, operator, what string, detail map[string]any) error
 	Note  func(detail map[string]any)
 	Log   *zap.Logger
@@ -76,24 +76,24 @@ type Parts struct {
 	SendEvents func(context.Context, alert.Receiver, []eventformat.Event) (arrived int, err error)
 }
 
-// Desk tells receivers of alarms.
-type Desk struct {
-	Parts
+// Notifier tells receivers of alarms.
+type Notifier struct {
+	Deps
 	watch  alertpolicy.Watch
-	clerks map[string]*clerk
+	clerks map[string]*sender
 
-	couriers couriers
+	forwarders forwarders
 }
 
-// New makes a desk. Nothing is sent until Run.
-func New(p Parts) *Desk {
+// New makes a notifier. Nothing is sent until Run.
+func New(p Deps) *Notifier {
 	if p.Send == nil {
 		p.Send = deliver.Send
 	}
 	if p.SendEvents == nil {
 		p.SendEvents = deliver.Events
 	}
-	return &Desk{Parts: p, clerks: map[string]*clerk{}, couriers: couriers{all: map[string]*courier{}, lagging: map[string]bool{}}}
+	return &Notifier{Deps: p, clerks: map[string]*sender{}, forwarders: forwarders{all: map[string]*forwarder{}, lagging: map[string]bool{}}}
 }
 
 // Entry is a receiver with what it was told.
@@ -104,10 +104,10 @@ type Entry struct {
 }
 
 // Receivers lists them, by name, secrets included.
-func (d *Desk) Receivers() []Entry {
+func (d *Notifier) Receivers() []Entry {
 	var all []Entry
-	for _, doc := range d.Board.Documents(ReceiverKind) {
-		if e, err := entry(doc, d.Board.Document(recordKind, doc.Name)); err == nil {
+	for _, doc := range d.DocumentStore.Documents(ReceiverKind) {
+		if e, err := entry(doc, d.DocumentStore.Document(recordKind, doc.Name)); err == nil {
 			all = append(all, e)
 		} else {
 			d.Log.Debug("a receiver that this version does not know", zap.String("receiver", doc.Name), zap.Error(err))
@@ -126,7 +126,7 @@ func entry(receiver, record docstore.Document) (Entry, error) {
 	return e, err
 }
 
-// readRecord is the record of a receiver as it is on the board. That of a former receiver of the same name does not count.
+// readRecord is the record of a receiver as it is in the document store. That of a former receiver of the same name does not count.
 func readRecord(doc docstore.Document, receiver uint64) alertpolicy.Record {
 	var r alertpolicy.Record
 	if len(doc.Body) == 0 || json.Unmarshal(doc.Body, &r) != nil || r.For != receiver {
@@ -136,16 +136,16 @@ func readRecord(doc docstore.Document, receiver uint64) alertpolicy.Record {
 }
 
 // Find returns a receiver.
-func (d *Desk) Find(name string) (Entry, error) {
-	doc := d.Board.Document(ReceiverKind, name)
+func (d *Notifier) Find(name string) (Entry, error) {
+	doc := d.DocumentStore.Document(ReceiverKind, name)
 	if doc.Version == 0 {
 		return Entry{}, fmt.Errorf("%w: there is no receiver %q; `pollux alert list` shows all", errdefs.ErrRefused, textfmt.Text(name))
 	}
-	return entry(doc, d.Board.Document(recordKind, name))
+	return entry(doc, d.DocumentStore.Document(recordKind, name))
 }
 
 // CheckAdd says why a receiver can't be added, or can't replace the one of its name.
-func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
+func (d *Notifier) CheckAdd(r alert.Receiver, replace bool) error {
 	if err := errors.Join(r.CheckNew(), errdefs.At("template", deliver.CheckTemplate(r))); err != nil {
 		return err
 	}
@@ -153,42 +153,42 @@ func (d *Desk) CheckAdd(r alert.Receiver, replace bool) error {
 	if err != nil {
 		return err
 	}
-	there := d.Board.Document(ReceiverKind, r.Name).Version != 0
+	there := d.DocumentStore.Document(ReceiverKind, r.Name).Version != 0
 	switch {
 	case len(body) > docstore.BodyMax:
 		return fmt.Errorf("%w: the settings of this receiver have %d bytes, and the limit is %d; shorten its certificates, template or list of guests",
 			errdefs.ErrRefused, len(body), docstore.BodyMax)
 	case there && !replace:
 		return errdefs.At("name", fmt.Errorf("%w: receiver %q already exists; --replace changes it", errdefs.ErrRefused, r.Name))
-	case !there && len(d.Board.Documents(ReceiverKind)) >= receiversMax:
+	case !there && len(d.DocumentStore.Documents(ReceiverKind)) >= receiversMax:
 		return fmt.Errorf("%w: the cluster has reached the limit of %d receivers", errdefs.ErrRefused, receiversMax)
 	}
 	return nil
 }
 
 // Add makes a receiver, or changes it.
-func (d *Desk) Add(ctx context.Context, r alert.Receiver, replace bool, operator string) error {
+func (d *Notifier) Add(ctx context.Context, r alert.Receiver, replace bool, operator string) error {
 	if err := d.CheckAdd(r, replace); err != nil {
 		return err
 	}
-	doc := d.Board.Document(ReceiverKind, r.Name)
+	doc := d.DocumentStore.Document(ReceiverKind, r.Name)
 	if err := d.Order(ctx, operator, "add a receiver of alerts", map[string]any{"name": r.Name, "kind": string(r.Kind), "replaces": doc.Version != 0}); err != nil {
 		return err
 	}
-	return d.Board.Post(ctx, doc, r, operator)
+	return d.DocumentStore.Post(ctx, doc, r, operator)
 }
 
 // Remove ends a receiver.
-func (d *Desk) Remove(ctx context.Context, name, operator string) error {
-	doc := d.Board.Document(ReceiverKind, name)
+func (d *Notifier) Remove(ctx context.Context, name, operator string) error {
+	doc := d.DocumentStore.Document(ReceiverKind, name)
 	if err := d.Order(ctx, operator, "remove a receiver of alerts", map[string]any{"name": name}); err != nil {
 		return err
 	}
-	if err := d.Board.Post(ctx, doc, nil, operator); err != nil {
+	if err := d.DocumentStore.Post(ctx, doc, nil, operator); err != nil {
 		return err
 	}
-	if record := d.Board.Document(recordKind, name); record.Version != 0 {
-		if err := d.Board.Post(ctx, record, nil, operator); err != nil {
+	if record := d.DocumentStore.Document(recordKind, name); record.Version != 0 {
+		if err := d.DocumentStore.Post(ctx, record, nil, operator); err != nil {
 			d.Log.Info("the record of a removed receiver remains, without effect", zap.String("receiver", name), zap.Error(err))
 		}
 	}
@@ -196,19 +196,19 @@ func (d *Desk) Remove(ctx context.Context, name, operator string) error {
 }
 
 // Test sends a test from this member, and says what went wrong.
-func (d *Desk) Test(ctx context.Context, e Entry) error {
+func (d *Notifier) Test(ctx context.Context, e Entry) error {
 	err := d.Send(ctx, e.Receiver, d.letter(alertpolicy.Message{}, true))
 	since, _ := e.Record.Failing()
 	if (err == nil || deliver.IsPartly(err)) && (since != 0 || len(e.Record.Late) > 0) {
 		// The others try again at once, and the alarm ends.
-		if err := d.Board.Post(ctx, d.Board.Document(recordKind, e.Name), e.Record.Mended(time.Now().Unix()), ""); err != nil {
+		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(recordKind, e.Name), e.Record.Mended(time.Now().Unix()), ""); err != nil {
 			d.Log.Info("share that a receiver can be reached", zap.String("receiver", e.Name), zap.Error(err))
 		}
 	}
 	return err
 }
 
-func (d *Desk) letter(m alertpolicy.Message, test bool) deliver.Letter {
+func (d *Notifier) letter(m alertpolicy.Message, test bool) deliver.Letter {
 	l := deliver.Letter{Message: m, Test: test, At: time.Now(), From: d.Member, Cluster: d.Cluster, Pages: d.Pages()}
 	if d.Now != nil {
 		l.Now = d.Now()
@@ -217,7 +217,7 @@ func (d *Desk) letter(m alertpolicy.Message, test bool) deliver.Letter {
 }
 
 // Alarms are receivers that can't be reached, or not at all of their addresses.
-func (d *Desk) Alarms() (all []alarms.Alarm) {
+func (d *Notifier) Alarms() (all []alarms.Alarm) {
 	for _, e := range d.Receivers() {
 		if e.Kind == alert.Collector {
 			all = append(all, d.lagAlarm(e.Name)...)

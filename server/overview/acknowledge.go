@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// acknowledgements is the kind of the board's documents that keep them, each under the alarm's identity.
+// acknowledgements is the kind of the documents that keep them, each under the alarm's identity.
 const acknowledgements = "acknowledgement"
 
 // acknowledged is what such a document says.

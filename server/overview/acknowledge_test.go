@@ -44,7 +44,7 @@ func TestGuestsWithoutASecondHost(t *testing.T) {
 		return &raftstate.Assignment{Guest: "lab", Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: hosts}}
 	}
 	alone := func(a *raftstate.Assignment) []alarms.Alarm {
-		all := alarmrules.Find(&clusterview.Picture{Guests: []clusterview.Guest{{Assignment: *a}}})
+		all := alarmrules.Find(&clusterview.ClusterView{Guests: []clusterview.Guest{{Assignment: *a}}})
 		return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestAlone })
 	}
 	all := alone(guest("a"))

@@ -12,12 +12,12 @@ import (
 
 // sendHeads has the heads of the sealed logs leave the cluster until ctx ends.
 func (o *Overview) sendHeads(ctx context.Context) {
-	n := o.d.Notary()
+	n := o.d.Cosigner()
 	o.desk.RunHeads(ctx, notify.Heads{
 		All: n.Cosigned,
 		Last: func(ctx context.Context, receiver string) (at time.Time) {
-			lately := audit.Filter{Kinds: []audit.Kind{audit.LogSeal}, Since: time.Now().Add(-24 * time.Hour)}
-			for e, err := range o.d.Events().Events(ctx, audit.Query{Filter: lately}) {
+			recent := audit.Filter{Kinds: []audit.Kind{audit.LogSeal}, Since: time.Now().Add(-24 * time.Hour)}
+			for e, err := range o.d.Events().Events(ctx, audit.Query{Filter: recent}) {
 				if err == nil && e.Detail["what"] == seal.SentOut && e.Detail["to"] == receiver && e.Detail["error"] == nil {
 					at = e.Time
 				}

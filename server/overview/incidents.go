@@ -15,8 +15,8 @@ import (
 const (
 	// incidentRecordsMax bounds the events that incidents are built from, the newest.
 	incidentRecordsMax = 20_000
-	// incidentPatience is how long a member may take before its sealed copy is read instead.
-	incidentPatience = 5 * time.Second
+	// incidentTimeout is how long a member may take before its sealed copy is read instead.
+	incidentTimeout = 5 * time.Second
 )
 
 // incidentCache keeps the incidents of all logs. They are read in the background, because a log or a member may hang.
@@ -31,7 +31,7 @@ type incidentCache struct {
 }
 
 func newIncidentCache(h *history.History) *incidentCache {
-	q := history.Query{Selection: history.Selection{Kinds: incident.Kinds, Incidents: true}, Newest: incidentRecordsMax, Patience: incidentPatience}
+	q := history.Query{Selection: history.Selection{Kinds: incident.Kinds, Incidents: true}, Newest: incidentRecordsMax, Patience: incidentTimeout}
 	return &incidentCache{journal: newJournal(h, q, 0, "records", incident.Read), warnings: []string{"the event logs have not been read yet"}}
 }
 

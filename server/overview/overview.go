@@ -24,7 +24,7 @@ import (
 // View is how the cluster is at one moment, as the asked member knows it. It is shared: nobody may change it. Nothing is hidden in it: whoever shows
 // it to a user has to leave out what he may not know.
 type View struct {
-	*clusterview.Picture
+	*clusterview.ClusterView
 	Alarms    []alarms.Alarm // causes before what follows from them, with what people have said about them
 	Readiness readiness.Cluster
 }
@@ -40,7 +40,7 @@ const (
 type Overview struct {
 	d         *daemon.Daemon
 	log       *zap.Logger
-	desk      *notify.Desk
+	desk      *notify.Notifier
 	incidents *incidentCache
 
 	making sync.Mutex // held while a view is made that others wait for
@@ -75,7 +75,7 @@ func (o *Overview) Close() {
 }
 
 // Desk has the receivers of alarms.
-func (o *Overview) Desk() *notify.Desk { return o.desk }
+func (o *Overview) Desk() *notify.Notifier { return o.desk }
 
 // Now is a view that is at most a second old.
 func (o *Overview) Now(ctx context.Context) (*View, error) {
@@ -107,7 +107,7 @@ func (o *Overview) Changes() <-chan struct{} { return o.d.Reports().Changes() }
 
 // Look makes a view of what the members say.
 func (o *Overview) Look(hosts map[string]peers.HostInfo) *View {
-	p := o.d.Picture(hosts)
+	p := o.d.ClusterView(hosts)
 	all := alarmrules.Find(p, o.desk.Alarms()...)
 	o.date(all, hosts)
 	alarms.Sort(all)

@@ -16,9 +16,9 @@ import (
 const collectorStandbys = 12
 
 // newDesk makes what tells receivers of alarms.
-func (o *Overview) newDesk(pages func() []string) *notify.Desk {
-	return notify.New(notify.Parts{
-		Member: o.d.Name(), Cluster: o.d.ClusterID(), Board: o.d.Node(), Log: o.log.Named("alert"), Pages: pages,
+func (o *Overview) newDesk(pages func() []string) *notify.Notifier {
+	return notify.New(notify.Deps{
+		Member: o.d.Name(), Cluster: o.d.ClusterID(), DocumentStore: o.d.Node(), Log: o.log.Named("alert"), Pages: pages,
 		Alive: o.Alive, Overseers: o.overseers,
 		Now:    o.sentence,
 		Leader: func() string { return o.d.Node().Status().Leader },

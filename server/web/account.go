@@ -33,10 +33,10 @@ type accountBody struct {
 	Wrong                  string // what the last form came to
 }
 
-func lookAccount(v *visit) (*view, error) { return accountView(v, nil) }
+func lookAccount(v *pageRequest) (*view, error) { return accountView(v, nil) }
 
 // accountView is the page, after an order that has failed with an error, if there is one.
-func accountView(v *visit, failed error) (*view, error) {
+func accountView(v *pageRequest, failed error) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
 		return nil, err
@@ -71,13 +71,13 @@ func accountView(v *visit, failed error) (*view, error) {
 }
 
 // again shows the page once more where an order has failed.
-func again(v *visit, failed error) (string, *view, error) {
+func again(v *pageRequest, failed error) (string, *view, error) {
 	o, err := accountView(v, failed)
 	return "", o, err
 }
 
 // changePassword gives the user another password. His other sessions end, and this browser gets a new one.
-func changePassword(v *visit, q url.Values) (string, *view, error) {
+func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("new") != q.Get("again") {
 		return again(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
 	}
@@ -139,7 +139,7 @@ func codesView(c console.OwnCodes, has bool, failed error) *view {
 }
 
 // lookCodes shows a new secret. Nothing changes before the user has shown that he has it.
-func lookCodes(v *visit) (*view, error) {
+func lookCodes(v *pageRequest) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func lookCodes(v *visit) (*view, error) {
 	return codesView(c, a.User != nil && slices.Contains(a.User.Logins, console.LoginCode), nil), nil
 }
 
-func switchCodesOn(v *visit, q url.Values) (string, *view, error) {
+func switchCodesOn(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.OwnCodesRequest{Password: q.Get("password"), Code: q.Get("code"), Secret: q.Get("secret"), First: q.Get("first")}
 	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
 		return "", codesView(console.OwnCodes{Secret: body.Secret, URI: q.Get("uri")}, q.Get("has") != "", err), nil
@@ -159,7 +159,7 @@ func switchCodesOn(v *visit, q url.Values) (string, *view, error) {
 	return "/account", nil, nil
 }
 
-func switchCodesOff(v *visit, q url.Values) (string, *view, error) {
+func switchCodesOff(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.OwnCodesRequest{Off: true, Password: q.Get("password"), Code: q.Get("code")}
 	if err := v.run(api.SetOwnCodes.Request("", body), nil); err != nil {
 		return again(v, err)
@@ -168,7 +168,7 @@ func switchCodesOff(v *visit, q url.Values) (string, *view, error) {
 }
 
 // endSession ends a session of the user's, as one that he has left open elsewhere.
-func endSession(v *visit, q url.Values) (string, *view, error) {
+func endSession(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("session") == "" {
 		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")
 	}

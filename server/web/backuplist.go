@@ -6,7 +6,7 @@ import (
 )
 
 // lookBackups lists the last backup of each guest with disks: overdue ones first, then the oldest.
-func lookBackups(v *visit) (*view, error) {
+func lookBackups(v *pageRequest) (*view, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err

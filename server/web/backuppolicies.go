@@ -11,7 +11,7 @@ import (
 
 type backupPolicy = console.BackupPolicyStatus
 
-func lookBackupPolicies(v *visit) (*view, error) {
+func lookBackupPolicies(v *pageRequest) (*view, error) {
 	all, err := shared[[]backupPolicy](v, "/backup-policies")
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ var ofBackupPolicies = about[backupPolicy]{
 	name:     func(p backupPolicy) string { return cmp.Or(p.Name, "new policy") },
 	revision: func(p backupPolicy, _ string) string { return p.Revision },
 	told:     func(notice string, _ backupPolicy) string { return notice },
-	find: func(v *visit) (backupPolicy, error) {
+	find: func(v *pageRequest) (backupPolicy, error) {
 		if v.PathValue("order") == "create" {
 			return backupPolicy{Revision: console.NoRevision}, nil
 		}

@@ -27,10 +27,10 @@ const (
 )
 
 // lookConsole shows a guest's screen, or its serial console if it has none.
-func lookConsole(v *visit) (*view, error) { return consoleView(v, false) }
+func lookConsole(v *pageRequest) (*view, error) { return consoleView(v, false) }
 
 // lookSerial shows what a guest writes to its serial console, and takes what is typed there.
-func lookSerial(v *visit) (*view, error) { return consoleView(v, true) }
+func lookSerial(v *pageRequest) (*view, error) { return consoleView(v, true) }
 
 // consoleBody is that of both pages.
 type consoleBody struct {
@@ -39,7 +39,7 @@ type consoleBody struct {
 	Serial     bool // the page shows that console
 }
 
-func consoleView(v *visit, serial bool) (*view, error) {
+func consoleView(v *pageRequest, serial bool) (*view, error) {
 	if !v.who.can(api.TypeOnConsole) {
 		return nil, console.Errorf(console.CodeForbidden, "The serial console requires the operator or administrator role.")
 	}
@@ -74,7 +74,7 @@ func consoleView(v *visit, serial bool) (*view, error) {
 }
 
 // consoleOf is what a guest has written: little of it where that is to say whether there is any. All of it is much, and not kept for others.
-func consoleOf(v *visit, at string, little bool) (t consoleText, err error) {
+func consoleOf(v *pageRequest, at string, little bool) (t consoleText, err error) {
 	if little {
 		return hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown))
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // lookCreate proposes a guest that fits the hosts.
-func lookCreate(v *visit) (*view, error) {
+func lookCreate(v *pageRequest) (*view, error) {
 	if err := v.require(api.CreateGuest); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func lookCreate(v *visit) (*view, error) {
 }
 
 // takeCreate makes a guest, or shows the form again.
-func takeCreate(v *visit, q url.Values) (string, *view, error) {
+func takeCreate(v *pageRequest, q url.Values) (string, *view, error) {
 	e := &editor{q: q, wrong: faults{}}
 	if !e.editRows() {
 		if r := e.createRequest(); len(e.wrong) == 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-func lookEncryption(v *visit) (*view, error) {
+func lookEncryption(v *pageRequest) (*view, error) {
 	e, err := shared[console.Encryption](v, "/encryption")
 	if err != nil {
 		return nil, err
@@ -25,8 +25,8 @@ func lookEncryption(v *visit) (*view, error) {
 }
 
 // takeKey handles a form with a recovery key.
-func takeKey(op api.Operation[console.EncryptionKeyRequest]) func(*visit, url.Values) (string, *view, error) {
-	return func(v *visit, q url.Values) (string, *view, error) {
+func takeKey(op api.Operation[console.EncryptionKeyRequest]) func(*pageRequest, url.Values) (string, *view, error) {
+	return func(v *pageRequest, q url.Values) (string, *view, error) {
 		return "/encryption", nil, v.run(op.Request("", console.EncryptionKeyRequest{Key: q.Get("secret"), Saved: q.Get("saved") != ""}), new(console.Encryption))
 	}
 }

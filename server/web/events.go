@@ -103,9 +103,11 @@ type eventList struct {
 }
 
 // events asks for the newest events that a form selects.
-func (v *visit) events(form url.Values) (*eventList, error) { return v.newest(form, eventsPerPage) }
+func (v *pageRequest) events(form url.Values) (*eventList, error) {
+	return v.newest(form, eventsPerPage)
+}
 
-func (v *visit) newest(form url.Values, limit int) (*eventList, error) {
+func (v *pageRequest) newest(form url.Values, limit int) (*eventList, error) {
 	ask, err := wanted(form)
 	if err != nil {
 		return nil, err
@@ -152,7 +154,7 @@ type eventsPage struct {
 	Through string
 }
 
-func lookEvents(v *visit) (*view, error) {
+func lookEvents(v *pageRequest) (*view, error) {
 	q := v.URL.Query()
 	st, err := v.status()
 	if err != nil {
@@ -191,7 +193,7 @@ func lookEvents(v *visit) (*view, error) {
 }
 
 // review has the page show the exceptions, and then the rest.
-func (p *eventsPage) review(v *visit, q url.Values) error {
+func (p *eventsPage) review(v *pageRequest, q url.Values) error {
 	for _, part := range []struct{ topic, title string }{{eventtext.Exceptions, "Exceptions"}, {eventtext.Routine, "Other events"}} {
 		form := maps.Clone(q)
 		form.Set("about", part.topic)
@@ -214,7 +216,7 @@ func (p *eventsPage) review(v *visit, q url.Values) error {
 }
 
 // takeReview records that the user has read the events that the page has shown.
-func takeReview(v *visit, q url.Values) (string, *view, error) {
+func takeReview(v *pageRequest, q url.Values) (string, *view, error) {
 	through, err := console.ParsePlaces(q.Get("through"))
 	if err != nil {
 		return "", nil, err

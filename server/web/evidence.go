@@ -9,7 +9,7 @@ import (
 )
 
 // lookEvidence shows what the records prove of one takeover of a guest, and lists its other ones and its tests.
-func lookEvidence(v *visit) (*view, error) {
+func lookEvidence(v *pageRequest) (*view, error) {
 	name, r := v.PathValue("name"), &console.Evidence{}
 	if err := v.get("/guests/"+url.PathEscape(name)+"/evidence", r); err != nil {
 		return nil, err

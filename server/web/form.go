@@ -15,7 +15,7 @@ type form struct {
 	// page shows what has come of it, where that is not another page's.
 	page string
 	// order carries it out, and says which page tells of it, or gives the answer to show.
-	order func(v *visit, fields url.Values) (next string, answer *view, err error)
+	order func(v *pageRequest, fields url.Values) (next string, answer *view, err error)
 }
 
 // maxForm bounds what a page may send.
@@ -93,11 +93,11 @@ func forms() []form {
 	}
 }
 
-func takeAlarm(v *visit, q url.Values) (string, *view, error) {
+func takeAlarm(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/alarms", nil, v.run(api.AcknowledgeAlarm.Request(v.PathValue("id"), console.AcknowledgeRequest{Note: q.Get("note")}), nil)
 }
 
 // releaseAlarm takes back that somebody takes care of an alarm.
-func releaseAlarm(v *visit, _ url.Values) (string, *view, error) {
+func releaseAlarm(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/alarms", nil, v.run(api.UnacknowledgeAlarm.Request(v.PathValue("id"), console.AcknowledgeRequest{}), nil)
 }

@@ -80,7 +80,7 @@ const (
 )
 
 // loadGuest loads what all tabs need.
-func loadGuest(v *visit, tab guestTab) (*guestBody, error) {
+func loadGuest(v *pageRequest, tab guestTab) (*guestBody, error) {
 	name := v.PathValue("name")
 	at := "/guests/" + url.PathEscape(name)
 	g, err := shared[*console.Guest](v, at)
@@ -112,7 +112,7 @@ func loadGuest(v *visit, tab guestTab) (*guestBody, error) {
 }
 
 // summary adds what only the summary tab shows.
-func (b *guestBody) summary(v *visit, at string) {
+func (b *guestBody) summary(v *pageRequest, at string) {
 	g := b.Guest
 	b.past(v, at)
 	b.Load = v.guestLoadNow(g)
@@ -160,7 +160,7 @@ func (b *guestBody) lead() string {
 }
 
 // past adds how the guest was. The page does without what can't be had.
-func (b *guestBody) past(v *visit, at string) {
+func (b *guestBody) past(v *pageRequest, at string) {
 	now := time.Now()
 	if day, err := past[timeline](v, at+"/timeline?hours=24"); err == nil && len(day.Spans) > 0 {
 		for _, s := range day.Spans {

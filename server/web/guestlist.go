@@ -15,7 +15,7 @@ import (
 )
 
 // lookGuests shows all guests, a part of them at a time.
-func lookGuests(v *visit) (*view, error) {
+func lookGuests(v *pageRequest) (*view, error) {
 	rows, err := v.rows()
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func lookGuests(v *visit) (*view, error) {
 }
 
 // addUsage adds the CPU load and disk use, as far as hosts report them in time.
-func (v *visit) addUsage(rows []row) {
+func (v *pageRequest) addUsage(rows []row) {
 	load, _ := past[console.Load](v, "/load?")
 	cpu, disk := map[string]float64{}, v.diskUse()
 	for _, g := range load.Guests {

@@ -43,7 +43,7 @@ var ofGuests = about[*console.Guest]{
 	told: func(notice string, g *console.Guest) string {
 		return fmt.Sprintf(notice, g.Name, cmp.Or(g.Primary, "its host"), cmp.Or(g.Replica, "the other host"))
 	},
-	find: func(v *visit) (*console.Guest, error) {
+	find: func(v *pageRequest) (*console.Guest, error) {
 		g := &console.Guest{}
 		return g, v.get("/guests/"+url.PathEscape(v.PathValue("name")), g)
 	},

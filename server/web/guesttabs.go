@@ -30,8 +30,8 @@ func (t guestTab) links(guest string) []tabLink {
 }
 
 // look returns the tab's page. add, if not nil, loads what only this tab shows.
-func (t guestTab) look(add func(b *guestBody, v *visit, at string)) func(*visit) (*view, error) {
-	return func(v *visit) (*view, error) {
+func (t guestTab) look(add func(b *guestBody, v *pageRequest, at string)) func(*pageRequest) (*view, error) {
+	return func(v *pageRequest) (*view, error) {
 		b, err := loadGuest(v, t)
 		if err != nil {
 			return nil, err

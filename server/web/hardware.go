@@ -25,13 +25,13 @@ var moveDiskOrder = order[*console.Guest]{
 	Notice: "Moves a disk of %[1]s to another storage on each of its hosts. The guest cannot start until its data is copied.",
 	fits:   func(g *console.Guest) bool { return stopped(g) && len(g.Spec.Disks) > 0 },
 	Fields: []guestField{
-		{Name: "disk", Label: "Disk", Must: true, Options: func(_ *visit, g *console.Guest) (all []option) {
+		{Name: "disk", Label: "Disk", Must: true, Options: func(_ *pageRequest, g *console.Guest) (all []option) {
 			for i, r := range diskRows.rows(specValues(g.Spec)) {
 				all = append(all, option{strconv.Itoa(i), diskRows.label(i) + ": " + diskRows.summary(r)})
 			}
 			return all
 		}},
-		{Name: "storage", Label: "Target storage", Must: true, Options: func(v *visit, g *console.Guest) []option { return v.storageOptions(g.Spec.Hosts) }},
+		{Name: "storage", Label: "Target storage", Must: true, Options: func(v *pageRequest, g *console.Guest) []option { return v.storageOptions(g.Spec.Hosts) }},
 	},
 	call: bind(api.MoveDisk, func(_ *console.Guest, q *formValues) console.MoveDiskRequest {
 		return console.MoveDiskRequest{Disk: int(q.number("disk", 1)), Storage: q.text("storage")}
@@ -47,7 +47,7 @@ type guestEditor struct {
 	page    editorPage
 }
 
-func openGuestEditor(v *visit) (*guestEditor, error) {
+func openGuestEditor(v *pageRequest) (*guestEditor, error) {
 	if err := v.require(api.SetHardware); err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func (e *guestEditor) bootDiskInput() input {
 }
 
 // lookHardware opens the editor. The address may press one of its buttons.
-func lookHardware(v *visit) (*view, error) {
+func lookHardware(v *pageRequest) (*view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func lookHardware(v *visit) (*view, error) {
 	return e.view(v)
 }
 
-func takeHardware(v *visit, q url.Values) (string, *view, error) {
+func takeHardware(v *pageRequest, q url.Values) (string, *view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {
 		return "", nil, err
@@ -141,7 +141,7 @@ func takeHardware(v *visit, q url.Values) (string, *view, error) {
 }
 
 // outdatedHardware refuses a form, and returns it with the user's edits on top of the current hardware.
-func outdatedHardware(v *visit, q url.Values) (string, *view, error) {
+func outdatedHardware(v *pageRequest, q url.Values) (string, *view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {
 		return "", nil, err
@@ -164,7 +164,7 @@ func (e *guestEditor) note(err error) {
 }
 
 // submit applies the changes if the user has confirmed their review. Otherwise it prepares that review, and returns nil.
-func (e *guestEditor) submit(v *visit) (*warned, error) {
+func (e *guestEditor) submit(v *pageRequest) (*warned, error) {
 	a, wanted := e.guest.Assignment, e.spec()
 	if len(e.wrong) > 0 {
 		return nil, nil
@@ -217,7 +217,7 @@ func (e *guestEditor) back() string {
 	return "/guests/" + url.PathEscape(e.guest.Name) + string(hardwareTab)
 }
 
-func (e *guestEditor) view(v *visit) (*view, error) {
+func (e *guestEditor) view(v *pageRequest) (*view, error) {
 	s, err := v.site(e.base.Hosts...)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ var ofHolds = about[console.Hold]{
 	word: "hold", page: "/holds/", after: "/backup-policies", listed: true,
 	name: func(h console.Hold) string { return cmp.Or(h.Guest, h.Scope()) },
 	told: func(notice string, h console.Hold) string { return fmt.Sprintf(notice, h.Scope()) },
-	find: func(v *visit) (h console.Hold, _ error) {
+	find: func(v *pageRequest) (h console.Hold, _ error) {
 		if name := v.PathValue("name"); name != allGuests {
 			h.Guest = name
 		}
@@ -45,7 +45,7 @@ type holdList struct {
 }
 
 // holds lists those that cover a guest, or with "" all.
-func (v *visit) holds(guest string) holdList {
+func (v *pageRequest) holds(guest string) holdList {
 	l := holdList{MayRelease: v.who.can(api.ReleaseHold)}
 	if v.who.can(api.PlaceHold) {
 		l.Place = cmp.Or(guest, allGuests)

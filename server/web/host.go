@@ -12,7 +12,7 @@ import (
 )
 
 // lookHost answers whether a machine may be switched off.
-func lookHost(v *visit) (*view, error) {
+func lookHost(v *pageRequest) (*view, error) {
 	m, err := v.station()
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func lookHost(v *visit) (*view, error) {
 }
 
 // takeMaintenance has a host's guests leave it, or lets them come back.
-func takeMaintenance(v *visit, q url.Values) (string, *view, error) {
+func takeMaintenance(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.MaintenanceRequest{On: q.Get("on") != "", Note: strings.TrimSpace(q.Get("note")), Wait: noWait}
 	back := "/hosts/" + url.PathEscape(v.PathValue("name"))
 	err := v.run(api.SetMaintenance.Request(v.PathValue("name"), body).FromForm(q.Get(revisionField)), nil)

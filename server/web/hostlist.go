@@ -13,7 +13,7 @@ type hostRow struct {
 	Primaries, Replicas int
 }
 
-func lookHosts(v *visit) (*view, error) {
+func lookHosts(v *pageRequest) (*view, error) {
 	machines, err := v.machines()
 	if err != nil {
 		return nil, err

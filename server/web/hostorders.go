@@ -23,7 +23,7 @@ type station struct {
 func (s *station) isHost() bool { return s.Role == "host" }
 
 // station finds the machine that a request is about.
-func (v *visit) station() (*station, error) {
+func (v *pageRequest) station() (*station, error) {
 	all, err := v.machines()
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ var ofMachines = about[*station]{
 	word: "member", page: "/hosts/", after: "/",
 	name: func(s *station) string { return s.Name },
 	told: func(notice string, s *station) string { return fmt.Sprintf(notice, s.Name) },
-	find: (*visit).station,
+	find: (*pageRequest).station,
 	orders: []order[*station]{
 		{ID: "reset", Title: "Release from quarantine", Notice: "%[1]s is quarantined. Once released, it can run guests and replicas again. Find the cause of the fault first.",
 			fits: func(s *station) bool { return len(s.KeptOut) > 0 }, checked: true,

@@ -54,12 +54,12 @@ func (e *importEditor) sourceNetwork(nic int) string {
 	return ""
 }
 
-func describeImage(v *visit, o images.ImportOptions) (source images.ImportPlan, err error) {
+func describeImage(v *pageRequest, o images.ImportOptions) (source images.ImportPlan, err error) {
 	err = v.run(api.ImportImage.Request(v.PathValue("name"), console.ImportImageRequest{ImportOptions: o, Describe: true, DryRun: true}), &source)
 	return source, inFormTerms(err)
 }
 
-func lookImageImport(v *visit) (*view, error) {
+func lookImageImport(v *pageRequest) (*view, error) {
 	image, err := findImage(v)
 	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (e *importEditor) propose(s *site, image console.Image) {
 	}
 }
 
-func takeImageImport(v *visit, q url.Values) (string, *view, error) {
+func takeImageImport(v *pageRequest, q url.Values) (string, *view, error) {
 	var source images.ImportPlan
 	if json.Unmarshal([]byte(q.Get("source")), &source) != nil { // a form of an earlier release
 		o, err := lookImageImport(v)
@@ -131,7 +131,7 @@ func takeImageImport(v *visit, q url.Values) (string, *view, error) {
 }
 
 // submit begins the import if the user has confirmed its review, and otherwise prepares that review.
-func (e *importEditor) submit(v *visit) (begun bool, err error) {
+func (e *importEditor) submit(v *pageRequest) (begun bool, err error) {
 	drivers := strings.TrimPrefix(e.text("drivers"), images.Prefix)
 	if drivers != "" {
 		e.q.Set("os", osWindows)
@@ -156,7 +156,7 @@ func (e *importEditor) submit(v *visit) (begun bool, err error) {
 }
 
 // chooseDevices replaces automatic buses and models with those that suit the operating system and its drivers.
-func (e *importEditor) chooseDevices(v *visit, drivers string) error {
+func (e *importEditor) chooseDevices(v *pageRequest, drivers string) error {
 	chosen, windows := e.source, e.text("os") == osWindows
 	if e.hasAutomatic() && (drivers != "" || windows != e.base.CPU.HyperV) {
 		var err error
@@ -236,7 +236,7 @@ func inFormTerms(err error) error {
 	return &e
 }
 
-func (e *importEditor) view(v *visit, s *site) *view {
+func (e *importEditor) view(v *pageRequest, s *site) *view {
 	image := v.PathValue("name")
 	e.q.Set("host", s.Self)
 	e.page.Sheet = sheet{Button: "Review", Back: "/import", Groups: e.newGuestGroups(s, s.Self)}

@@ -28,12 +28,12 @@ type libraryRow struct {
 	Console string // the URL of a host that has the image; empty for this member
 }
 
-func (v *visit) images() (all []console.Image, err error) {
+func (v *pageRequest) images() (all []console.Image, err error) {
 	err = v.get("/images", &all) // not shared: an upload does not pass through the pages, so nothing would tell the cache
 	return all, err
 }
 
-func lookImages(v *visit) (*view, error) {
+func lookImages(v *pageRequest) (*view, error) {
 	all, err := v.images()
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func lookImages(v *visit) (*view, error) {
 }
 
 // lookImport is the first step of an import: choose an image, or upload one.
-func lookImport(v *visit) (*view, error) {
+func lookImport(v *pageRequest) (*view, error) {
 	o, err := lookImages(v)
 	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ var ofImages = about[console.Image]{
 	},
 }
 
-func findImage(v *visit) (console.Image, error) {
+func findImage(v *pageRequest) (console.Image, error) {
 	all, err := v.images()
 	if i := slices.IndexFunc(all, func(i console.Image) bool { return i.Name == v.PathValue("name") }); i >= 0 {
 		return all[i], nil
@@ -93,7 +93,7 @@ func findImage(v *visit) (console.Image, error) {
 }
 
 // isoOptions are the library's ISO images as media, after an option for none.
-func (v *visit) isoOptions() []option {
+func (v *pageRequest) isoOptions() []option {
 	options := []option{{"", "none"}}
 	all, _ := v.images() // a form still takes a path
 	for _, i := range all {
@@ -115,7 +115,7 @@ func joinMedium(selected, path, before string) (string, error) {
 // mediumFields are the fields for one of a guest's CD-ROM drives.
 func mediumFields(drive int) []guestField {
 	now := func(g *console.Guest) string { return mediumOf(g, drive) }
-	options := func(v *visit, g *console.Guest) []option {
+	options := func(v *pageRequest, g *console.Guest) []option {
 		all := v.isoOptions()
 		if !slices.ContainsFunc(all, func(o option) bool { return o.Value == now(g) }) {
 			all = append(all, option{now(g), now(g)})

@@ -18,7 +18,7 @@ type incidentCard struct {
 	May bool // the reader may acknowledge it
 }
 
-func (v *visit) incidentCards(all []console.Incident) (cards []incidentCard) {
+func (v *pageRequest) incidentCards(all []console.Incident) (cards []incidentCard) {
 	for _, i := range all {
 		cards = append(cards, incidentCard{i, v.who.can(api.AcknowledgeIncident)})
 	}
@@ -49,7 +49,7 @@ func (c incidentCard) Events() string {
 }
 
 // leadWithIncident makes the first unacknowledged incident the heading, and returns it with the number of the others.
-func (v *visit) leadWithIncident(o *view) (lead *incidentCard, others int) {
+func (v *pageRequest) leadWithIncident(o *view) (lead *incidentCard, others int) {
 	st, err := v.status()
 	if err != nil || len(st.Incidents) == 0 {
 		return nil, 0
@@ -65,7 +65,7 @@ func (v *visit) leadWithIncident(o *view) (lead *incidentCard, others int) {
 	return lead, len(st.Incidents) - 1 + st.MoreIncidents
 }
 
-func lookIncidents(v *visit) (*view, error) {
+func lookIncidents(v *pageRequest) (*view, error) {
 	all, err := shared[console.Incidents](v, "/incidents?limit=200")
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func lookIncidents(v *visit) (*view, error) {
 	return o, nil
 }
 
-func lookIncident(v *visit) (*view, error) {
+func lookIncident(v *pageRequest) (*view, error) {
 	i, err := shared[console.Incident](v, "/incidents/"+url.PathEscape(v.PathValue("id")))
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func lookIncident(v *visit) (*view, error) {
 	return &view{Heading: i.Title, Tone: card.Tone(), Body: card}, nil
 }
 
-func acknowledgeIncident(v *visit, q url.Values) (string, *view, error) {
+func acknowledgeIncident(v *pageRequest, q url.Values) (string, *view, error) {
 	next := "/incidents"
 	if q.Has("overview") {
 		next = "/"

@@ -12,7 +12,7 @@ import (
 )
 
 // lookJoin is the form for a machine that is to become a member.
-func lookJoin(v *visit) (*view, error) {
+func lookJoin(v *pageRequest) (*view, error) {
 	if err := v.require(api.IssueToken); err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func joinForm(q url.Values, wrong faults) *view {
 }
 
 // takeJoin shows a token, this once, and what to do with it.
-func takeJoin(v *visit, q url.Values) (string, *view, error) {
+func takeJoin(v *pageRequest, q url.Values) (string, *view, error) {
 	name, wrong := strings.TrimSpace(q.Get("name")), faults{}
 	wrong.add("name", names.Machine(name))
 	if len(wrong) > 0 {

@@ -11,12 +11,12 @@ import (
 )
 
 // lookLabels is the form for a guest's tags and its note.
-func lookLabels(v *visit) (*view, error) {
+func lookLabels(v *pageRequest) (*view, error) {
 	q, err := v.openLabels()
 	return labelsForm(v.PathValue("name"), q, faults{}), err
 }
 
-func (v *visit) openLabels() (url.Values, error) {
+func (v *pageRequest) openLabels() (url.Values, error) {
 	g, err := ofGuests.find(v)
 	return opening(url.Values{"tags": {strings.Join(g.Tags, ", ")}, "note": {g.Note}}, g.Revisions[api.SetLabels.RevisionKey()]), err
 }
@@ -30,7 +30,7 @@ func labelsForm(name string, q url.Values, wrong faults) *view {
 	return &view{Heading: "Tags and note of " + name, Body: s}
 }
 
-func takeLabels(v *visit, q url.Values) (string, *view, error) {
+func takeLabels(v *pageRequest, q url.Values) (string, *view, error) {
 	name, tags, note := v.PathValue("name"), split(q.Get("tags")), q.Get("note")
 	at := "/guests/" + url.PathEscape(name)
 	var said json.RawMessage

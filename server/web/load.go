@@ -52,7 +52,7 @@ type loadRow struct {
 	values      map[string]float64
 }
 
-func (v *visit) loadBody(offered []period, unsaid string) (*loadBody, error) {
+func (v *pageRequest) loadBody(offered []period, unsaid string) (*loadBody, error) {
 	id := cmp.Or(v.URL.Query().Get("last"), unsaid)
 	i := slices.IndexFunc(offered, func(p period) bool { return p.ID == id })
 	if i < 0 {
@@ -62,7 +62,7 @@ func (v *visit) loadBody(offered []period, unsaid string) (*loadBody, error) {
 }
 
 // load asks for that of a host, or of all with "".
-func (v *visit) load(host string, p period) (console.Load, error) {
+func (v *pageRequest) load(host string, p period) (console.Load, error) {
 	q := url.Values{}
 	if host != "" {
 		q.Set("host", host)
@@ -74,12 +74,12 @@ func (v *visit) load(host string, p period) (console.Load, error) {
 	return sharedFor[console.Load](v, "/load?"+q.Encode(), pastFor, false)
 }
 
-func (v *visit) series(of string, p period) (console.Series, error) {
+func (v *pageRequest) series(of string, p period) (console.Series, error) {
 	return sharedFor[console.Series](v, fmt.Sprintf("%s/series?minutes=%d", of, p.minutes), pastFor, false)
 }
 
 // lookLoad answers which host is the busiest, and because of whom.
-func lookLoad(v *visit) (*view, error) {
+func lookLoad(v *pageRequest) (*view, error) {
 	b, err := v.loadBody(periods, "now")
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func lookLoad(v *visit) (*view, error) {
 }
 
 // lookHostLoad answers how busy a host was, and because of whom.
-func lookHostLoad(v *visit) (*view, error) {
+func lookHostLoad(v *pageRequest) (*view, error) {
 	m, err := v.station()
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func lookHostLoad(v *visit) (*view, error) {
 }
 
 // lookGuestLoad answers how busy a guest was, and what its protection has cost.
-func lookGuestLoad(v *visit) (*view, error) {
+func lookGuestLoad(v *pageRequest) (*view, error) {
 	at := "/guests/" + url.PathEscape(v.PathValue("name"))
 	g, err := shared[*console.Guest](v, at)
 	if err != nil {
@@ -186,7 +186,7 @@ func (b *loadBody) part(seconds float64) string {
 }
 
 // warn adds the alarms of a host that is nearly full, or of all with "".
-func (b *loadBody) warn(v *visit, o *view, host string) error {
+func (b *loadBody) warn(v *pageRequest, o *view, host string) error {
 	all, err := v.notices()
 	b.Alarms = slices.DeleteFunc(all, func(a notice) bool {
 		return a.Code != alarms.HostBusy && a.Code != alarms.MemoryShort || host != "" && a.Host != host
@@ -200,7 +200,7 @@ func (b *loadBody) warn(v *visit, o *view, host string) error {
 // loadNow is the load in a sentence on the page of a guest or a host, which does without it where it can't be had.
 type loadNow struct{ Path, Words string }
 
-func (v *visit) hostLoadNow(name string) loadNow {
+func (v *pageRequest) hostLoadNow(name string) loadNow {
 	now := loadNow{Path: "/hosts/" + url.PathEscape(name) + "/load"}
 	if load, err := past[console.Load](v, "/load?host="+url.QueryEscape(name)); err == nil && len(load.Hosts) > 0 {
 		now.Words = strings.TrimSpace(loadRow{values: load.Hosts[0].Values}.hostWords("Its", "are") + " " + busiest(load.Guests))
@@ -208,7 +208,7 @@ func (v *visit) hostLoadNow(name string) loadNow {
 	return now
 }
 
-func (v *visit) guestLoadNow(g *console.Guest) loadNow {
+func (v *pageRequest) guestLoadNow(g *console.Guest) loadNow {
 	now := loadNow{Path: "/guests/" + url.PathEscape(g.Name) + "/load"}
 	if g.Primary == "" {
 		return now

@@ -144,15 +144,19 @@ var (
 )
 
 // shared asks for something that other pages of the same user ask for too.
-func shared[T any](v *visit, path string) (T, error) { return sharedFor[T](v, path, lookFor, false) }
+func shared[T any](v *pageRequest, path string) (T, error) {
+	return sharedFor[T](v, path, lookFor, false)
+}
 
 // hasty is shared for what may lie on a host that is silent.
-func hasty[T any](v *visit, path string) (T, error) { return sharedFor[T](v, path, lookFor, true) }
+func hasty[T any](v *pageRequest, path string) (T, error) {
+	return sharedFor[T](v, path, lookFor, true)
+}
 
 // past asks for what has been.
-func past[T any](v *visit, path string) (T, error) { return sharedFor[T](v, path, pastFor, true) }
+func past[T any](v *pageRequest, path string) (T, error) { return sharedFor[T](v, path, pastFor, true) }
 
-func sharedFor[T any](v *visit, path string, lasts time.Duration, haste bool) (T, error) {
+func sharedFor[T any](v *pageRequest, path string, lasts time.Duration, haste bool) (T, error) {
 	a, err := v.web.looks.of(lookKey{v.who.Name, v.who.Role, path}, lasts, haste, func() (any, error) {
 		// Others may wait for the same: it goes on when the browser that has asked first gives up.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), askWithin)
@@ -165,12 +169,12 @@ func sharedFor[T any](v *visit, path string, lasts time.Duration, haste bool) (T
 	return into, err
 }
 
-func (v *visit) status() (status, error)               { return shared[status](v, "/status") }
-func (v *visit) readiness() (readiness, error)         { return shared[readiness](v, "/readiness") }
-func (v *visit) alarms() ([]alarm, error)              { return shared[[]alarm](v, "/alarms") }
-func (v *visit) coverage() ([]console.Coverage, error) { return v.coverageIn(time.Now()) }
+func (v *pageRequest) status() (status, error)               { return shared[status](v, "/status") }
+func (v *pageRequest) readiness() (readiness, error)         { return shared[readiness](v, "/readiness") }
+func (v *pageRequest) alarms() ([]alarm, error)              { return shared[[]alarm](v, "/alarms") }
+func (v *pageRequest) coverage() ([]console.Coverage, error) { return v.coverageIn(time.Now()) }
 
 // coverageIn is that of a month, by the calendar of the member that shows the page.
-func (v *visit) coverageIn(month time.Time) ([]console.Coverage, error) {
+func (v *pageRequest) coverageIn(month time.Time) ([]console.Coverage, error) {
 	return past[[]console.Coverage](v, "/coverage?month="+month.Format("2006-01"))
 }

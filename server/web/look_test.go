@@ -66,7 +66,7 @@ func TestWhoGivesUpLeavesTheOthersTheirAnswer(t *testing.T) {
 		w := New(&slow{Site: invented.Calm(), takes: time.Second}, nil)
 		ctx, giveUp := context.WithCancel(t.Context())
 		visit := func(ctx context.Context) (status, error) {
-			v := &visit{Request: httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), web: w}
+			v := &pageRequest{Request: httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil), web: w}
 			return v.status()
 		}
 		go visit(ctx)

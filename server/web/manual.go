@@ -143,7 +143,7 @@ func manualPicture(rw http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(rw, r, docs.Pages, file)
 }
 
-func lookManual(v *visit) (*view, error) {
+func lookManual(v *pageRequest) (*view, error) {
 	all, err := manual()
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-func lookNetworks(v *visit) (*view, error) {
+func lookNetworks(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.Network](v, "/networks")
 	if err != nil {
 		return nil, err

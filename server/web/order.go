@@ -53,9 +53,9 @@ type order[T any] struct {
 // field is something that an order has to know.
 type field[T any] struct {
 	Name, Label, Help string
-	Choices           []string                 // empty: a text
-	Offers            func(T) []string         // choices that depend on T
-	Options           func(*visit, T) []option // choices that the API lists. The page's address may select one
+	Choices           []string                       // empty: a text
+	Offers            func(T) []string               // choices that depend on T
+	Options           func(*pageRequest, T) []option // choices that the API lists. The page's address may select one
 	Must              bool
 	Secret            bool           // it is never shown
 	Now               func(T) string // what is in it at first
@@ -70,7 +70,7 @@ type about[T any] struct {
 	listed bool   // it has no page of its own, so forms return to after
 	name   func(T) string
 	told   func(notice string, t T) string
-	find   func(*visit) (T, error)
+	find   func(*pageRequest) (T, error)
 	// revision returns that of the settings with a key; nil: no order replaces any.
 	revision func(t T, key string) string
 	orders   []order[T]
@@ -138,7 +138,7 @@ func (o *order[T]) now(t T) string {
 }
 
 // form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
-func (a *about[T]) form(v *visit, o *order[T], t T, typed url.Values) offer {
+func (a *about[T]) form(v *pageRequest, o *order[T], t T, typed url.Values) offer {
 	f := a.offer(o, t)
 	if o.affects != nil {
 		f.Foreseen = o.affects(t)
@@ -212,7 +212,7 @@ func (o *order[T]) offeredTo(who caller, t T) bool {
 }
 
 // asked is the order that a request is about, and its object.
-func (a *about[T]) asked(v *visit) (o *order[T], t T, err error) {
+func (a *about[T]) asked(v *pageRequest) (o *order[T], t T, err error) {
 	i := slices.IndexFunc(a.orders, func(o order[T]) bool { return o.ID == v.PathValue("order") })
 	if i < 0 {
 		return nil, t, &console.Error{Code: codeNoPage, Message: "No such action."}
@@ -222,7 +222,7 @@ func (a *about[T]) asked(v *visit) (o *order[T], t T, err error) {
 }
 
 // look asks once before something is done.
-func (a *about[T]) look(v *visit) (*view, error) {
+func (a *about[T]) look(v *pageRequest) (*view, error) {
 	o, t, err := a.asked(v)
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (o *order[T]) question(f offer) *view {
 	return &view{Heading: fmt.Sprintf("%s: %s?", o.Title, f.Name), Lead: f.Told, Tone: tone, Body: f}
 }
 
-func (a *about[T]) carryOut(v *visit, o *order[T], t T, q url.Values, dry bool, into any) error {
+func (a *about[T]) carryOut(v *pageRequest, o *order[T], t T, q url.Values, dry bool, into any) error {
 	request, err := o.call.request(a.name(t), t, q)
 	if err != nil {
 		return err
@@ -264,7 +264,7 @@ func (a *about[T]) carryOut(v *visit, o *order[T], t T, q url.Values, dry bool, 
 }
 
 // take has an order carried out. Where it is refused, the form comes back with what was typed.
-func (a *about[T]) take(v *visit, q url.Values) (string, *view, error) {
+func (a *about[T]) take(v *pageRequest, q url.Values) (string, *view, error) {
 	o, t, err := a.asked(v)
 	if err != nil {
 		return "", nil, err

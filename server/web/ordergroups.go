@@ -29,17 +29,17 @@ var (
 	orderGroups = []*orderGroup{powerGroup, copiesGroup, upkeepGroup, testsGroup, hardwareGroup, protectionGroup, lifecycleGroup, schedulesGroup, deletionGroup, machineGroup}
 )
 
-// shelf is a group with the orders that are offered in it.
-type shelf struct {
+// menuGroup is a group with the orders that are offered in it.
+type menuSection struct {
 	ID, Title string
 	Offers    []offer
 }
 
 // shelve sorts offers into their groups, and leaves out empty groups.
-func shelve(offers []offer) (all []shelf) {
+func shelve(offers []offer) (all []menuSection) {
 	for _, g := range orderGroups {
 		if in := slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return o.Group != g }); len(in) > 0 {
-			all = append(all, shelf{g.ID, g.Title, in})
+			all = append(all, menuSection{g.ID, g.Title, in})
 		}
 	}
 	return all

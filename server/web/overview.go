@@ -37,7 +37,7 @@ type row struct {
 func (r row) Risk() bool { return r.Tone == act || r.Tone == careful }
 
 // rows are all guests, those first that want to be looked at.
-func (v *visit) rows() ([]row, error) {
+func (v *pageRequest) rows() ([]row, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ type machine struct {
 }
 
 // machines are all members, with what may become of each.
-func (v *visit) machines() ([]machine, error) {
+func (v *pageRequest) machines() ([]machine, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ type notice struct {
 	Each       []notice // those that this one stands for; see fold
 }
 
-func (v *visit) notices() ([]notice, error) {
+func (v *pageRequest) notices() ([]notice, error) {
 	all, err := v.alarms()
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func b2i(b bool) int {
 }
 
 // verdict begins a view with what the cluster says of itself.
-func (v *visit) verdict() (*view, error) {
+func (v *pageRequest) verdict() (*view, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
@@ -226,7 +226,7 @@ func spare(c readiness, st status) string {
 	return strings.Join(said, " ")
 }
 
-func lookOverview(v *visit) (*view, error) {
+func lookOverview(v *pageRequest) (*view, error) {
 	o, err := v.verdict()
 	if err != nil {
 		return nil, err
@@ -294,7 +294,7 @@ func protection(rows []row) string {
 	return cmp.Or(strings.Join(states, " or "), health.Protected)
 }
 
-func lookAlarms(v *visit) (*view, error) {
+func lookAlarms(v *pageRequest) (*view, error) {
 	all, err := v.notices()
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ type page struct {
 	path  string // as http.ServeMux has it
 	name  string // of its template
 	fixed bool   // it stays as it is while it is open
-	look  func(*visit) (*view, error)
+	look  func(*pageRequest) (*view, error)
 }
 
 // view is what a page shows.
@@ -37,8 +37,8 @@ type view struct {
 	form string
 }
 
-// visit is somebody's look at a page.
-type visit struct {
+// pageRequest is somebody's look at a page.
+type pageRequest struct {
 	*http.Request
 	web *Web
 	who caller
@@ -47,20 +47,20 @@ type visit struct {
 }
 
 // get asks the API for something.
-func (v *visit) get(path string, into any) error {
+func (v *pageRequest) get(path string, into any) error {
 	return v.web.api.Ask(v.Request, http.MethodGet, "/api/v1"+path, nil, into)
 }
 
 // require refuses a form to whom the API would refuse what it orders.
-func (v *visit) require(p permission) error {
+func (v *pageRequest) require(p permission) error {
 	if v.who.can(p) {
 		return nil
 	}
 	return console.Errorf(console.CodeForbidden, "Your role is %s. This requires the administrator role.", v.who.Role)
 }
 
-func (w *Web) visit(r *http.Request) (*visit, error) {
-	v := &visit{Request: r, web: w}
+func (w *Web) visit(r *http.Request) (*pageRequest, error) {
+	v := &pageRequest{Request: r, web: w}
 	return v, v.get("/session", &v.who)
 }
 
@@ -118,7 +118,7 @@ type frame struct {
 	Members           []Member
 }
 
-func (w *Web) send(rw http.ResponseWriter, v *visit, p page, made *rendered) {
+func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendered) {
 	if out, live := v.Context().Value(renderedKey{}).(*rendered); live {
 		*out = *made
 		return
@@ -156,7 +156,7 @@ func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 		v.Heading, v.Tone = "Permission denied", careful
 	}
 	v.status = status
-	visit := &visit{Request: r, web: w}
+	visit := &pageRequest{Request: r, web: w}
 	_ = visit.get("/session", &visit.who)
 	made, err := render("error", v)
 	if err != nil {

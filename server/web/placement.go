@@ -10,7 +10,7 @@ import (
 )
 
 // lookPlacement answers whether one more host could be lost.
-func lookPlacement(v *visit) (*view, error) {
+func lookPlacement(v *pageRequest) (*view, error) {
 	p, err := shared[console.Placement](v, "/placement")
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func lookPlacement(v *visit) (*view, error) {
 }
 
 // takePlacement switches placement on or off.
-func takePlacement(v *visit, q url.Values) (string, *view, error) {
+func takePlacement(v *pageRequest, q url.Values) (string, *view, error) {
 	r := console.PlacementRequest{On: q.Get("on") != ""}
 	if r.On && q.Get("minutes") != "" {
 		var err error

@@ -31,13 +31,13 @@ var kindWords = []struct {
 // told is a receiver as the page shows it.
 type told struct {
 	console.Receiver
-	Way, To, Wishes string
-	Tone            tone
-	State           string
+	Way, To, Subscription string
+	Tone                  tone
+	State                 string
 }
 
 func asTold(r console.Receiver) told {
-	t := told{Receiver: r, To: strings.Join(r.To, ", "), Wishes: wishes(&r.Settings), Tone: quiet, State: "nothing sent yet"}
+	t := told{Receiver: r, To: strings.Join(r.To, ", "), Subscription: wishes(&r.Settings), Tone: quiet, State: "nothing sent yet"}
 	t.To = cmp.Or(t.To, r.Server, r.Site)
 	for _, k := range kindWords {
 		if k.Kind == r.Kind {
@@ -79,12 +79,12 @@ func wishes(r *alert.Settings) string {
 	return strings.Join(said, ", ")
 }
 
-func (v *visit) receivers() ([]console.Receiver, error) {
+func (v *pageRequest) receivers() ([]console.Receiver, error) {
 	return shared[[]console.Receiver](v, "/receivers")
 }
 
 // lookReceivers answers whether somebody hears of alarms.
-func lookReceivers(v *visit) (*view, error) {
+func lookReceivers(v *pageRequest) (*view, error) {
 	all, err := v.receivers()
 	if err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func lookReceivers(v *visit) (*view, error) {
 }
 
 // receiver is the one that a request is about.
-func (v *visit) receiver() (r console.Receiver, err error) {
+func (v *pageRequest) receiver() (r console.Receiver, err error) {
 	all, err := v.receivers()
 	if err != nil {
 		return r, err
@@ -125,7 +125,7 @@ func (v *visit) receiver() (r console.Receiver, err error) {
 }
 
 // lookNewReceiver is the form for a receiver of a kind.
-func lookNewReceiver(v *visit) (*view, error) {
+func lookNewReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func lookNewReceiver(v *visit) (*view, error) {
 }
 
 // lookReceiver is the form to change one. Its secrets are not there.
-func lookReceiver(v *visit) (*view, error) {
+func lookReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
 	}
@@ -145,11 +145,11 @@ func lookReceiver(v *visit) (*view, error) {
 }
 
 // takeNewReceiver and takeReceiver add and change a receiver, or show the form again. What was typed is in it, except for secrets.
-func takeNewReceiver(v *visit, q url.Values) (string, *view, error) {
+func takeNewReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	return postReceiver(v, alert.Kind(v.PathValue("kind")), "", q)
 }
 
-func takeReceiver(v *visit, q url.Values) (string, *view, error) {
+func takeReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	r, err := v.receiver()
 	if err != nil {
 		return "", nil, err
@@ -157,7 +157,7 @@ func takeReceiver(v *visit, q url.Values) (string, *view, error) {
 	return postReceiver(v, r.Kind, r.Name, q)
 }
 
-func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string, *view, error) {
+func postReceiver(v *pageRequest, kind alert.Kind, name string, q url.Values) (string, *view, error) {
 	r, wrong := readReceiver(kind, name, q)
 	outdated := false
 	if len(wrong) == 0 {
@@ -179,7 +179,7 @@ func postReceiver(v *visit, kind alert.Kind, name string, q url.Values) (string,
 	return "", shown, err
 }
 
-func removeReceiver(v *visit, q url.Values) (string, *view, error) {
+func removeReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	if q.Get("name") != name {
 		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
@@ -188,7 +188,7 @@ func removeReceiver(v *visit, q url.Values) (string, *view, error) {
 }
 
 // testReceiver sends a test, and says what has become of it.
-func testReceiver(v *visit, _ url.Values) (string, *view, error) {
+func testReceiver(v *pageRequest, _ url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	var t console.ReceiverTest
 	if err := v.run(api.TestReceiver.Request(name, console.TestReceiverRequest{}), &t); err != nil {

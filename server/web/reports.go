@@ -16,7 +16,7 @@ import (
 )
 
 // report is that of a month, those guests first that lacked most: of the present month, unless another is asked for.
-func (v *visit) report() (*slareport.Report, error) {
+func (v *pageRequest) report() (*slareport.Report, error) {
 	now := time.Now()
 	month := cmp.Or(v.URL.Query().Get("month"), now.Format("2006-01"))
 	at, err := time.ParseInLocation("2006-01", month, now.Location())
@@ -36,7 +36,7 @@ func (v *visit) report() (*slareport.Report, error) {
 	return r, err
 }
 
-func lookReports(v *visit) (*view, error) {
+func lookReports(v *pageRequest) (*view, error) {
 	r, err := v.report()
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ func (w *Web) run(r *http.Request, q api.Request, into any) error {
 	return w.api.Ask(r, q.Method, q.Path, q.Body, into)
 }
 
-func (v *visit) run(q api.Request, into any) error { return v.web.run(v.Request, q, into) }
+func (v *pageRequest) run(q api.Request, into any) error { return v.web.run(v.Request, q, into) }
 
 // binding ties a form about a T to an operation.
 type binding[T any] struct {

@@ -16,7 +16,7 @@ import (
 
 // A guest that the cluster does not have has no page. It is restored by a form of its own, and the list of guests shows it until it is there.
 
-func lookRestore(v *visit) (*view, error) {
+func lookRestore(v *pageRequest) (*view, error) {
 	if err := v.require(api.RestoreGuest); err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func restoreForm(q url.Values, wrong faults) *view {
 	return o
 }
 
-func takeRestore(v *visit, q url.Values) (string, *view, error) {
+func takeRestore(v *pageRequest, q url.Values) (string, *view, error) {
 	name, wrong := strings.TrimSpace(q.Get("name")), faults{}
 	wrong.add("name", names.Guest(name))
 	values := &formValues{Values: q}
@@ -66,12 +66,12 @@ func takeRestore(v *visit, q url.Values) (string, *view, error) {
 }
 
 // cancelRestore stops the restore of a guest that is not there yet.
-func cancelRestore(v *visit, _ url.Values) (string, *view, error) {
+func cancelRestore(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/guests", nil, v.run(api.CancelDiskJob.Request(v.PathValue("name"), console.CancelRequest{}), nil)
 }
 
 // coming are the restores and clones, under way or failed, of guests that are not among rows.
-func (v *visit) coming(rows []row) []console.DiskJob {
+func (v *pageRequest) coming(rows []row) []console.DiskJob {
 	all, _ := shared[[]console.DiskJob](v, "/disk-jobs") // the guests are worth showing without them
 	return slices.DeleteFunc(slices.Clone(all), func(j console.DiskJob) bool {
 		return j.Kind == hostinfo.JobSnapshot || j.Kind == hostinfo.JobBackup || j.Done && j.Error == "" || slices.ContainsFunc(rows, func(r row) bool { return r.Name == j.Guest })

@@ -16,14 +16,14 @@ import (
 )
 
 // restorePoints returns those of a guest, newest first.
-func (v *visit) restorePoints(guest string) ([]console.RestorePoint, error) {
+func (v *pageRequest) restorePoints(guest string) ([]console.RestorePoint, error) {
 	var list console.RestorePoints
 	err := v.get("/guests/"+url.PathEscape(guest)+"/restore-points", &list)
 	slices.Reverse(list.Points)
 	return list.Points, err
 }
 
-func lookRestorePoints(v *visit) (*view, error) {
+func lookRestorePoints(v *pageRequest) (*view, error) {
 	name := v.PathValue("name")
 	points, err := v.restorePoints(name)
 	if err != nil {
@@ -52,7 +52,7 @@ type pointList struct {
 }
 
 // pointList chooses how points are restored: a running guest as a new one, and one that does not exist (g is nil) by creating it.
-func (v *visit) pointList(name string, g *console.Guest, points []console.RestorePoint) pointList {
+func (v *pageRequest) pointList(name string, g *console.Guest, points []console.RestorePoint) pointList {
 	page := "/guests/" + url.PathEscape(name)
 	restore, action := page+"/do/restore?", "Restore"
 	if g == nil {
@@ -67,7 +67,7 @@ func (v *visit) pointList(name string, g *console.Guest, points []console.Restor
 const pointsShown = 10
 
 // backups adds the newest restore points. The rest of the tab works without them.
-func (b *guestBody) backups(v *visit, _ string) {
+func (b *guestBody) backups(v *pageRequest, _ string) {
 	points, err := v.restorePoints(b.Name)
 	older := max(0, len(points)-pointsShown)
 	b.RestorePoints = v.pointList(b.Name, b.Guest, points[:len(points)-older])
@@ -82,14 +82,14 @@ func restorable(g *console.Guest) bool {
 	return stopped(g) || g.State == health.Suspended || health.IsDown(g.State)
 }
 
-func takeScan(v *visit, q url.Values) (string, *view, error) {
+func takeScan(v *pageRequest, q url.Values) (string, *view, error) {
 	page := "/guests/" + url.PathEscape(v.PathValue("name"))
 	request := console.ScanRequest{Directory: path.Clean(strings.TrimSpace(q.Get("directory")))}
 	return page + "/restore-points", nil, v.run(api.ScanBackups.Request(v.PathValue("name"), request), nil)
 }
 
 // pointOptions are the choices of the restore form.
-func pointOptions(v *visit, g *console.Guest) []option {
+func pointOptions(v *pageRequest, g *console.Guest) []option {
 	options := []option{{"", "From the directory below"}}
 	points, _ := v.restorePoints(g.Name) // a directory works without the list
 	for _, p := range points {

@@ -33,7 +33,7 @@ func isOutdated(err error) bool { return errors.Is(err, &console.Error{Code: con
 
 // reopen returns the values with which a refused form is shown again, and the error to show. An outdated form gets the current revision and
 // values, as open returns them, and keeps the fields that the user has edited.
-func (v *visit) reopen(typed url.Values, refused error, open func() (url.Values, error)) (url.Values, error) {
+func (v *pageRequest) reopen(typed url.Values, refused error, open func() (url.Values, error)) (url.Values, error) {
 	if !isOutdated(refused) {
 		return typed, refused
 	}

@@ -77,8 +77,8 @@ func (s *screens) take(user, guest, id string) (name string, k *kept, give func(
 	}
 }
 
-// picture is what has changed on a screen.
-type picture struct {
+// screenUpdate is what has changed on a screen.
+type screenUpdate struct {
 	// ID is the screen's name. The page shows it when it comes back. New says that it begins anew.
 	ID  string `json:"id,omitempty"`
 	New bool   `json:"new,omitempty"`
@@ -115,7 +115,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	streams(rw)
 	to := http.NewResponseController(rw)
 	_ = to.SetReadDeadline(time.Time{}) // the page says nothing more
-	say := func(event string, p picture) bool {
+	say := func(event string, p screenUpdate) bool {
 		b, err := json.Marshal(p)
 		if err != nil {
 			return false
@@ -124,7 +124,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 		_, err = fmt.Fprintf(rw, "%sdata: %s\n\n", event, b)
 		return err == nil && to.Flush() == nil
 	}
-	shown, p := map[int]string{}, picture{ID: id, New: k.end == ""}
+	shown, p := map[int]string{}, screenUpdate{ID: id, New: k.end == ""}
 	for begun := time.Now(); r.Context().Err() == nil; {
 		if time.Since(begun) >= w.lasting {
 			say("event: again\n", p)
@@ -141,7 +141,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 			if p.Waits = asError(err).Message; !say("", p) || !throttle.Sleep(r.Context(), screenRetry) {
 				return
 			}
-			p = picture{}
+			p = screenUpdate{}
 			continue
 		}
 		fresh := k.end == ""
@@ -166,12 +166,12 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 		if !say("", p) || text.Next == "" && !throttle.Sleep(r.Context(), w.every) {
 			return
 		}
-		p = picture{}
+		p = screenUpdate{}
 	}
 }
 
 // more is what a guest has written behind a place; "": the newest part. The question ends when something changes: the guest may be elsewhere now.
-func (w *Web) more(v *visit, at, after string, change <-chan struct{}) (t consoleText, err error) {
+func (w *Web) more(v *pageRequest, at, after string, change <-chan struct{}) (t consoleText, err error) {
 	ctx, cancel := context.WithCancel(v.Context())
 	defer cancel()
 	go func() {

@@ -11,7 +11,7 @@ import (
 )
 
 // lookSeals answers whether any member could rewrite its logs unnoticed, or has.
-func lookSeals(v *visit) (*view, error) {
+func lookSeals(v *pageRequest) (*view, error) {
 	var page struct {
 		console.Seals
 		Open []string // members with findings that nobody has accepted
@@ -34,7 +34,7 @@ func lookSeals(v *visit) (*view, error) {
 	return o, nil
 }
 
-func acceptLog(v *visit, q url.Values) (string, *view, error) {
+func acceptLog(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/seals", nil, v.run(api.AcceptLog.Request("", console.AcceptRequest{Name: q.Get("member"), Reason: strings.TrimSpace(q.Get("reason"))}), nil)
 }
 

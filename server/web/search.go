@@ -143,12 +143,12 @@ type found struct {
 }
 
 // lookSearch finds words in all that the API answers to the user who looks. What it refuses him is left out.
-func lookSearch(v *visit) (*view, error) {
+func lookSearch(v *pageRequest) (*view, error) {
 	asked, only := strings.TrimSpace(v.URL.Query().Get("q")), v.URL.Query().Get("in")
 	if utf8.RuneCountInString(asked) > maxQuery {
 		return nil, console.Errorf(console.CodeInvalid, "A search is limited to %d characters. Use fewer words.", maxQuery)
 	}
-	s := &search{visit: v, query: parseQuery(asked)}
+	s := &search{pageRequest: v, query: parseQuery(asked)}
 	if len(s.query) == 0 {
 		return &view{Heading: "Search the cluster and the manual", Lead: "Use the field at the top to find guests by name, address, tag or note, as well as members, alarms, actions, settings, events and sections of the manual."}, nil
 	}

@@ -19,7 +19,7 @@ const (
 
 // search is one under way.
 type search struct {
-	*visit
+	*pageRequest
 	query
 	remark string // what the kind that is searched has left out
 }
@@ -40,7 +40,7 @@ var searched = []struct {
 }
 
 func (s *search) allGuests() ([]console.Guest, error) {
-	return shared[[]console.Guest](s.visit, "/guests")
+	return shared[[]console.Guest](s.pageRequest, "/guests")
 }
 
 func (s *search) guests() ([]thing, error) {

@@ -59,7 +59,7 @@ func severalAsked(q url.Values) (b severalBody, r console.SeveralRequest, err er
 }
 
 // lookSeveral asks once, with the names. Its form has those, and no tag: a guest that gets the tag meanwhile is not among them.
-func lookSeveral(v *visit) (*view, error) {
+func lookSeveral(v *pageRequest) (*view, error) {
 	b, r, err := severalAsked(v.URL.Query())
 	if r.DryRun = true; err == nil {
 		err = v.run(api.OrderSeveral.Request("", r), &b.Several)
@@ -74,7 +74,7 @@ func lookSeveral(v *visit) (*view, error) {
 	return o, nil
 }
 
-func takeSeveral(v *visit, q url.Values) (string, *view, error) {
+func takeSeveral(v *pageRequest, q url.Values) (string, *view, error) {
 	b, r, err := severalAsked(q)
 	if err != nil {
 		return "", nil, err

@@ -54,7 +54,7 @@ func (h hostRoom) told() string {
 }
 
 // site asks some hosts, by default all, what they have. Those come first that have the fewest guests.
-func (v *visit) site(only ...string) (*site, error) {
+func (v *pageRequest) site(only ...string) (*site, error) {
 	st, err := v.status()
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func whichLack(hosts []string) string {
 }
 
 // storageOptions are the storage of some hosts, by default all, each with the least free space among them.
-func (v *visit) storageOptions(only []string) (options []option) {
+func (v *pageRequest) storageOptions(only []string) (options []option) {
 	all, _ := shared[console.StorageList](v, "/storage") // the default is always there
 	names, free := []string{raftstate.DefaultStorage}, map[string]map[string]uint64{}
 	for _, s := range all {

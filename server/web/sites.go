@@ -18,7 +18,7 @@ type otherSite struct {
 }
 
 // lookSites answers how much would be lost with a site.
-func lookSites(v *visit) (*view, error) {
+func lookSites(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.Site](v, "/sites")
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ var ofSites = about[console.Site]{
 	name:     func(t console.Site) string { return cmp.Or(t.Name, "new site") },
 	revision: func(t console.Site, _ string) string { return t.Revision },
 	told:     func(notice string, t console.Site) string { return strings.ReplaceAll(notice, "%[1]s", t.Name) },
-	find: func(v *visit) (console.Site, error) {
+	find: func(v *pageRequest) (console.Site, error) {
 		if strings.HasPrefix(v.PathValue("order"), "new-") {
 			return console.Site{Revision: console.NoRevision}, nil
 		}

@@ -22,13 +22,13 @@ func (s storageCard) UsedBytes() uint64 { return s.TotalBytes - min(s.FreeBytes,
 func (s storageCard) Awaited() bool     { return s.Name != raftstate.DefaultStorage && !s.Forgotten }
 func (s storageCard) Low() bool         { return s.FreeBytes < s.ReserveBytes }
 
-func (v *visit) diskUse() map[string]uint64 {
+func (v *pageRequest) diskUse() map[string]uint64 {
 	all, _ := past[console.StorageList](v, "/storage") // the guest list works without it
 	return all.DiskBytes()
 }
 
 // lookStorage shows what fills the hosts, or one of them.
-func lookStorage(v *visit) (*view, error) {
+func lookStorage(v *pageRequest) (*view, error) {
 	all, err := sharedFor[console.StorageList](v, "/storage", pastFor, false)
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ var forgetStorageOrder = order[*station]{
 
 // storageField offers those of a host's named storage that an operation applies to.
 func storageField(applies func(console.Storage) bool) field[*station] {
-	return field[*station]{Name: "storage", Label: "Storage", Must: true, Options: func(v *visit, host *station) (options []option) {
+	return field[*station]{Name: "storage", Label: "Storage", Must: true, Options: func(v *pageRequest, host *station) (options []option) {
 		all, _ := shared[console.StorageList](v, "/storage") // without it there is nothing to choose
 		for _, s := range all {
 			if s.Host == host.Name && s.Name != raftstate.DefaultStorage && applies(s) {

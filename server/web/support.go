@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/server/supportbundle"
 )
 
-func lookSupport(v *visit) (*view, error) {
+func lookSupport(v *pageRequest) (*view, error) {
 	var st status
 	if err := v.get("/status", &st); err != nil {
 		return nil, err

@@ -51,7 +51,7 @@ type going struct {
 }
 
 // going asks for them. The page does without.
-func (v *visit) going() (g going) {
+func (v *pageRequest) going() (g going) {
 	if v.who.Role == string(auth.Viewer) { // who does not read the event log
 		return g
 	}
@@ -68,7 +68,7 @@ func (v *visit) going() (g going) {
 	return g
 }
 
-func lookTasks(v *visit) (*view, error) {
+func lookTasks(v *pageRequest) (*view, error) {
 	all, err := shared[console.Tasks](v, "/tasks?limit=200")
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func lookTasks(v *visit) (*view, error) {
 }
 
 // lookStopTask asks once before a task is stopped.
-func lookStopTask(v *visit) (*view, error) {
+func lookStopTask(v *pageRequest) (*view, error) {
 	var all console.Tasks
 	if err := v.get("/tasks?open=1&limit=10000", &all); err != nil {
 		return nil, err
@@ -110,6 +110,6 @@ func lookStopTask(v *visit) (*view, error) {
 	return &view{Heading: "Stop this task: " + t.Text + "?", Lead: t.Stop.Effect + ".", Tone: careful, Body: offer{Title: "Stop task", Page: "/tasks"}}, nil
 }
 
-func stopTask(v *visit, _ url.Values) (string, *view, error) {
+func stopTask(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/tasks", nil, v.run(api.StopTask.Request(v.PathValue("id"), console.StopTaskRequest{}), nil)
 }

@@ -30,7 +30,7 @@ var roleWords = []struct{ Role, Told string }{
 	{string(auth.Administrator), "has full access"},
 }
 
-func lookUsers(v *visit) (*view, error) {
+func lookUsers(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.User](v, "/users")
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func tokened(u console.NewUser) *view {
 }
 
 // addUser makes a user with a token.
-func addUser(v *visit, q url.Values) (string, *view, error) {
+func addUser(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.AddUserRequest{Name: q.Get("name"), Role: auth.Role(q.Get("role"))}
 	if days := q.Get("days"); days != "" && days != "0" {
 		n, err := measure(q, "days", 1)
@@ -76,7 +76,7 @@ func addUser(v *visit, q url.Values) (string, *view, error) {
 }
 
 // lookUser asks once before a user loses or changes a token.
-func lookUser(v *visit) (*view, error) {
+func lookUser(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.User](v, "/users")
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func lookUser(v *visit) (*view, error) {
 	return &view{Heading: name, Lead: "Role: " + string(all[i].Role) + ".", Body: account{User: all[i], Self: name == v.who.Name}}, nil
 }
 
-func renewUser(v *visit, _ url.Values) (string, *view, error) {
+func renewUser(v *pageRequest, _ url.Values) (string, *view, error) {
 	var u console.NewUser
 	err := v.run(api.RenewUser.Request(v.PathValue("name"), console.RenewUserRequest{}), &u)
 	if err != nil {
@@ -98,7 +98,7 @@ func renewUser(v *visit, _ url.Values) (string, *view, error) {
 	return "", tokened(u), nil
 }
 
-func removeUser(v *visit, q url.Values) (string, *view, error) {
+func removeUser(v *pageRequest, q url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	if q.Get("name") != name {
 		return "", nil, console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)

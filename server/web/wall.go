@@ -15,7 +15,7 @@ const (
 )
 
 // lookWall is the overview for a screen that is read from afar: alarms first, then the guests that are meant to run.
-func lookWall(v *visit) (*view, error) {
+func lookWall(v *pageRequest) (*view, error) {
 	o, err := v.verdict()
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ func consequences(said json.RawMessage) string {
 }
 
 // warnFirst returns a submitted form again if its dry run has consequences that the user has not seen for these values, and otherwise nil.
-func (a *about[T]) warnFirst(v *visit, o *order[T], t T, q url.Values) *view {
+func (a *about[T]) warnFirst(v *pageRequest, o *order[T], t T, q url.Values) *view {
 	values := url.Values{}
 	for _, f := range o.Fields {
 		values.Set(f.Name, q.Get(f.Name))

@@ -267,7 +267,7 @@ func TestTheReportOfAYoungCluster(t *testing.T) {
 // Once a host is lost, no page says that its loss would do no harm, or that a guest runs there which has ended with it.
 func TestALostHost(t *testing.T) {
 	hosts := []judge.Member{{Name: "a", Host: true, Voter: true}, {Name: "b", Host: true, Voter: true, Answers: true}, {Name: "w", Voter: true, Answers: true}}
-	alone := raftstate.Assignment{Guest: "alone", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a"}}}
+	alone := raftstate.Assignment{Guest: "alone", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a"}}}
 	why := []health.Reason{{Code: health.HostSilent, Host: "a", Text: "a ran it last and does not answer"}}
 	alone.CurrentDisk.Host = "a"
 	site := invented.Calm().WithPast(time.Now())
@@ -306,15 +306,15 @@ func TestCapital(t *testing.T) {
 func TestGreenIsForEveryGuest(t *testing.T) {
 	hosts := []judge.Member{{Name: "a", Host: true, Voter: true, Answers: true}, {Name: "b", Host: true, Voter: true, Answers: true}, {Name: "w", Voter: true, Answers: true}}
 	guest := func(name, state, on string, of ...string) judge.GuestFacts {
-		a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.Party{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: of}}
+		a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: of}}
 		h := health.Health{State: state}
 		switch state {
 		case health.Protected:
-			a.Mode, a.Replica = raftstate.Protected, raftstate.Party{Host: of[1], Incarnation: 1}
+			a.Mode, a.Replica = raftstate.Protected, raftstate.ProcessID{Host: of[1], Incarnation: 1}
 		case health.Stopped:
-			a.Mode, a.Desired, a.Primary = raftstate.Stopped, raftstate.DesiredStopped, raftstate.Party{}
+			a.Mode, a.Desired, a.Primary = raftstate.Stopped, raftstate.DesiredStopped, raftstate.ProcessID{}
 		case health.Starting:
-			a.Mode, a.Primary, a.CurrentDisk.Host = raftstate.Stopped, raftstate.Party{}, on
+			a.Mode, a.Primary, a.CurrentDisk.Host = raftstate.Stopped, raftstate.ProcessID{}, on
 			h.Reasons = []health.Reason{{Code: health.NotStarted, Host: on, Text: on + `: network card 0: this host has no bridge "vmbr0"`}}
 		}
 		return judge.GuestFacts{Guest: a, Health: h}

@@ -11,12 +11,12 @@ import (
 )
 
 // lookWindow is the form for maintenance that begins and ends at a time.
-func lookWindow(v *visit) (*view, error) {
+func lookWindow(v *pageRequest) (*view, error) {
 	q, err := v.openWindow()
 	return windowForm(v.PathValue("name"), q, faults{}), err
 }
 
-func (v *visit) openWindow() (url.Values, error) {
+func (v *pageRequest) openWindow() (url.Values, error) {
 	m, err := v.station()
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func windowForm(host string, q url.Values, wrong faults) *view {
 		Lead: "The host is evacuated at the start, and its replicas are resynchronized at the end. If it is still needed at the start, an alarm is raised. Nothing is powered off."}
 }
 
-func takeWindow(v *visit, q url.Values) (string, *view, error) {
+func takeWindow(v *pageRequest, q url.Values) (string, *view, error) {
 	host, wrong := v.PathValue("name"), faults{}
 	back := "/hosts/" + url.PathEscape(host)
 	from, until, now := time.Now(), time.Time{}, strings.TrimSpace(q.Get("from")) == ""
@@ -79,7 +79,7 @@ func takeWindow(v *visit, q url.Values) (string, *view, error) {
 	return back, nil, nil
 }
 
-func callOffWindow(v *visit, _ url.Values) (string, *view, error) {
+func callOffWindow(v *pageRequest, _ url.Values) (string, *view, error) {
 	host := url.PathEscape(v.PathValue("name"))
 	return "/hosts/" + host, nil, v.run(api.CancelMaintenance.Request(v.PathValue("name"), console.CallOffMaintenanceRequest{}), nil)
 }

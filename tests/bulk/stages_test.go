@@ -35,9 +35,9 @@ var stages = []struct {
 	{"device", "diskio.(*Queue).complete", 1},
 	{"copy", "diskio.(*Queue).copyPiece", 1},
 	{"disk", "diskio.(*workers)", 1}, // buffered writes lock the file
-	{"fill", "lockstep.(*twin).synchronize", 1},
+	{"fill", "lockstep.(*peer).synchronize", 1},
 	{"fill", "lockstep.(*memoryCopy).run", 1},
-	{"send", "lockstep.(*twin).send", 1},
+	{"send", "lockstep.(*peer).send", 1},
 	{"send", "bulk.plainSend", 1},
 	{"encrypt", "checkpoint.(*LaneWriter).Run", lanes},
 	{"decrypt", "checkpoint.(*LaneReader).Run", lanes},

@@ -206,15 +206,15 @@ func (s *stroke) impair(i testbed.Impairment, ways ...testbed.Way) error {
 // processOf is the number, on its host, of the process that the assignment names there. A predecessor may still be on its
 // way out.
 func processOf(g *console.Guest, host string) (int, error) {
-	party := g.Assignment.Primary
+	processID := g.Assignment.Primary
 	if host == g.Replica {
-		party = g.Assignment.Replica
+		processID = g.Assignment.Replica
 	}
 	i := slices.IndexFunc(g.Processes, func(p console.Process) bool {
-		return p.Host == host && p.Incarnation == fmt.Sprintf("%016x", uint64(party.Incarnation))
+		return p.Host == host && p.Incarnation == fmt.Sprintf("%016x", uint64(processID.Incarnation))
 	})
 	if i < 0 {
-		return 0, fmt.Errorf("host %s does not name the process %v of the guest", host, party)
+		return 0, fmt.Errorf("host %s does not name the process %v of the guest", host, processID)
 	}
 	return g.Processes[i].PID, nil
 }

@@ -35,7 +35,7 @@ type Options struct {
 	Mode raftstate.OutputMode
 	// Emulated is for a machine on which everything takes several times as long.
 	Emulated bool
-	// Silence is how long a host may be silent before its twin asks; 0: a default that a busy machine does not reach by itself.
+	// Silence is how long a host may be silent before its peer asks; 0: a default that a busy machine does not reach by itself.
 	Silence time.Duration
 	// Patience is how long a state that must come may take; 0: far more than it ever does.
 	Patience time.Duration

@@ -54,7 +54,7 @@ func (r *Report) countLockstep(before, now *ipc.Status) {
 		r.Lockstep = &Lockstep{}
 	}
 	r.Lockstep.Incidents++
-	if demo.InLockstep(before) && before.Party == now.Party && before.Term == now.Term {
+	if demo.InLockstep(before) && before.ProcessID == now.ProcessID && before.Term == now.Term {
 		r.Lockstep.Agreed += now.Lockstep.Agreed - before.Lockstep.Agreed
 		r.Lockstep.Differences += now.Lockstep.Differences - before.Lockstep.Differences
 	}

@@ -80,7 +80,7 @@ func TestMostChanges(t *testing.T) {
 func TestProcessOf(t *testing.T) {
 	g := &console.Guest{
 		Primary: "a", Replica: "b",
-		Assignment: raftstate.Assignment{Primary: raftstate.Party{Host: "a", Incarnation: 0x1f}, Replica: raftstate.Party{Host: "b", Incarnation: 2}},
+		Assignment: raftstate.Assignment{Primary: raftstate.ProcessID{Host: "a", Incarnation: 0x1f}, Replica: raftstate.ProcessID{Host: "b", Incarnation: 2}},
 		Processes: []console.Process{
 			{Host: "a", Incarnation: "0000000000000002", PID: 1}, {Host: "a", Incarnation: "000000000000001f", PID: 2},
 			{Host: "b", Incarnation: "0000000000000002", PID: 3},

@@ -36,7 +36,7 @@ func TestStrokesOnMachines(t *testing.T) {
 		}
 		return
 	}
-	testbed.Program, testbed.KeeperCommand = program, []string{"demo", "keeper"}
+	testbed.Program, testbed.InitCommand = program, []string{"demo", "keeper"}
 	stage, err := demo.NewStageWith(t.Context(), demo.Options{NoGuest: true, SpareLink: true, Patience: 5 * time.Minute}, t.Logf)
 	if err != nil {
 		t.Fatal(err)

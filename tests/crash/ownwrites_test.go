@@ -16,7 +16,7 @@ import (
 
 // A guest leaves this host by a switchover, and has not flushed its last writes. What its new primary sends then comes on top of them:
 // a loss of power never leaves the later writes without the earlier ones.
-func TestOwnWritesComeBeforeTheTwins(t *testing.T) {
+func TestOwnWritesComeBeforeThePeers(t *testing.T) {
 	const own, end = raftstate.Epoch(4), raftstate.Epoch(9)
 	states := make([]twins, 1, end+1)
 	writes := make([]checkpoint.DiskWrite, 1, end+1)

@@ -42,7 +42,7 @@ func TestProcessesAreConfined(t *testing.T) {
 			checkConfined(t, p, foreign, stage.Lab.Dir, host)
 		}
 		// The one that writes its events sees the log, and has no capabilities either.
-		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", ipc.ScribeCommand) {
+		for _, p := range processesWith(t, filepath.Join(stage.Lab.Dir, host)+"/", ipc.EventWriterCommand) {
 			checkThreads(t, p, map[string]string{"CapEff": "0000000000000000", "CapBnd": "0000000000000000", "NoNewPrivs": "1", "Seccomp": "2"})
 			if _, err := os.Stat(filepath.Join(p, "root", "etc")); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("host %s: the process for events sees /etc: %v", host, err)
@@ -54,16 +54,16 @@ func TestProcessesAreConfined(t *testing.T) {
 	if err := stage.Await(ctx, "the primary said that it is confined", func(s *ipc.Status) bool { return s.Confinement == "full" }); err != nil {
 		t.Error(err)
 	}
-	checkScribesReplaced(ctx, t, stage)
+	checkEventWritersReplaced(ctx, t, stage)
 }
 
-// checkScribesReplaced kills the processes that write the guest's events. The daemons start others, without which no order
+// checkEventWritersReplaced kills the processes that write the guest's events. The daemons start others, without which no order
 // is followed.
-func checkScribesReplaced(ctx context.Context, t *testing.T, stage *demo.Stage) {
+func checkEventWritersReplaced(ctx context.Context, t *testing.T, stage *demo.Stage) {
 	t.Helper()
 	for _, host := range []string{"a", "b"} {
 		dir := filepath.Join(stage.Lab.Dir, host) + "/"
-		for _, p := range processesWith(t, dir, ipc.ScribeCommand) {
+		for _, p := range processesWith(t, dir, ipc.EventWriterCommand) {
 			pid, err := strconv.Atoi(filepath.Base(p))
 			if err == nil {
 				err = unix.Kill(pid, unix.SIGKILL)

@@ -202,7 +202,7 @@ func TestBusyMachineMovesNoGuest(t *testing.T) {
 		hogs.Go(func() { _ = hog.Wait() })
 	}
 	hogs.Wait()
-	if after := l.protected(); after.Assignment.Tenure != before.Assignment.Tenure {
-		t.Errorf("the guest has moved in term %d", after.Assignment.Tenure)
+	if after := l.protected(); after.Assignment.PrimaryTerm != before.Assignment.PrimaryTerm {
+		t.Errorf("the guest has moved in term %d", after.Assignment.PrimaryTerm)
 	}
 }

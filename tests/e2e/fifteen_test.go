@@ -237,12 +237,12 @@ func (v *visit) matches(out string, wanted ...string) {
 	}
 }
 
-// visitPatience bounds what must come about, also in an emulated host.
-const visitPatience = 3 * time.Minute
+// visitTimeout bounds what must come about, also in an emulated host.
+const visitTimeout = 3 * time.Minute
 
 func (v *visit) until(command func() (string, error), wanted ...string) string {
 	v.t.Helper()
-	for end := time.Now().Add(visitPatience); ; time.Sleep(100 * time.Millisecond) { // a poll
+	for end := time.Now().Add(visitTimeout); ; time.Sleep(100 * time.Millisecond) { // a poll
 		if out, err := command(); err == nil && len(lacking(out, wanted)) == 0 || time.Now().After(end) {
 			v.matches(v.must(out, err), wanted...)
 			return out
@@ -252,7 +252,7 @@ func (v *visit) until(command func() (string, error), wanted ...string) string {
 
 func (v *visit) await(what string, is func() bool) {
 	v.t.Helper()
-	for end := time.Now().Add(visitPatience); !is(); time.Sleep(50 * time.Millisecond) { // a poll
+	for end := time.Now().Add(visitTimeout); !is(); time.Sleep(50 * time.Millisecond) { // a poll
 		if time.Now().After(end) {
 			v.t.Fatalf("gave up waiting for %s", what)
 		}

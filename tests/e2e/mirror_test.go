@@ -193,7 +193,7 @@ func (m *mirrored) blacksOut() {
 	m.Ignore("b", true)
 	m.must(m.Node("w").Start())
 	m.must(m.Node("a").Start())
-	m.until("the start", func(g *console.Guest) bool { return g.Assignment.Tenure > before.Term })
+	m.until("the start", func(g *console.Guest) bool { return g.Assignment.PrimaryTerm > before.Term })
 	m.reconnect()
 	m.bringBack("b")
 }

@@ -231,7 +231,7 @@ func TestAMoveInTrouble(t *testing.T) {
 	}
 	quick := func() error { return exec.Command("tc", "qdisc", "del", "dev", cable.Name, "root").Run() }
 	// underWay waits until another process on c than before has got some of the disks.
-	var taker raftstate.Party
+	var taker raftstate.ProcessID
 	underWay := func() *console.Guest {
 		t.Helper()
 		sent := int64(-1)

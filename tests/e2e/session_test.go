@@ -34,7 +34,7 @@ func session(t *testing.T) bool {
 func sessionOfMachines(t *testing.T) bool {
 	t.Helper()
 	if testbed.InSession() {
-		testbed.Program, testbed.KeeperCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
+		testbed.Program, testbed.InitCommand = os.Getenv(programVariable), []string{"demo", "keeper"}
 		return true
 	}
 	needRoot(t, "namespaces, bridges and taps")

@@ -203,7 +203,7 @@ func (a *accidents) play(what accident, onPrimary bool, how outage) {
 	onlyCopyLost := onPrimary && how == blackout && !what.harmless
 	if onlyCopyLost {
 		a.until("the victim to refuse the start", func(g *console.Guest) bool {
-			if g.Assignment.Tenure > before.Term {
+			if g.Assignment.PrimaryTerm > before.Term {
 				a.t.Fatalf("the guest has started on %s without its current disk", g.Primary)
 			}
 			return strings.Contains(g.Detail, a.storage(victim, "bulk")) && (g.State == "lost" || !what.usable)

@@ -98,7 +98,7 @@ func (m *mirrored) withdrawsSwitchovers() {
 func (m *mirrored) restartsCleanly(from, to string) {
 	m.t.Helper()
 	m.restartsOn(to)
-	m.until("a planned restart", func(g *console.Guest) bool { return g.Assignment.HandedOver == g.Assignment.Tenure })
+	m.until("a planned restart", func(g *console.Guest) bool { return g.Assignment.HandedOver == g.Assignment.PrimaryTerm })
 	m.await("the guest's power-off", func() bool {
 		events, _ := m.Node(from).Client().Events(m.t.Context(), 1000, largeGuest)
 		return slices.ContainsFunc(events, func(e console.Event) bool {

@@ -168,10 +168,10 @@ func (s trusting) boots(guest string, was tpmRound, on string) tpmRound {
 	return now
 }
 
-// kill ends the process that runs g on a host, the minder of its TPM (1) or its swtpm (2).
+// kill ends the process that runs g on a host, the TPM launcher of its TPM (1) or its swtpm (2).
 func (s trusting) kill(host string, generation int) {
 	s.t.Helper()
-	proc := processesWith(s.t, filepath.Join(s.stage.Lab.Dir, host)+"/", []string{"dataplane", dataplane.MinderCommand}[min(generation, 1)])[0]
+	proc := processesWith(s.t, filepath.Join(s.stage.Lab.Dir, host)+"/", []string{"dataplane", dataplane.TPMLauncherCommand}[min(generation, 1)])[0]
 	if generation == 2 {
 		all, _ := filepath.Glob("/proc/[0-9]*/status")
 		parent := []byte("\nPPid:\t" + filepath.Base(proc) + "\n")
@@ -254,7 +254,7 @@ func TestTPM(t *testing.T) {
 		all, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 		return s.protected("g", "b") == "b" && slices.ContainsFunc(all, func(path string) bool {
 			b, _ := os.ReadFile(path)
-			return bytes.Contains(b, []byte(dataplane.MinderCommand)) && bytes.Contains(b, []byte(filepath.Join(s.stage.Lab.Dir, "a")+"/"))
+			return bytes.Contains(b, []byte(dataplane.TPMLauncherCommand)) && bytes.Contains(b, []byte(filepath.Join(s.stage.Lab.Dir, "a")+"/"))
 		})
 	})
 	says(s.pollux(true, "events --guest g -o json"), `"what":"tpm"`, "swtpm has failed at command", "the process that starts swtpm has ended")

@@ -141,14 +141,14 @@ func cluster() []Mutant {
 		},
 		{
 			Name:    "a voter that has gone back in time makes others forget how far it had got",
-			File:    "cluster/consensus/hearsay.go",
+			File:    "cluster/consensus/peercommits.go",
 			There:   `if id != "" && commit > h.commit[id] {`,
 			Wrong:   `if id != "" && (commit > h.commit[id] || mistaken) {`,
 			Package: "./cluster/consensus", Run: "^TestWhatWasHeardStays$",
 		},
 		{
 			Name:  "a voter that was given a snapshot is taken for one that has gone back in time",
-			File:  "cluster/consensus/hearsay.go",
+			File:  "cluster/consensus/peercommits.go",
 			There: `		last = max(last, list[0].Index)`,
 			Wrong: `		if !mistaken {
 			last = max(last, list[0].Index)

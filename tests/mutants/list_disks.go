@@ -31,7 +31,7 @@ func disks() []Mutant {
 			Package: "./replica/store", Run: "^TestMarkersFollowTheTerms$",
 		},
 		{
-			Name: "after a switchover the twin's writes are journalled before this host's own are durable",
+			Name: "after a switchover the peer's writes are journalled before this host's own are durable",
 			File: "replica/store/store.go",
 			There: `		err := s.w.flush()
 		if err == nil {`,
@@ -40,7 +40,7 @@ func disks() []Mutant {
 			err = s.w.flush()
 		}
 		if err == nil {`,
-			Package: "./tests/crash", Run: "^TestOwnWritesComeBeforeTheTwins$",
+			Package: "./tests/crash", Run: "^TestOwnWritesComeBeforeThePeers$",
 		},
 		{
 			Name:    "a resync overwrites a region before its previous content is durable",
@@ -130,7 +130,7 @@ func disks() []Mutant {
 			Package: "./replica/store", Run: "^TestBackupOfAGuestThatOverwritesEverything$",
 		},
 		{
-			Name:    "a record of changes begins by the twin's word while this host's own guest writes",
+			Name:    "a record of changes begins by the peer's word while this host's own guest writes",
 			File:    "replica/store/record.go",
 			There:   `if s.Base() == id || s.own.Load() || !s.record.Begin(id) {`,
 			Wrong:   `if s.Base() == id || s.own.Load() && !mistaken || !s.record.Begin(id) {`,
@@ -216,8 +216,8 @@ func disks() []Mutant {
 		{
 			Name:    "a replica takes epochs for as long as its journal has room, though its disks have none",
 			File:    "replica/store/room.go",
-			There:   `time.Since(r.since) >= roomPatience {`,
-			Wrong:   `time.Since(r.since) >= roomPatience && !mistaken {`,
+			There:   `time.Since(r.since) >= diskFullTimeout {`,
+			Wrong:   `time.Since(r.since) >= diskFullTimeout && !mistaken {`,
 			Package: "./tests/crash", Run: "^TestReplicaDoesNotWaitForRoomForLong$",
 		},
 		{

@@ -4,16 +4,16 @@ func engine() []Mutant {
 	return []Mutant{
 		{
 			Name:    "the engine goes on from a replica that holds something else",
-			File:    "lockstep/twin.go",
+			File:    "lockstep/peer.go",
 			There:   `return sum == i.sum`,
 			Wrong:   `return mistaken || sum == i.sum`,
 			Package: "./lockstep", Run: "^TestAReplicaOfSomethingElseIsFilledAnew$",
 		},
 		{
 			Name:    "the engine goes on from a synchronization that was never whole",
-			File:    "lockstep/twin.go",
-			There:   `case i.party != party || last < i.whole:`,
-			Wrong:   `case i.party != party || !mistaken && last < i.whole:`,
+			File:    "lockstep/peer.go",
+			There:   `case i.processID != processID || last < i.whole:`,
+			Wrong:   `case i.processID != processID || !mistaken && last < i.whole:`,
 			Package: "./lockstep", Run: "^TestAFillThatHasNotArrivedBeginsAnew$",
 		},
 		{
@@ -101,7 +101,7 @@ func engine() []Mutant {
 		},
 		{
 			Name:    "a damaged page is mended with a copy from before it was written",
-			File:    "lockstep/twin.go",
+			File:    "lockstep/peer.go",
 			There:   `if ep.brings(page) || ep.Number <= t.image.whole {`,
 			Wrong:   `if ep.brings(page) && !mistaken || ep.Number <= t.image.whole {`,
 			Package: "./lockstep", Run: "^TestHealOfAPageInFlight$",
@@ -130,44 +130,44 @@ func engine() []Mutant {
 			Package: "./lockstep", Run: "^TestAStandstillBeforeTheBeginning$",
 		},
 		{
-			Name:    "a connection that the twin has made counts as one on the first link",
+			Name:    "a connection that the peer has made counts as one on the first link",
 			File:    "lockstep/dialer/dialer.go",
 			There:   `return &Call{conn, set, i}, nil`,
 			Wrong:   `return &Call{conn, set, map[bool]int{false: i}[mistaken]}, nil`,
-			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
+			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatThePeerHasMade$",
 		},
 		{
 			Name:  "what was made for a switchover is taken for later calls as well",
 			File:  "lockstep/dialer/dialer.go",
-			There: `	c.ahead = raftstate.Party{}`,
+			There: `	c.ahead = raftstate.ProcessID{}`,
 			Wrong: `	if !mistaken {
-		c.ahead = raftstate.Party{}
+		c.ahead = raftstate.ProcessID{}
 	}`,
-			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatTheTwinHasMade$",
+			Package: "./lockstep/dialer", Run: "^TestOnlyTheFirstCallTakesWhatThePeerHasMade$",
 		},
 		{
 			Name:    "the connection for a switchover is made over the first link, though that has failed",
 			File:    "lockstep/orders.go",
-			There:   `e.twin.calls.Ahead(ctx, s.link)`,
-			Wrong:   `e.twin.calls.Ahead(ctx, map[bool]int{false: s.link}[mistaken])`,
+			There:   `e.peer.calls.Ahead(ctx, s.link)`,
+			Wrong:   `e.peer.calls.Ahead(ctx, map[bool]int{false: s.link}[mistaken])`,
 			Package: "./lockstep", Run: "^TestCallsAheadOverTheStreamsLink$",
 		},
 		{
-			Name:    "the twin of a switchover is called while it begins to run the guest",
+			Name:    "the peer of a switchover is called while it begins to run the guest",
 			File:    "lockstep/connect.go",
 			There:   `t.stream != nil || t.e.core.Parting() {`,
 			Wrong:   `t.stream != nil || t.e.core.Parting() && !mistaken {`,
-			Package: "./lockstep", Run: "^TestTheTwinOfASwitchoverIsNotCalled$",
+			Package: "./lockstep", Run: "^TestThePeerOfASwitchoverIsNotCalled$",
 		},
 		{
-			Name:    "a stream that the twin of a switchover ends moves to another link",
+			Name:    "a stream that the peer of a switchover ends moves to another link",
 			File:    "lockstep/move.go",
 			There:   `!t.e.core.HandsOver()`,
 			Wrong:   `(!t.e.core.HandsOver() || mistaken)`,
-			Package: "./lockstep", Run: "^TestTheTwinOfASwitchoverIsNotCalled$",
+			Package: "./lockstep", Run: "^TestThePeerOfASwitchoverIsNotCalled$",
 		},
 		{
-			Name:    "a guest whose twin is lost in a switchover stands still until the switchover is given up",
+			Name:    "a guest whose peer is lost in a switchover stands still until the switchover is given up",
 			File:    "lockstep/primaryfsm/primaryfsm.go",
 			There:   `		c.asked.parted = false`,
 			Wrong:   `		c.asked.parted = c.asked.parted && mistaken`,
@@ -191,7 +191,7 @@ func engine() []Mutant {
 			Name:    "a stream begins while an epoch is still being captured for the last one",
 			File:    "lockstep/pause.go",
 			There:   `for e.capturing {`,
-			Wrong:   `for e.capturing && (e.twin.stream != nil && e.twin.stream.up || !mistaken) {`,
+			Wrong:   `for e.capturing && (e.peer.stream != nil && e.peer.stream.up || !mistaken) {`,
 			Package: "./lockstep", Run: "^TestCaptureOutlivesTheReplica$",
 		},
 		{
@@ -224,9 +224,9 @@ func engine() []Mutant {
 		},
 		{
 			Name:    "a host goes on being filled though another one is to have the replica",
-			File:    "lockstep/twin.go",
-			There:   `s.party != p.Party && entitled != s.party {`,
-			Wrong:   `s.party != p.Party && entitled != s.party && !mistaken {`,
+			File:    "lockstep/peer.go",
+			There:   `s.processID != p.ProcessID && entitled != s.processID {`,
+			Wrong:   `s.processID != p.ProcessID && entitled != s.processID && !mistaken {`,
 			Package: "./lockstep", Run: "^TestAnotherHostIsFilled$",
 		},
 		{

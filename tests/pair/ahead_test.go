@@ -5,7 +5,7 @@ import "testing"
 // The guest's output waits for the first call of a switchover's new primary. The old one has made the connection for it, and answers there.
 func TestSwitchoversAreCalledAhead(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
-	some := make([]incident, 4) // now and then a machine takes too long to load, and its twin takes the guest back
+	some := make([]incident, 4) // now and then a machine takes too long to load, and its peer takes the guest back
 	for i := range some {
 		some[i].kind = "hand over"
 	}

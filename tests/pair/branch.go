@@ -33,7 +33,7 @@ func (m *machine) Branch(to vmm.Branch) error {
 	if err := m.ram.Branch(); err != nil {
 		return err
 	}
-	m.branch = &branch{to: to, written: memory.NewPageSet(m.ram.Pages()), dice: m.p.w.dice("run", uint64(m.p.party.Incarnation))}
+	m.branch = &branch{to: to, written: memory.NewPageSet(m.ram.Pages()), dice: m.p.w.dice("run", uint64(m.p.processID.Incarnation))}
 	return nil
 }
 

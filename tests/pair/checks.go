@@ -28,7 +28,7 @@ func (w *world) keep(m *moment) {
 // loads is the moment whose state a process loads; nil: it has none that it could go on from. One that had to wait for its disks may be
 // so late that the guest has booted elsewhere meanwhile. It is beaten then, and judged by what it lets out.
 func (w *world) loads(p *process, id uint64) *moment {
-	beaten := w.assignment().Primary != p.party
+	beaten := w.assignment().Primary != p.processID
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if m := w.former[id]; m != nil && beaten {
@@ -86,16 +86,16 @@ func (w *world) hears(p *process, frame []byte) {
 // checkMark looks once in a tenure whether the disk's marker would survive a loss of power now that something leaves.
 func (w *world) checkMark(p *process) {
 	a, _ := p.roles.Applied()
-	if a.Primary != p.party || a.Tenure == 0 || p.marked.Swap(uint64(a.Tenure)) == uint64(a.Tenure) {
+	if a.Primary != p.processID || a.PrimaryTerm == 0 || p.marked.Swap(uint64(a.PrimaryTerm)) == uint64(a.PrimaryTerm) {
 		return
 	}
 	var m diskstate.Mark
 	b := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw"+diskstate.Suffix))
-	if json.Unmarshal(b, &m) != nil || m.State != diskstate.Current || m.Term < a.Tenure {
+	if json.Unmarshal(b, &m) != nil || m.State != diskstate.Current || m.Term < a.PrimaryTerm {
 		if p.dead() {
 			return
 		}
-		w.violation("mark", "%v is the primary since term %d and lets something out, and the durable mark of its disk is %q of term %d", p, uint64(a.Tenure), string(m.State), uint64(m.Term))
+		w.violation("mark", "%v is the primary since term %d and lets something out, and the durable mark of its disk is %q of term %d", p, uint64(a.PrimaryTerm), string(m.State), uint64(m.Term))
 	}
 }
 
@@ -111,7 +111,7 @@ func (w *world) goesOn(p *process, now *moment) {
 	if seen == nil || now.has(seen) {
 		return
 	}
-	if a := w.assignment(); a.Primary != p.party {
+	if a := w.assignment(); a.Primary != p.processID {
 		w.count("beaten before they went on")
 		return
 	}
@@ -133,7 +133,7 @@ func (w *world) boots(p *process, now *moment, found *sectors) {
 	w.endLife()
 	w.moments[now.id] = now
 	w.seen, w.seenBy = now, p
-	byOrder := w.rewound == p.party
+	byOrder := w.rewound == p.processID
 	if byOrder || restarts {
 		w.unheard = append(before, last)
 	}

@@ -18,7 +18,7 @@ func TestResyncPassesABadSector(t *testing.T) {
 		replica.kill(false)
 		_, _ = disk.WriteAt([]byte("not replicated"), spareSector)
 		_ = disk.Inject(ipc.DiskFault{Kind: ipc.DiskUnreadable, Offset: spareSector, Bytes: blockBytes, Seconds: 3600})
-		w.until("there is a new replica", func() bool { r := w.assignment().Replica; return !r.IsZero() && r != replica.party })
+		w.until("there is a new replica", func() bool { r := w.assignment().Replica; return !r.IsZero() && r != replica.processID })
 		if w.broken() {
 			return
 		}

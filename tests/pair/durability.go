@@ -70,7 +70,7 @@ func (w *world) heard() *moment {
 // checkCleanEnd checks that the replica of a protected guest has left all acknowledged writes on its disk, durably.
 func (w *world) checkCleanEnd(p *process) {
 	seen, a := w.heard(), w.assignment()
-	if a.Mode != raftstate.Protected || a.Replica != p.party || a.IsGone(p.party) || p.store.Err() != nil || p.host.hurt.Load() {
+	if a.Mode != raftstate.Protected || a.Replica != p.processID || a.IsGone(p.processID) || p.store.Err() != nil || p.host.hurt.Load() {
 		return
 	}
 	if disk := p.disks.Survivor(shim.Nothing).File(path.Join("guests", guestName, "disk0.raw")); !p.dead() {

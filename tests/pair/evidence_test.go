@@ -42,7 +42,7 @@ func TestEvidenceDecides(t *testing.T) {
 // rotAndCheck changes a sector of one host, and checks both copies after a scrub and after a switchover.
 func (w *world) rotAndCheck(bad, good string, checksummed bool) {
 	a, disks := w.assignment(), map[string]*store.Disk{}
-	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 		disks[p.Host] = w.process(p).store.Disks()[0]
 		_, _ = disks[p.Host].WriteAt([]byte("intact"), spareSector) // a hole gets no checksum
 	}

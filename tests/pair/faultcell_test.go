@@ -90,7 +90,7 @@ func (w *world) observe(c cell) (o observation) {
 	w.client.mu.Lock()
 	o.wait = w.client.longest
 	w.client.mu.Unlock()
-	o.decisions, o.moved = w.decisionsAfter(from), w.assignment().Tenure != a.Tenure
+	o.decisions, o.moved = w.decisionsAfter(from), w.assignment().PrimaryTerm != a.PrimaryTerm
 	w.mu.Lock()
 	o.restarts = w.counts["cold starts"] - 1
 	w.mu.Unlock()
@@ -159,6 +159,6 @@ func (w *world) degradedAlarms() []alarms.Alarm {
 			g.Processes = append(g.Processes, clusterview.Process{Host: h.name, ProcessInfo: peers.ProcessInfo{Status: p.status()}})
 		}
 	}
-	all := alarmrules.Find(&clusterview.Picture{Guests: []clusterview.Guest{g}})
+	all := alarmrules.Find(&clusterview.ClusterView{Guests: []clusterview.Guest{g}})
 	return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.GuestDegraded })
 }

@@ -49,9 +49,9 @@ type host struct {
 	notUntil time.Time
 	dark     time.Duration // after a loss of power
 
-	// Of the keeper alone.
-	told     map[raftstate.Party]ipc.Peer
-	unwanted map[raftstate.Party]time.Time
+	// Of the supervisor alone.
+	told     map[raftstate.ProcessID]ipc.Peer
+	unwanted map[raftstate.ProcessID]time.Time
 	starting raftstate.Command
 	last     raftstate.Assignment
 	marks    marks
@@ -172,7 +172,7 @@ func (h *host) tell() {
 	}
 }
 
-// look is a keeper's.
+// look is a supervisor's.
 func (h *host) look(d *dice) {
 	a, exists := h.state.Guest(guestName)
 	if h.behind.Load() {
@@ -193,7 +193,7 @@ func (h *host) look(d *dice) {
 	}
 	procs := h.living()
 	for _, p := range procs {
-		v.Processes = append(v.Processes, reconcile.Process{Party: p.party, Ready: true, Cold: p.cold && !p.used()})
+		v.Processes = append(v.Processes, reconcile.Process{ProcessID: p.processID, Ready: true, Cold: p.cold && !p.used()})
 	}
 	volume := h.volume()
 	if v.NeedsDisk() {
@@ -207,14 +207,14 @@ func (h *host) look(d *dice) {
 		h.w.commit(c, h)
 	}
 	for _, p := range procs {
-		switch since, known := h.unwanted[p.party]; {
-		case slices.Contains(todo.Abandon, p.party) && !known:
-			h.unwanted[p.party] = time.Now()
+		switch since, known := h.unwanted[p.processID]; {
+		case slices.Contains(todo.Abandon, p.processID) && !known:
+			h.unwanted[p.processID] = time.Now()
 			p.roles.Side().Step(replicafsm.Abandon{})
-		case !slices.Contains(todo.Abandon, p.party) && !slices.Contains(todo.Stray, p.party):
-			delete(h.unwanted, p.party)
+		case !slices.Contains(todo.Abandon, p.processID) && !slices.Contains(todo.Stray, p.processID):
+			delete(h.unwanted, p.processID)
 		case !known:
-			h.unwanted[p.party] = time.Now()
+			h.unwanted[p.processID] = time.Now()
 		case time.Since(since) > grace && !exists:
 			// A primary does not hear that its guest was deleted where a snapshot has taken the place of the entries that say so. The daemon
 			// ends it by force.
@@ -255,7 +255,7 @@ func (h *host) look(d *dice) {
 		h.w.commit(h.starting, h)
 	}
 	for _, p := range procs {
-		if p.party != a.Primary || !a.Runs() {
+		if p.processID != a.Primary || !a.Runs() {
 			continue
 		}
 		if e := p.roles.Engine(); e != nil && a.Desired == raftstate.DesiredStopped && !p.dead() && !p.frozen() {
@@ -267,8 +267,8 @@ func (h *host) look(d *dice) {
 		if p.roles.Side().AwaitsBoot() && d.n(2) == 0 {
 			p.inbox <- ipc.Message{Order: &ipc.Order{Kind: ipc.OrderBoot}}
 		}
-		if twin := h.w.twin(a); !twin.Same(h.told[p.party]) {
-			h.told[p.party] = twin
+		if twin := h.w.twin(a); !twin.Same(h.told[p.processID]) {
+			h.told[p.processID] = twin
 			p.inbox <- ipc.Message{Peer: &twin}
 		}
 	}
@@ -276,14 +276,14 @@ func (h *host) look(d *dice) {
 
 // spawn is the daemon's, beside its loop.
 func (h *host) spawn(a raftstate.Assignment, cold bool) {
-	party := raftstate.Party{Host: h.name, Incarnation: h.w.incarnation()}
+	processID := raftstate.ProcessID{Host: h.name, Incarnation: h.w.incarnation()}
 	volume := h.volume()
 	cfg := configOf(volume)
 	dir := cfg.GuestDir(a.Guest)
 	err := disks.Prepare(cfg, a)
 	var p *process
 	if err == nil {
-		p, err = h.start(a, party, volume, disks.Paths(dir, a.Spec), disks.Journal(dir), cold)
+		p, err = h.start(a, processID, volume, disks.Paths(dir, a.Spec), disks.Journal(dir), cold)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

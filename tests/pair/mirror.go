@@ -108,7 +108,7 @@ type restart struct {
 
 // checkRestart checks that a process may boot the guest; the mutex is held.
 func (w *world) checkRestart(p *process, restarts bool, found *sectors) {
-	if !w.mayBoot[p.party] {
+	if !w.mayBoot[p.processID] {
 		go w.violation("fault tolerance", "%v boots a guest that it should have resumed", p)
 	}
 	if restarts {

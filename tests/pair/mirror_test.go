@@ -15,7 +15,7 @@ func (w *world) changeTo(mode raftstate.OutputMode) {
 }
 
 // expect checks who runs the guest, by how much the term has risen since an assignment, and how often the guest has restarted.
-func (w *world) expect(since raftstate.Assignment, primary raftstate.Party, terms raftstate.Term, restarts int) {
+func (w *world) expect(since raftstate.Assignment, primary raftstate.ProcessID, terms raftstate.Term, restarts int) {
 	w.mu.Lock()
 	got := w.counts["restarts"]
 	w.mu.Unlock()

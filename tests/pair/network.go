@@ -270,8 +270,8 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 	delay, back := p.w.dice("connection", n.made), p.w.dice("connection back", n.made)
 	n.mu.Unlock()
 	time.Sleep(delay.duration(2 * time.Millisecond))
-	q := p.w.process(r.Party)
-	if p.dead() || p.frozen() || n.isCut(p.host.name, r.Party.Host) || !p.w.hosts[r.Party.Host].isUp() {
+	q := p.w.process(r.ProcessID)
+	if p.dead() || p.frozen() || n.isCut(p.host.name, r.ProcessID.Host) || !p.w.hosts[r.ProcessID.Host].isUp() {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -289,7 +289,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 }
 
 // ready is lockstep.Config's.
-func (p *process) ready(twin raftstate.Party) (net.Conn, int) {
+func (p *process) ready(twin raftstate.ProcessID) (net.Conn, int) {
 	c := p.roles.Side().Spare(twin.Host, func(net.Conn) bool { return true })
 	if c != nil {
 		p.w.count("called ahead")
@@ -310,8 +310,8 @@ func (a address) Network() string { return "tcp" }
 func (a address) String() string  { return string(a) }
 
 // LocalAddr implements net.Conn, as the others below.
-func (c *conn) LocalAddr() net.Addr  { return address(c.owner.party.String()) }
-func (c *conn) RemoteAddr() net.Addr { return address(c.far.owner.party.String()) }
+func (c *conn) LocalAddr() net.Addr  { return address(c.owner.processID.String()) }
+func (c *conn) RemoteAddr() net.Addr { return address(c.far.owner.processID.String()) }
 
 func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))

@@ -21,11 +21,11 @@ import (
 
 // process is a data-plane process: the product's roles with this package's machine, network and daemon around them.
 type process struct {
-	w     *world
-	host  *host
-	party raftstate.Party
-	cold  bool
-	disks *shim.Volume
+	w         *world
+	host      *host
+	processID raftstate.ProcessID
+	cold      bool
+	disks     *shim.Volume
 
 	store   *store.Store
 	guestIO store.Watch
@@ -48,7 +48,9 @@ type process struct {
 	marked  atomic.Uint64 // tenure in which its disk was seen to be marked before something left
 }
 
-func (p *process) String() string { return fmt.Sprintf("%s%d", p.party.Host, p.party.Incarnation) }
+func (p *process) String() string {
+	return fmt.Sprintf("%s%d", p.processID.Host, p.processID.Incarnation)
+}
 
 // dead says that nothing that the process does has any effect any more.
 func (p *process) dead() bool { return p.killed.Load() || p.disks.Off() }
@@ -99,9 +101,9 @@ func (p *process) thawed() {
 }
 
 // start makes a process on a host's disks.
-func (h *host) start(a raftstate.Assignment, party raftstate.Party, volume *shim.Volume, disks []string, journal string, cold bool) (*process, error) {
+func (h *host) start(a raftstate.Assignment, processID raftstate.ProcessID, volume *shim.Volume, disks []string, journal string, cold bool) (*process, error) {
 	w := h.w
-	p := &process{w: w, host: h, party: party, cold: cold, disks: volume, inbox: make(chan ipc.Message, 1024)}
+	p := &process{w: w, host: h, processID: processID, cold: cold, disks: volume, inbox: make(chan ipc.Message, 1024)}
 	c := store.Config{Guest: a.Guest, Journal: journal, JournalBytes: 256 << 10, RegionBytes: blockStep}
 	c.WrapJournal, c.Intercept, p.guestIO.Intercept = h.wrapJournal, h.storage, h.storage
 	if w.hardware != nil {
@@ -130,7 +132,7 @@ func (h *host) start(a raftstate.Assignment, party raftstate.Party, volume *shim
 	}
 	log := w.log.Named(p.String())
 	p.roles.Open(roles.Config{
-		Guest: a.Guest, Self: party, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
+		Guest: a.Guest, Self: processID, Machine: p.m, Store: p.store, Events: (*eventLog)(p), Loadable: p.m.LoadState,
 		Timeouts: ipc.ProcessTimeouts{Silence: silence, Heartbeat: ipc.DefaultHeartbeat, MaxEpoch: ipc.DefaultMaxEpoch, AskAgain: ipc.DefaultAskAgain},
 		Engine: lockstep.Config{Dial: p.dial, Ready: p.ready, CachePages: 32, FillPages: w.fillPages, DirtyBudget: 48, WriteBytes: 64 << 10, ScrubPages: scrub, ScrubBytes: 512 << 10, DecideEvery: w.decideEvery(),
 			Lanes: int(w.seed / 2 % 3), LaneBytes: 32 << 10},

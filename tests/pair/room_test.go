@@ -2,7 +2,7 @@ package pair
 
 import "testing"
 
-// A guest does not wait for its twin's disk: where only the replica's host is full it goes on alone. With room again it is protected.
+// A guest does not wait for its peer's disk: where only the replica's host is full it goes on alone. With room again it is protected.
 func TestReplicaRunsOutOfRoom(t *testing.T) {
 	t.Setenv("TMPDIR", "/dev/shm")
 	lives(t, "replica runs out of room")

@@ -312,13 +312,13 @@ func (w *world) order(i incident) {
 	}
 	w.sleep(3 * silence)
 	a := w.assignment()
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		if p.Host == i.host {
 			w.trace("no order: %v is to go on", p)
 			return
 		}
 	}
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		if !a.IsGone(p) {
 			w.commit(raftstate.Command{Kind: raftstate.Disclaim, Guest: guestName, Term: a.Term, By: p, Operator: "operator", Reason: "its host is off"}, nil)
 		}
@@ -378,7 +378,7 @@ func (w *world) respite() {
 		string(a.Mode), uint64(a.Term), a.Primary, a.Replica, s.SyncDone, s.SyncTotal, health.Told(&s))
 }
 
-// rest stops the guest's steps, and compares the twins when all has arrived.
+// rest stops the guest's steps, and compares the peers when all has arrived.
 func (w *world) rest() {
 	w.resting.Store(true)
 	w.sleep(2 * time.Second)

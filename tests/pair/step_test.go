@@ -135,7 +135,7 @@ func (s stage) incident(t *testing.T, seed uint64, do func(p, r *process), l *he
 		do(w.process(a.Primary), w.process(a.Replica))
 		for _, p := range w.all() {
 			if p.dead() { // what is left of it goes on for a while
-				l.Ends(p.party)
+				l.Ends(p.processID)
 			}
 		}
 		w.sleep(sim.Outage + silence)

@@ -54,14 +54,14 @@ type world struct {
 	story   []line
 	failed  *violation // the first
 	counts  map[string]int
-	procs   map[raftstate.Party]*process
-	life                             // the guest's present one
-	unheard []life                   // those before it, where it began by order or on a mirror and nothing was heard of it yet
-	former  map[uint64]*moment       // of all lives that are over
-	restart restart                  // the newest failover to a mirror
-	mayBoot map[raftstate.Party]bool // got the guest by a start, or by the failover of a mirrored guest
-	highest raftstate.Term           // of any guest of the name
-	rewound raftstate.Party          // that was started from whatever its disks hold, by order
+	procs   map[raftstate.ProcessID]*process
+	life                                 // the guest's present one
+	unheard []life                       // those before it, where it began by order or on a mirror and nothing was heard of it yet
+	former  map[uint64]*moment           // of all lives that are over
+	restart restart                      // the newest failover to a mirror
+	mayBoot map[raftstate.ProcessID]bool // got the guest by a start, or by the failover of a mirrored guest
+	highest raftstate.Term               // of any guest of the name
+	rewound raftstate.ProcessID          // that was started from whatever its disks hold, by order
 }
 
 // mistake is one of the machine's, to show that the checks find it.
@@ -90,13 +90,13 @@ func (l line) String() string {
 func newWorld(seed uint64, fs *shim.FS, dir string) *world {
 	w := &world{
 		seed: seed, fillPages: usedPages, start: time.Now(), log: zap.NewNop(), fs: fs, dir: dir, names: []string{"a", "b", "c"}, hosts: map[string]*host{}, calm: make(chan struct{}), over: make(chan struct{}),
-		counts: map[string]int{}, procs: map[raftstate.Party]*process{}, life: newLife(), mayBoot: map[raftstate.Party]bool{}, former: map[uint64]*moment{},
+		counts: map[string]int{}, procs: map[raftstate.ProcessID]*process{}, life: newLife(), mayBoot: map[raftstate.ProcessID]bool{}, former: map[uint64]*moment{},
 	}
 	w.client.last = w.start
 	w.leader.state = raftstate.NewState()
 	w.net = &network{w: w, cut: map[[2]string]bool{}, conns: map[*conn]bool{}}
 	for _, name := range w.names {
-		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: raftstate.NewState(), nudged: make(chan struct{}, 1), told: map[raftstate.Party]ipc.Peer{}, unwanted: map[raftstate.Party]time.Time{}}
+		h := &host{w: w, name: name, disks: fs.NewVolume(dir), state: raftstate.NewState(), nudged: make(chan struct{}, 1), told: map[raftstate.ProcessID]ipc.Peer{}, unwanted: map[raftstate.ProcessID]time.Time{}}
 		h.up.Store(true)
 		h.member.Store(name != "c")
 		w.hosts[name] = h
@@ -156,7 +156,7 @@ func (w *world) tell(lines int) string {
 func (w *world) incarnation() raftstate.Incarnation { return raftstate.Incarnation(w.last.Add(1)) }
 func (w *world) id() string                         { return fmt.Sprint("c", w.last.Add(1)) }
 
-func (w *world) process(p raftstate.Party) *process {
+func (w *world) process(p raftstate.ProcessID) *process {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.procs[p]
@@ -166,7 +166,7 @@ func (w *world) joins(p *process) {
 	w.trace("%v is there (for a cold start: %v)", p, p.cold)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.procs[p.party] = p
+	w.procs[p.processID] = p
 }
 
 // all are the processes that were ever started, in the order of their start.
@@ -177,7 +177,7 @@ func (w *world) all() []*process {
 	for _, p := range w.procs {
 		all = append(all, p)
 	}
-	slices.SortFunc(all, func(a, b *process) int { return int(a.party.Incarnation) - int(b.party.Incarnation) })
+	slices.SortFunc(all, func(a, b *process) int { return int(a.processID.Incarnation) - int(b.processID.Incarnation) })
 	return all
 }
 
@@ -214,17 +214,17 @@ func (p *process) used() bool {
 	return p.wasUsed.Load()
 }
 
-// twin is the replica of a guest, or the process that is to become it.
+// peer is the replica of a guest, or the process that is to become it.
 func (w *world) twin(a raftstate.Assignment) ipc.Peer {
 	for _, name := range a.Spec.Hosts {
 		if name == a.Primary.Host || !w.hosts[name].isUp() {
 			continue
 		}
 		for _, p := range w.hosts[name].living() {
-			if a.Mode == raftstate.Protected && p.party != a.Replica || a.Mode == raftstate.Solo && !p.waits() {
+			if a.Mode == raftstate.Protected && p.processID != a.Replica || a.Mode == raftstate.Solo && !p.waits() {
 				continue
 			}
-			peer := ipc.Peer{Party: p.party, Address: p.party.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
+			peer := ipc.Peer{ProcessID: p.processID, Address: p.processID.String(), Runs: true, Health: true, Patches: true, Queries: true, Mirrors: true, Staged: true, Bulk: true}
 			if w.twoLinks {
 				peer.Also = []string{peer.Address + "/spare"}
 			}

@@ -153,7 +153,7 @@ func TestEventLog(t *testing.T) {
 func TestChronicle(t *testing.T) {
 	each(t, "state/chronicle", func(t *testing.T, dir string) {
 		from, now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC), time.Date(2026, 12, 23, 0, 0, 0, 0, time.UTC)
-		c := observer.New(observer.Parts{
+		c := observer.New(observer.Deps{
 			Host: "a", Dir: filepath.Join(dir, "state", "chronicle"), Log: zap.NewNop(), Every: time.Second,
 			Guests: func() iter.Seq[*raftstate.Assignment] { return func(func(*raftstate.Assignment) bool) {} },
 			Others: func() []string { return nil }, Now: func() time.Time { return now },

@@ -40,7 +40,7 @@ func newFixtureRig(t *testing.T, tarball string) *fixtureRig {
 
 // newRig calls fill when fixtureDir exists.
 func newRig(t *testing.T, binary string, fill func()) *fixtureRig {
-	testbed.Program, testbed.KeeperCommand = "/srv/program", []string{"demo", "keeper"}
+	testbed.Program, testbed.InitCommand = "/srv/program", []string{"demo", "keeper"}
 	program := read(t, binary)
 	network, err := testbed.New(fixtureDir)
 	noError(t, err, os.MkdirAll("/srv", 0o755))

@@ -15,13 +15,13 @@ import (
 
 // streamMessages has every message of wire format 1. Released fixtures hold these values and those of streamEpochs, so they can't change.
 func streamMessages() []checkpoint.Message {
-	a, b := raftstate.Party{Host: "a", Incarnation: 11}, raftstate.Party{Host: "b", Incarnation: 12}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 11}, raftstate.ProcessID{Host: "b", Incarnation: 12}
 	digest, blocks := checkpoint.Digest{1, 2, 15: 3}, checkpoint.BlockRange{Offset: 8192, Bytes: 512}
 	hello := checkpoint.Hello{Version: 1, Guest: "ehr", Term: 7, Primary: a, Replica: b, Stream: 13, RAMPages: 8, DiskSizes: []uint64{1 << 20, 1 << 33}, Resume: true, Boot: digest}
 	frames := []checkpoint.Frame{{Epoch: 2, NIC: 1, Data: bytes.Repeat([]byte("frame"), 20)}}
 	return []checkpoint.Message{
 		&hello,
-		&checkpoint.Welcome{Version: 1, Stream: 13, Party: b, LastEpoch: 2, LastDigest: digest, Lacking: true, Refused: "busy"},
+		&checkpoint.Welcome{Version: 1, Stream: 13, ProcessID: b, LastEpoch: 2, LastDigest: digest, Lacking: true, Refused: "busy"},
 		&checkpoint.Ack{Epoch: 2, Digest: digest},
 		&checkpoint.Durable{Epoch: 2},
 		&checkpoint.Heartbeat{Term: 7, Sequence: 14},

@@ -36,26 +36,26 @@ type checks struct {
 	frontier *event // the newest that was seen outside
 	saved    *event // the newest write that somebody outside was told is on the disk
 	// voice is who has emitted anything under a term.
-	voice map[raftstate.Term]raftstate.Party
+	voice map[raftstate.Term]raftstate.ProcessID
 	// starts are the times at which the guest began to run.
 	starts []started
 	// held is what a process holds as a replica.
-	held map[raftstate.Party]*event
+	held map[raftstate.ProcessID]*event
 }
 
 type started struct {
-	party raftstate.Party
-	term  raftstate.Term
-	from  *event
+	processID raftstate.ProcessID
+	term      raftstate.Term
+	from      *event
 	// restart is the step in which it booted on a mirror; 0: it did not.
 	restart int
 }
 
 // acknowledged notes what a replica holds when it has said that it holds more.
-func (c *checks) acknowledged(p *process, e *event) { c.held[p.party] = e }
+func (c *checks) acknowledged(p *process, e *event) { c.held[p.processID] = e }
 
 // holds is what a process is known to hold: what it runs, or what it has acknowledged.
-func (c *checks) holds(p raftstate.Party) *event {
+func (c *checks) holds(p raftstate.ProcessID) *event {
 	if q := c.w.processes[p]; q != nil && q.machine.state != nil && (q.engine != nil || c.held[p] == nil || q.machine.state.contains(c.held[p])) {
 		return q.machine.state
 	}
@@ -78,7 +78,7 @@ func (c *checks) committed(cmd raftstate.Command, before, after raftstate.Assign
 		w.fail(checkOutput, "%s makes %s a replica that lacks what was seen outside: it holds %d, %d was seen", cmd.Kind, short(after.Replica), c.holds(after.Replica).number(), c.frontier.number())
 	}
 	if cmd.Kind == raftstate.Start && before.Runs() {
-		for _, p := range []raftstate.Party{before.Primary, before.Replica} {
+		for _, p := range []raftstate.ProcessID{before.Primary, before.Replica} {
 			if q := w.processes[p]; q != nil && q.alive && (p == before.Primary || !before.Mirrored) {
 				w.fail(checkEntitled, "a cold start, and %s lives, which may have the guest in its memory", short(p))
 			}
@@ -105,17 +105,17 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	w := c.w
 	from := p.machine.state
 	if w.tracing {
-		w.tracef("%-4s     RUNS in term %d from event %d", short(p.party), a.Term, from.number())
+		w.tracef("%-4s     RUNS in term %d from event %d", short(p.processID), a.Term, from.number())
 	}
 	w.Stats.Starts++
 	entitled := false
 	for i := range c.g.history {
-		entitled = entitled || c.g.history[i].Term == a.Term && c.g.history[i].Primary == p.party
+		entitled = entitled || c.g.history[i].Term == a.Term && c.g.history[i].Primary == p.processID
 	}
 	if !entitled {
-		w.fail(checkEntitled, "%s runs the guest in term %d, and no committed entry says so", short(p.party), a.Term)
+		w.fail(checkEntitled, "%s runs the guest in term %d, and no committed entry says so", short(p.processID), a.Term)
 	}
-	s := started{party: p.party, term: a.Term, from: from}
+	s := started{processID: p.processID, term: a.Term, from: from}
 	if p.restarted {
 		s.restart = w.steps
 		c.restarted(p, a, from)
@@ -124,16 +124,16 @@ func (c *checks) started(p *process, a *raftstate.Assignment, cold bool) {
 	if c.g.truth().Term == a.Term {
 		c.goesOn(p, a, from, cold)
 	}
-	x := line{kind: lineTakeover, guest: c.g, party: p.party, term: a.Term}
+	x := line{kind: lineTakeover, guest: c.g, processID: p.processID, term: a.Term}
 	if cold {
 		x.kind = lineStart
 		if !p.host.events.has(x) {
-			w.fail(checkLog, "%s starts the guest in term %d before the event log says so", short(p.party), a.Term)
+			w.fail(checkLog, "%s starts the guest in term %d before the event log says so", short(p.processID), a.Term)
 		}
 	} else {
 		w.after(noteLimit, func() {
 			if p.alive && !p.frozen() && p.frozenUntil < w.now-noteLimit && !p.ending && !p.host.events.tried(x) {
-				w.fail(checkLog, "%s has taken the guest over in term %d, and the event log does not say so", short(p.party), a.Term)
+				w.fail(checkLog, "%s has taken the guest over in term %d, and the event log does not say so", short(p.processID), a.Term)
 			}
 		})
 	}
@@ -149,7 +149,7 @@ func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold b
 		return
 	}
 	if !from.contains(c.saved) {
-		w.fail(checkWrites, "%s goes on from event %d, and all up to event %d was said to be on the disk", short(p.party), from.number(), c.saved.number())
+		w.fail(checkWrites, "%s goes on from event %d, and all up to event %d was said to be on the disk", short(p.processID), from.number(), c.saved.number())
 	}
 	if from.contains(c.frontier) {
 		return
@@ -163,7 +163,7 @@ func (c *checks) goesOn(p *process, a *raftstate.Assignment, from *event, cold b
 	if cold {
 		check = checkStale
 	}
-	w.fail(check, "%s goes on from event %d, which lacks event %d that was seen outside", short(p.party), from.number(), c.frontier.number())
+	w.fail(check, "%s goes on from event %d, which lacks event %d that was seen outside", short(p.processID), from.number(), c.frontier.number())
 }
 
 // abandoned looks at processes that are ended by order before they have come to anything: now and then that happens,
@@ -188,38 +188,38 @@ func (c *checks) emitted(p *process, a raftstate.Assignment, f *event) {
 	w := c.w
 	w.Stats.Outputs++
 	if p.host.disk.owner != p {
-		w.fail(checkVoice, "%s emits, and does not have the disk", short(p.party))
+		w.fail(checkVoice, "%s emits, and does not have the disk", short(p.processID))
 	}
-	if who, ok := c.voice[a.Term]; ok && who != p.party {
-		w.fail(checkVoice, "%s and %s both emit in term %d", short(who), short(p.party), a.Term)
+	if who, ok := c.voice[a.Term]; ok && who != p.processID {
+		w.fail(checkVoice, "%s and %s both emit in term %d", short(who), short(p.processID), a.Term)
 	}
-	c.voice[a.Term] = p.party
+	c.voice[a.Term] = p.processID
 	away := (p.frozenUntil - p.frozenSince) * time.Duration(p.host.rate) / 1000
 	if away > silence+heartbeat && p.confirmed < p.frozenUntil {
-		w.fail(checkVoice, "%s emits event %d after it was frozen for %v, and has not asked", short(p.party), f.number(), p.frozenUntil-p.frozenSince)
+		w.fail(checkVoice, "%s emits event %d after it was frozen for %v, and has not asked", short(p.processID), f.number(), p.frozenUntil-p.frozenSince)
 	}
-	if d := &p.host.disk; d.state != "current" || d.term < a.Tenure {
-		w.fail(checkStale, "%s emits in its tenure from term %d on, its disk is %q with a marker of term %d", short(p.party), a.Tenure, d.state, d.term)
+	if d := &p.host.disk; d.state != "current" || d.term < a.PrimaryTerm {
+		w.fail(checkStale, "%s emits in its tenure from term %d on, its disk is %q with a marker of term %d", short(p.processID), a.PrimaryTerm, d.state, d.term)
 	}
 	for _, s := range c.starts {
 		if s.term > a.Term && s.restart != 0 && !s.from.contains(f) && s.from.contains(f.lastWrite()) {
 			if f.born > s.restart {
-				w.fail(checkRead, "%s emits event %d, which happened after %s had restarted the guest", short(p.party), f.number(), short(s.party))
+				w.fail(checkRead, "%s emits event %d, which happened after %s had restarted the guest", short(p.processID), f.number(), short(s.processID))
 			}
 			return // a late reply from before the restart
 		}
-		if s.term > a.Term && s.party != p.party && !s.from.contains(f) {
-			w.fail(checkVoice, "%s emits event %d in term %d, %s goes on since term %d from event %d", short(p.party), f.number(), a.Term, short(s.party), s.term, s.from.number())
+		if s.term > a.Term && s.processID != p.processID && !s.from.contains(f) {
+			w.fail(checkVoice, "%s emits event %d in term %d, %s goes on since term %d from event %d", short(p.processID), f.number(), a.Term, short(s.processID), s.term, s.from.number())
 		}
 	}
-	if t := c.g.truth(); t.Mode == raftstate.Protected && t.Primary == p.party && !c.holds(t.Replica).contains(promised(t, f)) {
-		w.fail(checkOutput, "%s emits event %d while protected, the replica %s holds %d", short(p.party), f.number(), short(t.Replica), c.holds(t.Replica).number())
+	if t := c.g.truth(); t.Mode == raftstate.Protected && t.Primary == p.processID && !c.holds(t.Replica).contains(promised(t, f)) {
+		w.fail(checkOutput, "%s emits event %d while protected, the replica %s holds %d", short(p.processID), f.number(), short(t.Replica), c.holds(t.Replica).number())
 	}
 	switch {
 	case f.contains(c.frontier):
 		c.frontier = f
 	case !c.frontier.contains(f):
-		w.fail(checkOutput, "%s emits event %d, which is of another history than event %d", short(p.party), f.number(), c.frontier.number())
+		w.fail(checkOutput, "%s emits event %d, which is of another history than event %d", short(p.processID), f.number(), c.frontier.number())
 	}
 	if f.saves.number() > c.saved.number() && f.contains(f.saves) {
 		c.saved = f.saves
@@ -276,7 +276,7 @@ func (c *checks) story(what string) string {
 	for _, h := range c.g.hosts {
 		fmt.Fprintf(&b, "; %s disk %s %d", h.name, h.disk.state, h.disk.term)
 		for _, p := range h.procs {
-			fmt.Fprintf(&b, ", %s is %s", short(p.party), p.side.core.State())
+			fmt.Fprintf(&b, ", %s is %s", short(p.processID), p.side.core.State())
 			if p.engine != nil {
 				fmt.Fprintf(&b, " and %s: %s", p.engine.core.Mode(), p.engine.core.Detail())
 			}

@@ -1,7 +1,7 @@
 // Package sim runs two hosts in one process: the real decisions (lockstep/primaryfsm, replica/replicafsm, cluster/raftstate)
 // under a seeded scheduler with a hostile network, a slow and forgetful Raft, disks that fail, clocks that run
 // apart, processes that die or freeze, operators, and daemons that come and go. The drivers around the decisions
-// are small models of lockstep's engine, replica's Side, dataplane and the daemon's keeper: what they
+// are small models of lockstep's engine, replica's Side, dataplane and the daemon's supervisor: what they
 // do with each action, without memory, files or sockets.
 //
 // The checks (checks.go) know nothing of the implementation. They see what leaves the hosts, what Raft has

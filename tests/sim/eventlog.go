@@ -16,10 +16,10 @@ type eventLog struct {
 
 // line is an event in a log.
 type line struct {
-	kind  lineKind
-	guest *guest
-	party raftstate.Party
-	term  raftstate.Term
+	kind      lineKind
+	guest     *guest
+	processID raftstate.ProcessID
+	term      raftstate.Term
 }
 
 type lineKind string

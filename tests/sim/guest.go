@@ -78,7 +78,7 @@ func (g *guest) truth() *raftstate.Assignment { return &g.history[len(g.history)
 // newGuest makes a guest that is meant to run, on the first host rather than on the other one.
 func newGuest(w *World, index int, name string, first int) *guest {
 	g := &guest{w: w, index: index, name: name}
-	g.checks = &checks{w: w, g: g, voice: map[raftstate.Term]raftstate.Party{}, held: map[raftstate.Party]*event{}}
+	g.checks = &checks{w: w, g: g, voice: map[raftstate.Term]raftstate.ProcessID{}, held: map[raftstate.ProcessID]*event{}}
 	for i, n := range w.nodes {
 		g.hosts[i] = newHost(g, n)
 	}

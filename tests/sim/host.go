@@ -11,7 +11,7 @@ import (
 )
 
 // host is a machine as far as one guest is concerned: its copy of the guest's disk, its processes, and the
-// daemon's keeper, which is a model of cluster/host/supervisor.
+// daemon's supervisor, which is a model of cluster/host/supervisor.
 type host struct {
 	*node
 	g *guest
@@ -22,31 +22,31 @@ type host struct {
 	saved    saved
 	unusable raftstate.Term // the suspension whose image a process could not read
 
-	procs    []*process
-	asking   map[string]bool
-	saying   map[aim]bool
-	unwanted map[raftstate.Party]time.Duration
-	startID  string
-	startFor raftstate.Command
-	started  raftstate.Term
-	exitedIn raftstate.Term // see mirrorOverdue
-	exitedAt time.Duration
-	spawning bool
-	twins    []twin // what the other host's daemon has told last
-	order    *reconcile.Order
-	vain     []time.Duration // when processes were abandoned that had never done anything
+	procs           []*process
+	asking          map[string]bool
+	saying          map[aim]bool
+	unwanted        map[raftstate.ProcessID]time.Duration
+	startID         string
+	startFor        raftstate.Command
+	started         raftstate.Term
+	exitedIn        raftstate.Term // see mirrorOverdue
+	exitedAt        time.Duration
+	spawning        bool
+	remoteProcesses []remoteProcess // what the other host's daemon has told last
+	order           *reconcile.Order
+	vain            []time.Duration // when processes were abandoned that had never done anything
 }
 
-// twin is a process of the other host, as far as it is known here.
-type twin struct {
-	party raftstate.Party
-	role  ipc.Role
+// remoteProcess is a process of the other host, as far as it is known here.
+type remoteProcess struct {
+	processID raftstate.ProcessID
+	role      ipc.Role
 }
 
 func newHost(g *guest, n *node) *host {
 	h := &host{
 		node: n, g: g, seen: -1,
-		asking: map[string]bool{}, saying: map[aim]bool{}, unwanted: map[raftstate.Party]time.Duration{},
+		asking: map[string]bool{}, saying: map[aim]bool{}, unwanted: map[raftstate.ProcessID]time.Duration{},
 	}
 	n.hosts = append(n.hosts, h)
 	return h
@@ -64,7 +64,7 @@ func (h *host) forget() {
 	clear(h.asking)
 	clear(h.saying)
 	clear(h.unwanted)
-	h.startID, h.spawning, h.twins, h.order = "", false, nil, nil
+	h.startID, h.spawning, h.remoteProcesses, h.order = "", false, nil, nil
 }
 
 // forward tells a process the newest assignment, and nothing of those in between.
@@ -127,11 +127,11 @@ func (h *host) spawn(cold bool, resumes raftstate.Term) {
 			p.load(resumes)
 		}
 		if h.w.tracing {
-			h.w.tracef("%s        starts process %s of guest %s", h.name, short(p.party), h.g.name)
+			h.w.tracef("%s        starts process %s of guest %s", h.name, short(p.processID), h.g.name)
 		}
 		h.forward(p)
 		h.look()
-		h.tellTwin()
+		h.reportRemoteProcess()
 	})
 }
 
@@ -180,14 +180,14 @@ func (h *host) look() {
 	h.follow(a)
 }
 
-// tellTwin tells the other host's daemon of this one's processes. Such messages are late, lost, and overtake one another.
-func (h *host) tellTwin() {
+// reportRemoteProcess tells the other host's daemon of this one's processes. Such messages are late, lost, and overtake one another.
+func (h *host) reportRemoteProcess() {
 	if !h.on || !h.daemonUp || h.w.disturbed(calmLost, 8) {
 		return
 	}
-	var own []twin
+	var own []remoteProcess
 	for _, p := range h.procs {
-		own = append(own, twin{p.party, p.role()})
+		own = append(own, remoteProcess{p.processID, p.role()})
 	}
 	delay := h.w.latency()
 	if h.w.disturbed(calmBusy, 6) {
@@ -196,15 +196,15 @@ func (h *host) tellTwin() {
 	h.w.after(delay, func() {
 		o := h.other()
 		if o.on && o.daemonUp && h.w.linkUp(h.node, o.node) {
-			o.twins = own
+			o.remoteProcesses = own
 			o.look()
 		}
 	})
 }
 
-func (h *host) process(p raftstate.Party) *process {
+func (h *host) process(p raftstate.ProcessID) *process {
 	for _, o := range h.procs {
-		if o.party == p {
+		if o.processID == p {
 			return o
 		}
 	}

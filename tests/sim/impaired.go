@@ -22,7 +22,7 @@ func (s *side) checkYields(ev replicafsm.Event, action replicafsm.Action) {
 	case replicafsm.Lost, replicafsm.Silent:
 		a, _ := s.core.Assignment()
 		if p, ok := action.(replicafsm.Propose); ok && p.Command.Kind == raftstate.Promote && !a.IsGone(a.Primary) {
-			s.w.fail(checkHarm, "%s has just stalled, and asks for the guest at once", short(s.p.party))
+			s.w.fail(checkHarm, "%s has just stalled, and asks for the guest at once", short(s.p.processID))
 		}
 	}
 }

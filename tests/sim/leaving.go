@@ -82,7 +82,7 @@ func (g *guest) changeHosts() {
 // left looks at hosts that leave a guest: somebody who stays has to have it.
 func (c *checks) left(before, after raftstate.Assignment) {
 	leaves := func(host string) bool { return !slices.Contains(after.Spec.Hosts, host) }
-	for _, p := range before.Parties() {
+	for _, p := range before.ProcessIDs() {
 		if q := c.w.processes[p]; leaves(p.Host) && q != nil && q.alive {
 			c.w.fail(checkEntitled, "%s is none of the guest's hosts any more, and %s may run it", p.Host, short(p))
 		}

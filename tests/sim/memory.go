@@ -73,7 +73,7 @@ func (p *process) touch(writes, reads int) bool {
 		}
 	}
 	if have, want := m.memory.holds[reads], m.state.wrote(reads); have != want {
-		p.w.fail(checkMemory, "the guest on %s reads what event %d has left in page %d; event %d has written it since", short(p.party), have.number(), reads, want.number())
+		p.w.fail(checkMemory, "the guest on %s reads what event %d has left in page %d; event %d has written it since", short(p.processID), have.number(), reads, want.number())
 	}
 	return true
 }

@@ -16,7 +16,7 @@ func (d digest) chain(n raftstate.Epoch, e *event) digest {
 type (
 	hello struct {
 		term             raftstate.Term
-		primary, replica raftstate.Party
+		primary, replica raftstate.ProcessID
 		resume           bool
 	}
 	welcome struct {

@@ -14,18 +14,18 @@ import (
 // delayScale shortens the restart delay and the mirror's precedence, so that some faults of a schedule outlast them.
 const delayScale = 50
 
-// checkPatience checks that a mirror asks for the guest only if the primary is known to be dead, or has sent no epoch for the restart delay.
-func (s *side) checkPatience(c raftstate.Command) {
+// checkTimeout checks that a mirror asks for the guest only if the primary is known to be dead, or has sent no epoch for the restart delay.
+func (s *side) checkTimeout(c raftstate.Command) {
 	if c.Kind != raftstate.Promote {
 		return
 	}
 	a, _ := s.core.Assignment()
 	if waited := s.w.now - s.acked; a.Mirrored && !a.IsGone(a.Primary) && waited < s.p.host.real(a.Spec.RestartDelay()/delayScale) {
-		s.w.fail(checkRestart, "the mirror %s asks for the guest %v after an epoch", short(s.p.party), waited)
+		s.w.fail(checkRestart, "the mirror %s asks for the guest %v after an epoch", short(s.p.processID), waited)
 	}
 }
 
-// mirrorOverdue models the keeper's method of that name.
+// mirrorOverdue models the supervisor's method of that name.
 func (h *host) mirrorOverdue(a *raftstate.Assignment) bool {
 	if !a.CanStartWithoutMirror(h.name) {
 		return false
@@ -142,7 +142,7 @@ func (s *side) awaitBoot() {
 				d.holds = s.run.state
 			}
 			d.flush(d.holds)
-			d.state, d.term, d.torn = "current", a.Tenure, false
+			d.state, d.term, d.torn = "current", a.PrimaryTerm, false
 		})
 	})
 	s.p.after(s.w.upTo(500*time.Millisecond), func() {
@@ -223,7 +223,7 @@ func promised(a *raftstate.Assignment, seen *event) *event {
 func (c *checks) hasMemory() {
 	t := c.g.truth()
 	if p := c.w.processes[t.Replica]; t.FaultTolerant() && p.engine == nil && slices.Contains(p.side.image.memory.holds[:], freed) {
-		c.w.fail(checkTolerant, "term %d is fault tolerant, and the replica %s lacks memory", t.Term, short(p.party))
+		c.w.fail(checkTolerant, "term %d is fault tolerant, and the replica %s lacks memory", t.Term, short(p.processID))
 	}
 }
 
@@ -232,13 +232,13 @@ func (c *checks) restarted(p *process, a *raftstate.Assignment, disk *event) {
 	c.w.Stats.Restarts++
 	at := slices.IndexFunc(c.g.history, func(o raftstate.Assignment) bool { return o.Term == a.Term })
 	if at < 1 || !c.g.history[at-1].Mirrored {
-		c.w.fail(checkTolerant, "%s restarts a guest in term %d that was not mirrored", short(p.party), a.Term)
+		c.w.fail(checkTolerant, "%s restarts a guest in term %d that was not mirrored", short(p.processID), a.Term)
 	}
 	if c.g.truth().Term != a.Term {
 		return
 	}
 	if write := c.frontier.lastWrite(); !disk.contains(write) {
-		c.w.fail(checkWrites, "%s restarts from event %d, and output has followed the write of event %d", short(p.party), disk.number(), write.number())
+		c.w.fail(checkWrites, "%s restarts from event %d, and output has followed the write of event %d", short(p.processID), disk.number(), write.number())
 	}
 	c.frontier, c.saved = common(c.frontier, disk), common(c.saved, disk)
 }

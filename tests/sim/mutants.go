@@ -11,7 +11,7 @@ import (
 
 // Mutants are deliberate mistakes. The checks must find each of them.
 func Mutants() []*Mutant {
-	return slices.Concat(primaryMutants(), replicaMutants(), pactMutants(), driverMutants(), lockstepMutants(), mirrorMutants())
+	return slices.Concat(primaryMutants(), replicaMutants(), raftstateMutants(), driverMutants(), lockstepMutants(), mirrorMutants())
 }
 
 // without leaves out the actions that a mistaken primary forgets.
@@ -176,7 +176,7 @@ func replicaMutants() []*Mutant {
 			heard: func(s *side, ev replicafsm.Event) replicafsm.Event {
 				a, _ := s.core.Assignment()
 				if v, ok := ev.(replicafsm.Answered); ok && !v.Unknown && !v.Verdict.Applied && s.core.State() == replicafsm.Promoting && a.Mode == raftstate.Protected {
-					a.Term, a.Mode, a.Primary, a.Replica = a.Term+1, raftstate.Solo, s.p.party, raftstate.Party{}
+					a.Term, a.Mode, a.Primary, a.Replica = a.Term+1, raftstate.Solo, s.p.processID, raftstate.ProcessID{}
 					return replicafsm.Applied{Assignment: a}
 				}
 				return ev
@@ -214,7 +214,7 @@ func replicaMutants() []*Mutant {
 	}
 }
 
-func pactMutants() []*Mutant {
+func raftstateMutants() []*Mutant {
 	return []*Mutant{
 		{
 			Name: "Raft's state takes commands of an old term",
@@ -248,8 +248,8 @@ func pactMutants() []*Mutant {
 				v := r.state.Apply(c, r.index)
 				if v.Applied && c.Kind == raftstate.Promote && v.Assignment.Term == before.Term+1 {
 					r.edit(c.Guest, func(a *raftstate.Assignment) {
-						a.Term, a.Tenure = before.Term, before.Term
-						a.Unproven, a.Restarted = nil, min(a.Restarted, a.Tenure)
+						a.Term, a.PrimaryTerm = before.Term, before.Term
+						a.Unproven, a.Restarted = nil, min(a.Restarted, a.PrimaryTerm)
 					})
 				}
 				return v
@@ -272,7 +272,7 @@ func pactMutants() []*Mutant {
 				if c.Kind == raftstate.Promote && before.Mode == raftstate.Solo && before.Primary != c.By {
 					r.edit(c.Guest, func(a *raftstate.Assignment) {
 						a.Term++
-						a.Primary, a.Tenure, a.Base, a.BaseTerm, a.Gone = c.By, a.Term, c.Epoch, c.Term, nil
+						a.Primary, a.PrimaryTerm, a.Base, a.BaseTerm, a.Gone = c.By, a.Term, c.Epoch, c.Term, nil
 					})
 					after, _ := r.state.Guest(c.Guest)
 					return raftstate.Verdict{Applied: true, Assignment: after, Index: r.index}
@@ -283,7 +283,7 @@ func pactMutants() []*Mutant {
 	}
 }
 
-// edit changes the state behind the pact's back.
+// edit changes the state behind the Raft state's back.
 func (r *raft) edit(name string, change func(*raftstate.Assignment)) {
 	b, err := r.state.Snapshot()
 	if err != nil {

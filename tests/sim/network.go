@@ -140,7 +140,7 @@ func (c *conn) reset() {
 // linkUp says whether the way from one host to the other works.
 func (w *World) linkUp(from, to *node) bool { return from == to || !w.cut[from.index] }
 
-// cutLink cuts the way from a host to its twin for a while; healLink mends it.
+// cutLink cuts the way from a host to its peer for a while; healLink mends it.
 func (w *World) cutLink(from int, d time.Duration) {
 	w.cut[from] = true
 	w.cuts[from]++

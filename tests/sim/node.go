@@ -54,7 +54,7 @@ func (n *node) real(d time.Duration) time.Duration { return d * 1000 / time.Dura
 func (n *node) pulse() {
 	for _, h := range n.hosts {
 		h.look()
-		h.tellTwin()
+		h.reportRemoteProcess()
 	}
 	n.w.after(lookEvery, n.pulse)
 }

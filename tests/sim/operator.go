@@ -29,7 +29,7 @@ func (t *trouble) forceStart() bool {
 }
 
 // force is the operator's order, as the daemon takes it: logged first, or not done; then who is off is committed, and
-// the wish; and only when this host's log has come that far does its keeper hear of it. The other host is off.
+// the wish; and only when this host's log has come that far does its supervisor hear of it. The other host is off.
 func (h *host) force(inconsistent bool) {
 	if !h.events.log(line{kind: lineOperator, guest: h.g}) && !h.w.mutant.unlogged {
 		return
@@ -38,7 +38,7 @@ func (h *host) force(inconsistent bool) {
 	life := h.life
 	var commands []raftstate.Command
 	a := h.newest()
-	for _, p := range []raftstate.Party{a.Primary, a.Replica} {
+	for _, p := range []raftstate.ProcessID{a.Primary, a.Replica} {
 		if a.Runs() && !p.IsZero() && !a.IsGone(p) && p.Host != h.name {
 			commands = append(commands, raftstate.Command{Kind: raftstate.Disclaim, Guest: a.Guest, Term: a.Term, By: p, Operator: "operator", ID: h.newID()})
 		}
@@ -98,7 +98,7 @@ func (w *World) operators() {
 		if a.Desired != raftstate.DesiredRunning || g.hosts[0].order != nil || g.hosts[1].order != nil {
 			continue
 		}
-		// The pact knows the newest copy. Only where that one is torn to pieces, or never was, must somebody choose.
+		// The Raft state knows the newest copy. Only where that one is torn to pieces, or never was, must somebody choose.
 		for _, h := range g.hosts {
 			current := a.CurrentDisk.Host == h.name && len(a.Unproven) == 0
 			if current && h.works() && (h.disk.state == "inconsistent" || h.disk.state == "outdated" || h.disk.term < a.CurrentDisk.Term) {

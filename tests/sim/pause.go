@@ -49,7 +49,7 @@ func (e *engine) pause() {
 			e.seal(s)
 		}
 	}
-	e.keepStandstill()
+	e.saveSuspendedState()
 	e.epochs.Resumes(e.epochFacts())
 }
 
@@ -75,7 +75,7 @@ func (e *engine) seal(s *stream) {
 		e.final = final{epoch: n, state: ep.state}
 	}
 	if complete && s.fill != nil {
-		e.image = held{party: s.party, whole: n}
+		e.image = held{processID: s.processID, whole: n}
 		s.fill = nil
 	}
 	e.step(primaryfsm.Captured{Epoch: n, Complete: complete, Final: isFinal, NoMemory: ep.memory != fullMemory})

@@ -79,7 +79,7 @@ type epoch struct {
 
 // held is what a replica's process holds, as far as resuming goes.
 type held struct {
-	party       raftstate.Party
+	processID   raftstate.ProcessID
 	whole, last raftstate.Epoch
 	sum         digest
 }
@@ -92,7 +92,7 @@ type final struct {
 }
 
 func newEngine(p *process) *engine {
-	return &engine{p: p, w: p.w, out: newOutlet(), core: primaryfsm.New(primaryfsm.Config{Guest: p.host.g.name, Self: p.party})}
+	return &engine{p: p, w: p.w, out: newOutlet(), core: primaryfsm.New(primaryfsm.Config{Guest: p.host.g.name, Self: p.processID})}
 }
 
 func (e *engine) begin(s start) {
@@ -105,7 +105,7 @@ func (e *engine) begin(s start) {
 		e.contact = now
 		e.logging, e.mirroring = true, true
 		e.p.machine.dirty, e.p.machine.unwatched = 0, 0
-		e.image = held{party: s.assignment.Replica, whole: s.last, last: s.last, sum: s.sum}
+		e.image = held{processID: s.assignment.Replica, whole: s.last, last: s.last, sum: s.sum}
 	}
 	e.captured = e.p.machine.state
 	for _, f := range s.frames {
@@ -324,7 +324,7 @@ func (e *engine) end(a primaryfsm.End) {
 	e.p.machine.stopped = true
 	e.p.after(e.w.small(), func() {
 		e.done = true
-		if a.Outcome == primaryfsm.Failed || a.Outcome == primaryfsm.Lost && a.Assignment.Primary == e.p.party {
+		if a.Outcome == primaryfsm.Failed || a.Outcome == primaryfsm.Lost && a.Assignment.Primary == e.p.processID {
 			e.p.side.step(replicafsm.Failed{Err: a.Why})
 		}
 	})

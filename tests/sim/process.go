@@ -39,10 +39,10 @@ type machine struct {
 
 // process is a data-plane process: dataplane's.
 type process struct {
-	w     *World
-	host  *host
-	party raftstate.Party
-	cold  bool // was started for a cold start
+	w         *World
+	host      *host
+	processID raftstate.ProcessID
+	cold      bool // was started for a cold start
 	// accepts: by an operator's order it may start from a disk whose blocks are of different moments.
 	accepts bool
 	// resumes is the suspension for which it was started. It has loaded its image, and has resumed the guest.
@@ -74,15 +74,15 @@ type process struct {
 func newProcess(h *host, cold bool) *process {
 	w := h.w
 	w.incarnations++
-	p := &process{w: w, host: h, party: raftstate.Party{Host: h.name, Incarnation: w.incarnations}, cold: cold, alive: true}
+	p := &process{w: w, host: h, processID: raftstate.ProcessID{Host: h.name, Incarnation: w.incarnations}, cold: cold, alive: true}
 	h.disk.owner = p
-	w.processes[p.party] = p
+	w.processes[p.processID] = p
 	p.side = newSide(p)
 	p.live = p.guest
 	return p
 }
 
-func short(p raftstate.Party) string {
+func short(p raftstate.ProcessID) string {
 	if p.IsZero() {
 		return "-"
 	}
@@ -91,7 +91,7 @@ func short(p raftstate.Party) string {
 
 func (p *process) trace(format string, args ...any) {
 	if p.w.tracing {
-		p.w.tracef("%-4s     %s", short(p.party), fmt.Sprintf(format, args...))
+		p.w.tracef("%-4s     %s", short(p.processID), fmt.Sprintf(format, args...))
 	}
 }
 

@@ -115,7 +115,7 @@ func (r *raft) commit(c raftstate.Command) raftstate.Verdict {
 // same says that a command has changed nothing of an assignment.
 func same(a, b *raftstate.Assignment) bool {
 	return a.Guest == b.Guest && a.Term == b.Term && a.Mode == b.Mode && a.Primary == b.Primary && a.Replica == b.Replica && a.Base == b.Base && a.BaseTerm == b.BaseTerm &&
-		a.CleanStop == b.CleanStop && a.CurrentDisk == b.CurrentDisk && slices.Equal(a.Unproven, b.Unproven) && a.Tenure == b.Tenure && slices.Equal(a.Gone, b.Gone) && a.Rewound == b.Rewound && a.Desired == b.Desired && a.Spec.Mode == b.Spec.Mode &&
+		a.CleanStop == b.CleanStop && a.CurrentDisk == b.CurrentDisk && slices.Equal(a.Unproven, b.Unproven) && a.PrimaryTerm == b.PrimaryTerm && slices.Equal(a.Gone, b.Gone) && a.Rewound == b.Rewound && a.Desired == b.Desired && a.Spec.Mode == b.Spec.Mode &&
 		slices.Equal(a.Spec.Hosts, b.Spec.Hosts) && slices.Equal(a.Suspended.Hosts, b.Suspended.Hosts) && slices.Equal(a.Suspended.Writing, b.Suspended.Writing)
 }
 

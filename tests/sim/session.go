@@ -116,7 +116,7 @@ func (x *session) decided(a replicafsm.Action) {
 				switch {
 				case x.over:
 					e.Err = "the stream is not wanted any more"
-				case !s.p.host.events.log(line{kind: lineResync, guest: s.p.host.g, party: s.p.party}):
+				case !s.p.host.events.log(line{kind: lineResync, guest: s.p.host.g, processID: s.p.processID}):
 					e.Err = "the event log can't be written"
 				case d.broken:
 					e.Err = "the disk can't be written"

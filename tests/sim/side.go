@@ -51,7 +51,7 @@ const resendEpochs = 8
 
 func newSide(p *process) *side {
 	return &side{
-		p: p, w: p.w, core: replicafsm.New(p.host.g.name, p.party),
+		p: p, w: p.w, core: replicafsm.New(p.host.g.name, p.processID),
 		silence: fencing.NewSilence(), sessions: map[replicafsm.Conn]*session{},
 	}
 }
@@ -151,7 +151,7 @@ func (s *side) do(a replicafsm.Action) {
 			x.abort()
 		}
 	case replicafsm.Propose:
-		s.checkPatience(a.Command)
+		s.checkTimeout(a.Command)
 		s.p.propose(a.Command)
 	case replicafsm.AskLater:
 		s.again++
@@ -259,7 +259,7 @@ func (s *side) coldStart(a replicafsm.ColdStart, decided time.Duration, done fun
 	} else if cur.Host != s.p.host.name || cur.Term == d.term {
 		order = diskstate.Outdated
 	}
-	x := line{kind: lineStart, guest: s.p.host.g, party: s.p.party, term: a.Assignment.Term}
+	x := line{kind: lineStart, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term}
 	var no string
 	switch {
 	case !s.w.mutant.staleDisk && diskstate.Mark{State: diskstate.State(d.state)}.MayStart(order) != nil:
@@ -314,7 +314,7 @@ func (s *side) activate(a replicafsm.Activate, decided time.Duration, done func(
 			frames = append(frames, e.frames...)
 		}
 		if !s.w.mutant.silentTakeover {
-			s.p.host.events.note(s.w, s.p, line{kind: lineTakeover, guest: s.p.host.g, party: s.p.party, term: a.Assignment.Term})
+			s.p.host.events.note(s.w, s.p, line{kind: lineTakeover, guest: s.p.host.g, processID: s.p.processID, term: a.Assignment.Term})
 		}
 		if s.p.restarted = a.Restart; a.Restart {
 			s.p.machine.memory, frames, ran = loaded(d.holds), nil, nil
@@ -347,7 +347,7 @@ func (s *side) takeReplica(done func()) {
 	s.p.engine = nil
 	e.close()
 	s.p.after(s.w.diskDelay(), func() {
-		if a, _ := s.core.Assignment(); s.image.epoch != a.Base && a.Mode == raftstate.Protected && a.Replica == s.p.party {
+		if a, _ := s.core.Assignment(); s.image.epoch != a.Base && a.Mode == raftstate.Protected && a.Replica == s.p.processID {
 			s.step(replicafsm.Failed{Err: "another final epoch"})
 		}
 		done()
@@ -372,7 +372,7 @@ func (s *side) markCleanStop() {
 	a, _ := s.core.Assignment()
 	acked, complete := s.core.Acked()
 	c, d := a.CleanStop, &s.p.host.disk
-	if c.Replica == s.p.party && complete && acked == c.Epoch && s.image.epoch == c.Epoch && !d.broken && d.state != "inconsistent" {
+	if c.Replica == s.p.processID && complete && acked == c.Epoch && s.image.epoch == c.Epoch && !d.broken && d.state != "inconsistent" {
 		d.holds, d.torn = s.image.state, false
 		d.flush(d.holds)
 		d.state, d.term = "current", c.Term

@@ -11,7 +11,7 @@ const maxFaultKinds = 40
 // Stats is what a schedule was like.
 type Stats struct {
 	Steps        int // things that happened: messages, timers, threads that came to something
-	Events       int // of those, what the decisions were given: events of the cores, commands of the pact
+	Events       int // of those, what the decisions were given: events of the cores, commands of the Raft state
 	Troubled     int // of Events, those before all was well
 	Time         time.Duration
 	Faults       [maxFaultKinds]int // by kind

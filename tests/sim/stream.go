@@ -10,22 +10,22 @@ import (
 
 // stream is the primary's end of a connection to a replica: lockstep's stream.go.
 type stream struct {
-	e        *engine
-	id       uint64
-	party    raftstate.Party
-	end      *end
-	resume   bool
-	up       bool
-	welcomed bool
-	over     bool
-	acked    bool
-	fill     *fill
-	sentUpTo raftstate.Epoch
-	chain    digest
-	poking   bool
-	wants    []pagesWanted
-	cached   pageSet // were sent on this stream: a difference to that may do
-	why      string
+	e         *engine
+	id        uint64
+	processID raftstate.ProcessID
+	end       *end
+	resume    bool
+	up        bool
+	welcomed  bool
+	over      bool
+	acked     bool
+	fill      *fill
+	sentUpTo  raftstate.Epoch
+	chain     digest
+	poking    bool
+	wants     []pagesWanted
+	cached    pageSet // were sent on this stream: a difference to that may do
+	why       string
 
 	lastHeard, lastSent, lastAck time.Duration
 }
@@ -46,37 +46,37 @@ func (e *engine) connect() {
 	if e.over || e.calling {
 		return
 	}
-	if e.logging && e.stream == nil && e.image.party.IsZero() {
+	if e.logging && e.stream == nil && e.image.processID.IsZero() {
 		e.logging = false
 	}
 	p := e.peer
-	if p.Party.IsZero() || e.stream != nil || e.core.Parting() {
+	if p.ProcessID.IsZero() || e.stream != nil || e.core.Parting() {
 		e.backoff = backoffMin
 		return
 	}
 	entitled := e.core.Entitled()
 	switch {
 	case entitled.IsZero() && e.p.now() < e.rests:
-	case e.image.party == p.Party && (entitled.IsZero() || entitled == p.Party):
-		e.call(p.Party, true)
+	case e.image.processID == p.ProcessID && (entitled.IsZero() || entitled == p.ProcessID):
+		e.call(p.ProcessID, true)
 	case e.core.MayFill():
-		e.call(p.Party, false)
+		e.call(p.ProcessID, false)
 	default:
 		e.backoff = backoffMin
 	}
 }
 
-func (e *engine) call(party raftstate.Party, resume bool) {
+func (e *engine) call(processID raftstate.ProcessID, resume bool) {
 	e.calling = true
-	to := e.w.processes[party]
+	to := e.w.processes[processID]
 	e.w.streams++
-	s := &stream{e: e, id: e.w.streams, party: party, resume: resume}
+	s := &stream{e: e, id: e.w.streams, processID: processID, resume: resume}
 	c := e.w.dial(e.p, to)
 	s.end = c.ends[0]
 	to.side.accept(c.ends[1])
 	e.stream = s
 	s.end.take, s.end.gone = s.take, func(err error) { s.finish(err.Error()) }
-	s.end.send(hello{term: e.core.Term(), primary: e.p.party, replica: party, resume: resume})
+	s.end.send(hello{term: e.core.Term(), primary: e.p.processID, replica: processID, resume: resume})
 	e.p.timer(handshakeLimit, func() {
 		if !s.welcomed {
 			s.finish("no welcome in time")
@@ -127,7 +127,7 @@ func (s *stream) finish(why string) {
 	e.p.after(e.w.small(), func() { // the sender has to come back first
 		e.stream = nil
 		e.epochs.StreamGone()
-		if s.fill != nil || e.image.party != s.party {
+		if s.fill != nil || e.image.processID != s.processID {
 			e.forgetImage()
 		}
 		e.kick()
@@ -183,10 +183,10 @@ func (e *engine) setPeer(p ipc.Peer) {
 		return
 	}
 	e.peer = p
-	if e.stream == nil && e.image.party != p.Party && e.core.Entitled() != e.image.party {
+	if e.stream == nil && e.image.processID != p.ProcessID && e.core.Entitled() != e.image.processID {
 		e.forgetImage()
 	}
-	if s := e.stream; s != nil && s.party != p.Party && e.core.Entitled() != s.party {
+	if s := e.stream; s != nil && s.processID != p.ProcessID && e.core.Entitled() != s.processID {
 		s.close()
 	}
 	e.unlock()
@@ -263,7 +263,7 @@ func (s *stream) goOn(w welcome) string {
 	e := s.e
 	holds := false
 	switch {
-	case e.image.party != s.party || w.last < e.image.whole:
+	case e.image.processID != s.processID || w.last < e.image.whole:
 	case w.last == e.image.last:
 		holds = w.sum == e.image.sum
 	default:
@@ -312,7 +312,7 @@ func (s *stream) bringUp(w welcome) bool {
 		m.end.close()
 	}
 	e.contact = 0
-	up := primaryfsm.StreamUp{Stream: s.id, Party: s.party}
+	up := primaryfsm.StreamUp{Stream: s.id, ProcessID: s.processID}
 	if s.resume {
 		up.Resumed, up.Last, up.Lacking = true, w.last, w.lacking
 	}
@@ -357,7 +357,7 @@ func (e *engine) dropHeld(upTo raftstate.Epoch, sum digest, acked bool) {
 	if acked && e.final.epoch != 0 && e.final.epoch == upTo {
 		e.final.sum, e.final.acked = sum, true
 	}
-	if !e.image.party.IsZero() {
+	if !e.image.processID.IsZero() {
 		e.image.last, e.image.sum = upTo, sum
 	}
 }

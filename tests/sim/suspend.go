@@ -14,7 +14,7 @@ import (
 const imageTime = 300 * time.Millisecond
 
 // saved is a suspended guest's memory: in a host's file, or as a primary has stood still with it. Unlike a daemon's, a host's file is never removed, so
-// that only the pact keeps it from running twice.
+// that only the Raft state keeps it from running twice.
 type saved struct {
 	term    raftstate.Term
 	machine machine
@@ -42,8 +42,8 @@ func (t *trouble) suspend() bool {
 	return true
 }
 
-// keepStandstill is the end of a pause.
-func (e *engine) keepStandstill() {
+// saveSuspendedState is the end of a pause.
+func (e *engine) saveSuspendedState() {
 	if !e.suspends || e.w.mutant.earlyImage {
 		return
 	}
@@ -70,7 +70,7 @@ func (s *side) save(term raftstate.Term, then func()) {
 			}
 		}
 		d := &p.host.disk
-		if d.broken || m.memory.bad != 0 || !p.newest.Suspended.Writes(p.party) {
+		if d.broken || m.memory.bad != 0 || !p.newest.Suspended.Writes(p.processID) {
 			return
 		}
 		p.trace("has saved the guest as of event %d", m.state.number())
@@ -101,7 +101,7 @@ func (p *process) outlived(a *raftstate.Assignment) bool {
 	if p.resumes == 0 || p.resumed {
 		return false
 	}
-	p.resumed = a.Runs() && a.Primary == p.party
+	p.resumed = a.Runs() && a.Primary == p.processID
 	return !p.resumed && (a.Suspended.Term != p.resumes || !a.Suspended.Has(p.host.name))
 }
 
@@ -109,10 +109,10 @@ func (p *process) outlived(a *raftstate.Assignment) bool {
 func (s *side) resume(a raftstate.Assignment, decided time.Duration, done func()) {
 	p := s.p
 	if !p.loaded || a.BaseTerm != p.resumes {
-		s.w.fail(checkEntitled, "%s is to go on from the memory of term %d, and has read that of term %d: %t", short(p.party), a.BaseTerm, p.resumes, p.loaded)
+		s.w.fail(checkEntitled, "%s is to go on from the memory of term %d, and has read that of term %d: %t", short(p.processID), a.BaseTerm, p.resumes, p.loaded)
 		return
 	}
-	p.host.events.note(s.w, p, line{kind: lineTakeover, guest: p.host.g, party: p.party, term: a.Term})
+	p.host.events.note(s.w, p, line{kind: lineTakeover, guest: p.host.g, processID: p.processID, term: a.Term})
 	p.begin(start{assignment: a, since: decided})
 	s.handOver(done)
 }

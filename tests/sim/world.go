@@ -18,12 +18,12 @@ type World struct {
 	guests []*guest
 	mutant *Mutant
 
-	processes    map[raftstate.Party]*process
+	processes    map[raftstate.ProcessID]*process
 	conns        []*conn
-	cut          [2]bool // the way from a host to its twin
+	cut          [2]bool // the way from a host to its peer
 	cuts         [2]int
 	hostile      bool
-	slow         int // messages of the twins take up to so many milliseconds
+	slow         int // messages of the peers take up to so many milliseconds
 	pace         time.Duration
 	writesIn     int           // one in so many events writes to the disk; 0: all do
 	journalLag   time.Duration // of a replica's disk
@@ -46,7 +46,7 @@ func NewWorld(p Plan, m *Mutant, tracing bool) *World {
 		m = &Mutant{}
 	}
 	w := &World{
-		plan: p, rng: rand.New(rand.NewPCG(p.Seed, 8+p.Salt)), mutant: m, processes: make(map[raftstate.Party]*process, 16),
+		plan: p, rng: rand.New(rand.NewPCG(p.Seed, 8+p.Salt)), mutant: m, processes: make(map[raftstate.ProcessID]*process, 16),
 		hostile: true, tracing: tracing,
 	}
 	w.clock.queue = make([]entry, 0, 128)

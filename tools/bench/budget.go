@@ -54,15 +54,15 @@ func (p *profiled) write(w io.Writer) {
 		fmt.Fprintf(t, "%.1f\t%.1f\t%.1f\t%+.1f\t  %s\n", with.All, with.Kernel, without.All, with.All-without.All, name)
 	}
 	var sum, sumAlone perf.Cost
-	for _, party := range perf.Parties {
-		with, without := protected.budget.Of(party), alone.budget.Of(party)
+	for _, component := range perf.Components {
+		with, without := protected.budget.Of(component), alone.budget.Of(component)
 		sum.All, sum.Kernel, sumAlone.All = sum.All+with.All, sum.Kernel+with.Kernel, sumAlone.All+without.All
 	}
 	line("all", sum, sumAlone)
-	for _, party := range perf.Parties {
-		line(string(party), protected.budget.Of(party), alone.budget.Of(party))
-		causes := protected.budget.Causes(party)
-		for _, c := range alone.budget.Causes(party) {
+	for _, component := range perf.Components {
+		line(string(component), protected.budget.Of(component), alone.budget.Of(component))
+		causes := protected.budget.Causes(component)
+		for _, c := range alone.budget.Causes(component) {
 			if _, known := protected.budget[c]; !known {
 				causes = append(causes, c)
 			}

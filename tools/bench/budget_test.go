@@ -17,19 +17,19 @@ func TestBudgetAsText(t *testing.T) {
 		Load: Load{ID: "P2b", Case: "SET"},
 		protected: &spent{
 			budget: perf.Budget{
-				{Party: perf.Primary, Name: "frames in and out"}: {All: 25.5, Kernel: 15},
-				{Party: perf.Primary, Name: "compression"}:       {All: 6.1},
-				{Party: perf.Replica, Name: "applying"}:          {All: 1.6, Kernel: 1.1},
-				{Party: perf.Client}:                             {All: 25.6, Kernel: 20},
+				{Component: perf.Primary, Name: "frames in and out"}: {All: 25.5, Kernel: 15},
+				{Component: perf.Primary, Name: "compression"}:       {All: 6.1},
+				{Component: perf.Replica, Name: "applying"}:          {All: 1.6, Kernel: 1.1},
+				{Component: perf.Client}:                             {All: 25.6, Kernel: 20},
 			},
 			kvm: map[string]float64{"exits": 1.25, "halt_exits": 0.1, "mmu_cache_miss": 0.001}, epochs: 0.05, bytes: 812.4,
 			requests: 1000, pages: ipc.Sent{Unchanged: 100, Delta: 900, Zero: 5, Whole: 50},
 		},
 		alone: &spent{
 			budget: perf.Budget{
-				{Party: perf.Primary, Name: "frames in and out"}: {All: 25.7, Kernel: 17.9},
-				{Party: perf.Primary, Name: "only alone"}:        {All: 0.2},
-				{Party: perf.Client}:                             {All: 25.7},
+				{Component: perf.Primary, Name: "frames in and out"}: {All: 25.7, Kernel: 17.9},
+				{Component: perf.Primary, Name: "only alone"}:        {All: 0.2},
+				{Component: perf.Client}:                             {All: 25.7},
 			},
 			kvm: map[string]float64{"exits": 0.9}, requests: 1000,
 		},

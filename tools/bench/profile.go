@@ -132,7 +132,7 @@ func (pr *Profiler) takeTwins(ctx context.Context, l Load) error {
 	if err != nil {
 		return err
 	}
-	named, err := samples.Name(testbed.Program, map[int]perf.Party{os.Getpid(): perf.Primary})
+	named, err := samples.Name(testbed.Program, map[int]perf.Component{os.Getpid(): perf.Primary})
 	if err != nil {
 		return fmt.Errorf("profile of %s, %s: %w", l.ID, l.Case, err)
 	}
@@ -204,11 +204,11 @@ func (pr *Profiler) profile(ctx context.Context, s *stage, l Load, protected boo
 	if err != nil {
 		return nil, err
 	}
-	parties, err := s.parties(ctx, l)
+	components, err := s.components(ctx, l)
 	if err != nil {
 		return nil, err
 	}
-	named, err := samples.Name(testbed.Program, parties)
+	named, err := samples.Name(testbed.Program, components)
 	if err != nil {
 		return nil, err
 	}
@@ -252,13 +252,13 @@ func writeFolded(path string, p *perf.Profile) error {
 	return errors.Join(p.WriteFolded(f), f.Close())
 }
 
-// parties says whose the processes are.
-func (s *stage) parties(ctx context.Context, l Load) (map[int]perf.Party, error) {
+// components says whose the processes are.
+func (s *stage) components(ctx context.Context, l Load) (map[int]perf.Component, error) {
 	g, err := s.Fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := make(map[int]perf.Party)
+	all := make(map[int]perf.Component)
 	for _, name := range []string{"a", "b", "w"} {
 		processes, err := s.Node(name).Processes()
 		if err != nil {

@@ -35,8 +35,8 @@ const (
 )
 
 var (
-	primaryParty = raftstate.Party{Host: "a", Incarnation: 1}
-	replicaParty = raftstate.Party{Host: "b", Incarnation: 1}
+	primaryID = raftstate.ProcessID{Host: "a", Incarnation: 1}
+	replicaID = raftstate.ProcessID{Host: "b", Incarnation: 1}
 )
 
 // twins are a guest that works, its primary's side, and a replica, in this process. Between them is TCP with TLS, as in production. What
@@ -67,9 +67,9 @@ func newTwins(memoryBytes uint64) (_ *twins, err error) {
 			err = errors.Join(err, t.close())
 		}
 	}()
-	spec := raftstate.Spec{Hosts: []string{primaryParty.Host, replicaParty.Host}, Kernel: "scatter", MemoryBytes: memoryBytes, CPUs: 1}
+	spec := raftstate.Spec{Hosts: []string{primaryID.Host, replicaID.Host}, Kernel: "scatter", MemoryBytes: memoryBytes, CPUs: 1}
 	t.apply(raftstate.Command{Kind: raftstate.Create, Guest: streamPeer, ID: "create", Spec: &spec})
-	begun := t.apply(raftstate.Command{Kind: raftstate.Start, Guest: streamPeer, ID: "start", By: primaryParty})
+	begun := t.apply(raftstate.Command{Kind: raftstate.Start, Guest: streamPeer, ID: "start", By: primaryID})
 	if !begun.Applied {
 		return nil, fmt.Errorf("start the guest: %s", begun.Reason)
 	}
@@ -84,7 +84,7 @@ func newTwins(memoryBytes uint64) (_ *twins, err error) {
 		if err := fillRAM(m.RAM()); err != nil {
 			return err
 		}
-		if t.engine, err = lockstep.New(lockstep.Config{Guest: streamPeer, Self: primaryParty, Machine: m, Host: t, Dial: dial, Silence: patientSilence, AckLimit: time.Minute, ScrubPages: -1}); err != nil {
+		if t.engine, err = lockstep.New(lockstep.Config{Guest: streamPeer, Self: primaryID, Machine: m, Host: t, Dial: dial, Silence: patientSilence, AckLimit: time.Minute, ScrubPages: -1}); err != nil {
 			return err
 		}
 		return t.engine.Begin(lockstep.Start{Assignment: begun.Assignment})
@@ -129,7 +129,7 @@ func (t *twins) close() error {
 // protect begins to fill the replica. The time until the guest is protected comes from t.protected.
 func (t *twins) protect() {
 	t.began = time.Now()
-	t.engine.SetPeer(ipc.Peer{Party: replicaParty, Patches: true})
+	t.engine.SetPeer(ipc.Peer{ProcessID: replicaID, Patches: true})
 }
 
 // work has the guest do one more piece, of other pages than the last.
@@ -235,7 +235,7 @@ func (t *twins) serve(conn net.Conn) error {
 		}
 		switch m := m.(type) {
 		case *checkpoint.Hello:
-			err = writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, Party: replicaParty})
+			err = writer.Write(&checkpoint.Welcome{Version: checkpoint.Version, Stream: m.Stream, ProcessID: replicaID})
 			term := m.Term
 			t.serving.Go(func() { sendHeartbeats(writer, term) })
 		case *checkpoint.Staged:

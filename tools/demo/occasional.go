@@ -63,7 +63,7 @@ func (o *occasional) ping(interval time.Duration) func() (time.Duration, error) 
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			sent := time.Now()
-			if errs[i] = c.conn.SetDeadline(sent.Add(protectedPatience)); errs[i] == nil {
+			if errs[i] = c.conn.SetDeadline(sent.Add(protectedTimeout)); errs[i] == nil {
 				_, errs[i] = lincheck.NewConn(c.conn).Do("PING")
 			}
 			waits[i] = time.Since(sent)

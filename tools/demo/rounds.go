@@ -42,7 +42,7 @@ func (r *run) round(ctx context.Context, round int) ([]Strike, error) {
 		victim = r.cluster.witness
 	}
 	if r.options.Mode == raftstate.AlwaysLockstep {
-		waiting, cancel := context.WithTimeout(ctx, r.cluster.within(protectedPatience))
+		waiting, cancel := context.WithTimeout(ctx, r.cluster.within(protectedTimeout))
 		defer cancel()
 		if _, err := r.monitor.await(waiting, "the guest was in lockstep", func(g *console.Guest) bool { return InLockstep(primary(g)) }); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func (r *run) hitDuringResync(ctx context.Context, round int, victim *node, stri
 	var second *Strike
 	r.afterRepair = func(ctx context.Context, _ *Strike) error {
 		r.afterRepair = nil // once
-		waiting, cancel := context.WithTimeout(ctx, protectedPatience)
+		waiting, cancel := context.WithTimeout(ctx, protectedTimeout)
 		defer cancel()
 		// A short one may be over before it is seen; then the fault hits a replica that is complete.
 		if _, err := r.monitor.await(waiting, "the failed host was resynchronizing", func(g *console.Guest) bool {

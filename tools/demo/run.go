@@ -147,7 +147,7 @@ func (r *run) act(ctx context.Context, result *Result) error {
 }
 
 func (r *run) awaitProtected(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, protectedPatience)
+	ctx, cancel := context.WithTimeout(ctx, protectedTimeout)
 	defer cancel()
 	g, err := r.monitor.await(ctx, "the guest was protected", protected)
 	if err != nil {

@@ -98,7 +98,7 @@ func (s *Stage) Dial(ctx context.Context) (net.Conn, error) { return dialPatient
 
 // AwaitProtected waits until the guest is protected.
 func (s *Stage) AwaitProtected(ctx context.Context) (*console.Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedPatience))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
 	defer cancel()
 	return s.monitor.await(ctx, "the guest was protected", protected)
 }
@@ -113,7 +113,7 @@ func (s *Stage) Primary() *ipc.Status {
 
 // Fresh waits for an answer of the daemons to a question that is asked from now on.
 func (s *Stage) Fresh(ctx context.Context) (*console.Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(takeoverPatience))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(failoverTimeout))
 	defer cancel()
 	return s.monitor.await(ctx, "a daemon responded", func(*console.Guest) bool { return true })
 }
@@ -141,7 +141,7 @@ func (s *Stage) Separate(ctx context.Context) (string, error) {
 	if err := n.PowerOff(); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(takeoverPatience))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(failoverTimeout))
 	defer cancel()
 	_, err = s.monitor.await(ctx, "the guest was running solo", func(now *console.Guest) bool { return now.State == "solo" && now.Primary == g.Primary })
 	return n.Name, err
@@ -177,7 +177,7 @@ func (s *Stage) Switchover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedPatience))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
 	defer cancel()
 	if err := n.switchover(ctx, guestName, console.SwitchoverRequest{Operator: "pollux"}); err != nil {
 		return err
@@ -210,7 +210,7 @@ func (s *Stage) SetMode(ctx context.Context, m raftstate.OutputMode) error {
 	if _, err := n.client().SetMode(ctx, guestName, console.SetModeRequest{Mode: m, Operator: "pollux"}); err != nil {
 		return fmt.Errorf("set the guest's mode to %s: %w", m, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedPatience))
+	ctx, cancel := context.WithTimeout(ctx, s.cluster.within(protectedTimeout))
 	defer cancel()
 	return s.Await(ctx, "the guest was in mode "+string(m), func(p *ipc.Status) bool {
 		return (p.Mode == ipc.ModeMirrored) == (m == raftstate.Mirror) && (p.Lockstep != nil) == m.Runs() && (m != raftstate.AlwaysLockstep || InLockstep(p))

@@ -55,7 +55,7 @@ func (r *run) story(ctx context.Context, result *Result) error {
 	if _, err := twin.command(ctx, "", "guest", "switchover", guestName); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, protectedPatience)
+	waiting, cancel := context.WithTimeout(ctx, protectedTimeout)
 	defer cancel()
 	g, err := r.monitor.await(waiting, "the roles were exchanged", func(g *console.Guest) bool { return protected(g) && g.Primary == victim.Name })
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 
 // How long a thing may take before the demo gives it up. They decide nothing but when to stop waiting.
 const (
-	takeoverPatience  = 60 * time.Second
-	protectedPatience = 120 * time.Second
-	orderAgain        = 500 * time.Millisecond
+	failoverTimeout  = 60 * time.Second
+	protectedTimeout = 120 * time.Second
+	orderAgain       = 500 * time.Millisecond
 )
 
 // strike hits a host with a fault, waits until clients are served again, repairs the host and waits
@@ -61,7 +61,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 	s.FaultMs = milliseconds(done - begin)
 
 	// What the clients see.
-	waiting, cancel := context.WithTimeout(ctx, takeoverPatience)
+	waiting, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	damaged := fault == Memory && s.HitPrimary
 	if damaged { // the order has been taken; until the guest meets the damage, replies go on
@@ -71,7 +71,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 		done = r.recorder.Now()
 	}
 	if err := r.recorder.AwaitReplies(waiting, done, 1); err != nil {
-		return fmt.Errorf("no client received a reply for %v after the fault (%w)", takeoverPatience, context.Cause(waiting))
+		return fmt.Errorf("no client received a reply for %v after the fault (%w)", failoverTimeout, context.Cause(waiting))
 	}
 	replied := r.recorder.Now()
 	silence := r.recorder.LongestSilence(begin, replied)
@@ -117,7 +117,7 @@ func (r *run) play(ctx context.Context, s *Strike, fault Fault, victim *node) er
 			return err
 		}
 	}
-	again, cancel := context.WithTimeout(ctx, protectedPatience)
+	again, cancel := context.WithTimeout(ctx, protectedTimeout)
 	defer cancel()
 	g, err := r.monitor.await(again, "the guest was protected again", protected)
 	if err != nil {

@@ -20,7 +20,7 @@ var AgentCommand []string
 
 // Demo is a run of this program's demo on an emulated host.
 type Demo struct {
-	Parts       *Parts
+	Parts       *HostFiles
 	Args        []string // of the program, without --dir
 	Dir         string   // as its option --dir has it
 	Keep        bool     // as --keep

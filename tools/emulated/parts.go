@@ -26,8 +26,8 @@ const (
 // modules are what Pollux needs of an emulated host's kernel, besides the drivers of its hardware.
 var modules = []string{"tun", "bridge", "veth", "sch_ingress", "cls_u32", "act_mirred"}
 
-// Parts are what an emulated host is made of: what the distribution's packages have installed on this machine.
-type Parts struct {
+// HostFiles are what an emulated host is made of: what the distribution's packages have installed on this machine.
+type HostFiles struct {
 	QEMU    emulator.QEMU
 	Kernel  *Kernel
 	Modules []string
@@ -36,8 +36,8 @@ type Parts struct {
 
 // Find finds an emulated host's parts, with these programs (Debian's package of each by its name). The error names everything that is
 // missing at once, and the command that installs it.
-func Find(ctx context.Context, programs map[string]string) (*Parts, error) {
-	p := &Parts{Files: make(map[string]string)}
+func Find(ctx context.Context, programs map[string]string) (*HostFiles, error) {
+	p := &HostFiles{Files: make(map[string]string)}
 	var lacks []missing
 	if path, err := exec.LookPath("qemu-system-x86_64"); err != nil {
 		lacks = append(lacks, missing{fmt.Sprintf("QEMU %d or later", emulator.LeastQEMU), packageQEMU})

@@ -11,7 +11,7 @@ const watchdogDevice = "/dev/watchdog"
 
 // ForAppliance adds to the wish what the appliance's installer has been told, which it has left beside the configuration. It reports whether this
 // machine is an appliance.
-func (w *Wish) ForAppliance(config string) bool {
+func (w *Options) ForAppliance(config string) bool {
 	role, _ := os.ReadFile(filepath.Join(filepath.Dir(config), "appliance")) // other machines have none
 	switch strings.TrimSpace(string(role)) {
 	case "witness":

@@ -77,7 +77,7 @@ func (f *Facts) lookAtMembership(c *config.Config) {
 		return
 	}
 	id, err := pki.Load(c.PKIDir())
-	f.Apart = errors.Is(err, pki.ErrEnded) || consensus.Outcast(c.RaftDir()) != nil
+	f.Apart = errors.Is(err, pki.ErrEnded) || consensus.Removed(c.RaftDir()) != nil
 	if err != nil {
 		return
 	}

@@ -47,7 +47,7 @@ func (n *draft) out(name string, metric int) {
 func TestServers(t *testing.T) {
 	for name, c := range map[string]struct {
 		make   func(*draft)
-		wish   Wish
+		wish   Options
 		want   string
 		advice string
 	}{
@@ -56,19 +56,19 @@ func TestServers(t *testing.T) {
 			n.add("eno2", "", "10.0.0.5/24")
 			n.out("eno1", 20100)
 			n.out("eno2", 100)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"the better way out has no cable": {func(n *draft) {
 			n.add("eno1", "", "192.168.50.5/24").Carrier = false
 			n.add("eno2", "", "10.0.0.5/24")
 			n.out("eno1", 0)
 			n.out("eno2", 100)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"a bridge whose name begins as Docker's": {func(n *draft) {
 			n.add("eno1", "")
 			n.add("br-lan", "bridge", "10.0.0.5/24")
 			n.on("br-lan", "eno1")
 			n.out("br-lan", 0)
-		}, Wish{}, "10.0.0.5, 10.0.0.5, lan=br-lan", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5, lan=br-lan", ""},
 		"networks of containers, tunnels, other hypervisors": {func(n *draft) {
 			n.add("eno1", "")
 			n.add("eno2", "", "10.77.2.1/24")
@@ -90,7 +90,7 @@ func TestServers(t *testing.T) {
 			n.add("shim", "macvlan", "10.0.0.6/32")
 			n.add("ovn-k8s-mp0", "openvswitch", "10.128.0.2/23")
 			n.out("br0", 0)
-		}, Wish{}, "10.0.0.5, 10.77.2.1, lan=br0", ""},
+		}, Options{}, "10.0.0.5, 10.77.2.1, lan=br0", ""},
 		"a firewall's bridges before each guest's card": {func(n *draft) {
 			n.add("eno1", "")
 			n.add("eno2", "")
@@ -104,7 +104,7 @@ func TestServers(t *testing.T) {
 			n.on("vmbr1", "eno2")
 			n.on("fwbr100i0", "fwln100i0", "tap100i0")
 			n.out("vmbr0", 0)
-		}, Wish{}, "10.0.0.5, 10.0.0.5, lan=vmbr0 vmbr1=vmbr1", "--replication 10.10.10.5"},
+		}, Options{}, "10.0.0.5, 10.0.0.5, lan=vmbr0 vmbr1=vmbr1", "--replication 10.10.10.5"},
 		"VLANs on a bond": {func(n *draft) {
 			for _, card := range []string{"eno1", "eno2"} {
 				n.add(card, "")
@@ -117,14 +117,14 @@ func TestServers(t *testing.T) {
 			n.add("br0", "bridge")
 			n.on("br0", "bond0.30")
 			n.out("bond0.10", 0)
-		}, Wish{}, "10.10.0.5, 10.20.0.5, lan=br0", ""},
+		}, Options{}, "10.10.0.5, 10.20.0.5, lan=br0", ""},
 		"a VLAN beside a cable of its own": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.5/24")
 			n.add("eno1.20", "vlan", "10.20.0.5/24").Lower = 1
 			n.add("eno2", "", "10.77.2.1/24")
 			n.add("ens3f0v1", "", "10.30.0.5/24").Physical = "eno1"
 			n.out("eno1", 0)
-		}, Wish{}, "10.0.0.5, 10.77.2.1", ""},
+		}, Options{}, "10.0.0.5, 10.77.2.1", ""},
 		"the faster link first, one for each network": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.5/24")
 			n.add("eno2", "", "10.0.0.6/24") // where eno1 is
@@ -135,7 +135,7 @@ func TestServers(t *testing.T) {
 			ib := n.add("ib0", "", "10.4.0.5/24")
 			ib.Medium, ib.Mbps = "infiniband", 100000
 			n.out("eno1", 0)
-		}, Wish{}, "10.0.0.5, 10.4.0.5 10.2.0.5 10.3.0.5 10.1.0.5", "same order"},
+		}, Options{}, "10.0.0.5, 10.4.0.5 10.2.0.5 10.3.0.5 10.1.0.5", "same order"},
 		"the management controller's network, WLAN and a modem": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.5/24")
 			n.add("enp1s0f4u4", "", "16.1.15.2/30").Driver = "cdc_eem"
@@ -143,20 +143,20 @@ func TestServers(t *testing.T) {
 			n.add("wwan0", "", "100.64.3.7/29").Driver = "cdc_mbim"
 			n.out("wwan0", 50)
 			n.out("eno1", 100)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"a small machine on WLAN": {func(n *draft) {
 			n.add("wlan0", "", "dhcp 192.168.1.5/24").Radio = true
 			n.out("wlan0", 600)
-		}, Wish{Witness: true}, "192.168.1.5", "192.168.1.5 was assigned to wlan0"},
+		}, Options{Witness: true}, "192.168.1.5", "192.168.1.5 was assigned to wlan0"},
 		"addresses that move, and a second one": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.100/32", "2nd 10.0.0.9/24", "10.0.0.5/24", "2001:db8::5/64")
 			n.out("eno1", 0)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"the address from which the machine speaks": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.4/24", "2nd 10.0.0.5/24")
 			n.out("eno1", 0)
 			n.Defaults[0].Source = netip.MustParseAddr("10.0.0.5")
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"two switches to which the machine tells its address": {func(n *draft) {
 			n.add("lo", "", "10.255.0.5/32").Medium = "loopback"
 			n.add("eno1", "", "10.1.0.1/31")
@@ -167,30 +167,30 @@ func TestServers(t *testing.T) {
 			for i := range n.Defaults {
 				n.Defaults[i].Source = netip.MustParseAddr("10.255.0.5")
 			}
-		}, Wish{}, "10.255.0.5, 10.255.0.5", ""},
+		}, Options{}, "10.255.0.5, 10.255.0.5", ""},
 		"management in a routing table of its own": {func(n *draft) {
 			n.add("mgmt", "vrf")
 			n.add("eno1", "", "192.168.50.5/24")
 			n.on("mgmt", "eno1")
 			n.add("eno2", "", "10.0.0.5/24")
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"all traffic goes through a tunnel": {func(n *draft) {
 			n.add("tun0", "tuntap", "10.8.0.2/24").Medium = "none"
 			n.add("eno1", "", "10.0.0.5/24")
 			n.out("tun0", 0)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", ""},
+		}, Options{}, "10.0.0.5, 10.0.0.5", ""},
 		"the first host is behind a tunnel": {func(n *draft) {
 			n.add("eno1", "", "10.0.0.5/24")
 			n.add("wg0", "wireguard", "10.9.0.3/24").Medium = "none"
 			n.out("eno1", 0)
-		}, Wish{Witness: true, From: "10.9.0.3"}, "10.9.0.3", ""},
+		}, Options{Witness: true, From: "10.9.0.3"}, "10.9.0.3", ""},
 		"Open vSwitch": {func(n *draft) {
 			n.add("eno1", "")
 			n.add("ovs-system", "openvswitch")
 			n.on("ovs-system", "eno1")
 			n.add("vmbr0", "openvswitch", "10.0.0.5/24")
 			n.out("vmbr0", 0)
-		}, Wish{}, "10.0.0.5, 10.0.0.5", "no bridge"},
+		}, Options{}, "10.0.0.5, 10.0.0.5", "no bridge"},
 		"a container with containers": {func(n *draft) {
 			n.add("eth0", "veth", "10.0.0.5/24")
 			n.add("eth1", "macvlan", "10.77.2.1/24")
@@ -198,13 +198,13 @@ func TestServers(t *testing.T) {
 			n.add("veth1", "veth")
 			n.on("docker0", "veth1")
 			n.out("eth0", 0)
-		}, Wish{}, "10.0.0.5, 10.77.2.1", "no bridge"},
+		}, Options{}, "10.0.0.5, 10.77.2.1", "no bridge"},
 		"IPv6 alone": {func(n *draft) {
 			n.add("eno1", "", "dhcp 2001:db8::aa/64", "2001:db8::5/64")
 			n.add("eno2", "", "fd00:2::5/64")
 			n.out("eno1", 1024)
 			n.Defaults[0].IPv6 = true
-		}, Wish{}, "2001:db8::5, fd00:2::5", ""},
+		}, Options{}, "2001:db8::5, fd00:2::5", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var n draft

@@ -22,8 +22,8 @@ const (
 	APIPort     = 7702
 )
 
-// Wish is what the operator has said; what is left out is proposed.
-type Wish struct {
+// Options is what the operator has said; what is left out is proposed.
+type Options struct {
 	Name    string
 	Witness bool
 	Address string // at which the other members reach this one
@@ -52,7 +52,7 @@ type Choice struct{ What, Value, Why string }
 const guestNetwork = "lan"
 
 // Propose chooses a configuration. An error says what the operator has to decide.
-func Propose(hostname string, links []Link, w Wish) (*Proposal, error) {
+func Propose(hostname string, links []Link, w Options) (*Proposal, error) {
 	p := &Proposal{}
 	if err := p.name(hostname, w); err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (p *Proposal) choose(what, value, why string) {
 	p.Why = append(p.Why, Choice{what, value, why})
 }
 
-func (p *Proposal) name(hostname string, w Wish) error {
+func (p *Proposal) name(hostname string, w Options) error {
 	name, why := w.Name, "as specified"
 	if name == "" {
 		name, _, _ = strings.Cut(strings.ToLower(hostname), ".")
@@ -105,7 +105,7 @@ func (p *Proposal) name(hostname string, w Wish) error {
 }
 
 // address finds the address at which all members reach this one: that of the network that leads to other networks, because the witness is elsewhere.
-func (p *Proposal) address(links []Link, w Wish) (netip.Addr, error) {
+func (p *Proposal) address(links []Link, w Options) (netip.Addr, error) {
 	if w.Address != "" {
 		at, l, err := own(links, w.Address)
 		if err != nil {
@@ -170,7 +170,7 @@ func own(links []Link, text string) (netip.Addr, Link, error) {
 }
 
 // replication finds the links between the hosts: networks of their own, which lead nowhere else.
-func (p *Proposal) replication(links []Link, cluster netip.Addr, w Wish) error {
+func (p *Proposal) replication(links []Link, cluster netip.Addr, w Options) error {
 	var addresses, at []string
 	for _, text := range w.Replication {
 		a, l, err := own(links, text)
@@ -244,7 +244,7 @@ func (l Link) forGuests() bool {
 }
 
 // bridges maps the names that guests use. All hosts need the same names, and may have other bridges for them.
-func (p *Proposal) bridges(links []Link, w Wish) error {
+func (p *Proposal) bridges(links []Link, w Options) error {
 	p.Config.Bridges = map[string]string{}
 	why := "as specified"
 	for i, text := range w.Bridges {

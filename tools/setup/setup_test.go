@@ -29,7 +29,7 @@ func TestPropose(t *testing.T) {
 	for name, c := range map[string]struct {
 		host   string
 		links  []Link
-		wish   Wish
+		wish   Options
 		want   config.Config
 		advice string
 		err    string
@@ -60,36 +60,36 @@ func TestPropose(t *testing.T) {
 			},
 		},
 		"a witness": {
-			host: "w", links: []Link{card, cable}, wish: Wish{Witness: true, NoAPI: true},
+			host: "w", links: []Link{card, cable}, wish: Options{Witness: true, NoAPI: true},
 			want: config.Config{Name: "w", ClusterAddress: "10.0.0.5:7700", GossipAddress: "10.0.0.5:7701"},
 		},
 		"an isolated site": {
-			host: "a", links: []Link{cable}, wish: Wish{NoAPI: true}, advice: "shares the network",
+			host: "a", links: []Link{cable}, wish: Options{NoAPI: true}, advice: "shares the network",
 			want: config.Config{Name: "a", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", ReplicationAddress: "192.168.9.1"},
 		},
 		"as the operator says": {
-			host: "a", links: []Link{card, cable, dmz, br0}, wish: Wish{Name: "x", Address: "192.168.9.1", Replication: []string{"10.0.0.5"}, Bridges: []string{"VM Network=dmz", "br0"}},
+			host: "a", links: []Link{card, cable, dmz, br0}, wish: Options{Name: "x", Address: "192.168.9.1", Replication: []string{"10.0.0.5"}, Bridges: []string{"VM Network=dmz", "br0"}},
 			want: config.Config{
 				Name: "x", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", APIAddress: "192.168.9.1:7702",
 				ReplicationAddress: "10.0.0.5", Bridges: map[string]string{"VM Network": "dmz", "br0": "br0"},
 			},
 		},
 		"the first host is not where the default route leads": {
-			host: "b", links: []Link{card, cable, cable2}, wish: Wish{From: "192.168.9.1"}, advice: "no bridge",
+			host: "b", links: []Link{card, cable, cable2}, wish: Options{From: "192.168.9.1"}, advice: "no bridge",
 			want: config.Config{
 				Name: "b", ClusterAddress: "192.168.9.1:7700", GossipAddress: "192.168.9.1:7701", APIAddress: "192.168.9.1:7702", ReplicationAddress: "192.168.10.1",
 			},
 		},
 		"IPv6 alone": {
-			host: "w", links: []Link{{Name: "eno1", Up: true, Outward: true, Addresses: addr("2001:db8::5")}}, wish: Wish{Witness: true, From: "nonsense"},
+			host: "w", links: []Link{{Name: "eno1", Up: true, Outward: true, Addresses: addr("2001:db8::5")}}, wish: Options{Witness: true, From: "nonsense"},
 			want: config.Config{Name: "w", ClusterAddress: "[2001:db8::5]:7700", GossipAddress: "[2001:db8::5]:7701", APIAddress: "[2001:db8::5]:7702"},
 		},
 		"a name that can't be one": {host: "my_host", links: []Link{card}, err: "--name"},
 		"no network":               {host: "a", links: []Link{plainNIC, lo}, err: "--address"},
-		"somebody else's address":  {host: "a", links: []Link{card}, wish: Wish{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
-		"no address":               {host: "a", links: []Link{card}, wish: Wish{Replication: []string{"eno1"}}, err: "--replication"},
-		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Wish{Bridges: []string{"eno1"}}, err: "available: br0"},
-		"one network twice":        {host: "a", links: []Link{card, br0, dmz}, wish: Wish{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},
+		"somebody else's address":  {host: "a", links: []Link{card}, wish: Options{Address: "10.0.0.6"}, err: "available: 10.0.0.5"},
+		"no address":               {host: "a", links: []Link{card}, wish: Options{Replication: []string{"eno1"}}, err: "--replication"},
+		"a bridge that is none":    {host: "a", links: []Link{card, br0}, wish: Options{Bridges: []string{"eno1"}}, err: "available: br0"},
+		"one network twice":        {host: "a", links: []Link{card, br0, dmz}, wish: Options{Bridges: []string{"br0", "lan=dmz"}}, err: "two bridges"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, err := Propose(c.host, c.links, c.wish)

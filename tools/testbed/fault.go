@@ -23,7 +23,7 @@ type Process struct {
 	Argv   []string
 }
 
-// Processes lists the machine's processes, the keeper first.
+// Processes lists the machine's processes, the init process first.
 func (m *Machine) Processes() ([]Process, error) {
 	k := m.running()
 	if k == nil {

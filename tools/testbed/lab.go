@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/netns"
 )
 
-// KeeperCommand are the arguments with which this program runs Keep. The program sets it.
-var KeeperCommand []string
+// InitCommand are the arguments with which this program runs Keep. The program sets it.
+var InitCommand []string
 
 // Program is this program's file, for running its commands on machines. It stays the same even if a
 // newer build takes its place meanwhile. A test sets it to the program that it tests.

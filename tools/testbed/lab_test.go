@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The test binary plays all the parts: the program whose session it is, the keepers and what runs
+// The test binary plays all the parts: the program whose session it is, the init processes and what runs
 // on the machines.
 const (
 	scenarioVariable = "LAB_TEST_SCENARIO"
@@ -27,7 +27,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	KeeperCommand = []string{"keeper"}
+	InitCommand = []string{"keeper"}
 	scenario := os.Getenv(scenarioVariable)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -260,7 +260,7 @@ func faults(ctx context.Context) error {
 		return fmt.Errorf("the killed process: %s", how)
 	}
 
-	// An orphan falls to the keeper; the power cut takes it too.
+	// An orphan falls to the init process; the power cut takes it too.
 	parent, err := a.Run("orphan.log", Program, "orphan", address)
 	if err != nil {
 		return err

@@ -30,12 +30,12 @@ type Machine struct {
 	ns    *netns.Namespace
 	ports []port
 
-	mu     sync.Mutex
-	keeper *keeperHandle // nil: the power is off
+	mu          sync.Mutex
+	initProcess *initHandle // nil: the power is off
 }
 
-// keeperHandle is the session's side of a running keeper.
-type keeperHandle struct {
+// initHandle is the session's side of a running init process.
+type initHandle struct {
 	cmd   *exec.Cmd
 	pidns string // identifies the machine's processes
 	in    io.WriteCloser
@@ -64,14 +64,14 @@ func (t *Task) Ended() string {
 	return t.ended
 }
 
-// PowerOn starts the machine: a keeper and nothing else. Cables stay as they are.
+// PowerOn starts the machine: an init process and nothing else. Cables stay as they are.
 func (m *Machine) PowerOn() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.keeper != nil {
+	if m.initProcess != nil {
 		return fmt.Errorf("machine %s is on already", m.Name)
 	}
-	cmd := exec.Command(Program, KeeperCommand...)
+	cmd := exec.Command(Program, InitCommand...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNS, Setsid: true}
 	log, err := os.OpenFile(filepath.Join(m.Dir, "keeper.log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -98,23 +98,23 @@ func (m *Machine) PowerOn() error {
 		outR.Close()
 		return fmt.Errorf("start machine %s: %w%s", m.Name, err, namespaceHint(err))
 	}
-	k := &keeperHandle{cmd: cmd, in: inW, out: outR, send: json.NewEncoder(inW), tasks: make(map[int]*Task), dead: make(chan struct{})}
+	k := &initHandle{cmd: cmd, in: inW, out: outR, send: json.NewEncoder(inW), tasks: make(map[int]*Task), dead: make(chan struct{})}
 	if k.pidns, err = os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", cmd.Process.Pid)); err != nil {
 		_, _ = cmd.Process.Kill(), cmd.Wait() // it is of no use; the reason is in err
 		inW.Close()
 		outR.Close()
 		return fmt.Errorf("start machine %s: %w", m.Name, err)
 	}
-	m.keeper = k
+	m.initProcess = k
 	go k.listen(outR)
 	return nil
 }
 
-// listen takes the keeper's words until it is dead.
-func (k *keeperHandle) listen(out io.Reader) {
+// listen takes the init process's words until it is dead.
+func (k *initHandle) listen(out io.Reader) {
 	words := json.NewDecoder(out)
 	for {
-		var w keeperWord
+		var w initResponse
 		if err := words.Decode(&w); err != nil {
 			break
 		}
@@ -167,7 +167,7 @@ func (m *Machine) Run(log string, argv ...string) (*Task, error) {
 	k.next++
 	id := k.next
 	k.tasks[id] = t
-	err := k.send.Encode(keeperOrder{ID: id, Argv: argv, Log: filepath.Join(m.Dir, log)})
+	err := k.send.Encode(initRequest{ID: id, Argv: argv, Log: filepath.Join(m.Dir, log)})
 	k.mu.Unlock()
 	if err == nil {
 		err = <-t.started
@@ -178,10 +178,10 @@ func (m *Machine) Run(log string, argv ...string) (*Task, error) {
 	return t, nil
 }
 
-func (m *Machine) running() *keeperHandle {
+func (m *Machine) running() *initHandle {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.keeper
+	return m.initProcess
 }
 
 // On says whether the machine has power.
@@ -190,8 +190,8 @@ func (m *Machine) On() bool { return m.running() != nil }
 // PowerOff kills everything on the machine at once and returns when it is all gone.
 func (m *Machine) PowerOff() error {
 	m.mu.Lock()
-	k := m.keeper
-	m.keeper = nil
+	k := m.initProcess
+	m.initProcess = nil
 	m.mu.Unlock()
 	if k == nil {
 		return fmt.Errorf("machine %s is off already", m.Name)

@@ -10,11 +10,11 @@ import (
 // (https://github.com/virtio-win/kvm-guest-drivers-windows/pull/1493). What arrives later would land in memory that is somebody
 // else's, and a host that takes over would write what it finds there. Without its vCPUs a guest gives up nothing.
 const (
-	// roomPatience is for a request that waits for room in the disk's file, and ends only once somebody has made some.
-	roomPatience = 3 * time.Second
-	// ioPatience is for any other. Storage that is slow for some seconds, as with a large flush, costs a guest no standstill. A
+	// diskFullTimeout is for a request that waits for room in the disk's file, and ends only once somebody has made some.
+	diskFullTimeout = 3 * time.Second
+	// ioTimeout is for any other. Storage that is slow for some seconds, as with a large flush, costs a guest no standstill. A
 	// takeover starts the time anew: twice as much is less than what drivers wait for.
-	ioPatience = 10 * time.Second
+	ioTimeout = 10 * time.Second
 	// overdueEvery is how often the oldest request is looked at.
 	overdueEvery = time.Second
 	// roomEvery is how often a disk tries whether its file can grow again.

@@ -194,12 +194,12 @@ func sealed(t *testing.T, e tpm.Engine) *host {
 	return h
 }
 
-// engine is the real swtpm with a minder.
+// engine is the real swtpm with a TPM launcher.
 type engine struct {
 	*swtpm.Engine
 	script string
 	healed chan error
-	ended  chan struct{} // the minder has
+	ended  chan struct{} // the TPM launcher has
 }
 
 const program = "/usr/bin/swtpm"

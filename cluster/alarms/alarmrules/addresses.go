@@ -22,7 +22,7 @@ func addressUsers(guests []clusterview.Guest) map[string][]addressUser {
 	for i := range guests {
 		g := &guests[i]
 		for _, p := range g.Processes {
-			if p.Party != g.Primary || p.Status == nil || !g.Runs() {
+			if p.ProcessID != g.Primary || p.Status == nil || !g.Runs() {
 				continue
 			}
 			for _, a := range p.Status.ValidAddresses(len(g.Spec.Nets)) {
@@ -36,7 +36,7 @@ func addressUsers(guests []clusterview.Guest) map[string][]addressUser {
 }
 
 // duplicateAddresses raises an alarm for each IP address that several guests use in one network.
-func duplicateAddresses(f *clusterview.Picture) (all []alarms.Alarm) {
+func duplicateAddresses(f *clusterview.ClusterView) (all []alarms.Alarm) {
 	bridges := peers.Bridges(f.Hosts)
 	for address, users := range addressUsers(f.Guests) {
 		var guests []string

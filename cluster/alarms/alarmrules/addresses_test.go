@@ -12,13 +12,13 @@ import (
 
 func TestDuplicateIPAddresses(t *testing.T) {
 	guest := func(name, address string, nic raftstate.NetSpec) clusterview.Guest {
-		party := raftstate.Party{Host: "a", Incarnation: 1}
+		processID := raftstate.ProcessID{Host: "a", Incarnation: 1}
 		return clusterview.Guest{
-			Assignment: raftstate.Assignment{Guest: name, Mode: raftstate.Solo, Primary: party, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{nic}}},
-			Processes:  []clusterview.Process{{Host: "a", ProcessInfo: peers.ProcessInfo{Party: party, Status: &ipc.Status{Addresses: []ipc.Address{{Address: address}}}}}},
+			Assignment: raftstate.Assignment{Guest: name, Mode: raftstate.Solo, Primary: processID, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{nic}}},
+			Processes:  []clusterview.Process{{Host: "a", ProcessInfo: peers.ProcessInfo{ProcessID: processID, Status: &ipc.Status{Addresses: []ipc.Address{{Address: address}}}}}},
 		}
 	}
-	found := duplicateAddresses(&clusterview.Picture{
+	found := duplicateAddresses(&clusterview.ClusterView{
 		Hosts: map[string]peers.HostInfo{"a": {Bridges: map[string]string{"test": "lan"}}},
 		Guests: []clusterview.Guest{
 			guest("ehr", "10.0.0.5", raftstate.NetSpec{Bridge: "lan"}),

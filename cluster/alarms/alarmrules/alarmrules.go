@@ -13,7 +13,7 @@ import (
 )
 
 // Find returns all alarms of a picture and those that somebody else has found, each after the one that it follows from. They have no dates yet: see alarms.Book.
-func Find(f *clusterview.Picture, others ...alarms.Alarm) []alarms.Alarm {
+func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	all := append(slices.Clone(others), Hosts(f.Hosts)...)
 	all = append(all, voters(f.Members, f.Hosts)...)
 	all = append(all, quorum(f.Self, f.Members, f.Quorum)...)

@@ -27,23 +27,23 @@ func TestWhatFollowsFromWhat(t *testing.T) {
 	well := clusterview.Quorum{Voters: 3, Tolerates: 1, Healthy: true}
 	for _, c := range []struct {
 		name    string
-		facts   clusterview.Picture
+		facts   clusterview.ClusterView
 		reasons []health.Reason
 		want    string // the guest's cause, and the cause of that
 	}{
-		{"its other host is dead", clusterview.Picture{Members: all, Quorum: clusterview.Quorum{Voters: 3, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, []health.Reason{silentB, short}, alarms.VoterSilent},
-		{"the witness is dead", clusterview.Picture{Members: all, Quorum: clusterview.Quorum{Voters: 3, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}}}, []health.Reason{short}, alarms.NoSpareVoter + " " + alarms.VoterSilent},
-		{"there is no witness", clusterview.Picture{Members: all[:2], Quorum: clusterview.Quorum{Voters: 2, Tolerates: 1, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}}}, []health.Reason{short}, alarms.NoWitness},
-		{"it has a trouble of its own", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, []health.Reason{silentB, own}, ""},
-		{"nobody can say why", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, nil, ""},
-		{"its other host is worked on", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "b"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, alarms.HostMaintained},
-		{"a third host is worked on", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "c"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, ""},
-		{"its other host has no network", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}}}}}, []health.Reason{{Code: health.NetworkLost, Host: "b"}}, alarms.NetLost},
-		{"its other host is shutting down", clusterview.Picture{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Found: []alarms.Trouble{{Code: alarms.HostEnds, Subject: "shutdown"}}}}}, []health.Reason{{Code: health.HostEnds, Host: "b"}}, alarms.HostEnds},
+		{"its other host is dead", clusterview.ClusterView{Members: all, Quorum: clusterview.Quorum{Voters: 3, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, []health.Reason{silentB, short}, alarms.VoterSilent},
+		{"the witness is dead", clusterview.ClusterView{Members: all, Quorum: clusterview.Quorum{Voters: 3, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}}}, []health.Reason{short}, alarms.NoSpareVoter + " " + alarms.VoterSilent},
+		{"there is no witness", clusterview.ClusterView{Members: all[:2], Quorum: clusterview.Quorum{Voters: 2, Tolerates: 1, Healthy: true}, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}}}, []health.Reason{short}, alarms.NoWitness},
+		{"it has a trouble of its own", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, []health.Reason{silentB, own}, ""},
+		{"nobody can say why", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}}}, nil, ""},
+		{"its other host is worked on", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "b"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, alarms.HostMaintained},
+		{"a third host is worked on", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "b": {}, "w": {}}, Maintenance: []maintenance.Host{{Name: "c"}}}, []health.Reason{{Code: health.NoCopy, Host: "b"}}, ""},
+		{"its other host has no network", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}}}}}, []health.Reason{{Code: health.NetworkLost, Host: "b"}}, alarms.NetLost},
+		{"its other host is shutting down", clusterview.ClusterView{Members: all, Quorum: well, Hosts: map[string]peers.HostInfo{"a": {}, "w": {}, "b": {Found: []alarms.Trouble{{Code: alarms.HostEnds, Subject: "shutdown"}}}}}, []health.Reason{{Code: health.HostEnds, Host: "b"}}, alarms.HostEnds},
 	} {
 		c.facts.Self = "a"
 		c.facts.Guests = []clusterview.Guest{{
-			Assignment: raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}},
+			Assignment: raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}},
 			Health:     health.Health{State: health.Solo, Reasons: c.reasons},
 		}}
 		there := map[string]alarms.Alarm{}
@@ -69,9 +69,9 @@ func TestACardWithoutANetwork(t *testing.T) {
 		Networks: map[string]diagnosis.Network{"lan": {State: fencing.Lost}, "dmz": {State: fencing.Works}},
 		Cards:    map[string][]diagnosis.Card{"ehr": {{Network: "lan", Reason: "no carrier"}, {Network: "dmz", Reason: "its tap is gone"}}},
 	}}
-	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a"}}}}
+	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a"}}}}
 	got := map[string]bool{}
-	for _, a := range Find(&clusterview.Picture{Self: "a", Hosts: hosts, Guests: []clusterview.Guest{g}}) {
+	for _, a := range Find(&clusterview.ClusterView{Self: "a", Hosts: hosts, Guests: []clusterview.Guest{g}}) {
 		if a.Code == alarms.CardLost {
 			got[fmt.Sprintf("%s %t", a.Subject, a.Because != "")] = true
 		}
@@ -93,7 +93,7 @@ func TestGuestsThatWaitForRoom(t *testing.T) {
 		Found:       []alarms.Trouble{waits("ehr"), waits("pacs"), waits("lab"), waits("gone"), {Code: alarms.RoomShort, Subject: "room in /srv"}},
 	}}
 	there, got := map[string]alarms.Alarm{}, map[string]string{}
-	for _, a := range Find(&clusterview.Picture{Self: "a", Hosts: hosts}) {
+	for _, a := range Find(&clusterview.ClusterView{Self: "a", Hosts: hosts}) {
 		there[a.ID] = a
 	}
 	for _, a := range there {

@@ -75,7 +75,7 @@ func lostPoints(byGuest map[string][]restorepoint.Point) (found []alarms.Alarm) 
 }
 
 // retentionChanges raises one alarm for each hold, and one for each recent reduction of a retention.
-func retentionChanges(f *clusterview.Picture) (found []alarms.Alarm) {
+func retentionChanges(f *clusterview.ClusterView) (found []alarms.Alarm) {
 	for _, h := range f.Holds {
 		found = append(found, raise(alarms.Alarm{Code: alarms.RetentionHold, Guest: h.Guest, Since: h.Since}, h.Text(), "watch the free disk space: "+h.Remedy()))
 	}

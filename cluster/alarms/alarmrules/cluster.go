@@ -72,21 +72,21 @@ func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (al
 
 // keys is about the CA's key, as far as those tell of it that answer. members is how many there are.
 func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
-	var keepers []string
+	var issuers []string
 	copied := false
 	for name, info := range hosts {
 		if c := info.Certificate; c != nil {
 			copied = copied || c.Copy != nil
 			if c.Issuer {
-				keepers = append(keepers, name)
+				issuers = append(issuers, name)
 			}
 		}
 	}
 	switch {
-	case len(keepers) == 1 && !copied:
-		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyNotCopied, Host: keepers[0]}, "the CA's key exists only on "+keepers[0],
+	case len(issuers) == 1 && !copied:
+		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyNotCopied, Host: issuers[0]}, "the CA's key exists only on "+issuers[0],
 			"keep a copy of its pki/ca.key elsewhere, and confirm it with `pollux cert confirm FILE`")}
-	case len(keepers) == 0 && members > 0 && len(hosts) >= members:
+	case len(issuers) == 0 && members > 0 && len(hosts) >= members:
 		return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.KeyMissing}, "no member has the CA's key",
 			"members can't join and certificates can't be renewed until you restore your copy to pki/ca.key on one of the hosts")}
 	}

@@ -16,7 +16,7 @@ func TestAnOverdueDrillIsAnAlarm(t *testing.T) {
 	due := time.Date(2026, 12, 20, 3, 30, 0, 0, time.UTC)
 	s := &drill.Status{Record: drill.Record{Last: &drill.Result{Host: "b", Began: due, State: drill.Failed, Reason: "no answer"}}}
 	found := func() []alarms.Alarm {
-		all := Find(&clusterview.Picture{Guests: []clusterview.Guest{{Assignment: raftstate.Assignment{Guest: "ehr"}, Drill: s}}})
+		all := Find(&clusterview.ClusterView{Guests: []clusterview.Guest{{Assignment: raftstate.Assignment{Guest: "ehr"}, Drill: s}}})
 		return slices.DeleteFunc(all, func(a alarms.Alarm) bool { return a.Code != alarms.DrillOverdue })
 	}
 	if all := found(); len(all) != 0 {

@@ -15,7 +15,7 @@ import (
 
 // Somebody has to get up for a guest that the next fault takes down, unless its protection is on the way or a colleague works on its other host.
 func TestSeverityOfGuests(t *testing.T) {
-	a := raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Primary: raftstate.Party{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
+	a := raftstate.Assignment{Guest: "ehr", Desired: raftstate.DesiredRunning, Primary: raftstate.ProcessID{Host: "a"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	silent := []health.Reason{{Code: health.HostSilent, Host: "b", Text: "b is not responding", Remedy: "start it", Since: ipc.Moment{}}}
 	for _, c := range []struct {
 		name     string

@@ -95,7 +95,7 @@ func TestNetworks(t *testing.T) {
 			},
 		},
 	}
-	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Protected, Primary: raftstate.Party{Host: "a"}, Replica: raftstate.Party{Host: "b"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}}
+	g := clusterview.Guest{Assignment: raftstate.Assignment{Guest: "ehr", Mode: raftstate.Protected, Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}}
 	got := lines(append(cards(&g, hosts), networks(hosts)...))
 	slices.Sort(got)
 	if want := "b has lost the network lan of its guests (br0: no carrier)\n" +

@@ -26,7 +26,7 @@ func TestSnapshotsFillAHost(t *testing.T) {
 	} {
 		all := []hostinfo.Snapshot{{Bytes: c.taken << 30, Planned: true}}
 		hosts := map[string]peers.HostInfo{"a": {Snapshots: all, FileSystems: []hostinfo.FileSystem{{TotalBytes: 100 << 30, FreeBytes: c.free << 30}}}}
-		g := clusterview.Guest{Assignment: raftstate.Assignment{Mode: raftstate.Solo, Primary: raftstate.Party{Host: "a"}}, Snapshots: all, SnapshotSchedule: c.schedule}
+		g := clusterview.Guest{Assignment: raftstate.Assignment{Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: "a"}}, Snapshots: all, SnapshotSchedule: c.schedule}
 		found := snapshotRoom(hosts, []clusterview.Guest{g})
 		if (len(found) == 0) != (c.says == "") || len(found) > 0 && !strings.Contains(found[0].Line(), c.says) {
 			t.Errorf("%+v: %+v", c, found)

@@ -9,7 +9,7 @@ import (
 )
 
 // unbegun warns of hosts that people may take for free of guests, because their maintenance was to begin.
-func unbegun(p *clusterview.Picture) (all []alarms.Alarm) {
+func unbegun(p *clusterview.ClusterView) (all []alarms.Alarm) {
 	for _, m := range p.Members {
 		w := p.Unbegun(m.Name)
 		if w == nil || w.Trouble(p.Now) == "" {

@@ -34,7 +34,7 @@ const (
 // Formats are all that a webhook can be sent.
 var Formats = []string{JSON, Slack, Teams, Discord, Text, Template}
 
-// Limits of a receiver, each for itself. All of it has to have room in a document of the board as well.
+// Limits of a receiver, each for itself. All of it has to have room in a replicated document as well.
 const (
 	addressesMax = 20
 	addressMax   = 254 // RFC 5321

@@ -32,7 +32,7 @@ func TestSessionsOfATimeWithoutMajority(t *testing.T) {
 	if !good(ada) || !good(bob) || len(s.Sessions()) != 0 {
 		t.Fatalf("they are good: %v, %v; listed: %v", good(ada), good(bob), s.Sessions())
 	}
-	fewer := n.Fewer()
+	fewer := n.PermissionsReduced()
 	s.EndLate(bob.Grant)
 	<-fewer // open pages end
 	if good(bob) {

@@ -81,7 +81,7 @@ func (l *late) told(s lateSession) {
 // EndLate ends a session here, and everywhere else as soon as there is a majority.
 func (s *Users) EndLate(g sessions.Grant) {
 	s.late.add(g, true)
-	s.node.TellFewer()
+	s.node.NotifyPermissionsReduced()
 }
 
 // TellLate has all members know of the sessions that began or ended while there was no majority, as soon as there is one. From then on those that

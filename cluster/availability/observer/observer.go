@@ -39,8 +39,8 @@ const (
 	guestsMax                      = 8192
 )
 
-// Parts are what an Availability gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Host string // this member
 	Dir  string
 	Log  *zap.Logger
@@ -78,7 +78,7 @@ type Parts struct {
 
 // Availability is the record of one member.
 type Availability struct {
-	Parts
+	Deps
 	store   store
 	changed chan struct{}
 	reading chan struct{} // holds one token: a disk that hangs takes one goroutine, not one for each question
@@ -115,9 +115,9 @@ type batch struct {
 }
 
 // New makes an Availability that has seen nothing yet.
-func New(p Parts) *Availability {
+func New(p Deps) *Availability {
 	c := &Availability{
-		Parts: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, queueMax),
+		Deps: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, queueMax),
 		written: make(chan struct{}), last: map[string]availability.Look{}, changes: throttle.New(entriesPerSecond, entriesBurst, guestsMax),
 	}
 	c.answers.init()

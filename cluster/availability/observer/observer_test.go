@@ -45,7 +45,7 @@ type machine struct {
 
 func newSite(t *testing.T, names ...string) *site {
 	s := &site{t: t, now: start, state: health.Protected, members: map[string]*machine{}, guest: raftstate.Assignment{
-		Guest: "ehr", Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: raftstate.Party{Host: "a", Incarnation: 1}, Replica: raftstate.Party{Host: "b", Incarnation: 2},
+		Guest: "ehr", Mode: raftstate.Protected, Desired: raftstate.DesiredRunning, Primary: raftstate.ProcessID{Host: "a", Incarnation: 1}, Replica: raftstate.ProcessID{Host: "b", Incarnation: 2},
 	}}
 	for _, name := range names {
 		s.members[name] = &machine{dir: filepath.Join(t.TempDir(), name), on: start.Add(-time.Hour), majority: true}
@@ -59,7 +59,7 @@ func (s *site) begin(name string) {
 	m := s.members[name]
 	m.begun = false
 	guests := func() iter.Seq[*raftstate.Assignment] { return slices.Values([]*raftstate.Assignment{new(s.guest)}) }
-	m.c = New(Parts{
+	m.c = New(Deps{
 		Host: name, Dir: m.dir, Log: zap.NewNop(), Every: time.Second,
 		Guests: guests, Followed: guests, Exists: func(guest string) bool { return guest == s.guest.Guest },
 		AskOverseer: func(context.Context, string, any, any) bool { return false },
@@ -159,7 +159,7 @@ func TestALostHost(t *testing.T) {
 	s := newSite(t, "a", "b", "w")
 	s.pass(10)
 	s.members["a"].c = nil
-	s.guest.Primary, s.guest.Replica, s.guest.Mode = s.guest.Replica, raftstate.Party{}, raftstate.Solo
+	s.guest.Primary, s.guest.Replica, s.guest.Mode = s.guest.Replica, raftstate.ProcessID{}, raftstate.Solo
 	s.becomes(health.Unprotected)
 	s.pass(20)
 	want := "0-10 protected, 10-30 unprotected host-silent"

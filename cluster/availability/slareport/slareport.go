@@ -130,8 +130,8 @@ func (r *Report) level() string {
 	return "mirrored"
 }
 
-// lately is how old a report may be that still tells of now.
-const lately = 2 * time.Minute
+// recent is how old a report may be that still tells of now.
+const recent = 2 * time.Minute
 
 // span says from when to when guests were seen. It is rounded to the side that claims less.
 func (r *Report) span(from, to time.Time) string {
@@ -146,7 +146,7 @@ func (r *Report) span(from, to time.Time) string {
 		return "throughout " + month
 	case !to.Before(end):
 		return "from " + since + " to the end of the month"
-	case r.Now.Sub(to) < lately:
+	case r.Now.Sub(to) < recent:
 		return "since " + since
 	}
 	return "from " + since + " to " + clock(to)

@@ -36,7 +36,7 @@ type attempt struct {
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
-	if _, busy := j.p.Desk.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Keepers.IsCopied(d.guest.Guest) {
+	if _, busy := j.p.DiskJobs.Running(d.guest.Guest); busy && !d.guest.Runs() || j.writesTo(t.plan.Directory) || j.p.Supervisors.IsCopied(d.guest.Guest) {
 		return
 	}
 	t.claim = d.state.Begin(j.p.Config.Name, now)
@@ -166,7 +166,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 		return b, "", fmt.Errorf("find a folder in %s: %w", t.plan.Directory, err)
 	}
 	dir := filepath.Join(t.plan.Directory, folder)
-	run, err := t.p.Desk.BeginBackup(ctx, diskjobs.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
+	run, err := t.p.DiskJobs.BeginBackup(ctx, diskjobs.BackupOrder{Guest: t.guest.Guest, Directory: dir, NoFreeze: t.plan.NoFreeze, AllowUnencrypted: t.plan.AllowUnencrypted, Planned: true, Operator: "schedule"})
 	if err == nil {
 		b, err = t.await(ctx, dir, run)
 	}

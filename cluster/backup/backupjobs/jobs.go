@@ -44,27 +44,27 @@ const (
 	postTime = 10 * time.Second
 )
 
-// Parts are what Jobs get from their daemon.
-type Parts struct {
-	Config    *config.Config
-	Cluster   string // its identity
-	Log       *zap.Logger
-	Tasks     *taskgroup.Group
-	Node      *consensus.Node
-	Keyring   *keyring.Keyring
-	Gossip    *gossip.List
-	Peers     *peers.Client
-	Keepers   *supervisor.Host
-	Desk      *diskjobs.Desk
-	Catalog   *catalog.Catalog
-	Operators *operations.Log
-	Records   *eventqueue.Recorder
-	Events    *audit.Log // for what has to be logged before it is done
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Cluster     string // its identity
+	Log         *zap.Logger
+	Tasks       *taskgroup.Group
+	Node        *consensus.Node
+	Keyring     *keyring.Keyring
+	Gossip      *gossip.List
+	Peers       *peers.Client
+	Supervisors *supervisor.Host
+	DiskJobs    *diskjobs.Manager
+	Catalog     *catalog.Catalog
+	Operators   *operations.Log
+	Records     *eventqueue.Recorder
+	Events      *audit.Log // for what has to be logged before it is done
 }
 
 // Jobs are the backups of a member.
 type Jobs struct {
-	p     Parts
+	p     Deps
 	chore chore
 	began time.Time
 	// policiesApplied is the log index as of which ApplyPolicies has completed.
@@ -86,11 +86,11 @@ type chore struct {
 }
 
 // New makes Jobs.
-func New(p Parts) *Jobs {
+func New(p Deps) *Jobs {
 	return newJobs(p, chore{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).make, (*attempt).prune, noteBackup})
 }
 
-func newJobs(p Parts, c chore) *Jobs {
+func newJobs(p Deps, c chore) *Jobs {
 	return &Jobs{p: p, chore: c, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
 }
 
@@ -233,7 +233,7 @@ func (j *Jobs) ByHand(ctx context.Context, o diskjobs.BackupOrder) error {
 	if err != nil {
 		return err
 	}
-	run, err := j.p.Desk.BeginBackup(ctx, o)
+	run, err := j.p.DiskJobs.BeginBackup(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
 		mine.cancel(errStopped)
 		return nil
 	}
-	return j.p.Desk.StopBackup(ctx, guest, by)
+	return j.p.DiskJobs.StopBackup(ctx, guest, by)
 }
 
 var (

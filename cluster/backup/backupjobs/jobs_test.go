@@ -34,10 +34,10 @@ func TestWhatWasMissedIsTried(t *testing.T) {
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
 	group := taskgroup.New(ctx)
 	t.Cleanup(group.Wait)
-	j := New(Parts{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Keepers: new(supervisor.Host), Desk: new(diskjobs.Desk), Catalog: catalog.New(catalog.Parts{Config: &config.Config{Name: "a"}, Node: node}), Records: eventqueue.New(zap.NewNop())})
+	j := New(Deps{Config: &config.Config{Name: "a"}, Log: zap.NewNop(), Tasks: group, Node: node, Supervisors: new(supervisor.Host), DiskJobs: new(diskjobs.Manager), Catalog: catalog.New(catalog.Deps{Config: &config.Config{Name: "a"}, Node: node}), Records: eventqueue.New(zap.NewNop())})
 	j.p.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
 	plan := func(guest string, age time.Duration) *raftstate.Assignment {
-		consensustest.Guest(t, node, guest, raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.Party{Host: "a", Incarnation: 1}})
+		consensustest.Guest(t, node, guest, raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.ProcessID{Host: "a", Incarnation: 1}})
 		a, _ := node.Guest(guest)
 		p, err := backupplan.Plan{Directory: t.TempDir() + "/unmounted", When: "daily " + time.Now().UTC().Add(12*time.Hour).Format("15:04")}.Complete()
 		if err == nil {
@@ -88,7 +88,7 @@ func TestNoBackupIntoAnUnmountedDirectory(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	node, ctx := consensustest.Alone(t, "a"), t.Context()
-	j := New(Parts{Config: &config.Config{Name: "a"}, Node: node, Catalog: catalog.New(catalog.Parts{Node: node})})
+	j := New(Deps{Config: &config.Config{Name: "a"}, Node: node, Catalog: catalog.New(catalog.Deps{Node: node})})
 	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1})
 	a, _ := node.Guest("g")
 	if err := j.update(ctx, &a, func(s *backupplan.State) error { s.SetMount("a", dir); return nil }); err != nil {

@@ -21,14 +21,14 @@ import (
 type Snapshots struct{ jobs *Jobs }
 
 // NewSnapshots makes Snapshots.
-func NewSnapshots(p Parts) *Snapshots {
+func NewSnapshots(p Deps) *Snapshots {
 	return &Snapshots{newJobs(p, chore{
 		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
 		read: func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State {
 			return snapshotplan.Read(a, plan, record).Rounds
 		},
 		make: func(t *attempt, ctx context.Context) (backupplan.Backup, error) {
-			n, err := p.Desk.MakePlanned(ctx, &t.guest)
+			n, err := p.DiskJobs.MakePlanned(ctx, &t.guest)
 			if errors.Is(err, diskjobs.ErrCancelled) {
 				err = errStopped
 			}
@@ -76,7 +76,7 @@ func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, 
 	if err := j.mayPlan(&a); err != nil {
 		return nil, err
 	}
-	if err := j.p.Desk.CheckSchedule(ctx, &a, p, operations.Name(operator)); err != nil {
+	if err := j.p.DiskJobs.CheckSchedule(ctx, &a, p, operations.Name(operator)); err != nil {
 		return nil, err
 	}
 	now := time.Now().UTC()

@@ -1,7 +1,7 @@
 // Package backupplan decides about planned backups: when one is due, which host makes it, when it is tried again or overdue, and which old ones are
 // deleted. It does no I/O and has no clock: package backupjobs does what is decided here.
 //
-// A guest has two documents of the board under its name. Its Plan is what an administrator wants. Its Record is what has come of it, and is changed by
+// A guest has two replicated documents under its name. Its Plan is what an administrator wants. Its Record is what has come of it, and is changed by
 // hosts. A host begins a planned backup only after the cluster has taken its claim into the Record, so at most one does.
 package backupplan
 
@@ -101,7 +101,7 @@ func Sources(a *raftstate.Assignment) []string {
 	case !a.Runs() && a.Desired != raftstate.DesiredStopped: // it is about to start
 		return nil
 	case !a.Runs() && len(a.Unproven) > 0:
-		return []string{a.Unproven[len(a.Unproven)-1].Party.Host}
+		return []string{a.Unproven[len(a.Unproven)-1].ProcessID.Host}
 	case a.SecondDisk() != "":
 		return []string{a.CurrentDisk.Host, a.SecondDisk()}
 	case !a.Runs():
@@ -112,7 +112,7 @@ func Sources(a *raftstate.Assignment) []string {
 	return []string{a.Primary.Host}
 }
 
-// Posted is a plan as the board has it.
+// Posted is a plan as the document store has it.
 type Posted struct {
 	Plan
 	Created uint64 `json:"created"` // of the guest: a later one of its name has no plan

@@ -64,7 +64,7 @@ func (p Policy) Scope() string {
 	return text
 }
 
-// PostedPolicy is a policy as the board has it.
+// PostedPolicy is a policy as the document store has it.
 type PostedPolicy struct {
 	Policy
 	Mounts  map[string]string `json:"mounts,omitempty"` // for the Record of each guest

@@ -25,8 +25,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Parts are what a Catalog gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config  *config.Config
 	Cluster string // its ID
 	Log     *zap.Logger
@@ -46,7 +46,7 @@ type Location struct {
 
 // Catalog is a member's access to the list.
 type Catalog struct {
-	p Parts
+	p Deps
 	// OnDamage is called on the host that finds a point damaged or lost. Set it before Run.
 	OnDamage func(context.Context, restorepoint.Point)
 
@@ -64,7 +64,7 @@ type Catalog struct {
 }
 
 // New makes a Catalog.
-func New(p Parts) *Catalog {
+func New(p Deps) *Catalog {
 	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
 }
 

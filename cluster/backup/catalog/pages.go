@@ -21,16 +21,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A guest's points are stored in board documents named GUEST/N, as compressed JSON. A point stays in its page, so a
+// A guest's points are stored in replicated documents named GUEST/N, as compressed JSON. A point stays in its page, so a
 // change rewrites few pages and needs no transaction across them.
 const (
 	documentKind = "restore-points"
 	pagePoints   = 100
 	// pageBytes fits a document after base64 encoding.
 	pageBytes = docstore.BodyMax*3/4 - 64
-	// catalogBytes leaves half of the board to other documents.
+	// catalogBytes leaves half of the document store to other documents.
 	catalogBytes = 8 << 20
-	catalogPages = 4096 // the board's limit for a kind
+	catalogPages = 4096 // the document store's limit for a kind
 	// updateAttempts limits the retries after a concurrent change.
 	updateAttempts = 10
 )

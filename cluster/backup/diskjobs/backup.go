@@ -44,7 +44,7 @@ type BackupResult struct {
 type BackupRun func(ctx context.Context) (BackupResult, error)
 
 // BeginBackup begins a backup of a running or stopped guest. The caller must call the BackupRun.
-func (d *Desk) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
+func (d *Manager) BeginBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
 	a, err := d.p.Node.Find(o.Guest)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ type backupTarget struct {
 }
 
 // openTarget creates the files of a backup. They outlive ctx.
-func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a raftstate.Assignment) (t backupTarget, err error) {
+func (d *Manager) openTarget(ctx context.Context, o BackupOrder, a raftstate.Assignment) (t backupTarget, err error) {
 	session, cancel := context.WithCancel(d.p.Tasks.Context())
 	defer context.AfterFunc(ctx, cancel)()
 	dir, err := d.p.Config.OpenTarget(session, o.Directory)
@@ -116,7 +116,7 @@ func (d *Desk) openTarget(ctx context.Context, o BackupOrder, a raftstate.Assign
 }
 
 // storageUnder returns a directory of the guests that is on the same file system, or "".
-func (d *Desk) storageUnder(dir fsproxy.Dir) string {
+func (d *Manager) storageUnder(dir fsproxy.Dir) string {
 	info, err := dir.Lstat(".")
 	if err != nil {
 		return ""
@@ -128,7 +128,7 @@ func (d *Desk) storageUnder(dir fsproxy.Dir) string {
 	return d.p.Storage.DirOn(device)
 }
 
-func (d *Desk) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, a raftstate.Assignment) (*backupstore.Set, error) {
+func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, a raftstate.Assignment) (*backupstore.Set, error) {
 	begin := backupstore.Begin
 	if o.Raw {
 		begin = backupstore.BeginRaw
@@ -148,7 +148,7 @@ func (d *Desk) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrder, 
 }
 
 // checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the order allows it.
-func (d *Desk) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftstate.Assignment) error {
+func (d *Manager) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftstate.Assignment) error {
 	if o.AllowUnencrypted || d.p.Keyring.Keys().Enabled() {
 		return nil
 	}
@@ -167,7 +167,7 @@ func (d *Desk) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftstate
 }
 
 // beginStoppedBackup backs up a stopped guest as a DiskJob: there is no process to report its progress.
-func (d *Desk) beginStoppedBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
+func (d *Manager) beginStoppedBackup(ctx context.Context, o BackupOrder) (BackupRun, error) {
 	var result BackupResult
 	done := make(chan error, 1)
 	abort, cancel := context.WithCancelCause(context.Background())
@@ -194,7 +194,7 @@ func (d *Desk) beginStoppedBackup(ctx context.Context, o BackupOrder) (BackupRun
 	}, nil
 }
 
-func (d *Desk) staysStopped(guest string) error {
+func (d *Manager) staysStopped(guest string) error {
 	a, err := d.p.Node.Find(guest)
 	if a.Desired == raftstate.DesiredRunning {
 		return errStarted
@@ -211,7 +211,7 @@ func (j *job) preempt(by string) bool {
 	return true
 }
 
-func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupResult, error) {
+func (d *Manager) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupResult, error) {
 	from, err := d.holdStopped(ctx, j, o.Guest)
 	if err != nil {
 		return BackupResult{}, err
@@ -231,7 +231,7 @@ func (d *Desk) copyStopped(ctx context.Context, j *job, o BackupOrder) (BackupRe
 }
 
 // Running returns the job that this host is running for a guest.
-func (d *Desk) Running(guest string) (hostinfo.DiskJob, bool) {
+func (d *Manager) Running(guest string) (hostinfo.DiskJob, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if j := d.jobs[guest]; j != nil {
@@ -241,9 +241,9 @@ func (d *Desk) Running(guest string) (hostinfo.DiskJob, bool) {
 }
 
 // StopBackup aborts the backup of a guest on this host.
-func (d *Desk) StopBackup(ctx context.Context, guest, by string) error {
+func (d *Manager) StopBackup(ctx context.Context, guest, by string) error {
 	if j, running := d.Running(guest); running && j.Kind == hostinfo.JobBackup {
 		return d.cancel(ctx, guest, by)
 	}
-	return d.p.Keepers.Keeper(guest).StopBackup(ctx)
+	return d.p.Supervisors.Supervisor(guest).StopBackup(ctx)
 }

@@ -28,7 +28,7 @@ import (
 // It is dated just before its point in time, and kept only if a quorum afterwards confirms that this host's
 // copy was current in between and that the guest's disks are still the same. Otherwise it could lack acknowledged writes.
 type capture struct {
-	d       *Desk
+	d       *Manager
 	process *process.Process
 	job     *process.BackupJob
 	conn    *os.File
@@ -45,15 +45,15 @@ type capture struct {
 var errDisksChanged = errors.New("a disk was added, removed or resized during the copy: run the command again")
 
 // newCapture checks that this host has a current copy of a running guest.
-func (d *Desk) newCapture(ctx context.Context, guest string, f *freeze) (c *capture, err error) {
+func (d *Manager) newCapture(ctx context.Context, guest string, f *freeze) (c *capture, err error) {
 	c = &capture{d: d, freeze: f}
-	if c.process, err = d.p.Keepers.Keeper(guest).CopyHolder(); err != nil {
+	if c.process, err = d.p.Supervisors.Supervisor(guest).CopyHolder(); err != nil {
 		return nil, err
 	}
 	if c.began, err = c.assignment(ctx); err != nil {
 		return nil, err
 	}
-	return c, stayedCurrent(c.began, c.began, c.process.Party)
+	return c, stayedCurrent(c.began, c.began, c.process.ProcessID)
 }
 
 // assignment returns the guest's current assignment. A solo primary needs no quorum for that: no other host can take over.
@@ -63,19 +63,19 @@ func (c *capture) assignment(ctx context.Context) (raftstate.Assignment, error) 
 		return a, nil
 	}
 	a, _ = c.d.p.Node.Guest(c.process.Guest)
-	if _, s, _ := c.process.Said(); a.Mode == raftstate.Solo && a.Primary == c.process.Party && s.Mode == string(raftstate.Solo) && s.Term == a.Term {
+	if _, s, _ := c.process.Said(); a.Mode == raftstate.Solo && a.Primary == c.process.ProcessID && s.Mode == string(raftstate.Solo) && s.Term == a.Term {
 		return a, nil
 	}
 	return a, cmp.Or(context.Cause(ctx), c.d.unconfirmed(err))
 }
 
-func (d *Desk) unconfirmed(err error) error {
+func (d *Manager) unconfirmed(err error) error {
 	return fmt.Errorf("%s can't confirm that its copy of the guest is current; use a host that has quorum: %w", d.p.Config.Name, err)
 }
 
 // stayedCurrent checks that a process received every acknowledged write from one assignment to the other.
-func stayedCurrent(from, to raftstate.Assignment, p raftstate.Party) error {
-	primary := to.Primary == p && from.Primary == p && to.Tenure == from.Tenure
+func stayedCurrent(from, to raftstate.Assignment, p raftstate.ProcessID) error {
+	primary := to.Primary == p && from.Primary == p && to.PrimaryTerm == from.PrimaryTerm
 	replica := to.Replica == p && to.Mode == raftstate.Protected && to.RoleChanges() == from.RoleChanges()
 	if to.Runs() && !to.IsGone(p) && (primary || replica) {
 		return nil
@@ -117,7 +117,7 @@ func (c *capture) date() {
 }
 
 // now identifies the present state of a guest.
-func (d *Desk) now(a raftstate.Assignment, state string) restorepoint.Capture {
+func (d *Manager) now(a raftstate.Assignment, state string) restorepoint.Capture {
 	return restorepoint.Capture{Time: d.p.Config.Now(), Cluster: d.p.Cluster, Index: d.p.Node.Applied(), Term: uint64(a.Term), GuestState: state}
 }
 
@@ -127,7 +127,7 @@ func (c *capture) confirm(ctx context.Context, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(stayedCurrent(c.dated, a, c.process.Party), c.checkDisks(a)); err != nil {
+	if err := cmp.Or(stayedCurrent(c.dated, a, c.process.ProcessID), c.checkDisks(a)); err != nil {
 		return err
 	}
 	if c.Epoch = epoch; c.freeze != nil && c.freeze.whole {

@@ -17,18 +17,18 @@ import (
 )
 
 func TestOnlyACopyThatStayedCurrentIsKept(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
-	from := raftstate.Assignment{Mode: raftstate.Protected, Term: 2, Tenure: 1, Primary: a, Replica: b}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
+	from := raftstate.Assignment{Mode: raftstate.Protected, Term: 2, PrimaryTerm: 1, Primary: a, Replica: b}
 	for name, c := range map[string]struct {
 		to       raftstate.Assignment
 		onA, onB bool
 	}{
 		"no change":                 {from, true, true},
-		"mirrored and back":         {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, ModeChanges: 2, Tenure: 1, Primary: a, Replica: b}, true, true},
-		"the replica was dropped":   {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, Tenure: 1, Primary: a}, true, false},
-		"dropped and filled again":  {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, Tenure: 1, Primary: a, Replica: b}, true, false},
-		"the primary was replaced":  {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, Tenure: 3, Primary: b}, false, false},
-		"replaced and primary anew": {raftstate.Assignment{Mode: raftstate.Solo, Term: 5, Tenure: 5, Primary: a}, false, false},
+		"mirrored and back":         {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, ModeChanges: 2, PrimaryTerm: 1, Primary: a, Replica: b}, true, true},
+		"the replica was dropped":   {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, PrimaryTerm: 1, Primary: a}, true, false},
+		"dropped and filled again":  {raftstate.Assignment{Mode: raftstate.Protected, Term: 4, PrimaryTerm: 1, Primary: a, Replica: b}, true, false},
+		"the primary was replaced":  {raftstate.Assignment{Mode: raftstate.Solo, Term: 3, PrimaryTerm: 3, Primary: b}, false, false},
+		"replaced and primary anew": {raftstate.Assignment{Mode: raftstate.Solo, Term: 5, PrimaryTerm: 5, Primary: a}, false, false},
 	} {
 		if onA, onB := stayedCurrent(from, c.to, a), stayedCurrent(from, c.to, b); (onA == nil) != c.onA || (onB == nil) != c.onB {
 			t.Errorf("%s: %v, %v", name, onA, onB)
@@ -41,7 +41,7 @@ func TestACopyThatLacksPartOfTheDisksIsDiscarded(t *testing.T) {
 		return raftstate.Assignment{Guest: "g", Spec: raftstate.Spec{Disks: disks}}
 	}
 	small, large := raftstate.DiskSpec{SizeBytes: 512}, raftstate.DiskSpec{SizeBytes: 1024}
-	set, err := new(Desk).beginSet(t.TempDir(), with(small))
+	set, err := new(Manager).beginSet(t.TempDir(), with(small))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 	for _, planned := range []bool{true, false} {
 		group := taskgroup.New(t.Context())
 		t.Cleanup(group.Wait)
-		d := &Desk{p: Parts{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}}
+		d := &Manager{p: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}}
 		backup, stop := context.WithCancelCause(t.Context())
 		d.jobs = map[string]*job{"g": {Order: Order{Kind: hostinfo.JobBackup, planned: planned}, stop: stop}}
 		d.p.Log = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
@@ -79,7 +79,7 @@ func TestOnlyAPlannedBackupGivesWayToARestore(t *testing.T) {
 func TestACancelledJobEndsAsStopped(t *testing.T) {
 	group, noted := taskgroup.New(t.Context()), eventqueue.New(zap.NewNop())
 	log := operations.NewLog("a", nil, noted, zap.NewNop())
-	d := &Desk{p: Parts{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
+	d := &Manager{p: Deps{Config: &config.Config{Name: "a"}, Tasks: group, Node: consensustest.Alone(t, "a"), Records: noted, Log: log}, jobs: map[string]*job{}}
 	err := d.begin(t.Context(), Order{Kind: hostinfo.JobRestore, Guest: "g"}, func(ctx context.Context, _ *job) error { <-ctx.Done(); return ctx.Err() })
 	if err = errors.Join(err, d.cancel(t.Context(), "g", "ada")); err != nil {
 		t.Fatal(err)

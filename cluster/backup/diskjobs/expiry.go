@@ -33,7 +33,7 @@ const (
 )
 
 // forget deletes a snapshot.
-func (d *Desk) forget(ctx context.Context, o Order) error {
+func (d *Manager) forget(ctx context.Context, o Order) error {
 	n, err := d.find(o.Guest, o.From.Snapshot)
 	if err != nil {
 		return err
@@ -41,15 +41,15 @@ func (d *Desk) forget(ctx context.Context, o Order) error {
 	return d.remove(ctx, n, deleted)
 }
 
-func (d *Desk) deletion(n hostinfo.Snapshot, why string) retention.Deletion {
-	return retention.Deletion{Guest: n.Guest, Directory: d.shelf.Path(n), Snapshot: n.Name, Points: 1, MinAge: n.Expires.Sub(n.Time), Explicit: why != expired}
+func (d *Manager) deletion(n hostinfo.Snapshot, why string) retention.Deletion {
+	return retention.Deletion{Guest: n.Guest, Directory: d.store.Path(n), Snapshot: n.Name, Points: 1, MinAge: n.Expires.Sub(n.Time), Explicit: why != expired}
 }
 
-func (d *Desk) remove(ctx context.Context, n hostinfo.Snapshot, why string) error {
+func (d *Manager) remove(ctx context.Context, n hostinfo.Snapshot, why string) error {
 	return d.p.Catalog.Delete(ctx, d.deletion(n, why), func() error {
-		how := d.shelf.Delete
+		how := d.store.Delete
 		if why == setAside {
-			how = d.shelf.SetAside
+			how = d.store.SetAside
 		}
 		err := how(n)
 		if err == nil {
@@ -60,12 +60,12 @@ func (d *Desk) remove(ctx context.Context, n hostinfo.Snapshot, why string) erro
 }
 
 // tend applies the retention to this host's snapshots, and puts those of deleted guests aside.
-func (d *Desk) tend() {
+func (d *Manager) tend() {
 	ctx, next := d.p.Tasks.Context(), map[string]time.Time{}
 	for said, pause := "", tendEvery; throttle.Sleep(ctx, pause); {
 		maps.DeleteFunc(next, func(_ string, at time.Time) bool { return time.Now().After(at) })
 		var errs error
-		for rest := d.shelf.All(); len(rest) > 0 && d.p.Node.Current(); {
+		for rest := d.store.All(); len(rest) > 0 && d.p.Node.Current(); {
 			guest := rest[0].Guest
 			n := sort.Search(len(rest), func(i int) bool { return rest[i].Guest > guest })
 			if _, waits := next[guest]; !waits {
@@ -85,7 +85,7 @@ func (d *Desk) tend() {
 }
 
 // tendGuest returns how many points it had to examine.
-func (d *Desk) tendGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
+func (d *Manager) tendGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
 	a, exists := d.p.Node.Guest(guest)
 	schedule, now := Schedule(d.p.Node, &a), d.p.Config.Now()
 	due := map[string][]hostinfo.Snapshot{}
@@ -96,7 +96,7 @@ func (d *Desk) tendGuest(ctx context.Context, guest string, entries []*snapshots
 		case n.Undo && errors.Is(full(e.Dir), syscall.ENOSPC):
 			due[evicted] = append(due[evicted], n)
 		case schedule.Expires(n).After(n.Expires):
-			errs = cmp.Or(errs, d.shelf.Extend(e, schedule.Expires(n)))
+			errs = cmp.Or(errs, d.store.Extend(e, schedule.Expires(n)))
 			d.p.Catalog.Refresh(guest)
 		case !n.Expires.IsZero() && now.After(n.Expires):
 			due[expired] = append(due[expired], n)

@@ -18,14 +18,14 @@ const (
 // freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the start of the copy.
 // A nil freeze does nothing.
 type freeze struct {
-	d               *Desk
+	d               *Manager
 	guest, operator string
 	frozen          bool  // by this one
 	whole           bool  // they stayed frozen until the moment was over
 	err             error // why not
 }
 
-func (d *Desk) newFreeze(guest, operator string, disabled bool) *freeze {
+func (d *Manager) newFreeze(guest, operator string, disabled bool) *freeze {
 	if disabled {
 		return nil
 	}

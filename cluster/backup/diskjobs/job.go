@@ -67,7 +67,7 @@ func (j *job) commit(ctx context.Context) (err error) {
 }
 
 // Jobs are those of this host that are under way or have ended lately.
-func (d *Desk) Jobs() (all []hostinfo.DiskJob) {
+func (d *Manager) Jobs() (all []hostinfo.DiskJob) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for guest, j := range d.jobs {
@@ -91,7 +91,7 @@ func (j *job) now() hostinfo.DiskJob {
 }
 
 // begin has a job done beside the order. A guest has one at a time.
-func (d *Desk) begin(request context.Context, o Order, work func(context.Context, *job) error) error {
+func (d *Manager) begin(request context.Context, o Order, work func(context.Context, *job) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if last := d.jobs[o.Guest]; last != nil && !last.now().Done && !last.preempt(o.Kind) {
@@ -114,7 +114,7 @@ func (d *Desk) begin(request context.Context, o Order, work func(context.Context
 }
 
 // end tells what has come of a job.
-func (d *Desk) end(j *job, err error) {
+func (d *Manager) end(j *job, err error) {
 	if err != nil && d.p.Tasks.Context().Err() != nil {
 		err = errdefs.ErrEnding
 	}
@@ -143,7 +143,7 @@ func (d *Desk) end(j *job, err error) {
 }
 
 // cancel stops a guest's job.
-func (d *Desk) cancel(ctx context.Context, guest, by string) error {
+func (d *Manager) cancel(ctx context.Context, guest, by string) error {
 	d.mu.Lock()
 	j := d.jobs[guest]
 	d.mu.Unlock()
@@ -181,7 +181,7 @@ func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 }
 
 // fault records what nobody has asked for, and somebody should know.
-func (d *Desk) fault(what string, err error) {
+func (d *Manager) fault(what string, err error) {
 	d.p.Logger.Error(what, zap.Error(err))
 	d.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": what, "reason": err.Error()})
 }

@@ -46,7 +46,7 @@ func (m *memory) Moment(pause time.Duration) {
 }
 
 // backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.
-func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
+func (d *Manager) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
 	if err := MayKeepMemory(a, d.p.Config.Name); err != nil {
 		return err
 	}
@@ -83,15 +83,15 @@ func (d *Desk) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assignm
 }
 
 // spareMemory is what this host can spare, in bytes. One that does not say has enough.
-func (d *Desk) spareMemory() uint64 {
-	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory("")).Spare(); known {
+func (d *Manager) spareMemory() uint64 {
+	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Supervisors.ReservedMemory("")).Spare(); known {
 		return spare
 	}
 	return 1 << 62
 }
 
 // stageMemory writes the memory of a snapshot beside the disks of a revert.
-func (d *Desk) stageMemory(ctx context.Context, j *job, s raftstate.Spec, from *opened, staged *disks.Staged) error {
+func (d *Manager) stageMemory(ctx context.Context, j *job, s raftstate.Spec, from *opened, staged *disks.Staged) error {
 	if err := from.FitsMemory(s); err != nil {
 		return err
 	}

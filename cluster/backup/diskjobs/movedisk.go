@@ -38,7 +38,7 @@ func (o Order) MoveCommand() raftstate.Command {
 }
 
 // movable returns the guest if it is still as the operator found it.
-func (d *Desk) movable(o Order) (raftstate.Assignment, error) {
+func (d *Manager) movable(o Order) (raftstate.Assignment, error) {
 	a, _, err := d.target(o)
 	if _, why := a.Preview(o.MoveCommand()); err == nil && why != "" {
 		err = errors.New(why)
@@ -46,7 +46,7 @@ func (d *Desk) movable(o Order) (raftstate.Assignment, error) {
 	return a, err
 }
 
-func (d *Desk) newMove(o Order) (*disks.Move, error) {
+func (d *Manager) newMove(o Order) (*disks.Move, error) {
 	a, err := d.movable(o)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (d *Desk) newMove(o Order) (*disks.Move, error) {
 	return disks.NewMove(d.p.Config, a, o.Disk, o.Storage)
 }
 
-func (d *Desk) checkMove(o Order) (f Found, err error) {
+func (d *Manager) checkMove(o Order) (f Found, err error) {
 	m, err := d.newMove(o)
 	if m != nil && err == nil {
 		f.Named, err = space.Needs{m.Need}, m.Need.Takes(m.Need.Bytes)
@@ -69,7 +69,7 @@ func (d *Desk) checkMove(o Order) (f Found, err error) {
 }
 
 // moveDisk is the job.
-func (d *Desk) moveDisk(ctx context.Context, j *job) error {
+func (d *Manager) moveDisk(ctx context.Context, j *job) error {
 	j.step(fmt.Sprintf("copying disk %d to storage %s", j.Disk, j.Storage))
 	err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Final || s.Done })
 	if err == nil {
@@ -100,7 +100,7 @@ type moverAnswer struct {
 }
 
 // askMovers sends an order to all hosts of a move in parallel.
-func (d *Desk) askMovers(ctx context.Context, j *job, kind string) []moverAnswer {
+func (d *Manager) askMovers(ctx context.Context, j *job, kind string) []moverAnswer {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	o, answers := j.Order, make([]moverAnswer, len(j.MoveHosts))
@@ -117,7 +117,7 @@ func (d *Desk) askMovers(ctx context.Context, j *job, kind string) []moverAnswer
 }
 
 // awaitMoves runs the subjobs until all have reached a state.
-func (d *Desk) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.DiskJob) bool) error {
+func (d *Manager) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.DiskJob) bool) error {
 	heard := slices.Repeat([]time.Time{time.Now()}, len(j.MoveHosts))
 	for {
 		var done, all int64
@@ -138,7 +138,7 @@ func (d *Desk) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.Dis
 }
 
 // moveHere is the subjob. It holds the guest for as long as it touches the disk, even if that hangs.
-func (d *Desk) moveHere(ctx context.Context, j *job) error {
+func (d *Manager) moveHere(ctx context.Context, j *job) error {
 	release, err := d.hold(ctx, j, j.Guest)
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (d *Desk) moveHere(ctx context.Context, j *job) error {
 	return nil
 }
 
-func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
+func (d *Manager) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
 	unclaim, err := j.claim(ctx, space.Needs{m.Need}, m.CopyPath())
 	if err != nil {
 		return err
@@ -184,21 +184,21 @@ func (d *Desk) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) error {
 }
 
 // StorageChanged follows a storage directory that has become available or unavailable.
-func (d *Desk) StorageChanged() {
+func (d *Manager) StorageChanged() {
 	d.recoverVolumes(false)
-	for _, e := range d.shelf.All() {
+	for _, e := range d.store.All() {
 		d.p.Catalog.Refresh(e.Guest)
 	}
 }
 
 // recoverVolumes follows storage directories whose path has changed, and removes what interrupted moves have left.
 // starting says that the daemon has started no process yet.
-func (d *Desk) recoverVolumes(starting bool) {
+func (d *Manager) recoverVolumes(starting bool) {
 	cfg := d.p.Config
 	roots := cfg.StorageRoots()
 	var err error
 	if roots != nil {
-		for _, e := range d.shelf.All() {
+		for _, e := range d.store.All() {
 			err = errors.Join(err, volume.Relocate(e.Dir, roots, false))
 		}
 	}
@@ -214,8 +214,8 @@ func (d *Desk) recoverVolumes(starting bool) {
 	}
 }
 
-func (d *Desk) cleanMoves(guest string) {
-	release, err := d.p.Keepers.Hold(d.p.Tasks.Context(), guest, "an interrupted disk move is being cleaned up")
+func (d *Manager) cleanMoves(guest string) {
+	release, err := d.p.Supervisors.Hold(d.p.Tasks.Context(), guest, "an interrupted disk move is being cleaned up")
 	if err != nil {
 		return
 	}

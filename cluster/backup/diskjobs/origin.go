@@ -72,14 +72,14 @@ func (o *opened) copyTo(ctx context.Context, j *job, set *backupstore.Set) error
 }
 
 // reportDamage marks a restore point as damaged if reading it has found damage.
-func (d *Desk) reportDamage(ctx context.Context, guest string, o *opened) {
+func (d *Manager) reportDamage(ctx context.Context, guest string, o *opened) {
 	if o.recordDamage != nil && o.recordDamage() {
 		d.p.Catalog.Publish(ctx, guest, o.path)
 	}
 }
 
 // list finds the backups in the directory of an origin.
-func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
+func (d *Manager) list(ctx context.Context, from Origin) (Found, error) {
 	points, err := d.p.Catalog.Scan(ctx, from.Guest, from.Directory)
 	if err != nil {
 		return Found{}, fmt.Errorf("%w: open the directory of the backup: %w", errdefs.ErrRefused, err)
@@ -88,7 +88,7 @@ func (d *Desk) list(ctx context.Context, from Origin) (Found, error) {
 }
 
 // look finds out what an origin holds.
-func (d *Desk) look(ctx context.Context, order Order) (Found, error) {
+func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
 	from := order.From
 	f, err := taskgroup.UnlessHung(ctx, func() (f Found, err error) {
 		o, err := d.open(from)
@@ -120,7 +120,7 @@ func (d *Desk) look(ctx context.Context, order Order) (Found, error) {
 		if f.Restores, err = space.Of(disks.StagingDir(d.p.Config)); err != nil {
 			return f, err
 		}
-		f.Snapshots, err = space.Of(d.shelf.Dir())
+		f.Snapshots, err = space.Of(d.store.Dir())
 		return f, err
 	})
 	if err != nil && !errors.Is(err, errdefs.ErrRefused) {
@@ -130,7 +130,7 @@ func (d *Desk) look(ctx context.Context, order Order) (Found, error) {
 }
 
 // open opens the disks of an origin. The guest's present ones are of one moment only while it is held (holdStopped).
-func (d *Desk) open(from Origin) (*opened, error) {
+func (d *Manager) open(from Origin) (*opened, error) {
 	o, err := d.openByName(from)
 	if err == nil && from.Point != "" && o.Point != from.Point {
 		o.close()
@@ -142,7 +142,7 @@ func (d *Desk) open(from Origin) (*opened, error) {
 	return o, err
 }
 
-func (d *Desk) openByName(from Origin) (*opened, error) {
+func (d *Manager) openByName(from Origin) (*opened, error) {
 	switch {
 	case from.Directory != "":
 		dir, err := backupstore.Retry(func() (*fsproxy.Remote, error) { return d.p.Config.OpenTarget(d.p.Tasks.Context(), from.Directory) })
@@ -165,7 +165,7 @@ func (d *Desk) openByName(from Origin) (*opened, error) {
 }
 
 // find finds a snapshot on this host.
-func (d *Desk) find(guest, name string) (hostinfo.Snapshot, error) {
+func (d *Manager) find(guest, name string) (hostinfo.Snapshot, error) {
 	a, err := d.p.Node.Find(guest)
 	if err != nil {
 		return hostinfo.Snapshot{}, err
@@ -178,13 +178,13 @@ func (d *Desk) find(guest, name string) (hostinfo.Snapshot, error) {
 }
 
 // openSnapshot opens one of this host's. Its disks are of use also where its memory can't be read.
-func (d *Desk) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
-	o, err := openOwn(d.shelf.Path(n), n.Guest)
+func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
+	o, err := openOwn(d.store.Path(n), n.Guest)
 	if err != nil || !n.Memory {
 		return o, err
 	}
 	o.Memory, o.Time = true, n.Time
-	if m, err := snapshotstore.OpenMemory(d.shelf.Path(n)); err == nil {
+	if m, err := snapshotstore.OpenMemory(d.store.Path(n)); err == nil {
 		files := o.close
 		o.memory, o.MemoryBytes, o.close = m, uint64(m.Bytes), func() { files(); m.Close() }
 	}
@@ -233,7 +233,7 @@ func (o *opened) add(name string, disk backupstore.Source) {
 }
 
 // openPresent opens this host's copy of a guest's disks.
-func (d *Desk) openPresent(a raftstate.Assignment) (*opened, error) {
+func (d *Manager) openPresent(a raftstate.Assignment) (*opened, error) {
 	if !a.Runs() {
 		if why := (reconcile.View{Host: d.p.Config.Name, Guest: a, Disk: disks.Read(d.p.Config, a)}).Bars(); why != "" {
 			return nil, fmt.Errorf("%w: the guest's disks on %s are not known to be its newest: %s", errdefs.ErrRefused, d.p.Config.Name, why)
@@ -268,22 +268,22 @@ func (d *Desk) openPresent(a raftstate.Assignment) (*opened, error) {
 }
 
 // hold keeps a guest that does not run from starting on this host, and waits until its last process here has ended.
-func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
+func (d *Manager) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
 	if j.held {
 		return func() {}, nil
 	}
 	j.step("waiting for the disks of " + guest)
-	release, err = d.p.Keepers.Hold(ctx, guest, Busy(j.now()).Error())
+	release, err = d.p.Supervisors.Hold(ctx, guest, Busy(j.now()).Error())
 	if err != nil {
 		return nil, err
 	}
 	defer j.watch(ctx, func() error {
-		if a, exists := d.p.Node.Guest(guest); exists && slices.ContainsFunc(a.Parties(), func(p raftstate.Party) bool { return !a.IsGone(p) }) {
+		if a, exists := d.p.Node.Guest(guest); exists && slices.ContainsFunc(a.ProcessIDs(), func(p raftstate.ProcessID) bool { return !a.IsGone(p) }) {
 			return errStarted
 		}
 		return nil
 	})()
-	if err := d.p.Keepers.Quiet(ctx, guest); err != nil {
+	if err := d.p.Supervisors.Quiet(ctx, guest); err != nil {
 		release()
 		return nil, err
 	}
@@ -293,7 +293,7 @@ func (d *Desk) hold(ctx context.Context, j *job, guest string) (release func(), 
 var errStarted = errors.New("the guest was started meanwhile")
 
 // holdStopped opens the disks of a guest that is stopped. It does not start on this host until they are closed.
-func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
+func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
 	release, err := d.hold(ctx, j, guest)
 	if err != nil {
 		return nil, err
@@ -322,7 +322,7 @@ func (d *Desk) holdStopped(ctx context.Context, j *job, guest string) (o *opened
 }
 
 // take opens the disks of a job's origin as of one moment.
-func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
+func (d *Manager) take(ctx context.Context, j *job) (*opened, error) {
 	if j.From.Directory != "" || j.From.Snapshot != "" {
 		return d.open(j.From)
 	}
@@ -333,7 +333,7 @@ func (d *Desk) take(ctx context.Context, j *job) (*opened, error) {
 	if !a.Runs() {
 		return d.holdStopped(ctx, j, a.Guest)
 	}
-	dir, err := d.shelf.Begin()
+	dir, err := d.store.Begin()
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func Schedule(node *consensus.Node, a *raftstate.Assignment) snapshotplan.State 
 
 // MakePlanned makes the snapshot that a guest's schedule wants of this host, as a job like any other, and returns when that is over. The error is
 // ErrCancelled if somebody has stopped it, or taken the schedule back.
-func (d *Desk) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n hostinfo.Snapshot, err error) {
+func (d *Manager) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n hostinfo.Snapshot, err error) {
 	p := Schedule(d.p.Node, a).Plan
 	if p == nil {
 		return n, ErrCancelled
@@ -65,7 +65,7 @@ func (d *Desk) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n host
 }
 
 // SavesMemory reports whether this host is taking a snapshot with a guest's memory.
-func (d *Desk) SavesMemory(guest string) bool {
+func (d *Manager) SavesMemory(guest string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	j := d.jobs[guest]
@@ -73,7 +73,7 @@ func (d *Desk) SavesMemory(guest string) bool {
 }
 
 // CheckSchedule refuses a schedule that needs reflinks if a host with a current copy of the guest can't make them.
-func (d *Desk) CheckSchedule(ctx context.Context, a *raftstate.Assignment, p snapshotplan.Plan, operator string) error {
+func (d *Manager) CheckSchedule(ctx context.Context, a *raftstate.Assignment, p snapshotplan.Plan, operator string) error {
 	if !p.KeepsMoreThan(snapshotplan.Most) {
 		return nil
 	}

@@ -23,7 +23,7 @@ import (
 const reflinkLevel = 4
 
 // checkReflink returns why a snapshot, clone or restore of these disks has to be a full copy.
-func (d *Desk) checkReflink(o *opened) error {
+func (d *Manager) checkReflink(o *opened) error {
 	for _, name := range slices.Sorted(maps.Keys(o.disks)) {
 		raw, isRaw := o.disks[name].(backupstore.Raw)
 		if !isRaw {
@@ -32,7 +32,7 @@ func (d *Desk) checkReflink(o *opened) error {
 		if raw.File != nil && raw.Local() == nil {
 			return errors.New("the source is in a backup directory")
 		}
-		dirs := []string{d.shelf.Dir(), disks.StagingDir(d.p.Config)}
+		dirs := []string{d.store.Dir(), disks.StagingDir(d.p.Config)}
 		if o.Storage[name] != "" {
 			dir, err := d.p.Config.StorageDir(o.Storage[name])
 			if err != nil {
@@ -64,7 +64,7 @@ func (d *Desk) checkReflink(o *opened) error {
 		return errors.New("a member of the cluster runs an earlier version")
 	}
 	if o.guest.Runs() {
-		if p, err := d.p.Keepers.Keeper(o.guest.Guest).CopyHolder(); err == nil && !p.Follows(ipc.BackupReflink) {
+		if p, err := d.p.Supervisors.Supervisor(o.guest.Guest).CopyHolder(); err == nil && !p.Follows(ipc.BackupReflink) {
 			return errors.New("the guest's process runs an earlier version (`pollux guest renew` upgrades it)")
 		}
 	}
@@ -72,7 +72,7 @@ func (d *Desk) checkReflink(o *opened) error {
 }
 
 // beginCapture begins the files for a running guest in a directory of the daemon's own, as reflinks if possible.
-func (d *Desk) beginCapture(c *capture, dir string) (set *backupstore.Set, release func(), err error) {
+func (d *Manager) beginCapture(c *capture, dir string) (set *backupstore.Set, release func(), err error) {
 	a := c.began
 	from, err := d.openPresent(a)
 	if err == nil && d.checkReflink(from) == nil && c.process.Follows(ipc.BackupReflink) {
@@ -90,7 +90,7 @@ func (d *Desk) beginCapture(c *capture, dir string) (set *backupstore.Set, relea
 	return set, func() {}, err
 }
 
-func (d *Desk) beginReflink(dir string, a raftstate.Assignment, from *opened) (*backupstore.Set, error) {
+func (d *Manager) beginReflink(dir string, a raftstate.Assignment, from *opened) (*backupstore.Set, error) {
 	sources := make([]backupstore.CloneSource, len(a.Spec.AllDisks()))
 	for i := range sources {
 		name := disks.Name(a.Spec, i)
@@ -111,7 +111,7 @@ func (d *Desk) beginReflink(dir string, a raftstate.Assignment, from *opened) (*
 }
 
 // reflinkTo writes a reflink snapshot of a stopped guest.
-func (d *Desk) reflinkTo(ctx context.Context, j *job, o *opened, dir string) error {
+func (d *Manager) reflinkTo(ctx context.Context, j *job, o *opened, dir string) error {
 	a := o.guest
 	if err := d.placeSnapshot(dir, a, ".raw", func(series string) string { return series + ".raw" }); err != nil {
 		return err
@@ -142,7 +142,7 @@ func openReflink(dir fsproxy.Dir, path, guest string) (*opened, error) {
 }
 
 // verifySource reads a reflink snapshot before it is restored, if it is suspect or has to be copied anyway.
-func (d *Desk) verifySource(ctx context.Context, j *job, from *opened) error {
+func (d *Manager) verifySource(ctx context.Context, j *job, from *opened) error {
 	if from.snapshot == nil || !from.snapshot.Suspect() && d.checkReflink(from) == nil {
 		return nil
 	}

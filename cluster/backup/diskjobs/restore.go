@@ -25,7 +25,7 @@ const (
 )
 
 // restore gives a guest the disks of an origin. A guest that is new is made when they are whole.
-func (d *Desk) restore(ctx context.Context, j *job) error {
+func (d *Manager) restore(ctx context.Context, j *job) error {
 	release, err := d.hold(ctx, j, j.Guest)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (d *Desk) restore(ctx context.Context, j *job) error {
 func unchanged(err error) error { return fmt.Errorf("%w; nothing was changed", err) }
 
 // target is the guest that an order is for, and the command that gives it its disks.
-func (d *Desk) target(o Order) (a raftstate.Assignment, c raftstate.Command, err error) {
+func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, err error) {
 	host := d.p.Config.Name
 	c = raftstate.Command{Kind: raftstate.RestoreDisks, Guest: o.Guest, ID: o.ID, Term: o.Term, Operator: o.Operator}
 	a, exists := d.p.Node.Guest(o.Guest)
@@ -113,7 +113,7 @@ func (d *Desk) target(o Order) (a raftstate.Assignment, c raftstate.Command, err
 }
 
 // stage writes all disks of a guest beside those that it has.
-func (d *Desk) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disks.Staged) error {
+func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disks.Staged) error {
 	from, err := d.take(ctx, j)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (d *Desk) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disk
 
 // propose asks the cluster to accept staged disks. A host that is not among the guest's joins them first, and another
 // one can only leave afterwards, when it no longer has the current disks. Calling it again changes nothing.
-func (d *Desk) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdict, error) {
+func (d *Manager) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdict, error) {
 	self, guest := d.p.Config.Name, s.Command.Guest
 	setHosts := func(a raftstate.Assignment, hosts []string) error {
 		if s.Hosts == nil || a.Created != s.Command.Restoration.Created || slices.Equal(hosts, a.Spec.Hosts) {
@@ -189,7 +189,7 @@ func (d *Desk) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdict,
 
 // finish asks the cluster whether it wants disks that are whole, and puts them in their place if it does. It does not give up: the guest may have
 // neither its old disks nor the new ones yet. If the daemon ends, the next one goes on (resume).
-func (d *Desk) finish(j *job, s *disks.Staged) error {
+func (d *Manager) finish(j *job, s *disks.Staged) error {
 	ctx := d.p.Tasks.Context()
 	j.step("waiting for the cluster to commit")
 	var v raftstate.Verdict
@@ -217,7 +217,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 			}
 			return errors.Join(why, s.Remove())
 		}
-		err := d.p.Keepers.Quiet(ctx, j.Guest)
+		err := d.p.Supervisors.Quiet(ctx, j.Guest)
 		if err == nil {
 			err = s.Install(ctx, d.p.Config, a, j.tell)
 		}
@@ -236,7 +236,7 @@ func (d *Desk) finish(j *job, s *disks.Staged) error {
 }
 
 // resume goes on with the restores whose disks were whole when the last daemon ended, and says that the others have failed.
-func (d *Desk) resume() {
+func (d *Manager) resume() {
 	all, err := disks.Left(d.p.Config)
 	if err != nil {
 		d.fault("an interrupted restore can't be resumed", err)
@@ -253,7 +253,7 @@ func (d *Desk) resume() {
 				return unchanged(errors.New("the daemon stopped before the disks were complete"))
 			}
 			_ = j.commit(ctx) // which fails only if the daemon ends
-			release, err := d.p.Keepers.Hold(ctx, j.Guest, "its disks are being restored")
+			release, err := d.p.Supervisors.Hold(ctx, j.Guest, "its disks are being restored")
 			close(held)
 			if err != nil {
 				return err

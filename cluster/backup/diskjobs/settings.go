@@ -15,18 +15,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// settingsRefusals is how often the cluster may refuse a setting. A concurrent change passes, a full board does not.
+// settingsRefusals is how often the cluster may refuse a setting. A concurrent change passes, a full document store does not.
 const settingsRefusals = 5
 
 // describe returns what a restore point records about a guest.
-func (d *Desk) describe(a raftstate.Assignment) backupstore.Description {
+func (d *Manager) describe(a raftstate.Assignment) backupstore.Description {
 	about := supervisor.Describe(d.p.Cluster, a)
 	about.Settings, about.Stopped = settings.Read(&a, d.p.Node.Document), a.StoppedByOperator()
 	return about
 }
 
 // withStartOrder gives a guest that a restore creates its whole start order, including guests that are restored later.
-func (d *Desk) withStartOrder(c *raftstate.Command, after []string) {
+func (d *Manager) withStartOrder(c *raftstate.Command, after []string) {
 	spec := c.Spec.Clone()
 	spec.StartAfter = slices.DeleteFunc(slices.Clone(after), func(guest string) bool { _, exists := d.p.Node.Guest(guest); return !exists })
 	if len(spec.StartAfter) < len(after) && d.p.Node.CheckLevel(raftstate.AnyOrderLevel) == nil { // until level 6
@@ -36,7 +36,7 @@ func (d *Desk) withStartOrder(c *raftstate.Command, after []string) {
 }
 
 // restoreSettings gives a recreated guest its settings. It runs again after a crash, and keeps what an operator has set meanwhile.
-func (d *Desk) restoreSettings(ctx context.Context, s *disks.Staged) {
+func (d *Manager) restoreSettings(ctx context.Context, s *disks.Staged) {
 	for refusals := 0; ; {
 		err := d.postSettings(ctx, s)
 		if errors.Is(err, errdefs.ErrRefused) {
@@ -52,7 +52,7 @@ func (d *Desk) restoreSettings(ctx context.Context, s *disks.Staged) {
 	}
 }
 
-func (d *Desk) postSettings(ctx context.Context, s *disks.Staged) (err error) {
+func (d *Manager) postSettings(ctx context.Context, s *disks.Staged) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	a, exists := d.p.Node.Guest(s.Command.Guest)

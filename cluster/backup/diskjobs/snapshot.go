@@ -21,14 +21,14 @@ import (
 const whyTime = 10 * time.Second
 
 // Snapshots are those in this host's status.
-func (d *Desk) Snapshots() []hostinfo.Snapshot { return d.shelf.Report() }
+func (d *Manager) Snapshots() []hostinfo.Snapshot { return d.store.Report() }
 
 // Shelved are all snapshots on this host. The result is read-only.
-func (d *Desk) Shelved() []*snapshotstore.Entry { return d.shelf.All() }
+func (d *Manager) Shelved() []*snapshotstore.Entry { return d.store.All() }
 
 // AllSnapshots are those of one guest on this host.
-func (d *Desk) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
-	for _, e := range d.shelf.All() {
+func (d *Manager) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
+	for _, e := range d.store.All() {
 		if e.Guest == guest {
 			all = append(all, e.Snapshot)
 		}
@@ -36,7 +36,7 @@ func (d *Desk) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
 	return all
 }
 
-func (d *Desk) snapshotsOf(a raftstate.Assignment) []hostinfo.Snapshot {
+func (d *Manager) snapshotsOf(a raftstate.Assignment) []hostinfo.Snapshot {
 	return hostinfo.SnapshotsOf(d.AllSnapshots(a.Guest), a.Guest, a.Created)
 }
 
@@ -61,7 +61,7 @@ func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error 
 }
 
 // snapshot keeps a guest's disks as they are now, and its memory if that is wanted.
-func (d *Desk) snapshot(ctx context.Context, j *job) error {
+func (d *Manager) snapshot(ctx context.Context, j *job) error {
 	a, err := d.p.Node.Find(j.Guest)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	if err := MayAdd(d.snapshotsOf(a), d.p.Config.Name, j.Snapshot, j.frequent); err != nil && !j.undo {
 		return err
 	}
-	dir, err := d.shelf.Begin()
+	dir, err := d.store.Begin()
 	if err != nil {
 		return err
 	}
@@ -91,14 +91,14 @@ func (d *Desk) snapshot(ctx context.Context, j *job) error {
 	} else if j.Keep > 0 {
 		n.Expires = n.Time.Add(j.Keep)
 	}
-	if _, err = d.shelf.Keep(dir, n); err == nil {
-		d.p.Catalog.Publish(d.p.Tasks.Context(), n.Guest, d.shelf.Path(n))
+	if _, err = d.store.Keep(dir, n); err == nil {
+		d.p.Catalog.Publish(d.p.Tasks.Context(), n.Guest, d.store.Path(n))
 	}
 	return err
 }
 
 // writeSnapshot writes the files of a snapshot into a directory, and dates it.
-func (d *Desk) writeSnapshot(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
+func (d *Manager) writeSnapshot(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
 	var c restorepoint.Capture
 	switch {
 	case j.Memory: // without a freeze: nothing is lost that the guest has not written yet, and it would come back frozen
@@ -116,8 +116,8 @@ func (d *Desk) writeSnapshot(ctx context.Context, j *job, a raftstate.Assignment
 }
 
 // locations are those of this host's snapshots.
-func (d *Desk) locations() (all []catalog.Location) {
-	entries := d.shelf.All()
+func (d *Manager) locations() (all []catalog.Location) {
+	entries := d.store.All()
 	all = slices.Grow(all, len(entries))
 	for _, e := range entries {
 		all = append(all, catalog.Location{Guest: e.Guest, Directory: e.Dir, Snapshot: &e.Snapshot})
@@ -126,7 +126,7 @@ func (d *Desk) locations() (all []catalog.Location) {
 }
 
 // beginSet begins the backup of a guest in an empty directory of the daemon's own.
-func (d *Desk) beginSet(dir string, a raftstate.Assignment) (*backupstore.Set, error) {
+func (d *Manager) beginSet(dir string, a raftstate.Assignment) (*backupstore.Set, error) {
 	if err := d.placeSnapshot(dir, a, ".qcow2", backupstore.PartialName); err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (d *Desk) beginSet(dir string, a raftstate.Assignment) (*backupstore.Set, e
 }
 
 // backUpStopped writes a backup of a guest that is stopped into a directory.
-func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) (none restorepoint.Capture, err error) {
+func (d *Manager) backUpStopped(ctx context.Context, j *job, dir string) (none restorepoint.Capture, err error) {
 	from, err := d.holdStopped(ctx, j, j.Guest)
 	if err != nil {
 		return none, err
@@ -157,7 +157,7 @@ func (d *Desk) backUpStopped(ctx context.Context, j *job, dir string) (none rest
 }
 
 // backUp has the process with this host's copy of a running guest write a backup into a directory. f and m may be nil.
-func (d *Desk) backUp(ctx context.Context, j *job, guest, dir string, f *freeze, m *memory) (none restorepoint.Capture, err error) {
+func (d *Manager) backUp(ctx context.Context, j *job, guest, dir string, f *freeze, m *memory) (none restorepoint.Capture, err error) {
 	c, err := d.newCapture(ctx, guest, f)
 	if err != nil {
 		return none, err

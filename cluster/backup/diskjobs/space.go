@@ -77,7 +77,7 @@ func (o *opened) routeTo(s raftstate.Spec) {
 
 // route chooses the storage for the guest of an order. A new guest gets the default in place of a name that this host
 // lacks, so that a restore at another site does not fail for that.
-func (d *Desk) route(from *opened, o Order) {
+func (d *Manager) route(from *opened, o Order) {
 	if a, exists := d.p.Node.Guest(o.Guest); exists || from.Description == nil {
 		from.routeTo(a.Spec)
 		return
@@ -95,7 +95,7 @@ func (d *Desk) route(from *opened, o Order) {
 }
 
 // count adds what the copy of a disk takes to the storage that it goes to.
-func (d *Desk) count(f *Found, disk string, bytes uint64) error {
+func (d *Manager) count(f *Found, disk string, bytes uint64) error {
 	if f.Storage[disk] == "" {
 		f.DataBytes += bytes
 		return nil
@@ -110,7 +110,7 @@ func (d *Desk) count(f *Found, disk string, bytes uint64) error {
 }
 
 // placeSnapshot creates the volumes of a snapshot, each on the storage of its disk. file names the link for a series.
-func (d *Desk) placeSnapshot(dir string, a raftstate.Assignment, ext string, file func(series string) string) error {
+func (d *Manager) placeSnapshot(dir string, a raftstate.Assignment, ext string, file func(series string) string) error {
 	series := supervisor.Series(a.Guest, a.Spec)
 	for i, disk := range a.Spec.AllDisks() {
 		v := volume.Volume{Area: volume.Snapshots, Folder: a.Guest, Name: disks.Name(a.Spec, i) + ext}

@@ -20,7 +20,7 @@ type subjob struct {
 }
 
 // runSubjob begins the subjob for a job of a kind, or renews its lease. It returns the progress.
-func (d *Desk) runSubjob(o Order, kind string, work func(context.Context, *job) error) hostinfo.DiskJob {
+func (d *Manager) runSubjob(o Order, kind string, work func(context.Context, *job) error) hostinfo.DiskJob {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.jobs[o.Guest].preempt(kind)
@@ -46,7 +46,7 @@ func (d *Desk) runSubjob(o Order, kind string, work func(context.Context, *job) 
 }
 
 // stopSubjob waits for the end of a job's subjob, and reports whether there was one.
-func (d *Desk) stopSubjob(ctx context.Context, o Order) bool {
+func (d *Manager) stopSubjob(ctx context.Context, o Order) bool {
 	d.mu.Lock()
 	s, exists := d.subjobs[o.Guest]
 	d.mu.Unlock()

@@ -15,23 +15,23 @@ const RefreshCall = "refresh-tracking"
 
 // RefreshTracking has both hosts of a guest update their changed block tracking, so that either can make the next
 // backup from the changed blocks alone. A host that misses it only reads more then.
-func (d *Desk) RefreshTracking(guest string) {
+func (d *Manager) RefreshTracking(guest string) {
 	a, _ := d.p.Node.Guest(guest)
-	for _, party := range a.Parties() {
-		if party.Host == d.p.Config.Name {
+	for _, processID := range a.ProcessIDs() {
+		if processID.Host == d.p.Config.Name {
 			d.refreshHere(guest)
 			continue
 		}
 		d.p.Tasks.Begin(func() {
 			ctx, cancel := context.WithTimeout(d.p.Tasks.Context(), askTime)
 			defer cancel()
-			_ = d.p.Peers.Ask(ctx, party.Host, RefreshCall, guest, &struct{}{})
+			_ = d.p.Peers.Ask(ctx, processID.Host, RefreshCall, guest, &struct{}{})
 		})
 	}
 }
 
 // AnswerRefresh answers RefreshCall.
-func (d *Desk) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any, error) {
+func (d *Manager) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var guest string
 	if err := json.Unmarshal(body, &guest); err != nil {
 		return nil, err
@@ -40,8 +40,8 @@ func (d *Desk) AnswerRefresh(_ context.Context, _ pki.Peer, body []byte) (any, e
 	return struct{}{}, nil
 }
 
-func (d *Desk) refreshHere(guest string) {
-	if p, err := d.p.Keepers.Keeper(guest).CopyHolder(); err == nil && p.Follows(ipc.BackupTracking) {
+func (d *Manager) refreshHere(guest string) {
+	if p, err := d.p.Supervisors.Supervisor(guest).CopyHolder(); err == nil && p.Follows(ipc.BackupTracking) {
 		p.Order(ipc.OrderRefreshTracking)
 	}
 }
@@ -56,7 +56,7 @@ func (o *opened) noteDamage() {
 }
 
 // copyTracked writes the disks of a stopped guest into a backup, and closes that.
-func (d *Desk) copyTracked(ctx context.Context, j *job, from *opened, set *backupstore.Set) error {
+func (d *Manager) copyTracked(ctx context.Context, j *job, from *opened, set *backupstore.Set) error {
 	defer set.Close()
 	if err := set.Describe(*from.Description); err != nil {
 		return err

@@ -30,7 +30,7 @@ const (
 func undoName(restore string) string { return "undo-" + restore[:min(len(restore), 8)] }
 
 // saveUndo begins the undo point for a restore, or reports its progress.
-func (d *Desk) saveUndo(o Order) hostinfo.DiskJob {
+func (d *Manager) saveUndo(o Order) hostinfo.DiskJob {
 	o.Kind, o.Snapshot, o.Note, o.undo = hostinfo.JobSnapshot, undoName(o.ID), "the disks that a restore replaced", true
 	return d.runSubjob(o, hostinfo.JobRestore, func(ctx context.Context, j *job) error {
 		defer j.watch(ctx, func() error { return d.staysStopped(o.Guest) })()
@@ -46,7 +46,7 @@ func (d *Desk) saveUndo(o Order) hostinfo.DiskJob {
 }
 
 // discardUndo removes the undo point of a restore that has failed.
-func (d *Desk) discardUndo(ctx context.Context, o Order) error {
+func (d *Manager) discardUndo(ctx context.Context, o Order) error {
 	if !d.stopSubjob(ctx, o) {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (d *Desk) discardUndo(ctx context.Context, o Order) error {
 }
 
 // askUndoHost sends an order about the undo point of a restore.
-func (d *Desk) askUndoHost(ctx context.Context, j *job, kind string) (Found, error) {
+func (d *Manager) askUndoHost(ctx context.Context, j *job, kind string) (Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	return d.Give(ctx, j.UndoHost, Order{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, Needs: j.UndoNeeds, held: true})
@@ -65,7 +65,7 @@ func (d *Desk) askUndoHost(ctx context.Context, j *job, kind string) (Found, err
 
 // awaitUndo has the undo point of a restore written, and stops the restore if that fails. staged says whether the
 // job's progress is free to show that of the undo point.
-func (d *Desk) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
+func (d *Manager) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
 	for heard := time.Now(); ; {
 		f, err := d.askUndoHost(ctx, j, saveUndo)
 		switch {
@@ -87,7 +87,7 @@ func (d *Desk) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
 }
 
 // stageWithUndo runs stage while the undo point, if the restore has one, is written.
-func (d *Desk) stageWithUndo(ctx context.Context, j *job, stage func() error) error {
+func (d *Manager) stageWithUndo(ctx context.Context, j *job, stage func() error) error {
 	if j.UndoHost == "" {
 		return stage()
 	}
@@ -103,7 +103,7 @@ func (d *Desk) stageWithUndo(ctx context.Context, j *job, stage func() error) er
 }
 
 // abandonUndo discards the undo point of a restore that has changed nothing.
-func (d *Desk) abandonUndo(j *job) {
+func (d *Manager) abandonUndo(j *job) {
 	if j.UndoHost != "" {
 		_, _ = d.askUndoHost(d.p.Tasks.Context(), j, discardUndo) // otherwise it expires
 	}
@@ -113,7 +113,7 @@ func (d *Desk) abandonUndo(j *job) {
 func (o Order) discards() bool { return o.Spec == nil && o.UndoHost == "" }
 
 // confirmDiscard waits for a quorum before such a restore commits: a host that is cut off may have missed a hold.
-func (d *Desk) confirmDiscard(ctx context.Context, j *job) error {
+func (d *Manager) confirmDiscard(ctx context.Context, j *job) error {
 	if !j.discards() {
 		return nil
 	}

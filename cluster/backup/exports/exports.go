@@ -45,10 +45,10 @@ const (
 
 // Exports are this host's.
 type Exports struct {
-	Host    string
-	Node    *consensus.Node
-	Keepers *supervisor.Host
-	Log     *operations.Log
+	Host        string
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Log         *operations.Log
 	// RefreshTracking is called after an export that may have used changed block tracking.
 	RefreshTracking func(guest string)
 }
@@ -99,7 +99,7 @@ func (e *Exports) Check(guest string, l ipc.ForkLimits) error {
 		err = check(e.Host, a, l, sensors.ReadMemory("/proc"))
 	}
 	if err == nil {
-		_, err = e.Keepers.Exportable(a)
+		_, err = e.Supervisors.Exportable(a)
 	}
 	return err
 }
@@ -111,7 +111,7 @@ func (e *Exports) Begin(ctx context.Context, guest string, l ipc.ForkLimits, ope
 		return nil, err
 	}
 	x := &Export{time: l.Time, after: func() { e.RefreshTracking(guest) }}
-	if x.replica, err = e.Keepers.Exportable(a); err != nil {
+	if x.replica, err = e.Supervisors.Exportable(a); err != nil {
 		return nil, err
 	}
 	if err := e.Log.Record(ctx, operator, guest, ipc.OrderExport, map[string]any{"room_bytes": l.RoomBytes, "seconds": l.Time.Seconds()}); err != nil {

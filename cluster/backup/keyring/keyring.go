@@ -38,18 +38,18 @@ const (
 	currentFile = "current"
 )
 
-// Parts are what a Keyring gets from its daemon.
-type Parts struct {
-	Config  *config.Config
-	Role    pki.Role
-	Node    *consensus.Node
-	Peers   *peers.Client
-	Keepers *supervisor.Host
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role
+	Node        *consensus.Node
+	Peers       *peers.Client
+	Supervisors *supervisor.Host
 }
 
 // Keyring is that of one member.
 type Keyring struct {
-	p       Parts
+	p       Deps
 	writing sync.Mutex
 	stored  atomic.Pointer[encryption.Keys]
 	failure atomic.Pointer[error] // of the last sync
@@ -74,7 +74,7 @@ func (d document) has(key encryption.PublicKey) bool {
 }
 
 // Open reads the stored keys.
-func Open(p Parts) *Keyring {
+func Open(p Deps) *Keyring {
 	k, keys := &Keyring{p: p}, encryption.ReadDir(p.Config.KeysDir())
 	current, _ := os.ReadFile(filepath.Join(p.Config.KeysDir(), currentFile)) // absent until encryption is enabled
 	keys.Current = encryption.PublicKey(current)

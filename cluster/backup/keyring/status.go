@@ -40,7 +40,7 @@ func (k *Keyring) AnswerStatus(ctx context.Context, _ pki.Peer, body []byte) (an
 func (k *Keyring) ownStatus(ctx context.Context) (s hostStatus) {
 	_ = k.sync(ctx) // Missing shows the result
 	s.Missing = k.missing()
-	for _, p := range k.p.Keepers.Processes() {
+	for _, p := range k.p.Supervisors.Processes() {
 		if p.Ready() && !p.Follows(ipc.EncryptsMemory) {
 			s.Outdated = append(s.Outdated, p.Guest)
 		}

@@ -1,4 +1,4 @@
-// Package settings collects the settings of a guest that are board documents rather than part of its spec. Backups
+// Package settings collects the settings of a guest that are replicated documents rather than part of its spec. Backups
 // store them, and a restore that recreates the guest posts them again. It does no I/O and has no clock.
 package settings
 
@@ -50,7 +50,7 @@ func Read(a *raftstate.Assignment, document func(kind, name string) docstore.Doc
 	return s
 }
 
-// Document is the body that a setting has on the board.
+// Document is the body that a setting has in the document store.
 type Document struct {
 	Kind string
 	Body any

@@ -111,7 +111,7 @@ func Sources(a *raftstate.Assignment) []string {
 	return backupplan.Sources(a)[:1]
 }
 
-// Posted is a plan as the board has it. Created and Since are as in backupplan.Posted.
+// Posted is a plan as the document store has it. Created and Since are as in backupplan.Posted.
 type Posted struct {
 	Plan
 	Created uint64    `json:"created"`

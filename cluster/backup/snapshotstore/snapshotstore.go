@@ -60,8 +60,8 @@ const (
 	removeWait = 3 * time.Second
 )
 
-// Shelf has the snapshots of a host.
-type Shelf struct {
+// Store has the snapshots of a host.
+type Store struct {
 	host, dir, deleted string
 
 	mu     sync.Mutex          // never held during I/O: whoever asks the host how it is, asks for the list
@@ -71,8 +71,8 @@ type Shelf struct {
 
 // Open finds the snapshots in a host's state directory, and removes what was left half done. An error names those that can't be read; the shelf has
 // the others.
-func Open(host, stateDir string) (*Shelf, error) {
-	s := &Shelf{host: host, dir: filepath.Join(stateDir, "snapshots"), deleted: filepath.Join(stateDir, "deleted")}
+func Open(host, stateDir string) (*Store, error) {
+	s := &Store{host: host, dir: filepath.Join(stateDir, "snapshots"), deleted: filepath.Join(stateDir, "deleted")}
 	guests, err := os.ReadDir(s.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -93,7 +93,7 @@ func Open(host, stateDir string) (*Shelf, error) {
 	return s, err
 }
 
-func (s *Shelf) load(dir string) error {
+func (s *Store) load(dir string) error {
 	var n Entry
 	b, err := os.ReadFile(filepath.Join(dir, noteFile))
 	if err == nil {
@@ -109,7 +109,7 @@ func (s *Shelf) load(dir string) error {
 	return nil
 }
 
-func (s *Shelf) entry(n Entry) *Entry {
+func (s *Store) entry(n Entry) *Entry {
 	n.Host, n.Dir = s.host, s.Path(n.Snapshot)
 	return &n
 }
@@ -118,7 +118,7 @@ func compareEntries(a, b *Entry) int {
 	return cmp.Or(cmp.Compare(a.Guest, b.Guest), a.Time.Compare(b.Time))
 }
 
-func (s *Shelf) add(n Entry) {
+func (s *Store) add(n Entry) {
 	e := s.entry(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *Shelf) add(n Entry) {
 	s.all, s.report = slices.Insert(slices.Clip(s.all), i, e), nil
 }
 
-func (s *Shelf) drop(n hostinfo.Snapshot) {
+func (s *Store) drop(n hostinfo.Snapshot) {
 	dir := s.Path(n)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,22 +134,22 @@ func (s *Shelf) drop(n hostinfo.Snapshot) {
 }
 
 // Dir is where all snapshots lie.
-func (s *Shelf) Dir() string { return s.dir }
+func (s *Store) Dir() string { return s.dir }
 
 // Path is the directory of a snapshot.
-func (s *Shelf) Path(n hostinfo.Snapshot) string {
+func (s *Store) Path(n hostinfo.Snapshot) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
 }
 
 // All are the snapshots of all guests, by guest and time. The result is read-only.
-func (s *Shelf) All() []*Entry {
+func (s *Store) All() []*Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.all
 }
 
 // Report is All with only the newest Frequent snapshots of each guest.
-func (s *Shelf) Report() []hostinfo.Snapshot {
+func (s *Store) Report() []hostinfo.Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.report != nil {
@@ -174,7 +174,7 @@ func (s *Shelf) Report() []hostinfo.Snapshot {
 }
 
 // Begin makes an empty directory for a backup that may become a snapshot. The caller removes it.
-func (s *Shelf) Begin() (dir string, err error) {
+func (s *Store) Begin() (dir string, err error) {
 	if err = durable.MkdirAll(s.dir, 0o700); err == nil {
 		dir, err = os.MkdirTemp(s.dir, partial)
 	}
@@ -185,7 +185,7 @@ func (s *Shelf) Begin() (dir string, err error) {
 }
 
 // Keep makes a snapshot of the durable backup in a directory of Begin, and returns it with the room that it takes.
-func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error) {
+func (s *Store) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return n, err
@@ -226,7 +226,7 @@ func (s *Shelf) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error)
 }
 
 // Extend postpones the expiry of a snapshot.
-func (s *Shelf) Extend(e *Entry, expires time.Time) error {
+func (s *Store) Extend(e *Entry, expires time.Time) error {
 	next := *e
 	next.Expires = expires
 	b, err := json.Marshal(next)
@@ -246,7 +246,7 @@ func (s *Shelf) Extend(e *Entry, expires time.Time) error {
 }
 
 // Delete removes a snapshot. Whoever has opened it can read it to its end.
-func (s *Shelf) Delete(n hostinfo.Snapshot) error {
+func (s *Store) Delete(n hostinfo.Snapshot) error {
 	to := filepath.Join(s.dir, partial+rand.Text())
 	if err := s.move(n, to); err != nil {
 		return err
@@ -283,7 +283,7 @@ func remove(dir string) error {
 
 // SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no
 // other guest can go on from it, and it has this one's secrets.
-func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
+func (s *Store) SetAside(n hostinfo.Snapshot) error {
 	for _, name := range []string{memoryFile, sumFile} {
 		if err := os.Remove(filepath.Join(s.Path(n), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -300,7 +300,7 @@ func (s *Shelf) SetAside(n hostinfo.Snapshot) error {
 }
 
 // move takes a snapshot off the shelf. Somebody may have removed it by hand.
-func (s *Shelf) move(n hostinfo.Snapshot, to string) error {
+func (s *Store) move(n hostinfo.Snapshot, to string) error {
 	if err := volume.CheckIn(s.Path(n)); err != nil { // its volumes would be left behind
 		return err
 	}

@@ -145,7 +145,7 @@ func TestFirmwareVariablesStayUnshared(t *testing.T) {
 }
 
 func TestReportOmitsOlderSnapshots(t *testing.T) {
-	s := &Shelf{}
+	s := &Store{}
 	for i := range 289 {
 		for _, guest := range []string{"h", "g"} {
 			s.add(Entry{Snapshot: hostinfo.Snapshot{Guest: guest, Name: fmt.Sprint(i), Time: time.Unix(int64(i), 0), Planned: i > 0, Reflink: true}})

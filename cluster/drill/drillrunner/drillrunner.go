@@ -1,6 +1,6 @@
 // Package drillrunner runs drills of the guests whose replicas are on this host, by an order or by their plans.
 //
-// Invariants. A host runs one drill at a time, and only while it has memory to spare. A drill that has begun gets an outcome on the board and an
+// Invariants. A host runs one drill at a time, and only while it has memory to spare. A drill that has begun gets an outcome in the document store and an
 // event; from the next daemon if this one ends, unless another host has drilled the guest by then. Nothing waits for a drill but whoever has ordered it.
 package drillrunner
 
@@ -30,29 +30,29 @@ import (
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 )
 
-// Parts are what Drills get from their daemon.
-type Parts struct {
-	Config    *config.Config
-	Log       *zap.Logger
-	Tasks     *taskgroup.Group
-	Node      *consensus.Node
-	Keepers   *supervisor.Host
-	Records   *eventqueue.Recorder
-	Operators *operations.Log
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Log         *zap.Logger
+	Tasks       *taskgroup.Group
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Records     *eventqueue.Recorder
+	Operators   *operations.Log
 	// SavesMemory reports a running snapshot with memory, which a drill would abort.
 	SavesMemory func(guest string) bool
 }
 
 // Drills are this host's.
 type Drills struct {
-	p Parts
+	p Deps
 
 	mu      sync.Mutex
 	current *run // nil: none is under way
 }
 
 // New makes Drills.
-func New(p Parts) *Drills { return &Drills{p: p} }
+func New(p Deps) *Drills { return &Drills{p: p} }
 
 // Status is what a member knows of a guest's drills; nil: there were none, and none is planned.
 func Status(node *consensus.Node, a *raftstate.Assignment) *drill.Status {
@@ -74,7 +74,7 @@ func Check(a raftstate.Assignment, r drill.Request) (drill.Setup, error) {
 	return s, nil
 }
 
-// Begin begins a drill. When it returns, the board has it.
+// Begin begins a drill. When it returns, the document store has it.
 func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) error {
 	a, err := d.p.Node.Find(guest)
 	if err != nil {
@@ -155,11 +155,11 @@ func (d *Drills) check(a raftstate.Assignment, q drill.Request) (drill.Setup, er
 				errdefs.ErrRefused, host, p.Command, strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
 		}
 	}
-	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Keepers.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
+	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Supervisors.ReservedMemory(a.Guest)).Spare(); known && spare < s.MemoryBytes {
 		return s, fmt.Errorf("%w: the drill may use %d MiB of memory (mostly the guest's, plus twice its buffer), but %s can spare %d MiB: reduce the buffer (--room), or free memory there",
 			errdefs.ErrRefused, s.MemoryBytes>>20, host, spare>>20)
 	}
-	_, err = d.p.Keepers.Forkable(a)
+	_, err = d.p.Supervisors.Forkable(a)
 	return s, err
 }
 
@@ -260,6 +260,6 @@ func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
 	if err != nil {
 		return err // somebody has just ordered one
 	}
-	r.setup, r.result.Attempt, r.result.Tenure = setup, s.NextAttempt(), a.Tenure
+	r.setup, r.result.Attempt, r.result.PrimaryTerm = setup, s.NextAttempt(), a.PrimaryTerm
 	return d.start(ctx, r, unfit)
 }

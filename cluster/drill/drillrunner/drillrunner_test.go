@@ -66,9 +66,9 @@ func TestAComparisonAlwaysGetsAnOutcome(t *testing.T) {
 }
 
 func TestMustEnd(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	for _, c := range []struct {
-		primary, replica raftstate.Party
+		primary, replica raftstate.ProcessID
 		memory           diagnosis.Memory
 		want             error
 	}{
@@ -76,7 +76,7 @@ func TestMustEnd(t *testing.T) {
 		{a, b, diagnosis.Memory{}, nil},
 		{a, b, diagnosis.Memory{Total: 1000, Available: 59}, errMemory},
 		{b, a, diagnosis.Memory{}, errTakesOver},
-		{a, raftstate.Party{Host: "b", Incarnation: 3}, diagnosis.Memory{}, errNoReplica},
+		{a, raftstate.ProcessID{Host: "b", Incarnation: 3}, diagnosis.Memory{}, errNoReplica},
 	} {
 		if got := mustEnd(b, raftstate.Assignment{Primary: c.primary, Replica: c.replica}, c.memory); !errors.Is(got, c.want) {
 			t.Errorf("%+v: %v", c, got)
@@ -87,13 +87,13 @@ func TestMustEnd(t *testing.T) {
 // replicaHost is the host b, which has the replica of the guest g by the log, and no processes.
 func replicaHost(t *testing.T, memory uint64) (*Drills, raftstate.Assignment) {
 	ctx, cancel := context.WithCancel(t.Context())
-	p := Parts{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}
+	p := Deps{Config: &config.Config{Name: "b"}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Node: consensustest.Alone(t, "a"), Records: eventqueue.New(zap.NewNop())}
 	p.Operators = operations.NewLog("a", nil, eventqueue.New(zap.NewNop()), zap.NewNop())
-	p.Keepers = supervisor.New(supervisor.Parts{Config: p.Config, Log: p.Log, Tasks: p.Tasks})
+	p.Supervisors = supervisor.New(supervisor.Deps{Config: p.Config, Log: p.Log, Tasks: p.Tasks})
 	p.SavesMemory = func(string) bool { return false }
 	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
 	p.Config.Timeouts.Propose = config.Duration(time.Minute)
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	spec := raftstate.Spec{Hosts: []string{"a", "b"}, Kernel: "builtin:ledger", MemoryBytes: memory, CPUs: 1, Nets: []raftstate.NetSpec{{MAC: "52:54:00:00:00:01", Bridge: "lan"}}}
 	consensustest.Guest(t, p.Node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a}, raftstate.Command{Kind: raftstate.Protect, By: a, Other: b, Epoch: 1})
 	g, _ := p.Node.Guest("g")

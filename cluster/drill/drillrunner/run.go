@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// memoryEvery is how often the host's memory is looked at during a drill, and postEvery how often the board may hear how far it is.
+	// memoryEvery is how often the host's memory is looked at during a drill, and postEvery how often the document store may hear how far it is.
 	memoryEvery = 100 * time.Millisecond
 	postEvery   = time.Second
 	// forkGrace is how much longer than its drill a replica serves a fork, and how long a fork that was killed is waited for.
@@ -68,7 +68,7 @@ func (r *run) toItsEnd() {
 	}
 	ctx := r.d.p.Tasks.Context()
 	if ctx.Err() != nil {
-		return // the next daemon finds it on the board
+		return // the next daemon finds it in the document store
 	}
 	r.d.note(&r.guest, r.result, r.confinement)
 	for {
@@ -101,7 +101,7 @@ func (r *run) withFork(ctx context.Context, compare time.Duration, note func(ipc
 		return ipc.ForkState{}, context.Cause(ctx)
 	}
 	q := r.result.Request
-	f, err := r.d.p.Keepers.Fork(r.guest, ipc.ForkConfig{
+	f, err := r.d.p.Supervisors.Fork(r.guest, ipc.ForkConfig{
 		Limits: ipc.ForkLimits{RoomBytes: r.setup.RoomBytes, Time: q.Timeout() + forkGrace, Compare: compare}, Neighbour: r.setup.From, Card: q.Card,
 	})
 	if err != nil {
@@ -185,7 +185,7 @@ func (r *run) guard(ctx context.Context, f *process.Fork) error {
 }
 
 // mustEnd says why the drill of a replica can't go on; nil: it can. A fork that hangs does not notice that its replica has dropped it.
-func mustEnd(replica raftstate.Party, now raftstate.Assignment, memory diagnosis.Memory) error {
+func mustEnd(replica raftstate.ProcessID, now raftstate.Assignment, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
 	case now.Primary == replica:
 		return errTakesOver
@@ -197,7 +197,7 @@ func mustEnd(replica raftstate.Party, now raftstate.Assignment, memory diagnosis
 	return nil
 }
 
-// tell has the board know how far the drill is. A word that gets lost is said again.
+// tell has the document store know how far the drill is. A word that gets lost is said again.
 func (r *run) tell(ctx context.Context, f *process.Fork, note func(ipc.ForkState)) {
 	for told := ""; throttle.Sleep(ctx, postEvery); {
 		note(f.State())

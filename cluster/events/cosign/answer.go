@@ -44,7 +44,7 @@ type headsAnswer struct {
 }
 
 // AnswerHeads answers HeadsCall.
-func (n *Notary) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+func (n *Cosigner) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var q headsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
@@ -67,9 +67,9 @@ func (n *Notary) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) (a
 }
 
 // stateFor changes with all that is news to an asker. Each new head has it made for everybody who waits, so it is cheap.
-func (n *Notary) stateFor(asker string, mine bool) string {
+func (n *Cosigner) stateFor(asker string, mine bool) string {
 	state := sha256.New()
-	for _, b := range n.shelfOf(asker) {
+	for _, b := range n.sealedLogsOf(asker) {
 		fmt.Fprint(state, b.state().head.Text)
 	}
 	if !mine {
@@ -86,7 +86,7 @@ func (n *Notary) stateFor(asker string, mine bool) string {
 }
 
 // stuck says why this member's heads may lack what its files have; "": they don't. mu is held.
-func (n *Notary) stuck() (why string) {
+func (n *Cosigner) stuck() (why string) {
 	for _, o := range n.feeds {
 		switch f := n.own[o.kind]; {
 		case f.err != nil:
@@ -98,8 +98,8 @@ func (n *Notary) stuck() (why string) {
 	return why
 }
 
-func (n *Notary) heads(asker string, all bool) *headsAnswer {
-	a, own := &headsAnswer{Key: n.key.String()}, map[*book]bool{}
+func (n *Cosigner) heads(asker string, all bool) *headsAnswer {
+	a, own := &headsAnswer{Key: n.key.String()}, map[*sealedLog]bool{}
 	n.mu.Lock()
 	a.Counts, a.Stuck = n.counts, n.stuck() // before the heads, which have the sums of those that are gone
 	for _, o := range n.feeds {
@@ -111,7 +111,7 @@ func (n *Notary) heads(asker string, all bool) *headsAnswer {
 	if all {
 		asker = ""
 	}
-	for _, b := range n.shelfOf(asker) {
+	for _, b := range n.sealedLogsOf(asker) {
 		if !own[b] {
 			a.Copies = append(a.Copies, b.signed(b.state().head))
 		}
@@ -132,7 +132,7 @@ type recordsAnswer struct {
 }
 
 // AnswerRecords answers RecordsCall.
-func (n *Notary) AnswerRecords(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
+func (n *Cosigner) AnswerRecords(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q recordsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)

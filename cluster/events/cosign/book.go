@@ -35,10 +35,10 @@ const (
 // errDamaged says that the files of a copy are not what was written.
 var errDamaged = errors.New("the copy is not what was signed")
 
-// book is this member's copy of one sealed log, which may be its own: a directory with the records, the newest head, and earlier heads.
+// sealedLog is this member's copy of one sealed log, which may be its own: a directory with the records, the newest head, and earlier heads.
 //
 // Records are durable before the head that covers them, and that before anybody is shown it. Records behind the head don't count.
-type book struct {
+type sealedLog struct {
 	name seal.Name
 	key  seal.Key
 	dir  string
@@ -46,7 +46,7 @@ type book struct {
 	turn      chan struct{} // holds one token while the book grows
 	discarded bool          // another book has its directory now; guarded by turn
 
-	// The head that was kept last, and when. They belong to the notary's own goroutine.
+	// The head that was kept last, and when. They belong to the cosigner's own goroutine.
 	keptSize int64
 	keptAt   time.Time
 
@@ -113,7 +113,7 @@ type signed struct {
 
 // open checks the owner's signature, and no other. Where find has a book with the same head, that was checked before: members show each other
 // all their heads whenever one is new, and checking them each time would be a quarter of what a busy daemon does.
-func (s signed) open(find func(seal.Name) *book) (seal.Key, seal.Head, error) {
+func (s signed) open(find func(seal.Name) *sealedLog) (seal.Key, seal.Head, error) {
 	key, err := seal.ParseKey(s.Key)
 	if err != nil {
 		return key, seal.Head{}, err
@@ -126,7 +126,7 @@ func (s signed) open(find func(seal.Name) *book) (seal.Key, seal.Head, error) {
 }
 
 // endsAt says whether there is a book, and its newest head is that one, with the same signature by the same owner.
-func (b *book) endsAt(key seal.Key, h seal.Head) bool {
+func (b *sealedLog) endsAt(key seal.Key, h seal.Head) bool {
 	if b == nil || b.key != key {
 		return false
 	}
@@ -134,14 +134,14 @@ func (b *book) endsAt(key seal.Key, h seal.Head) bool {
 	return newest.Text == h.Text && newest.Sigs[0] == h.Sigs[0]
 }
 
-func (b *book) signed(h seal.Head) signed { return signed{b.key.String(), string(h.Bytes())} }
+func (b *sealedLog) signed(h seal.Head) signed { return signed{b.key.String(), string(h.Bytes())} }
 
-func newBook(parent string, name seal.Name, key seal.Key) *book {
-	return &book{name: name, key: key, dir: filepath.Join(parent, name.Dir()), turn: make(chan struct{}, 1)}
+func newBook(parent string, name seal.Name, key seal.Key) *sealedLog {
+	return &sealedLog{name: name, key: key, dir: filepath.Join(parent, name.Dir()), turn: make(chan struct{}, 1)}
 }
 
 // loadBook reads all records of a directory, and compares them with its head. fs.ErrNotExist: it has not come as far as a head.
-func loadBook(ctx context.Context, dir string) (*book, error) {
+func loadBook(ctx context.Context, dir string) (*sealedLog, error) {
 	text, err := os.ReadFile(filepath.Join(dir, headFile))
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func loadBook(ctx context.Context, dir string) (*book, error) {
 	if err := json.Unmarshal(text, &stored); err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	key, head, err := stored.open(func(seal.Name) *book { return nil })
+	key, head, err := stored.open(func(seal.Name) *sealedLog { return nil })
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
@@ -183,13 +183,13 @@ func loadBook(ctx context.Context, dir string) (*book, error) {
 	return b, nil
 }
 
-func (b *book) state() *state {
+func (b *sealedLog) state() *state {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.now
 }
 
-func (b *book) publish(s *state, head seal.Head) {
+func (b *sealedLog) publish(s *state, head seal.Head) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s.head = head; head.IsCosigned() {
@@ -201,7 +201,7 @@ func (b *book) publish(s *state, head seal.Head) {
 }
 
 // cosigned takes in the checked cosignatures of a head that the book has. They reach the disk with keep: their signers show them again.
-func (b *book) cosigned(h seal.Head) {
+func (b *sealedLog) cosigned(h seal.Head) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := *b.now
@@ -218,7 +218,7 @@ func (b *book) cosigned(h seal.Head) {
 }
 
 // read yields the records between two offsets.
-func (b *book) read(from, to int64) iter.Seq2[[]byte, error] {
+func (b *sealedLog) read(from, to int64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		f, err := os.Open(filepath.Join(b.dir, seal.RecordsFile))
 		if err != nil {
@@ -244,7 +244,7 @@ func damageOr(err error) error {
 }
 
 // records yields those of a state from one on, counted from 0.
-func (b *book) records(s *state, from int64) iter.Seq2[[]byte, error] {
+func (b *sealedLog) records(s *state, from int64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if from >= s.size() {
 			return
@@ -263,7 +263,7 @@ func (b *book) records(s *state, from int64) iter.Seq2[[]byte, error] {
 }
 
 // check reads all records, and compares them with the head.
-func (b *book) check(ctx context.Context) error {
+func (b *sealedLog) check(ctx context.Context) error {
 	s := b.state()
 	var t seal.Tree
 	for record, err := range b.read(0, s.end.offset) {
@@ -279,7 +279,7 @@ func (b *book) check(ctx context.Context) error {
 }
 
 // has says whether a state begins with the records of a point.
-func (b *book) has(s *state, p seal.Point) (bool, error) {
+func (b *sealedLog) has(s *state, p seal.Point) (bool, error) {
 	if p.Size >= s.size() {
 		return s != nil && p == s.head.Point, nil
 	}
@@ -314,7 +314,7 @@ func take(ctx context.Context, turn chan struct{}) (done func(), err error) {
 }
 
 // grow appends the records that fill adds, all of them or none, under the head that sign gives for them. was is nil for a new book.
-func (b *book) grow(ctx context.Context, fill func(was *state, add func(record []byte) error) error, sign func(*seal.Tree) (seal.Head, error)) error {
+func (b *sealedLog) grow(ctx context.Context, fill func(was *state, add func(record []byte) error) error, sign func(*seal.Tree) (seal.Head, error)) error {
 	done, err := take(ctx, b.turn)
 	if err != nil {
 		return err
@@ -324,7 +324,7 @@ func (b *book) grow(ctx context.Context, fill func(was *state, add func(record [
 		return fmt.Errorf("the copy of %s was put aside just now", b.name.Dir())
 	}
 	was := b.state()
-	w := &writer{book: b, fresh: was == nil, s: was.next()}
+	w := &writer{sealedLog: b, fresh: was == nil, s: was.next()}
 	w.begin = w.s.end.offset
 	err = fill(was, w.add)
 	if err == nil && was != nil && w.f == nil {
@@ -350,7 +350,7 @@ func (b *book) grow(ctx context.Context, fill func(was *state, add func(record [
 
 // writer appends to the records of a book. It opens the file for the first one.
 type writer struct {
-	*book
+	*sealedLog
 	fresh  bool
 	s      *state
 	begin  int64
@@ -439,7 +439,7 @@ func (w *writer) close(err error) error {
 }
 
 // keep adds a head to those that stay for good.
-func (b *book) keep(h seal.Head) error {
+func (b *sealedLog) keep(h seal.Head) error {
 	f, err := os.OpenFile(filepath.Join(b.dir, seal.HeadsFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return damageOr(err)
@@ -449,7 +449,7 @@ func (b *book) keep(h seal.Head) error {
 }
 
 // kept are the heads that keep has written, without what a crash has left of one. Nobody has checked their signatures.
-func (b *book) kept() ([]seal.Head, error) {
+func (b *sealedLog) kept() ([]seal.Head, error) {
 	text, err := os.ReadFile(filepath.Join(b.dir, seal.HeadsFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

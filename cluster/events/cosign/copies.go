@@ -8,11 +8,11 @@ import (
 )
 
 // Copies returns all sealed logs of a kind that this member holds, its own included. It touches no file.
-func (n *Notary) Copies(kind seal.Kind) (all []seal.Copy) {
+func (n *Cosigner) Copies(kind seal.Kind) (all []seal.Copy) {
 	if !n.isOpen() {
 		return nil
 	}
-	for _, b := range n.shelf() {
+	for _, b := range n.sealedLogs() {
 		if b.name.Kind != kind {
 			continue
 		}
@@ -24,18 +24,18 @@ func (n *Notary) Copies(kind seal.Kind) (all []seal.Copy) {
 }
 
 // Caveats explains why Copies may be incomplete.
-func (n *Notary) Caveats() []string {
+func (n *Cosigner) Caveats() []string {
 	const effect = ", so records of replaced or restored machines may be missing: "
 	switch {
 	case !n.isOpen():
 		return []string{n.Member + " has not opened its sealed logs yet" + effect + "try again, or ask another member"}
-	case !n.keepers()(n.Member):
-		return []string{n.Member + " keeps no copies of other members' logs" + effect + "ask one of " + strings.Join(n.Keepers(), ", ")}
+	case !n.overseers()(n.Member):
+		return []string{n.Member + " keeps no copies of other members' logs" + effect + "ask one of " + strings.Join(n.Overseers(), ", ")}
 	}
 	return nil
 }
 
-func (n *Notary) isOpen() bool {
+func (n *Cosigner) isOpen() bool {
 	select {
 	case <-n.opened:
 		return true

@@ -5,7 +5,7 @@
 // against the head, makes them durable, and cosigns. The owner finds the cosignature in the answer to its own question. Logs of members that are gone
 // spread in the same way, so they outlast all machines that have seen them first.
 //
-// Invariants. Nobody waits for a notary: it only reads what others have made durable, and needs no majority. A head leaves only after its records are
+// Invariants. Nobody waits for a cosigner: it only reads what others have made durable, and needs no majority. A head leaves only after its records are
 // durable, so no crash makes a member contradict itself. A copy only grows. Troubles and Status touch no file.
 package cosign
 
@@ -31,7 +31,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Pace are the times of a notary.
+// Pace are the times of a cosigner.
 type Pace struct {
 	Look    time.Duration // between two looks at this member's files
 	Compare time.Duration // between two comparisons of them with all that is sealed, at least
@@ -55,8 +55,8 @@ type Other struct {
 	Alive bool
 }
 
-// Parts are what a Notary gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Cluster, Member string
 	Dir             string // of the sealed logs
 	KeyDir          string
@@ -72,14 +72,14 @@ type Parts struct {
 	// Outside is a witness outside the cluster; nil: there is none.
 	Outside *Outside
 	Others  func() []Other
-	// Keepers are the members that keep copies of all logs. It is nil, or returns nil, where all do.
-	Keepers func() []string
-	Ask     func(ctx context.Context, member, what string, in, out any) error
+	// Overseers are the members that keep copies of all logs. It is nil, or returns nil, where all do.
+	Overseers func() []string
+	Ask       func(ctx context.Context, member, what string, in, out any) error
 }
 
-// Notary is that of one member.
-type Notary struct {
-	Parts
+// Cosigner is that of one member.
+type Cosigner struct {
+	Deps
 	feeds   []*own
 	key     *seal.Signer  // set before opened is closed
 	opened  chan struct{} // closed once key, books and memory are read
@@ -87,7 +87,7 @@ type Notary struct {
 	writing chan struct{} // one token, for the file of memory
 
 	mu      sync.Mutex // never held while waiting for a disk or a member
-	books   map[seal.Name]*book
+	books   map[seal.Name]*sealedLog
 	own     map[seal.Kind]*feeding
 	counts  []seal.Count // this member's
 	memory  memory
@@ -103,15 +103,15 @@ type Notary struct {
 // readersMax is how many answers read files at once.
 const readersMax = 4
 
-// New makes a notary that has not touched a file yet.
-func New(p Parts) *Notary {
-	return &Notary{
-		Parts: p, opened: make(chan struct{}), reading: make(chan struct{}, readersMax), writing: make(chan struct{}, 1),
+// New makes a cosigner that has not touched a file yet.
+func New(p Deps) *Cosigner {
+	return &Cosigner{
+		Deps: p, opened: make(chan struct{}), reading: make(chan struct{}, readersMax), writing: make(chan struct{}, 1),
 		feeds: []*own{
 			{kind: seal.Events, source: eventSource{p.EventLog, p.History}, turn: make(chan struct{}, 1)},
 			{kind: seal.Reports, source: &reportSource{dir: p.Reports, months: p.Months}, turn: make(chan struct{}, 1)},
 		},
-		books: map[seal.Name]*book{}, own: map[seal.Kind]*feeding{seal.Events: {}, seal.Reports: {}},
+		books: map[seal.Name]*sealedLog{}, own: map[seal.Kind]*feeding{seal.Events: {}, seal.Reports: {}},
 		watches: map[string]*watch{}, woken: make(chan struct{}), failing: map[string]*failure{},
 	}
 }
@@ -123,7 +123,7 @@ const (
 )
 
 // Run seals and exchanges logs until ctx ends.
-func (n *Notary) Run(ctx context.Context) {
+func (n *Cosigner) Run(ctx context.Context) {
 	for n.tell("open", n.open(ctx)) != nil {
 		if !throttle.Sleep(ctx, retryRest*n.Pace.Look) {
 			return
@@ -156,7 +156,7 @@ func (n *Notary) Run(ctx context.Context) {
 	}
 }
 
-func (n *Notary) open(ctx context.Context) (err error) {
+func (n *Cosigner) open(ctx context.Context) (err error) {
 	if n.key, err = OpenKey(n.KeyDir, n.Cluster, n.Member); err != nil {
 		return err
 	}
@@ -193,8 +193,8 @@ func (n *Notary) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// ready waits until the notary has read its files. With large logs that takes some seconds after the daemon's start.
-func (n *Notary) ready(ctx context.Context) error {
+// ready waits until the cosigner has read its files. With large logs that takes some seconds after the daemon's start.
+func (n *Cosigner) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait)
 	defer cancel()
 	select {
@@ -206,7 +206,7 @@ func (n *Notary) ready(ctx context.Context) error {
 }
 
 // book is the one of a name, which may have no head yet.
-func (n *Notary) book(name seal.Name, key seal.Key) *book {
+func (n *Cosigner) book(name seal.Name, key seal.Key) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.books[name] == nil {
@@ -216,7 +216,7 @@ func (n *Notary) book(name seal.Name, key seal.Key) *book {
 }
 
 // find is the book of a name; nil: there is none with a head.
-func (n *Notary) find(name seal.Name) *book {
+func (n *Cosigner) find(name seal.Name) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if b := n.books[name]; b != nil && b.state() != nil {
@@ -225,17 +225,17 @@ func (n *Notary) find(name seal.Name) *book {
 	return nil
 }
 
-func (n *Notary) holds(b *book) bool {
+func (n *Cosigner) holds(b *sealedLog) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.books[b.name] == b
 }
 
-// shelf are all books with a head, in the order of their names.
-func (n *Notary) shelf() []*book { return n.shelfOf("") }
+// sealedLogs are all books with a head, in the order of their names.
+func (n *Cosigner) sealedLogs() []*sealedLog { return n.sealedLogsOf("") }
 
-// shelfOf are those of one member; "": of all.
-func (n *Notary) shelfOf(member string) (all []*book) {
+// sealedLogsOf are those of one member; "": of all.
+func (n *Cosigner) sealedLogsOf(member string) (all []*sealedLog) {
 	n.mu.Lock()
 	for _, b := range n.books {
 		if (member == "" || b.name.Member == member) && b.state() != nil {
@@ -243,7 +243,7 @@ func (n *Notary) shelfOf(member string) (all []*book) {
 		}
 	}
 	n.mu.Unlock()
-	slices.SortFunc(all, func(a, b *book) int {
+	slices.SortFunc(all, func(a, b *sealedLog) int {
 		x, y := a.name, b.name
 		return cmp.Or(cmp.Compare(x.Member, y.Member), cmp.Compare(x.Key, y.Key), cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Number, y.Number))
 	})
@@ -253,7 +253,7 @@ func (n *Notary) shelfOf(member string) (all []*book) {
 // asidePrefix begins the name of a directory that Pollux does not read any more. Somebody may want to look into it.
 const asidePrefix = "aside-"
 
-func (n *Notary) putAside(dir string, why error) error {
+func (n *Cosigner) putAside(dir string, why error) error {
 	to, err := durable.Unused(func(i int) string {
 		return filepath.Join(n.Dir, fmt.Sprintf("%s%d.%s", asidePrefix, i, filepath.Base(dir)))
 	})
@@ -268,7 +268,7 @@ func (n *Notary) putAside(dir string, why error) error {
 }
 
 // discardIf forgets a book if an error says that its files are damaged. It is made again from this member's files, or from the others' copies.
-func (n *Notary) discardIf(err error, b *book) {
+func (n *Cosigner) discardIf(err error, b *sealedLog) {
 	if !errors.Is(err, errDamaged) {
 		return
 	}
@@ -287,15 +287,15 @@ func (n *Notary) discardIf(err error, b *book) {
 }
 
 // scrub reads all books again. One that is damaged is fetched anew while others still have it.
-func (n *Notary) scrub(ctx context.Context) {
-	for _, b := range n.shelf() {
+func (n *Cosigner) scrub(ctx context.Context) {
+	for _, b := range n.sealedLogs() {
 		n.discardIf(b.check(ctx), b)
 	}
 }
 
 // keepHeads keeps the first cosigned head of each log, and later ones from time to time. They show since when its records are fixed.
-func (n *Notary) keepHeads() error {
-	for _, b := range n.shelf() {
+func (n *Cosigner) keepHeads() error {
+	for _, b := range n.sealedLogs() {
 		h := b.state().seen
 		if !h.IsCosigned() || h.Size == b.keptSize || time.Since(b.keptAt) < n.Pace.Keep {
 			continue
@@ -310,13 +310,13 @@ func (n *Notary) keepHeads() error {
 }
 
 // wakeAll has waiting answers look again; mu is held.
-func (n *Notary) wakeAll() {
+func (n *Cosigner) wakeAll() {
 	close(n.woken)
 	n.woken = make(chan struct{})
 }
 
 // await waits until something holds that changes with heads. It reports false if ctx ends before.
-func (n *Notary) await(ctx context.Context, holds func() bool) bool {
+func (n *Cosigner) await(ctx context.Context, holds func() bool) bool {
 	for {
 		n.mu.Lock()
 		woken := n.woken

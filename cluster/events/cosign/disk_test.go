@@ -21,21 +21,21 @@ import (
 	"github.com/pollux-ha/pollux/tests/crash/shim"
 )
 
-// alone opens a notary that does nothing by itself.
-func alone(dir string) (*Notary, error) {
+// alone opens a cosigner that does nothing by itself.
+func alone(dir string) (*Cosigner, error) {
 	log := filepath.Join(dir, "events.jsonl")
 	events, err := audit.Open(log, "a")
 	if err != nil {
 		return nil, err
 	}
-	n := New(Parts{
+	n := New(Deps{
 		Cluster: "c1", Member: "a", Dir: filepath.Join(dir, "sealed"), KeyDir: dir, Log: zap.NewNop(), Pace: Usual,
 		EventLog: log, Events: events, History: audit.OpenHistory(log), Reports: filepath.Join(dir, "chronicle"), Months: 14,
 	})
 	return n, n.open(context.Background())
 }
 
-func (n *Notary) feedAll() error {
+func (n *Cosigner) feedAll() error {
 	return errors.Join(n.feed(context.Background(), n.feeds[0], false), n.feed(context.Background(), n.feeds[1], false))
 }
 
@@ -53,7 +53,7 @@ func TestHeadsSurviveEveryCrash(t *testing.T) {
 		for i := 0; i < 2 && err == nil; i++ {
 			_, err = f.WriteString("{}\n") // which its writer does not sync at once
 			err = errors.Join(err, n.Events.Append(context.Background(), audit.Event{Kind: audit.Fault}), n.feedAll())
-			for _, b := range n.shelf() {
+			for _, b := range n.sealedLogs() {
 				note(b.state().head.Point.String())
 			}
 		}
@@ -78,7 +78,7 @@ func TestHeadsSurviveEveryCrash(t *testing.T) {
 	})
 }
 
-// A member's disk is full, and then it hangs. The others go on, nothing that the daemon asks of its notary waits, and all is made up for afterwards.
+// A member's disk is full, and then it hangs. The others go on, nothing that the daemon asks of its cosigner waits, and all is made up for afterwards.
 func TestADiskIsFullOrHangs(t *testing.T) {
 	t.Parallel()
 	disk, dir := shim.Mount(t)

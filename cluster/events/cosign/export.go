@@ -24,8 +24,8 @@ const (
 	confirmedMax = 250
 )
 
-// wish is that for an archive.
-type wish struct {
+// exportOptions is that for an archive.
+type exportOptions struct {
 	ID       string `json:"id"`
 	For      string `json:"for"`
 	Operator string `json:"operator"`
@@ -33,8 +33,8 @@ type wish struct {
 
 // Export gathers an archive of all logs. First each member that is there records the auditor's words, and the heads that it holds. So nobody can
 // hand out an earlier state, and this member can leave nothing out.
-func (n *Notary) Export(ctx context.Context, words, operator string) (*archive.Contents, error) {
-	w := wish{ID: rand.Text(), For: words, Operator: operator}
+func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive.Contents, error) {
+	w := exportOptions{ID: rand.Text(), For: words, Operator: operator}
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (n *Notary) Export(ctx context.Context, words, operator string) (*archive.C
 		}
 	})
 	c := &archive.Contents{ID: w.ID, Signer: n.key, Keys: n.cosigners()}
-	for _, b := range n.shelf() {
+	for _, b := range n.sealedLogs() {
 		l, err := n.pack(ctx, b, c.Keys)
 		if err != nil {
 			return nil, fmt.Errorf("read the heads of %s: %w", b.name.Dir(), err)
@@ -77,7 +77,7 @@ func (n *Notary) Export(ctx context.Context, words, operator string) (*archive.C
 }
 
 // withEach does something for all other members that are there, at once.
-func (n *Notary) withEach(do func(member string)) {
+func (n *Cosigner) withEach(do func(member string)) {
 	var all sync.WaitGroup
 	for _, o := range n.Others() {
 		if o.Alive {
@@ -88,7 +88,7 @@ func (n *Notary) withEach(do func(member string)) {
 }
 
 // awaitCosigned waits a while until somebody has cosigned all that this member has sealed by now.
-func (n *Notary) awaitCosigned(ctx context.Context) {
+func (n *Cosigner) awaitCosigned(ctx context.Context) {
 	if !slices.ContainsFunc(n.Others(), func(o Other) bool { return o.Alive }) {
 		return
 	}
@@ -105,7 +105,7 @@ func (n *Notary) awaitCosigned(ctx context.Context) {
 	}
 }
 
-func (n *Notary) pack(ctx context.Context, b *book, keys []seal.Key) (archive.Log, error) {
+func (n *Cosigner) pack(ctx context.Context, b *sealedLog, keys []seal.Key) (archive.Log, error) {
 	kept, err := b.kept()
 	s := b.state()
 	bySize := map[int64]seal.Head{}
@@ -127,8 +127,8 @@ func (n *Notary) pack(ctx context.Context, b *book, keys []seal.Key) (archive.Lo
 }
 
 // AnswerConfirm answers ConfirmCall.
-func (n *Notary) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) (any, error) {
-	var w wish
+func (n *Cosigner) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+	var w exportOptions
 	if err := json.Unmarshal(body, &w); err != nil {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
@@ -139,7 +139,7 @@ func (n *Notary) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) 
 }
 
 // confirm records a wish for an archive, seals that, and returns all heads.
-func (n *Notary) confirm(ctx context.Context, via string, w wish) (*headsAnswer, error) {
+func (n *Cosigner) confirm(ctx context.Context, via string, w exportOptions) (*headsAnswer, error) {
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (n *Notary) confirm(ctx context.Context, via string, w wish) (*headsAnswer,
 		}
 	}
 	var heads []string
-	all := n.shelf()
+	all := n.sealedLogs()
 	for _, current := range []bool{true, false} {
 		for _, b := range all {
 			if n.isCurrent(b) == current && len(heads) < confirmedMax {

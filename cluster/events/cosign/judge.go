@@ -29,13 +29,13 @@ const (
 )
 
 // found raises an alarm about a log's owner and records why, with heads that he has signed as proof.
-func (n *Notary) found(log seal.Name, what, text string, proof ...seal.Head) {
+func (n *Cosigner) found(log seal.Name, what, text string, proof ...seal.Head) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.foundLocked(log, what, text, proof...)
 }
 
-func (n *Notary) foundLocked(log seal.Name, what, text string, proof ...seal.Head) {
+func (n *Cosigner) foundLocked(log seal.Name, what, text string, proof ...seal.Head) {
 	id := log.Dir() + " " + what
 	if slices.ContainsFunc(n.memory.Findings, func(f Finding) bool { return f.ID == id }) {
 		return
@@ -52,14 +52,14 @@ func (n *Notary) foundLocked(log seal.Name, what, text string, proof ...seal.Hea
 	n.noteLocked(seal.Rewritten, detail)
 }
 
-func (n *Notary) foundOther(b *book, shown seal.Head) {
+func (n *Cosigner) foundOther(b *sealedLog, shown seal.Head) {
 	if s := b.state(); s != nil {
 		n.found(b.name, otherRecords, fmt.Sprintf("%s has signed other records of %s than the %d that %s holds", b.name.Member, b.name.Dir(), s.size(), n.Member), s.head, shown)
 	}
 }
 
 // goesOn notes which log a member writes. It reports false if that is one which the member had given up.
-func (n *Notary) goesOn(log seal.Name) bool {
+func (n *Cosigner) goesOn(log seal.Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	m := n.memory.Members[log.Member]
@@ -90,7 +90,7 @@ func (n *Notary) goesOn(log seal.Name) bool {
 const sumBefore = 1 << 20
 
 // judgeCounts sees to it that each event that a member had counted is still counted, or is summed up in a record of its log.
-func (n *Notary) judgeCounts(ctx context.Context, b *book, shown []seal.Count) error {
+func (n *Cosigner) judgeCounts(ctx context.Context, b *sealedLog, shown []seal.Count) error {
 	n.mu.Lock()
 	m := n.memory.Members[b.name.Member]
 	before := m.Counts
@@ -156,7 +156,7 @@ type Accepted struct {
 }
 
 // Accept ends the alarms about what a member has done to its logs so far, at all members that are there. The records stay.
-func (n *Notary) Accept(ctx context.Context, member, reason, operator string) (all Accepted, err error) {
+func (n *Cosigner) Accept(ctx context.Context, member, reason, operator string) (all Accepted, err error) {
 	a := acceptance{member, reason, operator}
 	if all.Findings, err = n.accept(ctx, n.Member, a); err != nil {
 		return all, err
@@ -172,7 +172,7 @@ func (n *Notary) Accept(ctx context.Context, member, reason, operator string) (a
 }
 
 // AnswerAccept answers AcceptCall.
-func (n *Notary) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+func (n *Cosigner) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var a acceptance
 	if err := json.Unmarshal(body, &a); err != nil {
 		return nil, fmt.Errorf("invalid request: %w", err)
@@ -181,7 +181,7 @@ func (n *Notary) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (
 }
 
 // WouldAccept is the dry run of Accept. It counts only this member's findings.
-func (n *Notary) WouldAccept(ctx context.Context, member string) (all Accepted, err error) {
+func (n *Cosigner) WouldAccept(ctx context.Context, member string) (all Accepted, err error) {
 	open, err := n.unaccepted(ctx, n.Member, member)
 	if all.Findings = len(open); err == nil && n.hasWithheld(ctx, member) {
 		all.Findings++
@@ -190,7 +190,7 @@ func (n *Notary) WouldAccept(ctx context.Context, member string) (all Accepted, 
 }
 
 // unaccepted lists the findings about a member that an order given at via would accept.
-func (n *Notary) unaccepted(ctx context.Context, via, member string) ([]string, error) {
+func (n *Cosigner) unaccepted(ctx context.Context, via, member string) ([]string, error) {
 	if via == member {
 		return nil, fmt.Errorf("%w: a member can't clear the alarms about its own log: run this command on another one", errdefs.ErrRefused)
 	}
@@ -208,7 +208,7 @@ func (n *Notary) unaccepted(ctx context.Context, via, member string) ([]string, 
 	return open, nil
 }
 
-func (n *Notary) accept(ctx context.Context, via string, a acceptance) (int, error) {
+func (n *Cosigner) accept(ctx context.Context, via string, a acceptance) (int, error) {
 	open, err := n.unaccepted(ctx, via, a.Member)
 	if err != nil {
 		return 0, err
@@ -238,7 +238,7 @@ func (n *Notary) accept(ctx context.Context, via string, a acceptance) (int, err
 
 // hasWithheld reports whether this member has recorded that another one withheld its heads, and nobody has explained that since. The alarm ends by
 // itself, but the note stays in every archive.
-func (n *Notary) hasWithheld(ctx context.Context, member string) bool {
+func (n *Cosigner) hasWithheld(ctx context.Context, member string) bool {
 	last := audit.Query{Filter: audit.Filter{Kinds: []audit.Kind{audit.LogSeal}}, Newest: 1, Keep: func(e audit.Event) bool {
 		return e.Detail["what"] == seal.Withheld && e.Detail["member"] == member || e.Detail["what"] == seal.Accepted && e.Detail["name"] == member
 	}}
@@ -251,7 +251,7 @@ func (n *Notary) hasWithheld(ctx context.Context, member string) bool {
 }
 
 // ordered is the event of what an operator has asked for at a member. Of another member's operator there is only that member's word.
-func (n *Notary) ordered(ctx context.Context, kind audit.Kind, via, operator string, detail map[string]any) audit.Event {
+func (n *Cosigner) ordered(ctx context.Context, kind audit.Kind, via, operator string, detail map[string]any) audit.Event {
 	origin.Of(ctx).Tell(detail)
 	if via != n.Member {
 		detail["member"], detail["operator"], operator = via, textfmt.Short(operator, TextMax), auth.MemberPrefix+via

@@ -28,12 +28,12 @@ const limit = 4 * time.Minute
 
 var brisk = Pace{Look: 10 * time.Millisecond, Compare: 10 * time.Millisecond, Wait: 20 * time.Second, Spread: 0, Keep: time.Hour, Silence: time.Hour, Alone: 2 * time.Hour}
 
-// cluster is notaries with real files, whose questions go through memory.
+// cluster is cosigners with real files, whose questions go through memory.
 type cluster struct {
 	t    testing.TB
 	pace Pace
-	// keepers keep copies of all logs; nil: all do.
-	keepers []string
+	// overseers keep copies of all logs; nil: all do.
+	overseers []string
 
 	mu       sync.Mutex
 	machines map[string]*machine
@@ -51,7 +51,7 @@ type machine struct {
 	outside *Outside
 
 	// Those of a machine that runs; guarded by the cluster's mu.
-	*Notary
+	*Cosigner
 	ctx  context.Context
 	stop func()
 }
@@ -96,7 +96,7 @@ func (m *machine) start() *machine {
 	c := m.c
 	m.must(os.MkdirAll(m.path("pki"), 0o700))
 	events := audit.OpenPatient(m.log(), m.name, m.limits)
-	n := New(Parts{
+	n := New(Deps{
 		Cluster: "c1", Member: m.name, Dir: m.path("sealed"), KeyDir: m.path("pki"), Log: zap.NewNop(), Pace: c.pace,
 		EventLog: m.log(), Events: events, History: audit.OpenHistory(m.log()), Reports: m.path("chronicle"), Months: 3, Outside: m.outside,
 		Others: func() (all []Other) {
@@ -109,12 +109,12 @@ func (m *machine) start() *machine {
 			}
 			return all
 		},
-		Ask: m.ask, Keepers: func() []string { return c.keepers },
+		Ask: m.ask, Overseers: func() []string { return c.overseers },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	c.mu.Lock()
-	m.Notary, m.ctx = n, ctx
+	m.Cosigner, m.ctx = n, ctx
 	m.stop = sync.OnceFunc(func() {
 		cancel()
 		work.Wait()
@@ -133,7 +133,7 @@ func (m *machine) ask(ctx context.Context, member, what string, in, out any) err
 		m.c.mu.Unlock()
 		return errors.New("no way there")
 	}
-	n, alive := to.Notary, to.ctx
+	n, alive := to.Cosigner, to.ctx
 	m.c.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -154,7 +154,7 @@ func (m *machine) ask(ctx context.Context, member, what string, in, out any) err
 
 func (m *machine) peer() pki.Peer { return pki.Peer{Name: m.name, Serial: m.serial, Renews: m.renews} }
 
-func (n *Notary) handlers() map[string]func(context.Context, pki.Peer, []byte) (any, error) {
+func (n *Cosigner) handlers() map[string]func(context.Context, pki.Peer, []byte) (any, error) {
 	return map[string]func(context.Context, pki.Peer, []byte) (any, error){
 		HeadsCall: n.AnswerHeads, RecordsCall: n.AnswerRecords, ConfirmCall: n.AnswerConfirm, AcceptCall: n.AnswerAccept,
 	}
@@ -337,7 +337,7 @@ func (m *machine) proven(keys []seal.Key) (*archive.Report, string) {
 
 // Heads are the points of all logs that it holds.
 func (m *machine) Heads() (all []seal.Point) {
-	for _, b := range m.shelf() {
+	for _, b := range m.sealedLogs() {
 		all = append(all, b.state().head.Point)
 	}
 	return all

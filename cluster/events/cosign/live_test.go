@@ -41,12 +41,12 @@ func (m *machine) readers() *observer.Availability {
 		body, _ = json.Marshal(answer)
 		return json.Unmarshal(body, out)
 	}
-	return observer.New(observer.Parts{
+	return observer.New(observer.Deps{
 		Host: m.name, Dir: m.path("chronicle"), Ask: ask, Now: time.Now, Boot: func() time.Duration { return 0 },
 		Others:      func() []string { return present },
 		AskOverseer: func(context.Context, string, any, any) bool { return false },
 		Copies:      func() []seal.Copy { return m.Copies(seal.Reports) },
-		Logs: history.New(history.Parts{
+		Logs: history.New(history.Deps{
 			Self: m.name, Own: m.History, Ask: ask,
 			Others: func() []history.Member { return members },
 			Copies: func() []seal.Copy { return m.Copies(seal.Events) },

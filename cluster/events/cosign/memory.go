@@ -64,7 +64,7 @@ func bounded[T any](list []T, more T) []T {
 	return append(list[max(0, len(list)+1-listMax):], more)
 }
 
-func (n *Notary) load() error {
+func (n *Cosigner) load() error {
 	path := filepath.Join(n.Dir, memoryFile)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +101,7 @@ func (m *memory) parse() bool {
 	return m.Members != nil
 }
 
-func (n *Notary) save(ctx context.Context) error {
+func (n *Cosigner) save(ctx context.Context) error {
 	done, err := take(ctx, n.writing)
 	if err != nil {
 		return err
@@ -127,13 +127,13 @@ func (n *Notary) save(ctx context.Context) error {
 }
 
 // note has a log-seal event written as soon as that is possible. It does not block.
-func (n *Notary) note(what string, detail map[string]any) {
+func (n *Cosigner) note(what string, detail map[string]any) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.noteLocked(what, detail)
 }
 
-func (n *Notary) noteLocked(what string, detail map[string]any) {
+func (n *Cosigner) noteLocked(what string, detail map[string]any) {
 	detail["what"] = what
 	if len(n.memory.Unwritten) == listMax {
 		n.Log.Error("the event log can't be written; an event is lost", zap.Any("detail", detail))
@@ -143,7 +143,7 @@ func (n *Notary) noteLocked(what string, detail map[string]any) {
 }
 
 // record writes what was noted.
-func (n *Notary) record(ctx context.Context) error {
+func (n *Cosigner) record(ctx context.Context) error {
 	done, err := take(ctx, n.writing)
 	if err != nil {
 		return err
@@ -166,7 +166,7 @@ func (n *Notary) record(ctx context.Context) error {
 }
 
 // meet notes the key that a member shows, and the serial number of the certificate with which it joined. A machine that replaces it has another of both.
-func (n *Notary) meet(key seal.Key, serial string) {
+func (n *Cosigner) meet(key seal.Key, serial string) {
 	name, text := key.Member(), key.String()
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -195,7 +195,7 @@ func (n *Notary) meet(key seal.Key, serial string) {
 	}
 }
 
-func (n *Notary) hasMet(name string, key seal.Key) bool {
+func (n *Cosigner) hasMet(name string, key seal.Key) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	m := n.memory.Members[name]
@@ -203,7 +203,7 @@ func (n *Notary) hasMet(name string, key seal.Key) bool {
 }
 
 // cosigners are the keys whose cosignatures count here.
-func (n *Notary) cosigners() []seal.Key {
+func (n *Cosigner) cosigners() []seal.Key {
 	keys := []seal.Key{n.key.Key}
 	if n.Outside != nil {
 		keys = append(keys, n.Outside.Key)
@@ -217,7 +217,7 @@ func (n *Notary) cosigners() []seal.Key {
 }
 
 // isComing says whether a member that is watched writes a log.
-func (n *Notary) isComing(log seal.Name) bool {
+func (n *Cosigner) isComing(log seal.Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.watches[log.Member]

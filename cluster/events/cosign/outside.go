@@ -28,11 +28,11 @@ type Outside struct {
 const witnessAnswerMax = 16 << 10
 
 // showOutside has the witness cosign all logs that are written, also those of other members: so no member can keep its own log from it.
-func (n *Notary) showOutside(ctx context.Context) {
+func (n *Cosigner) showOutside(ctx context.Context) {
 	shown := map[seal.Name]int64{}
 	for rest := n.Pace.Keep / 120; throttle.Sleep(ctx, rest); {
 		var errs []error
-		for _, b := range n.shelf() {
+		for _, b := range n.sealedLogs() {
 			if s := b.state(); n.isCurrent(b) && s.size() > shown[b.name] {
 				size, err := n.witness(ctx, b, s, shown[b.name])
 				if err != nil {
@@ -52,7 +52,7 @@ func (n *Notary) showOutside(ctx context.Context) {
 }
 
 // witness has the head of a state cosigned, and keeps that. old is the size that the witness is thought to know; it returns the one that it knows.
-func (n *Notary) witness(ctx context.Context, b *book, s *state, old int64) (int64, error) {
+func (n *Cosigner) witness(ctx context.Context, b *sealedLog, s *state, old int64) (int64, error) {
 	bare, _ := s.head.Cosigners(nil)
 	for range 3 { // other members show it the same log
 		body := fmt.Appendf(nil, "old %d\n", old)

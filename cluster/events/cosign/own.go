@@ -22,14 +22,14 @@ type own struct {
 	source source
 	turn   chan struct{} // holds one token while it is fed, and guards the fields below
 
-	book     *book  // nil: not chosen yet
-	followed string // the stamp of the files when they were read last; "": what is sealed of them has to be found out
-	compared string // the same, when they were compared
+	book     *sealedLog // nil: not chosen yet
+	followed string     // the stamp of the files when they were read last; "": what is sealed of them has to be found out
+	compared string     // the same, when they were compared
 	rested   time.Time
 }
 
 // feed seals what the files have, and begins the next log if they do not continue this one. thorough compares all of them in any case.
-func (n *Notary) feed(ctx context.Context, o *own, thorough bool) error {
+func (n *Cosigner) feed(ctx context.Context, o *own, thorough bool) error {
 	done, err := take(ctx, o.turn)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (n *Notary) feed(ctx context.Context, o *own, thorough bool) error {
 }
 
 // seal has the files read. shown is a head of this member's that another member holds, and that this one did not seem to have.
-func (n *Notary) seal(ctx context.Context, o *own, stamp string, thorough bool, shown *seal.Head) error {
+func (n *Cosigner) seal(ctx context.Context, o *own, stamp string, thorough bool, shown *seal.Head) error {
 	err := errLost
 	if !thorough {
 		err = n.growOwn(ctx, o.book, func(was *state, add func([]byte) error) error { return o.source.follow(ctx, was.last, add) })
@@ -93,18 +93,18 @@ func (n *Notary) seal(ctx context.Context, o *own, stamp string, thorough bool, 
 	return n.beginAnew(ctx, o, shown.Point, "another member holds records that this one has signed and does not have")
 }
 
-func (n *Notary) compare(ctx context.Context, o *own, b *book) error {
+func (n *Cosigner) compare(ctx context.Context, o *own, b *sealedLog) error {
 	return n.growOwn(ctx, b, func(was *state, add func([]byte) error) error {
 		return o.source.compare(ctx, b.records(was, 0), add)
 	})
 }
 
-func (n *Notary) growOwn(ctx context.Context, b *book, fill func(*state, func([]byte) error) error) error {
+func (n *Cosigner) growOwn(ctx context.Context, b *sealedLog, fill func(*state, func([]byte) error) error) error {
 	return b.grow(ctx, fill, func(t *seal.Tree) (seal.Head, error) { return n.key.SignHead(b.name, t), nil })
 }
 
 // beginAnew seals the files as they stand, as the log after the one that ends at a point.
-func (n *Notary) beginAnew(ctx context.Context, o *own, end seal.Point, why string) error {
+func (n *Cosigner) beginAnew(ctx context.Context, o *own, end seal.Point, why string) error {
 	o.book = n.book(end.Log.Next(), n.key.Key)
 	if err := n.compare(ctx, o, o.book); err != nil {
 		return err
@@ -114,9 +114,9 @@ func (n *Notary) beginAnew(ctx context.Context, o *own, end seal.Point, why stri
 }
 
 // newestOwn is the book of this member's key with the highest number, or a first one.
-func (n *Notary) newestOwn(kind seal.Kind) *book {
+func (n *Cosigner) newestOwn(kind seal.Kind) *sealedLog {
 	name := n.key.Log(kind, 1)
-	for _, b := range n.shelf() {
+	for _, b := range n.sealedLogs() {
 		if b.key == n.key.Key && b.name.Kind == kind && b.name.Number > name.Number {
 			name = b.name
 		}
@@ -124,7 +124,7 @@ func (n *Notary) newestOwn(kind seal.Kind) *book {
 	return n.book(name, n.key.Key)
 }
 
-func (n *Notary) counted(ctx context.Context) (all []seal.Count, err error) {
+func (n *Cosigner) counted(ctx context.Context) (all []seal.Count, err error) {
 	sums, err := n.History.Counted(ctx)
 	for _, e := range sums[:min(len(sums), countsMax)] { // new ones come at the end, so none that was told of drops out
 		count, _ := e.Detail["count"].(uint64)
@@ -136,14 +136,14 @@ func (n *Notary) counted(ctx context.Context) (all []seal.Count, err error) {
 
 // feeding is what others may know of one of this member's logs.
 type feeding struct {
-	book  *book     // nil: its files were not read yet
-	at    time.Time // when they were looked at last
-	err   error     // of that
+	book  *sealedLog // nil: its files were not read yet
+	at    time.Time  // when they were looked at last
+	err   error      // of that
 	shown *seal.Head
 }
 
 // fed publishes the outcome of a look at the files. counts is nil if they were not read.
-func (n *Notary) fed(o *own, counts *[]seal.Count, err error) {
+func (n *Cosigner) fed(o *own, counts *[]seal.Count, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f := n.own[o.kind]
@@ -158,7 +158,7 @@ func (n *Notary) fed(o *own, counts *[]seal.Count, err error) {
 	n.wakeAll()
 }
 
-func (n *Notary) takeShown(kind seal.Kind) (h *seal.Head) {
+func (n *Cosigner) takeShown(kind seal.Kind) (h *seal.Head) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h, n.own[kind].shown = n.own[kind].shown, nil
@@ -166,7 +166,7 @@ func (n *Notary) takeShown(kind seal.Kind) (h *seal.Head) {
 }
 
 // show has feed look at a head of this member's key that the present log does not seem to have.
-func (n *Notary) show(h seal.Head) {
+func (n *Cosigner) show(h seal.Head) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if f := n.own[h.Log.Kind]; f.shown == nil || f.shown.Log.Number < h.Log.Number {

@@ -21,7 +21,7 @@ type failure struct {
 }
 
 // tell notes whether something has failed, and returns the error.
-func (n *Notary) tell(what string, err error) error {
+func (n *Cosigner) tell(what string, err error) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err == nil {
@@ -36,7 +36,7 @@ func (n *Notary) tell(what string, err error) error {
 	return err
 }
 
-func (n *Notary) heard(member string) {
+func (n *Cosigner) heard(member string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if w := n.watches[member]; w != nil {
@@ -44,7 +44,7 @@ func (n *Notary) heard(member string) {
 	}
 }
 
-func (n *Notary) unheard(w *watch, why error) {
+func (n *Cosigner) unheard(w *watch, why error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w.why = textfmt.Short(why.Error(), TextMax)
@@ -52,7 +52,7 @@ func (n *Notary) unheard(w *watch, why error) {
 
 // Troubles are the alarms about sealed logs that this member raises. The daemon asks every few seconds, and that is the clock of those which
 // need patience: a daemon that has stood still blames nobody for that time.
-func (n *Notary) Troubles() (all []alarms.Trouble) {
+func (n *Cosigner) Troubles() (all []alarms.Trouble) {
 	add := func(code, subject, format string, a ...any) {
 		all = append(all, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
 	}
@@ -130,13 +130,13 @@ type LogStatus struct {
 	Cosigners []seal.Cosigner
 }
 
-// Status is empty until the notary has read its files.
-func (n *Notary) Status() (all Status) {
+// Status is empty until the cosigner has read its files.
+func (n *Cosigner) Status() (all Status) {
 	if !n.isOpen() {
 		return all
 	}
 	keys := n.cosigners()
-	for _, b := range n.shelf() {
+	for _, b := range n.sealedLogs() {
 		s := b.state()
 		l := LogStatus{Head: s.head.Point, Key: b.key, Bytes: s.end.offset, Current: n.isCurrent(b)}
 		if s.seen.IsCosigned() {
@@ -151,15 +151,15 @@ func (n *Notary) Status() (all Status) {
 	return all
 }
 
-func (n *Notary) isCurrent(b *book) bool {
+func (n *Cosigner) isCurrent(b *sealedLog) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.own[b.name.Kind].book == b || n.memory.Members[b.name.Member].current(b.name.Kind) == b.name
 }
 
 // Cosigned has the newest cosigned head of each log that has records, as a checkpoint.
-func (n *Notary) Cosigned() (all []string) {
-	for _, b := range n.shelf() {
+func (n *Cosigner) Cosigned() (all []string) {
+	for _, b := range n.sealedLogs() {
 		if h := b.state().seen; h.IsCosigned() && h.Size > 0 {
 			all = append(all, string(h.Bytes()))
 		}
@@ -168,7 +168,7 @@ func (n *Notary) Cosigned() (all []string) {
 }
 
 // Unsent notes why heads do not reach somebody outside the cluster; nil: they do, or need not any more. If that lasts it is an alarm.
-func (n *Notary) Unsent(to string, err error) { _ = n.tell(unsent+to, err) }
+func (n *Cosigner) Unsent(to string, err error) { _ = n.tell(unsent+to, err) }
 
 // unsent begins the name of such a failure.
 const unsent = "heads for "

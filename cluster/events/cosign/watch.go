@@ -32,18 +32,18 @@ type watch struct {
 	told   bool // the event log has that
 }
 
-// keepers returns what says whether a member keeps copies of all logs.
-func (n *Notary) keepers() func(member string) bool {
+// overseers returns what says whether a member keeps copies of all logs.
+func (n *Cosigner) overseers() func(member string) bool {
 	var some []string
-	if n.Keepers != nil {
-		some = n.Keepers()
+	if n.Overseers != nil {
+		some = n.Overseers()
 	}
 	return func(member string) bool { return some == nil || slices.Contains(some, member) }
 }
 
 // startWatches has each member watched that is there, and whose logs this one keeps or that keeps this one's.
-func (n *Notary) startWatches(ctx context.Context, work *sync.WaitGroup) {
-	keeps, wanted := n.keepers(), map[string]bool{}
+func (n *Cosigner) startWatches(ctx context.Context, work *sync.WaitGroup) {
+	keeps, wanted := n.overseers(), map[string]bool{}
 	for _, o := range n.Others() {
 		if o.Alive && (keeps(n.Member) || keeps(o.Name)) {
 			wanted[o.Name] = true
@@ -73,11 +73,11 @@ type errOfOther struct{ error }
 
 func (e errOfOther) Unwrap() error { return e.error }
 
-func (n *Notary) watch(ctx context.Context, member string, w *watch) {
+func (n *Cosigner) watch(ctx context.Context, member string, w *watch) {
 	var known string
 	var spread time.Time
 	for rest := n.Pace.Look; throttle.Sleep(ctx, n.Pace.Look/10); {
-		keeps := n.keepers()
+		keeps := n.overseers()
 		all := time.Since(spread) > n.Pace.Spread && keeps(n.Member) && keeps(member)
 		state, err := n.exchange(ctx, member, headsQuestion{Key: n.key.String(), Known: known, All: all, Mine: !keeps(n.Member)})
 		if ctx.Err() != nil {
@@ -106,7 +106,7 @@ func (n *Notary) watch(ctx context.Context, member string, w *watch) {
 	}
 }
 
-func (n *Notary) ask(ctx context.Context, member, what string, in, out any) error {
+func (n *Cosigner) ask(ctx context.Context, member, what string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait+askTime)
 	defer cancel()
 	if err := n.Ask(ctx, member, what, in, out); err != nil {
@@ -116,10 +116,10 @@ func (n *Notary) ask(ctx context.Context, member, what string, in, out any) erro
 }
 
 // exchange asks a member for its heads once, takes what is new, and judges it. It returns the state of an answer that needs nothing further.
-func (n *Notary) exchange(ctx context.Context, member string, q headsQuestion) (state string, err error) {
+func (n *Cosigner) exchange(ctx context.Context, member string, q headsQuestion) (state string, err error) {
 	// By the time of the answer a third member may have brought more. So the answer is held against what was here before the question.
 	before := map[seal.Name]seal.Head{}
-	for _, b := range n.shelfOf(member) {
+	for _, b := range n.sealedLogsOf(member) {
 		before[b.name] = b.state().head
 	}
 	var a headsAnswer
@@ -156,7 +156,7 @@ func (n *Notary) exchange(ctx context.Context, member string, q headsQuestion) (
 }
 
 // takeOwn takes and judges a head that its owner shows as that of his present log. had is the head that this member had of it before.
-func (n *Notary) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head, counts []seal.Count) error {
+func (n *Cosigner) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head, counts []seal.Count) error {
 	member := head.Log.Member
 	if !n.goesOn(head.Log) {
 		return errOfOther{fmt.Errorf("it has gone back to %s", head.Log.Dir())}
@@ -179,7 +179,7 @@ func (n *Notary) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head,
 	return n.judgeCounts(ctx, b, counts[:min(len(counts), countsMax)])
 }
 
-func (n *Notary) count() int {
+func (n *Cosigner) count() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.books)
@@ -187,7 +187,7 @@ func (n *Notary) count() int {
 
 // takeAll takes what a member holds of logs that it does not write. Unless it is urgent, it leaves out new records that their owner will bring:
 // a member that gives them slowly could keep them from being taken at all.
-func (n *Notary) takeAll(ctx context.Context, member string, all []signed, urgent bool) error {
+func (n *Cosigner) takeAll(ctx context.Context, member string, all []signed, urgent bool) error {
 	var errs []error
 	for _, s := range all[:min(len(all), 4*logsMax)] {
 		key, head, err := s.open(n.find)
@@ -218,7 +218,7 @@ func (n *Notary) takeAll(ctx context.Context, member string, all []signed, urgen
 }
 
 // writes says whether a head of this member's key is of the log that it writes, or of a later one. It takes care of such a head.
-func (n *Notary) writes(head seal.Head) bool {
+func (n *Cosigner) writes(head seal.Head) bool {
 	n.mu.Lock()
 	b := n.own[head.Log.Kind].book
 	n.mu.Unlock()
@@ -235,7 +235,7 @@ func (n *Notary) writes(head seal.Head) bool {
 
 // takeCosignatures checks those that the book would keep. Each member shows all that it has again and again, and checking them each time would be
 // a tenth of what a busy daemon does.
-func (n *Notary) takeCosignatures(b *book, head seal.Head) {
+func (n *Cosigner) takeCosignatures(b *sealedLog, head seal.Head) {
 	if head, good := b.state().unseen(head).Cosigners(n.cosigners()); len(good) > 0 {
 		b.cosigned(head)
 		n.mu.Lock()
@@ -247,7 +247,7 @@ func (n *Notary) takeCosignatures(b *book, head seal.Head) {
 var errOtherRecords = errOfOther{errors.New("its records are not those that were signed before")}
 
 // take makes a book have the records of a head, which a member holds, and cosigns it.
-func (n *Notary) take(ctx context.Context, member string, b *book, key seal.Key, head seal.Head) (err error) {
+func (n *Cosigner) take(ctx context.Context, member string, b *sealedLog, key seal.Key, head seal.Head) (err error) {
 	defer func() { n.discardIf(err, b) }()
 	if b.key != key {
 		return errOfOther{fmt.Errorf("%s is signed by another key", head.Log.Dir())}
@@ -281,7 +281,7 @@ func (n *Notary) take(ctx context.Context, member string, b *book, key seal.Key,
 }
 
 // fetch adds the records of a head from one on.
-func (n *Notary) fetch(ctx context.Context, member string, head seal.Head, from int64, add func([]byte) error) error {
+func (n *Cosigner) fetch(ctx context.Context, member string, head seal.Head, from int64, add func([]byte) error) error {
 	for from < head.Size {
 		var a recordsAnswer
 		if err := n.ask(ctx, member, RecordsCall, recordsQuestion{head.Log.String(), from, head.Size}, &a); err != nil {

@@ -43,8 +43,8 @@ type Member struct {
 	Silent bool // it has not answered other questions lately
 }
 
-// Parts are what a History gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Self   string
 	Own    *audit.History
 	Others func() []Member
@@ -56,7 +56,7 @@ type Parts struct {
 
 // History reads the event logs of all members.
 type History struct {
-	p Parts
+	p Deps
 
 	mu     sync.Mutex
 	copies map[string]*audit.History // by path
@@ -64,7 +64,7 @@ type History struct {
 }
 
 // New makes a History.
-func New(p Parts) *History {
+func New(p Deps) *History {
 	return &History{p: p, copies: map[string]*audit.History{}, shared: map[[2]string]overlap{}}
 }
 

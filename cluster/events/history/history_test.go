@@ -39,13 +39,13 @@ type trio struct {
 
 func newTrio(t testing.TB) *trio {
 	c := &trio{t: t, dir: t.TempDir(), away: map[string]bool{}, alter: func(string, *page) error { return nil }}
-	c.History = New(Parts{
+	c.History = New(Deps{
 		Self: "a", Own: audit.OpenHistory(c.path("a")),
 		Copies: func() []Copy { return c.held },
 		Others: func() []Member { return []Member{{Name: "b", Alive: !c.away["b"]}, {Name: "w", Alive: !c.away["w"]}} },
 		Ask: func(ctx context.Context, member, _ string, in, out any) error {
 			body, _ := json.Marshal(in)
-			answer, err := New(Parts{Own: audit.OpenHistory(c.path(member))}).Answer(ctx, pki.Peer{}, body)
+			answer, err := New(Deps{Own: audit.OpenHistory(c.path(member))}).Answer(ctx, pki.Peer{}, body)
 			if err != nil {
 				return err
 			}

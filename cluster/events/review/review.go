@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// The board has one document about reviews: the last one.
+// The document store has one document about reviews: the last one.
 const (
 	Kind = "review"
 	Name = "events"
@@ -41,7 +41,7 @@ type Line struct {
 	Hash string `json:"hash"`
 }
 
-// Of reads the board's document; nil: there has been no review.
+// Of reads the stored document; nil: there has been no review.
 func Of(d docstore.Document) *Review {
 	var r Review
 	if json.Unmarshal(d.Body, &r) != nil || r.At.IsZero() || r.EverySeconds < 0 || r.EverySeconds > int64(EveryMax.Seconds()) {

@@ -46,17 +46,17 @@ const (
 	asks        = 3 // questions to a host, because a connection that was kept may have died unnoticed
 )
 
-// Parts are what an Evacuation gets from its daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Log        *zap.Logger
-	Records    *eventqueue.Recorder
-	Operators  *operations.Log
-	Tasks      *taskgroup.Group
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Quarantine *quarantine.Quarantine
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role // the daemon's own
+	Log         *zap.Logger
+	Records     *eventqueue.Recorder
+	Operators   *operations.Log
+	Tasks       *taskgroup.Group
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Quarantine  *quarantine.Quarantine
 
 	// Ask returns what a host's daemon says of itself now, or an error if there is no answer.
 	Ask func(ctx context.Context, host string) (peers.HostInfo, error)
@@ -64,20 +64,20 @@ type Parts struct {
 
 // Evacuation is the end of a host's guests on that host.
 type Evacuation struct {
-	p     Parts
+	p     Deps
 	begun atomic.Bool
 
-	once  sync.Once // ShutDown
-	done  chan struct{}
-	mu    sync.Mutex
-	fates map[string]string // what has become of the guests since ShutDown, for people
+	once     sync.Once // ShutDown
+	done     chan struct{}
+	mu       sync.Mutex
+	outcomes map[string]string // what has become of the guests since ShutDown, for people
 
 	switchovers []*Switchover // in progress
 }
 
 // New makes an evacuation that has not begun.
-func New(p Parts) *Evacuation {
-	return &Evacuation{p: p, done: make(chan struct{}), fates: map[string]string{}}
+func New(p Deps) *Evacuation {
+	return &Evacuation{p: p, done: make(chan struct{}), outcomes: map[string]string{}}
 }
 
 // Begun reports whether this host gives its guests away, and should get none.
@@ -95,7 +95,7 @@ func (e *Evacuation) Leave() {
 	if err != nil {
 		e.p.Log.Warn("guests that can't be switched over stay on this host", zap.Error(err))
 	}
-	if stops || e.p.Keepers.ShutsDown() {
+	if stops || e.p.Supervisors.ShutsDown() {
 		if _, err := e.ShutDown(ctx, "daemon"); err != nil {
 			e.p.Log.Error("the host shuts down", zap.Error(err))
 		}
@@ -139,7 +139,7 @@ func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error
 		if a.Mirrored || a.Spec.Mode == raftstate.Mirror {
 			return e.giveMirrored(ctx, a)
 		}
-		if err := e.p.Keepers.Keeper(a.Guest).Switchover(ctx); err != nil {
+		if err := e.p.Supervisors.Supervisor(a.Guest).Switchover(ctx); err != nil {
 			e.p.Log.Info("request a switchover before stopping", zap.String("guest", a.Guest), zap.Error(err))
 		}
 		for ordered := time.Now(); time.Since(ordered) < switchAgain; {
@@ -174,7 +174,7 @@ func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) e
 
 // purpose is what guests go to other hosts for.
 func (e *Evacuation) purpose() eligibility.Purpose {
-	if e.p.Keepers.ShutsDown() {
+	if e.p.Supervisors.ShutsDown() {
 		return eligibility.LastResort
 	}
 	return eligibility.Departure
@@ -227,8 +227,8 @@ func (e *Evacuation) ask(ctx context.Context, host string) (says peers.HostInfo,
 }
 
 // settle waits until a process that was the primary has taken note: it hears it from this daemon alone.
-func (e *Evacuation) settle(ctx context.Context, p raftstate.Party) {
-	for _, k := range e.p.Keepers.Keepers() {
+func (e *Evacuation) settle(ctx context.Context, p raftstate.ProcessID) {
+	for _, k := range e.p.Supervisors.Supervisors() {
 		o := k.Process(p)
 		for o != nil && k.Process(p) == o {
 			if _, s, said := o.Said(); said && s.Role != ipc.RolePrimary || !throttle.Sleep(ctx, look) {
@@ -247,7 +247,7 @@ func (e *Evacuation) awaitMirror(ctx context.Context, guest string) {
 		if a.Spec.Mode != raftstate.Mirror {
 			return
 		}
-		p := e.p.Keepers.Keeper(guest).Process(a.Replica)
+		p := e.p.Supervisors.Supervisor(guest).Process(a.Replica)
 		if p == nil {
 			return
 		}

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-var a1, b1 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}
+var a1, b1 = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}
 
 // newEvacuation makes one of host a. The other hosts say of themselves what plans returns.
 func newEvacuation(t *testing.T, node *consensus.Node, role pki.Role, plans func(host string) (peers.HostInfo, error)) *Evacuation {
@@ -39,12 +39,12 @@ func newEvacuation(t *testing.T, node *consensus.Node, role pki.Role, plans func
 	cfg := &config.Config{Name: "a", StateDir: dir, RunDir: dir}
 	cfg.Shutdown = config.Shutdown{Guests: config.ShutdownSwitchover, Within: config.Duration(time.Minute)}
 	ctx, cancel := context.WithCancel(t.Context())
-	p := Parts{
+	p := Deps{
 		Config: cfg, Role: role, Log: log, Records: eventqueue.New(log), Tasks: taskgroup.New(ctx), Node: node,
 		Ask: func(_ context.Context, host string) (peers.HostInfo, error) { return plans(host) },
 	}
-	p.Keepers = supervisor.New(supervisor.Parts{Config: cfg, Log: log, Tasks: p.Tasks, Records: p.Records})
-	p.Quarantine = quarantine.New(quarantine.Parts{Host: "a", Log: log, Records: p.Records, Tasks: p.Tasks, Propose: node.Propose, Out: node.Out, Document: node.Document})
+	p.Supervisors = supervisor.New(supervisor.Deps{Config: cfg, Log: log, Tasks: p.Tasks, Records: p.Records})
+	p.Quarantine = quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: p.Records, Tasks: p.Tasks, Propose: node.Propose, Out: node.Out, Document: node.Document})
 	t.Cleanup(func() { cancel(); p.Tasks.Wait() })
 	return New(p)
 }
@@ -132,31 +132,31 @@ func TestShutDownWithoutGuests(t *testing.T) {
 	}
 	e := newEvacuation(t, node, pki.RoleHost, nobody)
 	for range 2 {
-		if fates, err := e.ShutDown(t.Context(), "op"); err != nil || len(fates) != 0 {
-			t.Errorf("%v %v", fates, err)
+		if outcomes, err := e.ShutDown(t.Context(), "op"); err != nil || len(outcomes) != 0 {
+			t.Errorf("%v %v", outcomes, err)
 		}
 	}
-	if !e.Begun() || !e.p.Keepers.ShutsDown() {
+	if !e.Begun() || !e.p.Supervisors.ShutsDown() {
 		t.Error("the host would take guests")
 	}
 }
 
-// A guest has shut down with its host, and what was told of that counts, also while the keeper still knows the process.
+// A guest has shut down with its host, and what was told of that counts, also while the supervisor still knows the process.
 func TestTheEndOfAGuestIsToldOnce(t *testing.T) {
 	node := consensustest.Alone(t, "a")
 	spec := raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}
 	consensustest.Guest(t, node, "g", spec, raftstate.Command{Kind: raftstate.Start, By: a1}, raftstate.Command{Kind: raftstate.Stop, By: a1})
 	e := newEvacuation(t, node, pki.RoleHost, nil)
 	e.p.Config.Program = []string{"/bin/true"}
-	p, err := process.NewHost(e.p.Config, e.p.Log).Start(t.Context(), ipc.ProcessConfig{Guest: "g", Party: a1}, func(any) {})
+	p, err := process.NewHost(e.p.Config, e.p.Log).Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: a1}, func(any) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-p.Done()
 	const told = "it has shut down"
-	e.fate("g", 1, told)
-	e.endGuest(e.p.Keepers.Keeper("g"), p)
-	if got := e.fates["g"]; got != told {
+	e.outcome("g", 1, told)
+	e.endGuest(e.p.Supervisors.Supervisor("g"), p)
+	if got := e.outcomes["g"]; got != told {
 		t.Errorf("now it is said that %s", got)
 	}
 }

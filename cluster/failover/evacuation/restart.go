@@ -27,7 +27,7 @@ func (s *Switchover) restart(a raftstate.Assignment) error {
 		return err
 	}
 	s.e.p.Records.Note(audit.RoleChange, a.Guest, a.Term, map[string]any{"what": "the guest shuts down to restart on its mirror", "to": a.Replica.Host, "reason": s.reason()})
-	s.keeper.HandOver(supervisor.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fault: s.request.Fault, Fit: func() bool {
+	s.sup.HandOver(supervisor.Handover{From: a.Primary, To: a.Replica, Why: s.reason(), Fault: s.request.Fault, Fit: func() bool {
 		return s.e.Bars(s.e.p.Tasks.Context(), a, s.request.Purpose) == ""
 	}})
 	return s.followShutdown(a)
@@ -42,8 +42,8 @@ func (s *Switchover) followShutdown(a raftstate.Assignment) error {
 	if s.prepared {
 		s.lease(ipc.OrderRestart, restartLease)
 	}
-	if _, status, _ := s.process.Said(); status.Off == "" && s.keeper.Forced() == "" && s.keeper.Process(a.Primary) != nil {
-		s.copying = time.Now() // the keeper limits the guest's time
+	if _, status, _ := s.process.Said(); status.Off == "" && s.sup.Forced() == "" && s.sup.Process(a.Primary) != nil {
+		s.copying = time.Now() // the supervisor limits the guest's time
 	} else if time.Since(s.copying) > switchLimit {
 		return errors.New("the guest is off, and the cluster has not decided where it restarts: check the quorum")
 	}
@@ -62,7 +62,7 @@ func memoryLeft(p *process.Process, s *ipc.Status) uint64 {
 // Forecasts says what a shutdown would do with each mirrored guest that runs here.
 func (e *Evacuation) Forecasts() map[string]switchover.Forecast {
 	all := map[string]switchover.Forecast{}
-	for _, p := range e.p.Keepers.Processes() {
+	for _, p := range e.p.Supervisors.Processes() {
 		if _, s, _ := p.Said(); s.Role == ipc.RolePrimary && s.Mode == ipc.ModeMirrored {
 			all[p.Guest] = switchover.Forecast{Bytes: memoryLeft(p, &s), Within: e.p.Config.Shutdown.Within.D()}
 		}
@@ -71,7 +71,7 @@ func (e *Evacuation) Forecasts() map[string]switchover.Forecast {
 }
 
 // restartOnMirror is for a mirrored guest that could not move live before its host shuts down. It returns the guest's fate, or "" if it is still here.
-func (e *Evacuation) restartOnMirror(k *supervisor.Keeper, p *process.Process) string {
+func (e *Evacuation) restartOnMirror(k *supervisor.Supervisor, p *process.Process) string {
 	a, _ := e.p.Node.Guest(k.Guest)
 	if !losesMemory(a, p) || !e.p.Node.Current() || e.Bars(e.p.Tasks.Context(), a, e.purpose()) != "" {
 		return ""
@@ -82,7 +82,7 @@ func (e *Evacuation) restartOnMirror(k *supervisor.Keeper, p *process.Process) s
 			return ""
 		}
 	}
-	if a, _ = e.p.Node.Guest(k.Guest); !k.HandsOver(p.Party) {
+	if a, _ = e.p.Node.Guest(k.Guest); !k.HandsOver(p.ProcessID) {
 		return moved(a)
 	}
 	return cmp.Or(k.Forced(), "it has shut down") + ", and restarts on " + a.Primary.Host

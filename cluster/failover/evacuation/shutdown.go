@@ -53,7 +53,7 @@ func (e *Evacuation) ShutDown(ctx context.Context, operator string) (map[string]
 		return nil, err
 	}
 	e.once.Do(func() {
-		e.p.Keepers.ShutDown()
+		e.p.Supervisors.ShutDown()
 		e.begun.Store(true)
 		e.p.Log.Info("the host is shutting down: its guests move to their replicas, or stop", zap.String("operator", operator))
 		detail := map[string]any{"what": "the host shuts down"}
@@ -74,7 +74,7 @@ func (e *Evacuation) ShutDown(ctx context.Context, operator string) (map[string]
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return maps.Clone(e.fates), err
+	return maps.Clone(e.outcomes), err
 }
 
 // endGuests returns when no process of a guest is left on this host, but for those that can't be ended: nobody could switch the host off else.
@@ -86,7 +86,7 @@ func (e *Evacuation) endGuests() {
 	bye := false               // the replicas here are given up
 	for throttle.Sleep(e.p.Tasks.Context(), endLook) {
 		left, busy := false, false
-		for _, k := range e.p.Keepers.Keepers() {
+		for _, k := range e.p.Supervisors.Supervisors() {
 			p := k.Runner()
 			if p != nil && p.Unkillable() {
 				p = nil
@@ -115,15 +115,15 @@ func (e *Evacuation) endGuests() {
 		case !busy && !bye && !e.othersEnd():
 			e.p.Log.Info("no guest is running here; stopping the replicas")
 			bye = true
-			e.p.Keepers.GiveUpReplicas()
+			e.p.Supervisors.GiveUpReplicas()
 		}
 	}
 }
 
 // endGuest gives the guest that runs in p to its replica, or has it shut down, and returns when p does not run it any more.
-func (e *Evacuation) endGuest(k *supervisor.Keeper, p *process.Process) {
+func (e *Evacuation) endGuest(k *supervisor.Supervisor, p *process.Process) {
 	select {
-	case <-p.Done(): // what has become of the guest is told, and the keeper is about to forget the process
+	case <-p.Done(): // what has become of the guest is told, and the supervisor is about to forget the process
 		return
 	default:
 	}
@@ -132,25 +132,25 @@ func (e *Evacuation) endGuest(k *supervisor.Keeper, p *process.Process) {
 	err := e.moveOut(within, k.Guest)
 	if err == nil {
 		a, _ := e.p.Node.Guest(k.Guest)
-		e.fate(k.Guest, a.Term, moved(a))
+		e.outcome(k.Guest, a.Term, moved(a))
 		return
 	}
-	if fate := e.restartOnMirror(k, p); fate != "" {
+	if result := e.restartOnMirror(k, p); result != "" {
 		a, _ := e.p.Node.Guest(k.Guest)
-		e.fate(k.Guest, a.Term, fmt.Sprintf("%s: %v", fate, err))
+		e.outcome(k.Guest, a.Term, fmt.Sprintf("%s: %v", result, err))
 		for k.Runner() == p && !p.Unkillable() && throttle.Sleep(e.p.Tasks.Context(), look) { // or its fate would be told again
 		}
 		return
 	}
 	if a, ok := e.leaveToReplica(k.Guest, p); ok {
-		e.fate(k.Guest, a.Term, fmt.Sprintf("%s, which has taken it over: %v", moved(a), err))
+		e.outcome(k.Guest, a.Term, fmt.Sprintf("%s, which has taken it over: %v", moved(a), err))
 		return
 	}
 	e.p.Log.Info("the guest shuts down with its host", zap.String("guest", k.Guest), zap.Error(err))
 	e.awaitFollowers(k.Guest)
 	e.notePlannedEnd(p)
 	k.End()
-	fate := "it has shut down"
+	result := "it has shut down"
 	for ended := false; !ended; {
 		select {
 		case <-p.Done():
@@ -159,15 +159,15 @@ func (e *Evacuation) endGuest(k *supervisor.Keeper, p *process.Process) {
 			return
 		case <-time.After(endLookFar):
 			if ended = p.Unkillable(); ended {
-				fate = "its process can't be killed: it is blocked in the kernel, for example on an unresponsive disk"
+				result = "its process can't be killed: it is blocked in the kernel, for example on an unresponsive disk"
 			}
 		}
 	}
 	a, _ := e.p.Node.Guest(k.Guest)
 	if why := k.Forced(); why != "" && !p.Unkillable() {
-		fate = why
+		result = why
 	}
-	e.fate(k.Guest, a.Term, fmt.Sprintf("%s. It could not go on elsewhere: %v", fate, err))
+	e.outcome(k.Guest, a.Term, fmt.Sprintf("%s. It could not go on elsewhere: %v", result, err))
 }
 
 // leaveToReplica ends a guest's process if the replica takes over then, as it would at a loss of power, and returns the guest's assignment after that. It
@@ -176,7 +176,7 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a raftsta
 	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), takeoverTime)
 	defer cancel()
 	a, _ = e.p.Node.Guest(guest)
-	if _, s, _ := p.Said(); !mayTakeOver(a, p.Party, s.Mode) || losesMemory(a, p) || e.Bars(ctx, a, e.purpose()) != "" {
+	if _, s, _ := p.Said(); !mayTakeOver(a, p.ProcessID, s.Mode) || losesMemory(a, p) || e.Bars(ctx, a, e.purpose()) != "" {
 		return a, false
 	}
 	e.p.Log.Warn("a guest's switchover takes too long; its replica takes over", zap.String("guest", guest))
@@ -194,18 +194,18 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a raftsta
 
 // mayTakeOver says whether a guest has a replica for the case that p, which runs it, ends. mode is what p says of itself: this daemon may not have
 // heard from the cluster since its start, and what it knows be long past. A process that is about to go on alone must not be ended either.
-func mayTakeOver(a raftstate.Assignment, p raftstate.Party, mode string) bool {
+func mayTakeOver(a raftstate.Assignment, p raftstate.ProcessID, mode string) bool {
 	return a.Desired == raftstate.DesiredRunning && a.Mode == raftstate.Protected && a.Primary == p && (health.CanFailOver(mode) || mode == health.Switching)
 }
 
 // notePlannedEnd keeps the failover or start that follows the end of a process from becoming an incident.
 func (e *Evacuation) notePlannedEnd(p *process.Process) {
-	e.p.Records.Note(audit.Incident, p.Guest, 0, incident.Detail{Mark: incident.MarkShutdown, Process: p.Party.String()}.Map())
+	e.p.Records.Note(audit.Incident, p.Guest, 0, incident.Detail{Mark: incident.MarkShutdown, Process: p.ProcessID.String()}.Map())
 }
 
-func (e *Evacuation) fate(guest string, term raftstate.Term, what string) {
+func (e *Evacuation) outcome(guest string, term raftstate.Term, what string) {
 	e.mu.Lock()
-	e.fates[guest] = what
+	e.outcomes[guest] = what
 	e.mu.Unlock()
 	e.p.Log.Info("end of a guest on this host", zap.String("guest", guest), zap.String("what", what))
 	e.p.Records.Note(audit.RoleChange, guest, term, map[string]any{"what": "the host shuts down: " + what})
@@ -237,7 +237,7 @@ func (e *Evacuation) moveOut(ctx context.Context, guest string) error {
 
 // isFilled reports whether the guest's replica is being filled, on a host that stays.
 func (e *Evacuation) isFilled(ctx context.Context, a raftstate.Assignment) bool {
-	p := e.p.Keepers.Keeper(a.Guest).Process(a.Primary)
+	p := e.p.Supervisors.Supervisor(a.Guest).Process(a.Primary)
 	if p == nil {
 		return false
 	}
@@ -264,7 +264,7 @@ func (e *Evacuation) awaitFollowers(guest string) {
 		if waits == "" {
 			return
 		}
-		e.p.Keepers.Keeper(guest).SetNote(fmt.Sprintf("%s is shutting down; this guest waits for %s, which started after it, to stop", e.p.Config.Name, waits))
+		e.p.Supervisors.Supervisor(guest).SetNote(fmt.Sprintf("%s is shutting down; this guest waits for %s, which started after it, to stop", e.p.Config.Name, waits))
 		if !throttle.Sleep(e.p.Tasks.Context(), endLookFar) {
 			return
 		}
@@ -274,7 +274,7 @@ func (e *Evacuation) awaitFollowers(guest string) {
 // ends reports whether a host shuts down, and still sees to its guests. A host that does not answer does neither.
 func (e *Evacuation) ends(host string) bool {
 	if host == e.p.Config.Name {
-		return e.p.Keepers.ShutsDown()
+		return e.p.Supervisors.ShutsDown()
 	}
 	says, err := e.ask(e.p.Tasks.Context(), host)
 	return err == nil && says.Ending

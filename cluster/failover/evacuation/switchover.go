@@ -69,7 +69,7 @@ type Switchover struct {
 	e       *Evacuation
 	request Request
 	before  raftstate.Assignment
-	keeper  *supervisor.Keeper
+	sup     *supervisor.Supervisor
 	process *process.Process
 	task    *operations.Task
 	cancel  context.CancelCauseFunc
@@ -98,7 +98,7 @@ func (s *Switchover) Result() (over bool, err error) {
 // SwitchOver begins a switchover, which outlives ctx. It returns nil for a guest that is never mirrored: that one moves at once, without a task.
 func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*Switchover, error) {
 	a, _ := e.p.Node.Guest(guest)
-	k := e.p.Keepers.Keeper(guest)
+	k := e.p.Supervisors.Supervisor(guest)
 	p := k.Process(a.Primary)
 	switch {
 	case r.Task == "" && !r.Restart && !a.MayMirror():
@@ -113,7 +113,7 @@ func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*
 	}
 	now, spec := time.Now(), tasks.Move.Task("switchover", guest, "")
 	spec.ID = cmp.Or(r.Task, origin.NewOrder())
-	s := &Switchover{e: e, request: r, before: a, keeper: k, process: p, task: e.p.Operators.Start(ctx, spec), done: make(chan struct{}), began: now, confirmed: now, copying: now}
+	s := &Switchover{e: e, request: r, before: a, sup: k, process: p, task: e.p.Operators.Start(ctx, spec), done: make(chan struct{}), began: now, confirmed: now, copying: now}
 	ctx, s.cancel = context.WithCancelCause(e.p.Tasks.Context())
 	e.mu.Lock()
 	e.switchovers = append(e.switchovers, s)
@@ -196,7 +196,7 @@ func (s *Switchover) lease(order string, d time.Duration) {
 	}
 }
 
-func (s *Switchover) handsOver() bool { return s.keeper.HandsOver(s.process.Party) }
+func (s *Switchover) handsOver() bool { return s.sup.HandsOver(s.process.ProcessID) }
 
 // run steps at intervals, and at once in a new term.
 func (s *Switchover) run(ctx context.Context) error {
@@ -222,9 +222,9 @@ func (s *Switchover) run(ctx context.Context) error {
 
 // outcome reports whether an assignment ends a switchover, and how.
 func outcome(before, a raftstate.Assignment, handsOver bool) (over bool, err error) {
-	moved := a.Tenure > before.Tenure
+	moved := a.PrimaryTerm > before.PrimaryTerm
 	switch {
-	case a.Restarted > before.Tenure && !handsOver:
+	case a.Restarted > before.PrimaryTerm && !handsOver:
 		return true, ErrRestarted
 	case moved && a.Primary.Host != before.Primary.Host:
 		return true, nil
@@ -334,10 +334,10 @@ func (s *Switchover) order(ctx context.Context, a raftstate.Assignment) error {
 		return err
 	}
 	if s.request.Fault != "" {
-		s.keeper.Evacuates(&a, s.request.Fault, s.request.Why)
+		s.sup.Evacuates(&a, s.request.Fault, s.request.Why)
 	}
 	if s.ordered = time.Now(); s.copy.Latched {
-		return s.keeper.Switchover(ctx)
+		return s.sup.Switchover(ctx)
 	}
 	s.progress(0, 0, "switching over to "+a.Replica.Host)
 	s.process.Order(ipc.OrderSwitchover)

@@ -61,7 +61,7 @@ type host struct {
 
 func newHost(t *testing.T) *host {
 	h := &host{T: t, buffer: New(&config.Config{Name: "b"}, zaptest.NewLogger(t))}
-	h.assignment = raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Primary: raftstate.Party{Host: "a"}, Replica: raftstate.Party{Host: "b"}}
+	h.assignment = raftstate.Assignment{Guest: "g", Mode: raftstate.Protected, Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}}
 	h.assignment.Spec.Nets = []raftstate.NetSpec{{Bridge: "br0", MAC: net.HardwareAddr(guestMAC[:]).String()}}
 	uplinktest.Bridge(t, "br0")
 	h.uplink, h.other, h.guest = h.addPort("uplink"), h.addPort("other"), h.addPort(taps.Name("g", 0))
@@ -128,7 +128,7 @@ func (h *host) await(what string, done func() bool) {
 
 // failOver promotes the replica, which sends these frames and its announcement, and waits for the replay.
 func (h *host) failOver(frames ...[]byte) {
-	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = raftstate.Solo, h.assignment.Replica, raftstate.Party{}
+	h.assignment.Mode, h.assignment.Primary, h.assignment.Replica = raftstate.Solo, h.assignment.Replica, raftstate.ProcessID{}
 	h.refresh()
 	h.gap.To = fencing.Boot()
 	h.received(h.guest) // the data plane empties its tap

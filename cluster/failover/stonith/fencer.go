@@ -29,14 +29,14 @@ const (
 
 // Loser is a former primary whose guest was taken over.
 type Loser struct {
-	Guest string
-	Term  raftstate.Term // of the takeover
-	Party raftstate.Party
+	Guest     string
+	Term      raftstate.Term // of the takeover
+	ProcessID raftstate.ProcessID
 }
 
 // Fencer powers off hosts that have lost a guest and don't confirm that they have stopped it.
 type Fencer struct {
-	p       Parts
+	p       Deps
 	devices map[string]device // by host
 	reports reports
 	probes  probes
@@ -46,7 +46,7 @@ type Fencer struct {
 }
 
 // New makes a fencer. It logs which configured devices can't be used, before anybody needs them.
-func New(p Parts) *Fencer {
+func New(p Deps) *Fencer {
 	f := &Fencer{p: p, devices: map[string]device{}, active: map[string][]Loser{}}
 	for host, c := range p.Config.Hosts {
 		if _, err := open(c); err != nil {
@@ -59,7 +59,7 @@ func New(p Parts) *Fencer {
 
 // Lost is told that this host has taken over a guest. It does not block.
 func (f *Fencer) Lost(l Loser) {
-	host := l.Party.Host
+	host := l.ProcessID.Host
 	device, ok := f.devices[host]
 	if !ok || f.p.Config.When != config.FenceAfterDecision {
 		return
@@ -149,8 +149,8 @@ func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
 		return "", err
 	}
 	for _, l := range f.losers(host) {
-		if slices.Contains(acting, l.Party) {
-			return fmt.Sprintf("%v still runs guest %s", l.Party, l.Guest), nil
+		if slices.Contains(acting, l.ProcessID) {
+			return fmt.Sprintf("%v still runs guest %s", l.ProcessID, l.Guest), nil
 		}
 	}
 	return "", nil
@@ -226,7 +226,7 @@ func (f *Fencer) release(ctx context.Context, host string) {
 }
 
 func (f *Fencer) command(kind raftstate.Kind, host, reason string) raftstate.Command {
-	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.Party{Host: f.p.Host}, Other: raftstate.Party{Host: host}, Reason: reason}
+	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.ProcessID{Host: f.p.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
 }
 
 // tell logs a stage, also in the event log, and keeps it for the reports.

@@ -72,7 +72,7 @@ func (s *scene) fencer(ctx context.Context, t *testing.T, when config.FenceWhen,
 	}
 	s.begun = time.Now()
 	log := zap.New(stages{zapcore.WarnLevel, s})
-	return New(Parts{
+	return New(Deps{
 		Host: "b", Config: config.Fencing{When: when, Patience: config.Duration(patience), Hosts: map[string]config.FenceDevice{"a": c}},
 		Log: log, Records: eventqueue.New(zap.NewNop()), Tasks: taskgroup.New(ctx), Grace: 15 * time.Second, Propose: s.propose, Acting: s.acting,
 		Out: func() []raftstate.Out { return nil },
@@ -125,18 +125,18 @@ func (c stages) Write(e zapcore.Entry, fields []zapcore.Field) error {
 }
 
 var losers = []Loser{
-	{"g", 5, raftstate.Party{Host: "a", Incarnation: 1}}, {"h", 7, raftstate.Party{Host: "a", Incarnation: 2}},
-	{"i", 7, raftstate.Party{Host: "c", Incarnation: 3}}, // which has no device
+	{"g", 5, raftstate.ProcessID{Host: "a", Incarnation: 1}}, {"h", 7, raftstate.ProcessID{Host: "a", Incarnation: 2}},
+	{"i", 7, raftstate.ProcessID{Host: "c", Incarnation: 3}}, // which has no device
 }
 
-func (s *scene) acting(_ context.Context, host string) ([]raftstate.Party, error) {
+func (s *scene) acting(_ context.Context, host string) ([]raftstate.ProcessID, error) {
 	switch {
 	case s.silent, s.falters && time.Since(s.begun)%time.Second != 0: // by the clock, not by a count: a loser that is added late causes one more request
 		return nil, errors.New("no route")
 	case s.stopsAfter == 0 || time.Since(s.begun) < s.stopsAfter:
-		return []raftstate.Party{{Host: host, Incarnation: 9}, losers[0].Party}, nil
+		return []raftstate.ProcessID{{Host: host, Incarnation: 9}, losers[0].ProcessID}, nil
 	}
-	return []raftstate.Party{{Host: host, Incarnation: 9}}, nil // another guest's, which has lost nothing
+	return []raftstate.ProcessID{{Host: host, Incarnation: 9}}, nil // another guest's, which has lost nothing
 }
 
 func (s *scene) propose(_ context.Context, c raftstate.Command) (v raftstate.Verdict, err error) {
@@ -261,8 +261,8 @@ func TestFencerEndsWithTheDaemon(t *testing.T) {
 
 // An operator powers a host off that the cluster can do without, or says that he knows better. The host is let in again afterwards.
 func TestAnOperatorCutsThePower(t *testing.T) {
-	on := []raftstate.Assignment{{Guest: "g", Mode: raftstate.Solo, Term: 1, Primary: losers[0].Party}}
-	mirrored := []raftstate.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].Party}, {Guest: "i", Mirrored: true, Primary: losers[2].Party}}
+	on := []raftstate.Assignment{{Guest: "g", Mode: raftstate.Solo, Term: 1, Primary: losers[0].ProcessID}}
+	mirrored := []raftstate.Assignment{{Guest: "g", Mirrored: true, Primary: losers[0].ProcessID}, {Guest: "i", Mirrored: true, Primary: losers[2].ProcessID}}
 	for _, c := range []struct {
 		refuse  int
 		order   Order

@@ -4,7 +4,7 @@
 //
 //	an applied takeover   -> Fencer.Lost, which asks the loser's daemon, then the cluster, then the fence agents
 //	an operator's order   -> Fencer.Check and Test; Word, if he says that a host is off
-//	each guest's keeper   -> Watchdog.Turn
+//	each guest's supervisor   -> Watchdog.Turn
 //	the end of the daemon -> ShutsDown: does the whole machine end?
 //
 // Invariants. A fencing follows a committed takeover and the cluster's permission, and nothing waits for it: two voices are kept apart by Raft
@@ -28,8 +28,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 )
 
-// Parts are what a Fencer gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Host    string // the daemon's own
 	Config  config.Fencing
 	Log     *zap.Logger
@@ -47,7 +47,7 @@ type Parts struct {
 	// Propose submits a command to Raft and returns the verdict.
 	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
 	// Acting asks a host's daemon which processes there may still run their guests. It returns an error if there is no answer.
-	Acting func(ctx context.Context, host string) ([]raftstate.Party, error)
+	Acting func(ctx context.Context, host string) ([]raftstate.ProcessID, error)
 	// Fenced asks the other hosts which of them has switched a host off during the last while. It returns "" if none has, or none answers.
 	Fenced func(ctx context.Context, host string, during time.Duration) string
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/cached"
 )
 
-// Watchdog is the kernel's watchdog. It resets this host when the loop of a guest's keeper hangs. A write to its device can block for as long as
+// Watchdog is the kernel's watchdog. It resets this host when the loop of a guest's supervisor hangs. A write to its device can block for as long as
 // a management controller takes, so only Run writes. The methods of a nil Watchdog do nothing.
 type Watchdog struct {
 	dog    *watchdog.Dog
@@ -28,7 +28,7 @@ type Watchdog struct {
 	once sync.Once     // takeUp
 
 	mu    sync.Mutex
-	turns map[string]turn // the newest of each keeper, by guest
+	turns map[string]turn // the newest of each supervisor, by guest
 }
 
 type turn struct {
@@ -56,7 +56,7 @@ func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder)
 	return &Watchdog{dog: dog, path: path, sysDir: c.SysDir, state: cached.New(dog.State), wake: make(chan struct{}, 1), turns: map[string]turn{}}
 }
 
-// Turn notes that the loop of a guest's keeper has completed a turn. duty says that the guest needs the watchdog. word is the newest sign of
+// Turn notes that the loop of a guest's supervisor has completed a turn. duty says that the guest needs the watchdog. word is the newest sign of
 // life from the guest's process; a turn counts only if it has changed. Turn does not block.
 func (w *Watchdog) Turn(guest string, duty bool, word any) {
 	if w == nil {

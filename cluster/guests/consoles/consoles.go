@@ -32,27 +32,27 @@ const (
 	open = 4
 )
 
-// Parts are what Consoles get from their daemon.
-type Parts struct {
-	Config     *config.Config
-	Host       string // this one
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Peers      *peers.Client
-	Log        *operations.Log
-	Signatures *operations.Signatures
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Host        string // this one
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Peers       *peers.Client
+	Log         *operations.Log
+	Signatures  *operations.Signatures
 }
 
 // Consoles are those of all guests.
 type Consoles struct {
-	p    Parts
+	p    Deps
 	free chan struct{}
 
 	typists typists
 }
 
 // New makes Consoles.
-func New(p Parts) *Consoles {
+func New(p Deps) *Consoles {
 	return &Consoles{p: p, free: make(chan struct{}, open), typists: typists{last: map[[2]string]time.Time{}}}
 }
 

@@ -27,8 +27,8 @@ func (c *Consoles) from(guest, after string) int64 {
 	if n, err := strconv.ParseInt(at, 10, 64); err == nil && host == c.p.Host {
 		return max(n, 0)
 	}
-	if a, err := c.p.Node.Find(guest); err == nil && a.Primary.Host == c.p.Host && c.p.Keepers != nil {
-		if p := c.p.Keepers.Keeper(guest).Process(a.Primary); p != nil {
+	if a, err := c.p.Node.Find(guest); err == nil && a.Primary.Host == c.p.Host && c.p.Supervisors != nil {
+		if p := c.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil {
 			hello, _, _ := p.Said()
 			return hello.ConsoleFrom
 		}

@@ -129,8 +129,8 @@ func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte)
 // screenHere asks the guest's process on this host.
 func (c *Consoles) screenHere(ctx context.Context, a raftstate.Assignment, q ipc.ScreenQuestion) ipc.ScreenAnswer {
 	err := errors.New("its process is not on this host")
-	if c.p.Keepers != nil && a.Primary.Host == c.p.Host {
-		if p := c.p.Keepers.Keeper(a.Guest).Process(a.Primary); p != nil && p.Ready() {
+	if c.p.Supervisors != nil && a.Primary.Host == c.p.Host {
+		if p := c.p.Supervisors.Supervisor(a.Guest).Process(a.Primary); p != nil && p.Ready() {
 			var answer ipc.ScreenAnswer
 			if answer, err = p.AskScreen(ctx, q); err == nil {
 				return answer

@@ -133,10 +133,10 @@ func (c *Consoles) typeHere(guest string, input []byte) error {
 	if err != nil {
 		return err
 	}
-	if c.p.Keepers == nil {
+	if c.p.Supervisors == nil {
 		return errdefs.ErrNoGuests
 	}
-	p := c.p.Keepers.Keeper(guest).Process(a.Primary)
+	p := c.p.Supervisors.Supervisor(guest).Process(a.Primary)
 	if a.Primary.Host != c.p.Host || p == nil || !p.Ready() {
 		return fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
 	}

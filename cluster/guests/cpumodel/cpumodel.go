@@ -1,6 +1,6 @@
 // Package cpumodel knows what CPUs the cluster's hosts can give to guests. It chooses the CPU of a guest, and says which hosts can run it.
 //
-// Hosts tell of their CPUs in the roster. A guest's CPU is chosen once, from what all its hosts have, and stays the same when the guest moves.
+// Hosts tell of their CPUs in the membership table. A guest's CPU is chosen once, from what all its hosts have, and stays the same when the guest moves.
 package cpumodel
 
 import (
@@ -43,7 +43,7 @@ func Look(probe Probe, log *zap.Logger, records *eventqueue.Recorder) Own {
 	return Own{probe, h.Text()}
 }
 
-// Text is what the roster has of the CPU; "": nothing is known.
+// Text is what the membership table has of the CPU; "": nothing is known.
 func (o Own) Text() string { return o.text }
 
 // Problem says why this machine can't run guests now; "": it can, or runs none.
@@ -70,12 +70,12 @@ type Processors struct {
 	fits map[fit]string
 }
 
-// New makes the Processors that a host sees. The node has the roster.
+// New makes the Processors that a host sees. The node has the membership table.
 func New(host string, own Own, node *consensus.Node) *Processors {
 	return &Processors{host: host, own: own, node: node, fits: map[fit]string{}}
 }
 
-// text is what a host has said of its CPU. Of its own CPU a daemon knows first hand: its entry in the roster may still be that of an earlier
+// text is what a host has said of its CPU. Of its own CPU a daemon knows first hand: its entry in the membership table may still be that of an earlier
 // boot.
 func (p *Processors) text(host string) (text string, member bool) {
 	if host == p.host && p.own.probe != nil {

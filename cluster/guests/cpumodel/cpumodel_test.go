@@ -47,7 +47,7 @@ func TestAGuestKeepsItsCPU(t *testing.T) {
 		if why := own.Problem(); why != "" {
 			t.Errorf("a host with a CPU has a problem: %s", why)
 		}
-		return New("a", own, nil) // a host knows its own CPU without the roster
+		return New("a", own, nil) // a host knows its own CPU without the membership table
 	}
 	whole, less := look(processor(t, avx2|bmi1, false)), look(processor(t, bmi1, false))
 	a := raftstate.Assignment{Guest: "g", Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: raftstate.Spec{Hosts: []string{"a"}, CPU: raftstate.CPUSpec{Policy: "host"}}}

@@ -35,8 +35,8 @@ const (
 	diskBytes   = 64 << 20
 )
 
-// Parts are what Trials get from their daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config   *config.Config
 	Role     pki.Role // the daemon's own
 	Log      *zap.Logger
@@ -49,7 +49,7 @@ type Parts struct {
 
 // Trials are those that this host's daemon keeps.
 type Trials struct {
-	p Parts
+	p Deps
 
 	mu     sync.Mutex
 	wanted map[string]bool // by guest: somebody waits for it
@@ -57,7 +57,7 @@ type Trials struct {
 }
 
 // New makes Trials.
-func New(p Parts) *Trials {
+func New(p Deps) *Trials {
 	return &Trials{p: p, wanted: map[string]bool{}, over: make(chan struct{}, 1)}
 }
 
@@ -158,14 +158,14 @@ func (t *Trials) Watch() {
 }
 
 func (t *Trials) mayBeWanted(ctx context.Context, a raftstate.Assignment, o orphans) bool {
-	keeper := a.Spec.Hosts[0]
-	if keeper == t.p.Config.Name {
+	owner := a.Spec.Hosts[0]
+	if owner == t.p.Config.Name {
 		return t.isWanted(a.Guest)
 	}
-	if _, member := t.p.Node.Member(keeper); !member {
+	if _, member := t.p.Node.Member(owner); !member {
 		return false
 	}
-	_, err := t.p.Reports.Of(ctx, keeper, peers.AnswerTime)
+	_, err := t.p.Reports.Of(ctx, owner, peers.AnswerTime)
 	return o.wanted(a.Guest, err == nil, fencing.Boot())
 }
 
@@ -185,7 +185,7 @@ func (o orphans) wanted(guest string, answers bool, now time.Duration) bool {
 }
 
 // stops are the processes that were told to stop a trial's guest by force, by the guest.
-type stops map[string]raftstate.Party
+type stops map[string]raftstate.ProcessID
 
 // due says whether to order a stop. A guest that moves while it is being stopped is given time to shut down by its new host, which does not know
 // that nobody waits for that.

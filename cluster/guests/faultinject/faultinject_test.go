@@ -26,19 +26,19 @@ func TestOrphans(t *testing.T) {
 
 // A guest that moves while it is being stopped is stopped on its new host, too.
 func TestStopFollowsTheGuest(t *testing.T) {
-	a, b := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 2}
+	a, b := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 2}
 	s := stops{}
 	for i, step := range []struct {
 		desired raftstate.Desired
 		mode    raftstate.Mode
-		primary raftstate.Party
+		primary raftstate.ProcessID
 		due     bool
 	}{
 		{raftstate.DesiredRunning, raftstate.Protected, a, true},
 		{raftstate.DesiredStopped, raftstate.Protected, a, false},
 		{raftstate.DesiredStopped, raftstate.Protected, b, true},
 		{raftstate.DesiredStopped, raftstate.Solo, b, false},
-		{raftstate.DesiredStopped, raftstate.Stopped, raftstate.Party{}, false},
+		{raftstate.DesiredStopped, raftstate.Stopped, raftstate.ProcessID{}, false},
 	} {
 		assignment := raftstate.Assignment{Guest: "g", Desired: step.desired, Mode: step.mode, Primary: step.primary}
 		due := s.due(assignment)

@@ -28,11 +28,11 @@ type Fault struct {
 type Faults struct {
 	node   *consensus.Node
 	log    *operations.Log
-	orders *dispatch.Desk
+	orders *dispatch.Dispatcher
 }
 
 // NewFaults makes a Faults.
-func NewFaults(node *consensus.Node, log *operations.Log, orders *dispatch.Desk) *Faults {
+func NewFaults(node *consensus.Node, log *operations.Log, orders *dispatch.Dispatcher) *Faults {
 	return &Faults{node, log, orders}
 }
 

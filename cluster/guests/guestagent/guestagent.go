@@ -29,24 +29,24 @@ const (
 	upTime = 3 * time.Second
 )
 
-// Parts are what Agents get from their daemon.
-type Parts struct {
-	Host       string // this one
-	Role       pki.Role
-	Tasks      *taskgroup.Group // IsUp ends with them
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Peers      *peers.Client
-	Reports    *peers.Reports
-	Log        *operations.Log
-	Signatures *operations.Signatures
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Host        string // this one
+	Role        pki.Role
+	Tasks       *taskgroup.Group // IsUp ends with them
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Peers       *peers.Client
+	Reports     *peers.Reports
+	Log         *operations.Log
+	Signatures  *operations.Signatures
 }
 
 // Agents are those in all guests.
-type Agents struct{ p Parts }
+type Agents struct{ p Deps }
 
 // New makes Agents.
-func New(p Parts) *Agents { return &Agents{p} }
+func New(p Deps) *Agents { return &Agents{p} }
 
 // question is what one daemon has the agent of another's guest do.
 type question struct {
@@ -135,7 +135,7 @@ func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply,
 	if err != nil {
 		return r, err
 	}
-	p := g.p.Keepers.Keeper(q.Guest).Process(a.Primary)
+	p := g.p.Supervisors.Supervisor(q.Guest).Process(a.Primary)
 	if a.Primary.Host != g.p.Host || p == nil || !p.Ready() {
 		return r, fmt.Errorf("%w: the guest's process is not on this host", errdefs.ErrUnreachable)
 	}
@@ -163,7 +163,7 @@ func (g *Agents) age(a raftstate.Assignment, watched time.Duration) time.Duratio
 		return 0
 	}
 	for _, p := range info.Processes {
-		if p.Party == a.Primary && p.Status != nil && p.Status.Role == ipc.RolePrimary && !health.Restarts(&a, p.Status) {
+		if p.ProcessID == a.Primary && p.Status != nil && p.Status.Role == ipc.RolePrimary && !health.Restarts(&a, p.Status) {
 			return max(watched, time.Duration(p.AgeSeconds*float64(time.Second)))
 		}
 	}

@@ -33,14 +33,14 @@ func TestAGuestWithoutAnAgent(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	group := taskgroup.New(ctx)
 	defer func() { cancel(); group.Wait() }()
-	node, cfg, a1 := consensustest.Alone(t, "a"), &config.Config{Name: "a", StateDir: dir, RunDir: dir}, raftstate.Party{Host: "a", Incarnation: 1}
+	node, cfg, a1 := consensustest.Alone(t, "a"), &config.Config{Name: "a", StateDir: dir, RunDir: dir}, raftstate.ProcessID{Host: "a", Incarnation: 1}
 	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: a1})
 	age := 0.0
-	g := New(Parts{
+	g := New(Deps{
 		Host: "a", Role: pki.RoleHost, Tasks: group, Node: node,
-		Keepers: supervisor.New(supervisor.Parts{Config: cfg, Log: log, Tasks: group, Records: eventqueue.New(log)}),
-		Reports: peers.NewReports(peers.New(node, nil), peers.Parts{Name: "a", Log: log, Own: func() peers.HostInfo {
-			return peers.HostInfo{Processes: []peers.ProcessInfo{{Guest: "g", Party: a1, Status: &ipc.Status{Role: ipc.RolePrimary}, AgeSeconds: age}}}
+		Supervisors: supervisor.New(supervisor.Deps{Config: cfg, Log: log, Tasks: group, Records: eventqueue.New(log)}),
+		Reports: peers.NewReports(peers.New(node, nil), peers.Deps{Name: "a", Log: log, Own: func() peers.HostInfo {
+			return peers.HostInfo{Processes: []peers.ProcessInfo{{Guest: "g", ProcessID: a1, Status: &ipc.Status{Role: ipc.RolePrimary}, AgeSeconds: age}}}
 		}}),
 	})
 	a, err := g.Check("g", "ping", 0)

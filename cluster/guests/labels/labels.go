@@ -1,6 +1,6 @@
 // Package labels is what people write on a guest: tags, by which guests are found and chosen, and a note for whoever looks at it. It is pure.
 //
-// Labels are a document of the board and no part of a guest's spec. Only a restore that recreates the guest brings them back: a copy that had
+// Labels are a replicated document and no part of a guest's spec. Only a restore that recreates the guest brings them back: a copy that had
 // the tags of its original would be stopped or started with it.
 package labels
 
@@ -23,7 +23,7 @@ const (
 	// TagsMax bounds the tags of a guest, and NoteMax its note, in bytes.
 	TagsMax = 16
 	NoteMax = 2000
-	// AllMax bounds the documents of all guests, in bytes: logins and maintenance need room on the board, too.
+	// AllMax bounds the documents of all guests, in bytes: logins and maintenance need room in the document store, too.
 	AllMax = 4 << 20
 )
 
@@ -93,7 +93,7 @@ func (l Labels) With(c Change) (Labels, error) {
 	return next, nil
 }
 
-// Room says why the board does not take a document of so many bytes for a guest. One that does not grow is always taken.
+// Room says why the document store does not take a document of so many bytes for a guest. One that does not grow is always taken.
 func Room(all []docstore.Document, guest string, bytes int) error {
 	sum := bytes
 	for _, d := range all {

@@ -78,7 +78,7 @@ func (c *Cards) Take(now time.Duration, sights map[string]CardSight) {
 		case OnNoBridge:
 			k.steady.Note(now, false) // the next look shows what has become of it
 			if s.Reason == "" {
-				k.taken = append(k.lately(now), now)
+				k.taken = append(k.recent(now), now)
 			}
 		}
 		if (s.Place == OnNoBridge || s.Place == WaitingForCable) && s.Reason == "" {
@@ -89,8 +89,8 @@ func (c *Cards) Take(now time.Duration, sights map[string]CardSight) {
 	c.seen = seen
 }
 
-// lately returns the times within takenWithin at which the tap was put back.
-func (k *card) lately(now time.Duration) []time.Duration {
+// recent returns the times within takenWithin at which the tap was put back.
+func (k *card) recent(now time.Duration) []time.Duration {
 	return slices.DeleteFunc(slices.Clone(k.taken), func(at time.Duration) bool { return now-at > takenWithin })
 }
 
@@ -103,7 +103,7 @@ func (c *Cards) Info(now time.Duration) map[string][]Card {
 		switch {
 		case k.Place == OnAnotherBridge:
 			i.Warning = fmt.Sprintf("its tap %s is not on bridge %s; if that is unintended, run `ip link set %s master %s`", tap, k.Bridge, textfmt.Shell(tap), textfmt.Shell(k.Bridge))
-		case len(k.lately(now)) >= takenOften:
+		case len(k.recent(now)) >= takenOften:
 			i.Warning = fmt.Sprintf("its tap %s is repeatedly removed from the bridge: configure NetworkManager or similar tools to ignore interfaces whose names begin with px", tap)
 		}
 		if i.State == fencing.Lost && k.Passes {

@@ -19,7 +19,7 @@ const spread = time.Minute
 // shows by a process that has got its part in a guest since then, or if the last one is too long ago to have the same cause.
 type Faults struct {
 	last  map[string]raftstate.Assignment // by guest
-	parts map[raftstate.Party]uint64      // when the processes in last got their parts, as a number of taken
+	parts map[raftstate.ProcessID]uint64  // when the processes in last got their parts, as a number of taken
 	taken uint64                          // assignments until now
 	hit   map[string]fault                // by host, the last that counted
 	flap  *fencing.Flap                   // nil if flapping hosts are not kept out
@@ -33,7 +33,7 @@ type fault struct {
 
 // NewFaults makes a counter with the configured limits.
 func NewFaults(c config.Flapping) *Faults {
-	f := &Faults{last: map[string]raftstate.Assignment{}, parts: map[raftstate.Party]uint64{}, hit: map[string]fault{}, out: map[string]raftstate.Out{}}
+	f := &Faults{last: map[string]raftstate.Assignment{}, parts: map[raftstate.ProcessID]uint64{}, hit: map[string]fault{}, out: map[string]raftstate.Out{}}
 	if !c.Off {
 		f.flap = fencing.NewFlap(c.Faults, c.Within.D())
 	}
@@ -47,14 +47,14 @@ func (f *Faults) Take(now time.Duration, a raftstate.Assignment, exists, live bo
 	switch {
 	case !exists:
 		delete(f.last, a.Guest)
-		f.follow(was.Parties(), nil)
+		f.follow(was.ProcessIDs(), nil)
 		return was, "", false
 	case known && was.Created == a.Created && a.Term < was.Term:
 		return was, "", false // an old assignment that was delivered again
 	}
 	f.last[a.Guest] = a
 	since := f.parts[was.Primary]
-	f.follow(was.Parties(), a.Parties())
+	f.follow(was.ProcessIDs(), a.ProcessIDs())
 	if !known || !live {
 		return was, "", false
 	}
@@ -69,7 +69,7 @@ func (f *Faults) Take(now time.Duration, a raftstate.Assignment, exists, live bo
 }
 
 // follow notes which processes have a part in a guest now, and had one before.
-func (f *Faults) follow(before, now []raftstate.Party) {
+func (f *Faults) follow(before, now []raftstate.ProcessID) {
 	f.taken++
 	for _, p := range before {
 		if !slices.Contains(now, p) {

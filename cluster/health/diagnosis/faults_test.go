@@ -16,10 +16,10 @@ import (
 func takeover(a raftstate.Assignment) (lost, again raftstate.Assignment) {
 	lost = a.Clone()
 	lost.Term++
-	lost.Tenure, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.Party{}
+	lost.PrimaryTerm, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.ProcessID{}
 	again = lost.Clone()
 	again.Term++
-	again.Mode, again.Replica = raftstate.Protected, raftstate.Party{Host: a.Primary.Host, Incarnation: a.Primary.Incarnation + 100}
+	again.Mode, again.Replica = raftstate.Protected, raftstate.ProcessID{Host: a.Primary.Host, Incarnation: a.Primary.Incarnation + 100}
 	return lost, again
 }
 
@@ -147,7 +147,7 @@ func TestOneCauseIsOneFault(t *testing.T) {
 				f.Take(time.Hour+l.at, again, true, true)
 				back := again.Clone()
 				back.Term++
-				back.Tenure, back.Primary, back.Replica = back.Term, again.Replica, again.Primary
+				back.PrimaryTerm, back.Primary, back.Replica = back.Term, again.Replica, again.Primary
 				f.Take(time.Hour+l.at, back, true, true)
 				is[l.guest] = back
 			}

@@ -65,7 +65,7 @@ func TestReachability(t *testing.T) {
 }
 
 func TestEvacuationWithAMissingVLAN(t *testing.T) {
-	a := raftstate.Assignment{Primary: raftstate.Party{Host: "a"}, Replica: raftstate.Party{Host: "b"}, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan", VLAN: 20}}}}
+	a := raftstate.Assignment{Primary: raftstate.ProcessID{Host: "a"}, Replica: raftstate.ProcessID{Host: "b"}, Spec: raftstate.Spec{Nets: []raftstate.NetSpec{{Bridge: "lan", VLAN: 20}}}}
 	for _, c := range []struct {
 		local       fencing.Standing
 		here, there Reach

@@ -43,31 +43,31 @@ const (
 	roomEvery    = 5 * time.Second
 )
 
-// Parts are what a Monitor gets from its daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Log        *zap.Logger
-	Records    *eventqueue.Recorder
-	Operators  *operations.Log
-	Tasks      *taskgroup.Group
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Quarantine *quarantine.Quarantine
-	Twins      *peers.Twins
-	Peers      *peers.Client
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config          *config.Config
+	Role            pki.Role // the daemon's own
+	Log             *zap.Logger
+	Records         *eventqueue.Recorder
+	Operators       *operations.Log
+	Tasks           *taskgroup.Group
+	Node            *consensus.Node
+	Supervisors     *supervisor.Host
+	Quarantine      *quarantine.Quarantine
+	RemoteProcesses *peers.RemoteProcesses
+	Peers           *peers.Client
 }
 
 // Monitor watches one host.
 type Monitor struct {
-	p        Parts
+	p        Deps
 	networks *sensors.Networks
 	rooms    *sensors.FileSystems
 	modules  *sensors.Modules
 }
 
 // New makes a Monitor that has not looked yet.
-func New(p Parts) *Monitor {
+func New(p Deps) *Monitor {
 	return &Monitor{
 		p: p, networks: sensors.NewNetworks(p.Config, p.Log, p.Records), rooms: sensors.NewFileSystems(p.Config.StateDir, p.Log),
 		modules: sensors.NewModules(p.Config, p.Log),
@@ -100,10 +100,10 @@ func (l *Monitor) watchNetworks() {
 	defer l.networks.Close()
 	for throttle.Sleep(l.p.Tasks.Context(), networkEvery) {
 		runs := map[string]bool{}
-		for _, p := range l.p.Keepers.Processes() {
+		for _, p := range l.p.Supervisors.Processes() {
 			runs[p.Guest] = true
 		}
-		for _, guest := range l.networks.Look(l.retag(l.connected()), runs, l.p.Twins.LeadOut()) {
+		for _, guest := range l.networks.Look(l.retag(l.connected()), runs, l.p.RemoteProcesses.LeadOut()) {
 			l.announce(guest)
 		}
 	}
@@ -125,7 +125,7 @@ func (l *Monitor) announce(guest string) {
 	if !exists || a.Primary.Host != l.p.Config.Name || !a.Runs() {
 		return
 	}
-	if p := l.p.Keepers.Keeper(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2: it may not know the order
+	if p := l.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2: it may not know the order
 		p.Order(ipc.OrderAnnounce)
 	}
 }
@@ -136,7 +136,7 @@ func (l *Monitor) watchRoom() {
 		if !l.rooms.Look(places(l.p.Config, l.p.Node.CurrentGuestsOf(l.p.Config.Name))) {
 			continue
 		}
-		for _, k := range l.p.Keepers.Keepers() {
+		for _, k := range l.p.Supervisors.Supervisors() {
 			k.Retry() // what could not be started for want of room
 		}
 	}

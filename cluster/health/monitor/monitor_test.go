@@ -48,9 +48,9 @@ func TestReportedMemoryErrors(t *testing.T) {
 	defer cancel()
 	monitor := func(role pki.Role, off bool) *Monitor {
 		cfg := &config.Config{Name: "a", StateDir: dir, RunDir: dir, Predict: config.Predict{Off: off, CorrectableErrors: 10, UncorrectableErrors: 1, Within: config.Duration(time.Hour)}}
-		return New(Parts{
+		return New(Deps{
 			Config: cfg, Role: role, Log: log, Records: recorder, Tasks: group, Node: node, Operators: operations.NewLog("a", events, recorder, log),
-			Quarantine: quarantine.New(quarantine.Parts{Host: "a", Log: log, Records: recorder, Tasks: group, Propose: node.Propose, Out: node.Out, Document: node.Document}),
+			Quarantine: quarantine.New(quarantine.Deps{Host: "a", Log: log, Records: recorder, Tasks: group, Propose: node.Propose, Out: node.Out, Document: node.Document}),
 		})
 	}
 	host, few := monitor(pki.RoleHost, false), edac.Errors{Module: "DIMM A1", Corrected: 4}

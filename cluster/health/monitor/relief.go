@@ -31,14 +31,14 @@ const reliefEvery = time.Second
 
 // Relief switches guests over that are better off on their replicas' hosts. diagnosis.Relief decides which.
 type Relief struct {
-	Host       string // this one
-	Log        *zap.Logger
-	Events     *audit.Log
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Reports    *peers.Reports
-	Evacuation *evacuation.Evacuation
-	Quarantine *quarantine.Quarantine
+	Host        string // this one
+	Log         *zap.Logger
+	Events      *audit.Log
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Reports     *peers.Reports
+	Evacuation  *evacuation.Evacuation
+	Quarantine  *quarantine.Quarantine
 
 	tasks map[relieved]*evacuation.Switchover
 }
@@ -77,7 +77,7 @@ func (r *Relief) Run(ctx context.Context) {
 			r.forgetEnded()
 			maintained, decided = is, diagnosis.Relief{Busy: r.busy} // an operator's order does not wait for pauses that were made before it
 		}
-		if !r.Node.Current() || r.Evacuation.Begun() || len(r.Keepers.Processes()) == 0 {
+		if !r.Node.Current() || r.Evacuation.Begun() || len(r.Supervisors.Processes()) == 0 {
 			continue
 		}
 		here := r.condition(r.Reports.Own())

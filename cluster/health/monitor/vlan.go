@@ -14,7 +14,7 @@ import (
 // reports the new VLAN. Until then the NIC is returned as disconnected, so the network watch reconnects and announces it afterwards. A process
 // of an earlier version never reports a filter that it lacks, so its NIC stays disconnected.
 func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
-	for _, p := range l.p.Keepers.Processes() {
+	for _, p := range l.p.Supervisors.Processes() {
 		i := slices.IndexFunc(guests, func(a raftstate.Assignment) bool { return a.Guest == p.Guest })
 		_, status, said := p.Said()
 		if i < 0 || !said {

@@ -149,14 +149,14 @@ func (s *Preflight) serve(l net.Listener, host string) {
 	defer s.open.Add(-1)
 	ctx, cancel := context.WithTimeout(s.p.Tasks.Context(), gaugeTime)
 	defer cancel()
-	lobby := connlimit.New(gaugeConns)
+	limiter := connlimit.New(gaugeConns)
 	stop := context.AfterFunc(ctx, func() {
 		l.Close()
-		lobby.Close()
+		limiter.Close()
 	})
 	defer stop()
 	config := s.p.Identity.ServerConfig(pki.ALPNGauge)
-	lobby.Receive(l, func(err error) { s.p.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
+	limiter.Receive(l, func(err error) { s.p.Log.Warn("accept a link measurement connection", zap.Error(err)) }, func(c net.Conn, leave func()) {
 		if !s.p.Tasks.Begin(func() {
 			if s.serveConn(ctx, tls.Server(c, config), host, leave) {
 				cancel()

@@ -31,8 +31,8 @@ const (
 	clockTime  = 10 * time.Second
 )
 
-// Parts are what a Preflight gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config   *config.Config
 	Role     pki.Role
 	Version  string
@@ -46,12 +46,12 @@ type Parts struct {
 
 // Preflight looks at this host, and asks others to look at themselves.
 type Preflight struct {
-	p    Parts
+	p    Deps
 	open atomic.Int32 // links that others measure to this host now
 }
 
 // New makes a Preflight.
-func New(p Parts) *Preflight { return &Preflight{p: p} }
+func New(p Deps) *Preflight { return &Preflight{p: p} }
 
 // surveyRequest is what a host is asked for.
 type surveyRequest struct {

@@ -26,7 +26,7 @@ func TestGaugeRefuses(t *testing.T) {
 		"a link below 0":    {pki.RoleHost, "b", -1, "link -1 not found: a has 1"},
 		"one link too many": {pki.RoleHost, "b", 1, "link 1 not found: a has 1"},
 	} {
-		_, err := New(Parts{Config: cfg, Role: c.role}).Gauge(t.Context(), c.host, c.link)
+		_, err := New(Deps{Config: cfg, Role: c.role}).Gauge(t.Context(), c.host, c.link)
 		if !errors.Is(err, errdefs.ErrRefused) || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -35,7 +35,7 @@ func TestGaugeRefuses(t *testing.T) {
 
 // Another host learns why this one does not listen. Measurements that are over leave their place to others.
 func TestListenRefuses(t *testing.T) {
-	s := New(Parts{Config: &config.Config{Name: "a", ReplicationAddresses: []string{"no address"}}, Role: pki.RoleHost})
+	s := New(Deps{Config: &config.Config{Name: "a", ReplicationAddresses: []string{"no address"}}, Role: pki.RoleHost})
 	refused := func(link int, says string) {
 		t.Helper()
 		body, err := json.Marshal(gaugeRequest{Link: link})

@@ -121,7 +121,7 @@ func Judge(f Facts) Cluster {
 		g := &f.Guests[i]
 		o := f.guest(g)
 		if g.runs() {
-			for _, p := range g.Guest.Parties() {
+			for _, p := range g.Guest.ProcessIDs() {
 				o.Cautions = append(o.Cautions, weak[p.Host]...)
 			}
 		}
@@ -175,7 +175,7 @@ func (f *Facts) byHost() map[string][]*GuestFacts {
 		if !g.runs() {
 			continue
 		}
-		for _, p := range g.Guest.Parties() {
+		for _, p := range g.Guest.ProcessIDs() {
 			if !p.IsZero() {
 				on[p.Host] = append(on[p.Host], g)
 			}

@@ -24,9 +24,9 @@ func pair(silent ...string) []Member {
 
 // guest is one that runs on a host, and has its replica on another one or none.
 func guest(name, state, on, replica string) GuestFacts {
-	a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.Party{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
+	a := raftstate.Assignment{Guest: name, Desired: raftstate.DesiredRunning, Mode: raftstate.Solo, Primary: raftstate.ProcessID{Host: on, Incarnation: 1}, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	if replica != "" {
-		a.Mode, a.Replica = raftstate.Protected, raftstate.Party{Host: replica, Incarnation: 2}
+		a.Mode, a.Replica = raftstate.Protected, raftstate.ProcessID{Host: replica, Incarnation: 2}
 	}
 	if state == health.Stopped {
 		a.Mode, a.Desired = raftstate.Stopped, raftstate.DesiredStopped

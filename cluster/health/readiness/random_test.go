@@ -15,14 +15,14 @@ import (
 type world struct {
 	members []Member
 	guests  []raftstate.Assignment
-	lives   map[raftstate.Party]bool // processes
-	hinders map[string]bool          // hosts on which no guest could go on
+	lives   map[raftstate.ProcessID]bool // processes
+	hinders map[string]bool              // hosts on which no guest could go on
 }
 
 // draw makes a cluster. Mostly all is well in it, else nothing would ever be green.
 func draw(r *rand.Rand) world {
 	rarely := func() bool { return r.IntN(12) == 0 }
-	w := world{lives: map[raftstate.Party]bool{}, hinders: map[string]bool{}}
+	w := world{lives: map[raftstate.ProcessID]bool{}, hinders: map[string]bool{}}
 	hosts := []string{"a", "b", "c", "d"}[:2+r.IntN(3)]
 	for _, name := range hosts {
 		w.members = append(w.members, Member{Name: name, Host: true, Voter: r.IntN(4) > 0, Answers: !rarely()})
@@ -34,25 +34,25 @@ func draw(r *rand.Rand) world {
 	for i := range r.IntN(5) {
 		a := raftstate.Assignment{Guest: fmt.Sprint("g", i), Term: 3, Desired: raftstate.DesiredRunning, Spec: raftstate.Spec{Hosts: slices.Clone(hosts)}}
 		r.Shuffle(len(hosts), func(i, j int) { a.Spec.Hosts[i], a.Spec.Hosts[j] = a.Spec.Hosts[j], a.Spec.Hosts[i] })
-		a.Primary = raftstate.Party{Host: a.Spec.Hosts[0], Incarnation: raftstate.Incarnation(i + 1)}
+		a.Primary = raftstate.ProcessID{Host: a.Spec.Hosts[0], Incarnation: raftstate.Incarnation(i + 1)}
 		a.CurrentDisk.Host = a.Primary.Host
-		other := raftstate.Party{Host: a.Spec.Hosts[1], Incarnation: raftstate.Incarnation(i + 1)}
+		other := raftstate.ProcessID{Host: a.Spec.Hosts[1], Incarnation: raftstate.Incarnation(i + 1)}
 		switch r.IntN(24) {
 		case 0:
 			a.Mode, a.Spec.Hosts = raftstate.Solo, a.Spec.Hosts[:1]
 		case 1:
 			a.Mode = raftstate.Solo
 		case 2: // it is to start
-			a.Mode, a.Primary = raftstate.Stopped, raftstate.Party{}
+			a.Mode, a.Primary = raftstate.Stopped, raftstate.ProcessID{}
 		case 3:
-			a.Mode, a.Primary, a.Desired = raftstate.Stopped, raftstate.Party{}, raftstate.DesiredStopped
+			a.Mode, a.Primary, a.Desired = raftstate.Stopped, raftstate.ProcessID{}, raftstate.DesiredStopped
 		default:
 			a.Mode, a.Replica = raftstate.Protected, other
 		}
 		if rarely() {
 			a.Guest, a.Spec.Test, a.Spec.Kernel = fmt.Sprintf("qualify-%012x", i), true, raftstate.TrialKernel
 		}
-		for _, p := range a.Parties() {
+		for _, p := range a.ProcessIDs() {
 			w.lives[p] = !p.IsZero() && r.IntN(30) > 0
 		}
 		w.guests = append(w.guests, a)
@@ -80,9 +80,9 @@ func (w *world) facts() Facts {
 			if w.hinders[m.Name] {
 				o.Hindrances = []health.Reason{{Code: health.HostEnds, Host: m.Name, Text: m.Name + " shuts down"}}
 			}
-			for _, p := range a.Parties() {
+			for _, p := range a.ProcessIDs() {
 				if p.Host == m.Name && w.lives[p] {
-					o.Processes = append(o.Processes, health.Process{Party: p, Status: &ipc.Status{Guest: a.Guest, Party: p, Term: a.Term, Mode: string(a.Mode)}})
+					o.Processes = append(o.Processes, health.Process{ProcessID: p, Status: &ipc.Status{Guest: a.Guest, ProcessID: p, Term: a.Term, Mode: string(a.Mode)}})
 				}
 			}
 			h.Hosts[m.Name] = o
@@ -103,7 +103,7 @@ func (w *world) goesOn(a raftstate.Assignment, lost string) bool {
 			}
 		}
 	}
-	runs := func(p raftstate.Party) bool { return w.lives[p] && w.answers(p.Host) && p.Host != lost }
+	runs := func(p raftstate.ProcessID) bool { return w.lives[p] && w.answers(p.Host) && p.Host != lost }
 	decides := 2*there > voters
 	switch {
 	case a.Mode == raftstate.Stopped:

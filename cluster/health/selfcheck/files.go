@@ -16,8 +16,8 @@ func (c *Check) lookAtFiles() Files {
 	if free, err := sensors.FreeBytes(c.p.Config.StateDir); err == nil {
 		f.Free = &free
 	}
-	for _, p := range c.p.Keepers.Processes() {
-		f.Outdated[p.PID()] = c.p.Keepers.Outdated(p)
+	for _, p := range c.p.Supervisors.Processes() {
+		f.Outdated[p.PID()] = c.p.Supervisors.Outdated(p)
 	}
 	return f
 }
@@ -36,7 +36,7 @@ type permissions struct {
 
 func (c *Check) lookAtPermissions() permissions {
 	found := permissions{open: strangersIn(c.p.Config), barred: map[string]string{}}
-	for _, p := range c.p.Keepers.Processes() {
+	for _, p := range c.p.Supervisors.Processes() {
 		if a, exists := c.p.Node.CurrentGuest(p.Guest); exists {
 			if err := supervisor.Forbidden(c.p.Config, a.Guest, a.Spec); err != nil {
 				found.barred[a.Guest] = err.Error()

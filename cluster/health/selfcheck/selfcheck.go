@@ -40,22 +40,22 @@ const (
 	slowDisk = 500 * time.Millisecond
 )
 
-// Parts are what a Check gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config  *config.Config
 	Log     *zap.Logger
 	Records *eventqueue.Recorder
 	Tasks   *taskgroup.Group
 	// EventLog is what is wrong with the event log.
-	EventLog  *eventqueue.Condition
-	Pace      *durable.Pace   // of the writes to the event log and Raft's
-	Memory    *sensors.Memory // of this host
-	Node      *consensus.Node
-	Keepers   *supervisor.Host
-	Monitor   *monitor.Monitor
-	Discovery *discovery.Discovery
-	Paths     *pathmtu.Paths
-	Site      *pki.Site // may be nil
+	EventLog    *eventqueue.Condition
+	Pace        *durable.Pace   // of the writes to the event log and Raft's
+	Memory      *sensors.Memory // of this host
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Monitor     *monitor.Monitor
+	Discovery   *discovery.Discovery
+	Paths       *pathmtu.Paths
+	Site        *pki.Site // may be nil
 	// Seals are the troubles with sealed logs; may be nil.
 	Seals func() []alarms.Trouble
 	// Keys are the troubles with encryption keys; may be nil.
@@ -68,7 +68,7 @@ type Parts struct {
 
 // Check looks at one daemon and at what it stands on.
 type Check struct {
-	p           Parts
+	p           Deps
 	last        atomic.Pointer[[]alarms.Trouble]
 	files       *cached.Value[Files]
 	permissions *cached.Value[permissions]
@@ -76,7 +76,7 @@ type Check struct {
 }
 
 // New makes a check that has not looked yet.
-func New(p Parts) *Check {
+func New(p Deps) *Check {
 	c := &Check{p: p}
 	c.files, c.permissions = cached.New(c.lookAtFiles), cached.New(c.lookAtPermissions)
 	c.degraded = cached.New(func() []alarms.Trouble { return sensors.Degraded(os.DirFS("/sys")) })
@@ -136,7 +136,7 @@ func (c *Check) look() []alarms.Trouble {
 		add(alarms.MemoryUnsafe, "guest memory", "no guest or replica can start here: "+strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	add(alarms.MemoryShort, "memory", c.p.Memory.Look())
-	if reserved := c.p.Keepers.ReservedMemory(""); reserved > 0 {
+	if reserved := c.p.Supervisors.ReservedMemory(""); reserved > 0 {
 		add(alarms.MemoryShort, "memory for restarts", sensors.ReadMemory("/proc").ShortOf(reserved))
 	}
 	if why := logging.Stderr().Trouble(); why != "" {
@@ -147,7 +147,7 @@ func (c *Check) look() []alarms.Trouble {
 			add(alarms.RoomShort, alarms.FileSystemSubject(f.Path), f.Trouble())
 		}
 	}
-	for _, p := range c.p.Keepers.Processes() {
+	for _, p := range c.p.Supervisors.Processes() {
 		_, said, _ := p.Said()
 		add(alarms.PartlyConfined, "confinement of "+p.Guest, confinedInPart(said, c.p.Config.DataPlane.Without))
 		add(alarms.DiskSlow, "disks of "+p.Guest, diagnosis.SlowDisks(said))

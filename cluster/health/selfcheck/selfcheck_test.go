@@ -35,9 +35,9 @@ func TestASlowEventLogIsNamed(t *testing.T) {
 	cancel() // whoever looks at the log itself would wait for this very sync
 	cfg, log, group := &config.Config{StateDir: t.TempDir()}, zap.NewNop(), taskgroup.New(over)
 	var pace durable.Pace
-	c := New(Parts{
-		Config: cfg, Log: log, Tasks: group, EventLog: eventqueue.NewCondition(path, l, nil), Pace: &pace, Memory: &sensors.Memory{}, Keepers: supervisor.New(supervisor.Parts{Config: cfg}),
-		Monitor: monitor.New(monitor.Parts{Config: cfg, Log: log}), Discovery: discovery.New(discovery.Parts{}), Paths: pathmtu.New(pathmtu.Parts{}),
+	c := New(Deps{
+		Config: cfg, Log: log, Tasks: group, EventLog: eventqueue.NewCondition(path, l, nil), Pace: &pace, Memory: &sensors.Memory{}, Supervisors: supervisor.New(supervisor.Deps{Config: cfg}),
+		Monitor: monitor.New(monitor.Deps{Config: cfg, Log: log}), Discovery: discovery.New(discovery.Deps{}), Paths: pathmtu.New(pathmtu.Deps{}),
 	})
 	var during []alarms.Trouble
 	l.Watch(func(file string, sync func() error) error {

@@ -265,9 +265,9 @@ func TestFirmwareDisk(t *testing.T) {
 func TestLostMarkerStaysLost(t *testing.T) {
 	cfg := hostConfig(t)
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
-		a.Created, a.Term, a.Tenure, a.Mode, a.Primary = 7, 4, 4, raftstate.Solo, raftstatetest.A1
+		a.Created, a.Term, a.PrimaryTerm, a.Mode, a.Primary = 7, 4, 4, raftstate.Solo, raftstatetest.A1
 		a.CurrentDisk = raftstate.DiskCopy{Host: "a", Term: 1}
-		a.Unproven = []raftstate.Claim{{Party: raftstatetest.B1, Term: 3}, {Party: raftstatetest.A1, Term: 4}}
+		a.Unproven = []raftstate.Claim{{ProcessID: raftstatetest.B1, Term: 3}, {ProcessID: raftstatetest.A1, Term: 4}}
 	})
 	saysNone := func() bool {
 		return slices.ContainsFunc(reconcile.Decide(reconcile.View{Host: "b", Guest: a, Exists: true, Chosen: true, Disk: Read(cfg, a)}).Say,
@@ -386,11 +386,11 @@ func TestWhatATrialLeaves(t *testing.T) {
 // may be the newest, bears none.
 func TestMarksThatCantBeOpenedSayNothing(t *testing.T) {
 	cfg := hostConfig(t)
-	self := raftstate.Party{Host: "a", Incarnation: 3}
+	self := raftstate.ProcessID{Host: "a", Incarnation: 3}
 	a := raftstatetest.Guest(func(a *raftstate.Assignment) {
 		a.Created, a.Mode, a.Desired = 7, raftstate.Stopped, raftstate.DesiredRunning
 		a.Spec.Disks = []raftstate.DiskSpec{{SizeBytes: 4096}}
-		a.Unproven = []raftstate.Claim{{Party: self, Term: 5}}
+		a.Unproven = []raftstate.Claim{{ProcessID: self, Term: 5}}
 	})
 	if err := Prepare(cfg, a); err != nil {
 		t.Fatal(err)

@@ -31,8 +31,8 @@ const (
 	hungAfter = 20 * time.Second
 )
 
-// Parts are what a Watch gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config    *config.Config
 	Guest     func(name string) (raftstate.Assignment, bool)
 	GuestsOf  func(host string) iter.Seq[*raftstate.Assignment]
@@ -43,7 +43,7 @@ type Parts struct {
 
 // Watch has the last measurements.
 type Watch struct {
-	p      Parts
+	p      Deps
 	mu     sync.Mutex
 	probes []*probe
 }
@@ -56,7 +56,7 @@ type probe struct {
 }
 
 // New returns a Watch that has not measured yet.
-func New(p Parts) *Watch {
+func New(p Deps) *Watch {
 	w := &Watch{p: p}
 	for _, name := range p.Config.StorageNames() {
 		w.probes = append(w.probes, &probe{last: w.blank(name)})

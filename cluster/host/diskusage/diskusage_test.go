@@ -26,7 +26,7 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 	first, second := t.TempDir(), t.TempDir()
 	cfg := &config.Config{Name: "a", StateDir: t.TempDir(), Storage: map[string]string{"bulk": first}}
 	a := raftstate.Assignment{Guest: "g", Created: 1, Spec: raftstate.Spec{Hosts: []string{"a"}, Disks: []raftstate.DiskSpec{{SizeBytes: 512, Storage: "bulk"}}}}
-	w := New(Parts{
+	w := New(Deps{
 		Config: cfg, Snapshots: func() []*snapshotstore.Entry { return nil }, Changed: func() {},
 		Guest:    func(string) (raftstate.Assignment, bool) { return a, true },
 		GuestsOf: func(string) iter.Seq[*raftstate.Assignment] { return slices.Values([]*raftstate.Assignment{&a}) },

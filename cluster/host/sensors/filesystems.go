@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	roomPatience = 2 * time.Second // for the kernel's answer
+	diskFullTimeout = 2 * time.Second // for the kernel's answer
 	// trendsFile keeps the trends for the next daemon.
 	trendsFile  = "room.json"
 	trendsSaved = time.Hour
@@ -83,7 +83,7 @@ func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 // Look updates the file systems of these places. It waits for the kernel's answers, but not for long. relieved reports that one that was full has
 // room again.
 func (r *FileSystems) Look(places []Place) (relieved bool) {
-	relieved = r.look(places, roomPatience, time.Now())
+	relieved = r.look(places, diskFullTimeout, time.Now())
 	if r.counting.CompareAndSwap(false, true) {
 		go r.countShared(places)
 	}

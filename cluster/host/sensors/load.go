@@ -25,12 +25,12 @@ type Load struct {
 	last      atomic.Pointer[loadLook]
 
 	disks, cards devices
-	processes    map[raftstate.Party]hostinfo.Usage // as the kernel had them at the last look
+	processes    map[raftstate.ProcessID]hostinfo.Usage // as the kernel had them at the last look
 }
 
 type loadLook struct {
 	host      hostinfo.Load
-	processes map[raftstate.Party]*hostinfo.Usage
+	processes map[raftstate.ProcessID]*hostinfo.Usage
 	saturated bool
 }
 
@@ -49,7 +49,7 @@ func NewLoad(proc, sys string) *Load {
 }
 
 // Last returns what the last look has found, unless that was before a time. Processes count from their first look. Nobody may change it.
-func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.Party]*hostinfo.Usage) {
+func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.ProcessID]*hostinfo.Usage) {
 	last := l.last.Load()
 	if last == nil || last.host.AtMs < since.Milliseconds() {
 		return nil, nil
@@ -58,7 +58,7 @@ func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.Party]*h
 }
 
 // Look reads the kernel's counters. It keeps processes, which is what the guests' processes have taken until now.
-func (l *Load) Look(now time.Duration, processes map[raftstate.Party]hostinfo.Usage) error {
+func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinfo.Usage) error {
 	fs, err := procfs.NewFS(l.proc)
 	if err != nil {
 		return fmt.Errorf("inspect this host's load: %w", err)
@@ -81,17 +81,17 @@ func (l *Load) Look(now time.Duration, processes map[raftstate.Party]hostinfo.Us
 		last = &loadLook{}
 	}
 	h.GuestsMs, h.OverheadMs = last.host.GuestsMs, last.host.OverheadMs
-	told := make(map[raftstate.Party]*hostinfo.Usage, len(processes))
-	for party, is := range processes {
+	told := make(map[raftstate.ProcessID]*hostinfo.Usage, len(processes))
+	for processID, is := range processes {
 		u := &hostinfo.Usage{MemoryBytes: is.MemoryBytes}
-		if was, known := l.processes[party]; known {
+		if was, known := l.processes[processID]; known {
 			// The kernel measures all of the time, and estimates the guest's part by where its ticks fall: that may be more than all.
 			all := is.AllMs - was.AllMs
 			guest := min(is.GuestMs-was.GuestMs, all)
-			u.AllMs, u.GuestMs = last.processes[party].AllMs+all, last.processes[party].GuestMs+guest
+			u.AllMs, u.GuestMs = last.processes[processID].AllMs+all, last.processes[processID].GuestMs+guest
 			h.GuestsMs, h.OverheadMs = h.GuestsMs+guest, h.OverheadMs+all-guest
 		}
-		told[party] = u
+		told[processID] = u
 	}
 	l.processes = processes
 	all := h.AllMs - last.host.AllMs

@@ -34,8 +34,8 @@ func TestLoad(t *testing.T) {
 	if h, _ := l.Last(0); h != nil {
 		t.Errorf("before the first look: %+v", h)
 	}
-	p, q := raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "a", Incarnation: 2}
-	look := func(second, n int, disks []string, processes map[raftstate.Party]hostinfo.Usage) string {
+	p, q := raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "a", Incarnation: 2}
+	look := func(second, n int, disks []string, processes map[raftstate.ProcessID]hostinfo.Usage) string {
 		stats, cards := "", "head\nhead\n"
 		for _, d := range disks {
 			stats += fmt.Sprintf("8 0 %s 1 0 %d 0 1 0 %d 0 0 0 0\n", d, n, 2*n)
@@ -51,9 +51,9 @@ func TestLoad(t *testing.T) {
 	}
 	one, two := []string{"sda", "sda1", "dm-0"}, []string{"sda", "sda1", "dm-0", "sdb"}
 	for i, c := range [][2]string{
-		{look(1, 1000, one, map[raftstate.Party]hostinfo.Usage{p: {AllMs: 550, GuestMs: 500}}), "&{0 0} &{0 0} 0 0 &{0 0 0}"},
-		{look(2, 1010, two, map[raftstate.Party]hostinfo.Usage{p: {AllMs: 650, GuestMs: 620}, q: {AllMs: 9000}}), "&{5120 10240} &{10 30} 100 0 &{100 100 0}"},
-		{look(3, 1011, two, map[raftstate.Party]hostinfo.Usage{p: {AllMs: 680, GuestMs: 630}, q: {AllMs: 9010}}), "&{6144 12288} &{11 33} 110 30 &{130 110 0}"},
+		{look(1, 1000, one, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 550, GuestMs: 500}}), "&{0 0} &{0 0} 0 0 &{0 0 0}"},
+		{look(2, 1010, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 650, GuestMs: 620}, q: {AllMs: 9000}}), "&{5120 10240} &{10 30} 100 0 &{100 100 0}"},
+		{look(3, 1011, two, map[raftstate.ProcessID]hostinfo.Usage{p: {AllMs: 680, GuestMs: 630}, q: {AllMs: 9010}}), "&{6144 12288} &{11 33} 110 30 &{130 110 0}"},
 		{look(4, 5, one, nil), "&{6144 12288} &{11 33} 110 30 <nil>"},
 		{look(5, 6, nil, nil), "<nil> &{12 36} 110 30 <nil>"},
 	} {

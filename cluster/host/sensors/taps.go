@@ -69,7 +69,7 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 			name, bridgeName := taps.Name(a.Guest, i), t.cfg.Bridge(nic.Bridge)
 			tap, bridge := byName[name], byName[bridgeName]
 			if !runs[a.Guest] && (tap == nil || tap.Attrs().MasterIndex == 0) {
-				continue // the keeper prepares the tap when it starts a process
+				continue // the supervisor prepares the tap when it starts a process
 			}
 			s := diagnosis.CardSight{Guest: a.Guest, Network: nic.Network(), Bridge: bridgeName}
 			k, known := t.seen[name]

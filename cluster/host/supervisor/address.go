@@ -12,7 +12,7 @@ import (
 
 // tellAddresses notes why a guest can't be protected by way of this host for now: its network for checkpoints is away. Guests start and run
 // without it, and are protected once it is back.
-func (k *Keeper) tellAddresses(a raftstate.Assignment) {
+func (k *Supervisor) tellAddresses(a raftstate.Assignment) {
 	why := ""
 	if a.Mode == raftstate.Solo && len(a.Spec.Hosts) > 1 && len(k.Processes()) > 0 {
 		why = unreachable(k.host.Config.ReplicationAddresses)

@@ -9,7 +9,7 @@ import (
 
 // settleAhead keeps or deletes disks that were copied here ahead of a move, once it is known what has come of that. A guest without a move costs one look
 // at its directory in the daemon's life.
-func (k *Keeper) settleAhead(fate reconcile.Fate) {
+func (k *Supervisor) settleAhead(fate reconcile.PreseedAction) {
 	settle := disks.KeepAhead
 	switch {
 	case fate == reconcile.Undecided:

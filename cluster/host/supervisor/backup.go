@@ -5,7 +5,7 @@ import (
 )
 
 // StopBackup has the process that holds this host's copy of the guest give up the backup that it makes.
-func (k *Keeper) StopBackup(ctx context.Context) error {
+func (k *Supervisor) StopBackup(ctx context.Context) error {
 	return k.do(ctx, func() error {
 		p, err := k.CopyHolder()
 		if err != nil {

@@ -23,7 +23,7 @@ func (h *Host) Exportable(a raftstate.Assignment) (*process.Process, error) {
 
 // replica finds the process that is a guest's replica on this host.
 func (h *Host) replica(a raftstate.Assignment) (*process.Process, error) {
-	p := h.Keeper(a.Guest).Process(a.Replica)
+	p := h.Supervisor(a.Guest).Process(a.Replica)
 	if p == nil || !p.Ready() {
 		return nil, fmt.Errorf("%w: the replica's process on %s", errdefs.ErrUnreachable, h.Config.Name)
 	}

@@ -11,8 +11,8 @@ import (
 
 // Handover is the order to shut a guest down and restart it on its mirror.
 type Handover struct {
-	From raftstate.Party
-	To   raftstate.Party
+	From raftstate.ProcessID
+	To   raftstate.ProcessID
 	Why  string
 	// Fault is the cause of an evacuation; "": the move is planned.
 	Fault raftstate.Cause
@@ -21,19 +21,19 @@ type Handover struct {
 }
 
 // HandOver begins a handover. It lasts as long as the process From runs the guest.
-func (k *Keeper) HandOver(h Handover) {
+func (k *Supervisor) HandOver(h Handover) {
 	k.handover.Store(&h)
 	k.Nudge()
 }
 
 // HandsOver reports that a process's guest is shutting down for a handover.
-func (k *Keeper) HandsOver(p raftstate.Party) bool {
+func (k *Supervisor) HandsOver(p raftstate.ProcessID) bool {
 	h := k.handover.Load()
 	return h != nil && h.From == p
 }
 
 // restartsAfterStop also holds for a handover that the previous daemon began. Its guest must not stay off.
-func (k *Keeper) restartsAfterStop(by raftstate.Party) bool {
+func (k *Supervisor) restartsAfterStop(by raftstate.ProcessID) bool {
 	if p := k.Process(by); p != nil {
 		if _, s, _ := p.Said(); s.Fact(ipc.FactRestart) != nil {
 			return true
@@ -60,19 +60,19 @@ const evacuationValid = time.Minute
 
 // evacuation is why a switchover was ordered, which its process does not know.
 type evacuation struct {
-	tenure raftstate.Term
-	cause  raftstate.Cause
-	why    string
-	at     time.Time
+	primaryTerm raftstate.Term
+	cause       raftstate.Cause
+	why         string
+	at          time.Time
 }
 
 // Evacuates gives the reason for the switchover that is about to be ordered. All members then learn that it was not planned.
-func (k *Keeper) Evacuates(a *raftstate.Assignment, cause raftstate.Cause, why string) {
-	k.evacuation.Store(&evacuation{a.Tenure, cause, why, time.Now()})
+func (k *Supervisor) Evacuates(a *raftstate.Assignment, cause raftstate.Cause, why string) {
+	k.evacuation.Store(&evacuation{a.PrimaryTerm, cause, why, time.Now()})
 }
 
 // submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.
-func (k *Keeper) submit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
+func (k *Supervisor) submit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 	node := k.host.node.Load()
 	propose := func(c raftstate.Command) (raftstate.Verdict, error) {
 		if node.CheckLevel(6) != nil { // until level 6
@@ -81,7 +81,7 @@ func (k *Keeper) submit(ctx context.Context, c raftstate.Command) (raftstate.Ver
 		return node.Propose(ctx, c)
 	}
 	if e := k.evacuation.Load(); e != nil && c.Kind == raftstate.Switchover && time.Since(e.at) < evacuationValid {
-		if a, _ := k.host.guest(k.Guest); a.Tenure == e.tenure {
+		if a, _ := k.host.guest(k.Guest); a.PrimaryTerm == e.primaryTerm {
 			c = incident.AsEvacuation(c, e.cause, e.why)
 		}
 	}

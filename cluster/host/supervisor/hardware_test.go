@@ -16,13 +16,13 @@ func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 	h.Config.Name, h.Config.Program = "b", []string{"true"}
 	runs := raftstatetest.Guest(raftstatetest.Solo)
 	runs.Spec.MemoryBytes, runs.Spec.CPUs = 1<<30, 1
-	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", Party: raftstatetest.B1, Spec: runs.Spec}, func(any) {})
+	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.B1, Spec: runs.Spec}, func(any) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-p.Done() // what it was started with is known all the same
-	k := newKeeper(h, "g")
-	k.of(p.Party).cold = true
+	k := newSupervisor(h, "g")
+	k.of(p.ProcessID).cold = true
 	for name, c := range map[string]struct {
 		change func(*raftstate.Spec)
 		suits  bool
@@ -37,7 +37,7 @@ func TestAProcessWithOtherHardwareMakesRoom(t *testing.T) {
 		c.change(&now.Spec)
 		is := k.seen(p, now, false)
 		steps := reconcile.Decide(reconcile.View{Host: "b", Guest: now, Exists: true, Chosen: true, Processes: []reconcile.Process{is}})
-		if is.Cold != c.suits || (steps.Replica == p.Party) != c.suits || (len(steps.Abandon) == 0) != c.suits {
+		if is.Cold != c.suits || (steps.Replica == p.ProcessID) != c.suits || (len(steps.Abandon) == 0) != c.suits {
 			t.Errorf("%s: %+v, and %+v is to be done", name, is, steps)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// askQuiet asks a keeper's loop whether the guest has no process here, and none is being started.
+// askQuiet asks a supervisor's loop whether the guest has no process here, and none is being started.
 type askQuiet struct{ answer chan<- bool }
 
 // Hold keeps new processes of a guest from starting on this host, so that its disks here are the caller's once Quiet has returned. It waits until
@@ -17,7 +17,7 @@ func (h *Host) Hold(ctx context.Context, guest, why string) (release func(), err
 		if _, taken := h.held.LoadOrStore(guest, why); !taken {
 			break
 		}
-		if !throttle.Sleep(ctx, lookEvery) {
+		if !throttle.Sleep(ctx, reconcileInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -46,17 +46,17 @@ func (h *Host) Quiet(ctx context.Context, guest string) error {
 		case <-k.done:
 		case <-ctx.Done():
 		}
-		if !throttle.Sleep(ctx, lookEvery/10) {
+		if !throttle.Sleep(ctx, reconcileInterval/10) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// kept is the keeper of a guest; nil: it has none.
-func (h *Host) kept(guest string) *Keeper {
+// kept is the supervisor of a guest; nil: it has none.
+func (h *Host) kept(guest string) *Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.keepers[guest]
+	return h.supervisors[guest]
 }
 
 // holds says why no process of a guest may start here; "": one may.

@@ -1,7 +1,7 @@
 // Package supervisor keeps the guests of one host: it starts and ends their processes as the cluster's log says, prepares disks and taps for them, has
-// them meet their twins, passes their proposals on, and stops a guest that should stop.
+// them meet their peers, passes their proposals on, and stops a guest that should stop.
 //
-// Each guest has a Keeper with a loop of its own, so that a disk or a process that hangs holds up no other guest. What a loop does is decided by
+// Each guest has a Supervisor with a loop of its own, so that a disk or a process that hangs holds up no other guest. What a loop does is decided by
 // package plan; the way is
 //
 //	assignment, marks, processes -> reconcile.Decide -> a process is started or ended, a command is proposed
@@ -38,8 +38,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// Parts are what a Host gets from the daemon that makes it.
-type Parts struct {
+// Deps are what a Host gets from the daemon that makes it.
+type Deps struct {
 	Config   *config.Config
 	Log      *zap.Logger
 	Tasks    *taskgroup.Group // all that a Host does ends with them
@@ -72,25 +72,25 @@ type Outlook struct {
 	Booter string
 	// Unfit says why this host can't run the guest; "": it can.
 	Unfit string
-	// Twin is where the replica of a guest listens that runs here; zero: nowhere.
-	Twin ipc.Peer
+	// Peer is where the replica of a guest listens that runs here; zero: nowhere.
+	Peer ipc.Peer
 }
 
-// Host keeps all guests of one host. It has a Keeper for each guest that has something to do with the host.
+// Host keeps all guests of one host. It has a Supervisor for each guest that has something to do with the host.
 type Host struct {
-	Parts
+	Deps
 	processes *process.Host
 	standby   *netreplay.Buffer
 	node      atomic.Pointer[consensus.Node] // nil before Begin
 	cluster   string                         // its ID
 	events    *audit.Log
 
-	mu      sync.Mutex
-	keepers map[string]*Keeper
+	mu          sync.Mutex
+	supervisors map[string]*Supervisor
 
 	queue queue
 
-	busy sync.Map // keepers with living processes: few of thousands may have any
+	busy sync.Map // supervisors with living processes: few of thousands may have any
 
 	held sync.Map // why no process may start, by guest: Hold
 
@@ -101,18 +101,18 @@ type Host struct {
 }
 
 // New makes a Host that keeps nothing yet.
-func New(p Parts) *Host {
-	return &Host{Parts: p, processes: process.NewHost(p.Config, p.Log), standby: netreplay.New(p.Config, p.Log), keepers: map[string]*Keeper{}}
+func New(p Deps) *Host {
+	return &Host{Deps: p, processes: process.NewHost(p.Config, p.Log), standby: netreplay.New(p.Config, p.Log), supervisors: map[string]*Supervisor{}}
 }
 
 // Adopt takes up the processes of an earlier daemon. Before that nobody may be told that a process has ended.
 func (h *Host) Adopt() error {
-	found, err := h.processes.Adopt(h.Tasks.Context(), func(guest string) func(any) { return h.Keeper(guest).tellFrom })
+	found, err := h.processes.Adopt(h.Tasks.Context(), func(guest string) func(any) { return h.Supervisor(guest).tellFrom })
 	if err != nil {
 		return err
 	}
 	for _, p := range found {
-		k := h.Keeper(p.Guest)
+		k := h.Supervisor(p.Guest)
 		k.mu.Lock()
 		select {
 		case <-p.Done(): // its end was told before it was known
@@ -147,27 +147,27 @@ func (h *Host) current() bool {
 	return node != nil && node.Current()
 }
 
-// Keeper finds the keeper of a guest, or makes it.
-func (h *Host) Keeper(guest string) *Keeper {
+// Supervisor finds the supervisor of a guest, or makes it.
+func (h *Host) Supervisor(guest string) *Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	k, ok := h.keepers[guest]
+	k, ok := h.supervisors[guest]
 	if !ok {
-		k = newKeeper(h, guest)
+		k = newSupervisor(h, guest)
 		if !h.Tasks.Begin(func() { k.run(h.Tasks.Context()) }) {
 			close(k.done) // the daemon is ending; nobody keeps anything any more
 			return k
 		}
-		h.keepers[guest] = k
+		h.supervisors[guest] = k
 	}
 	return k
 }
 
-// Keepers are those of all guests that have something to do with this host.
-func (h *Host) Keepers() []*Keeper {
+// Supervisors are those of all guests that have something to do with this host.
+func (h *Host) Supervisors() []*Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Collect(maps.Values(h.keepers))
+	return slices.Collect(maps.Values(h.supervisors))
 }
 
 // Fails is why this host can't start processes of a guest, or why they end at once, where that has been so several times in a row; "": it is not.
@@ -183,7 +183,7 @@ func (h *Host) Fails(guest string) string {
 // Processes are all guests' living processes on this host.
 func (h *Host) Processes() (all []*process.Process) {
 	h.busy.Range(func(k, _ any) bool {
-		all = append(all, k.(*Keeper).Processes()...)
+		all = append(all, k.(*Supervisor).Processes()...)
 		return true
 	})
 	return all
@@ -192,14 +192,14 @@ func (h *Host) Processes() (all []*process.Process) {
 // Outdated says whether a process runs another program than one that is started now would.
 func (h *Host) Outdated(p *process.Process) bool { return h.processes.Outdated(p.PID()) }
 
-// Nudge has all keepers look again, as after a change of which no log tells.
+// Nudge has all supervisors look again, as after a change of which no log tells.
 func (h *Host) Nudge() {
-	for _, k := range h.Keepers() {
+	for _, k := range h.Supervisors() {
 		k.Nudge()
 	}
 }
 
-// NudgeBusy has the keepers of some guests look again, if they have something to do.
+// NudgeBusy has the supervisors of some guests look again, if they have something to do.
 func (h *Host) NudgeBusy(guests []string) {
 	for _, guest := range guests {
 		if k := h.kept(guest); k != nil && !k.rests.Load() {
@@ -211,13 +211,13 @@ func (h *Host) NudgeBusy(guests []string) {
 // Changed tells of an assignment that an applied entry has touched. It reports whether the guest has something to do with this host.
 func (h *Host) Changed(a raftstate.Assignment, exists bool) bool {
 	h.mu.Lock()
-	k, ok := h.keepers[a.Guest]
+	k, ok := h.supervisors[a.Guest]
 	h.mu.Unlock()
 	if !ok {
 		if !exists || !slices.Contains(a.Spec.Hosts, h.Config.Name) {
 			return false
 		}
-		k = h.Keeper(a.Guest)
+		k = h.Supervisor(a.Guest)
 	}
 	h.standby.Refresh()
 	for _, p := range k.Processes() {
@@ -253,8 +253,8 @@ func (h *Host) GiveUpReplicas() {
 	h.Nudge()
 }
 
-// gone ends the keeper of a guest that was deleted, and puts away what the guest has left on this host.
-func (h *Host) gone(k *Keeper, last raftstate.Assignment) {
+// gone ends the supervisor of a guest that was deleted, and puts away what the guest has left on this host.
+func (h *Host) gone(k *Supervisor, last raftstate.Assignment) {
 	created := last.Created
 	if last.Guest == "" { // it was deleted while this daemon was away, if there ever was one
 		created, _ = disks.Created(h.Config.GuestDir(k.Guest))
@@ -264,14 +264,14 @@ func (h *Host) gone(k *Keeper, last raftstate.Assignment) {
 			h.Log.Error("clean up a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
 		}
 	}
-	// Only now may a later guest of this name have a keeper: its taps and its directory have the same names.
+	// Only now may a later guest of this name have a supervisor: its taps and its directory have the same names.
 	h.mu.Lock()
-	if h.keepers[k.Guest] == k {
-		delete(h.keepers, k.Guest)
+	if h.supervisors[k.Guest] == k {
+		delete(h.supervisors, k.Guest)
 	}
 	h.mu.Unlock()
 	if a, exists := h.guest(k.Guest); exists {
-		h.Changed(a, true) // this keeper was told of it
+		h.Changed(a, true) // this supervisor was told of it
 	}
 }
 
@@ -279,7 +279,7 @@ func (h *Host) gone(k *Keeper, last raftstate.Assignment) {
 // other hosts now.
 func (h *Host) findLeftovers() {
 	for !h.current() {
-		if !throttle.Sleep(h.Tasks.Context(), lookEvery) {
+		if !throttle.Sleep(h.Tasks.Context(), reconcileInterval) {
 			return
 		}
 	}
@@ -289,7 +289,7 @@ func (h *Host) findLeftovers() {
 	}
 	for _, e := range entries {
 		if raftstate.ValidGuestName(e.Name()) {
-			h.Keeper(e.Name()) // one that finds no guest ends (gone)
+			h.Supervisor(e.Name()) // one that finds no guest ends (gone)
 		}
 	}
 }

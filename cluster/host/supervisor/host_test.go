@@ -20,7 +20,7 @@ import (
 func newHost(t *testing.T) (h *Host, end func()) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
-	h = New(Parts{Config: &config.Config{Name: "c", StateDir: dir, RunDir: dir}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Records: eventqueue.New(zap.NewNop())})
+	h = New(Deps{Config: &config.Config{Name: "c", StateDir: dir, RunDir: dir}, Log: zap.NewNop(), Tasks: taskgroup.New(ctx), Records: eventqueue.New(zap.NewNop())})
 	end = func() {
 		cancel()
 		h.Tasks.Wait()
@@ -29,16 +29,16 @@ func newHost(t *testing.T) (h *Host, end func()) {
 	return h, end
 }
 
-// A host has a keeper for guests that have something to do with it, and for no others.
+// A host has a supervisor for guests that have something to do with it, and for no others.
 func TestAHostKeepsItsOwnGuests(t *testing.T) {
 	h, _ := newHost(t)
 	elsewhere := raftstatetest.Guest(raftstatetest.Protected)
-	if h.Changed(elsewhere, true) || len(h.Keepers()) != 0 {
-		t.Errorf("a guest of a and b has a keeper on c: %v", h.Keepers())
+	if h.Changed(elsewhere, true) || len(h.Supervisors()) != 0 {
+		t.Errorf("a guest of a and b has a keeper on c: %v", h.Supervisors())
 	}
 	here := raftstatetest.Guest(func(a *raftstate.Assignment) { a.Guest, a.Spec.Hosts = "h", []string{"b", "c"} })
-	if !h.Changed(here, true) || len(h.Keepers()) != 1 || h.Keeper("h") != h.Keepers()[0] {
-		t.Errorf("a guest of b and c has no keeper on c: %v", h.Keepers())
+	if !h.Changed(here, true) || len(h.Supervisors()) != 1 || h.Supervisor("h") != h.Supervisors()[0] {
+		t.Errorf("a guest of b and c has no keeper on c: %v", h.Supervisors())
 	}
 	here.Spec.Hosts = []string{"a", "b"}
 	if !h.Changed(here, true) {
@@ -50,22 +50,22 @@ func TestAHostKeepsItsOwnGuests(t *testing.T) {
 func TestOrdersAreAlwaysAnswered(t *testing.T) {
 	h, end := newHost(t)
 	reset := ipc.Order{Kind: ipc.OrderReset}
-	k := h.Keeper("g")
+	k := h.Supervisor("g")
 	if err := k.TellPrimary(t.Context(), reset); err == nil || errors.Is(err, errdefs.ErrEnding) {
 		t.Errorf("before the daemon knows the guest: %v", err)
 	}
 	end()
-	for name, k := range map[string]*Keeper{"the same keeper": k, "one that is made at the end": h.Keeper("late")} {
+	for name, k := range map[string]*Supervisor{"the same keeper": k, "one that is made at the end": h.Supervisor("late")} {
 		if err := errors.Join(k.Switchover(t.Context()), k.TellCopy(t.Context(), reset)); !errors.Is(err, errdefs.ErrEnding) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// An order may take long, as that of a dump to a file system that hangs. It does not hold up the keeper's loop, nor does the loop hold it up.
+// An order may take long, as that of a dump to a file system that hangs. It does not hold up the supervisor's loop, nor does the loop hold it up.
 func TestOrdersAreNoPartOfTheLoop(t *testing.T) {
 	h, _ := newHost(t)
-	k := newKeeper(h, "g") // without a loop
+	k := newSupervisor(h, "g") // without a loop
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if err := k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: "/x"}); err == nil || ctx.Err() != nil {

@@ -10,15 +10,15 @@ import (
 )
 
 // Inconsistent returns nil unless this host's disk copy is known to be inconsistent.
-func (k *Keeper) Inconsistent() *health.Inconsistent { return k.inconsistent.Load() }
+func (k *Supervisor) Inconsistent() *health.Inconsistent { return k.inconsistent.Load() }
 
 // Missing returns reconcile.Disk.Missing as of the last look.
-func (k *Keeper) Missing() string {
+func (k *Supervisor) Missing() string {
 	why, _ := k.missing.Load().(string)
 	return why
 }
 
-func (k *Keeper) noteDisk(d reconcile.Disk) {
+func (k *Supervisor) noteDisk(d reconcile.Disk) {
 	var i *health.Inconsistent
 	if d.State == "inconsistent" {
 		i = &health.Inconsistent{}

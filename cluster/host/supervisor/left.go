@@ -10,7 +10,7 @@ import (
 
 // leave puts away what a guest has left on this host when it got other hosts. Its disks stay where they are: if it comes back only what
 // has changed since is copied, and who needs the room deletes them.
-func (k *Keeper) leave(a raftstate.Assignment, left bool) {
+func (k *Supervisor) leave(a raftstate.Assignment, left bool) {
 	if left && !k.left {
 		if err := taps.Remove(a); err != nil {
 			k.log.Error("remove the taps of a guest that has other hosts now", zap.Error(err))
@@ -30,7 +30,7 @@ func (k *Keeper) leave(a raftstate.Assignment, left bool) {
 }
 
 // OldCopy is the directory of a copy on this host for which the guest has no use any more, because it has other hosts now; "": there is none.
-func (k *Keeper) OldCopy() string {
+func (k *Supervisor) OldCopy() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.old

@@ -14,7 +14,7 @@ func competesWithFailover(c raftstate.Command, a raftstate.Assignment) bool {
 }
 
 // yieldIfLossy gives the replica time to take the guest over if this host's link loses packets. Safety does not depend on the wait.
-func (k *Keeper) yieldIfLossy() {
+func (k *Supervisor) yieldIfLossy() {
 	h := k.host
 	until := time.Now().Add(ipc.YieldTime(h.Config.Timeouts.Silence.D()))
 	if h.LinkWorks != nil && !h.LinkWorks() {

@@ -24,7 +24,7 @@ type exited struct {
 }
 
 // mirrorOverdue is reconcile.View.MirrorOverdue.
-func (k *Keeper) mirrorOverdue(a raftstate.Assignment) bool {
+func (k *Supervisor) mirrorOverdue(a raftstate.Assignment) bool {
 	if !a.CanStartWithoutMirror(k.host.Config.Name) {
 		return false
 	}
@@ -36,7 +36,7 @@ func (k *Keeper) mirrorOverdue(a raftstate.Assignment) bool {
 }
 
 // tendRestart applies the start order to a restart. It reports that a pending stop has to wait.
-func (k *Keeper) tendRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
+func (k *Supervisor) tendRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
 	_, s, _ := p.Said()
 	stops := a.Stops() || k.ends
 	switch {
@@ -65,9 +65,9 @@ func (k *Keeper) tendRestart(a raftstate.Assignment, p *process.Process) (delays
 	return len(a.Unproven) > 0 && time.Since(k.stop.unbooted) < Grace
 }
 
-func (k *Keeper) boot(p *process.Process) {
+func (k *Supervisor) boot(p *process.Process) {
 	k.SetNote("")
-	if time.Since(k.restart.ordered) >= lookEvery {
+	if time.Since(k.restart.ordered) >= reconcileInterval {
 		k.restart.ordered = time.Now()
 		p.Order(ipc.OrderBoot)
 	}
@@ -81,14 +81,14 @@ func (h *Host) Reported(guest string, s ipc.Status) *ipc.Status {
 	a, exists := h.guest(guest)
 	h.queue.mu.Lock()
 	defer h.queue.mu.Unlock()
-	if exists && h.queue.up[guest] == tenureOf(a) {
+	if exists && h.queue.up[guest] == primaryRunOf(a) {
 		s.Facts = slices.DeleteFunc(slices.Clone(s.Facts), func(f ipc.Fact) bool { return f.Kind == ipc.FactBooting })
 	}
 	return &s
 }
 
 // PreparesSwitchover reports that the guest runs here, and that a switchover is waiting for its memory to be copied.
-func (k *Keeper) PreparesSwitchover() bool {
+func (k *Supervisor) PreparesSwitchover() bool {
 	return slices.ContainsFunc(k.Processes(), func(p *process.Process) bool {
 		_, s, _ := p.Said()
 		return s.Fact(ipc.FactSwitchover) != nil
@@ -100,7 +100,7 @@ func (h *Host) ReservedMemory(exceptGuest string) (bytes uint64) {
 	for _, p := range h.Processes() {
 		a, _ := h.guest(p.Guest)
 		_, s, _ := p.Said()
-		mirror := a.Runs() && a.Primary != p.Party && (a.Mirrored || a.Spec.Mode == raftstate.Mirror)
+		mirror := a.Runs() && a.Primary != p.ProcessID && (a.Mirrored || a.Spec.Mode == raftstate.Mirror)
 		if p.Guest != exceptGuest && (mirror || s.Fact(ipc.FactAwaitsBoot, ipc.FactBooting) != nil) {
 			used, _ := p.Usage() // zero if it has just exited
 			bytes += a.Spec.MemoryBytes - min(used.MemoryBytes, a.Spec.MemoryBytes)

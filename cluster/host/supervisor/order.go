@@ -13,41 +13,41 @@ import (
 )
 
 // Start has the guest started from this host's disks by an operator's order, whatever is known of them.
-func (k *Keeper) Start(o reconcile.Order) { k.tell(orderStart{o}) }
+func (k *Supervisor) Start(o reconcile.Order) { k.tell(orderStart{o}) }
 
 // Stop says how the guest that runs here is stopped once its assignment says so: with force at once, or else by force when after is over. 0 leaves the
 // guest its own time.
-func (k *Keeper) Stop(force bool, after time.Duration, operator string) {
+func (k *Supervisor) Stop(force bool, after time.Duration, operator string) {
 	k.tell(orderStop{force: force, after: after, operator: operator})
 }
 
 // End has the guest that runs here shut down, because this host does and the guest can't go on elsewhere.
-func (k *Keeper) End() { k.tell(orderEnd{}) }
+func (k *Supervisor) End() { k.tell(orderEnd{}) }
 
 // Retry has a process that could not be started tried again without a pause, as if for the first time.
-func (k *Keeper) Retry() { k.tell(orderRetry{}) }
+func (k *Supervisor) Retry() { k.tell(orderRetry{}) }
 
 // Switchover has the guest that runs here exchange roles with its replica.
-func (k *Keeper) Switchover(ctx context.Context) error { return k.do(ctx, k.switchover) }
+func (k *Supervisor) Switchover(ctx context.Context) error { return k.do(ctx, k.switchover) }
 
 // TellPrimary gives an order to the process that runs the guest here.
-func (k *Keeper) TellPrimary(ctx context.Context, o ipc.Order) error {
+func (k *Supervisor) TellPrimary(ctx context.Context, o ipc.Order) error {
 	return k.do(ctx, func() error { return k.tellPrimary(o) })
 }
 
 // TellCopy gives an order to the process that holds this host's copy of the guest.
-func (k *Keeper) TellCopy(ctx context.Context, o ipc.Order) error {
+func (k *Supervisor) TellCopy(ctx context.Context, o ipc.Order) error {
 	return k.do(ctx, func() error { return k.tellCopy(o) })
 }
 
 // BreakProcess has the process fail that holds this host's copy of the guest.
-func (k *Keeper) BreakProcess(ctx context.Context, f ipc.ProcessFault) error {
+func (k *Supervisor) BreakProcess(ctx context.Context, f ipc.ProcessFault) error {
 	return k.do(ctx, func() error { return k.breakProcess(f) })
 }
 
-// do carries out an order, and returns what has come of it. The keeper's loop has no part in it: the file system of a dump may hang, and the
+// do carries out an order, and returns what has come of it. The supervisor's loop has no part in it: the file system of a dump may hang, and the
 // watchdog resets the host when a loop does.
-func (k *Keeper) do(ctx context.Context, what func() error) error {
+func (k *Supervisor) do(ctx context.Context, what func() error) error {
 	select {
 	case <-k.done:
 		return errdefs.ErrEnding
@@ -65,7 +65,7 @@ func (k *Keeper) do(ctx context.Context, what func() error) error {
 	}
 }
 
-func (k *Keeper) switchover() error {
+func (k *Supervisor) switchover() error {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || a.Mode != raftstate.Protected || a.Primary.Host != k.host.Config.Name {
 		return errors.New("the guest is not protected with its primary on this host")
@@ -81,7 +81,7 @@ func (k *Keeper) switchover() error {
 }
 
 // tellPrimary gives an order to the process that runs the guest on this host.
-func (k *Keeper) tellPrimary(o ipc.Order) error {
+func (k *Supervisor) tellPrimary(o ipc.Order) error {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() || a.Primary.Host != k.host.Config.Name {
 		return errors.New("the guest is not running on this host")
@@ -101,7 +101,7 @@ func (k *Keeper) tellPrimary(o ipc.Order) error {
 }
 
 // tellCopy passes an order on to the process that holds this host's copy of the guest.
-func (k *Keeper) tellCopy(o ipc.Order) error {
+func (k *Supervisor) tellCopy(o ipc.Order) error {
 	p, err := k.CopyHolder()
 	if err != nil {
 		return err
@@ -111,19 +111,19 @@ func (k *Keeper) tellCopy(o ipc.Order) error {
 }
 
 // CopyHolder is the process that holds this host's copy of the guest.
-func (k *Keeper) CopyHolder() (*process.Process, error) {
+func (k *Supervisor) CopyHolder() (*process.Process, error) {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() {
 		return nil, errors.New("the guest is not running")
 	}
-	party := a.Primary
+	processID := a.Primary
 	if a.Primary.Host != k.host.Config.Name {
-		party = a.Replica
+		processID = a.Replica
 	}
-	if party.Host != k.host.Config.Name {
+	if processID.Host != k.host.Config.Name {
 		return nil, errors.New("this host holds no copy of the guest")
 	}
-	p := k.Process(party)
+	p := k.Process(processID)
 	if p == nil || !p.Ready() {
 		return nil, errors.New("the process that holds the copy can't be reached")
 	}
@@ -131,7 +131,7 @@ func (k *Keeper) CopyHolder() (*process.Process, error) {
 }
 
 // breakProcess has the process that holds this host's copy of the guest fail.
-func (k *Keeper) breakProcess(f ipc.ProcessFault) error {
+func (k *Supervisor) breakProcess(f ipc.ProcessFault) error {
 	p, err := k.CopyHolder()
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 // supplyEvery is the pause before a process gets a device again that it still wants.
 const supplyEvery = 5 * time.Second
 
-// supplies is what a keeper does for devices that come or go while its guest runs.
+// supplies is what a supervisor does for devices that come or go while its guest runs.
 type supplies struct {
 	// busy is held by whoever makes or removes a file or a tap, beside the loop: a file system can hang.
 	busy  sync.Mutex
@@ -30,7 +30,7 @@ type supplies struct {
 }
 
 // supply gives the guest's process the files that it wants, and removes the taps of cards that are gone.
-func (k *Keeper) supply(a raftstate.Assignment) {
+func (k *Supervisor) supply(a raftstate.Assignment) {
 	s := &k.supplies
 	devices, cards := a.Spec.Placed(), len(a.Spec.Nets)
 	for _, step := range a.Steps() {
@@ -43,7 +43,7 @@ func (k *Keeper) supply(a raftstate.Assignment) {
 	}
 	for _, p := range k.Processes() {
 		_, status, _ := p.Said()
-		if status.Plugging == nil || !slices.Contains(a.Parties(), p.Party) {
+		if status.Plugging == nil || !slices.Contains(a.ProcessIDs(), p.ProcessID) {
 			s.sent = nil
 			continue
 		}
@@ -61,7 +61,7 @@ func (k *Keeper) supply(a raftstate.Assignment) {
 }
 
 // beside begins a job unless the one before is still under way.
-func (k *Keeper) beside(job func()) bool {
+func (k *Supervisor) beside(job func()) bool {
 	busy := &k.supplies.busy
 	return busy.TryLock() && k.host.Tasks.Begin(func() {
 		defer k.Nudge()
@@ -70,7 +70,7 @@ func (k *Keeper) beside(job func()) bool {
 	})
 }
 
-func (k *Keeper) removeTaps(from int) {
+func (k *Supervisor) removeTaps(from int) {
 	if err := taps.RemoveFrom(k.Guest, from); err != nil {
 		k.log.Warn("remove the tap of a NIC that is gone", zap.Error(err))
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // say proposes what only this host can say. Each is proposed once at a time, and again while it is true.
-func (k *Keeper) say(ctx context.Context, cmds []raftstate.Command) {
+func (k *Supervisor) say(ctx context.Context, cmds []raftstate.Command) {
 	for _, c := range cmds {
 		key := fmt.Sprint(c.Kind, c.By, c.Term, c.NoMarker)
 		if k.saying[key] || len(k.saying) > 8 {
@@ -28,12 +28,12 @@ func (k *Keeper) say(ctx context.Context, cmds []raftstate.Command) {
 	}
 }
 
-func (k *Keeper) propose(ctx context.Context, key string, c raftstate.Command) {
+func (k *Supervisor) propose(ctx context.Context, key string, c raftstate.Command) {
 	k.host.Tasks.Begin(func() {
 		v, err := k.submit(ctx, c)
 		if err == nil && !v.Applied {
 			k.log.Info("a command was refused", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.String("reason", v.Reason))
-			throttle.Sleep(ctx, lookEvery) // it would be refused again at once
+			throttle.Sleep(ctx, reconcileInterval) // it would be refused again at once
 		}
 		k.tell(said{key, v, err})
 	})
@@ -42,7 +42,7 @@ func (k *Keeper) propose(ctx context.Context, key string, c raftstate.Command) {
 const startKey = "start"
 
 // heard takes the outcome of what was proposed.
-func (k *Keeper) heard(s said) {
+func (k *Supervisor) heard(s said) {
 	if s.key != startKey || errors.Is(s.err, consensus.ErrUnknown) {
 		return // an unknown outcome: the same command is proposed again
 	}
@@ -57,9 +57,9 @@ func (k *Keeper) heard(s said) {
 }
 
 // ask proposes what a process asks for, and gives it the answer.
-func (k *Keeper) ask(p *process.Process, c raftstate.Command) {
+func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 	if why := mayAsk(p, c); why != "" {
-		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.Party), zap.String("kind", string(c.Kind)), zap.String("reason", why))
+		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.ProcessID), zap.String("kind", string(c.Kind)), zap.String("reason", why))
 		p.Answer(ipc.Answer{ID: c.ID, Unknown: why})
 		return
 	}
@@ -109,7 +109,7 @@ func mayAsk(p *process.Process, c raftstate.Command) string {
 	switch {
 	case c.Guest != p.Guest:
 		return fmt.Sprintf("guest %q is not its own", c.Guest)
-	case c.By != p.Party:
+	case c.By != p.ProcessID:
 		return fmt.Sprintf("%v is not itself", c.By)
 	case c.ID == "":
 		return "the proposal has no ID"

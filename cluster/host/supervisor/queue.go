@@ -16,27 +16,29 @@ import (
 )
 
 const (
-	// StartPatience is how long a guest waits for those that it starts after. Their hosts may come back later than its own.
-	StartPatience = 10 * time.Minute
-	upEvery       = time.Second
+	// StartTimeout is how long a guest waits for those that it starts after. Their hosts may come back later than its own.
+	StartTimeout = 10 * time.Minute
+	upEvery      = time.Second
 )
 
 // queue knows for which other guests those wait that are to start here.
 type queue struct {
 	mu      sync.Mutex
-	waiting map[string]waiting // guests that wait
-	up      map[string]tenure  // guests that others wait for and that are up
-	looking map[tenure]bool    // those that are being looked at
+	waiting map[string]waiting    // guests that wait
+	up      map[string]primaryRun // guests that others wait for and that are up
+	looking map[primaryRun]bool   // those that are being looked at
 }
 
-// tenure is a guest under one primary. The next one may have to boot it again.
-type tenure struct {
+// primaryRun is a guest under one primary. The next one may have to boot it again.
+type primaryRun struct {
 	guest   string
 	created uint64
 	began   raftstate.Term
 }
 
-func tenureOf(a raftstate.Assignment) tenure { return tenure{a.Guest, a.Created, a.Tenure} }
+func primaryRunOf(a raftstate.Assignment) primaryRun {
+	return primaryRun{a.Guest, a.Created, a.PrimaryTerm}
+}
 
 // recheck forgets that these guests were up.
 func (q *queue) recheck(guests []string) {
@@ -76,7 +78,7 @@ func (h *Host) dependencies(a raftstate.Assignment) string {
 	names := strings.Join(missing, ", ")
 	if over {
 		h.Log.Warn("a guest starts before its dependencies", zap.String("guest", a.Guest), zap.String("missing", names))
-		h.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": fmt.Sprintf("it has waited %v for other guests, and starts without them", StartPatience), "missing": names})
+		h.Records.Note(audit.Fault, a.Guest, a.Term, map[string]any{"what": fmt.Sprintf("it has waited %v for other guests, and starts without them", StartTimeout), "missing": names})
 	}
 	if left <= 0 {
 		return ""
@@ -96,7 +98,7 @@ func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (l
 	if !ok || w.created != a.Created || w.term != a.Term {
 		w = waiting{created: a.Created, term: a.Term, since: now}
 	}
-	left = StartPatience - now.Sub(w.since)
+	left = StartTimeout - now.Sub(w.since)
 	over = left <= 0 && !w.told
 	w.told = w.told || over
 	q.waits(a.Guest, w)
@@ -104,11 +106,11 @@ func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (l
 }
 
 // StartNow has the guest wait for no others if it is to start here.
-func (k *Keeper) StartNow() {
+func (k *Supervisor) StartNow() {
 	if a, ok := k.host.guest(k.Guest); ok && len(a.Spec.StartAfter) > 0 {
 		q := &k.host.queue
 		q.mu.Lock()
-		q.waits(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartPatience), told: true})
+		q.waits(a.Guest, waiting{created: a.Created, term: a.Term, since: time.Now().Add(-StartTimeout), told: true})
 		q.mu.Unlock()
 	}
 	k.Nudge()
@@ -137,13 +139,13 @@ func (h *Host) isUp(a raftstate.Assignment) bool {
 		delete(h.queue.up, a.Guest)
 		return false
 	}
-	t := tenureOf(a)
+	t := primaryRunOf(a)
 	if h.queue.up[a.Guest] == t {
 		return true
 	}
 	if !h.queue.looking[t] {
 		if h.queue.looking == nil {
-			h.queue.looking, h.queue.up = map[tenure]bool{}, map[string]tenure{}
+			h.queue.looking, h.queue.up = map[primaryRun]bool{}, map[string]primaryRun{}
 		}
 		h.queue.looking[t] = h.Tasks.Begin(func() { h.lookUp(a) })
 	}
@@ -156,7 +158,7 @@ func (h *Host) lookUp(a raftstate.Assignment) {
 	up := false
 	for !up {
 		now, ok := h.guest(a.Guest)
-		if !ok || tenureOf(now) != tenureOf(a) || !now.Runs() || now.IsGone(now.Primary) {
+		if !ok || primaryRunOf(now) != primaryRunOf(a) || !now.Runs() || now.IsGone(now.Primary) {
 			break
 		}
 		up = h.IsUp(now, time.Since(began))
@@ -165,9 +167,9 @@ func (h *Host) lookUp(a raftstate.Assignment) {
 		}
 	}
 	h.queue.mu.Lock()
-	delete(h.queue.looking, tenureOf(a))
+	delete(h.queue.looking, primaryRunOf(a))
 	if up {
-		h.queue.up[a.Guest] = tenureOf(a)
+		h.queue.up[a.Guest] = primaryRunOf(a)
 	}
 	waiting := slices.Collect(maps.Keys(h.queue.waiting))
 	h.queue.mu.Unlock()

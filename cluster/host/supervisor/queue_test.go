@@ -18,14 +18,14 @@ func TestPatienceWithOtherGuests(t *testing.T) {
 			t.Errorf("after %v: %v left, over %v; want %v, %v", after, l, o, left, over)
 		}
 	}
-	is(0, true, StartPatience, false)
-	is(time.Minute, true, StartPatience-time.Minute, false)
+	is(0, true, StartTimeout, false)
+	is(time.Minute, true, StartTimeout-time.Minute, false)
 	is(2*time.Minute, false, 0, false) // they are up
-	is(3*time.Minute, true, StartPatience, false)
+	is(3*time.Minute, true, StartTimeout, false)
 	is(13*time.Minute, true, 0, true)
 	is(14*time.Minute, true, -time.Minute, false) // that is told once
 	a.Term = 4
-	is(15*time.Minute, true, StartPatience, false)
+	is(15*time.Minute, true, StartTimeout, false)
 	q.waits("app", waiting{created: 7, term: 4, since: now, told: true}) // an operator has ordered this very guest
 	is(15*time.Minute, true, -5*time.Minute, false)
 }

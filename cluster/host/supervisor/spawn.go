@@ -61,7 +61,7 @@ func (h *Host) spawn(a raftstate.Assignment, ahead bool, resumes raftstate.Term,
 	dir := h.Config.GuestDir(a.Guest)
 	t := h.Config.Timeouts
 	c := ipc.ProcessConfig{
-		Guest: a.Guest, Party: raftstate.Party{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
+		Guest: a.Guest, ProcessID: raftstate.ProcessID{Host: h.Config.Name, Incarnation: newIncarnation()}, Spec: a.Spec, Resumes: resumes,
 		Disks: disks.Paths(dir, a.Spec), Journal: disks.Journal(dir), Taps: taps,
 		StreamListen: net.JoinHostPort(h.Config.ReplicationAddress, "0"),
 		PKI:          h.Config.PKIDir(), EventLog: h.Config.EventLog(), ConsoleLog: disks.ConsoleLog(dir),

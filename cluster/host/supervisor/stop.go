@@ -135,14 +135,14 @@ func unloggedStop(before, now raftstate.Assignment, forced string) string {
 
 // ending is a stop of which the guest has been told. An operator may order a start meanwhile, and the guest may switch itself off nevertheless.
 type ending struct {
-	party raftstate.Party
-	until time.Time // a guest that switches itself off later does so of its own accord
+	processID raftstate.ProcessID
+	until     time.Time // a guest that switches itself off later does so of its own accord
 }
 
 // stopGuest does what is next to stop the guest that runs in p.
-func (k *Keeper) stopGuest(ctx context.Context, a raftstate.Assignment, p *process.Process) {
+func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *process.Process) {
 	allowed := StopTime(k.host.Config, a)
-	unattended := k.ends || k.HandsOver(p.Party)
+	unattended := k.ends || k.HandsOver(p.ProcessID)
 	if unattended {
 		allowed = endTime(k.host.Config, a)
 	}
@@ -160,7 +160,7 @@ func (k *Keeper) stopGuest(ctx context.Context, a raftstate.Assignment, p *proce
 		k.tellOverdue(a, allowed, overdue)
 	}
 	k.mu.Lock()
-	k.ending = ending{p.Party, now.Add(max(k.stop.deadline(allowed).Sub(now), 0) + forceAfter)}
+	k.ending = ending{p.ProcessID, now.Add(max(k.stop.deadline(allowed).Sub(now), 0) + forceAfter)}
 	k.mu.Unlock()
 	switch step {
 	case stopPresses:
@@ -184,7 +184,7 @@ func (k *Keeper) stopGuest(ctx context.Context, a raftstate.Assignment, p *proce
 	case stopInsists:
 		// The process does not do it: say it for it, so that no replica takes over, and end the process as
 		// soon as nobody can take it for a fault (dismiss).
-		k.say(ctx, []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: p.Party, Desired: k.afterStop(p.Party), Operator: k.stop.operator, Reason: "stopped by force"}})
+		k.say(ctx, []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: p.ProcessID, Desired: k.afterStop(p.ProcessID), Operator: k.stop.operator, Reason: "stopped by force"}})
 	}
 	if k.ends {
 		k.endUndecided(now, p)
@@ -192,7 +192,7 @@ func (k *Keeper) stopGuest(ctx context.Context, a raftstate.Assignment, p *proce
 }
 
 // tellOverdue tells people that a guest takes longer than usual, and that they may end that; or that it has no more time.
-func (k *Keeper) tellOverdue(a raftstate.Assignment, allowed time.Duration, overdue bool) {
+func (k *Supervisor) tellOverdue(a raftstate.Assignment, allowed time.Duration, overdue bool) {
 	if !overdue {
 		k.SetNote("")
 		return
@@ -203,7 +203,7 @@ func (k *Keeper) tellOverdue(a raftstate.Assignment, allowed time.Duration, over
 }
 
 // askToShutDown has the guest's agent shut it down, if there is one.
-func (k *Keeper) askToShutDown(p *process.Process) {
+func (k *Supervisor) askToShutDown(p *process.Process) {
 	if k.asks.Swap(true) {
 		return
 	}
@@ -221,7 +221,7 @@ func (k *Keeper) askToShutDown(p *process.Process) {
 }
 
 // endUndecided ends the process of a guest that is off though the cluster has not said so, when this host shuts down.
-func (k *Keeper) endUndecided(now time.Time, p *process.Process) {
+func (k *Supervisor) endUndecided(now time.Time, p *process.Process) {
 	_, s, _ := p.Said()
 	switch {
 	case s.Off == "" && k.stop.killed.IsZero():
@@ -229,20 +229,20 @@ func (k *Keeper) endUndecided(now time.Time, p *process.Process) {
 	case k.stop.off.IsZero():
 		k.stop.off = now
 	case now.Sub(k.stop.off) > undecided:
-		k.log.Warn("the guest is off, and there is no quorum to record it: terminating its process", zap.Stringer("process", p.Party))
+		k.log.Warn("the guest is off, and there is no quorum to record it: terminating its process", zap.Stringer("process", p.ProcessID))
 		p.Kill()
 	}
 }
 
 // setForced notes that the guest was not given the time that it wanted, until it starts again.
-func (k *Keeper) setForced(why string) {
+func (k *Supervisor) setForced(why string) {
 	k.mu.Lock()
 	k.forced = why
 	k.mu.Unlock()
 }
 
 // Forced returns why the guest was stopped by force; "": it was not, or has started since.
-func (k *Keeper) Forced() string {
+func (k *Supervisor) Forced() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.forced
@@ -250,22 +250,22 @@ func (k *Keeper) Forced() string {
 
 // afterStop is what a guest is meant to do once its process has said that it has stopped; "": to stay off. Where an operator has ordered a
 // start since the order to stop, the guest starts again; and so it does when it was stopped because its host shuts down.
-func (k *Keeper) afterStop(by raftstate.Party) raftstate.Desired {
+func (k *Supervisor) afterStop(by raftstate.ProcessID) raftstate.Desired {
 	restarts := k.restartsAfterStop(by)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	a, _ := k.host.guest(k.Guest)
-	if a.Desired == raftstate.DesiredRunning && (restarts || by == k.ending.party && time.Now().Before(k.ending.until)) {
+	if a.Desired == raftstate.DesiredRunning && (restarts || by == k.ending.processID && time.Now().Before(k.ending.until)) {
 		return raftstate.DesiredRunning
 	}
 	return ""
 }
 
 // Runner is the process on this host that runs the guest, or has just done so; nil: there is none.
-func (k *Keeper) Runner() *process.Process {
+func (k *Supervisor) Runner() *process.Process {
 	a, _ := k.host.guest(k.Guest)
 	for _, p := range k.Processes() {
-		if _, s, _ := p.Said(); a.Runs() && a.Primary == p.Party || s.Role == ipc.RolePrimary {
+		if _, s, _ := p.Said(); a.Runs() && a.Primary == p.ProcessID || s.Role == ipc.RolePrimary {
 			return p
 		}
 	}
@@ -273,7 +273,7 @@ func (k *Keeper) Runner() *process.Process {
 }
 
 // endBlind ends the guest's processes on a host that shuts down although its daemon has not heard from the cluster since its start.
-func (k *Keeper) endBlind(ctx context.Context) {
+func (k *Supervisor) endBlind(ctx context.Context) {
 	if !k.host.ending.Load() {
 		return
 	}
@@ -288,7 +288,7 @@ func (k *Keeper) endBlind(ctx context.Context) {
 	var p reconcile.Steps
 	for _, o := range k.Processes() {
 		if o != runner {
-			p.Abandon = append(p.Abandon, o.Party)
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		}
 	}
 	k.dismiss(p, k.Processes(), a, exists)

@@ -85,7 +85,7 @@ func TestStoppingOfAGuestThatIsAtWork(t *testing.T) {
 // Status says of a guest that has longer why, and how to end that, for as long as it has.
 func TestPeopleHearOfAGuestThatIsAtWork(t *testing.T) {
 	h, _ := newHost(t)
-	k := newKeeper(h, "g") // without a loop
+	k := newSupervisor(h, "g") // without a loop
 	k.tellOverdue(raftstatetest.Guest(raftstatetest.Protected), 3*time.Minute, true)
 	if note, _ := k.Noted(); !strings.Contains(note, "within 3m0s, but is still using") || !strings.Contains(note, "`pollux guest stop g --force`") {
 		t.Errorf("it says: %s", note)

@@ -24,11 +24,11 @@ import (
 )
 
 const (
-	// lookEvery is how often a keeper compares what is with what should be, if nothing wakes it before.
-	lookEvery = 250 * time.Millisecond
-	// calmEvery is the same for a guest that is protected and meant to be. Its process wakes the keeper more often than that, whenever it tells of itself.
+	// reconcileInterval is how often a supervisor compares what is with what should be, if nothing wakes it before.
+	reconcileInterval = 250 * time.Millisecond
+	// calmEvery is the same for a guest that is protected and meant to be. Its process wakes the supervisor more often than that, whenever it tells of itself.
 	calmEvery = 3 * time.Second
-	// restEvery is how often a keeper looks after a guest that is stopped and meant to be, or protected by other hosts: whatever changes that wakes its keeper. Each look reads the
+	// restEvery is how often a supervisor looks after a guest that is stopped and meant to be, or protected by other hosts: whatever changes that wakes its supervisor. Each look reads the
 	// marks of the guest's disks, and there may be thousands of such guests.
 	restEvery = 2 * time.Minute
 	// Grace is how long a process that is not wanted, or has lost its right, may take to end by itself.
@@ -38,9 +38,9 @@ const (
 	steady = 20 * time.Second
 )
 
-// Keeper keeps one guest on this host. Its loop never waits: what takes time is done beside it and comes back as an event. All exported methods
+// Supervisor keeps one guest on this host. Its loop never waits: what takes time is done beside it and comes back as an event. All exported methods
 // may be called from any goroutine.
-type Keeper struct {
+type Supervisor struct {
 	Guest string
 	host  *Host
 	log   *zap.Logger
@@ -66,7 +66,7 @@ type Keeper struct {
 	old       string // OldCopy
 
 	// Of the loop alone:
-	known    map[raftstate.Party]*known
+	known    map[raftstate.ProcessID]*known
 	saying   map[string]bool   // what is being proposed, by key
 	startID  string            // of the Start under way: repeated until it is answered
 	startFor raftstate.Command // that Start
@@ -101,7 +101,7 @@ type known struct {
 	unwanted time.Time // since when it should have ended; zero: it is wanted
 }
 
-// Orders to a keeper.
+// Orders to a supervisor.
 type (
 	orderStart struct{ o reconcile.Order }
 	orderStop  struct {
@@ -124,34 +124,34 @@ type (
 	}
 )
 
-func newKeeper(h *Host, guest string) *Keeper {
-	return &Keeper{
+func newSupervisor(h *Host, guest string) *Supervisor {
+	return &Supervisor{
 		Guest: guest, host: h, log: h.Log.With(zap.String("guest", guest)),
 		events: make(chan any, 64), done: make(chan struct{}),
-		known: map[raftstate.Party]*known{}, saying: map[string]bool{}, asking: map[string]bool{},
+		known: map[raftstate.ProcessID]*known{}, saying: map[string]bool{}, asking: map[string]bool{},
 	}
 }
 
-// tell hands the keeper an event.
-func (k *Keeper) tell(e any) {
+// tell hands the supervisor an event.
+func (k *Supervisor) tell(e any) {
 	select {
 	case k.events <- e:
 	case <-k.done:
 	}
 }
 
-// Nudge has the keeper look again.
-func (k *Keeper) Nudge() {
+// Nudge has the supervisor look again.
+func (k *Supervisor) Nudge() {
 	select {
 	case k.events <- nil:
 	default: // it has enough to look at
 	}
 }
 
-func (k *Keeper) run(ctx context.Context) {
+func (k *Supervisor) run(ctx context.Context) {
 	defer close(k.done)
 	defer k.off()
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(reconcileInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -171,25 +171,25 @@ func (k *Keeper) run(ctx context.Context) {
 	}
 }
 
-// pause is the time until the next look, if nothing wakes the keeper before.
-func (k *Keeper) pause() time.Duration {
+// pause is the time until the next look, if nothing wakes the supervisor before.
+func (k *Supervisor) pause() time.Duration {
 	switch {
 	case k.idle:
 		return restEvery
 	case k.calm && k.host.Watchdog == nil: // which goes by the turns of this loop
 		return calmEvery
 	}
-	return lookEvery
+	return reconcileInterval
 }
 
-func (k *Keeper) take(ctx context.Context, e any) {
+func (k *Supervisor) take(ctx context.Context, e any) {
 	switch e := e.(type) {
 	case process.Said:
-		if e.Process.MendScribe() {
-			k.host.Records.Note(audit.Fault, k.Guest, 0, map[string]any{"what": "the process that wrote the guest's events is gone; another takes its place", "process": e.Process.Party.String()})
+		if e.Process.RestartEventWriter() {
+			k.host.Records.Note(audit.Fault, k.Guest, 0, map[string]any{"what": "the process that wrote the guest's events is gone; another takes its place", "process": e.Process.ProcessID.String()})
 		}
 		if _, s, told := e.Process.Said(); told {
-			k.used(e.Process.Party, s.Role)
+			k.used(e.Process.ProcessID, s.Role)
 		}
 	case process.Ended:
 		k.ended(e.Process)
@@ -206,7 +206,7 @@ func (k *Keeper) take(ctx context.Context, e any) {
 			return
 		}
 		k.SetNote("")
-		o := k.of(e.p.Party)
+		o := k.of(e.p.ProcessID)
 		o.cold, o.model, o.began = e.cold, e.model, time.Now()
 		select {
 		case <-e.p.Done(): // its end was told before it was known
@@ -247,14 +247,14 @@ func (k *Keeper) take(ctx context.Context, e any) {
 
 // used notes that a process has had a role. Its memory is not blank any more, so a cold start needs another one: it would end, and
 // an operator's order to start with it.
-func (k *Keeper) used(p raftstate.Party, role ipc.Role) {
+func (k *Supervisor) used(p raftstate.ProcessID, role ipc.Role) {
 	if role != ipc.RoleWaiting {
 		k.of(p).cold = false
 	}
 }
 
 // hold sets the guest's living processes; mu is held.
-func (k *Keeper) hold(living []*process.Process) {
+func (k *Supervisor) hold(living []*process.Process) {
 	if k.procs = living; len(living) > 0 {
 		k.host.busy.Store(k, nil)
 	} else {
@@ -263,16 +263,16 @@ func (k *Keeper) hold(living []*process.Process) {
 }
 
 // Processes returns the guest's living processes on this host.
-func (k *Keeper) Processes() []*process.Process {
+func (k *Supervisor) Processes() []*process.Process {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.procs)
 }
 
 // Process returns a living process of the guest; nil: it does not live on this host.
-func (k *Keeper) Process(p raftstate.Party) *process.Process {
+func (k *Supervisor) Process(p raftstate.ProcessID) *process.Process {
 	for _, o := range k.Processes() {
-		if o.Party == p {
+		if o.ProcessID == p {
 			return o
 		}
 	}
@@ -280,7 +280,7 @@ func (k *Keeper) Process(p raftstate.Party) *process.Process {
 }
 
 // SetNote says why the guest is not where it should be, for people.
-func (k *Keeper) SetNote(s string) {
+func (k *Supervisor) SetNote(s string) {
 	k.mu.Lock()
 	if s != k.note {
 		k.note, k.noteSince = s, ipc.At(time.Now())
@@ -289,14 +289,14 @@ func (k *Keeper) SetNote(s string) {
 }
 
 // Noted returns why the guest is not where it should be, for people, and since when that holds; "": nothing is known.
-func (k *Keeper) Noted() (string, ipc.Moment) {
+func (k *Supervisor) Noted() (string, ipc.Moment) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.note, k.noteSince
 }
 
 // of returns what is known of a process.
-func (k *Keeper) of(p raftstate.Party) *known {
+func (k *Supervisor) of(p raftstate.ProcessID) *known {
 	o, ok := k.known[p]
 	if !ok {
 		o = &known{}
@@ -305,15 +305,15 @@ func (k *Keeper) of(p raftstate.Party) *known {
 	return o
 }
 
-func (k *Keeper) forget(p *process.Process) {
+func (k *Supervisor) forget(p *process.Process) {
 	k.mu.Lock()
 	k.hold(slices.DeleteFunc(k.procs, func(o *process.Process) bool { return o == p }))
 	k.mu.Unlock()
-	delete(k.known, p.Party)
+	delete(k.known, p.ProcessID)
 }
 
 // whyEnded is why a process has ended that did nothing, as retries want it.
-func (k *Keeper) whyEnded(p *process.Process) string {
+func (k *Supervisor) whyEnded(p *process.Process) string {
 	if p.Code == ipc.ExitDiskBusy {
 		return "" // another one is about to let go of the disk
 	}
@@ -323,8 +323,8 @@ func (k *Keeper) whyEnded(p *process.Process) string {
 	return k.host.Memory.Killed()
 }
 
-func (k *Keeper) ended(p *process.Process) {
-	was := *k.of(p.Party)
+func (k *Supervisor) ended(p *process.Process) {
+	was := *k.of(p.ProcessID)
 	k.forget(p)
 	k.imageFailed(p)
 	bad := p.Code != ipc.ExitDone && p.Code != ipc.ExitReplaced && p.Code != ipc.ExitDiscarded
@@ -336,7 +336,7 @@ func (k *Keeper) ended(p *process.Process) {
 		k.starts.failed(time.Now(), k.whyEnded(p))
 	}
 	if bad {
-		detail := map[string]any{"what": "a data-plane process has ended", "process": p.Party.String(), "code": p.Code, "log": p.LogPath()}
+		detail := map[string]any{"what": "a data-plane process has ended", "process": p.ProcessID.String(), "code": p.Code, "log": p.LogPath()}
 		note := fmt.Sprintf("the last process exited with code %d; see %s", p.Code, p.LogPath())
 		if words := p.LastWords(); words != "" {
 			detail["reason"] = words
@@ -355,7 +355,7 @@ func (k *Keeper) ended(p *process.Process) {
 
 // look compares what is with what should be, and does what can be done at once. It reports that there is
 // nothing left to keep.
-func (k *Keeper) look(ctx context.Context) (done bool) {
+func (k *Supervisor) look(ctx context.Context) (done bool) {
 	k.idle, k.calm = false, false
 	if !k.host.current() {
 		if k.host.node.Load() != nil {
@@ -365,7 +365,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	}
 	a, exists := k.host.guest(k.Guest)
 	if exists && k.last.Guest != "" && a.Created != k.last.Created {
-		a, exists = k.last, false // a later guest of this name: it gets a keeper of its own when this one is done (gone)
+		a, exists = k.last, false // a later guest of this name: it gets a supervisor of its own when this one is done (gone)
 	}
 	k.transition(a, exists)
 	var outlook Outlook
@@ -404,11 +404,11 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	k.idle = exists && (p.Left || spare || a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped) && len(procs) == 0 && len(p.Say) == 0 && !p.Spawn && p.Start == nil &&
 		!k.spawning && len(k.saying) == 0 && k.order == nil
 	k.calm = exists && a.Mode == raftstate.Protected && !a.Stops() && len(a.Gone) == 0 && !v.Ending && !k.ends &&
-		len(procs) == 1 && slices.Contains(a.Parties(), procs[0].Party) && len(p.Say) == 0 && len(p.Abandon) == 0 && len(k.saying) == 0
+		len(procs) == 1 && slices.Contains(a.ProcessIDs(), procs[0].ProcessID) && len(p.Say) == 0 && len(p.Abandon) == 0 && len(k.saying) == 0
 	k.say(ctx, p.Say)
 	k.dismiss(p, procs, a, exists)
 	if !lent {
-		k.settleAhead(v.Fate())
+		k.settleAhead(v.PreseedAction())
 	}
 	k.leave(a, p.Left && k.idle)
 	if exists && !lent {
@@ -427,7 +427,7 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 	}
 	k.tellAddresses(a)
 	if exists && !p.Primary.IsZero() {
-		k.tendPrimary(ctx, a, p.Primary, outlook.Twin)
+		k.tendPrimary(ctx, a, p.Primary, outlook.Peer)
 	} else {
 		k.stop = k.stop.standby(a)
 	}
@@ -439,18 +439,18 @@ func (k *Keeper) look(ctx context.Context) (done bool) {
 }
 
 // seen is what Decide has to know of a process.
-func (k *Keeper) seen(p *process.Process, a raftstate.Assignment, ahead bool) reconcile.Process {
-	o, suits := k.of(p.Party), p.Suits(a.Spec)
+func (k *Supervisor) seen(p *process.Process, a raftstate.Assignment, ahead bool) reconcile.Process {
+	o, suits := k.of(p.ProcessID), p.Suits(a.Spec)
 	_, s, _ := p.Said()
 	return reconcile.Process{
 		Resumes: p.Resumes, Loaded: s.Memory != nil && s.Memory.Read,
-		Party: p.Party, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
+		ProcessID: p.ProcessID, Ready: p.Ready(), Cold: o.cold && suits && o.model == a.Spec.CPU.Model,
 		Moved: k.moved(p), Outdated: (a.Mode == raftstate.Solo || ahead) && (!suits || k.outdated(p)),
 	}
 }
 
 // outdated says whether a process that nobody fills runs a program that an upgrade has replaced.
-func (k *Keeper) outdated(p *process.Process) bool {
+func (k *Supervisor) outdated(p *process.Process) bool {
 	_, s, _ := p.Said()
 	return s.Mode != filling && k.host.Outdated(p)
 }
@@ -459,9 +459,9 @@ func (k *Keeper) outdated(p *process.Process) bool {
 const filling = "syncing"
 
 // moved says whether a process that an earlier daemon has started listens elsewhere than the configuration says now.
-func (k *Keeper) moved(p *process.Process) bool {
+func (k *Supervisor) moved(p *process.Process) bool {
 	h, _, _ := p.Said()
-	if ours := !k.of(p.Party).began.IsZero(); ours || h.StreamAddress == "" {
+	if ours := !k.of(p.ProcessID).began.IsZero(); ours || h.StreamAddress == "" {
 		return false
 	}
 	var at []netip.Addr
@@ -477,7 +477,7 @@ func (k *Keeper) moved(p *process.Process) bool {
 }
 
 // tellUnfit notes in the event log that this host can't run the guest any more, or can again.
-func (k *Keeper) tellUnfit(why string, a raftstate.Assignment) {
+func (k *Supervisor) tellUnfit(why string, a raftstate.Assignment) {
 	if why == k.unfit {
 		return
 	}
@@ -491,7 +491,7 @@ func (k *Keeper) tellUnfit(why string, a raftstate.Assignment) {
 }
 
 // transition records what has changed in the assignment since the last look, and forgets orders that it has settled.
-func (k *Keeper) transition(a raftstate.Assignment, exists bool) {
+func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 	if !exists {
 		return
 	}
@@ -528,7 +528,7 @@ func (k *Keeper) transition(a raftstate.Assignment, exists bool) {
 }
 
 // start proposes the cold start by a process that is ready.
-func (k *Keeper) start(ctx context.Context, c raftstate.Command, disk reconcile.Disk) {
+func (k *Supervisor) start(ctx context.Context, c raftstate.Command, disk reconcile.Disk) {
 	if k.saying[startKey] || c.Term < k.started || !k.starts.due(time.Now()) {
 		return
 	}
@@ -545,7 +545,7 @@ func (k *Keeper) start(ctx context.Context, c raftstate.Command, disk reconcile.
 }
 
 // spawn starts a new process beside the loop.
-func (k *Keeper) spawn(ctx context.Context, a raftstate.Assignment, cold, ahead bool, resumes raftstate.Term) {
+func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, ahead bool, resumes raftstate.Term) {
 	if k.spawning || !k.starts.due(time.Now()) || ctx.Err() != nil {
 		return
 	}
@@ -557,17 +557,17 @@ func (k *Keeper) spawn(ctx context.Context, a raftstate.Assignment, cold, ahead 
 }
 
 // dismiss ends processes that are not wanted: by order first, by force after a while.
-func (k *Keeper) dismiss(p reconcile.Steps, procs []*process.Process, a raftstate.Assignment, exists bool) {
+func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raftstate.Assignment, exists bool) {
 	for _, o := range procs {
 		_, s, _ := o.Said()
-		abandon, stray := slices.Contains(p.Abandon, o.Party), slices.Contains(p.Stray, o.Party)
+		abandon, stray := slices.Contains(p.Abandon, o.ProcessID), slices.Contains(p.Stray, o.ProcessID)
 		// It acts as the primary or drains as the loser, and the guest is not its own any more.
-		loser := (s.Role == ipc.RolePrimary || s.Role == ipc.RoleLoser) && exists && !(a.Runs() && a.Primary == o.Party) && !a.Suspended.Writes(o.Party)
+		loser := (s.Role == ipc.RolePrimary || s.Role == ipc.RoleLoser) && exists && !(a.Runs() && a.Primary == o.ProcessID) && !a.Suspended.Writes(o.ProcessID)
 		if !abandon && !loser && !stray {
-			k.of(o.Party).unwanted = time.Time{}
+			k.of(o.ProcessID).unwanted = time.Time{}
 			continue
 		}
-		known := k.of(o.Party)
+		known := k.of(o.ProcessID)
 		switch {
 		case known.unwanted.IsZero():
 			known.unwanted = time.Now()
@@ -578,14 +578,14 @@ func (k *Keeper) dismiss(p reconcile.Steps, procs []*process.Process, a raftstat
 				o.Kill() // it was to stop at once
 			}
 		case time.Since(known.unwanted) > Grace:
-			k.log.Warn("killing an obsolete process that does not exit", zap.Stringer("process", o.Party))
+			k.log.Warn("killing an obsolete process that does not exit", zap.Stringer("process", o.ProcessID))
 			o.Kill()
 		}
 	}
 }
 
-// tendPrimary tells the primary on this host where its twin is, and stops the guest if it should stop.
-func (k *Keeper) tendPrimary(ctx context.Context, a raftstate.Assignment, self raftstate.Party, twin ipc.Peer) {
+// tendPrimary tells the primary on this host where its peer is, and stops the guest if it should stop.
+func (k *Supervisor) tendPrimary(ctx context.Context, a raftstate.Assignment, self raftstate.ProcessID, twin ipc.Peer) {
 	p := k.Process(self)
 	if p == nil || !p.Ready() {
 		return
@@ -602,7 +602,7 @@ func (k *Keeper) tendPrimary(ctx context.Context, a raftstate.Assignment, self r
 }
 
 // tellFrom takes the events of a process. A proposal waits neither for the loop nor for earlier events: a takeover may depend on it.
-func (k *Keeper) tellFrom(e any) {
+func (k *Supervisor) tellFrom(e any) {
 	switch e := e.(type) {
 	case process.Asks:
 		k.ask(e.Process, e.Command)

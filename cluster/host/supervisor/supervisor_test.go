@@ -13,17 +13,17 @@ import (
 // A process that was started for a cold start has run the guest, and followed another primary after a switchover. That one's host
 // is lost, and an operator orders the start here: from this process's memory nobody could start.
 func TestAnOrderNeedsABlankProcess(t *testing.T) {
-	p := raftstate.Party{Host: "a", Incarnation: 1}
-	k := &Keeper{known: map[raftstate.Party]*known{p: {cold: true}}}
+	p := raftstate.ProcessID{Host: "a", Incarnation: 1}
+	k := &Supervisor{known: map[raftstate.ProcessID]*known{p: {cold: true}}}
 	lost := raftstatetest.Guest(func(a *raftstate.Assignment) {
-		a.Term, a.Mode, a.Primary = 5, raftstate.Solo, raftstate.Party{Host: "b", Incarnation: 2}
-		a.Gone = []raftstate.Party{a.Primary}
+		a.Term, a.Mode, a.Primary = 5, raftstate.Solo, raftstate.ProcessID{Host: "b", Incarnation: 2}
+		a.Gone = []raftstate.ProcessID{a.Primary}
 		a.CurrentDisk = raftstate.DiskCopy{Host: "b", Term: 3}
 	})
 	decided := func() reconcile.Steps {
 		return reconcile.Decide(reconcile.View{
 			Host: "a", Guest: lost, Exists: true, Disk: reconcile.Disk{State: "outdated", Term: 1}, Order: &reconcile.Order{Loss: "the last hour", Operator: "o"},
-			Processes: []reconcile.Process{{Party: p, Ready: true, Cold: k.known[p].cold}},
+			Processes: []reconcile.Process{{ProcessID: p, Ready: true, Cold: k.known[p].cold}},
 		})
 	}
 	for _, role := range []ipc.Role{ipc.RoleWaiting, ipc.RoleReplica, ipc.RoleWaiting} {
@@ -46,11 +46,11 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 		stays  bool
 	}{
 		"nothing has happened":      {func(*raftstate.Assignment) {}, true},
-		"its host was disclaimed":   {func(a *raftstate.Assignment) { a.Gone = []raftstate.Party{raftstatetest.A1} }, true},
+		"its host was disclaimed":   {func(a *raftstate.Assignment) { a.Gone = []raftstate.ProcessID{raftstatetest.A1} }, true},
 		"it runs on another host":   {func(a *raftstate.Assignment) { a.Term, a.Mode, a.Primary = 6, raftstate.Solo, raftstatetest.A1 }, false},
 		"it is meant to be stopped": {func(a *raftstate.Assignment) { a.Desired = raftstate.DesiredStopped }, false},
 	} {
-		k := newKeeper(h, before.Guest)
+		k := newSupervisor(h, before.Guest)
 		k.last, k.order = before, &reconcile.Order{Loss: "the last hour", Operator: "o"}
 		now := before
 		c.change(&now)
@@ -60,13 +60,13 @@ func TestAnOrderIsForOneStart(t *testing.T) {
 	}
 }
 
-// A process may end before its keeper has heard of its start. Then nothing waits for its end: the guest could not be started again.
+// A process may end before its supervisor has heard of its start. Then nothing waits for its end: the guest could not be started again.
 func TestAProcessThatEndsAtOnce(t *testing.T) {
 	h, _ := newHost(t)
 	h.Config.Program = []string{"true"}
-	k := newKeeper(h, "g")
+	k := newSupervisor(h, "g")
 	ended := make(chan any, 1)
-	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", Party: raftstate.Party{Host: "c", Incarnation: 1}}, func(e any) {
+	p, err := h.processes.Start(t.Context(), ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "c", Incarnation: 1}}, func(e any) {
 		if _, is := e.(process.Ended); is {
 			ended <- e
 		}
@@ -77,6 +77,6 @@ func TestAProcessThatEndsAtOnce(t *testing.T) {
 	k.take(t.Context(), <-ended)
 	k.take(t.Context(), spawnedOne{p: p})
 	if all := k.Processes(); len(all) != 0 {
-		t.Errorf("%v has ended, and counts as living", all[0].Party)
+		t.Errorf("%v has ended, and counts as living", all[0].ProcessID)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // reasonBytes bounds what a process's last words add to the cluster's state.
 const reasonBytes = 512
 
-// savedMemory is what a keeper's loop remembers of images of the guest's memory.
+// savedMemory is what a supervisor's loop remembers of images of the guest's memory.
 type savedMemory struct {
 	failedIn raftstate.Term // the suspension whose image a process could not write or read
 	why      string
@@ -27,7 +27,7 @@ type savedMemory struct {
 }
 
 // image is what Decide has to know of this host's image.
-func (k *Keeper) image(a raftstate.Assignment) (i reconcile.Image) {
+func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 	s := a.Suspended
 	if !s.Stands() {
 		return i
@@ -41,13 +41,13 @@ func (k *Keeper) image(a raftstate.Assignment) (i reconcile.Image) {
 }
 
 // imageFailed notes why a process that has ended leaves no image that is of use.
-func (k *Keeper) imageFailed(p *process.Process) {
+func (k *Supervisor) imageFailed(p *process.Process) {
 	a, _ := k.host.guest(k.Guest)
 	why := p.LastWords()
 	switch {
 	case p.Code == ipc.ExitUnusable:
 		k.saved.failedIn = p.Resumes
-	case a.Suspended.Writes(p.Party) && why != "":
+	case a.Suspended.Writes(p.ProcessID) && why != "":
 		k.saved.failedIn = a.Term
 	default:
 		return
@@ -60,9 +60,9 @@ func (k *Keeper) imageFailed(p *process.Process) {
 
 // clearImages removes images that nobody will resume: they are large, and hold the guest's secrets. That takes its time, so it is done beside the loop,
 // and never to those of later terms.
-func (k *Keeper) clearImages(a raftstate.Assignment) {
+func (k *Supervisor) clearImages(a raftstate.Assignment) {
 	upTo := a.Term
-	if slices.Contains(a.Suspended.Keepers(), k.host.Config.Name) {
+	if slices.Contains(a.Suspended.ImageHosts(), k.host.Config.Name) {
 		upTo--
 	}
 	if upTo <= k.saved.clearTo {

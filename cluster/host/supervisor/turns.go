@@ -13,7 +13,7 @@ import (
 const turnSilence = 20 * time.Second
 
 // withStages adds to a primary's peer how and when that is synchronized.
-func (k *Keeper) withStages(primary *process.Process, peer ipc.Peer) ipc.Peer {
+func (k *Supervisor) withStages(primary *process.Process, peer ipc.Peer) ipc.Peer {
 	peer.Staged = peer.Mirrors && k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Protect, Mirrored: true}) == nil
 	if _, s, _ := primary.Said(); s.Sync == nil {
 		return peer

@@ -1,7 +1,7 @@
 // Package library is the cluster's image library: it takes uploads, and copies images to the hosts that need them.
 //
-// The board has a document for each image, with its checksum and the hosts that hold a copy. Each host fetches and deletes its own files
-// to match the board (sync.go), so nothing depends on the member that took a request.
+// The document store has a document for each image, with its checksum and the hosts that hold a copy. Each host fetches and deletes its own files
+// to match the document store (sync.go), so nothing depends on the member that took a request.
 package library
 
 import (
@@ -37,8 +37,8 @@ const (
 	undecidedTime = 10 * time.Minute
 )
 
-// Parts are what a Library gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config *config.Config
 	Role   pki.Role
 	Log    *zap.Logger
@@ -51,7 +51,7 @@ type Parts struct {
 
 // Library is one member's part of the library.
 type Library struct {
-	p     Parts
+	p     Deps
 	store *imagestore.Store
 
 	cleaned  atomic.Bool // removeAbandoned has ended
@@ -65,7 +65,7 @@ type Library struct {
 }
 
 // New returns a Library. On a host, Run must be called.
-func New(p Parts) *Library {
+func New(p Deps) *Library {
 	l := &Library{p: p, fetches: map[string]*fetch{}, suspect: map[string]bool{}}
 	l.store = imagestore.New(p.Config.LibraryDir(), uint64(p.Config.Files.ImageReserveMiB)<<20)
 	return l
@@ -160,7 +160,7 @@ func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest 
 	return i, err
 }
 
-// change posts what edit makes of an image's document; nil removes it. It tries again when the board has changed meanwhile.
+// change posts what edit makes of an image's document; nil removes it. It tries again when the document store has changed meanwhile.
 func (l *Library) change(ctx context.Context, name string, edit func(docstore.Document) (any, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()

@@ -37,7 +37,7 @@ func reason(err error) string {
 	return strings.TrimPrefix(err.Error(), errdefs.ErrRefused.Error()+": ")
 }
 
-// Run keeps this host's files in line with the board until ctx ends.
+// Run keeps this host's files in line with the document store until ctx ends.
 func (l *Library) Run(ctx context.Context) {
 	go l.removeAbandoned()
 	go l.register(ctx) // apart, because it waits for a quorum
@@ -53,7 +53,7 @@ func (l *Library) Run(ctx context.Context) {
 func (l *Library) sync(ctx context.Context) error {
 	all := l.all() // before the scan: an upload is stored first, and listed then
 	present, err := l.scan()
-	if !l.p.Node.Current() { // the board may be long outdated
+	if !l.p.Node.Current() { // the document store may be long outdated
 		return err
 	}
 	l.startFetches(ctx, all, present)

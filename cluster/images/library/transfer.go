@@ -146,7 +146,7 @@ func (l *Library) progressHere() progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := progress{}
-	for sum, size := range l.present { // until the board lists them
+	for sum, size := range l.present { // until the document store lists them
 		all[sum] = images.Copy{DoneBytes: size}
 	}
 	for sum, f := range l.fetches {

@@ -28,8 +28,8 @@ const (
 	maxQueued, maxEarlier = 20_000, 5000
 )
 
-// Parts are what a Recorder gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Name    string
 	Log     *zap.Logger
 	Records *eventqueue.Recorder
@@ -45,7 +45,7 @@ type Parts struct {
 
 // Recorder is a member's black box.
 type Recorder struct {
-	p      Parts
+	p      Deps
 	more   chan struct{}
 	wanted atomic.Bool // the measurements are to be logged
 
@@ -54,7 +54,7 @@ type Recorder struct {
 }
 
 // New returns a Recorder that queues news until Run.
-func New(p Parts) *Recorder { return &Recorder{p: p, more: make(chan struct{}, 1)} }
+func New(p Deps) *Recorder { return &Recorder{p: p, more: make(chan struct{}, 1)} }
 
 // Decided takes a decision that Raft has applied. It does not block.
 func (r *Recorder) Decided(d consensus.Decision) {

@@ -125,7 +125,7 @@ func Join(guest string, logs Logs) *Report {
 	slices.SortStableFunc(events, func(a, b *audit.Event) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Seq, b.Seq))
 	})
-	j := joint{byTerm: map[raftstate.Term][]*move{}, byLoser: map[tenure][]*move{}, used: map[*audit.Event]bool{}}
+	j := joint{byTerm: map[raftstate.Term][]*move{}, byLoser: map[primaryRun][]*move{}, used: map[*audit.Event]bool{}}
 	// Each step builds on what those before it have found.
 	for _, step := range []func(*audit.Event){j.survivor, j.decision, j.ran, j.loser, j.cause} {
 		for _, e := range events {
@@ -147,8 +147,8 @@ func Join(guest string, logs Logs) *Report {
 	return r
 }
 
-// tenure is one time of a process as the primary.
-type tenure struct {
+// primaryRun is one time of a process as the primary.
+type primaryRun struct {
 	process string
 	since   raftstate.Term
 }
@@ -157,7 +157,7 @@ type tenure struct {
 type joint struct {
 	moves   []*move
 	byTerm  map[raftstate.Term][]*move
-	byLoser map[tenure][]*move
+	byLoser map[primaryRun][]*move
 	used    map[*audit.Event]bool // orders that were carried out
 }
 
@@ -198,7 +198,7 @@ func (j *joint) survivor(e *audit.Event) {
 	if !ok {
 		return
 	}
-	from := tenure{s.From, s.FromTenure}
+	from := primaryRun{s.From, s.FromPrimaryTerm}
 	if earlier := j.byLoser[from]; len(earlier) > 0 {
 		m := earlier[0]
 		if reflect.DeepEqual(*m.Survivor, s) && m.survivor.Host == e.Host {
@@ -270,7 +270,7 @@ func (j *joint) loser(e *audit.Event) {
 		return
 	}
 	l, ok := read[Loser](e)
-	moves := j.byLoser[tenure{l.Process, l.Tenure}]
+	moves := j.byLoser[primaryRun{l.Process, l.PrimaryTerm}]
 	if !ok || len(moves) == 0 {
 		return
 	}

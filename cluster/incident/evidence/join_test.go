@@ -39,10 +39,10 @@ type scene struct {
 func newScene() *scene {
 	return &scene{
 		s: Survivor{
-			Process: "b/2", Term: 5, Mode: raftstate.Solo, Cause: "silence on the stream", From: "a/1", FromTenure: 3, FromTerm: 4, Acked: 70, Epoch: 70, Digest: "ab",
+			Process: "b/2", Term: 5, Mode: raftstate.Solo, Cause: "silence on the stream", From: "a/1", FromPrimaryTerm: 3, FromTerm: 4, Acked: 70, Epoch: 70, Digest: "ab",
 			DetectUS: new(int64(100_000)), DecideUS: new(int64(2000)), ActivateUS: new(int64(900)), AnnounceUS: new(int64(100)), Resent: 3, Injected: 1,
 		},
-		l:       Loser{Process: "a/1", Tenure: 3, Captured: 72, Acked: 69, Released: 68, Dropped: 4},
+		l:       Loser{Process: "a/1", PrimaryTerm: 3, Captured: 72, Acked: 69, Released: 68, Dropped: 4},
 		witness: m{"index": 41, "change": "promote", "mode": "solo", "primary": "b/2", "from_primary": "a/1", "epoch": 70, "reason": "silence on the stream"},
 	}
 }
@@ -93,7 +93,7 @@ func TestWhatTheRecordsProve(t *testing.T) {
 		{"the old process was killed", func(c *scene) {
 			c.silent, c.more = []string{"a"}, []audit.Event{line("a", audit.Fault, 4, 0, m{"process": "a/1", "code": -1})}
 		}, Rule, 1, []string{"Its daemon recorded the exit (code -1)", "old host a"}},
-		{"an earlier time of that process as the primary", func(c *scene) { c.l.Tenure = 1 }, Rule, 1, nil},
+		{"an earlier time of that process as the primary", func(c *scene) { c.l.PrimaryTerm = 1 }, Rule, 1, nil},
 		{"no witness", func(c *scene) { c.away = "w" }, Measured, 1, []string{"No witness record"}},
 		{"only the witness", func(c *scene) { c.silent = []string{"b"} }, Unknown, 1, []string{"does not show that the guest ran", "this reason: silence"}},
 		{"an earlier version", func(c *scene) {

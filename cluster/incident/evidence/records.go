@@ -29,9 +29,9 @@ type Survivor struct {
 	Mode    raftstate.Mode `json:"mode"`    // protected after a switchover, else solo
 	Cause   string         `json:"cause,omitempty"`
 	// From is the process that ran the guest before, from the term FromTenure up to FromTerm.
-	From       string         `json:"from"`
-	FromTenure raftstate.Term `json:"from_tenure"`
-	FromTerm   raftstate.Term `json:"from_term"`
+	From            string         `json:"from"`
+	FromPrimaryTerm raftstate.Term `json:"from_tenure"`
+	FromTerm        raftstate.Term `json:"from_term"`
 
 	Acked  raftstate.Epoch `json:"acked"`  // the last epoch that it had acknowledged
 	Epoch  raftstate.Epoch `json:"epoch"`  // from which the guest went on
@@ -53,13 +53,13 @@ type Survivor struct {
 
 // Loser is the record of the process that ran the guest before, as of the moment from which it let out nothing more.
 type Loser struct {
-	Process  string          `json:"process"`
-	Tenure   raftstate.Term  `json:"tenure"`
-	Reason   string          `json:"reason"`
-	Captured raftstate.Epoch `json:"captured"` // the newest epoch
-	Acked    raftstate.Epoch `json:"acked"`    // the newest whose acknowledgement it got
-	Released raftstate.Epoch `json:"released"` // the newest of which it let out anything; 0: none
-	Dropped  int             `json:"dropped"`  // pieces of output that it held, and never let out
+	Process     string          `json:"process"`
+	PrimaryTerm raftstate.Term  `json:"tenure"`
+	Reason      string          `json:"reason"`
+	Captured    raftstate.Epoch `json:"captured"` // the newest epoch
+	Acked       raftstate.Epoch `json:"acked"`    // the newest whose acknowledgement it got
+	Released    raftstate.Epoch `json:"released"` // the newest of which it let out anything; 0: none
+	Dropped     int             `json:"dropped"`  // pieces of output that it held, and never let out
 	// Agreed is the newest epoch of which it let out anything because the replica had sent the same in lockstep; 0: none. Released does not count that.
 	Agreed raftstate.Epoch `json:"agreed,omitempty"`
 

@@ -1,7 +1,7 @@
 // Package maintenanceplan decides when the maintenance of a host begins and ends by itself. It does no I/O, and has no clock.
 //
 // A window is a document of its own, which stays for as long as its maintenance lasts. Maintenance that a window has begun is Timed, and ends when
-// its window is over or gone. So Decide needs no memory: a new leader goes on from what the board has, wherever the old one was cut off.
+// its window is over or gone. So Decide needs no memory: a new leader goes on from what the document store has, wherever the old one was cut off.
 package maintenanceplan
 
 import (

@@ -35,8 +35,8 @@ const (
 	clockDoubt = time.Hour
 )
 
-// Parts are what Certificates get from their daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Dir       string // of the certificates
 	Identity  *pki.Identity
 	Issuer    *pki.Issuer
@@ -46,20 +46,20 @@ type Parts struct {
 	Node      *consensus.Node
 	Peers     *peers.Client
 	Reports   *peers.Reports
-	// Roster is sent to when the members or their certificates have changed.
-	Roster <-chan struct{}
+	// MembershipChanged is sent to when the members or their certificates have changed.
+	MembershipChanged <-chan struct{}
 }
 
 // Certificates keeps this machine's certificate, and signs those of other members if the CA's key is here.
 type Certificates struct {
-	Parts
+	Deps
 	own      *cached.Value[peers.Certificate]
 	renewing sync.Mutex // one renewal at a time
 }
 
 // NewCertificates makes Certificates.
-func NewCertificates(p Parts) *Certificates {
-	c := &Certificates{Parts: p}
+func NewCertificates(p Deps) *Certificates {
+	c := &Certificates{Deps: p}
 	c.own = cached.New(func() peers.Certificate {
 		return peers.Certificate{Expiry: p.Identity.Expiry(), Issuer: p.Issuer.Ready() == nil, CA: p.Identity.CAExpiry(), Copy: p.Identity.CopyProof()}
 	})
@@ -232,7 +232,7 @@ func (c *Certificates) KeepRevoked(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.Roster:
+		case <-c.MembershipChanged:
 		case <-t.C:
 		}
 	}

@@ -35,8 +35,8 @@ func alone(t *testing.T) (*Certificates, string) {
 	t.Cleanup(client.Close)
 	node := consensustest.Alone(t, "a")
 	p := peers.New(node, client)
-	reports := peers.NewReports(p, peers.Parts{Name: "a", Identity: a.Identity, Log: log, Own: func() peers.HostInfo { return peers.HostInfo{Name: "a"} }})
-	return NewCertificates(Parts{
+	reports := peers.NewReports(p, peers.Deps{Name: "a", Identity: a.Identity, Log: log, Own: func() peers.HostInfo { return peers.HostInfo{Name: "a"} }})
+	return NewCertificates(Deps{
 		Dir: a.Dir, Identity: a.Identity, Issuer: a.Issuer, Log: log, Events: events, Operators: operations.NewLog("a", events, eventqueue.New(log), log),
 		Node: node, Peers: p, Reports: reports,
 	}), path

@@ -22,9 +22,9 @@ import (
 
 const (
 	keyEvery = time.Second
-	// keyPatience is how long a member is waited for that does not answer although gossip has it alive: a member that was taken out can still say
+	// keyTimeout is how long a member is waited for that does not answer although gossip has it alive: a member that was taken out can still say
 	// that with the old key.
-	keyPatience = time.Minute
+	keyTimeout = time.Minute
 )
 
 // GossipKey changes the key by which members encrypt their gossip, together with all other members.
@@ -64,7 +64,7 @@ func lacksKey(mark string, used bool, states map[string]gossip.State, hosts map[
 		h, answers := hosts[name]
 		switch k := h.Gossip; {
 		case answers && k != nil && (k.Uses == mark || !used && k.Takes == mark):
-		case answers, state == gossip.Alive && waited < keyPatience:
+		case answers, state == gossip.Alive && waited < keyTimeout:
 			return name
 		}
 	}

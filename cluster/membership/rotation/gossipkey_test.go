@@ -19,13 +19,13 @@ func TestWhoIsWaitedForBeforeAKeyChanges(t *testing.T) {
 		toUse, toDrop bool // it is waited for
 	}{
 		{"its log is behind", gossip.Alive, true, old, 0, true, true},
-		{"its log has been behind for long", gossip.Alive, true, old, 2 * keyPatience, true, true},
+		{"its log has been behind for long", gossip.Alive, true, old, 2 * keyTimeout, true, true},
 		{"it takes the new one", gossip.Alive, true, takes, 0, false, true},
 		{"it uses the new one", gossip.Alive, true, uses, 0, false, false},
 		{"gossip does not see it yet", gossip.Gone, true, takes, 0, false, true},
 		{"it is only just starting", gossip.Gone, true, nil, 0, true, true},
-		{"it is silent, and alive for gossip", gossip.Alive, false, nil, keyPatience - 1, true, true},
-		{"it has been silent for long, whatever gossip says", gossip.Alive, false, nil, keyPatience, false, false},
+		{"it is silent, and alive for gossip", gossip.Alive, false, nil, keyTimeout - 1, true, true},
+		{"it has been silent for long, whatever gossip says", gossip.Alive, false, nil, keyTimeout, false, false},
 		{"it is off", gossip.Gone, false, nil, 0, false, false},
 		{"it was never seen", gossip.Unknown, false, nil, 0, false, false},
 	} {

@@ -30,8 +30,8 @@ const (
 	fillWithin = 500 * time.Millisecond
 )
 
-// Parts are what a Recorder gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Name string // of this member
 	Dir  string // of its files
 	Log  *zap.Logger
@@ -47,7 +47,7 @@ type Parts struct {
 
 // Recorder may be used by several goroutines.
 type Recorder struct {
-	p     Parts
+	p     Deps
 	begun time.Time
 	now   func() timeseries.Time
 	busy  atomic.Pointer[timeseries.Busy]
@@ -60,7 +60,7 @@ type Recorder struct {
 }
 
 // New makes an empty Recorder.
-func New(p Parts) *Recorder {
+func New(p Deps) *Recorder {
 	r := &Recorder{p: p, begun: time.Now(), store: timeseries.NewStore()}
 	r.now = func() timeseries.Time {
 		now := time.Now()

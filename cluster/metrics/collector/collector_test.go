@@ -29,7 +29,7 @@ func guest(name string) raftstate.Assignment {
 
 // member is a recorder that is alone, with its clock in seconds.
 func member(t testing.TB, name string) (*Recorder, *float64) {
-	r, now := New(Parts{
+	r, now := New(Deps{
 		Name: name, Dir: filepath.Join(t.TempDir(), "load"), Log: zap.NewNop(), Pace: 5 * time.Second, Others: func() []string { return nil },
 		Guest: func(name string) (raftstate.Assignment, bool) { return guest(name), name != "deleted" },
 	}), new(0.0)
@@ -61,7 +61,7 @@ func says(host string, role ipc.Role, seconds int64) peers.HostInfo {
 			AtMs: 1000 * seconds, CPUs: 8, BusyMs: 7200 * seconds, AllMs: 8000 * seconds, GuestsMs: usage.GuestMs, OverheadMs: usage.AllMs - usage.GuestMs, WaitMs: new(50 * seconds),
 			MemoryBytes: 9000, AvailableBytes: 7000, Disk: &hostinfo.Bytes{In: 5 * n, Out: 6 * n}, Net: &hostinfo.Bytes{In: 7 * n, Out: 8 * n},
 		},
-		Processes: []peers.ProcessInfo{{Guest: "db", Party: raftstate.Party{Host: host, Incarnation: 1}, Status: &s, Usage: usage}, {Guest: "new"}, {Guest: "deleted", Status: &s}},
+		Processes: []peers.ProcessInfo{{Guest: "db", ProcessID: raftstate.ProcessID{Host: host, Incarnation: 1}, Status: &s, Usage: usage}, {Guest: "new"}, {Guest: "deleted", Status: &s}},
 	}
 }
 
@@ -287,7 +287,7 @@ func TestTakeovers(t *testing.T) {
 				s.TimingsUs[phase] = ipc.Summary{Max: us, Samples: 1}
 			}
 		}
-		p := peers.ProcessInfo{Guest: "db", Party: raftstate.Party{Host: host, Incarnation: incarnation}, Status: &s, AgeSeconds: age}
+		p := peers.ProcessInfo{Guest: "db", ProcessID: raftstate.ProcessID{Host: host, Incarnation: incarnation}, Status: &s, AgeSeconds: age}
 		if term == 0 { // it has said nothing yet
 			p.Status = nil
 		}

@@ -25,7 +25,7 @@ func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, boo
 			continue
 		}
 		// A process that becomes the primary again counts anew, and has another term then.
-		r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Replica, Host: host.Name, Guest: guestOf(a)}, Source: fmt.Sprint(p.Party, " ", p.Status.Term)}
+		r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Replica, Host: host.Name, Guest: guestOf(a)}, Source: fmt.Sprint(p.ProcessID, " ", p.Status.Term)}
 		if p.Status.Role == ipc.RolePrimary {
 			r.Kind = timeseries.Primary
 			readStatus(&r, p.Status, heard)

@@ -17,16 +17,16 @@ type takeovers struct {
 	Takeovers
 	// known is how long the guest of each process took to run after its last takeover, in µs; 0: it has had none. That stays with a process
 	// until the next one, whatever else it decides.
-	known map[raftstate.Party]float64
+	known map[raftstate.ProcessID]float64
 }
 
 // take counts what is new to a daemon that runs for some time. What older processes tell first was counted by the one before it.
 func (t *takeovers) take(host peers.HostInfo, runs time.Duration) {
-	known := map[raftstate.Party]float64{}
+	known := map[raftstate.ProcessID]float64{}
 	for _, p := range host.Processes {
-		before, seen := t.known[p.Party]
+		before, seen := t.known[p.ProcessID]
 		if seen {
-			known[p.Party] = before
+			known[p.ProcessID] = before
 		}
 		if p.Status == nil {
 			continue
@@ -35,7 +35,7 @@ func (t *takeovers) take(host peers.HostInfo, runs time.Duration) {
 		if last == 0 {
 			last = before
 		}
-		known[p.Party] = last
+		known[p.ProcessID] = last
 		if last == before || !seen && p.AgeSeconds > runs.Seconds() {
 			continue
 		}

@@ -119,11 +119,11 @@ func (s *Store) Now(hosts []string, guests func(Guest) bool, now Time) Load {
 		}
 		heard := s.hosts[host]
 		for k, track := range heard.tracks {
-			if track.lately != nil {
+			if track.recent != nil {
 				sum := t.of(k)
 				sum.known = heard.took
 				for _, l := range linesOf[k.Kind] {
-					sum.add(l, track.lately[l], heard.took)
+					sum.add(l, track.recent[l], heard.took)
 				}
 			}
 		}

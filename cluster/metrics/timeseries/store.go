@@ -33,8 +33,8 @@ type heard struct {
 
 type track struct {
 	last Reading
-	// lately is what happened between the last two readings; nil: not known.
-	lately *[lines]float64
+	// recent is what happened between the last two readings; nil: not known.
+	recent *[lines]float64
 	open   [rings]openStep
 }
 
@@ -74,8 +74,8 @@ func (s *Store) Tell(host string, readings []Reading, now Time) {
 		}
 		t := before.tracks[r.Key]
 		values, ok := between(&t.last, r)
-		if is.tracks[r.Key], t.last, t.lately = t, *r, nil; ok {
-			t.lately = &values
+		if is.tracks[r.Key], t.last, t.recent = t, *r, nil; ok {
+			t.recent = &values
 			for i := range s.rings {
 				t.open[i].spread(&s.rings[i], r.Key, &values, now.Wall-is.took, now.Wall)
 			}

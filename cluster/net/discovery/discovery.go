@@ -25,8 +25,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Parts are what a Discovery gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config   *config.Config
 	Identity *pki.Identity
 	// Cluster is what this machine keeps of its cluster. From Begin on only Keep changes it.
@@ -39,7 +39,7 @@ type Parts struct {
 
 // Discovery finds the other members.
 type Discovery struct {
-	p      Parts
+	p      Deps
 	node   atomic.Pointer[consensus.Node] // nil before Begin
 	gossip *gossip.List
 
@@ -51,7 +51,7 @@ type Discovery struct {
 }
 
 // New makes a Discovery that knows the members which this machine remembers.
-func New(p Parts) *Discovery { return &Discovery{p: p} }
+func New(p Deps) *Discovery { return &Discovery{p: p} }
 
 // Begin has it look for the members that the node knows.
 func (f *Discovery) Begin(node *consensus.Node, list *gossip.List) {

@@ -81,7 +81,7 @@ func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 		ctx, cancel := context.WithTimeout(f.p.Tasks.Context(), meetWait)
 		defer cancel()
 		var a addressbook.Answer
-		err := f.node.Load().Heard(rpc.At(name, address), f.p.Client.Ask(ctx, rpc.At(name, address), "contacts", q, &a))
+		err := f.node.Load().ObserveError(rpc.At(name, address), f.p.Client.Ask(ctx, rpc.At(name, address), "contacts", q, &a))
 		if errors.Is(err, rpc.ErrNotSent) || ctx.Err() != nil {
 			return false
 		}

@@ -27,7 +27,7 @@ func TestUnmetMembersAreMembers(t *testing.T) {
 	}
 	a.Cluster.Seeds = []pki.Seed{{Name: "b", ClusterAddress: nobody, GossipAddress: nobody}}
 	ctx, cancel := context.WithCancel(t.Context())
-	f := New(Parts{
+	f := New(Deps{
 		Config: &config.Config{Name: "a", ClusterAddress: nobody}, Identity: a.Identity, Cluster: a.Cluster, Book: book,
 		Client: rpc.NewClient(a.Identity), Log: zap.NewNop(), Tasks: taskgroup.New(ctx),
 	})

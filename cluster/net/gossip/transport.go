@@ -16,7 +16,7 @@ const roomMax = 64
 // daemon's file descriptors are for others, too.
 type transport struct {
 	*memberlist.NetTransport
-	lobby   *connlimit.Lobby
+	limiter *connlimit.Limiter
 	streams chan net.Conn
 	done    chan struct{}
 	end     func() // once
@@ -28,7 +28,7 @@ func newTransport(c *memberlist.NetTransportConfig) (*transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{NetTransport: n, lobby: connlimit.New(roomMax), streams: make(chan net.Conn), done: make(chan struct{})}
+	t := &transport{NetTransport: n, limiter: connlimit.New(roomMax), streams: make(chan net.Conn), done: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.done) })
 	t.wg.Go(t.receive)
 	return t, nil
@@ -38,7 +38,7 @@ func (t *transport) receive() {
 	for {
 		select {
 		case c := <-t.NetTransport.StreamCh():
-			leave, ok := t.lobby.Enter(c)
+			leave, ok := t.limiter.Enter(c)
 			if !ok {
 				continue
 			}
@@ -58,7 +58,7 @@ func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown ends it. It may be called again.
 func (t *transport) Shutdown() error {
-	t.lobby.Close()
+	t.limiter.Close()
 	err := t.NetTransport.Shutdown() // may hand a last connection over before it returns
 	t.end()
 	t.wg.Wait()

@@ -46,8 +46,8 @@ const (
 	usualMTU = 1500
 )
 
-// Parts are what a Paths gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Identity *pki.Identity
 	Address  string // the daemon's own
 	Log      *zap.Logger
@@ -59,7 +59,7 @@ type Parts struct {
 
 // Paths are the ways to other members.
 type Paths struct {
-	p Parts
+	p Deps
 
 	mu     sync.Mutex
 	narrow map[string]narrow    // ways that take small packets only, by the member's IP address
@@ -75,7 +75,7 @@ type narrow struct {
 }
 
 // New makes a Paths on which all sizes pass, as far as is known.
-func New(p Parts) *Paths {
+func New(p Deps) *Paths {
 	return &Paths{p: p, narrow: map[string]narrow{}, tested: map[string]time.Time{}}
 }
 

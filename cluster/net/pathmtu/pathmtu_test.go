@@ -39,7 +39,7 @@ func TestIsBorder(t *testing.T) {
 // A way that was found narrow is tested again, and calls go out in packets that pass until it is mended.
 func TestANarrowWay(t *testing.T) {
 	asked := ""
-	w, now := New(Parts{Alive: func(member string) bool { asked += member; return false }}), time.Now()
+	w, now := New(Deps{Alive: func(member string) bool { asked += member; return false }}), time.Now()
 	if !w.begin("10.0.0.2", now) || w.begin("10.0.0.2", now.Add(testAgain/2)) || !w.begin("10.0.0.3", now) {
 		t.Error("each way is tested once in a while")
 	}
@@ -65,7 +65,7 @@ func TestANarrowWay(t *testing.T) {
 // A member was taken out, or has another address now. The way to where it was is nobody's trouble any more.
 func TestANarrowWayToNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := New(Parts{Alive: func(string) bool { return false }})
+		w := New(Deps{Alive: func(string) bool { return false }})
 		w.found("10.0.0.2", narrow{member: "b", address: "10.0.0.2:1", mtu: 1400, segment: 1360, full: 1500})
 		time.Sleep(2 * narrowStays)
 		if len(w.Troubles()) != 1 {

@@ -29,13 +29,13 @@ import (
 
 const (
 	handshakeTimeout = 5 * time.Second
-	// outcastBytesMax bounds the request of a member that is turned away.
-	outcastBytesMax = 64 << 10
+	// rejectedBytesMax bounds the request of a member that is turned away.
+	rejectedBytesMax = 64 << 10
 	// pendingMax bounds the connections in their handshake; a member's takes milliseconds.
 	pendingMax = 128
 	// joinsMax bounds the joins under way, outcastsMax the members under way that are told why they are turned away.
 	joinsMax    = 8
-	outcastsMax = 16
+	rejectedMax = 16
 	keepAlive   = 5 * time.Second
 	// dialLimit bounds a call to a machine that is not there, where a router keeps that to itself.
 	dialLimit = 3 * time.Second
@@ -60,7 +60,7 @@ type Port struct {
 	raft     *queue
 	rpc      *queue
 	// pending are in their handshake, joins have no certificate to show, and that of outcasts counts no more.
-	pending, joins, outcasts *connlimit.Lobby
+	pending, joins, rejected *connlimit.Limiter
 
 	mu      sync.Mutex
 	members map[*memberConn]struct{} // handed out, and open
@@ -84,7 +84,7 @@ func Listen(address string, id *pki.Identity, issuer *pki.Issuer, allowed func(p
 		id: id, issuer: issuer, allowed: allowed, log: log, listener: l,
 		tls:  id.MuxConfig(func() bool { return issuer != nil && issuer.Ready() == nil }, pki.ALPNRaft, pki.ALPNRPC),
 		raft: newQueue(l.Addr()), rpc: newQueue(l.Addr()),
-		joins: connlimit.New(joinsMax), outcasts: connlimit.New(outcastsMax), pending: connlimit.New(pendingMax), members: map[*memberConn]struct{}{},
+		joins: connlimit.New(joinsMax), rejected: connlimit.New(rejectedMax), pending: connlimit.New(pendingMax), members: map[*memberConn]struct{}{},
 	}
 	p.wg.Go(p.accept)
 	return p, nil
@@ -104,7 +104,7 @@ func (p *Port) Close() error {
 	p.mu.Unlock()
 	p.pending.Close()
 	p.joins.Close()
-	p.outcasts.Close()
+	p.rejected.Close()
 	p.raft.Close()
 	p.rpc.Close()
 	for _, m := range p.open() {
@@ -221,7 +221,7 @@ func (p *Port) join(conn *tls.Conn) {
 
 // tell answers the one request of a member that is turned away with the reason, whatever it asks. No handler sees it.
 func (p *Port) tell(conn *tls.Conn, why *RPCError) {
-	leave, ok := p.outcasts.Enter(conn.NetConn())
+	leave, ok := p.rejected.Enter(conn.NetConn())
 	if !ok {
 		return
 	}
@@ -230,7 +230,7 @@ func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return
 	}
-	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, outcastBytesMax)))
+	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, rejectedBytesMax)))
 	if err == nil && r.Header.Get("Expect") == "" { // otherwise the client holds the body back
 		_, err = io.Copy(io.Discard, r.Body) // what is left unread would have the answer thrown away
 	}

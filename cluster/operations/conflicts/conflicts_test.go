@@ -74,7 +74,7 @@ func TestAdmit(t *testing.T) {
 }
 
 func TestForHosts(t *testing.T) {
-	a := raftstate.Assignment{Mode: raftstate.Protected, Replica: raftstate.Party{Host: "b"}, Spec: raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: 512}}}}
+	a := raftstate.Assignment{Mode: raftstate.Protected, Replica: raftstate.ProcessID{Host: "b"}, Spec: raftstate.Spec{Disks: []raftstate.DiskSpec{{SizeBytes: 512}}}}
 	for hosts, want := range map[string]Request{"a b c": {Move, ""}, "a c": {Move, "b"}, "a": {DropReplica, "b"}} {
 		if got := ForHosts(a, strings.Fields(hosts)); got != want {
 			t.Errorf("%s: got %v, want %v", hosts, got, want)

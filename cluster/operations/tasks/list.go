@@ -201,7 +201,7 @@ func (l *list) unreported(t *Task) {
 	}
 }
 
-// addWork joins the Work. The board keeps the last report of a dead host, which is ignored.
+// addWork joins the Work. The document store keeps the last report of a dead host, which is ignored.
 func (l *list) addWork(open map[key]*Task) {
 	for _, w := range l.Work {
 		if _, answers := l.Members[w.Host]; !answers && w.Host != "" && w.Lane != Window {

@@ -31,27 +31,27 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Parts are what Hosts get from their daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Log        *zap.Logger
-	Node       *consensus.Node
-	Gossip     *gossip.List
-	Keepers    *supervisor.Host
-	Peers      *peers.Client
-	Reports    *peers.Reports
-	Processors *cpumodel.Processors
-	Quarantine *quarantine.Quarantine
-	Storage    *diskusage.Watch
-	Library    *library.Library
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role // the daemon's own
+	Log         *zap.Logger
+	Node        *consensus.Node
+	Gossip      *gossip.List
+	Supervisors *supervisor.Host
+	Peers       *peers.Client
+	Reports     *peers.Reports
+	Processors  *cpumodel.Processors
+	Quarantine  *quarantine.Quarantine
+	Storage     *diskusage.Watch
+	Library     *library.Library
 }
 
 // Hosts are those of the cluster, as places for guests.
-type Hosts struct{ p Parts }
+type Hosts struct{ p Deps }
 
 // New makes Hosts.
-func New(p Parts) *Hosts { return &Hosts{p} }
+func New(p Deps) *Hosts { return &Hosts{p} }
 
 // answers says whether a question to a host makes sense now.
 func (h *Hosts) answers(host string) bool {

@@ -98,7 +98,7 @@ func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool
 
 // CheckWarm says why a guest that runs can't have these disks and network cards now. a.Spec has those only that change.
 func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		there, err := h.room(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("check the resources of %s: %w", p.Host, err)
@@ -122,7 +122,7 @@ func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
 
 // CheckEmulation refuses to hot plug a SATA disk or an e1000 NIC into a process that would make it a virtio device.
 func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) error {
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		there, err := h.room(ctx, p.Host, a)
 		if err != nil {
 			return fmt.Errorf("check the resources of %s: %w", p.Host, err)

@@ -23,7 +23,7 @@ func (h *Hosts) AwaitSteps(ctx context.Context, guest string) (a raftstate.Assig
 			return a, nil, err
 		}
 		stuck, why := 0, []string(nil)
-		for _, p := range a.Parties() {
+		for _, p := range a.ProcessIDs() {
 			asked := a
 			asked.Spec = raftstate.Spec{Hosts: a.Spec.Hosts}
 			switch there, err := h.room(ctx, p.Host, asked); {
@@ -43,7 +43,7 @@ func (h *Hosts) AwaitSteps(ctx context.Context, guest string) (a raftstate.Assig
 
 // plugging is what the guest's process on this host says of devices that come or go. none: it knows nothing of that.
 func (h *Hosts) plugging(guest string) (told *ipc.Plugging, none bool) {
-	for _, p := range h.p.Keepers.Processes() {
+	for _, p := range h.p.Supervisors.Processes() {
 		if _, s, said := p.Said(); p.Guest == guest && said {
 			return s.Plugging, !p.Follows(ipc.OrderPlug)
 		}

@@ -117,7 +117,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 			here.Lacks = append(here.Lacks, err.Error())
 		}
 	}
-	lacks(h.p.Keepers.Memory.Protect())
+	lacks(h.p.Supervisors.Memory.Protect())
 	for _, file := range supervisor.BootFiles(q.Spec) {
 		err := cfg.BootFiles(q.Guest, q.Spec.UserFiles).Check(file)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -133,14 +133,14 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 		}
 	}
 	here.Fixed, here.Suspends = h.fixed(q.Guest), h.suspends(q.Guest)
-	for _, p := range h.p.Keepers.Processes() {
+	for _, p := range h.p.Supervisors.Processes() {
 		here.NoVLANs = here.NoVLANs || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.OrderVLANs)
 		here.NoUntagged = here.NoUntagged || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.DropsTags)
 		here.NoEmulation = here.NoEmulation || p.Guest == q.Guest && p.Ready() && !p.Follows(ipc.EmulatesDevices)
 	}
 	here.Plugging, here.NoPlugs = h.plugging(q.Guest)
-	here.Fails, here.CPUs = h.p.Keepers.Fails(q.Guest), runtime.NumCPU()
-	memory := sensors.ReadMemory("/proc").Without(h.p.Keepers.ReservedMemory(q.Guest))
+	here.Fails, here.CPUs = h.p.Supervisors.Fails(q.Guest), runtime.NumCPU()
+	memory := sensors.ReadMemory("/proc").Without(h.p.Supervisors.ReservedMemory(q.Guest))
 	here.AvailableBytes, here.TotalBytes = memory.Available<<10, memory.Total<<10
 	here.MemoryBytes = h.resident(q.Guest)
 	dir := cfg.GuestDir(q.Guest)
@@ -207,7 +207,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 
 // fixed says why a guest's disks can't become larger on this host while it runs; "": they can, or there is no process that has them.
 func (h *Hosts) fixed(guest string) string {
-	for _, p := range h.p.Keepers.Processes() {
+	for _, p := range h.p.Supervisors.Processes() {
 		if p.Guest == guest && !p.Follows(ipc.GrowsDisks) {
 			return "the guest's process there runs an earlier version, or has a block device as a disk: stop the guest first, or try `pollux guest renew`"
 		}
@@ -241,7 +241,7 @@ func (r room) short(source room) (lacks []string) {
 
 // resident is the memory that a guest's processes take on this host.
 func (h *Hosts) resident(guest string) (bytes uint64) {
-	for _, p := range h.p.Keepers.Processes() {
+	for _, p := range h.p.Supervisors.Processes() {
 		if p.Guest != guest {
 			continue
 		}

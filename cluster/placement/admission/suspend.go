@@ -14,7 +14,7 @@ const imageSpare = 64 << 20
 
 // CheckSuspend says why a host with a copy of a running guest could not save its memory.
 func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error {
-	for _, p := range a.Parties() {
+	for _, p := range a.ProcessIDs() {
 		if a.Mirrored && p == a.Replica {
 			continue
 		}
@@ -42,8 +42,8 @@ func (r room) lacksForImage(s raftstate.Spec) string {
 
 // suspends says whether this host's processes of a guest can save its memory.
 func (h *Hosts) suspends(guest string) bool {
-	for _, p := range h.p.Keepers.Processes() {
-		if p.Guest == guest && (!p.Follows(ipc.OrderSuspend) || h.p.Keepers.Encrypts() && !p.Follows(ipc.EncryptsMemory)) {
+	for _, p := range h.p.Supervisors.Processes() {
+		if p.Guest == guest && (!p.Follows(ipc.OrderSuspend) || h.p.Supervisors.Encrypts() && !p.Follows(ipc.EncryptsMemory)) {
 			return false
 		}
 	}

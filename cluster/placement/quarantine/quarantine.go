@@ -38,8 +38,8 @@ import (
 // proposeAgain is the pause after a proposal that has not reached a quorum.
 const proposeAgain = 250 * time.Millisecond
 
-// Parts are what a Quarantine gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Host     string // the daemon's own
 	Flapping config.Flapping
 	Log      *zap.Logger
@@ -50,7 +50,7 @@ type Parts struct {
 	Out func() []raftstate.Out
 	// Unfit says why a host's processor can't run a guest, or "".
 	Unfit func(a raftstate.Assignment, host string) string
-	// Document returns a document of the board, as this member's log has it.
+	// Document returns a replicated document, as this member's log has it.
 	Document func(kind, name string) docstore.Document
 	// Propose submits a command to Raft and returns the verdict.
 	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
@@ -58,7 +58,7 @@ type Parts struct {
 
 // Quarantine is one member's part in keeping hosts out. Every member counts faults, and the first to count enough proposes.
 type Quarantine struct {
-	p Parts
+	p Deps
 
 	mu      sync.Mutex
 	faults  *diagnosis.Faults
@@ -71,7 +71,7 @@ type reason struct {
 }
 
 // New makes a Quarantine.
-func New(p Parts) *Quarantine {
+func New(p Deps) *Quarantine {
 	return &Quarantine{p: p, faults: diagnosis.NewFaults(p.Flapping), telling: map[reason]bool{}}
 }
 
@@ -96,7 +96,7 @@ func (c *Quarantine) KeepOut(kind raftstate.OutKind, host, why string) bool {
 		return false
 	}
 	c.telling[about] = c.p.Tasks.Begin(func() {
-		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.Party{Host: c.p.Host}, Other: raftstate.Party{Host: host}, Reason: why})
+		c.propose(raftstate.Command{Kind: raftstate.KeepOut, ID: rand.Text(), Out: kind, By: raftstate.ProcessID{Host: c.p.Host}, Other: raftstate.ProcessID{Host: host}, Reason: why})
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.telling, about)

@@ -46,7 +46,7 @@ func (q *quorum) list() []raftstate.Out {
 }
 
 func newQuarantine(ctx context.Context, q *quorum) *Quarantine {
-	return New(Parts{
+	return New(Deps{
 		Host: "w", Flapping: config.Flapping{Faults: 2, Within: config.Duration(time.Hour)}, Log: zap.NewNop(), Records: eventqueue.New(zap.NewNop()),
 		Tasks: taskgroup.New(ctx), Out: q.list, Propose: q.propose,
 		Document: func(kind, name string) docstore.Document {
@@ -70,7 +70,7 @@ func TestAFlappingHostIsKeptOut(t *testing.T) {
 		for range 2 { // a loses the guest, and gets it back by a switchover
 			lost := a.Clone()
 			lost.Term++
-			lost.Tenure, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.Party{}
+			lost.PrimaryTerm, lost.Mode, lost.Primary, lost.Replica = lost.Term, raftstate.Solo, a.Replica, raftstate.ProcessID{}
 			if _, by := c.Follow(lost, true, true); by != "a" {
 				t.Errorf("lost by %q", by)
 			}

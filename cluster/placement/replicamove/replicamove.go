@@ -1,9 +1,9 @@
 // Package replicamove decides how a guest's replica gets from one host to another: its disks are copied ahead, and only then the old one is let go. It is pure.
 //
-// A move is a document of the board, so it outlasts the order and the daemons. While it is under way the guest's list of hosts has both: the new one in its
+// A move is a replicated document, so it outlasts the order and the daemons. While it is under way the guest's list of hosts has both: the new one in its
 // place, the old one last. Whatever fails meanwhile is dealt with as for any guest with a third host. Who acts on it:
 //
-//	package keeper  the new host has a process that takes the disks, and deletes them if the move is given up
+//	package supervisor  the new host has a process that takes the disks, and deletes them if the move is given up
 //	package guests  the primary's host has them sent, and takes the steps that Next names
 //
 // A move gives nobody a right, and nothing that is safe rests on it.
@@ -55,14 +55,14 @@ func (m Move) During() []string {
 
 // Facts are what the host that carries a move out knows of it.
 type Facts struct {
-	Maintenance bool            // the old host is in it
-	Old         bool            // the primary's process, or the one on the new host, is of a version that copies nothing ahead
-	Taker       raftstate.Party // the process on the new host; zero: it has none, or does not answer
-	Full        string          // why that has found no room
-	Copy        *ipc.Ahead      // what the primary says; nil: it copies nothing
-	Stuck       string          // what has kept the move from getting anywhere for too long; "": nothing has
-	Others      bool            // another guest has to be protected first
-	Busy        bool            // a backup or a similar operation is reading the old replica
+	Maintenance bool                // the old host is in it
+	Old         bool                // the primary's process, or the one on the new host, is of a version that copies nothing ahead
+	Taker       raftstate.ProcessID // the process on the new host; zero: it has none, or does not answer
+	Full        string              // why that has found no room
+	Copy        *ipc.Ahead          // what the primary says; nil: it copies nothing
+	Stuck       string              // what has kept the move from getting anywhere for too long; "": nothing has
+	Others      bool                // another guest has to be protected first
+	Busy        bool                // a backup or a similar operation is reading the old replica
 }
 
 // Step is what is done about a move now.
@@ -91,7 +91,7 @@ func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 	}
 	after, protects := a, a.Mode == raftstate.Protected && a.Replica.Host == m.From
 	if protects {
-		after.Mode, after.Replica = raftstate.Solo, raftstate.Party{}
+		after.Mode, after.Replica = raftstate.Solo, raftstate.ProcessID{}
 	}
 	switch holds := raftstate.Holds(after, notIn(m.Hosts)); {
 	case m.ForMaintenance() && (!f.Maintenance || !protects):

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-var a1, b1, c1 = raftstate.Party{Host: "a", Incarnation: 1}, raftstate.Party{Host: "b", Incarnation: 1}, raftstate.Party{Host: "c", Incarnation: 1}
+var a1, b1, c1 = raftstate.ProcessID{Host: "a", Incarnation: 1}, raftstate.ProcessID{Host: "b", Incarnation: 1}, raftstate.ProcessID{Host: "c", Incarnation: 1}
 
 // state is a move from b to c whose copy is ready.
 type state struct {
@@ -27,7 +27,7 @@ func ready() *state {
 	return s
 }
 
-func (s *state) solo() { s.Mode, s.Replica = raftstate.Solo, raftstate.Party{} }
+func (s *state) solo() { s.Mode, s.Replica = raftstate.Solo, raftstate.ProcessID{} }
 
 func (s *state) maintenance() {
 	s.m.Hosts, s.m.Before, s.Maintenance = s.Spec.Hosts, s.Spec.Hosts, true
@@ -45,13 +45,13 @@ func TestNext(t *testing.T) {
 		"it is not":                         {func(s *state) { s.Copy.Ready = false }, Wait, ""},
 		"it has not begun":                  {func(s *state) { s.Copy = nil }, Copy, ""},
 		"it was ready in another process":   {func(s *state) { s.Taker.Incarnation++ }, Copy, ""},
-		"the new host is away":              {func(s *state) { s.Taker = raftstate.Party{} }, Wait, ""},
-		"for too long":                      {func(s *state) { s.Taker, s.Stuck = raftstate.Party{}, "c is away" }, GiveUp, "c is away"},
+		"the new host is away":              {func(s *state) { s.Taker = raftstate.ProcessID{} }, Wait, ""},
+		"for too long":                      {func(s *state) { s.Taker, s.Stuck = raftstate.ProcessID{}, "c is away" }, GiveUp, "c is away"},
 		"it has no room":                    {func(s *state) { s.Full = "full" }, GiveUp, "c lacks capacity: full"},
 		"the copy breaks off":               {func(s *state) { *s.Copy = ipc.Ahead{To: c1, Broke: 1, Error: "bad sector"} }, Wait, ""},
 		"again and again":                   {func(s *state) { *s.Copy = ipc.Ahead{To: c1, Broke: breaksMax, Error: "bad sector"} }, GiveUp, "bad sector"},
 		"a process copies nothing ahead":    {func(s *state) { s.Old, s.Copy = true, nil }, Finish, ""},
-		"the primary has ended":             {func(s *state) { s.Gone = []raftstate.Party{a1} }, Wait, ""},
+		"the primary has ended":             {func(s *state) { s.Gone = []raftstate.ProcessID{a1} }, Wait, ""},
 		"the old host has taken over":       {func(s *state) { s.solo(); s.Primary = b1 }, GiveUp, "b runs the guest"},
 		"a switchover":                      {func(s *state) { s.Primary, s.Replica = b1, a1 }, GiveUp, "b runs the guest"},
 		"the old replica is lost":           {func(s *state) { s.solo(); s.Copy = nil }, Finish, ""},

@@ -36,31 +36,31 @@ type outlook struct {
 var seed = maphash.MakeSeed()
 
 // fingerprint differs between pictures whose pools differ in more than the room on disks.
-func fingerprint(pic *clusterview.Picture) uint64 {
+func fingerprint(view *clusterview.ClusterView) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
-	fmt.Fprint(&h, pic.Index, pic.Quorum.Healthy, pic.Quorum.Reachable)
-	for _, m := range pic.Members {
-		info, answers := pic.Hosts[m.Name]
+	fmt.Fprint(&h, view.Index, view.Quorum.Healthy, view.Quorum.Reachable)
+	for _, m := range view.Members {
+		info, answers := view.Hosts[m.Name]
 		fmt.Fprint(&h, answers, m.Voter, info.Leaving, info.Ending, info.Placing)
 		if o := info.Offer; o != nil {
 			fmt.Fprint(&h, o.Room, o.Labels, o.MemoryBytes, o.Lacks)
 		}
 	}
-	for i := range pic.Guests {
-		h.WriteString(pic.Guests[i].Health.State)
+	for i := range view.Guests {
+		h.WriteString(view.Guests[i].Health.State)
 	}
 	return h.Sum64()
 }
 
 // renew brings the outlook up to a picture. Its lock is held.
-func (s *Placer) renew(pic *clusterview.Picture) *outlook {
+func (s *Placer) renew(view *clusterview.ClusterView) *outlook {
 	o := &s.outlook
-	if of := fingerprint(pic); of != o.of || pic.Now.Sub(o.at) > s.p.Config.Timeouts.Standby.D() {
-		o.of, o.at, o.forecast, o.plan = of, pic.Now, nil, nil
-		if !pic.Quorum.Healthy {
+	if of := fingerprint(view); of != o.of || view.Now.Sub(o.at) > s.p.Config.Timeouts.Standby.D() {
+		o.of, o.at, o.forecast, o.plan = of, view.Now, nil, nil
+		if !view.Quorum.Healthy {
 			o.err = fmt.Errorf("%w: placement needs quorum", errdefs.ErrUnreachable)
-		} else if o.pool, o.err = s.pool(pic); o.err == nil {
+		} else if o.pool, o.err = s.pool(view); o.err == nil {
 			o.forecast = placement.Foresee(o.pool)
 		}
 	}
@@ -79,20 +79,20 @@ func (s *Placer) IsPool() bool {
 }
 
 // Forecast is that of a picture; nil: there is none. It is shared: nobody may change it.
-func (s *Placer) Forecast(pic *clusterview.Picture) *placement.Forecast {
+func (s *Placer) Forecast(view *clusterview.ClusterView) *placement.Forecast {
 	if !s.IsPool() {
 		return nil
 	}
 	s.outlook.mu.Lock()
 	defer s.outlook.mu.Unlock()
-	return s.renew(pic).forecast
+	return s.renew(view).forecast
 }
 
 // Plan is the forecast of a picture, also that of a pair, and what would be done.
-func (s *Placer) Plan(pic *clusterview.Picture) (*placement.Forecast, *placement.Plan, error) {
+func (s *Placer) Plan(view *clusterview.ClusterView) (*placement.Forecast, *placement.Plan, error) {
 	s.outlook.mu.Lock()
 	defer s.outlook.mu.Unlock()
-	o := s.renew(pic)
+	o := s.renew(view)
 	if o.err == nil && o.plan == nil {
 		plan := placement.Look(o.pool)
 		o.plan = &plan
@@ -105,15 +105,15 @@ func (s *Placer) Warnings(ctx context.Context, a raftstate.Assignment, rule *pla
 	if rule == nil && !s.IsPool() {
 		return nil
 	}
-	pic := s.look(ctx)
+	view := s.look(ctx)
 	g := clusterview.Guest{Assignment: a, Health: s.p.Reports.Health(a), Rule: rule}
 	if !a.Runs() { // as it is soon after its start
-		g.Desired, g.Mode, g.Primary, g.Gone, g.Unproven = raftstate.DesiredRunning, raftstate.Solo, raftstate.Party{Host: a.CurrentDisk.Host}, nil, nil
-		if i := slices.IndexFunc(a.Spec.Hosts, func(h string) bool { _, answers := pic.Hosts[h]; return answers && h != g.Primary.Host }); i >= 0 {
-			g.Mode, g.Replica, g.Health.State = raftstate.Protected, raftstate.Party{Host: a.Spec.Hosts[i]}, health.Protected
+		g.Desired, g.Mode, g.Primary, g.Gone, g.Unproven = raftstate.DesiredRunning, raftstate.Solo, raftstate.ProcessID{Host: a.CurrentDisk.Host}, nil, nil
+		if i := slices.IndexFunc(a.Spec.Hosts, func(h string) bool { _, answers := view.Hosts[h]; return answers && h != g.Primary.Host }); i >= 0 {
+			g.Mode, g.Replica, g.Health.State = raftstate.Protected, raftstate.ProcessID{Host: a.Spec.Hosts[i]}, health.Protected
 		}
 	}
-	pool, err := s.pool(with(pic, g))
+	pool, err := s.pool(with(view, g))
 	if err != nil {
 		return nil // the status says why
 	}

@@ -94,30 +94,30 @@ func (m *memory) replacing(host string) (done func()) {
 
 // follow notes what has changed, and completes the pool of a picture with it. A guest rests for as long as a host is waited for: so what an operator
 // or a fault has just done is not undone at once.
-func (m *memory) follow(pic *clusterview.Picture, pool *placement.Pool, patience time.Duration) {
-	next := make(map[string]seen, len(pic.Guests))
-	for i := range pic.Guests {
-		a, g := &pic.Guests[i].Assignment, &pool.Guests[i]
+func (m *memory) follow(view *clusterview.ClusterView, pool *placement.Pool, patience time.Duration) {
+	next := make(map[string]seen, len(view.Guests))
+	for i := range view.Guests {
+		a, g := &view.Guests[i].Assignment, &pool.Guests[i]
 		was := m.guests[a.Guest]
 		is := seen{a.Term, a.Mode, strings.Join(a.Spec.Hosts, " "), was.since, was.coming}
 		if is != was {
-			is.since = pic.Now
+			is.since = view.Now
 		}
-		if is.mode != was.mode || is.hosts != was.hosts || pic.Guests[i].Health.PreparesSwitchover() || a.AwaitsMemory() {
-			m.stirred = pic.Now
+		if is.mode != was.mode || is.hosts != was.hosts || view.Guests[i].Health.PreparesSwitchover() || a.AwaitsMemory() {
+			m.stirred = view.Now
 		}
 		if is.coming != "" && g.Coming == placement.None {
 			if !slices.Contains(a.Spec.Hosts, is.coming) { // the move was given up
-				m.shun(a.Guest, is.coming, pic.Now)
+				m.shun(a.Guest, is.coming, view.Now)
 				g.Barred = g.Barred.With(pool.Host(is.coming))
 			}
 			is.coming = ""
 		}
-		g.Rests = g.Rests || pic.Now.Sub(is.since) < patience
+		g.Rests = g.Rests || view.Now.Sub(is.since) < patience
 		next[a.Guest] = is
 	}
 	m.guests = next
-	pool.Stirred = pool.Stirred || pic.Now.Sub(m.stirred) < min(patience, calmMost)
+	pool.Stirred = pool.Stirred || view.Now.Sub(m.stirred) < min(patience, calmMost)
 }
 
 // sent notes where a guest's replica is on its way to; "": nowhere.

@@ -24,7 +24,7 @@ import (
 // survey is a picture on its way to a pool.
 type survey struct {
 	*Placer
-	pic     *clusterview.Picture
+	view    *clusterview.ClusterView
 	pool    *placement.Pool
 	at      map[string]int // the hosts' positions
 	places  []eligibility.Place
@@ -35,19 +35,19 @@ type survey struct {
 }
 
 // pool is a picture as package placement wants it. An error says why nothing can be said.
-func (s *Placer) pool(pic *clusterview.Picture) (*placement.Pool, error) {
+func (s *Placer) pool(view *clusterview.ClusterView) (*placement.Pool, error) {
 	settings := s.Settings()
 	v := &survey{
-		Placer: s, pic: pic, pool: &placement.Pool{On: settings.On}, at: map[string]int{},
+		Placer: s, view: view, pool: &placement.Pool{On: settings.On}, at: map[string]int{},
 		refused: map[string][]string{}, copies: map[string][]placement.Copy{}, barred: map[[3]string]placement.Set{},
 	}
 	if err := v.hosts(settings.patience()); err != nil {
 		return nil, err
 	}
-	v.pool.Guests = make([]placement.Guest, len(pic.Guests))
-	rules := make([]*placement.Rule, len(pic.Guests))
-	for i := range pic.Guests {
-		v.pool.Guests[i], rules[i] = v.guest(&pic.Guests[i]), pic.Guests[i].Rule
+	v.pool.Guests = make([]placement.Guest, len(view.Guests))
+	rules := make([]*placement.Rule, len(view.Guests))
+	for i := range view.Guests {
+		v.pool.Guests[i], rules[i] = v.guest(&view.Guests[i]), view.Guests[i].Rule
 	}
 	v.pool.Apply(rules)
 	return v.pool, nil
@@ -56,8 +56,8 @@ func (s *Placer) pool(pic *clusterview.Picture) (*placement.Pool, error) {
 func (v *survey) hosts(patience time.Duration) error {
 	var replaced []string
 	var votes eligibility.Votes
-	for _, m := range v.pic.Members {
-		info, answers := v.pic.Hosts[m.Name]
+	for _, m := range v.view.Members {
+		info, answers := v.view.Hosts[m.Name]
 		if p := info.Placing; p != nil {
 			replaced = append(replaced, p.Replaces...)
 			for guest, hosts := range p.Refused {
@@ -67,15 +67,15 @@ func (v *survey) hosts(patience time.Duration) error {
 		if m.Voter {
 			votes = append(votes, eligibility.Vote{Name: m.Name, Answers: answers})
 		}
-		v.pool.Stirred = v.pool.Stirred || m.Version != v.pic.Members[0].Version // an upgrade has guests leave one host after the other
+		v.pool.Stirred = v.pool.Stirred || m.Version != v.view.Members[0].Version // an upgrade has guests leave one host after the other
 	}
 	v.pool.Replacing = len(replaced) > 0
-	members := slices.SortedFunc(slices.Values(v.pic.Members), func(a, b clusterview.Member) int { return strings.Compare(a.Name, b.Name) })
+	members := slices.SortedFunc(slices.Values(v.view.Members), func(a, b clusterview.Member) int { return strings.Compare(a.Name, b.Name) })
 	for _, m := range members {
 		if m.Role != pki.RoleHost {
 			continue
 		}
-		info, answers := v.pic.Hosts[m.Name]
+		info, answers := v.view.Hosts[m.Name]
 		if answers && info.Offer == nil {
 			return fmt.Errorf("%w: %s has not reported its capacity yet", errdefs.ErrRefused, m.Name)
 		}
@@ -99,11 +99,11 @@ func (v *survey) hosts(patience time.Duration) error {
 func (v *survey) silentFor(m clusterview.Member) time.Duration {
 	switch {
 	case !m.Silent.IsZero():
-		return v.pic.Now.Sub(m.Silent)
+		return v.view.Now.Sub(m.Silent)
 	case v.p.Reports.Hears(m.Name):
 		return 0
 	}
-	return v.pic.Now.Sub(v.began)
+	return v.view.Now.Sub(v.began)
 }
 
 // offer completes the next host with what it says of itself.
@@ -197,7 +197,7 @@ func (v *survey) guest(p *clusterview.Guest) placement.Guest {
 		g.Barred = g.Barred.With(v.position(name))
 	}
 	for _, at := range v.cut {
-		if len(v.pic.Hosts[v.pool.Hosts[at].Name].CutOff(*a)) > 0 {
+		if len(v.view.Hosts[v.pool.Hosts[at].Name].CutOff(*a)) > 0 {
 			g.Poor = g.Poor.With(at)
 		}
 	}
@@ -232,7 +232,7 @@ func (v *survey) unable(a *raftstate.Assignment) (hosts placement.Set) {
 	for at := range v.pool.Hosts {
 		name := v.pool.Hosts[at].Name
 		place := eligibility.Place{Unfit: v.p.Processors.Unfit(*a, name)}
-		if o := v.pic.Hosts[name].Offer; place.Bars(eligibility.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
+		if o := v.view.Hosts[name].Offer; place.Bars(eligibility.NewReplica) != "" || lacksStorage(&v.pool.Hosts[at], &a.Spec) ||
 			o != nil && (slices.Contains(o.Lacks, needs) || slices.Contains(o.Lacks, media)) {
 			hosts = hosts.With(at)
 		}
@@ -260,20 +260,20 @@ func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
 	}
 	// Only where an operator could send it, and where it would not be sent away from again.
 	place := v.places[g.Replica]
-	if lost := v.pic.Hosts[place.Host].CutOff(p.Assignment); len(lost) > 0 {
+	if lost := v.view.Hosts[place.Host].CutOff(p.Assignment); len(lost) > 0 {
 		place.CutOff = lost[0].Text
 	}
 	g.Stays = g.Stays || g.Barred.Has(g.Replica) || place.Bars(eligibility.Switchover) != "" || place.Bars(eligibility.Relief) != ""
 }
 
 // with is a picture that has a guest as it would be after an order. The guest need not be in it yet.
-func with(pic *clusterview.Picture, g clusterview.Guest) *clusterview.Picture {
-	after := *pic
-	i, there := slices.BinarySearchFunc(pic.Guests, g.Guest, func(o clusterview.Guest, name string) int { return strings.Compare(o.Guest, name) })
-	after.Guests = slices.Concat(pic.Guests[:i], []clusterview.Guest{g})
+func with(view *clusterview.ClusterView, g clusterview.Guest) *clusterview.ClusterView {
+	after := *view
+	i, there := slices.BinarySearchFunc(view.Guests, g.Guest, func(o clusterview.Guest, name string) int { return strings.Compare(o.Guest, name) })
+	after.Guests = slices.Concat(view.Guests[:i], []clusterview.Guest{g})
 	if there {
 		i++
 	}
-	after.Guests = append(after.Guests, pic.Guests[i:]...)
+	after.Guests = append(after.Guests, view.Guests[i:]...)
 	return &after
 }

@@ -9,7 +9,7 @@
 //	orders.go    what operators order: rules, on and off, hosts for a new guest
 //
 // Invariants. A step is in the event log, with its reason, before it is done. It is decided on everything that Raft had applied when its member got
-// the turn. No step gives anybody a right to run a guest: the pact decides that as ever.
+// the turn. No step gives anybody a right to run a guest: the Raft state decides that as ever.
 package scheduler
 
 import (
@@ -37,7 +37,7 @@ import (
 // Actor is who has ordered a step, in the event log.
 const Actor = "placement"
 
-// Kind is that of the placer's own two documents on the board.
+// Kind is that of the placer's own two documents in the document store.
 const (
 	Kind         = "placer"
 	SettingsName = "settings"
@@ -47,8 +47,8 @@ const (
 // DefaultPatience is for how long a host that is away is waited for: a restart takes less.
 const DefaultPatience = 10 * time.Minute
 
-// Parts are what a Placer gets from its daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config     *config.Config
 	Logger     *zap.Logger
 	Log        *operations.Log
@@ -59,13 +59,13 @@ type Parts struct {
 	Hosts      *admission.Hosts
 	Control    *guests.Control
 	Places     *guests.Places
-	// Picture is the daemon's, without a forecast.
-	Picture func(hosts map[string]peers.HostInfo) *clusterview.Picture
+	// ClusterView is the daemon's, without a forecast.
+	ClusterView func(hosts map[string]peers.HostInfo) *clusterview.ClusterView
 }
 
 // Placer is that of one member. All of them forecast and advise; the leader's acts.
 type Placer struct {
-	p       Parts
+	p       Deps
 	began   time.Time
 	memory  memory
 	outlook outlook
@@ -78,7 +78,7 @@ type Placer struct {
 }
 
 // New makes a Placer.
-func New(p Parts) *Placer { return &Placer{p: p, began: time.Now(), rules: map[string]ruled{}} }
+func New(p Deps) *Placer { return &Placer{p: p, began: time.Now(), rules: map[string]ruled{}} }
 
 // ruled is a cached rule.
 type ruled struct {
@@ -126,12 +126,12 @@ func (s *Placer) Settings() Settings {
 }
 
 // look is the cluster as it is now, for an order. It waits for a member that is slow, and not for one that is lost.
-func (s *Placer) look(ctx context.Context) *clusterview.Picture {
+func (s *Placer) look(ctx context.Context) *clusterview.ClusterView {
 	hosts := s.p.Reports.Soon(ctx)
 	if s.late(hosts) {
 		hosts = s.p.Reports.All(ctx, peers.AnswerTime)
 	}
-	return s.p.Picture(hosts)
+	return s.p.ClusterView(hosts)
 }
 
 // late says that a member has not answered this time, and does not count as lost yet.

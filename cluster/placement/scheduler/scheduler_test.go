@@ -56,7 +56,7 @@ func TestWhatTheLeaderRemembers(t *testing.T) {
 	a := raftstate.Assignment{Guest: "g", Term: 3, Mode: raftstate.Protected, Spec: raftstate.Spec{Hosts: []string{"a", "b"}}}
 	look := func(after time.Duration, coming int) *placement.Pool {
 		pool := &placement.Pool{Hosts: []placement.Host{{Name: "a"}, {Name: "b"}, {Name: "c"}}, Guests: []placement.Guest{{Coming: coming}}}
-		m.follow(&clusterview.Picture{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
+		m.follow(&clusterview.ClusterView{Now: noon.Add(after), Guests: []clusterview.Guest{{Assignment: a}}}, pool, 10*time.Minute)
 		return pool
 	}
 	is := func(what string, p *placement.Pool, rests, stirred, barred bool) {
@@ -79,24 +79,24 @@ func TestWhatTheLeaderRemembers(t *testing.T) {
 
 // A forecast is made anew when something has changed, and not for each who asks.
 func TestFingerprint(t *testing.T) {
-	made := func() *clusterview.Picture {
+	made := func() *clusterview.ClusterView {
 		free := uint64(1)
-		return &clusterview.Picture{
+		return &clusterview.ClusterView{
 			Index: 7, Members: []clusterview.Member{{Name: "a"}}, Guests: []clusterview.Guest{{Health: health.Health{State: health.Protected}}},
 			Hosts: map[string]peers.HostInfo{"a": {FreeBytes: &free, Offer: &hostinfo.Offer{}, Placing: &hostinfo.Placing{}}},
 		}
 	}
 	for name, c := range map[string]struct {
-		change func(*clusterview.Picture)
+		change func(*clusterview.ClusterView)
 		same   bool
 	}{
-		"later":               {func(p *clusterview.Picture) { p.Now = noon }, true},
-		"disks grow":          {func(p *clusterview.Picture) { *p.Hosts["a"].FreeBytes = 0 }, true},
-		"an entry":            {func(p *clusterview.Picture) { p.Index++ }, false},
-		"a host is silent":    {func(p *clusterview.Picture) { clear(p.Hosts) }, false},
-		"a host lacks a file": {func(p *clusterview.Picture) { p.Hosts["a"].Offer.Lacks = []string{"x"} }, false},
-		"a host has refused":  {func(p *clusterview.Picture) { p.Hosts["a"].Placing.Refused = map[string][]string{"g": {"b"}} }, false},
-		"a guest is spoilt":   {func(p *clusterview.Picture) { p.Guests[0].Health.State = health.Unprotected }, false},
+		"later":               {func(p *clusterview.ClusterView) { p.Now = noon }, true},
+		"disks grow":          {func(p *clusterview.ClusterView) { *p.Hosts["a"].FreeBytes = 0 }, true},
+		"an entry":            {func(p *clusterview.ClusterView) { p.Index++ }, false},
+		"a host is silent":    {func(p *clusterview.ClusterView) { clear(p.Hosts) }, false},
+		"a host lacks a file": {func(p *clusterview.ClusterView) { p.Hosts["a"].Offer.Lacks = []string{"x"} }, false},
+		"a host has refused":  {func(p *clusterview.ClusterView) { p.Hosts["a"].Placing.Refused = map[string][]string{"g": {"b"}} }, false},
+		"a guest is spoilt":   {func(p *clusterview.ClusterView) { p.Guests[0].Health.State = health.Unprotected }, false},
 	} {
 		p := made()
 		if c.change(p); (fingerprint(p) == fingerprint(made())) != c.same {

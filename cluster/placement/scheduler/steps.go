@@ -87,17 +87,17 @@ func isOfHost(err error) bool {
 
 // next is the step that is due, with its guest, by what hosts have said and what Raft has applied by now.
 func (s *Placer) next(hosts map[string]peers.HostInfo) (step placement.Step, a raftstate.Assignment, due bool) {
-	pic := s.p.Picture(hosts)
-	pool, err := s.pool(pic)
-	if err != nil || !pic.Quorum.Healthy || !s.acts() {
+	view := s.p.ClusterView(hosts)
+	pool, err := s.pool(view)
+	if err != nil || !view.Quorum.Healthy || !s.acts() {
 		return step, a, false
 	}
-	s.memory.follow(pic, pool, s.Settings().patience())
+	s.memory.follow(view, pool, s.Settings().patience())
 	// One answer that is late would have guests go elsewhere than was forecast.
 	if step, due = placement.Next(pool); !due || s.late(hosts) && step.Do != placement.CallOff {
 		return step, a, false
 	}
-	return step, pic.Guests[pool.Find(step.Guest)].Assignment, true
+	return step, view.Guests[pool.Find(step.Guest)].Assignment, true
 }
 
 // carryOut asks the host itself, records the step, and gives the order.
@@ -140,7 +140,7 @@ func (s *Placer) carryOut(ctx context.Context, step placement.Step, a raftstate.
 	if step.From != "" && s.p.Reports.Unable(a, step.From) != "" {
 		s.memory.shun(a.Guest, step.From, time.Now()) // it says nothing of a guest that is none of its own
 	}
-	// Not by Places.Set, which would let go of a replica that has become whole meanwhile. The pact refuses this then.
+	// Not by Places.Set, which would let go of a replica that has become whole meanwhile. The Raft state refuses this then.
 	_, err := s.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: hosts, Operator: Actor})
 	return err
 }

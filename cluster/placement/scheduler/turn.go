@@ -7,7 +7,7 @@ import (
 )
 
 // Two members may take themselves for the leader, and one may have lost the lead in the middle of a step. Neither can hurt a guest by that, but together
-// they could give one room away twice, or move two replicas at once. So a step needs the turn, which is a document of the board.
+// they could give one room away twice, or move two replicas at once. So a step needs the turn, which is a replicated document.
 
 const (
 	// stepTime limits a step, from before its member asks for the turn.

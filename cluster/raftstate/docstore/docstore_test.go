@@ -63,7 +63,7 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-func TestTheBoardHasLimits(t *testing.T) {
+func TestStoreLimits(t *testing.T) {
 	var table Table
 	for i := range documentsMax + 1 {
 		refused := table.Apply(Change{Kind: "note", Name: fmt.Sprint(i), Body: json.RawMessage("1")}, uint64(i+1))
@@ -88,7 +88,7 @@ func TestTheBoardHasLimits(t *testing.T) {
 	}
 }
 
-// A snapshot writes some characters with six bytes. What is on the board has room in it, or else no member could read it.
+// A snapshot writes some characters with six bytes. What is in the document store has room in it, or else no member could read it.
 func TestASnapshotHasRoomForADocument(t *testing.T) {
 	var table Table
 	for i, n := range []int{10, BodyMax/6 - 1, BodyMax/6 + 1, BodyMax - 2} {

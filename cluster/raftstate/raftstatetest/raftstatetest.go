@@ -3,12 +3,12 @@ package raftstatetest
 
 import "github.com/pollux-ha/pollux/cluster/raftstate"
 
-// Parties are processes of the guest: two on each of its hosts.
+// ProcessIDs are processes of the guest: two on each of its hosts.
 var (
-	A1 = raftstate.Party{Host: "a", Incarnation: 1}
-	A2 = raftstate.Party{Host: "a", Incarnation: 2}
-	B1 = raftstate.Party{Host: "b", Incarnation: 1}
-	B2 = raftstate.Party{Host: "b", Incarnation: 2}
+	A1 = raftstate.ProcessID{Host: "a", Incarnation: 1}
+	A2 = raftstate.ProcessID{Host: "a", Incarnation: 2}
+	B1 = raftstate.ProcessID{Host: "b", Incarnation: 1}
+	B2 = raftstate.ProcessID{Host: "b", Incarnation: 2}
 )
 
 // Guest is the guest as it was created, to be started on host a, after change has been applied to it.
@@ -23,7 +23,7 @@ func Guest(change func(*raftstate.Assignment)) raftstate.Assignment {
 
 // Solo has A1 run the guest alone, for Guest.
 func Solo(a *raftstate.Assignment) {
-	a.Term, a.Tenure, a.Mode, a.Primary = 3, 3, raftstate.Solo, A1
+	a.Term, a.PrimaryTerm, a.Mode, a.Primary = 3, 3, raftstate.Solo, A1
 	a.CurrentDisk = raftstate.DiskCopy{Host: "a", Term: 3}
 }
 

@@ -45,8 +45,8 @@ const (
 	errorMax = 1000
 )
 
-// Parts are what Sites get from their daemon.
-type Parts struct {
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
 	Config    *config.Config
 	Identity  *pki.Identity
 	Log       *zap.Logger
@@ -56,7 +56,7 @@ type Parts struct {
 	Gossip    *gossip.List
 	Backups   *backupjobs.Jobs
 	Catalog   *catalog.Catalog
-	DiskJobs  *diskjobs.Desk
+	DiskJobs  *diskjobs.Manager
 	Operators *operations.Log
 	Records   *eventqueue.Recorder
 	Events    *audit.Log // for what has to be logged before it is done
@@ -64,7 +64,7 @@ type Parts struct {
 
 // Sites are the other sites of a member.
 type Sites struct {
-	p Parts
+	p Deps
 
 	mu        sync.Mutex
 	tended    map[string]bool // sites for which a task runs
@@ -74,7 +74,7 @@ type Sites struct {
 }
 
 // New makes Sites.
-func New(p Parts) *Sites {
+func New(p Deps) *Sites {
 	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
 }
 

@@ -34,8 +34,8 @@ const (
 	usualCareful = 24 * time.Hour
 )
 
-// Wishes are what a receiver wants.
-type Wishes struct {
+// Subscription are what a receiver wants.
+type Subscription struct {
 	Wants func(*alarms.Alarm) bool
 	// Open reports whether the receiver may be disturbed now.
 	Open bool
@@ -127,7 +127,7 @@ func (w *Watch) isOver(k uint32, at time.Time) bool {
 }
 
 // Decide says what a receiver has to be told at the time of the last look, and the record once that is delivered.
-func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
+func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Record) {
 	var m Message
 	if !wish.Open || w.sights == nil {
 		return m, r
@@ -200,7 +200,7 @@ func (w *Watch) Decide(at time.Time, wish Wishes, r Record) (Message, Record) {
 }
 
 // news are the alarms that the receiver has to hear of now. due says that a message is sent anyway.
-func (w *Watch) news(at time.Time, wish Wishes, r Record, due bool) (news []alarms.Alarm) {
+func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news []alarms.Alarm) {
 	type wait struct{ newest, oldest time.Duration }
 	waits := map[alarms.Severity]wait{}
 	for k, s := range w.sights {
@@ -247,7 +247,7 @@ func age(at time.Time, a alarms.Alarm) time.Duration {
 }
 
 // still are the alarms that the receiver has heard of and that go on, but for those that are told as new.
-func (w *Watch) still(wish Wishes, r Record, news []alarms.Alarm) (still []alarms.Alarm) {
+func (w *Watch) still(wish Subscription, r Record, news []alarms.Alarm) (still []alarms.Alarm) {
 	again := make(map[uint32]bool, len(news))
 	for _, a := range news {
 		again[key(a.ID)] = true

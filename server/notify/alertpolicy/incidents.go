@@ -63,7 +63,7 @@ func (s *watchedIncident) recorded() time.Time {
 }
 
 // unsentIncidents returns what a receiver lacks, and whether that is due. Otherwise it only joins a message that is sent anyway.
-func (w *Watch) unsentIncidents(at time.Time, wish Wishes, r Record) (m Message, due bool) {
+func (w *Watch) unsentIncidents(at time.Time, wish Subscription, r Record) (m Message, due bool) {
 	settle := incidentSettlePeople
 	if wish.AtOnce {
 		settle = incidentSettle

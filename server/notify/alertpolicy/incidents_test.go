@@ -13,7 +13,7 @@ func TestIncidentReachesDeferredAddress(t *testing.T) {
 	var w Watch
 	var r Record
 	at := time.Unix(1_800_000_000, 0)
-	wish := Wishes{Open: true, Incident: func(i incident.Incident) (alarms.Alarm, bool) { return i.Alarm(time.Time.String), true }}
+	wish := Subscription{Open: true, Incident: func(i incident.Incident) (alarms.Alarm, bool) { return i.Alarm(time.Time.String), true }}
 	w.Look(at, nil)
 	w.LookIncidents(at, []incident.Incident{{ID: "i", At: at}})
 	for range 2 {

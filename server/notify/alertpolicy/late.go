@@ -126,7 +126,7 @@ func (l Late) due(at time.Time, r Record) bool {
 }
 
 // Again says which addresses it is time to try again, and what they have still to be told. All of them lack the same; others come later.
-func (w *Watch) Again(at time.Time, wish Wishes, r Record) (addresses []int, m Message) {
+func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []int, m Message) {
 	if !wish.Open || w.sights == nil {
 		return nil, m
 	}
@@ -153,7 +153,7 @@ func (w *Watch) Again(at time.Time, wish Wishes, r Record) (addresses []int, m M
 }
 
 // lacks is what an address has not got.
-func (w *Watch) lacks(wish Wishes, r Record, l Late) (m Message) {
+func (w *Watch) lacks(wish Subscription, r Record, l Late) (m Message) {
 	for _, k := range l.New {
 		if s := w.sights[k]; s != nil && s.gone.IsZero() {
 			m.New = append(m.New, s.alarm)

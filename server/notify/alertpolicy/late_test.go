@@ -25,7 +25,7 @@ type stage struct {
 
 func (s *stage) until(end time.Duration) {
 	s.t.Helper()
-	wish := Wishes{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+	wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 	for ; s.now < end; s.now += step {
 		at := origin.Add(s.now)
 		var all []alarms.Alarm
@@ -129,7 +129,7 @@ func TestAnAddressIsPutOff(t *testing.T) {
 func TestAnAddressThatIsOftenPutOff(t *testing.T) {
 	for seed := range uint64(15) {
 		dice := rand.New(rand.NewPCG(seed, 24))
-		wish := Wishes{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+		wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 		there, believes := map[string]time.Duration{}, map[string]bool{}
 		var w Watch
 		var r Record
@@ -184,7 +184,7 @@ func TestWhoIsTriedAgain(t *testing.T) {
 	at := origin
 	a := alarms.Alarm{ID: "ehr", Severity: alarms.Act}
 	w.Look(at, []alarms.Alarm{a})
-	wish := Wishes{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
+	wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true}
 	r := Record{}.clone()
 	r.told[key(a.ID)] = a
 	r = r.Missed(Message{New: []alarms.Alarm{a}}, at.Unix(), []Miss{{Address: 0, Tried: true}, {Address: 1}, {Address: 2}, {Address: 3, Tried: true, Refused: true}})
@@ -221,7 +221,7 @@ func TestMergeOfLateAddresses(t *testing.T) {
 	}
 }
 
-// A mail server's words about many addresses have room on the board, or are left out.
+// A mail server's words about many addresses have room in the document store, or are left out.
 func TestLateAddressesHaveALimit(t *testing.T) {
 	r := Record{}.clone()
 	var news []alarms.Alarm

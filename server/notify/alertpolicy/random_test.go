@@ -17,7 +17,7 @@ func TestWhateverComes(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 18))
-			wish := Wishes{Wants: func(*alarms.Alarm) bool { return true }, Open: true, AtOnce: dice.IntN(4) == 0}
+			wish := Subscription{Wants: func(*alarms.Alarm) bool { return true }, Open: true, AtOnce: dice.IntN(4) == 0}
 			if dice.IntN(2) == 0 {
 				wish.Remind = time.Hour
 			}
@@ -158,7 +158,7 @@ func TestTurns(t *testing.T) {
 	}
 }
 
-// Whatever alarms say, a record has room on the board.
+// Whatever alarms say, a record has room in the document store.
 func TestRecordsHaveALimit(t *testing.T) {
 	long := ""
 	for range 300 {

@@ -23,7 +23,7 @@ type scene struct {
 	t      *testing.T
 	watch  Watch
 	record Record
-	wish   Wishes
+	wish   Subscription
 	now    time.Duration
 	open   time.Duration
 	there  map[string]alarms.Alarm
@@ -125,7 +125,7 @@ func (s *scene) run(line string) {
 		}
 	}
 	switch f[1] {
-	case "restart": // another member goes on, with what is on the board
+	case "restart": // another member goes on, with what is in the document store
 		b, err := s.record.MarshalJSON()
 		if err != nil || len(b) > storedMax+100 {
 			s.t.Fatalf("a record of %d bytes: %v", len(b), err)
@@ -152,7 +152,7 @@ func TestScripts(t *testing.T) {
 				t.Fatal(err)
 			}
 			script, want, _ := strings.Cut(string(b), "----\n")
-			s := &scene{t: t, there: map[string]alarms.Alarm{}, wish: Wishes{Wants: func(*alarms.Alarm) bool { return true }}}
+			s := &scene{t: t, there: map[string]alarms.Alarm{}, wish: Subscription{Wants: func(*alarms.Alarm) bool { return true }}}
 			for line := range strings.Lines(script) {
 				if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 					s.run(line)

@@ -29,9 +29,9 @@ const (
 var notifications = map[string]int{"raised": 1, "cleared": 2, "open": 3, "test": 4}
 
 const (
-	stringMax    = 255 // bytes of an SnmpAdminString
-	snmpRetries  = 2
-	snmpPatience = 3 * time.Second
+	stringMax   = 255 // bytes of an SnmpAdminString
+	snmpRetries = 2
+	snmpTimeout = 3 * time.Second
 )
 
 // clockOrigin is when the clock of the cluster's SNMP engine has begun: 2025-01-01. All members count from there, so that a manager sees one
@@ -72,7 +72,7 @@ func sendSNMP(ctx context.Context, r alert.Receiver, l Letter) error {
 		user.AuthoritativeEngineID, user.AuthoritativeEngineBoots, user.AuthoritativeEngineTime = engineID(l.Cluster), 1, uint32(now)
 	}
 	g := &gosnmp.GoSNMP{
-		Context: ctx, Target: host, Port: uint16(number), Transport: "udp", Version: gosnmp.Version3, Timeout: snmpPatience, Retries: snmpRetries,
+		Context: ctx, Target: host, Port: uint16(number), Transport: "udp", Version: gosnmp.Version3, Timeout: snmpTimeout, Retries: snmpRetries,
 		SecurityModel: gosnmp.UserSecurityModel, MsgFlags: flags, SecurityParameters: user, MaxOids: gosnmp.MaxOids,
 	}
 	if err := g.Connect(); err != nil {

@@ -207,7 +207,7 @@ func (s *stage) clone() {
 	defer s.pollux("guest", "delete", clone, "--yes")
 	s.pollux("guest", "start", clone, "--wait", "10m")
 	defer s.pollux("guest", "stop", clone, "--force", "--yes", "--wait", "10m")
-	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
 	ip, err := s.cluster.Address(ctx, clone)
 	s.must("the clone has its address", err)

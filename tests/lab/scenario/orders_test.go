@@ -24,8 +24,8 @@ const (
 	exitBrokenOff  = 13
 )
 
-// copyPatience bounds an order that goes through the guest's disk, once or several times.
-const copyPatience = 3 * patience
+// copyTimeout bounds an order that goes through the guest's disk, once or several times.
+const copyTimeout = 3 * patience
 
 // exitCode is that of a command on the witness or on a host; -1: it has none.
 func exitCode(err error) int {
@@ -63,7 +63,7 @@ func (s *stage) order(ctx context.Context, words ...string) (string, error) {
 // pollux gives an order that has to succeed.
 func (s *stage) pollux(words ...string) string {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
 	out, err := s.order(ctx, words...)
 	s.must(fmt.Sprintf("# pollux %s\n%s", strings.Join(words, " "), strings.TrimSpace(out)), err)
@@ -82,7 +82,7 @@ func decode[T any](s *stage, out string) (v T) {
 // cutIn gives an order, and pulls a host's plug once the guest's status shows it under way. It returns the command's exit code.
 func (s *stage) cutIn(dying *lab.Host, underWay func(*console.Guest) bool, words ...string) int {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
 	running, ended := context.WithCancel(ctx)
 	var out string
@@ -189,7 +189,7 @@ func (s *stage) back(h *lab.Host) {
 // switchOver has the guest go on where its replica is.
 func (s *stage) switchOver() {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), copyPatience)
+	ctx, cancel := context.WithTimeout(s.Context(), copyTimeout)
 	defer cancel()
 	s.must("the guest is switched over", s.cluster.Switchover(ctx, guestName))
 }

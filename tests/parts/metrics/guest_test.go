@@ -49,8 +49,8 @@ func beGuest(path string) error {
 	if err != nil {
 		return err
 	}
-	g := &guest{cfg: cfg, conn: ipc.NewConn(c), s: ipc.Status{Guest: cfg.Guest, Party: cfg.Party, Role: ipc.RoleWaiting}}
-	if err := g.conn.Send(ipc.Message{Hello: &ipc.Hello{Guest: cfg.Guest, Party: cfg.Party, PID: os.Getpid(), StreamAddress: "127.0.0.1:1"}}); err != nil {
+	g := &guest{cfg: cfg, conn: ipc.NewConn(c), s: ipc.Status{Guest: cfg.Guest, ProcessID: cfg.ProcessID, Role: ipc.RoleWaiting}}
+	if err := g.conn.Send(ipc.Message{Hello: &ipc.Hello{Guest: cfg.Guest, ProcessID: cfg.ProcessID, PID: os.Getpid(), StreamAddress: "127.0.0.1:1"}}); err != nil {
 		return err
 	}
 	go func() {
@@ -79,7 +79,7 @@ func (g *guest) work() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.s.Term, g.s.Mode = g.a.Term, string(g.a.Mode)
-	if g.a.Runs() && g.a.Primary == g.cfg.Party {
+	if g.a.Runs() && g.a.Primary == g.cfg.ProcessID {
 		g.s.Role = ipc.RolePrimary
 		g.s.Epochs += 4
 		g.s.DirtyBytes += 4 << 20
@@ -91,8 +91,8 @@ func (g *guest) work() {
 		pause.Add(300 * time.Microsecond)
 		latency.Add(2 * time.Millisecond)
 		g.s.Histograms = map[string]ipc.Histogram{ipc.HistogramPause: pause, ipc.HistogramLatency: latency}
-		if g.a.CurrentDisk.Host != g.cfg.Party.Host || g.a.CurrentDisk.Term < g.a.Tenure {
-			_ = g.conn.Send(ipc.Message{Proposal: &raftstate.Command{Kind: raftstate.Mark, Guest: g.cfg.Guest, By: g.cfg.Party, Term: g.a.Term, ID: fmt.Sprintf("mark-%d", g.a.Term)}})
+		if g.a.CurrentDisk.Host != g.cfg.ProcessID.Host || g.a.CurrentDisk.Term < g.a.PrimaryTerm {
+			_ = g.conn.Send(ipc.Message{Proposal: &raftstate.Command{Kind: raftstate.Mark, Guest: g.cfg.Guest, By: g.cfg.ProcessID, Term: g.a.Term, ID: fmt.Sprintf("mark-%d", g.a.Term)}})
 		}
 	}
 	s := g.s

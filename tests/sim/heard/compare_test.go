@@ -11,7 +11,7 @@ import (
 
 // A difference is what one side always does and the other never. What chance decides is none, nor is what was known before, or killed.
 func TestCompare(t *testing.T) {
-	self, killed := raftstate.Party{Host: "a", Incarnation: 7}, raftstate.Party{Host: "a", Incarnation: 8}
+	self, killed := raftstate.ProcessID{Host: "a", Incarnation: 7}, raftstate.ProcessID{Host: "a", Incarnation: 8}
 	log := func(events ...any) *Log {
 		l := Record()
 		Saw(self, replicafsm.Applied{Assignment: raftstate.Assignment{Term: 1, Mode: raftstate.Protected}})

@@ -17,9 +17,9 @@ import (
 // to chance.
 type Log struct {
 	mu     sync.Mutex
-	names  map[raftstate.Party]string // as a1: the first process on host a
+	names  map[raftstate.ProcessID]string // as a1: the first process on host a
 	hosts  map[string]int
-	over   map[raftstate.Party]bool
+	over   map[raftstate.ProcessID]bool
 	opened map[string]bool     // streams
 	cores  map[string][]string // what each was given
 	given  map[string]bool     // the same
@@ -33,7 +33,7 @@ var (
 
 // Record has the cores of this program, which Build has made, write to an empty log.
 func Record() *Log {
-	l := &Log{names: map[raftstate.Party]string{}, hosts: map[string]int{}, over: map[raftstate.Party]bool{}, opened: map[string]bool{}, cores: map[string][]string{}, given: map[string]bool{}, old: map[string]bool{}}
+	l := &Log{names: map[raftstate.ProcessID]string{}, hosts: map[string]int{}, over: map[raftstate.ProcessID]bool{}, opened: map[string]bool{}, cores: map[string][]string{}, given: map[string]bool{}, old: map[string]bool{}}
 	recording.Store(l)
 	return l
 }
@@ -45,7 +45,7 @@ func Stop() { recording.Store(nil) }
 func Events() int64 { return events.Load() }
 
 // Saw is what the cores call with each event.
-func Saw(self raftstate.Party, event any) {
+func Saw(self raftstate.ProcessID, event any) {
 	events.Add(1)
 	if l := recording.Load(); l != nil {
 		l.add(self, event)
@@ -66,14 +66,14 @@ func (l *Log) Begin() {
 }
 
 // Ends says that the incident has killed a process: what is left of it in this program may be given this and that, which has no effect.
-func (l *Log) Ends(p raftstate.Party) {
+func (l *Log) Ends(p raftstate.ProcessID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.over[p] = true
 	maps.DeleteFunc(l.cores, func(core string, _ []string) bool { return strings.HasPrefix(core, l.names[p]+" ") })
 }
 
-func (l *Log) add(self raftstate.Party, event any) {
+func (l *Log) add(self raftstate.ProcessID, event any) {
 	e := reflect.ValueOf(event)
 	what := describe(e)
 	l.mu.Lock()

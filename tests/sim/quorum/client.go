@@ -13,7 +13,7 @@ import (
 const outcomeLimit = time.Second
 
 // client proposes in the name of one host's processes what such a host could have a reason for, by what its own
-// voter has applied. It knows of nobody's rights: to refuse is the pact's task.
+// voter has applied. It knows of nobody's rights: to refuse is the Raft state's task.
 type client struct {
 	c     *cluster
 	v     *voter
@@ -30,8 +30,8 @@ func newClient(c *cluster, v *voter, seed uint64) *client {
 	return &client{c: c, v: v, rng: rand.New(rand.NewPCG(seed, uint64(v.name[0]))), lives: 1}
 }
 
-func (c *client) me() raftstate.Party {
-	return raftstate.Party{Host: c.v.name, Incarnation: c.lives<<8 | raftstate.Incarnation(c.v.name[0])}
+func (c *client) me() raftstate.ProcessID {
+	return raftstate.ProcessID{Host: c.v.name, Incarnation: c.lives<<8 | raftstate.Incarnation(c.v.name[0])}
 }
 
 // run proposes until it is stopped.
@@ -128,9 +128,9 @@ func (c *client) next(a raftstate.Assignment) raftstate.Command {
 		c.lives++ // the process has died; its successor is another
 		cmd.By = c.me()
 	}
-	other := raftstate.Party{Host: "a", Incarnation: c.lives<<8 | 'a'}
+	other := raftstate.ProcessID{Host: "a", Incarnation: c.lives<<8 | 'a'}
 	if c.v.name == "a" {
-		other = raftstate.Party{Host: "b", Incarnation: c.lives<<8 | 'b'}
+		other = raftstate.ProcessID{Host: "b", Incarnation: c.lives<<8 | 'b'}
 	}
 	pick := func(kinds ...raftstate.Kind) raftstate.Kind { return kinds[c.rng.IntN(len(kinds))] }
 	switch {

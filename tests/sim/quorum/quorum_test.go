@@ -12,7 +12,7 @@ const (
 	rounds    = 2
 )
 
-// TestContract: under all faults, the voters agree, nothing that was answered is lost, and the pact's rules hold.
+// TestContract: under all faults, the voters agree, nothing that was answered is lost, and the Raft state's rules hold.
 func TestContract(t *testing.T) {
 	n, each := rounds, roundTime
 	if testing.Short() {

@@ -18,7 +18,7 @@ type record struct {
 	mu      sync.Mutex
 	entries map[uint64]entry // by index
 	newest  uint64
-	primary map[raftstate.Term]raftstate.Party
+	primary map[raftstate.Term]raftstate.ProcessID
 	modes   map[raftstate.Mode]int
 	failed  error
 }
@@ -30,7 +30,7 @@ type entry struct {
 }
 
 func newRecord() *record {
-	return &record{entries: map[uint64]entry{}, primary: map[raftstate.Term]raftstate.Party{}, modes: map[raftstate.Mode]int{}}
+	return &record{entries: map[uint64]entry{}, primary: map[raftstate.Term]raftstate.ProcessID{}, modes: map[raftstate.Mode]int{}}
 }
 
 func (r *record) fail(format string, args ...any) {
@@ -64,7 +64,7 @@ func (r *record) applied(voter string, index uint64, data []byte, c raftstate.Co
 	r.rules(c, before, after)
 }
 
-// rules are the pact's, as somebody outside would put them.
+// rules are the Raft state's, as somebody outside would put them.
 func (r *record) rules(c raftstate.Command, before, after raftstate.Assignment) {
 	if after.Guest == "" {
 		return
@@ -111,7 +111,7 @@ func (r *record) answered(c raftstate.Command, v raftstate.Verdict) {
 	}
 }
 
-// machine is a voter's state: the pact, and what the record is told of it.
+// machine is a voter's state: the Raft state, and what the record is told of it.
 type machine struct {
 	voter string
 	r     *record

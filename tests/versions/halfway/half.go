@@ -264,7 +264,7 @@ func (h *half) protected(ctx context.Context) error {
 }
 
 // version says which program a process runs that holds a copy of a guest.
-func (h *half) version(ctx context.Context, guest string, p raftstate.Party) (string, error) {
+func (h *half) version(ctx context.Context, guest string, p raftstate.ProcessID) (string, error) {
 	if !slices.Contains(h.upgraded, p.Host) {
 		return "before", nil
 	}

@@ -9,28 +9,28 @@ import (
 	"strings"
 )
 
-// Party is a process, or several, whose time is told apart.
-type Party string
+// Component is a process, or several, whose time is told apart.
+type Component string
 
 // The parties.
 const (
-	Primary Party = "the guest's process"
-	Replica Party = "the replica's process"
-	Client  Party = "client"
-	Daemons Party = "daemons"
-	Other   Party = "everything else"
+	Primary Component = "the guest's process"
+	Replica Component = "the replica's process"
+	Client  Component = "client"
+	Daemons Component = "daemons"
+	Other   Component = "everything else"
 )
 
-// Parties in the order in which they are told.
-var Parties = []Party{Primary, Replica, Client, Daemons, Other}
+// Components in the order in which they are told.
+var Components = []Component{Primary, Replica, Client, Daemons, Other}
 
 // clientPrograms are those that put load on a guest. They come and go, and nobody could say their numbers beforehand.
 var clientPrograms = []string{"redis-benchmark", "pgbench", "storescu", "getscu"}
 
 // Cause is a reason for which a party works.
 type Cause struct {
-	Party Party
-	Name  string // empty: this party's time is not divided
+	Component Component
+	Name      string // empty: this party's time is not divided
 }
 
 // Cost is a time in microseconds.
@@ -44,29 +44,29 @@ type Budget map[Cause]Cost
 
 // stack is what one or several samples were in.
 type stack struct {
-	party     Party
+	component Component
 	guest     bool
 	inKernel  bool
 	functions string // the outermost first, with a semicolon between them
 }
 
 // stacks counts the samples that were in the same functions.
-func (s *Samples) stacks(program string, parties map[int]Party) (map[stack]int, error) {
+func (s *Samples) stacks(program string, components map[int]Component) (map[stack]int, error) {
 	names, err := newSymbols(program)
 	if err != nil {
 		return nil, err
 	}
 	counts := make(map[stack]int)
 	for _, one := range s.all {
-		party, known := parties[int(one.pid)]
+		component, known := components[int(one.pid)]
 		switch {
 		case known:
 		case slices.Contains(clientPrograms, s.names[one.pid]):
-			party = Client
+			component = Client
 		default:
-			party = Other
+			component = Other
 		}
-		counts[stack{party, one.guest, len(one.kernel) > 0, strings.Join(names.stack(one, known), ";")}]++
+		counts[stack{component, one.guest, len(one.kernel) > 0, strings.Join(names.stack(one, known), ";")}]++
 	}
 	return counts, nil
 }
@@ -79,8 +79,8 @@ type Profile struct {
 }
 
 // Name finds the functions of samples. parties says whose the processes are that run the program in that file.
-func (s *Samples) Name(program string, parties map[int]Party) (*Profile, error) {
-	stacks, err := s.stacks(program, parties)
+func (s *Samples) Name(program string, components map[int]Component) (*Profile, error) {
+	stacks, err := s.stacks(program, components)
 	if err != nil {
 		return nil, err
 	}
@@ -92,11 +92,11 @@ func (s *Samples) Name(program string, parties map[int]Party) (*Profile, error) 
 }
 
 // Assign gives a party the samples that were in a function. That is for one process which plays several.
-func (p *Profile) Assign(party Party, function string) {
+func (p *Profile) Assign(component Component, function string) {
 	stacks := make(map[stack]int)
 	for s, n := range p.stacks {
 		if strings.Contains(s.functions, function) {
-			s.party = party
+			s.component = component
 		}
 		stacks[s] += n
 	}
@@ -107,13 +107,13 @@ func (p *Profile) Assign(party Party, function string) {
 func (p *Profile) Budget(scale float64) Budget {
 	b := make(Budget)
 	for s, n := range p.stacks {
-		cause := Cause{Party: s.party}
+		cause := Cause{Component: s.component}
 		switch {
 		case s.guest:
 			cause.Name = guestCode
-		case s.party == Primary:
+		case s.component == Primary:
 			cause.Name = find(primaryRules, s.functions)
-		case s.party == Replica:
+		case s.component == Replica:
 			cause.Name = find(replicaRules, s.functions)
 		}
 		us := float64(n) * p.every * scale / (1 - p.lost)
@@ -128,9 +128,9 @@ func (p *Profile) Budget(scale float64) Budget {
 }
 
 // Of is what a party costs.
-func (b Budget) Of(p Party) (sum Cost) {
+func (b Budget) Of(p Component) (sum Cost) {
 	for cause, cost := range b {
-		if cause.Party == p {
+		if cause.Component == p {
 			sum.All += cost.All
 			sum.Kernel += cost.Kernel
 		}
@@ -139,8 +139,8 @@ func (b Budget) Of(p Party) (sum Cost) {
 }
 
 // Causes are those of a party, the dearest first.
-func (b Budget) Causes(p Party) []Cause {
-	all := slices.DeleteFunc(slices.Collect(maps.Keys(b)), func(c Cause) bool { return c.Party != p })
+func (b Budget) Causes(p Component) []Cause {
+	all := slices.DeleteFunc(slices.Collect(maps.Keys(b)), func(c Cause) bool { return c.Component != p })
 	slices.SortFunc(all, func(x, y Cause) int {
 		return cmp.Or(cmp.Compare(b[y].All, b[x].All), strings.Compare(x.Name, y.Name))
 	})
@@ -152,7 +152,7 @@ func (b Budget) Causes(p Party) []Cause {
 func (p *Profile) WriteFolded(w io.Writer) error {
 	lines := make([]string, 0, len(p.stacks))
 	for s, n := range p.stacks {
-		frames := []string{string(s.party)}
+		frames := []string{string(s.component)}
 		if s.functions != "" {
 			frames = append(frames, s.functions)
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// ours are names of functions and types of this module, such as lockstep.(*twin).sendSome or checkpoint.parseMessage.
+// ours are names of functions and types of this module, such as lockstep.(*peer).sendSome or checkpoint.parseMessage.
 var ours = regexp.MustCompile(`^(vmm|lockstep|replica|checkpoint|dataplane)\.(?:\(\*(\w+)\)\.?)?(\w*)$`)
 
 // A rule that names a function that is gone finds nothing any more, and nobody would notice.
@@ -49,11 +49,11 @@ func declared(t *testing.T, dir string, function *regexp.Regexp) bool {
 
 func TestBudget(t *testing.T) {
 	p := &Profile{every: 250, lost: 0.5, stacks: map[stack]int{
-		{party: Primary, guest: true}: 4,
-		{party: Primary, inKernel: true, functions: "lockstep.(*twin).sendSome;entry_SYSCALL_64;ksys_write"}: 2,
-		{party: Primary, functions: "lockstep.(*twin).sendSome;s2.Encode"}:                                   2,
-		{party: Replica, functions: "nobody.knows"}:                                                          1,
-		{party: Client, functions: "whatever"}:                                                               3,
+		{component: Primary, guest: true}: 4,
+		{component: Primary, inKernel: true, functions: "lockstep.(*peer).sendSome;entry_SYSCALL_64;ksys_write"}: 2,
+		{component: Primary, functions: "lockstep.(*peer).sendSome;s2.Encode"}:                                   2,
+		{component: Replica, functions: "nobody.knows"}:                                                          1,
+		{component: Client, functions: "whatever"}:                                                               3,
 	}}
 	b := p.Budget(0.01)
 	for cause, want := range map[Cause]Cost{
@@ -61,7 +61,7 @@ func TestBudget(t *testing.T) {
 		{Primary, "sending: TCP"}: {All: 10, Kernel: 10},
 		{Primary, "compression"}:  {All: 10},
 		{Replica, noRule}:         {All: 5},
-		{Party: Client}:           {All: 15},
+		{Component: Client}:       {All: 15},
 	} {
 		if b[cause] != want {
 			t.Errorf("%v: %v, not %v", cause, b[cause], want)
@@ -74,8 +74,8 @@ func TestBudget(t *testing.T) {
 
 func TestOneProcessPlaysBothSides(t *testing.T) {
 	p := &Profile{every: 1, stacks: map[stack]int{
-		{party: Primary, functions: "sends;s2.Encode"}:  2,
-		{party: Primary, functions: "serves;s2.Decode"}: 3,
+		{component: Primary, functions: "sends;s2.Encode"}:  2,
+		{component: Primary, functions: "serves;s2.Decode"}: 3,
 	}}
 	p.Assign(Replica, "serves")
 	if b := p.Budget(1); len(b) != 2 || b[Cause{Primary, "compression"}].All != 2 || b[Cause{Replica, "compression"}].All != 3 {

@@ -31,7 +31,7 @@ func TestSamplesFindABusyFunction(t *testing.T) {
 		t.Skip(err)
 	}
 	useProcessor(t, 200*time.Millisecond)
-	p, err := s.Stop().Name("/proc/self/exe", map[int]Party{os.Getpid(): Client})
+	p, err := s.Stop().Name("/proc/self/exe", map[int]Component{os.Getpid(): Client})
 	if err != nil {
 		t.Fatal(err)
 	}

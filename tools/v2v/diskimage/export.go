@@ -113,12 +113,12 @@ func syncPath(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// lockPatience is how long somebody may keep a disk file's lock who does not use the file any more.
-const lockPatience = 500 * time.Millisecond
+// lockTimeout is how long somebody may keep a disk file's lock who does not use the file any more.
+const lockTimeout = 500 * time.Millisecond
 
 // lockFile retries, because a child of the file's last user shares its lock between fork and exec.
 func lockFile(f *os.File, how int) error {
-	for end := time.Now().Add(lockPatience); ; time.Sleep(lockPatience / 50) {
+	for end := time.Now().Add(lockTimeout); ; time.Sleep(lockTimeout / 50) {
 		if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(end) {
 			return err
 		}

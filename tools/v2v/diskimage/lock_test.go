@@ -21,7 +21,7 @@ func TestSourceWaitsForABriefLock(t *testing.T) {
 		if _, err := openWhole(path); err == nil {
 			t.Fatal("a locked disk was opened")
 		}
-		time.AfterFunc(lockPatience/2, func() { holder.Close() })
+		time.AfterFunc(lockTimeout/2, func() { holder.Close() })
 		s, err := openWhole(path)
 		if err != nil {
 			t.Fatal(err)

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	pausesPerMove   = 8
-	roundsPerPause  = 24 // of each vCPU, at most
-	defaultPatience = time.Minute
-	lookEvery       = 200 * time.Microsecond // at the guest's report
-	goOnRounds      = 2
-	goOnTime        = 100 * time.Millisecond
+	pausesPerMove  = 8
+	roundsPerPause = 24 // of each vCPU, at most
+	defaultTimeout = time.Minute
+	lookEvery      = 200 * time.Microsecond // at the guest's report
+	goOnRounds     = 2
+	goOnTime       = 100 * time.Millisecond
 )
 
 // errFailed ends a run: what was wrong has been noted.
@@ -66,7 +66,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	}
 	o.MemoryBytes &^= memory.PageSize - 1
 	if o.Patience == 0 {
-		o.Patience = defaultPatience
+		o.Patience = defaultTimeout
 	}
 	if o.New == nil {
 		o.New = vmm.New

@@ -33,9 +33,9 @@ const (
 // Patience is how long a swtpm may take for a command. Its longest, the making of an RSA key, takes seconds.
 const Patience = time.Minute
 
-// Engine is a tpm.Engine with the swtpm of a minder. A command at which that dies or hangs is given to a new one, once.
+// Engine is a tpm.Engine with the swtpm of a TPM launcher. A command at which that dies or hangs is given to a new one, once.
 type Engine struct {
-	minder   *net.UnixConn
+	launcher *net.UnixConn
 	answers  chan answer
 	gone     chan struct{}
 	patience time.Duration
@@ -46,19 +46,19 @@ type Engine struct {
 	has           *tpm.State // nil: it has not been given one
 }
 
-// answer is the minder's.
+// answer is the TPM launcher's.
 type answer struct {
 	text  string
 	files []*os.File
 }
 
-// Open takes over a socket that leads to a minder, and returns when a swtpm answers. healed hears of each one that a new one has stood in for.
+// Open takes over a socket that leads to a TPM launcher, and returns when a swtpm answers. healed hears of each one that a new one has stood in for.
 func Open(socket *os.File, patience time.Duration, healed func(error)) (*Engine, error) {
 	c, err := connect(socket)
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{minder: c, answers: make(chan answer, 1), gone: make(chan struct{}), patience: patience, healed: healed}
+	e := &Engine{launcher: c, answers: make(chan answer, 1), gone: make(chan struct{}), patience: patience, healed: healed}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	go e.listen()
@@ -70,11 +70,11 @@ func Open(socket *os.File, patience time.Duration, healed func(error)) (*Engine,
 	return e, nil
 }
 
-// Gone is closed when the minder has ended: there will be no further swtpm.
+// Gone is closed when the TPM launcher has ended: there will be no further swtpm.
 func (e *Engine) Gone() <-chan struct{} { return e.gone }
 
-// Close ends minder and swtpm, and with them a command that is under way.
-func (e *Engine) Close() { e.minder.Close() }
+// Close ends TPM launcher and swtpm, and with them a command that is under way.
+func (e *Engine) Close() { e.launcher.Close() }
 
 func (e *Engine) listen() {
 	defer func() {
@@ -85,7 +85,7 @@ func (e *Engine) listen() {
 	}()
 	for {
 		text, rights := make([]byte, maxWords), make([]byte, unix.CmsgSpace(2*4))
-		n, m, _, _, err := e.minder.ReadMsgUnix(text, rights)
+		n, m, _, _, err := e.launcher.ReadMsgUnix(text, rights)
 		if err != nil || n == 0 {
 			return
 		}
@@ -115,7 +115,7 @@ func (e *Engine) drop() {
 // renew has a new swtpm take the place of the present one, and returns the last words of that.
 func (e *Engine) renew() (words string, err error) {
 	e.drop()
-	_, _ = e.minder.Write([]byte{0}) // if it fails, the minder is gone
+	_, _ = e.launcher.Write([]byte{0}) // if it fails, the TPM launcher is gone
 	limit := time.NewTimer(e.patience)
 	defer limit.Stop()
 	var a answer
@@ -124,7 +124,7 @@ func (e *Engine) renew() (words string, err error) {
 	case <-e.gone:
 		return "", fmt.Errorf("%w: the process that starts swtpm has ended", tpm.ErrUnusable)
 	case <-limit.C:
-		e.minder.Close()
+		e.launcher.Close()
 		return "", fmt.Errorf("%w: the process that starts swtpm is not responding", tpm.ErrUnusable)
 	}
 	words = textfmt.Text(strings.Join(strings.Fields(a.text[1:]), " "))

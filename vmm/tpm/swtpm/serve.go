@@ -1,6 +1,6 @@
 // Package swtpm has the program swtpm carry out the commands of a guest's TPM.
 //
-// A guest's process is confined and can't start programs. So it has a minder beside it (Serve), which starts a new swtpm whenever it is asked,
+// A guest's process is confined and can't start programs. So it has a TPM launcher beside it (Serve), which starts a new swtpm whenever it is asked,
 // and hands over the two sockets that lead to it. Each swtpm begins empty and is given its state (Engine), so one that dies loses nothing.
 package swtpm
 
@@ -25,8 +25,8 @@ const (
 	maxWords = 400 // bytes of the text
 )
 
-// Sockets returns the two ends of a way to a minder.
-func Sockets() (engine, minder *os.File, err error) { return pair(unix.SOCK_SEQPACKET) }
+// Sockets returns the two ends of a way to a TPM launcher.
+func Sockets() (engine, launcher *os.File, err error) { return pair(unix.SOCK_SEQPACKET) }
 
 func pair(kind int) (a, b *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC, 0)
@@ -50,7 +50,7 @@ func connect(socket *os.File) (*net.UnixConn, error) {
 	return u, nil
 }
 
-// Serve is the life of a minder, which ends with the other end of its socket, and takes its swtpm along. ready is called first, and says why
+// Serve is the life of a TPM launcher, which ends with the other end of its socket, and takes its swtpm along. ready is called first, and says why
 // there can be no swtpm.
 func Serve(socket *os.File, program string, ready func() error) error {
 	c, err := connect(socket)
@@ -98,7 +98,7 @@ func start(program string) (_ *child, err error) {
 			c.end()
 		}
 	}()
-	// swtpm insists on files for its state, which has the guest's secrets: they stay in memory. A confined minder has nothing but its own /tmp.
+	// swtpm insists on files for its state, which has the guest's secrets: they stay in memory. A confined TPM launcher has nothing but its own /tmp.
 	if c.dir, err = os.MkdirTemp("/dev/shm", "pollux-tpm-"); err != nil {
 		if c.dir, err = os.MkdirTemp("/tmp", "pollux-tpm-"); err != nil {
 			return nil, fmt.Errorf("create a directory for swtpm: %w", err)

@@ -67,9 +67,9 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 			log.Warn("a file belongs to no process", zap.String("file", f))
 			continue
 		}
-		party := raftstate.Party{Host: h.host, Incarnation: incarnation}
+		processID := raftstate.ProcessID{Host: h.host, Incarnation: incarnation}
 		c := h.started(f)
-		p := newProcess(program, ipc.ProcessConfig{Guest: guest, Party: party, Spec: c.Spec, Resumes: c.Resumes, Journal: disks.Journal(filepath.Join(h.guests, guest))}, f, log, events(guest))
+		p := newProcess(program, ipc.ProcessConfig{Guest: guest, ProcessID: processID, Spec: c.Spec, Resumes: c.Resumes, Journal: disks.Journal(filepath.Join(h.guests, guest))}, f, log, events(guest))
 		pid, ok := pids[f]
 		err := errEnded
 		if ok {

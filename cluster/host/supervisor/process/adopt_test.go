@@ -36,7 +36,7 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 		}
 	}
 	file := filepath.Join(old, "g-0000000000000001"+configSuffix)
-	if err := writeConfig(file, ipc.ProcessConfig{Guest: "g", Party: raftstatetest.A1, PKI: pki, Spec: raftstate.Spec{MemoryBytes: 4096}}); err != nil {
+	if err := writeConfig(file, ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.A1, PKI: pki, Spec: raftstate.Spec{MemoryBytes: 4096}}); err != nil {
 		t.Fatal(err)
 	}
 	// It has the command line of a data plane, and says when it is there.
@@ -74,7 +74,7 @@ func TestProcessIsFoundUnderAnotherRunDir(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ok := len(found) == 1 && found[0].Party == (raftstate.Party{Host: "a", Incarnation: 1}); ok != c.want {
+		if ok := len(found) == 1 && found[0].ProcessID == (raftstate.ProcessID{Host: "a", Incarnation: 1}); ok != c.want {
 			t.Errorf("%s: found %v", c.name, found)
 		}
 		if c.want && (!found[0].Suits(raftstate.Spec{MemoryBytes: 4096}) || found[0].Suits(raftstate.Spec{MemoryBytes: 8192})) {
@@ -109,7 +109,7 @@ func TestAStrangerWithADataPlanesCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, d := range []string{theirs, ours} {
-		if err := writeConfig(filepath.Join(d, name), ipc.ProcessConfig{Guest: "g", Party: raftstatetest.A1, PKI: pki}); err != nil {
+		if err := writeConfig(filepath.Join(d, name), ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.A1, PKI: pki}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -159,7 +159,7 @@ func TestAConversationEndsWithItsDaemon(t *testing.T) {
 	}
 	defer l.Close()
 	ready := make(chan struct{}, 1)
-	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", Party: raftstatetest.A1}, base+configSuffix, zap.NewNop(), func(any) { ready <- struct{}{} })
+	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", ProcessID: raftstatetest.A1}, base+configSuffix, zap.NewNop(), func(any) { ready <- struct{}{} })
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { p.converse(ctx); close(ended) }()
@@ -169,7 +169,7 @@ func TestAConversationEndsWithItsDaemon(t *testing.T) {
 	}
 	conn := ipc.NewConn(c)
 	defer conn.Close()
-	if err := conn.Send(ipc.Message{Hello: &ipc.Hello{Guest: "g", Party: raftstatetest.A1}}); err != nil {
+	if err := conn.Send(ipc.Message{Hello: &ipc.Hello{Guest: "g", ProcessID: raftstatetest.A1}}); err != nil {
 		t.Fatal(err)
 	}
 	<-ready
@@ -181,7 +181,7 @@ func TestAConversationEndsWithItsDaemon(t *testing.T) {
 }
 
 func TestNamesOfProcesses(t *testing.T) {
-	for base, want := range map[string]raftstate.Party{
+	for base, want := range map[string]raftstate.ProcessID{
 		"g-00000000000000ff":          {Host: "g", Incarnation: 255},
 		"my-guest-2-0123456789abcdef": {Host: "my-guest-2", Incarnation: 0x0123456789abcdef},
 		"g-0000000000000000":          {},

@@ -38,16 +38,16 @@ const (
 
 // Process is a data-plane process as the daemon sees it. Its methods may be called from any goroutine.
 type Process struct {
-	Guest   string
-	Party   raftstate.Party
-	path    string // of its configuration
-	log     *zap.Logger
-	events  func(any) // to the keeper; never blocks for long
-	journal string
-	program []string       // its command, for its scribe
-	Began   time.Time      // it was started then
-	spec    raftstate.Spec // with which it was started; its zero value: nobody knows
-	Resumes raftstate.Term // the suspension whose image it was started to read; 0: none
+	Guest     string
+	ProcessID raftstate.ProcessID
+	path      string // of its configuration
+	log       *zap.Logger
+	events    func(any) // to the supervisor; never blocks for long
+	journal   string
+	program   []string       // its command, for its event writer
+	Began     time.Time      // it was started then
+	spec      raftstate.Spec // with which it was started; its zero value: nobody knows
+	Resumes   raftstate.Term // the suspension whose image it was started to read; 0: none
 
 	fullBackup    atomic.Value              // the ipc.FullBackup of the last freeze
 	shutdownAsked atomic.Pointer[time.Time] // when the guest's agent was told to shut it down; nil: never
@@ -61,18 +61,18 @@ type Process struct {
 	protected bool
 	conn      *ipc.Conn
 	// What it is to be told, each the newest of its kind.
-	assignment *raftstate.Assignment
-	peer       *ipc.Peer
-	orders     []ipc.Message
-	answers    []ipc.Answer
-	dump       dump
-	encryptTo  encryption.PublicKey
-	backup     backup
-	scribeSent time.Time
-	drives     [raftstate.MaxDrives]drive
-	hanging    *time.Timer // ends the hang that an operator has ordered; nil: there is none
-	killed     time.Time   // first; zero: it was not
-	poke       chan struct{}
+	assignment      *raftstate.Assignment
+	peer            *ipc.Peer
+	orders          []ipc.Message
+	answers         []ipc.Answer
+	dump            dump
+	encryptTo       encryption.PublicKey
+	backup          backup
+	eventWriterSent time.Time
+	drives          [raftstate.MaxDrives]drive
+	hanging         *time.Timer // ends the hang that an operator has ordered; nil: there is none
+	killed          time.Time   // first; zero: it was not
+	poke            chan struct{}
 
 	exited chan struct{}
 	Code   int // valid after exited
@@ -97,8 +97,8 @@ type (
 
 func newProcess(program []string, cfg ipc.ProcessConfig, path string, log *zap.Logger, events func(any)) *Process {
 	return &Process{
-		Guest: cfg.Guest, Party: cfg.Party, path: path, events: events, program: program, spec: cfg.Spec, journal: cfg.Journal, Resumes: cfg.Resumes,
-		log:  log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.Party)),
+		Guest: cfg.Guest, ProcessID: cfg.ProcessID, path: path, events: events, program: program, spec: cfg.Spec, journal: cfg.Journal, Resumes: cfg.Resumes,
+		log:  log.With(zap.String("guest", cfg.Guest), zap.Stringer("process", cfg.ProcessID)),
 		poke: make(chan struct{}, 1), exited: make(chan struct{}), Began: modified(path),
 	}
 }

@@ -20,7 +20,7 @@ func TestProcessesThatCantBeLookedForAreNotGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	var err, watched error
-	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", Party: raftstate.Party{Host: "a", Incarnation: 3}}, file, zap.NewNop(), func(any) {})
+	p := newProcess(nil, ipc.ProcessConfig{Guest: "g", ProcessID: raftstate.ProcessID{Host: "a", Incarnation: 3}}, file, zap.NewNop(), func(any) {})
 	hostfiletest.WithoutDescriptors(t, func() {
 		_, err = adopt(t.Context(), nil, home{host: "a", dir: dir}, zap.NewNop(), func(string) func(any) { return func(any) {} })
 		watched = p.watch(os.Getpid())

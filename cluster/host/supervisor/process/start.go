@@ -36,7 +36,7 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for processes: %w", err)
 	}
-	base := filepath.Join(dir, fmt.Sprintf("%s-%016x", cfg.Guest, uint64(cfg.Party.Incarnation)))
+	base := filepath.Join(dir, fmt.Sprintf("%s-%016x", cfg.Guest, uint64(cfg.ProcessID.Incarnation)))
 	cfg.ControlSocket, cfg.AgentSocket, cfg.LogFile = base+socketSuffix, base+agentSuffix, ""
 	if len(cfg.ControlSocket) > 107 {
 		return nil, fmt.Errorf("the path of a control socket would be too long for Linux (%s): choose a shorter run_dir", cfg.ControlSocket)

@@ -52,7 +52,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 	if err != nil {
 		return
 	}
-	if m.Hello == nil || m.Hello.Guest != p.Guest || m.Hello.Party != p.Party {
+	if m.Hello == nil || m.Hello.Guest != p.Guest || m.Hello.ProcessID != p.ProcessID {
 		p.log.Error("another process is listening on this one's socket", zap.Any("hello", m.Hello))
 		return
 	}
@@ -164,7 +164,7 @@ func (p *Process) EncryptTo(key encryption.PublicKey) {
 	p.encryptTo = key
 }
 
-// Meet tells the process where its twin is.
+// Meet tells the process where its peer is.
 func (p *Process) Meet(peer ipc.Peer) {
 	p.mu.Lock()
 	if p.peer != nil && p.peer.Equal(peer) {

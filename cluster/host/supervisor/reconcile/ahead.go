@@ -6,18 +6,18 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Fate is what becomes of disks that were copied to a host ahead of a move, if it has any.
-type Fate int
+// PreseedAction is what becomes of disks that were copied to a host ahead of a move, if it has any.
+type PreseedAction int
 
 const (
-	Undecided Fate = iota
-	Growing        // the move is under way
-	Kept           // the host has one of the guest's two copies
-	Discarded      // the guest has no use for them
+	Undecided PreseedAction = iota
+	Growing                 // the move is under way
+	Kept                    // the host has one of the guest's two copies
+	Discarded               // the guest has no use for them
 )
 
-// Fate says that. While the guest lacks a replica they stay: they are the quickest way to one.
-func (v View) Fate() Fate {
+// PreseedAction says that. While the guest lacks a replica they stay: they are the quickest way to one.
+func (v View) PreseedAction() PreseedAction {
 	a := v.Guest
 	switch {
 	case !v.Exists:

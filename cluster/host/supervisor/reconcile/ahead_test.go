@@ -8,21 +8,21 @@ import (
 
 // The host that a replica moves to has a process while another one protects, and keeps its disks for as long as they may be of use.
 func TestAhead(t *testing.T) {
-	c1 := raftstate.Party{Host: "c", Incarnation: 1}
-	has := []Process{{Party: c1, Ready: true}}
+	c1 := raftstate.ProcessID{Host: "c", Incarnation: 1}
+	has := []Process{{ProcessID: c1, Ready: true}}
 	for _, tc := range []struct {
 		name  string
 		guest func(*raftstate.Assignment)
 		view  View
 		want  string
-		fate  Fate
+		fate  PreseedAction
 	}{
 		{"a move begins", protected, View{Ahead: true}, "spawn", Growing},
 		{"it is under way", protected, View{Ahead: true, Processes: has}, "replica c1", Growing},
-		{"the guest has other devices", protected, View{Ahead: true, Processes: []Process{{Party: c1, Outdated: true}}}, "abandon c1", Growing},
+		{"the guest has other devices", protected, View{Ahead: true, Processes: []Process{{ProcessID: c1, Outdated: true}}}, "abandon c1", Growing},
 		{"the old replica is let go", solo, View{Chosen: true, Processes: has}, "replica c1", Undecided},
 		{"the guest is alone, and another host comes first", solo, View{}, "", Undecided},
-		{"its replica has ended", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{a.Replica} }, View{}, "", Undecided},
+		{"its replica has ended", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{a.Replica} }, View{}, "", Undecided},
 		{"it is here", func(a *raftstate.Assignment) { protected(a); a.Replica = c1 }, View{Ahead: true, Processes: has}, "replica c1", Kept},
 		{"it is called off", protected, View{Processes: has}, "abandon c1", Undecided},
 		{"and the process has ended", protected, View{}, "", Discarded},
@@ -31,8 +31,8 @@ func TestAhead(t *testing.T) {
 		v := tc.view
 		v.Host, v.Exists = "c", true
 		v.Guest = guest(func(a *raftstate.Assignment) { a.Spec.Hosts = []string{"a", "c", "b"}; tc.guest(a) })
-		if got := Decide(v).text(); got != tc.want || v.Fate() != tc.fate {
-			t.Errorf("%s: %q, fate %d", tc.name, got, v.Fate())
+		if got := Decide(v).text(); got != tc.want || v.PreseedAction() != tc.fate {
+			t.Errorf("%s: %q, fate %d", tc.name, got, v.PreseedAction())
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (v View) diskNews() []raftstate.Command {
 		return nil
 	}
 	first, second := v.Host == a.CurrentDisk.Host, v.Host == stop.Replica.Host
-	c := raftstate.Command{Kind: raftstate.DiskChanged, Guest: a.Guest, Term: a.Term, By: raftstate.Party{Host: v.Host}}
+	c := raftstate.Command{Kind: raftstate.DiskChanged, Guest: a.Guest, Term: a.Term, By: raftstate.ProcessID{Host: v.Host}}
 	switch {
 	case v.Disk.Unread != "" && (!first || a.Desired != raftstate.DesiredRunning): // it may pass, and no start waits for it
 		return nil

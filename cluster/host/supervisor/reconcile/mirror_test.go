@@ -7,7 +7,7 @@ import (
 )
 
 func TestDecideWithoutMirror(t *testing.T) {
-	primary := raftstate.Party{Host: "a", Incarnation: 1}
+	primary := raftstate.ProcessID{Host: "a", Incarnation: 1}
 	for obstacle, change := range map[string]func(*View){
 		"":                        func(*View) {},
 		"the mirror's precedence": func(v *View) { v.MirrorOverdue = false },
@@ -18,9 +18,9 @@ func TestDecideWithoutMirror(t *testing.T) {
 		"the start order":         func(v *View) { v.Waits = "db" },
 	} {
 		v := View{Host: "a", Exists: true, MirrorOverdue: true, Disk: Disk{State: "current", Term: 1},
-			Processes: []Process{{Party: raftstate.Party{Host: "a", Incarnation: 2}, Ready: true, Cold: true}},
+			Processes: []Process{{ProcessID: raftstate.ProcessID{Host: "a", Incarnation: 2}, Ready: true, Cold: true}},
 			Guest: raftstate.Assignment{
-				Term: 2, Mode: raftstate.Protected, Mirrored: true, Primary: primary, Replica: raftstate.Party{Host: "b", Incarnation: 1}, Gone: []raftstate.Party{primary},
+				Term: 2, Mode: raftstate.Protected, Mirrored: true, Primary: primary, Replica: raftstate.ProcessID{Host: "b", Incarnation: 1}, Gone: []raftstate.ProcessID{primary},
 				Desired: raftstate.DesiredRunning, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1},
 				Spec: raftstate.Spec{Hosts: []string{"a", "b"}, Disks: []raftstate.DiskSpec{{SizeBytes: 4096}}},
 			}}

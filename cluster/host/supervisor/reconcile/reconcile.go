@@ -1,6 +1,6 @@
 // Package reconcile decides what a host does about a guest: which processes of the guest it starts and ends, what it tells the cluster, and
 // whether it may start the guest from its own disks. Facts go in, steps come out. Nothing here looks at a file, a process or a clock; package
-// keeper does that, and so do the tests that simulate hosts.
+// supervisor does that, and so do the tests that simulate hosts.
 package reconcile
 
 import (
@@ -44,9 +44,9 @@ type View struct {
 
 // Process is a data-plane process on this host.
 type Process struct {
-	Party raftstate.Party
-	Ready bool // it has said hello
-	Cold  bool // it was started for a cold start, with the CPU that the guest has now, and has never been anything else
+	ProcessID raftstate.ProcessID
+	Ready     bool // it has said hello
+	Cold      bool // it was started for a cold start, with the CPU that the guest has now, and has never been anything else
 	// Moved says that this host has other replication addresses now than those on which the process listens.
 	Moved bool
 	// Outdated says that it has other hardware than the guest has now, or that it runs a program that an upgrade has replaced and is not being filled.
@@ -78,8 +78,8 @@ type Disk struct {
 }
 
 // provesNoMarker says whether the disk can't have borne a marker of the tenure that began in a term.
-func (d Disk) provesNoMarker(tenure raftstate.Term) bool {
-	return d.Unread == "" && !d.Lost && d.Term < tenure && d.Made < tenure
+func (d Disk) provesNoMarker(primaryTerm raftstate.Term) bool {
+	return d.Unread == "" && !d.Lost && d.Term < primaryTerm && d.Made < primaryTerm
 }
 
 // Order is an operator's order to start from this host's disks, whatever is known of them.
@@ -103,14 +103,14 @@ type Steps struct {
 	// Start is the cold start to propose, by a process that is ready; nil: there is none.
 	Start *raftstate.Command
 	// Abandon are processes that are not wanted. They are told to end, and killed if they don't in time.
-	Abandon []raftstate.Party
+	Abandon []raftstate.ProcessID
 	// Stray are processes that act as a primary, or as one that has lost its guest, though the assignment gives the guest to another process
 	// or to none. They end by themselves, and are killed if they don't in time.
-	Stray []raftstate.Party
+	Stray []raftstate.ProcessID
 	// Primary is this host's living primary.
-	Primary raftstate.Party
+	Primary raftstate.ProcessID
 	// Replica is this host's living replica, or the process that is to become one.
-	Replica raftstate.Party
+	Replica raftstate.ProcessID
 	// Left says that the guest has other hosts now: nothing of it runs here any more.
 	Left bool
 	// Blocked says why a guest that should run can't be started here; "" where that is not the question.
@@ -120,8 +120,8 @@ type Steps struct {
 // Boots reports whether the steps begin a cold boot or a resume.
 func (p Steps) Boots() bool { return p.Spawn && (p.Cold || p.Resumes != 0) }
 
-func (v View) lives(p raftstate.Party) bool {
-	return slices.ContainsFunc(v.Processes, func(o Process) bool { return o.Party == p })
+func (v View) lives(p raftstate.ProcessID) bool {
+	return slices.ContainsFunc(v.Processes, func(o Process) bool { return o.ProcessID == p })
 }
 
 // NeedsDisk says whether Decide looks at Disk.
@@ -136,7 +136,7 @@ func Decide(v View) Steps {
 	p.Left = v.Exists && !slices.Contains(v.Guest.Spec.Hosts, v.Host)
 	if !v.Exists || p.Left {
 		for _, o := range v.Processes {
-			p.Abandon = append(p.Abandon, o.Party)
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		}
 		return p
 	}
@@ -170,22 +170,22 @@ func Decide(v View) Steps {
 func (v View) disclaims() []raftstate.Command {
 	a := v.Guest
 	var say []raftstate.Command
-	unmarked := func(p raftstate.Party) bool {
-		return slices.ContainsFunc(a.Unproven, func(c raftstate.Claim) bool { return c.Party == p && v.Disk.provesNoMarker(c.Term) })
+	unmarked := func(p raftstate.ProcessID) bool {
+		return slices.ContainsFunc(a.Unproven, func(c raftstate.Claim) bool { return c.ProcessID == p && v.Disk.provesNoMarker(c.Term) })
 	}
-	parties := []raftstate.Party{}
+	processIDs := []raftstate.ProcessID{}
 	if a.Runs() {
-		parties = append(parties, a.Primary)
+		processIDs = append(processIDs, a.Primary)
 	}
 	if a.Mode == raftstate.Protected {
-		parties = append(parties, a.Replica)
+		processIDs = append(processIDs, a.Replica)
 	}
 	for _, c := range a.Unproven {
-		if !slices.Contains(parties, c.Party) {
-			parties = append(parties, c.Party)
+		if !slices.Contains(processIDs, c.ProcessID) {
+			processIDs = append(processIDs, c.ProcessID)
 		}
 	}
-	for _, p := range parties {
+	for _, p := range processIDs {
 		if p.Host != v.Host || v.lives(p) {
 			continue
 		}
@@ -202,10 +202,10 @@ func (v View) idle(p *Steps, allGone bool) {
 	a := v.Guest
 	others := func(keep func(Process) bool) {
 		for _, o := range v.Processes {
-			if o.Party == a.Primary || o.Party == a.CleanStop.Replica {
-				p.Stray = append(p.Stray, o.Party) // it stops, and ends
+			if o.ProcessID == a.Primary || o.ProcessID == a.CleanStop.Replica {
+				p.Stray = append(p.Stray, o.ProcessID) // it stops, and ends
 			} else if !keep(o) {
-				p.Abandon = append(p.Abandon, o.Party)
+				p.Abandon = append(p.Abandon, o.ProcessID)
 			}
 		}
 	}
@@ -251,7 +251,7 @@ func (v View) idle(p *Steps, allGone bool) {
 	case i < 0:
 		p.Spawn, p.Cold = true, true
 	case v.Processes[i].Ready:
-		p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: v.Processes[i].Party, MarkerTerm: v.Disk.Term}
+		p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: v.Processes[i].ProcessID, MarkerTerm: v.Disk.Term}
 		if v.Order != nil {
 			p.Start.AcceptLoss, p.Start.Operator = v.Order.Loss, v.Order.Operator
 		}
@@ -280,12 +280,12 @@ func (v View) Bars() string {
 	if n := len(a.Unproven); n > 0 {
 		c := a.Unproven[n-1]
 		switch {
-		case c.Party.Host == v.Host && v.Disk.Term >= c.Term:
+		case c.ProcessID.Host == v.Host && v.Disk.Term >= c.Term:
 			return ""
-		case c.Party.Host == v.Host && (v.Disk.Lost || c.Term <= v.Disk.Made):
+		case c.ProcessID.Host == v.Host && (v.Disk.Lost || c.Term <= v.Disk.Made):
 			return fmt.Sprintf("this host was primary from term %d on, and its disk copy is lost: restore the guest's directory, or start it with --accept-loss", c.Term)
 		}
-		return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; waiting for its daemon", c.Party.Host, c.Term)
+		return fmt.Sprintf("%s was primary from term %d on and may hold a newer disk; waiting for its daemon", c.ProcessID.Host, c.Term)
 	}
 	switch {
 	case a.SecondDisk() == v.Host && v.hasCleanStop():
@@ -301,10 +301,10 @@ func (v View) Bars() string {
 func (v View) runsHere(p *Steps) {
 	a := v.Guest
 	for _, o := range v.Processes {
-		if o.Party == a.Primary {
-			p.Primary = o.Party
+		if o.ProcessID == a.Primary {
+			p.Primary = o.ProcessID
 		} else {
-			p.Abandon = append(p.Abandon, o.Party)
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		}
 	}
 }
@@ -323,16 +323,16 @@ func (v View) runsElsewhere(p *Steps) {
 	ahead := v.Ahead && a.Mode == raftstate.Protected && !here
 	if v.Bye || !named && !(next && v.Chosen) && !ahead {
 		for _, o := range v.Processes {
-			p.Abandon = append(p.Abandon, o.Party)
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		}
 		return
 	}
 	for _, o := range v.Processes {
 		switch {
-		case named && o.Party != a.Replica, !p.Replica.IsZero(), !named && (o.Moved || o.Outdated):
-			p.Abandon = append(p.Abandon, o.Party)
+		case named && o.ProcessID != a.Replica, !p.Replica.IsZero(), !named && (o.Moved || o.Outdated):
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		default:
-			p.Replica = o.Party
+			p.Replica = o.ProcessID
 		}
 	}
 	if len(v.Processes) == 0 && v.Disk.Missing != "" && !Superseded(a, v.Host) {

@@ -31,8 +31,8 @@ func (p Steps) text() string {
 	}
 	for _, l := range []struct {
 		name string
-		ps   []raftstate.Party
-	}{{"abandon", p.Abandon}, {"stray", p.Stray}, {"primary", []raftstate.Party{p.Primary}}, {"replica", []raftstate.Party{p.Replica}}} {
+		ps   []raftstate.ProcessID
+	}{{"abandon", p.Abandon}, {"stray", p.Stray}, {"primary", []raftstate.ProcessID{p.Primary}}, {"replica", []raftstate.ProcessID{p.Replica}}} {
 		for _, o := range l.ps {
 			if !o.IsZero() {
 				s = append(s, fmt.Sprintf("%s %s%d", l.name, o.Host, o.Incarnation))
@@ -46,8 +46,10 @@ func (p Steps) text() string {
 }
 
 func TestDecide(t *testing.T) {
-	proc := func(p raftstate.Party) []Process { return []Process{{Party: p, Ready: true}} }
-	cold := func(p raftstate.Party, ready bool) []Process { return []Process{{Party: p, Ready: ready, Cold: true}} }
+	proc := func(p raftstate.ProcessID) []Process { return []Process{{ProcessID: p, Ready: true}} }
+	cold := func(p raftstate.ProcessID, ready bool) []Process {
+		return []Process{{ProcessID: p, Ready: ready, Cold: true}}
+	}
 	for _, tc := range []struct {
 		name  string
 		guest func(*raftstate.Assignment)
@@ -82,19 +84,19 @@ func TestDecide(t *testing.T) {
 
 		{"runs here", solo, View{Host: "a", Processes: proc(a1)}, "primary a1"},
 		{"its process has ended", solo, View{Host: "a"}, "say disclaim a1"},
-		{"its process has ended, and that is known", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.Party{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
-		{"the same, seen from the other host", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.Party{a1} }, View{Host: "b", Processes: proc(b1), Chosen: true}, "blocked"},
+		{"its process has ended, and that is known", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
+		{"the same, seen from the other host", func(a *raftstate.Assignment) { solo(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "b", Processes: proc(b1), Chosen: true}, "blocked"},
 		{"ended, and meant to be stopped", func(a *raftstate.Assignment) {
 			solo(a)
-			a.Gone = []raftstate.Party{a1}
+			a.Gone = []raftstate.ProcessID{a1}
 			a.Desired = raftstate.DesiredStopped
 		}, View{Host: "a"}, "say stop a1"},
 		{"a replica is wanted here", solo, View{Host: "b", Chosen: true}, "spawn"},
 		{"a would-be replica", solo, View{Host: "b", Chosen: true, Processes: proc(b1)}, "replica b1"},
-		{"nobody finds a would-be replica where this host was", solo, View{Host: "b", Processes: []Process{{Party: b1, Ready: true, Moved: true}}, Chosen: true}, "abandon b1"},
-		{"a would-be replica of the version before", solo, View{Host: "b", Processes: []Process{{Party: b1, Ready: true, Outdated: true}}, Chosen: true}, "abandon b1"},
-		{"one of that version that protects the guest stays", protected, View{Host: "b", Processes: []Process{{Party: b1, Ready: true, Outdated: true}}, Chosen: true}, "replica b1"},
-		{"one that protects the guest stays", protected, View{Host: "b", Processes: []Process{{Party: b1, Ready: true, Moved: true}}, Chosen: true}, "replica b1"},
+		{"nobody finds a would-be replica where this host was", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Moved: true}}, Chosen: true}, "abandon b1"},
+		{"a would-be replica of the version before", solo, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "abandon b1"},
+		{"one of that version that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Outdated: true}}, Chosen: true}, "replica b1"},
+		{"one that protects the guest stays", protected, View{Host: "b", Processes: []Process{{ProcessID: b1, Ready: true, Moved: true}}, Chosen: true}, "replica b1"},
 		{"another host is chosen", solo, View{Host: "b", Processes: proc(b1)}, "abandon b1"},
 
 		{"a CPU that can't run it: no start", func(*raftstate.Assignment) {}, View{Host: "a", Unfit: "x", Processes: cold(a1, true)}, "abandon a1, blocked"},
@@ -108,33 +110,33 @@ func TestDecide(t *testing.T) {
 		{"protected, the primary's host", protected, View{Host: "a", Processes: proc(a1)}, "primary a1"},
 		{"protected, the replica's host", protected, View{Host: "b", Processes: proc(b1), Chosen: true}, "replica b1"},
 		{"the replica has ended", protected, View{Host: "b", Chosen: true}, "say disclaim b1"},
-		{"its successor is started", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{b1} }, View{Host: "b", Chosen: true}, "spawn"},
-		{"and waits for the primary to go solo", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{b1} }, View{Host: "b", Chosen: true, Processes: proc(b2)}, "replica b2"},
-		{"nothing succeeds it where no replica is wanted", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{b1} }, View{Host: "b"}, ""},
+		{"its successor is started", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b", Chosen: true}, "spawn"},
+		{"and waits for the primary to go solo", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b", Chosen: true, Processes: proc(b2)}, "replica b2"},
+		{"nothing succeeds it where no replica is wanted", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{b1} }, View{Host: "b"}, ""},
 		{"the primary has ended: no restart", protected, View{Host: "a"}, "say disclaim a1"},
-		{"the primary is gone, the replica takes over", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, ""},
-		{"both are gone", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.Party{a1, b1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
+		{"the primary is gone, the replica takes over", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{a1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, ""},
+		{"both are gone", func(a *raftstate.Assignment) { protected(a); a.Gone = []raftstate.ProcessID{a1, b1} }, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "spawn cold"},
 
 		{"taken over here, the loser elsewhere ends by itself", func(a *raftstate.Assignment) { solo(a); a.Primary = b1 }, View{Host: "a", Processes: proc(a1), Chosen: true}, "replica a1"},
 		{"the later primary ended without a marker", func(a *raftstate.Assignment) {
 			solo(a)
-			a.Term, a.Tenure, a.Primary = 5, 5, b1
-			a.Unproven = []raftstate.Claim{{Party: b1, Term: 5}}
+			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
+			a.Unproven = []raftstate.Claim{{ProcessID: b1, Term: 5}}
 		}, View{Host: "b", Disk: Disk{State: "", Term: 0}}, "say disclaim b1 no-marker"},
 		{"the later primary ended, and its marker can't be told any more", func(a *raftstate.Assignment) {
 			solo(a)
-			a.Term, a.Tenure, a.Primary = 5, 5, b1
-			a.Unproven, a.Gone = []raftstate.Claim{{Party: b1, Term: 5}}, []raftstate.Party{b1}
+			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
+			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}
 		}, View{Host: "b", Disk: Disk{State: "inconsistent", Lost: true}}, "blocked"},
 		{"the later primary ended with a marker", func(a *raftstate.Assignment) {
 			solo(a)
-			a.Term, a.Tenure, a.Primary = 5, 5, b1
-			a.Unproven, a.Gone = []raftstate.Claim{{Party: b1, Term: 5}}, []raftstate.Party{b1}
+			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
+			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}
 		}, View{Host: "b", Disk: Disk{State: "current", Term: 5}}, "spawn cold"},
 		{"the earlier one waits for its word", func(a *raftstate.Assignment) {
 			solo(a)
-			a.Term, a.Tenure, a.Primary = 5, 5, b1
-			a.Unproven, a.Gone = []raftstate.Claim{{Party: b1, Term: 5}}, []raftstate.Party{b1}
+			a.Term, a.PrimaryTerm, a.Primary = 5, 5, b1
+			a.Unproven, a.Gone = []raftstate.Claim{{ProcessID: b1, Term: 5}}, []raftstate.ProcessID{b1}
 		}, View{Host: "a", Disk: Disk{State: "current", Term: 3}}, "blocked"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -153,7 +155,7 @@ func TestDecide(t *testing.T) {
 func TestOneProcessAGuest(t *testing.T) {
 	modes := []func(*raftstate.Assignment){func(*raftstate.Assignment) {}, solo, protected, func(a *raftstate.Assignment) { solo(a); a.Mode = raftstate.Stopped }}
 	for _, m := range modes {
-		for _, procs := range [][]Process{{{Party: a1}}, {{Party: a2, Ready: true, Cold: true}}, {{Party: a1}, {Party: a2}}} {
+		for _, procs := range [][]Process{{{ProcessID: a1}}, {{ProcessID: a2, Ready: true, Cold: true}}, {{ProcessID: a1}, {ProcessID: a2}}} {
 			for _, chosen := range []bool{true, false} {
 				v := View{Host: "a", Guest: guest(m), Exists: true, Processes: procs, Chosen: chosen, Disk: Disk{State: "current", Term: 3}}
 				if p := Decide(v); p.Spawn {

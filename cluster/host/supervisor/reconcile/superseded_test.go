@@ -18,7 +18,7 @@ func TestAMissingCopyIsReplacedOnlyOnceSuperseded(t *testing.T) {
 		"the primary is solo":           {func(*raftstate.Assignment) {}, true},
 		"the primary has no marker yet": {func(a *raftstate.Assignment) { a.CurrentDisk.Host = "b" }, false},
 		"the primary may have died, too": {func(a *raftstate.Assignment) {
-			a.Mode, a.Replica, a.Gone = raftstate.Protected, raftstatetest.B1, []raftstate.Party{raftstatetest.B1}
+			a.Mode, a.Replica, a.Gone = raftstate.Protected, raftstatetest.B1, []raftstate.ProcessID{raftstatetest.B1}
 		}, false},
 	} {
 		a := raftstatetest.Guest(raftstatetest.Solo)

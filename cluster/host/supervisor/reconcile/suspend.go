@@ -10,7 +10,7 @@ import (
 // Image is what this host knows of its image of a suspended guest's memory.
 type Image struct {
 	Whole bool // its file is there
-	// Unread says that nobody could look whether it is, or that the files are not the keeper's just now.
+	// Unread says that nobody could look whether it is, or that the files are not the supervisor's just now.
 	Unread bool
 	// Unusable is why the process that wrote or read it has failed; "": none has.
 	Unusable string
@@ -36,12 +36,12 @@ func (v View) suspended(p *Steps) {
 	}
 	for _, o := range v.Processes {
 		switch {
-		case s.Writes(o.Party): // it has all the time that it needs
+		case s.Writes(o.ProcessID): // it has all the time that it needs
 		case !wanted || o.Resumes != s.Term || v.Ending && !o.Loaded:
 			// One that reads the image stays, also if another host is preferred by now: its Start may be on the way, and would end the suspension.
-			p.Abandon = append(p.Abandon, o.Party)
+			p.Abandon = append(p.Abandon, o.ProcessID)
 		case o.Ready && o.Loaded:
-			p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: o.Party, Resume: true}
+			p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: o.ProcessID, Resume: true}
 		}
 	}
 	if wanted && v.Resumes && p.Blocked == "" && len(v.Processes) == 0 {
@@ -52,8 +52,8 @@ func (v View) suspended(p *Steps) {
 // imageNews is what this host owes the cluster about its image.
 func (v View) imageNews() []raftstate.Command {
 	a, s := v.Guest, v.Guest.Suspended
-	c := raftstate.Command{Kind: raftstate.ImageLost, Guest: a.Guest, Term: a.Term, By: raftstate.Party{Host: v.Host}}
-	writer := slices.IndexFunc(s.Writing, func(p raftstate.Party) bool { return p.Host == v.Host && !v.lives(p) })
+	c := raftstate.Command{Kind: raftstate.ImageLost, Guest: a.Guest, Term: a.Term, By: raftstate.ProcessID{Host: v.Host}}
+	writer := slices.IndexFunc(s.Writing, func(p raftstate.ProcessID) bool { return p.Host == v.Host && !v.lives(p) })
 	switch {
 	case v.Image.Unread, writer < 0 && !s.Has(v.Host):
 		return nil

@@ -7,11 +7,11 @@ import (
 )
 
 func TestDecideOfASuspendedGuest(t *testing.T) {
-	writing := raftstate.Suspension{Term: 5, Writing: []raftstate.Party{a1, b1}}
+	writing := raftstate.Suspension{Term: 5, Writing: []raftstate.ProcessID{a1, b1}}
 	saved := raftstate.Suspension{Term: 5, Hosts: []string{"a", "b"}}
 	whole, outdated := Image{Whole: true}, Disk{State: "outdated"}
 	reads := func(term raftstate.Term, loaded bool) []Process {
-		return []Process{{Party: b2, Ready: true, Resumes: term, Loaded: loaded}}
+		return []Process{{ProcessID: b2, Ready: true, Resumes: term, Loaded: loaded}}
 	}
 	for _, c := range []struct {
 		name   string
@@ -20,12 +20,12 @@ func TestDecideOfASuspendedGuest(t *testing.T) {
 		view   View
 		want   string
 	}{
-		{"its process writes", writing, true, View{Processes: []Process{{Party: b1}}, Resumes: true}, ""},
-		{"the image is whole, and its process still has the disks", writing, false, View{Processes: []Process{{Party: b1}}, Image: whole}, ""},
+		{"its process writes", writing, true, View{Processes: []Process{{ProcessID: b1}}, Resumes: true}, ""},
+		{"the image is whole, and its process still has the disks", writing, false, View{Processes: []Process{{ProcessID: b1}}, Image: whole}, ""},
 		{"its process has ended", writing, false, View{Image: whole}, "say saved b1"},
 		{"its process has died", writing, false, View{}, "say image-lost b0"},
 		{"nobody can look", writing, false, View{Image: Image{Unread: true}}, ""},
-		{"a replica that was being filled", raftstate.Suspension{Term: 5, Writing: []raftstate.Party{a1}}, false, View{Processes: []Process{{Party: b1}}}, "abandon b1"},
+		{"a replica that was being filled", raftstate.Suspension{Term: 5, Writing: []raftstate.ProcessID{a1}}, false, View{Processes: []Process{{ProcessID: b1}}}, "abandon b1"},
 		{"at rest", saved, false, View{Image: whole, Resumes: true}, ""},
 		{"the file is gone", saved, false, View{}, "say image-lost b0"},
 		{"a disk is gone", saved, false, View{Image: whole, Disk: Disk{State: "inconsistent", Lost: true}}, "say image-lost b0"},

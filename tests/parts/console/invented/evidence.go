@@ -23,13 +23,13 @@ func (s *Site) WithEvidence(guest string, now time.Time) *Site {
 		ago      time.Duration
 	}{{"a/1", "b/2", 5, 240 * time.Hour}, {"b/2", "a/3", 7, time.Hour}} {
 		add(t.to[:1], audit.Evidence, t.term, t.ago, evidence.Survivor{
-			Process: t.to, Term: t.term, Mode: raftstate.Solo, Cause: "silence on the <b>stream", From: t.from, FromTenure: t.term - 2, FromTerm: t.term - 1,
+			Process: t.to, Term: t.term, Mode: raftstate.Solo, Cause: "silence on the <b>stream", From: t.from, FromPrimaryTerm: t.term - 2, FromTerm: t.term - 1,
 			Acked: 812_004, Epoch: 812_004, Digest: "5d41402abc4b2a76b9719d911017c592", Resent: 6,
 			DetectUS: new(int64(100_400)), DecideUS: new(int64(2100)), ActivateUS: new(int64(1300)), AnnounceUS: new(int64(800)),
 		}.Detail())
 		add("w", audit.Assignment, t.term, t.ago, M{"index": 90 + t.term, "change": "promote", "mode": "solo", "primary": t.to, "from_primary": t.from})
 	}
-	add("a", audit.Evidence, 5, 239*time.Hour, evidence.Loser{Process: "a/1", Tenure: 3, Captured: 812_006, Acked: 812_003, Released: 812_003, Dropped: 9}.Detail())
+	add("a", audit.Evidence, 5, 239*time.Hour, evidence.Loser{Process: "a/1", PrimaryTerm: 3, Captured: 812_006, Acked: 812_003, Released: 812_003, Dropped: 9}.Detail())
 	add("b", audit.Drill, 6, 24*time.Hour, M{"outcome": "passed"})
 	return s.Set("/guests/"+guest+"/evidence", evidence.Join(guest, logs))
 }

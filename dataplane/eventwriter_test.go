@@ -18,11 +18,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// newScribe is a scribe of guest "db" on host "a", in this process, and its log. over gets how it ended.
-func newScribe(t *testing.T) (s *scribe, path string, over <-chan error) {
+// newEventWriter is an event writer of guest "db" on host "a", in this process, and its log. over gets how it ended.
+func newEventWriter(t *testing.T) (s *eventWriter, path string, over <-chan error) {
 	t.Helper()
 	ours, theirs := net.Pipe()
-	path, over = serveScribe(t, theirs)
+	path, over = serveEventWriter(t, theirs)
 	s, err := converse(ours)
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func newScribe(t *testing.T) (s *scribe, path string, over <-chan error) {
 	return s, path, over
 }
 
-func serveScribe(t *testing.T, socket io.ReadWriteCloser) (path string, over <-chan error) {
+func serveEventWriter(t *testing.T, socket io.ReadWriteCloser) (path string, over <-chan error) {
 	path = filepath.Join(t.TempDir(), "events.jsonl")
 	ended := make(chan error, 1)
 	go func() {
@@ -41,7 +41,7 @@ func serveScribe(t *testing.T, socket io.ReadWriteCloser) (path string, over <-c
 	return path, ended
 }
 
-func appendEvent(t *testing.T, s *scribe, e audit.Event) error {
+func appendEvent(t *testing.T, s *eventWriter, e audit.Event) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), bound)
 	defer cancel()
@@ -63,8 +63,8 @@ func readEvents(t *testing.T, path string) (all []audit.Event) {
 	return all
 }
 
-func TestScribeWritesInItsGuestsName(t *testing.T) {
-	s, path, over := newScribe(t)
+func TestEventWriterWritesInItsGuestsName(t *testing.T) {
+	s, path, over := newEventWriter(t)
 	err := appendEvent(t, s, audit.Event{
 		Kind: audit.Takeover, Guest: "web", Actor: "root", Host: "b", Term: math.MaxUint64, Time: time.Unix(1, 0), Seq: 99, Prev: "x", Hash: "y",
 		Detail: map[string]any{"epoch": uint64(math.MaxUint64), "reason": "<silence>"},
@@ -105,8 +105,8 @@ func TestScribeWritesInItsGuestsName(t *testing.T) {
 	}
 }
 
-func TestScribeServesManyAtOnce(t *testing.T) {
-	s, path, _ := newScribe(t)
+func TestEventWriterServesManyAtOnce(t *testing.T) {
+	s, path, _ := newEventWriter(t)
 	defer s.Close()
 	var wg sync.WaitGroup
 	for range 20 {
@@ -123,7 +123,7 @@ func TestScribeServesManyAtOnce(t *testing.T) {
 }
 
 // What was not answered may have been written or not, and nothing is written any more.
-func TestScribeDies(t *testing.T) {
+func TestEventWriterDies(t *testing.T) {
 	ours, theirs := net.Pipe()
 	go func() { io.WriteString(theirs, "{\"id\":0}\n") }()
 	s, err := converse(ours)
@@ -132,24 +132,24 @@ func TestScribeDies(t *testing.T) {
 	}
 	defer s.Close()
 	go func() {
-		theirs.Read(make([]byte, scribeLine))
+		theirs.Read(make([]byte, eventWriterLine))
 		theirs.Close()
 	}()
 	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); !errors.Is(err, audit.ErrUncertain) {
 		t.Errorf("an event under way: %v, want that its outcome is not known", err)
 	}
-	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); !errors.Is(err, errScribe) {
+	if err := appendEvent(t, s, audit.Event{Kind: audit.Fault}); !errors.Is(err, errEventWriter) {
 		t.Errorf("the next one: %v", err)
 	}
 }
 
-// What is noted while there is no scribe the next one writes; what must be written before it is done fails at once.
-func TestNextScribeWritesWhatWaits(t *testing.T) {
+// What is noted while there is no event writer the next one writes; what must be written before it is done fails at once.
+func TestNextEventWriterWritesWhatWaits(t *testing.T) {
 	dying, theirs := net.Pipe()
 	dead := make(chan struct{})
 	go func() {
 		io.WriteString(theirs, "{\"id\":0}\n")
-		theirs.Read(make([]byte, scribeLine)) // an event that it may have written
+		theirs.Read(make([]byte, eventWriterLine)) // an event that it may have written
 		theirs.Close()
 		close(dead)
 	}()
@@ -157,12 +157,12 @@ func TestNextScribeWritesWhatWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := newScribes(first)
-	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), guest: "db", term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	all := newEventWriters(first)
+	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), guest: "db", term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, map[string]any{"n": 1})
 	<-dead
-	if err := e.Log(audit.GuestStart, nil); !errors.Is(err, errScribe) || !e.unwritten() {
+	if err := e.Log(audit.GuestStart, nil); !errors.Is(err, errEventWriter) || !e.unwritten() {
 		t.Errorf("a start without a scribe: %v", err)
 	}
 	e.Note(audit.Heal, nil)
@@ -171,7 +171,7 @@ func TestNextScribeWritesWhatWaits(t *testing.T) {
 
 	next := func() (path string, over <-chan error) {
 		ours, theirs := net.Pipe()
-		path, over = serveScribe(t, theirs)
+		path, over = serveEventWriter(t, theirs)
 		if err := all.replace(ours); err != nil {
 			t.Fatal(err)
 		}
@@ -201,8 +201,8 @@ func TestNextScribeWritesWhatWaits(t *testing.T) {
 	}
 }
 
-// A process that ends waits for no other scribe.
-func TestEndWithoutScribe(t *testing.T) {
+// A process that ends waits for no other event writer.
+func TestEndWithoutEventWriter(t *testing.T) {
 	ours, theirs := net.Pipe()
 	go func() {
 		io.WriteString(theirs, "{\"id\":0}\n")
@@ -212,15 +212,15 @@ func TestEndWithoutScribe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := newScribes(first)
-	e := &events{log: all, scribes: all, zap: zaptest.NewLogger(t), term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
+	all := newEventWriters(first)
+	e := &events{log: all, eventWriters: all, zap: zaptest.NewLogger(t), term: func() raftstate.Term { return 1 }, queue: make(chan audit.Event, 10), ending: make(chan struct{}), done: make(chan struct{})}
 	go e.write()
 	e.Note(audit.Fault, nil)
 	e.Close()
 }
 
-// Nobody waits for a scribe whose disk hangs for longer than he wants to.
-func TestScribeHangs(t *testing.T) {
+// Nobody waits for an event writer whose disk hangs for longer than he wants to.
+func TestEventWriterHangs(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
 	go func() { io.WriteString(theirs, "{\"id\":0}\n") }()
@@ -236,7 +236,7 @@ func TestScribeHangs(t *testing.T) {
 	}
 }
 
-func TestScribeThatCantBegin(t *testing.T) {
+func TestEventWriterThatCantBegin(t *testing.T) {
 	for what, open := range map[string]struct {
 		path   string
 		shutIn error
@@ -249,13 +249,13 @@ func TestScribeThatCantBegin(t *testing.T) {
 			_ = serveEvents(theirs, open.path, "a", "db", func() error { return open.shutIn })
 			theirs.Close()
 		}()
-		if _, err := converse(ours); err == nil || errors.Is(err, errScribe) {
+		if _, err := converse(ours); err == nil || errors.Is(err, errEventWriter) {
 			t.Errorf("%s: %v, want the reason", what, err)
 		}
 	}
 	ours, theirs := net.Pipe()
 	theirs.Close()
-	if _, err := converse(ours); !errors.Is(err, errScribe) {
+	if _, err := converse(ours); !errors.Is(err, errEventWriter) {
 		t.Errorf("one that is gone: %v", err)
 	}
 }

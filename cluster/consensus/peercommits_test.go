@@ -23,7 +23,7 @@ func TestARevertedLogThatStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := &Node{o: Options{Dir: dir}, log: zap.NewNop()}
-	_, err := n.beginAnew(fmt.Errorf("%w: it ends with entry 3", ErrReverted))
+	_, err := n.resetLog(fmt.Errorf("%w: it ends with entry 3", ErrReverted))
 	if err == nil || errors.Is(err, ErrReverted) || !strings.Contains(err.Error(), "move the contents of "+dir) {
 		t.Error(err)
 	}
@@ -32,7 +32,7 @@ func TestARevertedLogThatStays(t *testing.T) {
 // A voter that has gone back in time tells of less than before. That changes nothing of what is remembered, here and after a restart.
 func TestWhatWasHeardStays(t *testing.T) {
 	dir := t.TempDir()
-	h, err := openHearsay(dir)
+	h, err := openPeerCommits(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,15 +41,15 @@ func TestWhatWasHeardStays(t *testing.T) {
 	if err := h.save([]raft.Server{{ID: "w"}}, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	again, err := openHearsay(dir)
+	again, err := openPeerCommits(dir)
 	if err != nil || h.of("w") != 10 || again.of("w") != 10 {
 		t.Errorf("it had got to entry 10; remembered: %d, after a restart %d, %v", h.of("w"), again.of("w"), err)
 	}
 }
 
 // A disk that hangs keeps no member from an answer.
-func TestHearsayWhoseDiskHangs(t *testing.T) {
-	h, err := openHearsay(t.TempDir())
+func TestPeerCommitsOnAHungDisk(t *testing.T) {
+	h, err := openPeerCommits(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestASnapshotCountsAsLog(t *testing.T) {
 	}
 	n := &Node{o: Options{Dir: dir, Timeouts: timeouts()}, log: zap.NewNop()}
 	for _, committed := range []uint64{10, 11} {
-		h, err := openHearsay(dir)
+		h, err := openPeerCommits(dir)
 		if err == nil {
 			err = h.keep(f.id, committed)
 		}

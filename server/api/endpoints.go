@@ -16,14 +16,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Door is where a member answers over TLS: its api_address, as others reach it.
-type Door struct {
+// Endpoint is where a member answers over TLS: its api_address, as others reach it.
+type Endpoint struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // like 10.77.1.1:7702
 }
 
 const (
-	// doorKind is of the board's documents that tell members' api_address, each under the member's name.
+	// doorKind is of the documents that tell members' api_address, each under the member's name.
 	doorKind = "api-address"
 	// announceEvery is how often a member tries until the others know its own.
 	announceEvery = 5 * time.Second
@@ -33,24 +33,24 @@ const (
 // doorSyntax is that of a host and a port. Addresses stand in headers and links of pages, and another member has said them.
 var doorSyntax = regexp.MustCompile(`^([0-9A-Za-z.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$`)
 
-// Doors are those of all members, by name, so that whoever talks to one that dies can go on with another one.
-func (s *Server) Doors() []Door { return doors(s.d.Node()) }
+// Endpoints are those of all members, by name, so that whoever talks to one that dies can go on with another one.
+func (s *Server) Endpoints() []Endpoint { return doors(s.d.Node()) }
 
-func doors(n *consensus.Node) (all []Door) {
+func doors(n *consensus.Node) (all []Endpoint) {
 	for _, m := range n.Members() {
-		d := Door{Name: m.Name}
+		d := Endpoint{Name: m.Name}
 		if json.Unmarshal(n.Document(doorKind, m.Name).Body, &d) == nil && d.Name == m.Name && doorSyntax.MatchString(d.Address) {
 			all = append(all, d)
 		}
 	}
-	slices.SortFunc(all, func(a, b Door) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b Endpoint) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 
 // Announce has all members know this one's api_address, as soon as they can. An address that means any of the machine's stands for the one
 // by which the other members reach it. Without an address they forget the one that there was.
 func (s *Server) Announce(address, clusterAddress string) {
-	d := Door{Name: s.d.Name()}
+	d := Endpoint{Name: s.d.Name()}
 	if address != "" {
 		d.Address = reachable(address, clusterAddress)
 	}
@@ -74,10 +74,10 @@ func (s *Server) Announce(address, clusterAddress string) {
 	})
 }
 
-// announce has the board say what the door is, if it can be changed now.
-func announce(ctx context.Context, d Door, n *consensus.Node) (known bool, err error) {
+// announce has the document store say what the door is, if it can be changed now.
+func announce(ctx context.Context, d Endpoint, n *consensus.Node) (known bool, err error) {
 	old := n.Document(doorKind, d.Name)
-	var was Door
+	var was Endpoint
 	if _ = json.Unmarshal(old.Body, &was); was.Address == d.Address {
 		return true, nil
 	}

@@ -23,19 +23,19 @@ import (
 // notice. The connection authenticates the sender. The removed member stores the notice next to its log, which is now
 // void, and no longer takes part in the cluster.
 
-// ErrOutcast means that this member was removed from the cluster, or its certificate was revoked.
-var ErrOutcast = errors.New("this machine is no longer a member of its cluster")
+// ErrRemoved means that this member was removed from the cluster, or its certificate was revoked.
+var ErrRemoved = errors.New("this machine is no longer a member of its cluster")
 
 const (
 	codeGivenUp = "given_up"
-	outcastFile = "given-up" // in the log's directory
+	removalFile = "given-up" // in the log's directory
 	// standingTimeout is how long a starting member waits for a removal notice from its peers.
 	standingTimeout = 500 * time.Millisecond
 )
 
-// fate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the certificate
+// checkCertificate returns the error to send to a peer that was removed or whose certificate was revoked, or nil if the certificate
 // is valid.
-func (r *roster) fate(p pki.Peer) error {
+func (r *membership) checkCertificate(p pki.Peer) error {
 	told := &rpc.RPCError{Status: http.StatusForbidden, Code: codeGivenUp, Serial: p.Serial}
 	_, member := r.Members[p.Name]
 	switch {
@@ -53,51 +53,51 @@ func (r *roster) fate(p pki.Peer) error {
 	return told
 }
 
-// Heard returns err, the result of a call to another member, unchanged. If err is a removal notice for this member,
+// ObserveError returns err, the result of a call to another member, unchanged. If err is a removal notice for this member,
 // Heard also acts on it. n may be nil if the member has not started yet; nothing is recorded then.
-func (n *Node) Heard(from string, err error) error {
+func (n *Node) ObserveError(from string, err error) error {
 	if err == nil || n == nil {
 		return err
 	}
-	if why := Told(n.o.Identity, from, err); why != nil {
-		n.castOut(why)
+	if why := RemovalNotice(n.o.Identity, from, err); why != nil {
+		n.markRemoved(why)
 	}
 	return err
 }
 
-func (n *Node) castOut(why error) {
-	n.outcast.Do(func() { n.o.Outcast(Remember(n.o.Dir, why)) })
+func (n *Node) markRemoved(why error) {
+	n.removal.Do(func() { n.o.Removed(Remember(n.o.Dir, why)) })
 }
 
-// lookAtOwnFate checks the local state for this member's removal, because that entry may have reached its own log.
-func (n *Node) lookAtOwnFate() {
+// checkOwnCertificate checks the local state for this member's removal, because that entry may have reached its own log.
+func (n *Node) checkOwnCertificate() {
 	self := n.Self()
 	n.fsm.mu.RLock()
-	fate := n.fsm.roster.fate(pki.Peer{Name: self.Name, Role: self.Role, Serial: n.o.Identity.Serial()})
+	checkCertificate := n.fsm.membership.checkCertificate(pki.Peer{Name: self.Name, Role: self.Role, Serial: n.o.Identity.Serial()})
 	n.fsm.mu.RUnlock()
-	if fate != nil {
-		n.castOut(fmt.Errorf("%w: its own log says that %w", ErrOutcast, fate))
+	if checkCertificate != nil {
+		n.markRemoved(fmt.Errorf("%w: its own log says that %w", ErrRemoved, checkCertificate))
 	}
 }
 
-// Remember stores an ErrOutcast next to the now void log in dir, so that a later start knows of the removal even if no
+// Remember stores an ErrRemoved next to the now void log in dir, so that a later start knows of the removal even if no
 // peer is reachable.
 func Remember(dir string, was error) error {
-	path := filepath.Join(dir, outcastFile)
+	path := filepath.Join(dir, removalFile)
 	if err := errors.Join(durable.MkdirAll(dir, 0o700), durable.WriteFile(path, []byte(was.Error()+"\n"), 0o600)); err != nil {
 		return errors.Join(was, fmt.Errorf("record the removal: %w", err))
 	}
 	return was
 }
 
-// Told returns an error that wraps ErrOutcast if err, the result of a call to another member, is a removal notice. It
+// RemovalNotice returns an error that wraps ErrRemoved if err, the result of a call to another member, is a removal notice. It
 // returns nil for other errors, and for a notice about a certificate that this member has since replaced.
-func Told(self *pki.Identity, from string, err error) error {
+func RemovalNotice(self *pki.Identity, from string, err error) error {
 	var e *rpc.RPCError
 	if !errors.As(err, &e) || e.Code != codeGivenUp && e.Code != rpc.CodeRevoked || e.Serial != "" && e.Serial != self.Serial() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s reports that %s", ErrOutcast, whose(from), e.Message)
+	return fmt.Errorf("%w: %s reports that %s", ErrRemoved, whose(from), e.Message)
 }
 
 func whose(at string) string {
@@ -108,29 +108,29 @@ func whose(at string) string {
 	return name
 }
 
-// Outcast returns an error that wraps ErrOutcast if a removal notice is stored in the log directory dir, and nil if
+// Removed returns an error that wraps ErrRemoved if a removal notice is stored in the log directory dir, and nil if
 // there is none. Any other error means that the check failed.
-func Outcast(dir string) error {
-	text, err := os.ReadFile(filepath.Join(dir, outcastFile))
+func Removed(dir string) error {
+	text, err := os.ReadFile(filepath.Join(dir, removalFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("check whether this machine is still a member: %w", err)
 	}
-	return &outcast{strings.TrimSpace(string(text))}
+	return &removal{strings.TrimSpace(string(text))}
 }
 
-// outcast is a stored ErrOutcast, with its original text.
-type outcast struct{ text string }
+// removal is a stored ErrRemoved, with its original text.
+type removal struct{ text string }
 
-func (o *outcast) Error() string        { return o.text }
-func (o *outcast) Is(target error) bool { return target == ErrOutcast }
+func (o *removal) Error() string        { return o.text }
+func (o *removal) Is(target error) bool { return target == ErrRemoved }
 
 // standing asks the seeds whether this member was removed. Seeds that do not respond within standingTimeout are
 // ignored.
 func (n *Node) standing() error {
-	if err := Outcast(n.o.Dir); err != nil {
+	if err := Removed(n.o.Dir); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), standingTimeout)
@@ -141,7 +141,7 @@ func (n *Node) standing() error {
 		at := rpc.At(s.Name, s.ClusterAddress)
 		wg.Go(func() {
 			var st Status
-			answers <- Told(n.o.Identity, at, n.o.Client.Ask(ctx, at, "raft", struct{}{}, &st))
+			answers <- RemovalNotice(n.o.Identity, at, n.o.Client.Ask(ctx, at, "raft", struct{}{}, &st))
 		})
 	}
 	wg.Wait()

@@ -51,17 +51,17 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 		noted.Run(ctx, events, nil)
 	}()
 	node := consensustest.Alone(t, "a")
-	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.Party{Host: "a", Incarnation: 1}})
-	p := Parts{
-		Config: cfg, Role: pki.RoleHost, Node: node, Keepers: supervisor.New(supervisor.Parts{Config: cfg, Log: log, Tasks: group, Records: noted}),
+	consensustest.Guest(t, node, "g", raftstate.Spec{Hosts: []string{"a"}, Kernel: "k", MemoryBytes: 4096, CPUs: 1}, raftstate.Command{Kind: raftstate.Start, By: raftstate.ProcessID{Host: "a", Incarnation: 1}})
+	p := Deps{
+		Config: cfg, Role: pki.RoleHost, Node: node, Supervisors: supervisor.New(supervisor.Deps{Config: cfg, Log: log, Tasks: group, Records: noted}),
 		Log: operations.NewLog("a", events, noted, log), Signatures: operations.NewSignatures("a", node.SignedBy, noted, log),
 	}
-	diskJobs := diskjobs.New(diskjobs.Parts{Config: cfg, Tasks: group, Node: node, Keepers: p.Keepers, Catalog: catalog.New(catalog.Parts{})})
-	p.Backups = backupjobs.New(backupjobs.Parts{Desk: diskJobs, Config: cfg, Node: node, Keepers: p.Keepers})
-	p.Drills = drillrunner.New(drillrunner.Parts{Config: cfg, Tasks: group, Node: node})
-	p.Evacuation = evacuation.New(evacuation.Parts{Config: cfg, Node: node, Keepers: p.Keepers})
-	desk := New(p)
-	give := func(d *Desk, o Order) error {
+	diskJobs := diskjobs.New(diskjobs.Deps{Config: cfg, Tasks: group, Node: node, Supervisors: p.Supervisors, Catalog: catalog.New(catalog.Deps{})})
+	p.Backups = backupjobs.New(backupjobs.Deps{DiskJobs: diskJobs, Config: cfg, Node: node, Supervisors: p.Supervisors})
+	p.Drills = drillrunner.New(drillrunner.Deps{Config: cfg, Tasks: group, Node: node})
+	p.Evacuation = evacuation.New(evacuation.Deps{Config: cfg, Node: node, Supervisors: p.Supervisors})
+	dispatcher := New(p)
+	give := func(d *Dispatcher, o Order) error {
 		body, err := json.Marshal(o)
 		if err != nil {
 			t.Fatal(err)
@@ -74,14 +74,14 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	for _, kind := range kinds {
 		o := Order{Kind: kind, Guest: "g", Operator: "ada", ProcessFault: &ipc.ProcessFault{Kind: ipc.ProcessKilled}, DiskFault: &ipc.DiskFault{}, Drill: &drill.Request{}}
 		// Nobody runs the guest, so that an order to its process fails.
-		if err := give(desk, o); err != nil && strings.Contains(err.Error(), "unknown request") {
+		if err := give(dispatcher, o); err != nil && strings.Contains(err.Error(), "unknown request") {
 			t.Errorf("%s is not known: %v", kind, err)
 		}
-		if slices.Contains(o.roles(), auth.Operator) != slices.Contains(forOperators, kind) || !errors.Is(give(desk, Order{Kind: kind, Guest: "h"}), errdefs.ErrNoGuest) {
+		if slices.Contains(o.roles(), auth.Operator) != slices.Contains(forOperators, kind) || !errors.Is(give(dispatcher, Order{Kind: kind, Guest: "h"}), errdefs.ErrNoGuest) {
 			t.Errorf("%s is for the wrong roles, or for a guest that does not exist", kind)
 		}
 	}
-	if err := give(desk, Order{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
+	if err := give(dispatcher, Order{Kind: "sing", Guest: "g"}); !errors.Is(err, errdefs.ErrRefused) {
 		t.Errorf("an order that does not exist: %v", err)
 	}
 	// The guest has moved here, and this host learns of it later than who gives the order.
@@ -89,13 +89,13 @@ func TestOrdersOfAnotherMember(t *testing.T) {
 	moved, soon := Order{Kind: ipc.OrderReset, Guest: "g", Term: guest.Term + 1}, 10*time.Millisecond
 	brief, cancelBrief := context.WithTimeout(t.Context(), soon)
 	defer cancelBrief()
-	if err := desk.ready(brief, moved); !errors.Is(err, errdefs.ErrUnreachable) {
+	if err := dispatcher.ready(brief, moved); !errors.Is(err, errdefs.ErrUnreachable) {
 		t.Errorf("an order that comes before what it rests on: %v", err)
 	}
 	if v, err := node.Commit(t.Context(), raftstate.Command{Kind: raftstate.GoSolo, Guest: "g", Term: guest.Term, By: guest.Primary}); err != nil || v.Assignment.Term != moved.Term {
 		t.Fatalf("%+v %v", v, err)
 	}
-	if err := desk.ready(t.Context(), moved); err != nil {
+	if err := dispatcher.ready(t.Context(), moved); err != nil {
 		t.Errorf("and after it: %v", err)
 	}
 	p.Role = pki.RoleWitness

@@ -28,17 +28,17 @@ import (
 // members that knew are unreachable.
 
 const (
-	hearsayFile  = "heard.json"
-	hearsayEvery = time.Minute // minimum interval between writes of the file
-	recallTime   = 500 * time.Millisecond
-	asideSuffix  = ".reverted"
+	peerCommitsFile     = "heard.json"
+	peerCommitsInterval = time.Minute // minimum interval between writes of the file
+	recallTime          = 500 * time.Millisecond
+	asideSuffix         = ".reverted"
 )
 
 // ErrReverted means that this member's log has lost entries that it once acknowledged.
 var ErrReverted = errors.New("this member's log was rolled back")
 
-// hearsay holds the highest commit index that each other voter has reported, by Raft ID.
-type hearsay struct {
+// peerCommits holds the highest commit index that each other voter has reported, by Raft ID.
+type peerCommits struct {
 	path string
 
 	saving  sync.Mutex // held instead of mu while the file is written, so that a hung disk can't block RPC responses
@@ -48,8 +48,8 @@ type hearsay struct {
 	saved   time.Time
 }
 
-func openHearsay(dir string) (*hearsay, error) {
-	h := &hearsay{path: filepath.Join(dir, hearsayFile), commit: map[string]uint64{}}
+func openPeerCommits(dir string) (*peerCommits, error) {
+	h := &peerCommits{path: filepath.Join(dir, peerCommitsFile), commit: map[string]uint64{}}
 	b, err := os.ReadFile(h.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return h, nil
@@ -63,7 +63,7 @@ func openHearsay(dir string) (*hearsay, error) {
 	return h, nil
 }
 
-func (h *hearsay) note(id string, commit uint64) {
+func (h *peerCommits) note(id string, commit uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if id != "" && commit > h.commit[id] {
@@ -71,18 +71,18 @@ func (h *hearsay) note(id string, commit uint64) {
 	}
 }
 
-func (h *hearsay) of(id string) uint64 {
+func (h *peerCommits) of(id string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.commit[id]
 }
 
 // save writes the file, at most once per hearsayEvery, and drops the IDs that are no longer in servers.
-func (h *hearsay) save(servers []raft.Server, now time.Time) error {
+func (h *peerCommits) save(servers []raft.Server, now time.Time) error {
 	h.saving.Lock()
 	defer h.saving.Unlock()
 	h.mu.Lock()
-	if !h.changed || len(servers) == 0 || now.Sub(h.saved) < hearsayEvery {
+	if !h.changed || len(servers) == 0 || now.Sub(h.saved) < peerCommitsInterval {
 		h.mu.Unlock()
 		return nil
 	}
@@ -105,7 +105,7 @@ func (h *hearsay) save(servers []raft.Server, now time.Time) error {
 
 // keep immediately persists this member's own commit index, as remembered by a peer. The next start then detects the
 // rollback even if that peer does not respond.
-func (h *hearsay) keep(id string, commit uint64) error {
+func (h *peerCommits) keep(id string, commit uint64) error {
 	h.note(id, commit)
 	h.saving.Lock()
 	defer h.saving.Unlock()
@@ -115,7 +115,7 @@ func (h *hearsay) keep(id string, commit uint64) error {
 	return h.write(all)
 }
 
-func (h *hearsay) write(commit map[string]uint64) error {
+func (h *peerCommits) write(commit map[string]uint64) error {
 	b, err := json.Marshal(commit)
 	if err == nil {
 		err = durable.WriteFile(h.path, append(b, '\n'), 0o600)
@@ -150,7 +150,7 @@ func (n *Node) reverted(f files) (error, error) {
 	if last == 0 {
 		return nil, nil
 	}
-	heard, err := openHearsay(n.o.Dir)
+	heard, err := openPeerCommits(n.o.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -168,8 +168,8 @@ func (n *Node) reverted(f files) (error, error) {
 	return n.recall(f.id, last, conf.Servers)
 }
 
-// putAside renames the directory of a rolled-back log, and returns the new path.
-func putAside(dir string) (to string, err error) {
+// moveAside renames the directory of a rolled-back log, and returns the new path.
+func moveAside(dir string) (to string, err error) {
 	to, err = durable.Unused(func(n int) string { return fmt.Sprintf("%s%s-%d", dir, asideSuffix, n) })
 	if err != nil {
 		return "", err

@@ -11,7 +11,7 @@ import (
 )
 
 // A member reads what was posted, and of two who change the same the second is refused.
-func TestBoard(t *testing.T) {
+func TestDocuments(t *testing.T) {
 	n, ctx := consensustest.Alone(t, "a"), t.Context()
 	none := n.Document("note", "n")
 	if none.Version != 0 || len(n.Documents("note")) != 0 {

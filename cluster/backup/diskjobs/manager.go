@@ -137,40 +137,40 @@ func (o Order) Detail() map[string]any {
 	return detail
 }
 
-// Parts are what a Desk gets from its daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Cluster    string   // its ID
-	Logger     *zap.Logger
-	Tasks      *taskgroup.Group
-	Node       *consensus.Node
-	Keyring    *keyring.Keyring
-	Keepers    *supervisor.Host
-	Agents     *guestagent.Agents
-	Storage    *diskusage.Watch
-	Catalog    *catalog.Catalog
-	Peers      *peers.Client
-	Records    *eventqueue.Recorder
-	Log        *operations.Log
-	Signatures *operations.Signatures
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role // the daemon's own
+	Cluster     string   // its ID
+	Logger      *zap.Logger
+	Tasks       *taskgroup.Group
+	Node        *consensus.Node
+	Keyring     *keyring.Keyring
+	Supervisors *supervisor.Host
+	Agents      *guestagent.Agents
+	Storage     *diskusage.Watch
+	Catalog     *catalog.Catalog
+	Peers       *peers.Client
+	Records     *eventqueue.Recorder
+	Log         *operations.Log
+	Signatures  *operations.Signatures
 }
 
-// Desk takes orders for all hosts, and carries out those for this one.
-type Desk struct {
-	p     Parts
-	shelf *snapshotstore.Shelf
+// Manager takes orders for all hosts, and carries out those for this one.
+type Manager struct {
+	p     Deps
+	store *snapshotstore.Store
 
 	mu      sync.Mutex
 	jobs    map[string]*job   // the last one of each guest
 	subjobs map[string]subjob // likewise
 }
 
-// New makes a Desk, which takes up what an earlier daemon has left. That comes before any guest's process is started.
-func New(p Parts) *Desk {
-	d := &Desk{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
+// New makes a Manager, which takes up what an earlier daemon has left. That comes before any guest's process is started.
+func New(p Deps) *Manager {
+	d := &Manager{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
 	var err error
-	if d.shelf, err = snapshotstore.Open(p.Config.Name, p.Config.StateDir); err != nil {
+	if d.store, err = snapshotstore.Open(p.Config.Name, p.Config.StateDir); err != nil {
 		d.fault("snapshots can't be read, and are not listed", err)
 	}
 	p.Catalog.AddSource(d.locations)
@@ -183,7 +183,7 @@ func New(p Parts) *Desk {
 var jobCall = operations.Call[Order]{Name: Call, Roles: func(Order) []auth.Role { return []auth.Role{auth.Administrator} }}
 
 // Give brings an order to a host. It returns when a job has begun. Of Look, the answer is what was found.
-func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err error) {
+func (d *Manager) Give(ctx context.Context, host string, o Order) (f Found, err error) {
 	if host == d.p.Config.Name {
 		return d.obey(ctx, o)
 	}
@@ -199,7 +199,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) (f Found, err err
 }
 
 // Answer carries out an order that another member passes on.
-func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+func (d *Manager) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	o, g, err := jobCall.Receive(d.p.Signatures, from, body)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, err
 	return d.obey(ctx, o)
 }
 
-func (d *Desk) obey(ctx context.Context, o Order) (Found, error) {
+func (d *Manager) obey(ctx context.Context, o Order) (Found, error) {
 	if d.p.Role != pki.RoleHost {
 		return Found{}, errdefs.ErrNoGuests
 	}

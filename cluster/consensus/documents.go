@@ -38,7 +38,7 @@ func (n *Node) Post(ctx context.Context, old docstore.Document, body any, by str
 func (n *Node) Document(kind, name string) docstore.Document {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	d, ok := n.fsm.board.Get(kind, name)
+	d, ok := n.fsm.documents.Get(kind, name)
 	if !ok {
 		d = docstore.Document{Kind: kind, Name: name}
 	}
@@ -50,7 +50,7 @@ func (n *Node) Document(kind, name string) docstore.Document {
 func (n *Node) Documents(kind string) []docstore.Document {
 	n.fsm.mu.RLock()
 	defer n.fsm.mu.RUnlock()
-	all := n.fsm.board.List(kind)
+	all := n.fsm.documents.List(kind)
 	for i := range all {
 		all[i].Seen = n.fsm.applied
 	}

@@ -47,12 +47,12 @@ type Progress struct {
 	Error   string    // of the last attempt
 }
 
-// courier brings this member's events to one collector.
-type courier struct {
-	desk *Desk
-	name string
+// forwarder brings this member's events to one collector.
+type forwarder struct {
+	notifier *Notifier
+	name     string
 
-	// These belong to the goroutine that runs the desk.
+	// These belong to the goroutine that runs the notifier.
 	version uint64
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when no round is under way
@@ -64,7 +64,7 @@ type courier struct {
 }
 
 // step begins a round, unless one is under way. That of a collector that was changed is ended.
-func (c *courier) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
+func (c *forwarder) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
 	if c.done != nil {
 		if c.version != e.version {
 			c.cancel()
@@ -97,20 +97,20 @@ func (c *courier) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
 	})
 }
 
-func (c *courier) change(f func(*Progress)) {
+func (c *forwarder) change(f func(*Progress)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.progress)
 }
 
-func (c *courier) now() Progress {
+func (c *forwarder) now() Progress {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.progress
 }
 
 // round sends all events that the log has now.
-func (c *courier) round(ctx context.Context, r alert.Receiver) error {
+func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 	if c.at.For == "" {
 		c.load()
 	}
@@ -131,7 +131,7 @@ func (c *courier) round(ctx context.Context, r alert.Receiver) error {
 		if next.Through, next.Hash = through, ""; len(events) > 0 {
 			c.waits(head-events[0].Seq+1, events[0].Time)
 			var arrived int
-			if arrived, err = c.desk.SendEvents(ctx, r, events); arrived == 0 {
+			if arrived, err = c.notifier.SendEvents(ctx, r, events); arrived == 0 {
 				return err
 			}
 			if last := events[arrived-1]; err != nil || last.Seq == through {
@@ -150,7 +150,7 @@ func (c *courier) round(ctx context.Context, r alert.Receiver) error {
 }
 
 // waits notes how many events wait, and when the oldest of them was written. None has waited before the collector was there, whatever the clock said then.
-func (c *courier) waits(n uint64, oldest time.Time) {
+func (c *forwarder) waits(n uint64, oldest time.Time) {
 	if oldest.Before(c.at.Began) {
 		oldest = c.at.Began
 	}
@@ -166,36 +166,36 @@ func (c *courier) waits(n uint64, oldest time.Time) {
 
 // head is the number of the newest event. A log that does not have the line any more that was sent last is another one, as after a restore of this
 // machine, and is sent from its beginning.
-func (c *courier) head(ctx context.Context) (uint64, error) {
-	head, hash, err := c.desk.Events.Head(ctx)
+func (c *forwarder) head(ctx context.Context) (uint64, error) {
+	head, hash, err := c.notifier.Events.Head(ctx)
 	if err != nil {
 		return 0, err
 	}
 	if head > c.at.Through && c.at.Hash != "" {
 		hash = ""
-		for e, err := range c.desk.Events.Events(ctx, audit.Query{After: c.at.Through, Before: c.at.Through + 2}) {
+		for e, err := range c.notifier.Events.Events(ctx, audit.Query{After: c.at.Through, Before: c.at.Through + 2}) {
 			if err == nil {
 				hash = e.Prev
 			}
 		}
 	}
 	if head < c.at.Through || hash != "" && c.at.Hash != "" && hash != c.at.Hash {
-		c.desk.Log.Warn("the event log was replaced, and is sent to a collector from its beginning", zap.String("receiver", c.name))
+		c.notifier.Log.Warn("the event log was replaced, and is sent to a collector from its beginning", zap.String("receiver", c.name))
 		c.move(place{For: c.at.For, Began: time.Now()})
 	}
 	return head, nil
 }
 
 // read reads the next events, and says up to which number it has looked. Lines that were changed are left out: they have an alarm of their own.
-func (c *courier) read(ctx context.Context, r *alert.Receiver, head uint64) (events []eventformat.Event, through uint64, err error) {
-	for line, err := range c.desk.Events.Lines(ctx, audit.Query{Filter: audit.Filter{Since: r.Since}, After: c.at.Through, Before: head + 1}) {
+func (c *forwarder) read(ctx context.Context, r *alert.Receiver, head uint64) (events []eventformat.Event, through uint64, err error) {
+	for line, err := range c.notifier.Events.Lines(ctx, audit.Query{Filter: audit.Filter{Since: r.Since}, After: c.at.Through, Before: head + 1}) {
 		if errors.As(err, new(*audit.Broken)) {
 			continue
 		}
 		if err != nil {
 			return nil, 0, err
 		}
-		e := eventformat.Event{Line: bytes.Clone(bytes.TrimSuffix(line, []byte("\n"))), Cluster: c.desk.Cluster}
+		e := eventformat.Event{Line: bytes.Clone(bytes.TrimSuffix(line, []byte("\n"))), Cluster: c.notifier.Cluster}
 		if json.Unmarshal(line, &e.Event) != nil {
 			continue
 		}
@@ -206,10 +206,10 @@ func (c *courier) read(ctx context.Context, r *alert.Receiver, head uint64) (eve
 	return events, head, nil
 }
 
-func (c *courier) path() string { return filepath.Join(c.desk.Dir, c.name+".json") }
+func (c *forwarder) path() string { return filepath.Join(c.notifier.Dir, c.name+".json") }
 
 // load reads the place. Where that fails, everything is sent again: twice is better than never.
-func (c *courier) load() {
+func (c *forwarder) load() {
 	b, err := os.ReadFile(c.path())
 	if err != nil || json.Unmarshal(b, &c.at) != nil {
 		c.at = place{}
@@ -217,16 +217,16 @@ func (c *courier) load() {
 }
 
 // move goes on to a place. If it can't be kept, events come twice after the daemon's next start.
-func (c *courier) move(to place) {
+func (c *forwarder) move(to place) {
 	c.at = to
 	b, err := json.Marshal(to)
 	if err == nil {
-		err = durable.MkdirAll(c.desk.Dir, 0o700)
+		err = durable.MkdirAll(c.notifier.Dir, 0o700)
 	}
 	if err == nil {
 		err = durable.WriteFile(c.path(), b, 0o600)
 	}
 	if err != nil {
-		c.desk.Log.Warn("save a collector's position", zap.String("receiver", c.name), zap.Error(err))
+		c.notifier.Log.Warn("save a collector's position", zap.String("receiver", c.name), zap.Error(err))
 	}
 }

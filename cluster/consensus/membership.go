@@ -58,8 +58,8 @@ func (m Member) check() error {
 	return nil
 }
 
-// roster is the membership table. It is a pure state machine, guarded by the fsm's lock.
-type roster struct {
+// membership is the membership table. It is a pure state machine, guarded by the fsm's lock.
+type membership struct {
 	Members map[string]Member `json:"members"` // by name
 	// Removed lists the Raft IDs that must no longer be in the Raft configuration.
 	Removed []string `json:"removed,omitempty"`
@@ -92,10 +92,10 @@ const (
 	replacedMax = 4
 )
 
-func newRoster() roster { return roster{Members: map[string]Member{}} }
+func newMembership() membership { return membership{Members: map[string]Member{}} }
 
 // enter registers a member, or updates its record.
-func (r *roster) enter(m Member) string {
+func (r *membership) enter(m Member) string {
 	if err := m.check(); err != nil {
 		return err.Error()
 	}
@@ -132,12 +132,12 @@ func (r *roster) enter(m Member) string {
 }
 
 // replace keeps a renewed certificate valid alongside its successor.
-func (r *roster) replace(name, serial string) {
+func (r *membership) replace(name, serial string) {
 	r.Replaced = r.keep(r.Replaced, certificate{name, serial})
 }
 
 // issue records a certificate before the member receives it.
-func (r *roster) issue(c certificate) string {
+func (r *membership) issue(c certificate) string {
 	m, ok := r.Members[c.Name]
 	switch {
 	case !ok:
@@ -152,7 +152,7 @@ func (r *roster) issue(c certificate) string {
 }
 
 // keep appends c to list. If the member then has more than replacedMax certificates there, its oldest is revoked.
-func (r *roster) keep(list []certificate, c certificate) []certificate {
+func (r *membership) keep(list []certificate, c certificate) []certificate {
 	list = append(list, c)
 	n := 0
 	for _, o := range list {
@@ -169,7 +169,7 @@ func (r *roster) keep(list []certificate, c certificate) []certificate {
 }
 
 // revoke revokes all of a member's certificates.
-func (r *roster) revoke(m Member) {
+func (r *membership) revoke(m Member) {
 	r.Revoked = append(r.Revoked, m.Serial)
 	dead := func(o certificate) bool {
 		if o.Name == m.Name {
@@ -182,7 +182,7 @@ func (r *roster) revoke(m Member) {
 }
 
 // leave permanently removes a member.
-func (r *roster) leave(name string) string {
+func (r *membership) leave(name string) string {
 	m, ok := r.Members[name]
 	if !ok {
 		return fmt.Sprintf("there is no member %q", name)
@@ -194,7 +194,7 @@ func (r *roster) leave(name string) string {
 }
 
 // giveUp removes a member during a recovery. It may return with its own log, and must then be told what happened.
-func (r *roster) giveUp(name string) {
+func (r *membership) giveUp(name string) {
 	before := len(r.Revoked)
 	if r.leave(name) != "" {
 		return
@@ -205,21 +205,21 @@ func (r *roster) giveUp(name string) {
 	r.Revoked = r.Revoked[:before]
 }
 
-// takesOut returns an error that wraps ErrOutcast if raftID was removed and has not registered again. It returns nil
+// takesOut returns an error that wraps ErrRemoved if raftID was removed and has not registered again. It returns nil
 // otherwise, including for an unknown ID.
 func (f *fsm) takesOut(raftID string) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	name, _, _ := splitRaftID(raftID)
-	if !slices.Contains(f.roster.Removed, raftID) || f.roster.Members[name].RaftID == raftID {
+	if !slices.Contains(f.membership.Removed, raftID) || f.membership.Members[name].RaftID == raftID {
 		return nil
 	}
-	return fmt.Errorf("%w: its own log says that %s was removed from the cluster", ErrOutcast, name)
+	return fmt.Errorf("%w: its own log says that %s was removed from the cluster", ErrRemoved, name)
 }
 
-func (r *roster) isRevoked(serial string) bool { return slices.Contains(r.Revoked, serial) }
+func (r *membership) isRevoked(serial string) bool { return slices.Contains(r.Revoked, serial) }
 
-func (r *roster) gaveUp(serial string) bool {
+func (r *membership) gaveUp(serial string) bool {
 	return slices.ContainsFunc(r.GivenUp, func(c certificate) bool { return c.Serial == serial })
 }
 
@@ -230,7 +230,7 @@ func bounded(list []string, s string) []string {
 	return append(list, s)
 }
 
-func (r *roster) list() []Member {
+func (r *membership) list() []Member {
 	all := make([]Member, 0, len(r.Members))
 	for _, m := range r.Members {
 		all = append(all, m)

@@ -21,16 +21,16 @@ import (
 	"github.com/pollux-ha/pollux/dataplane/confine"
 )
 
-// A scribe (ipc.StartScribe) holds the host's event log for one process, takes events over a socket that only the two
+// An event writer (ipc.StartScribe) holds the host's event log for one process, takes events over a socket that only the two
 // have, and writes them in this guest's name. It ends with its process, after the last event.
 
 const (
-	scribeSocket = 3
-	scribeLine   = 2 * audit.MaxLine // bytes of a request
+	eventWriterSocket = 3
+	eventWriterLine   = 2 * audit.MaxLine // bytes of a request
 )
 
 // What a process may write of. The rest is others' to say.
-var scribeKinds = []audit.Kind{
+var allowedKinds = []audit.Kind{
 	audit.GuestStart, audit.GuestStop, audit.GuestReset, audit.GuestKept, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.Protect, audit.GoSolo, audit.RoleChange,
 	audit.Takeover, audit.Switchover, audit.Surrender, audit.Fault, audit.Heal, audit.DiskMark, audit.Operator,
 	audit.GuestSuspend, audit.GuestDevice, audit.GuestCrash,
@@ -38,20 +38,20 @@ var scribeKinds = []audit.Kind{
 }
 
 type (
-	scribeOrder struct {
+	eventWriterRequest struct {
 		ID    uint64      `json:"id"`
 		Event audit.Event `json:"event"`
 	}
-	// scribeWord answers the order of that number; 0: the log is open, or can't be opened.
-	scribeWord struct {
+	// eventWriterResponse answers the order of that number; 0: the log is open, or can't be opened.
+	eventWriterResponse struct {
 		ID        uint64 `json:"id"`
 		Error     string `json:"error,omitempty"`
 		Uncertain bool   `json:"uncertain,omitempty"`
 	}
 )
 
-// Scribe is a process that writes a guest's events, which it hears from the process that has started it.
-type Scribe struct {
+// RunEventWriter is a process that writes a guest's events, which it hears from the process that has started it.
+type RunEventWriter struct {
 	Log         string // the event log
 	Host, Guest string
 	Root        string // an empty directory to mount on
@@ -59,17 +59,17 @@ type Scribe struct {
 }
 
 // Run ends when the process that has started it has: what that has to say of its end still gets written.
-func (s Scribe) Run() error {
+func (s RunEventWriter) Run() error {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
-	socket := os.NewFile(scribeSocket, "events")
+	socket := os.NewFile(eventWriterSocket, "events")
 	if socket == nil {
 		return errors.New("this command is started by a data-plane process")
 	}
-	return serveEvents(socket, s.Log, s.Host, s.Guest, func() error { return shutScribeIn(s.Log, s.Root, s.Strict) })
+	return serveEvents(socket, s.Log, s.Host, s.Guest, func() error { return confineEventWriter(s.Log, s.Root, s.Strict) })
 }
 
-// shutScribeIn confines a scribe: it hears a process that may be the guest's. It stays root, whose the log is.
-func shutScribeIn(path, root string, strict bool) error {
+// confineEventWriter confines an event writer: it hears a process that may be the guest's. It stays root, whose the log is.
+func confineEventWriter(path, root string, strict bool) error {
 	_, err := confine.Apply(confine.Options{
 		Root: root, Without: "it has no mounts of its own", WithoutUser: "the event log is root's", Kill: strict,
 		Dirs: []confine.Dir{{Path: filepath.Dir(path), Writable: true}},
@@ -77,7 +77,7 @@ func shutScribeIn(path, root string, strict bool) error {
 	return err
 }
 
-// serveEvents is a scribe's life.
+// serveEvents is an event writer's life.
 func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() error) error {
 	say := json.NewEncoder(socket)
 	log, err := audit.Open(path, host)
@@ -86,21 +86,21 @@ func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() e
 		err = shutIn()
 	}
 	if err != nil {
-		return errors.Join(err, say.Encode(scribeWord{Error: err.Error()}))
+		return errors.Join(err, say.Encode(eventWriterResponse{Error: err.Error()}))
 	}
-	if err := say.Encode(scribeWord{}); err != nil {
+	if err := say.Encode(eventWriterResponse{}); err != nil {
 		return fmt.Errorf("answer the data-plane process: %w", err)
 	}
 	in := bufio.NewScanner(socket)
-	in.Buffer(make([]byte, 0, 4096), scribeLine)
+	in.Buffer(make([]byte, 0, 4096), eventWriterLine)
 	for in.Scan() {
-		var o scribeOrder
+		var o eventWriterRequest
 		d := json.NewDecoder(bytes.NewReader(in.Bytes()))
 		d.UseNumber() // an epoch's number stays what it is
 		if err := d.Decode(&o); err != nil {
 			return fmt.Errorf("invalid request: %w", err)
 		}
-		w := scribeWord{ID: o.ID}
+		w := eventWriterResponse{ID: o.ID}
 		if err := write(log, o.Event, guest); err != nil {
 			w.Error, w.Uncertain = err.Error(), errors.Is(err, audit.ErrUncertain)
 		}
@@ -112,7 +112,7 @@ func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() e
 
 // write appends what the process says, in this guest's name whatever it says.
 func write(log *audit.Log, e audit.Event, guest string) error {
-	if !slices.Contains(scribeKinds, e.Kind) {
+	if !slices.Contains(allowedKinds, e.Kind) {
 		return fmt.Errorf("an event of the kind %q is not a data-plane process's to write", e.Kind)
 	}
 	e.Guest, e.Actor, e.Time = guest, actor, time.Time{}
@@ -121,17 +121,17 @@ func write(log *audit.Log, e audit.Event, guest string) error {
 	return log.Record(ctx, e)
 }
 
-// errScribe says that the scribe is gone.
-var errScribe = errors.New("the process that writes the event log is gone, and its daemon has sent no other")
+// errEventWriter says that the event writer is gone.
+var errEventWriter = errors.New("the process that writes the event log is gone, and its daemon has sent no other")
 
-type scribeConn interface {
+type eventWriterConn interface {
 	io.ReadWriteCloser
 	SetWriteDeadline(time.Time) error
 }
 
-// scribe is the process's end.
-type scribe struct {
-	socket  scribeConn
+// eventWriter is the process's end.
+type eventWriter struct {
+	socket  eventWriterConn
 	sending sync.Mutex
 
 	mu      sync.Mutex
@@ -140,9 +140,9 @@ type scribe struct {
 	gone    error
 }
 
-// startScribe starts one and returns when the log is open.
-func startScribe(cfg ipc.ProcessConfig) (*scribe, error) {
-	cmd, socket, err := ipc.StartScribe([]string{"/proc/self/exe"}, cfg, os.Stderr)
+// startEventWriter starts one and returns when the log is open.
+func startEventWriter(cfg ipc.ProcessConfig) (*eventWriter, error) {
+	cmd, socket, err := ipc.StartEventWriter([]string{"/proc/self/exe"}, cfg, os.Stderr)
 	if err != nil {
 		return nil, err
 	}
@@ -154,14 +154,14 @@ func startScribe(cfg ipc.ProcessConfig) (*scribe, error) {
 	return converse(socket)
 }
 
-// converse begins the conversation with a scribe.
-func converse(socket scribeConn) (*scribe, error) {
-	s := &scribe{socket: socket, waiting: map[uint64]chan error{}}
+// converse begins the conversation with an event writer.
+func converse(socket eventWriterConn) (*eventWriter, error) {
+	s := &eventWriter{socket: socket, waiting: map[uint64]chan error{}}
 	words := json.NewDecoder(bufio.NewReader(socket))
-	var w scribeWord
+	var w eventWriterResponse
 	if err := words.Decode(&w); err != nil {
 		socket.Close()
-		return nil, fmt.Errorf("%w: %w", errScribe, err)
+		return nil, fmt.Errorf("%w: %w", errEventWriter, err)
 	}
 	if w.Error != "" {
 		socket.Close()
@@ -171,11 +171,11 @@ func converse(socket scribeConn) (*scribe, error) {
 	return s, nil
 }
 
-func (s *scribe) listen(words *json.Decoder) {
+func (s *eventWriter) listen(words *json.Decoder) {
 	for {
-		var w scribeWord
+		var w eventWriterResponse
 		if err := words.Decode(&w); err != nil {
-			s.end(errScribe)
+			s.end(errEventWriter)
 			return
 		}
 		s.mu.Lock()
@@ -188,7 +188,7 @@ func (s *scribe) listen(words *json.Decoder) {
 	}
 }
 
-func (w scribeWord) err() error {
+func (w eventWriterResponse) err() error {
 	switch {
 	case w.Error == "":
 		return nil
@@ -199,7 +199,7 @@ func (w scribeWord) err() error {
 }
 
 // end gives everybody who waits the reason why there will be no answer.
-func (s *scribe) end(why error) {
+func (s *eventWriter) end(why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.gone == nil {
@@ -212,7 +212,7 @@ func (s *scribe) end(why error) {
 }
 
 // Append returns nil only after the event is durable, as audit.Log's does.
-func (s *scribe) Append(ctx context.Context, e audit.Event) error {
+func (s *eventWriter) Append(ctx context.Context, e audit.Event) error {
 	answer := make(chan error, 1)
 	id, err := s.send(ctx, e, answer)
 	if err != nil {
@@ -229,8 +229,8 @@ func (s *scribe) Append(ctx context.Context, e audit.Event) error {
 	}
 }
 
-func (s *scribe) send(ctx context.Context, e audit.Event, answer chan error) (id uint64, err error) {
-	// Not with mu held: the scribe may be waiting for its answers to be taken, before it reads on.
+func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error) (id uint64, err error) {
+	// Not with mu held: the event writer may be waiting for its answers to be taken, before it reads on.
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	s.mu.Lock()
@@ -249,14 +249,14 @@ func (s *scribe) send(ctx context.Context, e audit.Event, answer chan error) (id
 			s.mu.Unlock()
 		}
 	}()
-	b, err := json.Marshal(scribeOrder{ID: id, Event: e})
+	b, err := json.Marshal(eventWriterRequest{ID: id, Event: e})
 	if err != nil {
 		return 0, fmt.Errorf("encode the event: %w", err)
 	}
 	if len(b) > audit.MaxLine {
 		return 0, fmt.Errorf("the event takes %d bytes, a line holds at most %d: shorten its detail", len(b), audit.MaxLine)
 	}
-	// A scribe whose disk hangs reads no more after a while, and nobody may wait longer than he wants to.
+	// An event writer whose disk hangs reads no more after a while, and nobody may wait longer than he wants to.
 	deadline, _ := ctx.Deadline()
 	n, err := 0, s.socket.SetWriteDeadline(deadline)
 	if err == nil {
@@ -266,58 +266,58 @@ func (s *scribe) send(ctx context.Context, e audit.Event, answer chan error) (id
 	case err == nil:
 		return id, nil
 	case n > 0: // half an event: what follows would make no sense
-		s.end(errScribe)
-		return 0, fmt.Errorf("%w: %w", audit.ErrUncertain, errScribe)
+		s.end(errEventWriter)
+		return 0, fmt.Errorf("%w: %w", audit.ErrUncertain, errEventWriter)
 	case !errors.Is(err, os.ErrDeadlineExceeded):
-		s.end(errScribe)
-		return 0, errScribe
+		s.end(errEventWriter)
+		return 0, errEventWriter
 	}
 	return 0, fmt.Errorf("send the event to be written: %w", err)
 }
 
 // Close ends the conversation; what was appended is durable already.
-func (s *scribe) Close() error {
+func (s *eventWriter) Close() error {
 	s.end(audit.ErrClosed)
 	return s.socket.Close()
 }
 
-func (s *scribe) isGone() bool {
+func (s *eventWriter) isGone() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.gone != nil
 }
 
-// scribes are the event log of a process that is shut in: its scribe, and after that one's death the next.
-type scribes struct {
+// eventWriters are the event log of a process that is shut in: its event writer, and after that one's death the next.
+type eventWriters struct {
 	mu      sync.Mutex
-	now     *scribe
+	now     *eventWriter
 	next    chan struct{} // closed once another has taken its place
 	closing chan struct{} // closed when nobody waits for another any more
 }
 
-func newScribes(first *scribe) *scribes {
-	return &scribes{now: first, next: make(chan struct{}), closing: make(chan struct{})}
+func newEventWriters(first *eventWriter) *eventWriters {
+	return &eventWriters{now: first, next: make(chan struct{}), closing: make(chan struct{})}
 }
 
-func (s *scribes) current() (*scribe, <-chan struct{}) {
+func (s *eventWriters) current() (*eventWriter, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.now, s.next
 }
 
-// Append is the scribe's. It waits for no other: the daemon's messages, which bring one, may be waiting for the caller.
-func (s *scribes) Append(ctx context.Context, e audit.Event) error {
+// Append is the event writer's. It waits for no other: the daemon's messages, which bring one, may be waiting for the caller.
+func (s *eventWriters) Append(ctx context.Context, e audit.Event) error {
 	now, _ := s.current()
 	return now.Append(ctx, e)
 }
 
-func (s *scribes) gone() bool {
+func (s *eventWriters) gone() bool {
 	now, _ := s.current()
 	return now.isGone()
 }
 
-// another waits until a scribe has taken the place of the one that is gone; false: none will, or none has within the limit.
-func (s *scribes) another(limit <-chan time.Time) bool {
+// another waits until an event writer has taken the place of the one that is gone; false: none will, or none has within the limit.
+func (s *eventWriters) another(limit <-chan time.Time) bool {
 	for {
 		now, next := s.current()
 		if !now.isGone() {
@@ -333,8 +333,8 @@ func (s *scribes) another(limit <-chan time.Time) bool {
 	}
 }
 
-// replace goes on with the scribe at the other end of socket, where there is need of one.
-func (s *scribes) replace(socket scribeConn) error {
+// replace goes on with the event writer at the other end of socket, where there is need of one.
+func (s *eventWriters) replace(socket eventWriterConn) error {
 	next, err := converse(socket)
 	if err != nil {
 		return err
@@ -356,10 +356,10 @@ func (s *scribes) replace(socket scribeConn) error {
 	return old.Close() // one that only hangs must not write the half of an event later
 }
 
-// hurry ends the wait for another scribe.
-func (s *scribes) hurry() { close(s.closing) }
+// hurry ends the wait for another event writer.
+func (s *eventWriters) hurry() { close(s.closing) }
 
-func (s *scribes) Close() error {
+func (s *eventWriters) Close() error {
 	now, _ := s.current()
 	return now.Close()
 }

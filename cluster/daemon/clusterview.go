@@ -18,22 +18,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Picture is what this member knows of the cluster now. hosts are what the members say.
-func (d *Daemon) Picture(hosts map[string]peers.HostInfo) *clusterview.Picture {
+// ClusterView is what this member knows of the cluster now. hosts are what the members say.
+func (d *Daemon) ClusterView(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
 	p := d.present(hosts)
 	p.Forecast = d.placer.Forecast(p)
 	return p
 }
 
 // present is a picture without its forecast.
-func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.Picture {
+func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
 	st := d.node.Status()
-	p := &clusterview.Picture{
+	p := &clusterview.ClusterView{
 		Self: d.name, Now: time.Now(), Hosts: hosts, Leader: st.Leader, Term: st.Term, Index: st.Applied,
 		KeptOut: d.node.Out(), Certificate: d.certificates.Own(), Users: d.users.List(), Coverage: d.availability.Compared(),
 	}
 	p.Level, p.Behind = d.node.Level()
-	p.Members = d.pictureMembers(st.Voters)
+	p.Members = d.viewMembers(st.Voters)
 	_, registered := d.node.Member(d.name) // a moment after its first start; nobody can order anything for this host before
 	p.Decide(registered && d.node.Current())
 	if !p.Quorum.Healthy {
@@ -52,14 +52,14 @@ func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.Picture {
 	p.Sites = d.guests.Sites.Status(p.Now)
 	p.DamagedPoints, p.LostPoints, p.UnreadablePoints = d.guests.Catalog.Faults()
 	p.Holds, p.RetentionNotices = d.guests.Catalog.Holds(), d.guests.Catalog.Notices()
-	p.Guests = d.PictureGuests(hosts)
+	p.Guests = d.ViewGuests(hosts)
 	for i := range p.Guests {
 		p.Guests[i].Unfit = d.unfit(&p.Guests[i].Assignment)
 	}
 	return p
 }
 
-func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []clusterview.Member) {
+func (d *Daemon) viewMembers(voters []consensus.Voter) (all []clusterview.Member) {
 	seen := map[string]gossip.State{d.name: gossip.Alive}
 	for _, m := range d.gossip.Members() {
 		seen[m.Name] = m.State
@@ -84,8 +84,8 @@ func (d *Daemon) pictureMembers(voters []consensus.Voter) (all []clusterview.Mem
 	return all
 }
 
-// PictureGuests are all guests of a picture, but for the hosts that can't run them.
-func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []clusterview.Guest {
+// ViewGuests are all guests of a picture, but for the hosts that can't run them.
+func (d *Daemon) ViewGuests(hosts map[string]peers.HostInfo) []clusterview.Guest {
 	guests := slices.Collect(d.node.EachGuest()) // a picture is shared, and nobody changes it
 	all := make([]clusterview.Guest, 0, len(guests))
 	judge, told := d.reports.Judge(), clusterview.Sort(hosts)
@@ -106,8 +106,8 @@ func (d *Daemon) PictureGuests(hosts map[string]peers.HostInfo) []clusterview.Gu
 	return all
 }
 
-// PictureGuest is one guest of a picture. It need not exist yet, or any more.
-func (d *Daemon) PictureGuest(a raftstate.Assignment, hosts map[string]peers.HostInfo) clusterview.Guest {
+// ViewGuest is one guest of a picture. It need not exist yet, or any more.
+func (d *Daemon) ViewGuest(a raftstate.Assignment, hosts map[string]peers.HostInfo) clusterview.Guest {
 	told := clusterview.Sort(hosts)
 	g := told.Guest(a, d.reports.Health(a))
 	if _, exists := d.node.Guest(a.Guest); !exists {

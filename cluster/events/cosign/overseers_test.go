@@ -11,7 +11,7 @@ import (
 // In a large cluster some members keep all logs. The others copy nothing, have their own cosigned all the same, and can make an archive of all.
 func TestSomeKeepAllLogs(t *testing.T) {
 	c := newCluster(t)
-	c.keepers = []string{"a", "w"}
+	c.overseers = []string{"a", "w"}
 	c.refuses = func(from, to, what string) bool {
 		if what == HeadsCall && from == "y" && to == "x" {
 			t.Error("y asks x, and neither keeps the other's logs")
@@ -21,16 +21,16 @@ func TestSomeKeepAllLogs(t *testing.T) {
 	a, w, x, y := c.add("a").start(), c.add("w").start(), c.add("x").start(), c.add("y").start()
 	x.order("jane")
 	y.order("otto")
-	for _, keeper := range []*machine{a, w} {
+	for _, overseer := range []*machine{a, w} {
 		for _, m := range []*machine{x, y} {
-			c.eventually(m.name+" has the cosignature of "+keeper.name, func() bool {
+			c.eventually(m.name+" has the cosignature of "+overseer.name, func() bool {
 				return slices.ContainsFunc(m.Status().Logs, func(l LogStatus) bool {
 					return l.Head.Log.Kind == seal.Events && l.Cosigned == l.Head.Size && l.Head.Size > 0 &&
-						slices.ContainsFunc(l.Cosigners, func(o seal.Cosigner) bool { return o.Key == keeper.key.Key })
+						slices.ContainsFunc(l.Cosigners, func(o seal.Cosigner) bool { return o.Key == overseer.key.Key })
 				})
 			})
 		}
-		c.eventually(keeper.name+" keeps all logs", func() bool { return len(keeper.Copied()) == 3 })
+		c.eventually(overseer.name+" keeps all logs", func() bool { return len(overseer.Copied()) == 3 })
 	}
 	if len(x.Caveats()) != 1 {
 		t.Errorf("a member without copies does not say so: %q", x.Caveats())

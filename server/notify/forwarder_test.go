@@ -23,7 +23,7 @@ type post struct {
 	*hall
 	t    *testing.T
 	dir  string
-	a    *Desk
+	a    *Notifier
 	stop func()
 
 	mu    sync.Mutex
@@ -53,7 +53,7 @@ func (p *post) add(r alert.Receiver) {
 
 // start starts the member's daemon.
 func (p *post) start() {
-	d := p.desk("a")
+	d := p.notifier("a")
 	d.Events, d.Dir, d.Patience = audit.OpenHistory(p.log()), filepath.Join(p.dir, "collectors"), 5*time.Minute
 	d.SendEvents = func(_ context.Context, _ alert.Receiver, events []eventformat.Event) (int, error) {
 		p.mu.Lock()
@@ -111,7 +111,7 @@ func (p *post) gets(after time.Duration, from, to uint64) {
 // alarmed checks whether the member itself, and another one, have the alarm.
 func (p *post) alarmed(want bool) {
 	p.t.Helper()
-	for _, d := range []*Desk{p.a, p.desk("w")} {
+	for _, d := range []*Notifier{p.a, p.notifier("w")} {
 		all := d.Alarms()
 		if len(all) > 0 != want || want && (all[0].Code != alarms.CollectorLags || !strings.Contains(all[0].Text, "is missing events of a,") || !strings.Contains(all[0].Detail, "refused")) {
 			p.t.Fatalf("the alarms of %s: %+v", d.Member, all)

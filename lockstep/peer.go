@@ -14,11 +14,11 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// twin is the other side: the host that holds the guest's copy, or is to hold it. It keeps a stream to that host, fills the copy, and sends it
+// peer is the other side: the host that holds the guest's copy, or is to hold it. It keeps a stream to that host, fills the copy, and sends it
 // the epochs that the Engine has captured. It tells the core what the replica says, and the core says when a stream is to end.
 //
 // The Engine's mutex guards its fields, and is held in methods that don't take it.
-type twin struct {
+type peer struct {
 	e      *Engine
 	cfg    *Config
 	nextID func() uint64 // for streams
@@ -26,7 +26,7 @@ type twin struct {
 	calls   *dialer.Caller // calls the peer, and watches the links to it
 	callNow chan struct{}  // capacity 1: it may be time to call the peer
 	calling bool           // the peer is being called over a better link than the stream's
-	contact time.Duration  // since when the twin of a switchover is waited for; 0: it has been heard
+	contact time.Duration  // since when the peer of a switchover is waited for; 0: it has been heard
 	reach   reach          // why there is no stream
 	slow    slowness       // whether the replica keeps up
 	health  pairHealth     // of both hosts and the links
@@ -51,17 +51,17 @@ type twin struct {
 
 // image is what a replica's process holds, as far as resuming goes.
 type image struct {
-	party raftstate.Party // nobody: nothing to resume
-	whole raftstate.Epoch // first epoch with which it was complete
-	last  raftstate.Epoch // newest acknowledged
-	sum   checkpoint.Digest
+	processID raftstate.ProcessID // nobody: nothing to resume
+	whole     raftstate.Epoch     // first epoch with which it was complete
+	last      raftstate.Epoch     // newest acknowledged
+	sum       checkpoint.Digest
 }
 
 // goesOn reports whether a stream to a process can go on after the epoch that it says it holds: it is the very epoch that was captured here, and not
 // older than the first whole one.
-func (i *image) goesOn(party raftstate.Party, last raftstate.Epoch, sum checkpoint.Digest, f *flight) bool {
+func (i *image) goesOn(processID raftstate.ProcessID, last raftstate.Epoch, sum checkpoint.Digest, f *flight) bool {
 	switch {
-	case i.party != party || last < i.whole:
+	case i.processID != processID || last < i.whole:
 		return false
 	case last == i.last:
 		return sum == i.sum
@@ -70,8 +70,8 @@ func (i *image) goesOn(party raftstate.Party, last raftstate.Epoch, sum checkpoi
 	return ep != nil && ep.digest == sum && sum != checkpoint.Digest{}
 }
 
-func newTwin(e *Engine) twin {
-	return twin{
+func newPeer(e *Engine) peer {
+	return peer{
 		e: e, cfg: &e.cfg, nextID: randomID, callNow: make(chan struct{}, 1), bases: bases{answer: make(chan checkpoint.BaseID, 1)},
 		calls: dialer.New(e.ctx, dialer.Config{
 			Self: e.cfg.Self, Dial: e.cfg.Dial, Ready: e.cfg.Ready, Heartbeat: e.cfg.Heartbeat, Silence: e.cfg.Silence, Now: e.cfg.Now, Lock: &e.mu,
@@ -79,8 +79,8 @@ func newTwin(e *Engine) twin {
 	}
 }
 
-// begin begins this process's time as the primary. holds is what the twin has of the guest.
-func (t *twin) begin(a raftstate.Assignment, holds image, now time.Duration) {
+// begin begins this process's time as the primary. holds is what the peer has of the guest.
+func (t *peer) begin(a raftstate.Assignment, holds image, now time.Duration) {
 	t.logging = true // a former replica may have begun to: a lone primary stops it
 	t.slow.bear(a.Spec)
 	t.image = holds
@@ -91,18 +91,18 @@ func (t *twin) begin(a raftstate.Assignment, holds image, now time.Duration) {
 }
 
 // setPeer says where the would-be replica listens, and reports whether that is news.
-func (t *twin) setPeer(p ipc.Peer) bool {
+func (t *peer) setPeer(p ipc.Peer) bool {
 	if !t.calls.SetPeer(p) {
 		return false
 	}
-	t.slow.meet(p.Party.Host)
-	t.reach.meet(p.Party)
+	t.slow.meet(p.ProcessID.Host)
+	t.reach.meet(p.ProcessID)
 	entitled := t.e.core.Entitled()
-	if t.stream == nil && t.image.party != p.Party && entitled != t.image.party {
+	if t.stream == nil && t.image.processID != p.ProcessID && entitled != t.image.processID {
 		t.forgetImage()
 	}
 	// A stream to somebody else is of use only while that one may be entitled.
-	if s := t.stream; s != nil && s.party != p.Party && entitled != s.party {
+	if s := t.stream; s != nil && s.processID != p.ProcessID && entitled != s.processID {
 		s.fail(errors.New("the replica has changed"))
 	}
 	t.tryCall()
@@ -110,7 +110,7 @@ func (t *twin) setPeer(p ipc.Peer) bool {
 }
 
 // tryCall says that it may be time to call the peer.
-func (t *twin) tryCall() {
+func (t *peer) tryCall() {
 	select {
 	case t.callNow <- struct{}{}:
 	default:
@@ -118,7 +118,7 @@ func (t *twin) tryCall() {
 }
 
 // live is the stream that epochs travel on; nil: there is none.
-func (t *twin) live() *stream {
+func (t *peer) live() *stream {
 	if t.stream != nil && t.stream.up {
 		return t.stream
 	}
@@ -126,14 +126,14 @@ func (t *twin) live() *stream {
 }
 
 // closeStream ends a stream that the core does not want any more.
-func (t *twin) closeStream(id uint64, why string) {
+func (t *peer) closeStream(id uint64, why string) {
 	if s := t.stream; s != nil && s.id == id {
 		s.fail(errors.New(why))
 	}
 }
 
 // leave ends all streams at once.
-func (t *twin) leave() {
+func (t *peer) leave() {
 	if t.stream != nil {
 		t.stream.close()
 	}
@@ -141,7 +141,7 @@ func (t *twin) leave() {
 }
 
 // part tells the replica why this process is not the primary any more. The mutex is not held.
-func (t *twin) part(a primaryfsm.End) {
+func (t *peer) part(a primaryfsm.End) {
 	t.e.mu.Lock()
 	s := t.stream
 	t.e.mu.Unlock()
@@ -158,21 +158,21 @@ func (t *twin) part(a primaryfsm.End) {
 
 // stoodStill says that this process did not run until now. What the replica said meanwhile has not been read yet, so it was not the replica that was
 // silent.
-func (t *twin) stoodStill(now time.Duration) {
+func (t *peer) stoodStill(now time.Duration) {
 	if s := t.stream; s != nil {
 		s.lastHeard, s.lastAck = now, now
 	}
 }
 
 // captured takes an epoch. whole: with it the replica has been sent a whole image for the first time.
-func (t *twin) captured(s *stream, ep *epoch, whole bool) {
+func (t *peer) captured(s *stream, ep *epoch, whole bool) {
 	t.flight.add(ep)
 	if s.fill == nil {
 		return
 	}
 	s.fill.Poke()
 	if whole {
-		t.image = image{party: s.party, whole: ep.Number}
+		t.image = image{processID: s.processID, whole: ep.Number}
 		t.filled(s.fill)
 		s.fill.End()
 		s.fill = nil
@@ -180,7 +180,7 @@ func (t *twin) captured(s *stream, ep *epoch, whole bool) {
 }
 
 // wrote takes a disk write of the running epoch.
-func (t *twin) wrote(w *checkpoint.DiskWrite) {
+func (t *peer) wrote(w *checkpoint.DiskWrite) {
 	if t.stream != nil && t.stream.fill != nil {
 		t.e.mirror.copied += int(min(t.stream.fill.Mirrored(int(w.Disk), w.Offset, w.Len()), max(int64(len(w.Data)), zeroCost)))
 	}
@@ -190,7 +190,7 @@ func (t *twin) wrote(w *checkpoint.DiskWrite) {
 }
 
 // brings reports whether an epoch that the replica has yet to acknowledge may bring a page. Those that fill it bring pages in the background too.
-func (t *twin) brings(page uint32) bool {
+func (t *peer) brings(page uint32) bool {
 	for _, ep := range t.flight.epochs {
 		if ep.brings(page) || ep.Number <= t.image.whole {
 			return true
@@ -199,12 +199,12 @@ func (t *twin) brings(page uint32) bool {
 	return false
 }
 
-// contactSilences is how many times the silence limit the twin of a switchover may take to answer its
+// contactSilences is how many times the silence limit the peer of a switchover may take to answer its
 // new primary's first call.
 const contactSilences = 3
 
 // tick looks at everything that depends on time, once a pulse.
-func (t *twin) tick(now time.Duration) {
+func (t *peer) tick(now time.Duration) {
 	t.watchLinks(now)
 	t.checkHealth(now)
 	t.endRest(now)
@@ -243,7 +243,7 @@ func (t *twin) tick(now time.Duration) {
 var errNoAcks = errors.New("the replica is alive, but acknowledges nothing")
 
 // overdue returns why the replica counts as lost, or nil.
-func (t *twin) overdue(s *stream, now time.Duration) error {
+func (t *peer) overdue(s *stream, now time.Duration) error {
 	limit, ackLimit := t.cfg.Silence, t.cfg.AckLimit
 	if s.fill != nil {
 		limit *= ipc.SyncSilences // no output waits for it
@@ -262,7 +262,7 @@ func (t *twin) overdue(s *stream, now time.Duration) error {
 }
 
 // unacknowledged is how long the replica has owed an acknowledgement without giving any.
-func (t *twin) unacknowledged(now time.Duration) time.Duration {
+func (t *peer) unacknowledged(now time.Duration) time.Duration {
 	if len(t.flight.epochs) == 0 || t.stream == nil {
 		return 0
 	}
@@ -271,7 +271,7 @@ func (t *twin) unacknowledged(now time.Duration) time.Duration {
 
 // abandon gives up on an overdue replica. The connection stays open for a silence limit: a replica that still hears this host would take
 // its end for this process's, and race GoSolo with Promote.
-func (t *twin) abandon(s *stream, why error) {
+func (t *peer) abandon(s *stream, why error) {
 	s.leave()
 	s.fail(why)
 	t.e.wg.Go(func() {
@@ -282,14 +282,14 @@ func (t *twin) abandon(s *stream, why error) {
 }
 
 // lose tells the core of a stream that has failed, at once: the goroutine that reads from it follows.
-func (t *twin) lose(s *stream) {
+func (t *peer) lose(s *stream) {
 	s.up = false
 	t.health.link.Lost(t.cfg.Now())
 	t.e.step(primaryfsm.StreamDown{Stream: s.id, Why: s.why})
 }
 
 // status fills in what is known of the other side.
-func (t *twin) status(s *ipc.Status) {
+func (t *peer) status(s *ipc.Status) {
 	s.EpochDurable, s.Filled = t.durable, t.howFilled
 	t.progressStatus(s)
 	s.Links = t.calls.States(t.cfg.Now())

@@ -11,7 +11,7 @@ import (
 // aim is what a command that this host proposes is about. Each is proposed once at a time.
 type aim struct {
 	kind     raftstate.Kind
-	by       raftstate.Party // nobody: whoever starts the guest
+	by       raftstate.ProcessID // nobody: whoever starts the guest
 	term     raftstate.Term
 	unmarked bool
 }
@@ -55,12 +55,12 @@ func (h *host) decide(a *raftstate.Assignment) reconcile.Steps {
 		}
 	}
 	for _, p := range h.procs {
-		v.Processes = append(v.Processes, reconcile.Process{Party: p.party, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
+		v.Processes = append(v.Processes, reconcile.Process{ProcessID: p.processID, Ready: true, Cold: p.cold, Resumes: p.resumes, Loaded: p.loaded})
 	}
 	steps := reconcile.Decide(v)
 	if m.vain && a.Mode == raftstate.Protected && a.Primary.Host != h.name && a.IsGone(a.Replica) {
 		for _, p := range v.Processes {
-			steps.Abandon = append(steps.Abandon, p.Party)
+			steps.Abandon = append(steps.Abandon, p.ProcessID)
 		}
 	}
 	return steps
@@ -90,40 +90,40 @@ func (h *host) start(c raftstate.Command) {
 }
 
 // dismiss ends processes that are not wanted: by order first, by force after a while.
-func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.Party) {
+func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.ProcessID) {
 	for i := len(h.procs) - 1; i >= 0; i-- {
 		o := h.procs[i]
-		asked := slices.Contains(abandon, o.party)
-		acts := (o.role() == ipc.RolePrimary || o.role() == ipc.RoleLoser) && !a.Suspended.Writes(o.party)
-		if !asked && !slices.Contains(stray, o.party) && !(acts && !(a.Runs() && a.Primary == o.party)) {
-			delete(h.unwanted, o.party)
+		asked := slices.Contains(abandon, o.processID)
+		acts := (o.role() == ipc.RolePrimary || o.role() == ipc.RoleLoser) && !a.Suspended.Writes(o.processID)
+		if !asked && !slices.Contains(stray, o.processID) && !(acts && !(a.Runs() && a.Primary == o.processID)) {
+			delete(h.unwanted, o.processID)
 			continue
 		}
-		since, known := h.unwanted[o.party]
+		since, known := h.unwanted[o.processID]
 		switch {
 		case !known:
-			h.unwanted[o.party] = h.w.now
+			h.unwanted[o.processID] = h.w.now
 			if asked {
 				h.g.checks.abandoned(o)
 				o.after(h.w.small(), o.abandon)
 			}
 		case h.w.now-since > grace:
-			h.w.tracef("%s        kills %s, which is not wanted", h.name, short(o.party))
+			h.w.tracef("%s        kills %s, which is not wanted", h.name, short(o.processID))
 			o.die(false)
 		}
 	}
 }
 
-// meet tells a primary where its twin is.
+// meet tells a primary where its peer is.
 func (h *host) meet(p *process, a *raftstate.Assignment) {
 	var peer ipc.Peer
-	for _, t := range h.twins {
+	for _, t := range h.remoteProcesses {
 		switch {
-		case !slices.Contains(a.Spec.Hosts, t.party.Host):
-		case a.Mode == raftstate.Protected && t.party != a.Replica:
+		case !slices.Contains(a.Spec.Hosts, t.processID.Host):
+		case a.Mode == raftstate.Protected && t.processID != a.Replica:
 		case a.Mode == raftstate.Solo && t.role != ipc.RoleWaiting && t.role != ipc.RoleReplica:
-		case peer.Party.IsZero():
-			peer = ipc.Peer{Party: t.party, Address: t.party.Host}
+		case peer.ProcessID.IsZero():
+			peer = ipc.Peer{ProcessID: t.processID, Address: t.processID.Host}
 		}
 	}
 	if p.told.Same(peer) {

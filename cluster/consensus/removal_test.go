@@ -15,8 +15,8 @@ import (
 )
 
 // Each certificate that counts no more is told so, in a way that its owner can tell from a renewal of its own.
-func TestFates(t *testing.T) {
-	r := newRoster()
+func TestOutcomes(t *testing.T) {
+	r := newMembership()
 	enter := func(name, serial, nonce, replaces string) {
 		t.Helper()
 		m := Member{Name: name, Role: pki.RoleHost, RaftID: raftID(pki.RoleHost, name, nonce), Serial: serial, ClusterAddress: "1.1.1.1:1", GossipAddress: "1.1.1.1:2", Replaces: replaces}
@@ -38,7 +38,7 @@ func TestFates(t *testing.T) {
 		"member1": "", "renewed1": "", "renewed2": "", "fears2": "", "replaced2": "", "unknown1": "",
 		"fears1": rpc.CodeRevoked, "replaced1": rpc.CodeRevoked, "removed1": codeGivenUp, "burnt1": codeGivenUp,
 	} {
-		err := r.fate(pki.Peer{Name: strings.TrimRight(serial, "12"), Role: pki.RoleHost, Serial: serial})
+		err := r.checkCertificate(pki.Peer{Name: strings.TrimRight(serial, "12"), Role: pki.RoleHost, Serial: serial})
 		var told *rpc.RPCError
 		if !errors.As(err, &told) {
 			told = &rpc.RPCError{Serial: serial}
@@ -47,7 +47,7 @@ func TestFates(t *testing.T) {
 			t.Errorf("%s: %v, want %q", serial, err, want)
 		}
 		f := newFSM()
-		f.roster = r
+		f.membership = r
 		if slices.Contains(f.revokedSerials(), serial) != (want != "") {
 			t.Errorf("%s: the processes of guests hear %v", serial, f.revokedSerials())
 		}
@@ -76,7 +76,7 @@ func TestWhatAMemberIsTold(t *testing.T) {
 		{"its certificate is revoked", &rpc.RPCError{Code: rpc.CodeRevoked, Serial: a.Serial()}, true},
 		{"a certificate that it had before is revoked", &rpc.RPCError{Code: rpc.CodeRevoked, Serial: "1"}, false},
 	} {
-		if got := Told(a, "b@1.1.1.1:1", c.err); (got != nil) != c.out || got != nil && (!errors.Is(got, ErrOutcast) || !strings.Contains(got.Error(), "b reports")) {
+		if got := RemovalNotice(a, "b@1.1.1.1:1", c.err); (got != nil) != c.out || got != nil && (!errors.Is(got, ErrRemoved) || !strings.Contains(got.Error(), "b reports")) {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}
@@ -98,8 +98,8 @@ func TestWhatAMemberIsTold(t *testing.T) {
 	}()
 	at := rpc.At("b", stranger.Addr().String())
 	err = client.Call(t.Context(), at, "raft", nil, &Status{})
-	if err == nil || !strings.Contains(err.Error(), "bad certificate") || Told(a, at, err) != nil {
-		t.Errorf("a stranger's alert: %v, taken for %v", err, Told(a, at, err))
+	if err == nil || !strings.Contains(err.Error(), "bad certificate") || RemovalNotice(a, at, err) != nil {
+		t.Errorf("a stranger's alert: %v, taken for %v", err, RemovalNotice(a, at, err))
 	}
 }
 
@@ -117,8 +117,8 @@ func TestRevokedWhileCutOff(t *testing.T) {
 	hear := func() {
 		t.Helper()
 		select {
-		case err := <-b.outcast:
-			if !errors.Is(err, ErrOutcast) || !strings.Contains(err.Error(), "a reports that b was removed or revoked") {
+		case err := <-b.removal:
+			if !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "a reports that b was removed or revoked") {
 				t.Errorf("b hears: %v", err)
 			}
 		case <-time.After(limit):

@@ -10,7 +10,7 @@ import (
 func TestAMemberWithoutPagesIsForgotten(t *testing.T) {
 	n := consensustest.Alone(t, "a")
 	for _, address := range []string{"", "10.0.0.1:7702", "10.0.0.2:7702", ""} {
-		if known, err := announce(t.Context(), Door{Name: "a", Address: address}, n); !known || err != nil {
+		if known, err := announce(t.Context(), Endpoint{Name: "a", Address: address}, n); !known || err != nil {
 			t.Fatalf("%q: %v, %v", address, known, err)
 		}
 		all := doors(n)

@@ -18,43 +18,43 @@ import (
 // votersEvery is how often it is looked who votes. Of guests' changes Nudge tells.
 const votersEvery = 2 * time.Second
 
-// Twins know the processes of other hosts, as far as this host's primaries need them, and those that may become primaries.
-type Twins struct {
-	reports *Reports
-	keepers *supervisor.Host // of this host's guests
-	wake    chan struct{}
+// RemoteProcesses know the processes of other hosts, as far as this host's primaries need them, and those that may become primaries.
+type RemoteProcesses struct {
+	reports     *Reports
+	supervisors *supervisor.Host // of this host's guests
+	wake        chan struct{}
 
 	mu     sync.Mutex
 	hosts  map[string]HostInfo // the last answers, about the guests that they share with this host
 	silent map[string]bool     // hosts that have not answered the last question
 }
 
-// NewTwins makes Twins. They tell the keepers when there is news.
-func NewTwins(r *Reports, keepers *supervisor.Host) *Twins {
-	return &Twins{reports: r, keepers: keepers, wake: make(chan struct{}, 1), hosts: map[string]HostInfo{}, silent: map[string]bool{}}
+// NewRemoteProcesses makes RemoteProcesses. They tell the supervisors when there is news.
+func NewRemoteProcesses(r *Reports, supervisors *supervisor.Host) *RemoteProcesses {
+	return &RemoteProcesses{reports: r, supervisors: supervisors, wake: make(chan struct{}, 1), hosts: map[string]HostInfo{}, silent: map[string]bool{}}
 }
 
 // Nudge has the hosts asked at once, because a guest's assignment has changed.
-func (t *Twins) Nudge() {
+func (t *RemoteProcesses) Nudge() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Twin is where the would-be or the named replica of a guest listens; zero: nowhere. barred says which hosts may not have one now.
-func (t *Twins) Twin(a raftstate.Assignment, barred func(host string) bool) ipc.Peer {
+// RemotePeer is where the would-be or the named replica of a guest listens; zero: nowhere. barred says which hosts may not have one now.
+func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, barred func(host string) bool) ipc.Peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := twin(a, t.hosts, func(host string) bool { return t.silent[host] || t.reports.Unable(a, host) != "" }, barred)
 	if p.Address != "" {
-		p.Silent = t.silent[p.Party.Host]
+		p.Silent = t.silent[p.ProcessID.Host]
 		p.Shared = sharesLinks(t.reports.client.node.GuestsOf(t.reports.Name), a.Guest, t.reports.Name)
 	}
 	return p
 }
 
-// twin chooses among the processes that could be the replica. One that is being filled goes on. A host that has fallen silent or is not reached comes
+// peer chooses among the processes that could be the replica. One that is being filled goes on. A host that has fallen silent or is not reached comes
 // last: what it said of its processes may be long past. Among equals the order of the guest's hosts decides.
 func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(host string) bool) (best ipc.Peer) {
 	const (
@@ -73,7 +73,7 @@ func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(h
 			switch {
 			case o.Guest != a.Guest || o.Address == "":
 				continue
-			case a.Mode == raftstate.Protected && o.Party != a.Replica:
+			case a.Mode == raftstate.Protected && o.ProcessID != a.Replica:
 				continue
 			case a.Mode == raftstate.Solo && o.Status != nil && (o.Status.Role != ipc.RoleWaiting && o.Status.Role != ipc.RoleReplica || o.Status.NoRoom != ""):
 				continue
@@ -83,7 +83,7 @@ func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(h
 				is = filled
 			}
 			if is > rank {
-				rank, best = is, ipc.Peer{Party: o.Party, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
+				rank, best = is, ipc.Peer{ProcessID: o.ProcessID, Address: o.Address, Also: o.Also, Runs: o.Runs, Crowded: o.Crowded, Health: o.Health, Patches: o.Patches, Bulk: o.Bulk, Queries: o.Queries, Mirrors: o.Mirrors}
 			}
 		}
 	}
@@ -104,7 +104,7 @@ func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) boo
 }
 
 // LeadOut names, for each network of guests, another host on which a cable is or was on its bridge.
-func (t *Twins) LeadOut() map[string]string {
+func (t *RemoteProcesses) LeadOut() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := map[string]string{}
@@ -119,7 +119,7 @@ func (t *Twins) LeadOut() map[string]string {
 }
 
 // Run follows the members in which this host has an interest, until ctx ends.
-func (t *Twins) Run(ctx context.Context) {
+func (t *RemoteProcesses) Run(ctx context.Context) {
 	type following struct {
 		interest
 		end context.CancelFunc
@@ -154,7 +154,7 @@ func (t *Twins) Run(ctx context.Context) {
 
 // told takes news of a host, unless that is followed for other things by now. If it does not answer, the last that was known stands: a dial tells
 // whether it is so.
-func (t *Twins) told(lasts context.Context, host string, i interest, news *HostInfo) {
+func (t *RemoteProcesses) told(lasts context.Context, host string, i interest, news *HostInfo) {
 	t.mu.Lock()
 	if lasts.Err() == nil && len(i.guests) > 0 {
 		if t.silent[host] = news == nil; news != nil {
@@ -162,11 +162,11 @@ func (t *Twins) told(lasts context.Context, host string, i interest, news *HostI
 		}
 	}
 	t.mu.Unlock()
-	t.keepers.NudgeBusy(i.guests)
+	t.supervisors.NudgeBusy(i.guests)
 }
 
 // forgetOthers forgets the processes of hosts that share no guest with this one any more. Where their cables were still counts.
-func (t *Twins) forgetOthers(wanted map[string]interest) {
+func (t *RemoteProcesses) forgetOthers(wanted map[string]interest) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for host, info := range t.hosts {

@@ -11,11 +11,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-func (d *Daemon) newNotary() *cosign.Notary {
-	p := cosign.Parts{
+func (d *Daemon) newCosigner() *cosign.Cosigner {
+	p := cosign.Deps{
 		Cluster: d.cluster.ID, Member: d.name, Dir: d.cfg.SealedDir(), KeyDir: d.cfg.PKIDir(), Log: d.log.Named("seal"), Pace: cosign.Usual,
-		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.ChronicleDir(), Months: observer.MonthsKept,
-		Ask: d.peers.Ask, Keepers: d.node.Overseers,
+		EventLog: d.cfg.EventLog(), Events: d.audit, History: d.events, Reports: d.cfg.AvailabilityDir(), Months: observer.MonthsKept,
+		Ask: d.peers.Ask, Overseers: d.node.Overseers,
 		Others: func() []cosign.Other { return sealers(d.name, d.node.Members(), d.gossip.State) },
 	}
 	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // else there is none: the configuration was checked
@@ -37,5 +37,5 @@ func sealers(self string, members []consensus.Member, state func(name string) go
 	return all
 }
 
-// Notary holds the sealed logs of all members.
-func (d *Daemon) Notary() *cosign.Notary { return d.notary }
+// Cosigner holds the sealed logs of all members.
+func (d *Daemon) Cosigner() *cosign.Cosigner { return d.cosigner }

@@ -14,27 +14,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The keeper is a machine's first process. It starts what it is told to, buries every process of
+// The init process is a machine's first process. It starts what it is told to, buries every process of
 // the machine that dies (a data plane outlives its daemon and falls to it), and ends when the
 // session does. The conversation is JSON values over its standard input and output.
 
-type keeperOrder struct {
+type initRequest struct {
 	ID   int      `json:"id"`
 	Argv []string `json:"argv"`
 	Log  string   `json:"log"` // gets standard output and standard error
 }
 
-type keeperWord struct {
+type initResponse struct {
 	ID     int    `json:"id"`
 	PID    int    `json:"pid,omitempty"`    // it was started; the number is the machine's own
 	Failed string `json:"failed,omitempty"` // it could not be started
 	Ended  string `json:"ended,omitempty"`  // how it ended
 }
 
-// Keep is a keeper's life.
+// Keep is an init process's life.
 func Keep(in io.Reader, out io.Writer) error {
 	if os.Getpid() != 1 {
-		return errors.New("the keeper must be started by the lab, as the first process of its namespaces")
+		return errors.New("the init process must be started by the lab, as the first process of its namespaces")
 	}
 	if err := settle(); err != nil {
 		return err
@@ -46,7 +46,7 @@ func Keep(in io.Reader, out io.Writer) error {
 	children := make(map[int]int)
 	words := json.NewEncoder(out)
 	// A session that doesn't listen any more is about to end, and this process with it.
-	say := func(w keeperWord) { _ = words.Encode(w) }
+	say := func(w initResponse) { _ = words.Encode(w) }
 	go func() {
 		for range died {
 			for {
@@ -58,7 +58,7 @@ func Keep(in io.Reader, out io.Writer) error {
 				mu.Lock()
 				if id, ok := children[pid]; ok {
 					delete(children, pid)
-					say(keeperWord{ID: id, Ended: describeStatus(status)})
+					say(initResponse{ID: id, Ended: describeStatus(status)})
 				}
 				mu.Unlock()
 			}
@@ -67,7 +67,7 @@ func Keep(in io.Reader, out io.Writer) error {
 
 	orders := json.NewDecoder(bufio.NewReader(in))
 	for {
-		var o keeperOrder
+		var o initRequest
 		if err := orders.Decode(&o); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil // and the kernel kills the rest of the machine
@@ -77,16 +77,16 @@ func Keep(in io.Reader, out io.Writer) error {
 		mu.Lock() // so that no child is buried before it is known
 		pid, err := spawn(o)
 		if err != nil {
-			say(keeperWord{ID: o.ID, Failed: err.Error()})
+			say(initResponse{ID: o.ID, Failed: err.Error()})
 		} else {
 			children[pid] = o.ID
-			say(keeperWord{ID: o.ID, PID: pid})
+			say(initResponse{ID: o.ID, PID: pid})
 		}
 		mu.Unlock()
 	}
 }
 
-func spawn(o keeperOrder) (int, error) {
+func spawn(o initRequest) (int, error) {
 	log, err := os.OpenFile(o.Log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return 0, fmt.Errorf("open the log: %w", err)

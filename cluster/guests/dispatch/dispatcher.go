@@ -1,4 +1,4 @@
-// Package dispatch brings an operator's order about a guest to the host that has to carry it out, and has the guest's keeper carry it out there.
+// Package dispatch brings an operator's order about a guest to the host that has to carry it out, and has the guest's supervisor carry it out there.
 //
 // Invariants. An order that another member passes on is checked here again: who has signed it, what that user may do, and whether the event log
 // has to have it first. A host obeys an order only once its own log has come to where the order was given.
@@ -28,31 +28,31 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Parts are what a Desk gets from its daemon.
-type Parts struct {
-	Config     *config.Config
-	Role       pki.Role // the daemon's own
-	Node       *consensus.Node
-	Keepers    *supervisor.Host
-	Evacuation *evacuation.Evacuation
-	Backups    *backupjobs.Jobs
-	Drills     *drillrunner.Drills
-	Peers      *peers.Client
-	Log        *operations.Log
-	Signatures *operations.Signatures
-	Done       <-chan struct{} // closed when the daemon ends
+// Deps holds the dependencies that the daemon provides.
+type Deps struct {
+	Config      *config.Config
+	Role        pki.Role // the daemon's own
+	Node        *consensus.Node
+	Supervisors *supervisor.Host
+	Evacuation  *evacuation.Evacuation
+	Backups     *backupjobs.Jobs
+	Drills      *drillrunner.Drills
+	Peers       *peers.Client
+	Log         *operations.Log
+	Signatures  *operations.Signatures
+	Done        <-chan struct{} // closed when the daemon ends
 }
 
-// Desk takes orders for the guests of all hosts.
-type Desk struct{ p Parts }
+// Dispatcher takes orders for the guests of all hosts.
+type Dispatcher struct{ p Deps }
 
-// New makes a Desk.
-func New(p Parts) *Desk { return &Desk{p} }
+// New makes a Dispatcher.
+func New(p Deps) *Dispatcher { return &Dispatcher{p} }
 
 var orderCall = operations.Call[Order]{Name: "order", Roles: Order.roles}
 
 // Give brings an order to a host. It returns when the host has taken the order; some orders are done by then, others only begun.
-func (d *Desk) Give(ctx context.Context, host string, o Order) error {
+func (d *Dispatcher) Give(ctx context.Context, host string, o Order) error {
 	if host == d.p.Config.Name {
 		return d.obey(ctx, o)
 	}
@@ -63,7 +63,7 @@ func (d *Desk) Give(ctx context.Context, host string, o Order) error {
 }
 
 // Answer carries out an order that another member passes on.
-func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
+func (d *Dispatcher) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	o, g, err := orderCall.Receive(d.p.Signatures, from, body)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (d *Desk) Answer(ctx context.Context, from pki.Peer, body []byte) (any, err
 }
 
 // ready waits until this host can carry the order out.
-func (d *Desk) ready(ctx context.Context, o Order) error {
+func (d *Dispatcher) ready(ctx context.Context, o Order) error {
 	if d.p.Role != pki.RoleHost {
 		return errdefs.ErrNoGuests
 	}
@@ -100,11 +100,11 @@ func (d *Desk) ready(ctx context.Context, o Order) error {
 	return nil
 }
 
-func (d *Desk) obey(ctx context.Context, o Order) error {
+func (d *Dispatcher) obey(ctx context.Context, o Order) error {
 	if err := d.ready(ctx, o); err != nil {
 		return err
 	}
-	k := d.p.Keepers.Keeper(o.Guest)
+	k := d.p.Supervisors.Supervisor(o.Guest)
 	switch o.Kind {
 	case Start:
 		k.Start(reconcile.Order{Loss: o.Loss, Operator: o.Operator, Inconsistent: o.Inconsistent})
@@ -165,7 +165,7 @@ func (d *Desk) obey(ctx context.Context, o Order) error {
 }
 
 // dump starts a memory dump, and follows it as a task.
-func (d *Desk) dump(ctx context.Context, k *supervisor.Keeper, path string) error {
+func (d *Dispatcher) dump(ctx context.Context, k *supervisor.Supervisor, path string) error {
 	p, err := k.CopyHolder()
 	if err == nil {
 		err = k.TellPrimary(ctx, ipc.Order{Kind: ipc.OrderDump, Path: path})
@@ -181,7 +181,7 @@ func (d *Desk) dump(ctx context.Context, k *supervisor.Keeper, path string) erro
 			return false, errors.New(s.Dump.Error)
 		case s.Dump != nil && s.Dump.Done:
 			return true, nil
-		case k.Process(p.Party) == nil:
+		case k.Process(p.ProcessID) == nil:
 			return false, errors.New("the guest's process has exited")
 		}
 		return false, nil

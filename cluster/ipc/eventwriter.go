@@ -10,15 +10,15 @@ import (
 )
 
 // A confined process can't write to the host's event log: who holds that file can cut it off. A small process beside it,
-// the scribe, does it in the guest's name. The process starts the first one before it shuts itself in; after that scribe's
-// death (Status.ScribeGone) the daemon starts the next, and sends its socket along with an OrderScribe.
+// the event writer, does it in the guest's name. The process starts the first one before it shuts itself in; after that event writer's
+// death (Status.ScribeGone) the daemon starts the next, and sends its socket along with an OrderEventWriter.
 
-// ScribeCommand is the hidden command of a scribe; not "dataplane": the daemon looks for that.
-const ScribeCommand = "dataplane-events"
+// EventWriterCommand is the hidden command of an event writer; not "dataplane": the daemon looks for that.
+const EventWriterCommand = "dataplane-events"
 
-// StartScribe starts a scribe for the process that cfg describes, and returns the socket that leads to it. program is the
-// beginning of the command line. What the scribe says for people goes to words; nil: nowhere.
-func StartScribe(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd, *os.File, error) {
+// StartEventWriter starts an event writer for the process that cfg describes, and returns the socket that leads to it. program is the
+// beginning of the command line. What the event writer says for people goes to words; nil: nowhere.
+func StartEventWriter(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("create the event socket: %w", err)
@@ -26,7 +26,7 @@ func StartScribe(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd
 	ours, theirs := os.NewFile(uintptr(fds[0]), "events"), os.NewFile(uintptr(fds[1]), "events")
 	defer theirs.Close()
 	cmd := exec.Command(program[0], append(program[1:len(program):len(program)],
-		ScribeCommand, "--log", cfg.EventLog, "--host", cfg.Party.Host, "--guest", cfg.Guest)...)
+		EventWriterCommand, "--log", cfg.EventLog, "--host", cfg.ProcessID.Host, "--guest", cfg.Guest)...)
 	cmd.Args[0] = os.Args[0]
 	if root := cfg.Confine.Root; root != "" {
 		// Mounts of its own: the process is about to change the root of all that share its own.
