@@ -1,5 +1,5 @@
 // Package daemon is the control plane of one machine at work. It joins Raft and gossip, opens the parts that do the work, tells them what Raft has
-// applied, and closes them. DEVELOPING.md lists the parts. What an operator orders goes to the part that it is about.
+// applied, and closes them. cluster/README.md lists the parts. What an operator orders goes to the part that it is about.
 //
 // Invariants. A daemon decides nothing about who runs a guest: it proposes, and passes on to processes
 // what its own log has applied. It says that a process has ended only when the kernel says so. A guest

@@ -64,7 +64,7 @@ func TestClusterLayers(t *testing.T) {
 }
 
 func TestTheGuideListsEveryFolderOfTheCluster(t *testing.T) {
-	page, err := os.ReadFile("../../DEVELOPING.md")
+	page, err := os.ReadFile("../../cluster/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,6 +82,6 @@ func TestTheGuideListsEveryFolderOfTheCluster(t *testing.T) {
 	}
 	slices.Sort(listed)
 	if folders = slices.Compact(slices.Sorted(slices.Values(folders))); !slices.Equal(listed, folders) {
-		t.Errorf("DEVELOPING.md lists %v, and cluster has %v", listed, folders)
+		t.Errorf("cluster/README.md lists %v, and cluster has %v", listed, folders)
 	}
 }

@@ -21,13 +21,29 @@ func TestTheMapIsTheSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	if words := len(strings.Fields(string(b))); words > 3000 {
-		t.Errorf("ARCHITECTURE.md has %d words, and may have 3,000: move details to DEVELOPING.md", words)
+		t.Errorf("ARCHITECTURE.md has %d words, and may have 3,000: move details beside their code", words)
 	}
 	guide, err := os.ReadFile(filepath.Join(root, "DEVELOPING.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong, places, functions := lostPlaces(string(b)+string(guide), func(path string) (string, bool) {
+	tests, err := os.ReadFile(filepath.Join(root, "tests/README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(guide) > 12_000 {
+		t.Errorf("DEVELOPING.md has %d bytes, and may have 12,000: move details beside their code", len(guide))
+	}
+	pages := string(b) + string(guide)
+	for _, dir := range []string{"cluster", "dataplane", "lockstep", "replica", "server", "vmm"} {
+		notes, err := os.ReadFile(filepath.Join(root, dir, "README.md"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages += string(notes)
+	}
+	_, folders, _ := strings.Cut(string(tests), "\n## Folders\n")
+	wrong, places, functions := lostPlaces(pages+folders, func(path string) (string, bool) {
 		found, err := filepath.Glob(filepath.Join(root, path))
 		if err != nil || len(found) == 0 {
 			return "", false
@@ -36,7 +52,7 @@ func TestTheMapIsTheSource(t *testing.T) {
 		return string(text), true
 	})
 	for _, w := range wrong {
-		t.Errorf("ARCHITECTURE.md or DEVELOPING.md: %s", w)
+		t.Errorf("ARCHITECTURE.md, DEVELOPING.md or a README.md: %s", w)
 	}
 	if places < 100 || functions < 50 {
 		t.Errorf("only %d places and %d functions were found", places, functions)
