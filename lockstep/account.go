@@ -5,21 +5,21 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// Account is what a primary has let out, as of the moment from which it lets out nothing more. Set beside the epoch from which another host has gone
-// on, it shows whether anybody outside has seen something that the guest has forgotten.
+// Account records what output a primary had released when it stopped releasing for good. Compared with the epoch from
+// which another host continued, it shows whether a client saw output from state that the guest has lost.
 type Account struct {
 	Outcome     primaryfsm.Outcome
 	Why         string
-	PrimaryTerm raftstate.Term // in which this process became the primary
+	PrimaryTerm raftstate.Term // term in which this process became the primary
 
-	Captured raftstate.Epoch // newest
-	Acked    raftstate.Epoch // newest whose acknowledgement has arrived here
-	Released raftstate.Epoch // newest of which any output was let out; 0: none was
-	Agreed   raftstate.Epoch // newest of which any was let out because the replica's run had sent it too. Released does not count that
-	Dropped  int             // pieces of output that were held, and never left this host
+	Captured raftstate.Epoch // latest captured epoch
+	Acked    raftstate.Epoch // latest epoch whose acknowledgement arrived here
+	Released raftstate.Epoch // latest epoch with any released output; 0 if none
+	Agreed   raftstate.Epoch // latest epoch with output released by a lockstep match, which Released does not count
+	Dropped  int             // held output items that never left this host
 }
 
-// giveAccount has Config.Account told, once. e.mu is held.
+// giveAccount schedules the one call of Config.Account. The caller must hold e.mu.
 func (e *Engine) giveAccount(o primaryfsm.Outcome, why string) {
 	if !e.begun || e.accounted || e.cfg.Account == nil {
 		return

@@ -15,35 +15,36 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// aheadBytes is how much the replica's run may have said ahead of the guest.
+// aheadBytes limits how far the output of the replica's run may be ahead of the guest's.
 const aheadBytes = 8 << 20
 
-// agreement is lockstep at the primary: it has the replica run the guest, compares the two, and lets frames leave that both have sent. All that goes wrong
-// ends in a checkpoint. Of a guest that has checkpoints by order it keeps nothing.
+// agreement is the primary's side of lockstep mode. It has the replica run a second copy of the guest (the "run"),
+// compares the output of both, and releases the frames that both have sent. Every failure falls back to a checkpoint.
+// It keeps no state for a guest that is configured for checkpoints only.
 //
-// The Engine's mutex guards its fields, and is held in methods that don't take it.
+// e.mu guards its fields, and must be held when calling methods that don't take it.
 type agreement struct {
 	e        *Engine
 	wanted   raftstate.OutputMode
 	governor governor.Governor
-	state    governor.State // of the governor, as it was followed last
-	decided  time.Duration  // when it has decided last
+	state    governor.State // the governor's state as last applied by follow
+	decided  time.Duration  // time of the governor's last decision
 	answers  answers
 
-	// Of the running epoch.
-	stream  *stream // whose replica was asked to run from the epoch before; nil: none was
+	// State of the current epoch.
+	stream  *stream // stream whose replica was asked to run from the previous epoch; nil if none
 	common  raftstate.Epoch
-	over    bool // nothing more is compared
-	crossed bool // each side has sent something that the other has not, and guestIdle has not examined that
+	over    bool // the comparison has ended
+	crossed bool // each side has sent a frame that the other has not, and guestIdle has not checked yet
 	words   *netcompare.Agreement
-	matched int           // held frames that the run has said, in a trial
-	begun   time.Duration // when the replica has acknowledged the common state; 0: it has not yet
+	matched int           // held frames that the run has matched, during a trial
+	begun   time.Duration // when the replica acknowledged the common epoch; 0 if not yet
 
 	late  *time.Timer
 	armed bool
 }
 
-// assigned takes over what the guest's operator has said last.
+// assigned applies the guest's configured output mode.
 func (a *agreement) assigned(spec raftstate.Spec) {
 	if spec.Mode == a.wanted {
 		return
@@ -54,7 +55,7 @@ func (a *agreement) assigned(spec raftstate.Spec) {
 	a.allow(a.e.cfg.Now())
 }
 
-// whyNot says why the replica can't run; "": it can.
+// whyNot returns the reason why the replica can't run the guest, or "" if it can.
 func (a *agreement) whyNot() string {
 	s, peer := a.e.peer.live(), a.e.peer.calls.Peer()
 	switch {
@@ -74,7 +75,7 @@ func (a *agreement) whyNot() string {
 func (a *agreement) allow(now time.Duration) {
 	if a.wanted.Runs() {
 		why := a.whyNot()
-		if a.e.peer.calls.Peer().Crowded { // with a rest: it may be the run that has made it so
+		if a.e.peer.calls.Peer().Crowded { // back off, because the run itself may have caused the CPU shortage
 			a.governor.Failed(why, now)
 		}
 		a.governor.Allow(why, a.wanted == raftstate.AlwaysLockstep, now)
@@ -82,7 +83,7 @@ func (a *agreement) allow(now time.Duration) {
 	a.follow()
 }
 
-// tick is called once a pulse.
+// tick is called once per pulse.
 func (a *agreement) tick(now time.Duration) {
 	if !a.wanted.Runs() {
 		return
@@ -95,7 +96,7 @@ func (a *agreement) tick(now time.Duration) {
 	}
 }
 
-// follow does what the governor has decided. A run begins and ends with an epoch.
+// follow applies the governor's decision. A run starts and stops at an epoch boundary.
 func (a *agreement) follow() {
 	now := a.governor.State()
 	if now == a.state {
@@ -111,7 +112,7 @@ func (a *agreement) follow() {
 	})
 }
 
-// sealed takes an epoch that has been captured for a stream, and reports whether the replica is to run from it.
+// sealed records an epoch that was captured for s, and reports whether the replica should run from it.
 func (a *agreement) sealed(number raftstate.Epoch, s *stream, final bool) (run bool) {
 	a.stream = nil
 	if !a.wanted.Runs() {
@@ -129,10 +130,11 @@ func (a *agreement) sealed(number raftstate.Epoch, s *stream, final bool) (run b
 	return true
 }
 
-// compares reports that frames of the running epoch wait for the run.
+// compares reports whether frames of the current epoch wait for a match from the run.
 func (a *agreement) compares() bool { return a.stream != nil && a.stream.up && !a.over }
 
-// held takes a frame that the outbox has been given, and reports whether it waits for the run rather than for its epoch.
+// held records a frame that was put in the outbox, and reports whether it waits for the run rather than for its epoch's
+// acknowledgement.
 func (a *agreement) held(frame []byte, now time.Duration) bool {
 	if !a.wanted.Runs() {
 		return false
@@ -145,7 +147,7 @@ func (a *agreement) held(frame []byte, now time.Duration) bool {
 	return true
 }
 
-// acked takes the replica's acknowledgement of an epoch. If that is the common state, the run begins about now.
+// acked handles the acknowledgement of an epoch. If it is the common epoch, the run starts at about this time.
 func (a *agreement) acked(epoch raftstate.Epoch, now time.Duration) {
 	if a.compares() && epoch == a.common {
 		a.begun = now
@@ -153,7 +155,7 @@ func (a *agreement) acked(epoch raftstate.Epoch, now time.Duration) {
 	}
 }
 
-// released says that the output of epochs up to one has left.
+// released records that the output of all epochs through upTo was released.
 func (a *agreement) released(upTo raftstate.Epoch) {
 	if a.wanted.Runs() {
 		now := a.e.cfg.Now()
@@ -163,7 +165,7 @@ func (a *agreement) released(upTo raftstate.Epoch) {
 	}
 }
 
-// said takes what the run has sent.
+// said handles frames that the run has sent.
 func (a *agreement) said(s *stream, m *checkpoint.Said) {
 	if !a.compares() || s != a.stream {
 		return
@@ -176,11 +178,11 @@ func (a *agreement) said(s *stream, m *checkpoint.Said) {
 	a.match(a.e.cfg.Now())
 }
 
-// halted takes the end of a run.
+// halted handles the end of a run.
 func (a *agreement) halted(s *stream, m *checkpoint.Halted) {
 	if m.Failed {
 		a.governor.Failed("the replica can't run: "+textfmt.Short(m.Why, whyMax), a.e.cfg.Now())
-		a.e.epochs.End() // until then the replica may have nothing to take over with
+		a.e.epochs.End() // until the next checkpoint, the replica may have no state to take over from
 	}
 	if s == a.stream && m.Common == a.common {
 		a.end()
@@ -189,10 +191,10 @@ func (a *agreement) halted(s *stream, m *checkpoint.Halted) {
 	a.e.kick()
 }
 
-// whyMax bounds what is kept of a replica's reason, in bytes.
+// whyMax limits the stored length of a replica's failure reason, in bytes.
 const whyMax = 200
 
-// match lets those of the held frames leave that the run has said, in the order in which the guest has sent them.
+// match releases the held frames that the run has also sent, in the order in which the guest sent them.
 func (a *agreement) match(now time.Duration) {
 	if a.begun == 0 {
 		return
@@ -212,7 +214,7 @@ func (a *agreement) match(now time.Duration) {
 	case n > 0:
 		left := len(held) - n
 		a.e.step(primaryfsm.Agreed{Stream: a.stream.id, Common: a.common, Frames: n})
-		if len(a.e.out.Unsealed()) != left { // refused: they wait for their epoch, as all behind them do
+		if len(a.e.out.Unsealed()) != left { // rejected: these frames and all later ones wait for their epoch
 			a.end()
 			return
 		}
@@ -237,8 +239,8 @@ func (a *agreement) match(now time.Duration) {
 
 func (a *agreement) awaitsIdle() bool { return a.crossed && a.compares() }
 
-// guestIdle ends the comparison if the run has answered a client that the guest has not. The two have then granted a lock to different
-// clients, for example, and waiting for the run would stall all replies.
+// guestIdle ends the comparison if the run has answered a client that the guest has not. The two have then granted a
+// lock to different clients, for example, and waiting for the run would stall all replies.
 func (a *agreement) guestIdle() {
 	if !a.awaitsIdle() {
 		return
@@ -251,12 +253,13 @@ func (a *agreement) guestIdle() {
 	}
 }
 
-// due is when the run has had its time for the first frame that it has not said.
+// due returns the deadline for the run to match the first unmatched frame.
 func (a *agreement) due() time.Duration {
 	return max(a.answers.since(a.matched), a.begun) + a.governor.Patience()
 }
 
-// lateOver looks whether a frame has waited for too long. The timer is not moved for each frame: most are gone when it fires.
+// lateOver checks whether a frame has waited too long. The timer is not reset for each frame, because most frames have
+// left by the time it fires.
 func (a *agreement) lateOver() {
 	a.e.mu.Lock()
 	defer a.e.unlock()
@@ -275,7 +278,7 @@ func (a *agreement) lateOver() {
 	}
 }
 
-// end ends the comparison for the running epoch. What is held ends that epoch, as all output does without lockstep.
+// end stops comparing for the current epoch. Any held output then ends the epoch, as it does without lockstep.
 func (a *agreement) end() {
 	if a.stream == nil || a.over {
 		return
@@ -286,10 +289,10 @@ func (a *agreement) end() {
 	}
 }
 
-// forget says that nothing is held any more.
+// forget resets the comparison when no output is held any more.
 func (a *agreement) forget() { a.stream, a.answers = nil, answers{} }
 
-// status is nil of a guest that has checkpoints by order.
+// status returns nil for a guest whose mode does not allow lockstep.
 func (a *agreement) status() *ipc.Lockstep {
 	if !a.wanted.Runs() {
 		return nil

@@ -10,17 +10,16 @@ import (
 
 const (
 	announceEvery = 4           // pulses between the first rounds
-	announceClose = 10          // rounds close together; afterwards the pauses double
-	announceLeast = 18          // rounds, even if the loser is known to have stopped: a port may forward only after half a minute
-	announceRare  = time.Minute // up to this
+	announceClose = 10          // rounds at that interval; afterwards it doubles with each round
+	announceLeast = 18          // minimum rounds, even if the old primary has stopped: a port may take 30 s to forward
+	announceRare  = time.Minute // maximum interval
 )
 
-// announcementBytes is the least that an Ethernet frame has, and more than the request needs.
+// announcementBytes is the size of a minimal Ethernet frame with its header. The request itself is shorter.
 const announcementBytes = platform.FrameHeaderBytes + 60
 
-// announcement is a reverse ARP request from a network card: whatever it asks, each switch on its way
-// learns where the card is now. It needs no IP address, and no host answers it. It begins with the header
-// of a plain frame.
+// announcement returns a RARP request from mac, from which every switch on the path learns the NIC's new location. RARP
+// needs no IP address, and no host answers it. The frame starts with the header of a plain frame.
 func announcement(mac net.HardwareAddr) []byte {
 	be := binary.BigEndian
 	f := make([]byte, platform.FrameHeaderBytes, announcementBytes)
@@ -38,14 +37,15 @@ func announcement(mac net.HardwareAddr) []byte {
 	return append(f, make([]byte, announcementBytes-len(f))...)
 }
 
-// announcing is how the network hears of the guest's new place.
+// announcing schedules the announcements of the guest's new location.
 type announcing struct {
 	on   bool
-	sent int           // rounds
-	next time.Duration // when the next one is due, on the Engine's clock
+	sent int           // rounds sent
+	next time.Duration // when the next round is due, on the Engine's clock
 }
 
-// due says whether a round is to be sent now. replica: there is one, and so the loser has stopped.
+// due reports whether to send a round now. replica is true if a replica is connected, which implies that the old
+// primary has stopped.
 func (a *announcing) due(now, heartbeat time.Duration, replica bool) bool {
 	if replica && a.sent >= announceLeast {
 		a.on = false
@@ -62,9 +62,10 @@ func (a *announcing) due(now, heartbeat time.Duration, replica bool) bool {
 	return true
 }
 
-// Announce tells the network where the guest's cards are, again and again: the loser's host may go on saying otherwise until it has stopped. The pauses
-// get longer, for that may take days. It ends with StopAnnouncing, or when a replica has been reached: a loser becomes one only after it has stopped.
-// Where something has changed it is called again, and begins anew. Nothing is said while nothing may leave this host.
+// Announce repeatedly announces the guest's MAC addresses, because the old primary's host may keep sending from them
+// until it stops. That can take days, so the interval grows. Announcements end with StopAnnouncing, or once a replica
+// is connected: an old primary becomes a replica only after it has stopped. Call Announce again after a change to
+// restart the schedule. Nothing is sent while output is blocked.
 func (e *Engine) Announce() {
 	e.mu.Lock()
 	e.announcing = announcing{on: true}
@@ -79,8 +80,8 @@ func (e *Engine) StopAnnouncing() {
 	e.unlock()
 }
 
-// unchallenged reports that no replica can have taken over. Announcements wait for no epoch, and those of an isolated primary would draw
-// the guest's traffic away from its new host. e.mu is held.
+// unchallenged reports whether it is certain that no replica has taken over. Announcements wait for no epoch, and those
+// of an isolated primary would draw the guest's traffic away from its new host. The caller must hold e.mu.
 func (e *Engine) unchallenged() bool {
 	if s := e.peer.live(); s != nil && e.cfg.Now()-s.lastHeard <= min(announceEvery*e.cfg.Heartbeat, e.cfg.Silence) {
 		return true
@@ -99,7 +100,7 @@ func (e *Engine) announce() {
 	}
 	for nic, mac := range e.cfg.MACs() {
 		if len(mac) == 6 {
-			_ = e.cfg.Machine.Emit(nic, announcement(mac)) // lost like any frame; another follows
+			_ = e.cfg.Machine.Emit(nic, announcement(mac)) // may be lost like any frame; another round follows
 		}
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// answers measures what each of the guest's answers waits in the outbox, for the choice between checkpoints and lockstep. It is told what the outbox is
-// told.
+// answers measures how long each of the guest's replies waits in the outbox, for the choice between checkpoints and
+// lockstep. It must receive the same events as the outbox.
 type answers struct {
-	running []heldFrame // one for each frame of the running epoch that is held
+	running []heldFrame // one entry per held frame of the current epoch
 	sealed  []heldEpoch // ascending
 }
 
@@ -22,21 +22,21 @@ type heldFrame struct {
 type heldEpoch struct {
 	number  raftstate.Epoch
 	answers int
-	since   time.Duration // the sum of theirs
+	since   time.Duration // sum of the times at which the replies were held
 }
 
-// hold is called after the outbox was given a frame, with how many of the running epoch it holds now. It may have dropped that one, or have others from
-// before anybody measured.
+// hold is called after a frame was put in the outbox. frames is how many the outbox now holds for the current epoch: it
+// may have dropped the new frame, or hold others from before the measurement began.
 func (a *answers) hold(frames int, answers bool, now time.Duration) {
 	for len(a.running) < frames {
 		a.running = append(a.running, heldFrame{now, answers})
 	}
 }
 
-// since is when a held frame of the running epoch was sent.
+// since returns when the guest sent the given held frame of the current epoch.
 func (a *answers) since(frame int) time.Duration { return a.running[frame].since }
 
-// next is when the frame was sent that is held behind the first ones; 0: there is none.
+// next returns when the guest sent the held frame at index first, or 0 if there is none.
 func (a *answers) next(first int) time.Duration {
 	if first == len(a.running) {
 		return 0
@@ -44,7 +44,7 @@ func (a *answers) next(first int) time.Duration {
 	return a.since(first)
 }
 
-// among counts the answers among the held frames [from, to) of the running epoch.
+// among counts the replies among the held frames [from, to) of the current epoch.
 func (a *answers) among(from, to int) int { return sumOf(a.running[from:to]).answers }
 
 func sumOf(frames []heldFrame) (e heldEpoch) {
@@ -57,10 +57,10 @@ func sumOf(frames []heldFrame) (e heldEpoch) {
 }
 
 func (e heldEpoch) waited(now time.Duration) time.Duration {
-	return time.Duration(e.answers)*now - e.since // both may overflow, and by as much
+	return time.Duration(e.answers)*now - e.since // both terms may overflow, but the difference is still right
 }
 
-// agree ends the waits of the first frames of the running epoch, and returns those of the answers among them together.
+// agree removes the first frames of the current epoch, and returns the total wait of the replies among them.
 func (a *answers) agree(frames int, now time.Duration) time.Duration {
 	waited := sumOf(a.running[:frames]).waited(now)
 	a.running = slices.Delete(a.running, 0, frames)
@@ -75,7 +75,7 @@ func (a *answers) seal(number raftstate.Epoch) {
 	a.running = a.running[:0]
 }
 
-// release ends the waits of epochs up to one, and returns how many answers they had and what these have waited together.
+// release removes all epochs through upTo, and returns the number of their replies and the total wait of those.
 func (a *answers) release(upTo raftstate.Epoch, now time.Duration) (answers int, waited time.Duration) {
 	n := 0
 	for ; n < len(a.sealed) && a.sealed[n].number <= upTo; n++ {

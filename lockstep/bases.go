@@ -13,48 +13,48 @@ import (
 )
 
 const (
-	// baseCheck is how often it is looked whether the two disk copies should have a new base. The first one in a primary's
-	// time waits for so long as well: after a takeover there is more urgent work for the disks.
+	// baseCheck is the interval of checks whether the disk copies need a new base. A new primary also waits this long
+	// for its first base, because the disks have more urgent work after a failover.
 	baseCheck = time.Second
-	// baseEvery is how old a base gets where the guest writes.
+	// baseEvery is the age at which a base is replaced if the guest writes.
 	baseEvery = time.Minute
-	// baseRegions is how many regions have been written then: fewer are compared in no time, and to begin anew costs the
-	// guest a moment for each region that it goes on writing to.
+	// baseRegions is how many regions must have been written by then. Fewer are quick to compare, and a new base
+	// briefly delays the guest for each region that it writes again.
 	baseRegions = 32
 	// partialAfter is when a sync first saves its progress. The interval then doubles, up to baseEvery.
 	partialAfter = 4 * time.Second
 )
 
-// Record remembers which regions of this host's disks were written since a base: a content that both copies have had
-// (see replica/writeintent).
+// Record tracks which regions of this host's disks were written since a base, which is a state that both copies have
+// had (see replica/writeintent).
 type Record interface {
-	// Since answers a replica whose record has this base.
+	// Since returns the changes to report to a replica whose record has the given base.
 	Since(checkpoint.BaseID) *checkpoint.DiskChanges
-	// Count is how many regions were written since the present base.
+	// Count returns the number of regions written since the current base.
 	Count() int
-	// Begin begins to make a new base; writes that are under way are to be marked after it.
+	// Begin starts a new base. The caller must then Mark the writes that are in flight.
 	Begin(checkpoint.BaseID) bool
 	Mark(disk int, offset, n int64) error
-	// Commit makes it the record's: the replica has it.
+	// Commit switches the record to the new base, once the replica has it.
 	Commit(checkpoint.BaseID) error
 	// Sync makes the disks durable.
 	Sync() error
 }
 
-// bases keeps the record of changes short while a replica follows: what was written before its newest base needs no comparison when one of the
-// hosts comes back. Both hosts agree on each base. The Engine's mutex guards its fields.
+// bases keeps the record of changes short while a replica is connected. Regions written before the latest base need no
+// comparison when a host rejoins. Both hosts agree on each base. e.mu guards its fields.
 type bases struct {
 	t      *peer
-	next   checkpoint.BaseID // begun, and not taken up by the replica yet; zero: none
-	epoch  raftstate.Epoch   // from which on the next one counts
-	stream uint64            // on which the replica was told last
-	asked  time.Duration     // when it was
-	taken  time.Duration     // when the last one was agreed on; 0: none in this time as the primary
+	next   checkpoint.BaseID // begun, but not yet confirmed by the replica; zero if none
+	epoch  raftstate.Epoch   // first epoch that counts against next
+	stream uint64            // stream on which a base was last proposed
+	asked  time.Duration     // time of that proposal
+	taken  time.Duration     // when the last base was agreed; 0 if none since this process became primary
 	answer chan checkpoint.BaseID
 
 	stale     bool          // a sync has begun since the last complete base
-	syncBegan time.Duration // when it did
-	synced    []int64       // of its last partial base
+	syncBegan time.Duration // when that sync began
+	synced    []int64       // progress saved in its last partial base
 }
 
 // renew is the goroutine that proposes new bases.
@@ -68,7 +68,7 @@ func (b *bases) renew() {
 		case id := <-b.answer:
 			b.takenUp(id)
 		case <-t.C:
-			// The record may be waiting for its disk: it is not asked with the mutex held.
+			// The record may be blocked on its disk, so it is not called under e.mu.
 			if s, present := b.due(); s != nil && (!present || record.Count() >= baseRegions) {
 				b.propose(s, nil)
 			} else if s, synced := b.partialDue(); s != nil {
@@ -78,7 +78,8 @@ func (b *bases) renew() {
 	}
 }
 
-// due returns the stream on which a base should be named now, or nil. present: there is one, which may still do.
+// due returns the stream on which to propose a base now, or nil. present is true if a base exists that may still be
+// good enough.
 func (b *bases) due() (s *stream, present bool) {
 	e := b.t.e
 	e.mu.Lock()
@@ -121,7 +122,7 @@ func (b *bases) partialDue() (s *stream, synced []int64) {
 	return s, synced
 }
 
-// propose names a base, which is partial unless synced is nil.
+// propose sends a new base to the replica. The base is partial unless synced is nil.
 func (b *bases) propose(s *stream, synced []int64) {
 	e, record := b.t.e, b.t.cfg.Record
 	e.mu.Lock()
@@ -141,14 +142,14 @@ func (b *bases) propose(s *stream, synced []int64) {
 		e.cfg.Machine.ChangingDisks(func(disk int, offset, n int64) { changing = append(changing, span{disk, offset, n}) })
 		for _, w := range changing {
 			if record.Mark(w.disk, w.offset, w.n) != nil {
-				return // the next one begins anew
+				return // the next attempt starts over
 			}
 		}
 	}
 	e.mu.Lock()
 	if begins {
-		// All that had been reported before is in the running epoch at the latest. An earlier one would not do: a replica that dies before
-		// it has the running one would lack writes that this host's new record does not name.
+		// Every write reported so far is in the current epoch or an earlier one. Naming an earlier epoch would be
+		// wrong: a replica that dies before it has the current one would lack writes that the new record omits.
 		m.Epoch = e.core.Captured() + 1
 		e.epochs.End()
 		e.kick()
@@ -165,7 +166,7 @@ func (b *bases) propose(s *stream, synced []int64) {
 	b.t.write(s, m)
 }
 
-// takenUp makes the base that the replica has taken up this host's too.
+// takenUp commits a base locally after the replica has confirmed it.
 func (b *bases) takenUp(id checkpoint.BaseID) {
 	e := b.t.e
 	e.mu.Lock()
@@ -183,7 +184,7 @@ func (b *bases) takenUp(id checkpoint.BaseID) {
 	}
 }
 
-// named takes what the replica says of its base: at the beginning of a synchronization, or because it has taken up a new one.
+// named handles the replica's report of its base, which it sends at the start of a sync and to confirm a new base.
 func (b *bases) named(s *stream, id checkpoint.BaseID) {
 	if s.fill != nil && s.fill.Base(id) {
 		b.stale, b.syncBegan, b.synced = true, b.t.cfg.Now(), s.fill.Synced()
@@ -193,6 +194,6 @@ func (b *bases) named(s *stream, id checkpoint.BaseID) {
 	}
 	select {
 	case b.answer <- id:
-	default: // it is asked again
+	default: // the base will be proposed again
 	}
 }

@@ -8,24 +8,24 @@ import (
 const (
 	// minCountGap is the shortest interval at which vCPUs count the dirty pages.
 	minCountGap = time.Millisecond
-	// countCostRatio is the same in multiples of what a count takes, which is long with the bitmaps of a large guest.
+	// countCostRatio is the shortest interval in multiples of a count's duration, which is long for a large guest.
 	countCostRatio = 50
 	// costSamples is how many counts are timed before that applies.
 	costSamples = 8
 )
 
-// sizeCheck has the threads of busy vCPUs enforce an epoch's size limit. The pulse can't do that alone: it sees a burst only at the
-// next heartbeat, and the guest runs on while the pulse waits for a CPU.
+// sizeCheck makes the threads of busy vCPUs enforce an epoch's size limit. The pulse can't do that alone: it sees a
+// burst only at the next heartbeat, and the guest keeps running while the pulse waits for a CPU.
 type sizeCheck struct {
-	on bool // Machine.NotifyBusy is set; e.mu guards it
+	on bool // Machine.NotifyBusy is set; guarded by e.mu
 
 	mu     sync.Mutex // keeps the other vCPUs out of the guest while one counts; taken before e.mu
 	next   time.Duration
 	counts int
-	cost   time.Duration // of the fastest count: a slower one may have been preempted
+	cost   time.Duration // duration of the fastest count; a slower one may have been preempted
 }
 
-// watchSize keeps the check on while epochs carry all dirty pages to a replica. e.mu is held.
+// watchSize keeps the check enabled while epochs carry all dirty pages to a replica. The caller must hold e.mu.
 func (e *Engine) watchSize() {
 	on := !e.over && e.peer.live() != nil && e.memory.complete()
 	if on == e.size.on {

@@ -12,7 +12,8 @@ type Checksums interface {
 	Doubts(disk int, offset, n int64) bool
 }
 
-// connectStores lets both hosts query each other's blocks, if the replica's release can. The mutex is not held.
+// connectStores lets both hosts query each other's blocks, if the replica's version supports it. The caller must not
+// hold e.mu.
 func (r *repairs) connectStores() {
 	e := r.e
 	e.mu.Lock()
@@ -30,7 +31,7 @@ func (r *repairs) connectStores() {
 	}
 }
 
-// exchange takes a BlockQuery or a BlockReply.
+// exchange handles a BlockQuery or a BlockReply.
 func (r *repairs) exchange(m checkpoint.Message) {
 	if q, ok := m.(*checkpoint.BlockQuery); ok && q.Kind == 0 { // the replica has found a corrupt block
 		r.e.stats.diskDiverged += uint64(q.Bytes)
@@ -41,7 +42,7 @@ func (r *repairs) exchange(m checkpoint.Message) {
 	}
 }
 
-// salvage is initialsync.Config.Salvage.
+// salvage implements initialsync.Config.Salvage.
 func (r *repairs) salvage(disk int, offset, n int64, readErr error) ([]checkpoint.BlockRange, error) {
 	if r.e.cfg.Checksums == nil {
 		return nil, readErr

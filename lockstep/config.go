@@ -22,16 +22,16 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Machine is what an Engine needs of vmm.Machine.
+// Machine is the part of vmm.Machine that an Engine uses.
 type Machine interface {
 	RAM() *memory.RAM
-	// RequestPause makes OnPause run soon, also while the vCPUs stay stopped. It is called with the
-	// Engine's mutex held and must not wait for a pause.
+	// RequestPause makes OnPause run soon, even if the vCPUs are already stopped. It is called with the Engine's mutex
+	// held and must not wait for a pause.
 	RequestPause()
 	Stop() error
 	SetDirtyLogging(on bool) error
-	// Rewatch begins the record of written pages anew. Captures leave out the pages that Watch has not come to yet; what is
-	// written to the others from then on is in the next one.
+	// Rewatch restarts dirty page tracking. Captures omit the pages that Watch has not reached yet. Once Watch has
+	// reached a page, a write to it appears in the next capture.
 	Rewatch() error
 	Watch(upTo int) error
 	DirtyCount() (int, error)
@@ -45,38 +45,38 @@ type Machine interface {
 	OnReceive(fn func(nic int, frame []byte))
 	CopyDisk(disk int, offset, n int64)
 	ReadDisk(disk int, offset, n int64, piece func(offset, n int64, data []byte), done func(error))
-	// ChangingDisks names what requests in flight change, or have changed and not reported.
+	// ChangingDisks calls fn for each range that an in-flight request is changing, or has changed but not yet reported.
 	ChangingDisks(fn func(disk int, offset, n int64))
 }
 
-// Pause is what an Engine needs of vmm.Pause.
+// Pause is the part of vmm.Pause that an Engine uses.
 type Pause interface {
 	Capture(c *vmm.Capture) error
 	State() ([]byte, error)
 }
 
-// Host is the process around an Engine. None of its methods may block, or call back into the Engine
-// before it has returned.
+// Host is the process that contains an Engine. Its methods must not block, or call back into the Engine before they
+// return.
 type Host interface {
-	// Propose passes a question on to Raft; Answered or Assigned follow.
+	// Propose submits a command to Raft. The host responds with Engine.Answered or Engine.Assigned.
 	Propose(raftstate.Command)
 	// WriteMarker makes the disk marker of a term durable, then calls Engine.MarkerDurable.
 	WriteMarker(raftstate.Term)
-	// Refused says why an operator's order is not followed.
+	// Refused reports why an operator's request was rejected.
 	Refused(why string)
-	// Ended is the last call: the vCPUs have stopped for good, disk I/O has drained, what was held has
-	// been dropped, the stream is closed.
+	// Ended is the last call. The vCPUs have stopped permanently, disk I/O has drained, held output has been dropped,
+	// and the stream is closed.
 	Ended(outcome primaryfsm.Outcome, a raftstate.Assignment, why string)
-	// Healed says that a damaged page of guest memory, by its page index, was replaced with the replica's copy.
+	// Healed reports that the damaged guest page with the given index was replaced with the replica's copy.
 	Healed(page int, took time.Duration)
-	// ReplicaLost says that the replica's copies of pages are of no use, and are sent again: they are damaged,
-	// or (differs) hold something else than this host's.
+	// ReplicaLost reports that the replica's copies of pages are unusable and will be resent. They are damaged or, if
+	// differs is true, their content differs from this host's.
 	ReplicaLost(pages []uint32, differs bool)
-	// ReplicaDiskLost says the same of ranges of a disk.
+	// ReplicaDiskLost is like ReplicaLost, for ranges of a disk.
 	ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool)
-	// LinkChanged says that a link to the peer has failed, or is good again.
+	// LinkChanged reports that a link to the peer has failed or recovered.
 	LinkChanged(ipc.Link)
-	// Changed says that Status would tell something new.
+	// Changed reports that the result of Engine.Status has changed.
 	Changed()
 }
 
@@ -90,13 +90,13 @@ func (c *Config) disks() []Disk {
 	return c.Disks()
 }
 
-// Route is one way to a peer.
+// Route is one network path to a peer.
 type Route = dialer.Route
 
-// ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
+// ErrMute is returned by Config.Dial if a connection is established, but nothing larger than its first packets arrives.
 var ErrMute = dialer.ErrMute
 
-// Config is what an Engine is made of. Zero values of tunables mean their defaults.
+// Config configures an Engine. A tunable that is zero takes its default.
 type Config struct {
 	Guest   string
 	Self    raftstate.ProcessID
@@ -104,65 +104,66 @@ type Config struct {
 	Host    Host
 	// Dial opens an authenticated connection to a peer.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
-	// Ready returns a connection that the old primary of a switchover has made (see Engine.CallAhead), and its link; nil: there is none. It may be
-	// nil itself.
+	// Ready returns a connection that the old primary opened before a switchover (see Engine.CallAhead) and its link,
+	// or nil if there is none. Ready may be nil.
 	Ready func(raftstate.ProcessID) (conn net.Conn, link int)
-	// Disks are the guest's at the moment: one may be plugged in or out. Nil: it has none.
+	// Disks returns the guest's current disks, which change with hot-plugging. If nil, the guest has none.
 	Disks func() []Disk
-	// Record says what was written to them since the replica's had the same. Nil: they are always compared as a whole.
+	// Record tracks writes since the disks last matched the replica's. If nil, disks are always compared in full.
 	Record Record
-	// Checksums may be nil: this host's disks then count as good.
+	// Checksums may be nil, in which case this host's disks are assumed to be intact.
 	Checksums Checksums
 	// Boot is the digest of what the guest boots from (checkpoint.BootDigest).
 	Boot checkpoint.Digest
-	// Console takes what the guest wrote to its console, when it may be seen. Nil drops it.
+	// Console receives the guest's console output once it is released. If nil, the output is dropped.
 	Console func(p []byte)
-	// Agent takes what the guest's agent said, when it may be heard. Nil drops it.
+	// Agent receives the guest agent's output once it is released. If nil, the output is dropped.
 	Agent func(p []byte)
-	// Account is told once, when nothing can leave any more, what has left. It must not block. It may be nil.
+	// Account is called once, when no more output can leave, with what was released. It must not block. It may be nil.
 	Account func(Account)
-	// Vitals returns this host's health, and Degraded logs a slow part. They must not block. Either both are nil or neither.
+	// Vitals returns this host's health, and Degraded logs a slow component. They must not block. Set both or neither.
 	Vitals   func() degradation.Host
 	Degraded func(why string)
-	// MACs are the addresses that the guest's network cards have now, for announcements. It must not wait
-	// for a pause. Nil announces nothing.
+	// MACs returns the current addresses of the guest's NICs, for announcements. It must not wait for a pause. If nil,
+	// nothing is announced.
 	MACs func() []net.HardwareAddr
 	// SlotState is the state that epochs without memory carry (vmm.Machine.SlotState). It must not block. It may be nil.
 	SlotState func() []byte
 	Log       *zap.Logger
-	// OneProcessor says that this host has no second one: what the guest's clients do here, and what it does itself, waits for the Engine.
+	// OneProcessor is true if this host has a single CPU, so that the guest and its local clients wait while the Engine
+	// runs.
 	OneProcessor bool
 
-	// Heartbeat is the engine's pulse: how often a silent stream hears of us, and the unit of the
-	// epoch policy. Silence is when the peer's silence makes us ask Raft.
+	// Heartbeat is the period of the Engine's pulse, the heartbeat interval on an idle stream, and the time unit of the
+	// epoch policy. Silence is how long the peer may be silent before the Engine proposes a change to Raft.
 	Heartbeat time.Duration
 	Silence   time.Duration
-	// MaxEpoch bounds an epoch that nobody waits for. A guest that does next to nothing is left
-	// alone for up to ten times as long.
+	// MaxEpoch limits the length of an epoch that no output waits for. For a nearly idle guest, an epoch may last up to
+	// ten times as long.
 	MaxEpoch time.Duration
-	// AskAgain is when a question without an answer is put again.
+	// AskAgain is the retry interval for an unanswered proposal.
 	AskAgain time.Duration
-	// SwitchoverLimit is when a switchover without an outcome is given up.
+	// SwitchoverLimit is the timeout after which an undecided switchover is abandoned.
 	SwitchoverLimit time.Duration
-	// AckLimit is when a replica that lives but acknowledges nothing counts as lost, ipc.SyncSilences times longer while
-	// it is being filled.
+	// AckLimit is the timeout after which a live replica that acknowledges nothing counts as lost. It is
+	// ipc.SyncSilences times longer during a sync, unless the guest is paused for the replica.
 	AckLimit time.Duration
-	// DecideEvery is how often it is decided between checkpoints and lockstep, for a guest whose mode allows both.
+	// DecideEvery is the interval of decisions between checkpoints and lockstep, for a guest whose mode allows both.
 	DecideEvery time.Duration
 
-	InFlight       int // epochs captured and not acknowledged
-	DemandInFlight int // with so many in flight waiting output does not end an epoch, an Ack will
-	DirtyBudget    int // pages that end an epoch
-	FillPages      int // pages of a synchronization that travel in one epoch
-	HoldBytes      int // output held at most; more is dropped, as by a full network card
-	WriteBytes     int // disk writes of one epoch that end it; four times as many stop the guest
-	Lanes          int // additional connections for large epochs, up to checkpoint.MaxLanes; 0: none
-	LaneBytes      int // size from which an epoch takes them
-	CachePages     int // of the encoder
-	ScrubPages     int // a second, that are compared with the replica's; negative: none
-	ScrubBytes     int // of disks a second, the same; large disks get more
+	InFlight       int // limit on captured, unacknowledged epochs
+	DemandInFlight int // with this many in flight, held output ends its epoch only at the next Ack
+	DirtyBudget    int // dirty pages that end an epoch
+	FillPages      int // pages of a sync per epoch
+	HoldBytes      int // limit on held output; the excess is dropped, as by a full NIC queue
+	WriteBytes     int // bytes of disk writes that end an epoch; four times as many pause the guest
+	Lanes          int // additional connections for large epochs, up to checkpoint.MaxLanes; 0 for none
+	LaneBytes      int // minimum size of an epoch that uses the lanes
+	CachePages     int // size of the encoder's page cache
+	ScrubPages     int // pages per second to compare with the replica's; negative for none
+	ScrubBytes     int // the same for disk bytes; large disks are scrubbed faster
 
-	// Now is a clock that never steps and counts suspends. It is never 0.
+	// Now is a monotonic clock that keeps counting while the host is suspended. It never returns 0.
 	Now func() time.Duration
 }
 

@@ -6,14 +6,16 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// sealDisks ends an epoch that carries only disk writes, and pages that a memory copy has read. e.mu is held.
+// sealDisks ends an epoch that carries only disk writes, and pages that a memory copy has read. The caller must hold
+// e.mu.
 //
-// It needs no pause. A write is reported before the guest sees it complete, so it is in no later epoch than any output that follows from it.
-// The epoch is sent even if it is empty: only its acknowledgement proves that the replica had not taken over when the guest replied.
+// It needs no pause. A write is reported before the guest sees it complete, so it is in no later epoch than any output
+// that depends on it. The epoch is sent even if it is empty: only its acknowledgement proves that the replica had not
+// taken over when the guest replied.
 func (e *Engine) sealDisks(s *stream) {
 	number, now, final := e.core.Captured()+1, e.cfg.Now(), e.epochs.Ordered() == epochs.Finish
 	spoke := e.out.Waiting()
-	e.out.Seal(number) // the frames stay here: a restarted guest has none of their connections
+	e.out.Seal(number) // the frames are not sent to the replica: a rebooted guest has none of their connections
 	e.stats.waits.seal(number)
 	complete, large := e.epochs.Captured(e.epochFacts(), &epochs.Capture{
 		Number: number, At: now, Written: e.mirror.bytes, Sent: s.fill == nil || s.fill.Captured(nil, nil),

@@ -1,31 +1,35 @@
-// Package lockstep is the primary's side of a protected guest. It holds the guest's output until the replica has the state that
-// led to it, captures that state epoch by epoch, and sends it.
+// Package lockstep is the primary's side of replication, in checkpoint, lockstep and mirror mode. It captures the
+// guest's state epoch by epoch, sends it to the replica, and holds the guest's output meanwhile.
 //
-// The Engine drives the machine, the stream to the replica and the clock. The decisions are made in packages without I/O:
+// It guarantees output commit: while a replica may take over, no output leaves before that replica has acknowledged the
+// epoch that produced it or, in lockstep mode, has produced the same output. Package primaryfsm lists the invariants.
 //
-//	core     what may leave, whether the guest runs, what Raft is asked
-//	epochs   when the vCPUs stop, to be captured or to stand still
-//	outbox   which output leaves when, and in which order
-//	links    which link between the hosts a stream takes
-//	flows    whether a second copy that runs says the same
-//	mode     whether the replica runs as such a copy: checkpoints, or lockstep
+// Engine drives the machine, the stream to the replica and the timers. The decisions are made in packages without I/O:
 //
-// Around them are parts with a narrow task each:
+//	primaryfsm  what output may leave, whether the guest runs, what to propose to Raft
+//	epochs      when the vCPUs pause, for a capture or to wait
+//	outbox      which output leaves when, and in which order
+//	multipath   which link between the hosts a stream uses
+//	netcompare  whether a second running copy of the guest sends the same output
+//	governor    whether the replica runs such a copy: checkpoints or lockstep
 //
-//	peer       the replica: the stream to it, and the epochs that it has not acknowledged
-//	agreement  lockstep: frames leave that the replica's run has sent too
-//	repairs    what one host can't read, and the other can; the scrubs that look for it (types in mend)
-//	fill       copies the guest to a new replica while it runs
-//	calls      connections to the peer, and probes of the links
+// The Engine's other components are:
 //
-// An epoch passes these threads:
+//	peer         the stream to the replica, and the unacknowledged epochs
+//	agreement    lockstep: releases frames that the replica's copy has also sent
+//	repairs      replaces data that one host can't read with the other's, and scrubs for it (types in package repair)
+//	initialsync  copies the running guest to a new replica
+//	dialer       opens connections to the peer, and probes the links
 //
-//	vCPU thread   Transmit: hold the frame, ask for a pause   (device lock held)
-//	              OnPause: capture, seal, hand over, go on    (device lock held)
-//	sender        encode, write to the stream                 woken once an epoch
-//	receiver      read the Ack, release the frames itself     woken once by the network
-//	pulse         heartbeats, silence, own gap, interval, repeated questions
-//	filler        during a synchronization: copy pages and disk blocks beside the guest
+// These threads and goroutines work on an epoch:
 //
-// One mutex guards the core and the queues. It is taken after the device lock, never before, and no I/O is done under it.
+//	vCPU thread  Transmit: hold the frame, request a pause  (device lock held)
+//	             OnPause: capture, seal, queue, resume      (device lock held)
+//	sender       encode, write to the stream                (woken once per epoch)
+//	receiver     read the Ack, emit the released frames     (woken once, by the network)
+//	pulse        periodic work: heartbeats, timeouts, stall detection, epoch length, proposal retries
+//	sync         during a sync, copy pages and disk blocks while the guest runs
+//
+// One mutex, Engine.mu ("e.mu" in comments), guards the state machine and the queues. It is taken after the device
+// lock, never before, and no I/O is done under it.
 package lockstep

@@ -8,14 +8,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Final is the epoch after which this side's vCPUs have stood still: what a primary holds, beside its
-// memory and disks, when a switchover makes it the replica.
+// Final is the epoch after which this host's vCPUs stayed paused. Together with memory and disks, it is the state that
+// a primary holds when a switchover makes it the replica.
 type Final struct {
 	Epoch    raftstate.Epoch
-	Digest   checkpoint.Digest  // of the stream's chain, as the replica has acknowledged it
+	Digest   checkpoint.Digest  // the stream's chained digest, as acknowledged by the replica
 	State    []byte             // for Machine.LoadState
-	Frames   []checkpoint.Frame // that the new primary sends: if it dies before, the next one does
-	Captured time.Duration      // when, on the clock of Config.Now
+	Frames   []checkpoint.Frame // sent by the new primary or, if that dies first, by its successor
+	Captured time.Duration      // time of the capture, on the clock of Config.Now
 	acked    bool
 }
 
@@ -26,7 +26,8 @@ func (e *Engine) Final() (Final, bool) {
 	return e.final, e.over && e.final.acked
 }
 
-// keepFinal notes the captured final epoch; e.mu is held. Its buffers are used again, so the state is copied.
+// keepFinal records the final epoch. It copies the state, because the epoch's buffers are reused. The caller must hold
+// e.mu.
 func (e *Engine) keepFinal(ep *epoch) {
 	e.final = Final{Epoch: ep.Number, State: append([]byte(nil), ep.State...), Frames: slices.Clone(ep.Frames), Captured: ep.captured}
 }

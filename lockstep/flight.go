@@ -11,24 +11,24 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// epoch is one that was captured.
+// epoch is a captured epoch.
 type epoch struct {
 	checkpoint.Epoch
-	capture   *vmm.Capture           // nil: it carries only disk writes
-	bytes     int                    // of pages and disk writes, before encoding
-	source    *initialsync.Fill      // of copied
-	copied    initialsync.Batch      // what a synchronization has copied beside the guest, in Background
-	sums      *checkpoint.PageSums   // follow the epoch, for the replica to compare; may be nil
-	looks     []checkpoint.DiskWrite // pieces of disks of which sums follow the epoch
-	unhurried bool                   // output does not wait before the replica has acknowledged this epoch
-	run       *stream                // on which the replica is asked to run from it; nil: none
-	captured  time.Duration          // when, on the clock of Config.Now
+	capture   *vmm.Capture           // nil if the epoch was sealed without a capture
+	bytes     int                    // size of pages and disk writes, before encoding
+	source    *initialsync.Fill      // the sync that owns copied
+	copied    initialsync.Batch      // pages that a sync copied while the guest ran, sent as Background
+	sums      *checkpoint.PageSums   // sent after the epoch, for the replica to compare; may be nil
+	looks     []checkpoint.DiskWrite // scrubbed disk ranges whose checksums are sent after the epoch
+	unhurried bool                   // no output waits before the replica has acknowledged this epoch
+	run       *stream                // stream on which the replica is asked to run from this epoch; nil if none
+	captured  time.Duration          // time of the capture, on the clock of Config.Now
 
-	digest checkpoint.Digest // of the stream's chain with this epoch; zero until it has been sent
-	sentAt time.Duration     // when the last byte was, on the clock of Config.Now; 0: not yet
+	digest checkpoint.Digest // the stream's chained digest including this epoch; zero until it is sent
+	sentAt time.Duration     // when the last byte was sent, on the clock of Config.Now; 0 if not yet
 }
 
-// size is about how many bytes the encoder gets.
+// size returns the approximate size of the encoder's input, in bytes.
 func (ep *epoch) size() int {
 	bytes := len(ep.Data) + ep.Patches.Bytes() + ep.copied.Bytes()
 	for i := range ep.Writes {
@@ -42,15 +42,15 @@ func (ep *epoch) brings(page uint32) bool {
 	return len(ep.Background) > 0 || repair.Brings(ep.Pages, ep.Zero, page) || ep.Patches.Has(page)
 }
 
-// flight is the captured epochs that the replica has not acknowledged, and the memory that epochs are captured into. That is used
-// again: memory that has not been touched yet costs many times what copying into it does.
+// flight holds the captured epochs that the replica has not acknowledged, and a pool of capture buffers. Buffers are
+// reused because faulting in fresh memory costs many times more than copying into it.
 type flight struct {
 	epochs []*epoch // ascending
 	free   []*vmm.Capture
 	spare  []*checkpoint.Patches
 }
 
-// capture returns memory for the next epoch: the largest that is free.
+// capture returns the largest free buffer for the next epoch, or a new one.
 func (f *flight) capture() *vmm.Capture {
 	if n := len(f.free); n > 0 {
 		slices.SortStableFunc(f.free, func(a, b *vmm.Capture) int { return cap(a.Data) - cap(b.Data) })
@@ -61,7 +61,7 @@ func (f *flight) capture() *vmm.Capture {
 	return vmm.NewCapture(1)
 }
 
-// patches returns memory for the next epoch's patches.
+// patches returns a buffer for the next epoch's patches.
 func (f *flight) patches() *checkpoint.Patches {
 	if n := len(f.spare); n > 0 {
 		p := f.spare[n-1]
@@ -71,7 +71,7 @@ func (f *flight) patches() *checkpoint.Patches {
 	return &checkpoint.Patches{}
 }
 
-// giveBack returns memory whose content has no use any more.
+// giveBack returns a buffer to the pool.
 func (f *flight) giveBack(c *vmm.Capture) {
 	if c != nil {
 		f.free = append(f.free, c)
@@ -90,7 +90,7 @@ func (f *flight) find(number raftstate.Epoch) *epoch {
 	return nil
 }
 
-// after returns the first epoch after one, or nil.
+// after returns the first epoch with a higher number, or nil.
 func (f *flight) after(number raftstate.Epoch) *epoch {
 	for _, ep := range f.epochs {
 		if ep.Number > number {
@@ -100,7 +100,7 @@ func (f *flight) after(number raftstate.Epoch) *epoch {
 	return nil
 }
 
-// land takes epochs up to one off the list.
+// land removes all epochs through upTo and recycles their buffers.
 func (f *flight) land(upTo raftstate.Epoch) {
 	n := 0
 	for ; n < len(f.epochs) && f.epochs[n].Number <= upTo; n++ {
@@ -124,11 +124,12 @@ func (f *flight) drop() {
 	f.epochs = nil
 }
 
-// missing is how many captures there is no memory for, of as many as can be in flight.
+// missing returns how many more buffers are needed to have most epochs in flight.
 func (f *flight) missing(most int) int { return most - len(f.epochs) - len(f.free) }
 
-// provide makes room for all epochs that can be in flight, outside of any pause. The first gets room for as many pages as end an epoch, and
-// each further one for half as many: it only has what the guest writes while the others are on their way. It grows for a guest that needs more.
+// provide preallocates, outside any pause, buffers for all epochs that can be in flight. The first holds
+// Config.DirtyBudget pages. Each further one is half the size of the previous, because it only holds what the guest
+// writes while the others are in flight. Buffers grow on demand.
 func (t *peer) provide() {
 	t.e.mu.Lock()
 	missing := t.flight.missing(t.cfg.InFlight)

@@ -14,13 +14,13 @@ import (
 const (
 	// probeEvery is the mean interval of health probes.
 	probeEvery = 200 * time.Millisecond
-	// reportValid is how long the replica's report counts.
+	// reportValid is how long the replica's health report remains valid.
 	reportValid = 2 * time.Second
 	// idleAfter is how long after its last output a guest counts as not using the link.
 	idleAfter = 2 * time.Second
 )
 
-// pairHealth is what the primary knows of both hosts and the links between them. The Engine's mutex guards it.
+// pairHealth is the primary's view of the health of both hosts and the links between them. e.mu guards it.
 type pairHealth struct {
 	host       degradation.Host
 	replica    degradation.Report
@@ -29,17 +29,17 @@ type pairHealth struct {
 	pulseAt    time.Duration       // unlike Engine.lastPulse, only the pulse advances it
 
 	peer     raftstate.ProcessID       // of the latest stream
-	links    map[int]*degradation.Link // by their number
-	link     *degradation.Link         // that of the latest stream
+	links    map[int]*degradation.Link // by link number
+	link     *degradation.Link         // link of the latest stream
 	sequence uint64                    // of the latest probe
-	released uint64                    // frames, as of outputAt
+	released uint64                    // frames released as of outputAt
 	outputAt time.Duration
 
 	badLink  bool
-	evacuate ipc.Fact // why the guest should be switched over; zero: it should not
+	evacuate ipc.Fact // why the guest should be switched over; zero if it should not
 }
 
-// connected notes a new stream. A link keeps its history for as long as it leads to the same host.
+// connected records a new stream. A link keeps its history for as long as it leads to the same host.
 func (h *pairHealth) connected(s *stream, now time.Duration) {
 	if h.peer.Host != s.processID.Host {
 		h.links = map[int]*degradation.Link{}
@@ -59,7 +59,7 @@ func (h *pairHealth) reported(m *checkpoint.Health, now time.Duration) {
 	}
 }
 
-// delaysOutput reports that the replica or the link is to blame for the guest's slowness.
+// delaysOutput reports whether the replica or the link is the cause of the guest's slowness.
 func (h *pairHealth) delaysOutput() bool { return h.link != nil && h.link.Delayed.Degraded() }
 
 func (h *pairHealth) facts() (all []ipc.Fact) {
@@ -76,7 +76,7 @@ func (h *pairHealth) linkProblem() string {
 	return "the replication link to " + h.peer.Host + " is unreliable or much slower than usual"
 }
 
-// checkHealth runs once a pulse.
+// checkHealth is called once per pulse.
 func (t *peer) checkHealth(now time.Duration) {
 	h, s := &t.health, t.live()
 	if h.pulseAt = now; t.cfg.Vitals == nil || h.link == nil {
@@ -116,7 +116,8 @@ func (t *peer) checkHealth(now time.Duration) {
 	}
 }
 
-// DiskHangs gives the guest to a replica that does not report its health, and says whether it did. Before level 5: there are such replicas.
+// DiskHangs surrenders the guest to a replica that does not send health reports, and reports whether it did.
+// Before level 5: such replicas exist.
 func (e *Engine) DiskHangs(why string) bool {
 	e.mu.Lock()
 	defer e.unlock()
@@ -127,7 +128,8 @@ func (e *Engine) DiskHangs(why string) bool {
 	return true
 }
 
-// probe sends health probes until the stream ends. It also keeps the stream alive while a large epoch holds up the sender or the pulse.
+// probe sends health probes until the stream ends. It also keeps the stream alive while a large epoch delays the sender
+// or the pulse.
 func (t *peer) probe(s *stream) {
 	tick := fencing.NewTicker(t.cfg.Now, t.cfg.Heartbeat, t.cfg.Self.String())
 	defer tick.Stop()
@@ -143,12 +145,12 @@ func (t *peer) probe(s *stream) {
 	}
 }
 
-// prober is the state of probe.
+// prober is the state of the probe goroutine.
 type prober struct {
-	supported bool          // by the replica. The daemon may name no peer for a while
-	due       time.Duration // the next probe
-	probed    uint64        // bytes written to the stream before the last one
-	written   uint64        // as of the last tick
+	supported bool          // the replica supports probes; cached because the daemon may briefly name no peer
+	due       time.Duration // time of the next probe
+	probed    uint64        // bytes written to the stream before the last probe
+	written   uint64        // bytes written as of the last tick
 }
 
 // next returns the message that is due, or nil.

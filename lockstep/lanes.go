@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// laneFrameShare relates the smallest frame that takes a lane to Config.LaneBytes.
+	// laneFrameShare is the ratio of Config.LaneBytes to the smallest frame that is sent on a lane.
 	laneFrameShare = 32
-	// fastEpochs is for how many large epochs a high delivery rate counts.
+	// fastEpochs is the number of large epochs for which a high delivery rate remains valid.
 	fastEpochs = 8
 	// laneBackoff is how long no lanes are opened after their first failure. It doubles with each further one.
 	laneBackoff = 10 * time.Minute
 )
 
-// LanesFor is Config.Lanes for a host with so many CPUs.
+// LanesFor returns Config.Lanes for a host with the given number of CPUs.
 func LanesFor(cpus int) int {
 	if cpus == 1 {
 		return 0
@@ -31,19 +31,19 @@ func LanesFor(cpus int) int {
 	return min(cpus, checkpoint.MaxLanes)
 }
 
-// lanes are a stream's additional connections for large epochs. They are used only on a link that is faster than one core.
-// On a slower one they would gain nothing, and take bandwidth from heartbeats and other guests.
+// lanes are a stream's additional connections for large epochs. They are used only on a link that is faster than one
+// CPU can feed. On a slower one they would gain nothing, and take bandwidth from heartbeats and other guests.
 type lanes struct {
-	wanted  chan struct{} // capacity 1: a large epoch could have used them
+	wanted  chan struct{} // capacity 1; signals that a large epoch could have used lanes
 	open    atomic.Pointer[laneSet]
-	used    atomic.Bool // by the latest large epoch
-	fast    int         // large epochs for which the link still counts as fast; the sender's
-	counted uint64      // bytes that are in the statistics; the sender's
+	used    atomic.Bool // the latest large epoch used the lanes
+	fast    int         // large epochs for which the link still counts as fast; owned by the sender
+	counted uint64      // bytes already added to the statistics; owned by the sender
 
 	// Guarded by the Engine's mutex.
-	lost   bool // so the stream has to be replaced
+	lost   bool // a lane failed, so the stream must be replaced
 	acked  uint64
-	idleAt uint64 // written, when nothing was in transit. Idle lanes cost no system calls
+	idleAt uint64 // written() when nothing was last in transit; saves system calls on idle lanes
 }
 
 type laneSet struct {
@@ -51,7 +51,7 @@ type laneSet struct {
 	writers []*checkpoint.LaneWriter
 }
 
-// conns is empty until all lanes are open.
+// conns returns the lanes' connections, or nil until all are open.
 func (l *lanes) conns() []*politeConn {
 	if set := l.open.Load(); set != nil {
 		return set.conns
@@ -59,7 +59,7 @@ func (l *lanes) conns() []*politeConn {
 	return nil
 }
 
-// written is the number of bytes that were given to the lanes' connections.
+// written returns the number of bytes written to the lanes.
 func (l *lanes) written() (bytes uint64) {
 	for _, c := range l.conns() {
 		bytes += c.written.Load()
@@ -67,7 +67,8 @@ func (l *lanes) written() (bytes uint64) {
 	return bytes
 }
 
-// delivered returns the bytes that the replica's host has acknowledged, and whether many more wait. The Engine's mutex is held.
+// delivered returns the bytes that the replica's host has acknowledged, and whether there is a send backlog. The caller
+// must hold e.mu.
 func (l *lanes) delivered() (bytes uint64, backlog bool) {
 	written := l.written()
 	if written == l.idleAt {
@@ -85,7 +86,7 @@ func (l *lanes) delivered() (bytes uint64, backlog bool) {
 	return l.acked, backlog
 }
 
-// carriers are the connections that large epochs currently take.
+// carriers returns the connections that currently carry large epochs.
 func (s *stream) carriers() (all []net.Conn) {
 	if !s.lanes.used.Load() {
 		return []net.Conn{s.conn}
@@ -96,7 +97,7 @@ func (s *stream) carriers() (all []net.Conn) {
 	return all
 }
 
-// lanesFor returns the lanes that a large epoch takes, if any.
+// lanesFor returns the lanes to use for a large epoch, if any.
 func (s *stream) lanesFor(ep *epoch) []*checkpoint.LaneWriter {
 	l, set := &s.lanes, s.lanes.open.Load()
 	l.fast = max(l.fast-1, 0)
@@ -119,7 +120,7 @@ func (s *stream) lanesFor(ep *epoch) []*checkpoint.LaneWriter {
 	return set.writers
 }
 
-// runLanes opens the lanes when they are first wanted, and closes them with the stream. The mutex is not held.
+// runLanes opens the lanes when they are first wanted, and closes them with the stream. The caller must not hold e.mu.
 func (t *peer) runLanes(s *stream) {
 	for allowed := false; !allowed; {
 		select {
@@ -181,7 +182,7 @@ func (t *peer) openLane(ctx context.Context, s *stream, index int) (*politeConn,
 	return out, checkpoint.NewLaneWriter(w), conn.SetDeadline(time.Time{})
 }
 
-// lanesLost has a stream replaced by one without lanes. It returns an error if the stream can't be resumed.
+// lanesLost marks the stream for replacement by one without lanes. It returns an error if the stream can't be resumed.
 func (t *peer) lanesLost(s *stream, m *checkpoint.LanesLost) error {
 	t.laneBackoff = max(2*t.laneBackoff, laneBackoff)
 	t.lanesFrom, s.lanes.lost = s.lastHeard+t.laneBackoff, true

@@ -15,26 +15,27 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// memorySync stops and restarts the replication of the guest's memory, as the core decides. The Engine's mutex guards its fields.
+// memorySync stops and restarts the replication of the guest's memory, as the state machine decides. e.mu guards its
+// fields.
 type memorySync struct {
 	e       *Engine
-	wish    primaryfsm.MirrorWanted // what the core was told last
-	capable raftstate.ProcessID     // the last peer that supported mirror mode. The daemon may name no peer for a while
+	wish    primaryfsm.MirrorWanted // last value passed to the state machine
+	capable raftstate.ProcessID     // last peer that supported mirror mode; the daemon may briefly name no peer
 	off     bool                    // epochs carry only disk writes
-	copy    *memoryCopy             // nil: none is in progress
-	discard bool                    // the replica has lost pages of a copy, and forgets them with the next epoch without memory
-	lease   time.Duration           // when the daemon's request for the memory expires
-	restart time.Duration           // the same for its request to restart the guest
-	mirror  time.Duration           // and to keep it mirrored until then
+	copy    *memoryCopy             // nil if no copy is in progress
+	discard bool                    // the replica lost pages of a copy, and discards it at the next epoch without memory
+	lease   time.Duration           // expiry of the daemon's request to replicate memory
+	restart time.Duration           // expiry of its request to restart the guest
+	mirror  time.Duration           // expiry of its request to keep the guest mirrored until the restart
 }
 
-// requested reports that the daemon wants the memory on the replica, for a switchover.
+// requested reports whether the daemon wants the memory on the replica, for a switchover.
 func (m *memorySync) requested(now time.Duration) bool { return now < m.lease }
 
-// complete reports that epochs keep the replica's memory complete, or will after the synchronization in progress.
+// complete reports whether epochs keep the replica's memory complete, or will after the sync in progress.
 func (m *memorySync) complete() bool { return !m.off && m.copy == nil }
 
-// mirrorReason says why the guest should be mirrored; "": it should not.
+// mirrorReason returns why the guest should be mirrored, or "" if it should not.
 func (m *memorySync) mirrorReason(now time.Duration) string {
 	switch {
 	case now < m.mirror:
@@ -48,7 +49,7 @@ func (m *memorySync) mirrorReason(now time.Duration) string {
 	return ""
 }
 
-// replica is the process that gets the next epoch, as far as is known.
+// replica returns the process that is expected to receive the next epoch.
 func (m *memorySync) replica() raftstate.ProcessID {
 	if s := m.e.peer.stream; s != nil {
 		return s.processID
@@ -56,7 +57,7 @@ func (m *memorySync) replica() raftstate.ProcessID {
 	return cmp.Or(m.e.core.Entitled(), m.e.peer.calls.Peer().ProcessID)
 }
 
-// decide tells the core whether a mirror is wanted.
+// decide tells the state machine whether a mirror is wanted.
 func (m *memorySync) decide(now time.Duration) {
 	peer := m.e.peer.calls.Peer()
 	wish := primaryfsm.MirrorWanted{Deferred: peer.Silent || peer.ProcessID != m.replica()}
@@ -72,7 +73,7 @@ func (m *memorySync) decide(now time.Duration) {
 	}
 }
 
-// tick is called once a pulse.
+// tick is called once per pulse.
 func (m *memorySync) tick(now time.Duration) {
 	m.decide(now)
 	if m.e.core.Mirrored() && m.complete() && len(m.e.peer.flight.epochs) == 0 {
@@ -81,7 +82,7 @@ func (m *memorySync) tick(now time.Duration) {
 	}
 }
 
-// follow runs after each step of the core.
+// follow starts or stops memory replication as needed. It runs after each step of the state machine.
 func (m *memorySync) follow() {
 	s := m.e.peer.stream
 	switch {
@@ -105,7 +106,8 @@ func (m *memorySync) wake() {
 	}
 }
 
-// copyDue is false during a page repair: the copy would stop at that page or send wrong content, and the repair does not mark it dirty.
+// copyDue reports whether to start a memory copy. It is false during a page repair: the copy would stop at that page or
+// send wrong content, and the repair does not mark the page dirty.
 func (m *memorySync) copyDue() bool {
 	e := m.e
 	return m.off && !m.discard && e.core.Mirrored() && e.core.NeedsMemory() && !e.over && !m.repairing()
@@ -113,13 +115,13 @@ func (m *memorySync) copyDue() bool {
 
 func (m *memorySync) repairing() bool { return m.e.core.FetchesPages() || m.e.repairs.pages.Busy() }
 
-// staged reports whether the replica becomes a mirror before it gets the memory. Before level 4: it may not.
+// staged reports whether the replica becomes a mirror before it gets the memory. Before level 4: it might not.
 func (m *memorySync) staged() bool {
 	peer := m.e.peer.calls.Peer()
 	return peer.Staged && peer.ProcessID == m.replica()
 }
 
-// pauseless reports that the running epoch ends without a capture.
+// pauseless reports whether the current epoch ends without a capture.
 func (m *memorySync) pauseless() bool {
 	return m.off || m.copy != nil && !(m.copy.harvestDue && m.copy.active())
 }
@@ -132,7 +134,8 @@ func (m *memorySync) stop() {
 	m.off, m.copy = true, nil
 }
 
-// captured ends the copy with the capture that completes it. It begins one if the guest has written more than an epoch holds while there was no stream.
+// captured ends the memory copy if this capture completes it. It starts one if the guest dirtied more than fits in an
+// epoch while there was no stream.
 func (m *memorySync) captured(s *stream, capture *vmm.Capture) {
 	switch c := m.copy; {
 	case c != nil && c.harvested(capture):
@@ -146,7 +149,7 @@ func (m *memorySync) captured(s *stream, capture *vmm.Capture) {
 	}
 }
 
-// pagesLost starts a copy again whose pages are damaged on the replica.
+// pagesLost restarts a copy whose pages are damaged on the replica.
 func (m *memorySync) pagesLost() {
 	if !m.complete() {
 		m.stop()
@@ -154,7 +157,8 @@ func (m *memorySync) pagesLost() {
 	}
 }
 
-// run does the slow parts for as long as a stream lasts: it switches dirty logging, and copies. The mutex is not held.
+// run does the slow work, switching dirty logging and copying memory, until the stream ends. The caller must not hold
+// e.mu.
 func (m *memorySync) run(s *stream) {
 	for {
 		m.e.peer.relaxLogging()
@@ -173,7 +177,8 @@ func (m *memorySync) run(s *stream) {
 	}
 }
 
-// copyFailed gives the copy up. After an unreadable page the mirror stays, and it returns when the page has been replaced. The mutex is not held.
+// copyFailed abandons the copy. If the cause is an unreadable page, the guest stays mirrored, and copyFailed blocks
+// until the page has been replaced. The caller must not hold e.mu.
 func (m *memorySync) copyFailed(s *stream, err error) {
 	m.e.mu.Lock()
 	m.stop()
@@ -196,7 +201,7 @@ func (m *memorySync) copyFailed(s *stream, err error) {
 	}
 }
 
-// startCopy returns the copy in progress, a new one, or nil if none is due. The mutex is not held.
+// startCopy returns the copy in progress, a new one, or nil if none is due. The caller must not hold e.mu.
 func (m *memorySync) startCopy() (*memoryCopy, error) {
 	e := m.e
 	e.mu.Lock()
@@ -214,7 +219,7 @@ func (m *memorySync) startCopy() (*memoryCopy, error) {
 	e.log.Info("copying the guest's memory to the mirror", zap.Int("used_pages", c.used))
 	e.mu.Lock()
 	defer e.unlock()
-	if e.peer.logging = true; !m.copyDue() { // the core may have changed its mind
+	if e.peer.logging = true; !m.copyDue() { // the state may have changed while e.mu was released
 		m.wake()
 		return nil, nil
 	}

@@ -13,27 +13,28 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// memoryCopy copies a mirrored guest's memory in rounds. Its pages travel in epochs that end without a pause. A pause only takes the numbers of
-// the next pages from the dirty log, until so few are left that it copies them. It lasts as long as the stream can be resumed.
+// memoryCopy pre-copies a mirrored guest's memory in rounds. Its pages travel in epochs that end without a pause. A
+// pause only reads the next page numbers from the dirty log, until so few are left that it copies them. The copy
+// survives for as long as the stream can be resumed.
 //
-// The Engine's mutex guards its fields.
+// e.mu guards its fields.
 type memoryCopy struct {
 	e       *Engine
 	fill    *initialsync.Fill
 	rounds  precopy.Rounds
 	batches precopy.Batches
 	rest    *time.Timer
-	now     time.Duration // as of the last acknowledgement, count or end of a rest. Reading the clock for each decision would slow replies
+	now     time.Duration // time of the last ack, count or end of a rest; reading the clock each time would slow replies
 
-	harvestDue bool // the fill has no pages left
-	stopped    bool // the throttle stops the vCPUs now
+	harvestDue bool // fill has no pages left to copy
+	stopped    bool // the throttle is currently stopping the vCPUs
 
-	used, sent int // pages with content: in the first round, and sent in all
+	used, sent int // pages with content: to copy in the first round, and sent in total
 	dirty      int // pages in the dirty log, as of countedAt
 	countedAt  time.Duration
 }
 
-// newMemoryCopy with dirtyOnly is for a replica that lacks only the pages in the dirty log.
+// newMemoryCopy returns a new copy. dirtyOnly is for a replica that lacks only the pages in the dirty log.
 func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
 	ram := e.cfg.Machine.RAM()
 	c := &memoryCopy{e: e, fill: initialsync.New(initialsync.Config{Machine: e.cfg.Machine, Pages: min(e.cfg.FillPages, ram.Pages()), DisksOnly: dirtyOnly, Now: e.cfg.Now})}
@@ -43,7 +44,7 @@ func newMemoryCopy(e *Engine, dirtyOnly bool) *memoryCopy {
 	return c
 }
 
-// active reports that there is a copy, and that it waits neither for the disks nor for its turn.
+// active reports whether c is non-nil and is waiting neither for the disks nor for its turn.
 func (c *memoryCopy) active() bool {
 	return c != nil && c.e.core.Mirrored() && c.e.peer.live() != nil && !c.e.peer.progress.waiting
 }
@@ -54,7 +55,7 @@ func (c *memoryCopy) batchDue() bool {
 	return c.active() && c.batches.Due(c.now, c.throttles()) && c.fill.BatchReady()
 }
 
-// left is the number of pages that the replica lacks, roughly.
+// left estimates the number of pages that the replica lacks.
 func (c *memoryCopy) left() int {
 	if c.rounds.Done == 0 {
 		return min(max(c.used-c.sent, 0), c.fill.PagesLeft()) + c.dirty
@@ -62,18 +63,19 @@ func (c *memoryCopy) left() int {
 	return c.fill.PagesLeft() + c.dirty
 }
 
-// count updates the number of dirty pages. The mutex is released meanwhile.
+// count updates the number of dirty pages. It releases e.mu while counting.
 func (c *memoryCopy) count(now time.Duration) {
 	rounds := c.rounds
 	dirty := c.e.countDirty()
-	if c.e.capturing || c.rounds != rounds { // a pause may have taken some of them
+	if c.e.capturing || c.rounds != rounds { // a pause may have harvested some of them
 		return
 	}
 	c.now, c.countedAt, c.dirty = max(c.now, now), now, dirty
 	c.rounds.Counted(c.sent, c.left())
 }
 
-// load gives an epoch that ends without a pause the next batch, if that is due. spoke: replies wait for the epoch.
+// load adds the next batch, if one is due, to an epoch that ends without a pause. spoke is true if replies wait for the
+// epoch.
 func (c *memoryCopy) load(ep *epoch, spoke bool) {
 	due := c.batchDue()
 	if c.batches.Sealed(due, ep.bytes); due {
@@ -87,7 +89,7 @@ func (c *memoryCopy) load(ep *epoch, spoke bool) {
 	}
 }
 
-// acked is called after an epoch has left the flight.
+// acked is called after an acknowledged epoch has been removed from peer.flight.
 func (c *memoryCopy) acked(ep *epoch, now, took time.Duration) {
 	c.now = now
 	inFlight := 0
@@ -128,7 +130,7 @@ func (c *memoryCopy) prepare(capture *vmm.Capture) {
 	capture.Most, capture.Differ = max(c.e.cfg.DirtyBudget, c.rounds.Final), lister{capture, c.rounds.Final}
 }
 
-// harvested takes that capture, and reports whether it completes the copy.
+// harvested handles a capture that was set up by prepare, and reports whether it completes the copy.
 func (c *memoryCopy) harvested(capture *vmm.Capture) (complete bool) {
 	pages := len(capture.Dirty) + len(capture.Zero)
 	c.harvestDue, c.dirty = false, max(c.dirty-pages, 0)
@@ -142,7 +144,7 @@ func (c *memoryCopy) harvested(capture *vmm.Capture) (complete bool) {
 	return false
 }
 
-// run returns when the copy is complete or given up, or the stream has ended. The mutex is not held.
+// run copies pages until the copy is complete or abandoned, or the stream ends. The caller must not hold e.mu.
 func (c *memoryCopy) run(s *stream) error {
 	quit, done := make(chan struct{}), make(chan struct{})
 	go func() { defer close(done); c.throttle(quit) }()
@@ -168,7 +170,7 @@ func (c *memoryCopy) run(s *stream) error {
 	return nil
 }
 
-// advance has the copied pages sent, or asks for a pause that finds more. The mutex is not held.
+// advance triggers sending of the copied pages, or requests a pause to harvest more. The caller must not hold e.mu.
 func (c *memoryCopy) advance() error {
 	e := c.e
 	e.mu.Lock()
@@ -194,7 +196,7 @@ func (c *memoryCopy) advance() error {
 	return nil
 }
 
-// throttle stops and starts the vCPUs until quit is closed. The mutex is not held.
+// throttle stops and starts the vCPUs until quit is closed. The caller must not hold e.mu.
 func (c *memoryCopy) throttle(quit <-chan struct{}) {
 	e := c.e
 	for since := e.cfg.Now(); ; {

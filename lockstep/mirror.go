@@ -2,23 +2,24 @@ package lockstep
 
 import "github.com/pollux-ha/pollux/checkpoint"
 
-// mirror is what the running epoch has written to the guest's disks, for the replica.
+// mirror collects the current epoch's disk writes for the replica.
 type mirror struct {
-	on     bool // somebody needs it
+	on     bool // a replica needs the writes
 	writes []checkpoint.DiskWrite
-	bytes  int // what the writes cost the replica
-	copied int // the part of that which a synchronization has copied
+	bytes  int // cost of the writes to the replica
+	copied int // the part of bytes that a sync has copied
 }
 
-// copyFull reports that a synchronization has had its part of the epoch: limit bytes, or as much as the guest has written, up to three times that.
+// copyFull reports whether a sync has used its share of the epoch. The share is limit bytes or, if more, as much as the
+// guest has written, up to 3*limit.
 func (m *mirror) copyFull(limit int) bool {
 	return m.copied >= min(max(limit, m.bytes-m.copied), 3*limit)
 }
 
 const (
-	// zeroCost is what a zeroed range costs: about what the replica could write in the time that it takes.
+	// zeroCost is the cost of zeroing a range: roughly the bytes that the replica could write in the same time.
 	zeroCost = 4096
-	// writeCost is what every other write costs beside its bytes, as the replica counts it too.
+	// writeCost is the overhead of any other write, in bytes. The replica counts the same.
 	writeCost = 64
 )
 
@@ -32,7 +33,8 @@ func (m *mirror) add(w checkpoint.DiskWrite) {
 	}
 }
 
-// joins makes w part of the last write where it goes on zeroing there, as the copy of a sparse disk does.
+// joins merges w into the last write if both zero adjacent ranges, as happens when a sparse disk is copied. It reports
+// whether it did.
 func (m *mirror) joins(w *checkpoint.DiskWrite) bool {
 	if w.Zeros == 0 || len(m.writes) == 0 {
 		return false
@@ -45,18 +47,19 @@ func (m *mirror) joins(w *checkpoint.DiskWrite) bool {
 	return true
 }
 
-// take ends an epoch and returns what it has written.
+// take returns the epoch's writes and resets m for the next epoch.
 func (m *mirror) take() (writes []checkpoint.DiskWrite) {
 	writes, *m = m.writes, mirror{on: m.on}
 	return writes
 }
 
-// DiskWritten notes a write that has landed in the local disk, and keeps data if a replica needs it. The device lock is held.
+// DiskWritten records a completed write to the local disk, and retains data if a replica needs it. The caller must hold
+// the device lock.
 func (e *Engine) DiskWritten(disk int, offset int64, data []byte) (kept bool) {
 	return e.diskChanged(checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: data})
 }
 
-// DiskZeroed notes a range that has become zero in the local disk. The device lock is held.
+// DiskZeroed records that a range of the local disk was zeroed. The caller must hold the device lock.
 func (e *Engine) DiskZeroed(disk int, offset, n int64, unmap bool) {
 	e.diskChanged(checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Zeros: n, Unmap: unmap})
 }

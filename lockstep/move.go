@@ -13,23 +13,23 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// backLimit bounds the call with which a stream goes back to a better link.
+// backLimit is the dial timeout when a stream moves back to a better link.
 const backLimit = time.Second
 
-// errStuck says that the replica is heard and hears nothing.
+// errStuck means that the link works only from the replica to this host.
 var errStuck = errors.New("nothing that is sent arrives, though the replica is heard")
 
-// move is a stream on its way to another link. The core has not been told that the old one is gone: what waits for
-// acknowledgements waits on.
+// move describes a stream that is moving to another link. The state machine is not told that the old stream is gone, so
+// output keeps waiting for acknowledgements.
 type move struct {
-	stream uint64        // the old one
-	until  time.Duration // when it counts as lost
+	stream uint64        // ID of the old stream
+	until  time.Duration // deadline after which the stream counts as lost
 	why    string
-	old    io.Closer // what is left of it: its end must not pass for this process's before the new one is there
+	old    io.Closer // old connection; kept open during the move, or the replica would think this process died
 }
 
-// goBack has a stream move to a better link, once the replica has answered there: who had left the other link would have none
-// if that one failed just then. It also replaces a stream that has lost its lanes.
+// goBack moves a stream to a better link, but only after the replica has answered there. Leaving the old link first
+// would leave no stream if the better one failed just then. It also replaces a stream that has lost its lanes.
 func (t *peer) goBack(s *stream, p ipc.Peer) {
 	ctx, cancel := context.WithTimeout(t.e.ctx, backLimit)
 	defer cancel()
@@ -48,8 +48,8 @@ func (t *peer) goBack(s *stream, p ipc.Peer) {
 	}
 }
 
-// watchLinks looks at the links once a pulse: probes run where there are several, news is told, and a stream leaves
-// a link that fails, or goes back to a better one.
+// watchLinks is called once per pulse. It has the links probed if there are several, reports state changes, and moves
+// the stream off a failing link or back to a better one.
 func (t *peer) watchLinks(now time.Duration) {
 	if t.e.over {
 		return
@@ -88,7 +88,7 @@ func (t *peer) watchStream(s *stream, now time.Duration) {
 		return
 	}
 	if s.fill != nil {
-		return // it can't be gone on from: a synchronization bears more, and begins anew
+		return // a sync can't be resumed on another link; it has longer timeouts, and then restarts
 	}
 	delivered := max(s.lastDelivered, s.links.Awake(now))
 	silent, stuck := now-s.lastHeard > t.cfg.Silence*3/4, now-delivered > t.cfg.Silence
@@ -108,7 +108,8 @@ func (t *peer) callAgain(s *stream) {
 	t.e.wg.Go(func() { t.goBack(s, peer) })
 }
 
-// move has a stream go on over another link. why says what is wrong with its own; empty: it is only the second choice.
+// move starts moving a stream to another link. why describes the current link's fault, and is empty if the link is
+// merely not the preferred one.
 func (t *peer) move(s *stream, now time.Duration, why string) {
 	if why != "" {
 		s.links.Failed(s.link, now, why)
@@ -119,7 +120,7 @@ func (t *peer) move(s *stream, now time.Duration, why string) {
 	s.leave()
 }
 
-// moveFailed gives a move up: the stream is lost.
+// moveFailed abandons a move and reports the stream as lost.
 func (t *peer) moveFailed(why string) {
 	m := t.moving
 	t.endMove()
@@ -129,8 +130,8 @@ func (t *peer) moveFailed(why string) {
 	t.e.step(primaryfsm.StreamDown{Stream: m.stream, Why: why})
 }
 
-// nextLink reports that a stream has just left its link, and that the next one is to be called at once. A call that has
-// failed ends that.
+// nextLink reports whether a stream has just left its link, so that the next one should be dialed immediately. A failed
+// dial ends the move.
 func (t *peer) nextLink(up bool, err error) bool {
 	t.e.mu.Lock()
 	defer t.e.unlock()
@@ -143,25 +144,28 @@ func (t *peer) nextLink(up bool, err error) bool {
 func (t *peer) endMove() {
 	if m := t.moving; m != nil {
 		t.moving = nil
-		go m.old.Close() // TLS may want to say goodbye on a link that takes nothing
+		go m.old.Close() // sending TLS close_notify can block on a dead link
 	}
 	t.calls.Drop()
 }
 
-// mayMove reports whether a stream whose connection broke may go on elsewhere. Where it was the peer that ended, the next
-// call says so at once. The peer of a switchover ends it as a rule, and has no time for calls then.
+// mayMove reports whether a stream whose connection broke may continue on another link. If the peer has exited, the
+// next dial shows that immediately. In a switchover the peer normally closes the stream, and has no time to accept
+// connections.
 func (t *peer) mayMove(s *stream, err error) bool {
 	select {
 	case <-s.closed:
-		return false // this side did not want it any more
+		return false // this side closed it
 	default:
 	}
 	return errors.Is(err, errBroken) && s.fill == nil && !t.e.over && !t.e.core.HandsOver() && s.links == t.calls.Links() && s.links.Elsewhere(t.cfg.Now(), 0)
 }
 
-// vanishes reports that the replica was heard on its only link while nothing that was sent arrived. Where there are several links, probes tell of it.
+// vanishes reports whether the replica's messages arrived on the only link while nothing sent to it was delivered. With
+// several links, probes detect this.
 func (t *peer) vanishes(s *stream, now time.Duration) bool {
 	delivered := max(s.lastDelivered, s.links.Awake(now))
-	// Time alone is no evidence: on a busy host the pulse is late, and may then find data that was sent a moment ago.
+	// Elapsed time alone is no evidence: on a busy host the pulse is late, and may then find data that was only just
+	// sent.
 	return s.links.Len() == 1 && !t.e.over && s.stuckPulses >= 2 && s.lastHeard-delivered > t.cfg.Silence/2
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// feed is step for everybody outside.
+// feed is step for callers that don't hold e.mu.
 func (e *Engine) feed(ev primaryfsm.Event) {
 	e.mu.Lock()
 	e.step(ev)
 	e.unlock()
 }
 
-// Assigned brings an assignment that the host's own Raft log has applied.
+// Assigned delivers an assignment that this host's Raft log has applied.
 func (e *Engine) Assigned(a raftstate.Assignment) {
 	e.mu.Lock()
 	defer e.unlock()
@@ -30,34 +30,33 @@ func (e *Engine) Assigned(a raftstate.Assignment) {
 	e.memory.decide(e.cfg.Now())
 }
 
-// Answered brings what became of a proposal.
+// Answered delivers the outcome of a proposal.
 func (e *Engine) Answered(a ipc.Answer) { e.feed(primaryfsm.Answered{ID: a.ID, Verdict: a.Verdict}) }
 
-// LinkUp says that the daemon can be reached again: open questions are put again at once.
+// LinkUp reports that the daemon is reachable again. Pending proposals are retried immediately.
 func (e *Engine) LinkUp() { e.feed(primaryfsm.Retry{}) }
 
-// Word is an authenticated word of a term, from wherever.
+// Word delivers a term reported by any authenticated source.
 func (e *Engine) Word(t raftstate.Term) { e.feed(primaryfsm.Word{Term: t}) }
 
-// MarkerDurable says that the disk marker of the term survives a power cut.
+// MarkerDurable reports that the disk marker of term t is durable.
 func (e *Engine) MarkerDurable(t raftstate.Term) {
 	e.feed(primaryfsm.MarkerDurable{Term: t})
-	e.announce() // nothing might leave before
+	e.announce() // output was blocked until now
 }
 
-// Fault says that this host can't run the guest correctly any more.
+// Fault reports that this host can no longer run the guest correctly.
 func (e *Engine) Fault(cause raftstate.Cause, why string) {
 	e.feed(primaryfsm.Faulty{Why: why, Cause: cause})
 }
 
-// PowerOff says that the guest has switched itself off, or is to run no more for another reason.
+// PowerOff reports that the guest has powered off, or must stop for another reason.
 func (e *Engine) PowerOff(cause raftstate.Cause, why string) {
 	e.feed(primaryfsm.PoweredOff{Why: why, Cause: cause})
 }
 
-// EndEpoch ends the running epoch and returns once it has been captured. Where no replica follows the guest,
-// or it is about to be handed over, there is nothing to wait for. It is for somebody who writes much of the
-// memory of a guest that stands still.
+// EndEpoch ends the current epoch and waits until it has been captured. It returns immediately if no replica is
+// connected or the guest is about to be handed over. It is for callers that write much of a paused guest's memory.
 func (e *Engine) EndEpoch() {
 	t := time.NewTicker(e.cfg.Heartbeat)
 	defer t.Stop()
@@ -80,11 +79,12 @@ func (e *Engine) EndEpoch() {
 	}
 }
 
-// Kill stops the guest at once, as if its plug were pulled.
+// Kill stops the guest immediately, like a power cut.
 func (e *Engine) Kill(why string) { e.feed(primaryfsm.Killed{Why: why}) }
 
-// CallAhead makes a connection to the replica over which its new primary can call this host after a switchover. A handshake takes a while, and
-// the guest's output would wait for it. Without a stream there is nothing to switch to, and it returns nil.
+// CallAhead opens a connection to the replica, which can use it as the new primary to reach this host after a
+// switchover. Otherwise the guest's output would wait for a handshake. Without a stream there is nothing to switch to,
+// and it returns nil.
 func (e *Engine) CallAhead(ctx context.Context) (net.Conn, raftstate.ProcessID, error) {
 	e.mu.Lock()
 	s := e.peer.live()
@@ -94,11 +94,12 @@ func (e *Engine) CallAhead(ctx context.Context) (net.Conn, raftstate.ProcessID, 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(e.ctx, cancel)() // a process that ends does not wait for it
+	defer context.AfterFunc(e.ctx, cancel)() // don't delay the exit of the process
 	return e.peer.calls.Ahead(ctx, s.link)
 }
 
-// RequestMemory has the guest's memory replicated for the time of a lease, whatever its mode. 0 withdraws the request.
+// RequestMemory replicates the guest's memory for the duration of the lease, regardless of its mode. A lease of 0
+// withdraws the request.
 func (e *Engine) RequestMemory(lease time.Duration) {
 	e.mu.Lock()
 	defer e.unlock()
@@ -107,11 +108,11 @@ func (e *Engine) RequestMemory(lease time.Duration) {
 	e.memory.decide(now)
 }
 
-// mirrorLease is how long a guest stays mirrored for a restart whose daemon has died.
+// mirrorLease is how long a guest stays mirrored for a restart if the daemon dies.
 const mirrorLease = 20 * time.Second
 
-// PrepareRestart reports a pending restart for the time of a lease; 0 withdraws it. While it is repeated, the guest stays mirrored, even against
-// RequestMemory.
+// PrepareRestart reports a pending restart for the duration of the lease; 0 withdraws it. As long as the call is
+// repeated, the guest stays mirrored, which overrides RequestMemory.
 func (e *Engine) PrepareRestart(lease time.Duration) {
 	e.mu.Lock()
 	defer e.unlock()
@@ -120,7 +121,8 @@ func (e *Engine) PrepareRestart(lease time.Duration) {
 	e.memory.decide(now)
 }
 
-// Switchover asks for the roles to be exchanged. Without RequestMemory, as from a daemon of 0.4.0, the order waits for a mirrored guest's memory.
+// Switchover requests that primary and replica exchange roles. Without a prior RequestMemory, as from a 0.4.0 daemon,
+// the request waits until a mirrored guest's memory has been copied.
 func (e *Engine) Switchover() {
 	e.mu.Lock()
 	defer e.unlock()
@@ -129,7 +131,7 @@ func (e *Engine) Switchover() {
 	}
 }
 
-// SetPeer says where the would-be replica listens; a zero ProcessID: there is none.
+// SetPeer sets the intended replica and its address. A zero ProcessID means that there is none.
 func (e *Engine) SetPeer(p ipc.Peer) {
 	e.mu.Lock()
 	defer e.unlock()

@@ -14,51 +14,52 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// peer is the other side: the host that holds the guest's copy, or is to hold it. It keeps a stream to that host, fills the copy, and sends it
-// the epochs that the Engine has captured. It tells the core what the replica says, and the core says when a stream is to end.
+// peer represents the host that holds, or will hold, the guest's replica. It maintains a stream to that host,
+// synchronizes the replica, and sends it the captured epochs. It passes the replica's messages to the state machine,
+// which decides when to close a stream.
 //
-// The Engine's mutex guards its fields, and is held in methods that don't take it.
+// e.mu guards its fields, and must be held when calling methods that don't take it.
 type peer struct {
 	e      *Engine
 	cfg    *Config
-	nextID func() uint64 // for streams
+	nextID func() uint64 // generates stream IDs
 
-	calls   *dialer.Caller // calls the peer, and watches the links to it
-	callNow chan struct{}  // capacity 1: it may be time to call the peer
-	calling bool           // the peer is being called over a better link than the stream's
-	contact time.Duration  // since when the peer of a switchover is waited for; 0: it has been heard
+	calls   *dialer.Caller // dials the peer and monitors the links to it
+	callNow chan struct{}  // capacity 1; signals that a dial may be due
+	calling bool           // goBack is dialing the peer
+	contact time.Duration  // start of the wait for the peer after a switchover; 0 once it has answered
 	reach   reach          // why there is no stream
 	slow    slowness       // whether the replica keeps up
 	health  pairHealth     // of both hosts and the links
-	stream  *stream        // the connection to the replica; nil: there is none
-	moving  *move          // a stream on its way from one link to another; nil: there is none
+	stream  *stream        // the connection to the replica; nil if none
+	moving  *move          // the move to another link in progress; nil if none
 
-	yieldUntil time.Duration // no new stream is opened earlier while GoSolo is pending; 0: one may be
+	yieldUntil time.Duration // no new stream is opened before this time while GoSolo is pending; 0 if unset
 
-	lanesFrom   time.Duration // no lanes are opened earlier
-	laneBackoff time.Duration // after their latest failure
+	lanesFrom   time.Duration // no lanes are opened before this time
+	laneBackoff time.Duration // backoff after the latest lane failure
 
-	logging  bool            // the machine records written pages
+	logging  bool            // dirty logging is on
 	flight   flight          // captured epochs that the replica has not acknowledged
-	incoming incoming        // frames for the guest that the replica has to know of
+	incoming incoming        // received frames to forward to the replica
 	image    image           // what the replica's process holds
-	durable  raftstate.Epoch // the newest epoch whose disk writes survive a power cut at the replica
-	bases    bases           // the points since which both hosts record what is written to the disks
+	durable  raftstate.Epoch // latest epoch whose disk writes are durable on the replica
+	bases    bases           // the points from which both hosts track disk writes
 
 	progress  progress
-	howFilled string // how the replica's disks were filled last, for people
+	howFilled string // human-readable summary of the last disk sync
 }
 
-// image is what a replica's process holds, as far as resuming goes.
+// image describes the state that a replica's process holds, to decide whether a stream can be resumed.
 type image struct {
-	processID raftstate.ProcessID // nobody: nothing to resume
-	whole     raftstate.Epoch     // first epoch with which it was complete
-	last      raftstate.Epoch     // newest acknowledged
+	processID raftstate.ProcessID // zero if there is nothing to resume
+	whole     raftstate.Epoch     // first epoch at which the image was complete
+	last      raftstate.Epoch     // latest acknowledged epoch
 	sum       checkpoint.Digest
 }
 
-// goesOn reports whether a stream to a process can go on after the epoch that it says it holds: it is the very epoch that was captured here, and not
-// older than the first whole one.
+// goesOn reports whether a stream to a process can resume after the epoch that it claims to hold. That epoch must match
+// the one captured here, and must not precede the first complete one.
 func (i *image) goesOn(processID raftstate.ProcessID, last raftstate.Epoch, sum checkpoint.Digest, f *flight) bool {
 	switch {
 	case i.processID != processID || last < i.whole:
@@ -66,7 +67,7 @@ func (i *image) goesOn(processID raftstate.ProcessID, last raftstate.Epoch, sum 
 	case last == i.last:
 		return sum == i.sum
 	}
-	ep := f.find(last) // it holds more than it could acknowledge
+	ep := f.find(last) // the replica may hold epochs whose acknowledgement never arrived
 	return ep != nil && ep.digest == sum && sum != checkpoint.Digest{}
 }
 
@@ -79,9 +80,9 @@ func newPeer(e *Engine) peer {
 	}
 }
 
-// begin begins this process's time as the primary. holds is what the peer has of the guest.
+// begin initializes t when this process becomes the primary. holds is the peer's copy of the guest.
 func (t *peer) begin(a raftstate.Assignment, holds image, now time.Duration) {
-	t.logging = true // a former replica may have begun to: a lone primary stops it
+	t.logging = true // may have been enabled while this was a replica; a solo primary turns it off
 	t.slow.bear(a.Spec)
 	t.image = holds
 	if a.Mode == raftstate.Protected {
@@ -90,7 +91,7 @@ func (t *peer) begin(a raftstate.Assignment, holds image, now time.Duration) {
 	}
 }
 
-// setPeer says where the would-be replica listens, and reports whether that is news.
+// setPeer sets the intended replica and its address, and reports whether they changed.
 func (t *peer) setPeer(p ipc.Peer) bool {
 	if !t.calls.SetPeer(p) {
 		return false
@@ -101,7 +102,7 @@ func (t *peer) setPeer(p ipc.Peer) bool {
 	if t.stream == nil && t.image.processID != p.ProcessID && entitled != t.image.processID {
 		t.forgetImage()
 	}
-	// A stream to somebody else is of use only while that one may be entitled.
+	// A stream to another process is useful only while that process may be entitled.
 	if s := t.stream; s != nil && s.processID != p.ProcessID && entitled != s.processID {
 		s.fail(errors.New("the replica has changed"))
 	}
@@ -109,7 +110,7 @@ func (t *peer) setPeer(p ipc.Peer) bool {
 	return true
 }
 
-// tryCall says that it may be time to call the peer.
+// tryCall wakes connect to check whether a dial is due.
 func (t *peer) tryCall() {
 	select {
 	case t.callNow <- struct{}{}:
@@ -117,7 +118,7 @@ func (t *peer) tryCall() {
 	}
 }
 
-// live is the stream that epochs travel on; nil: there is none.
+// live returns the stream if it is up, or nil.
 func (t *peer) live() *stream {
 	if t.stream != nil && t.stream.up {
 		return t.stream
@@ -125,14 +126,14 @@ func (t *peer) live() *stream {
 	return nil
 }
 
-// closeStream ends a stream that the core does not want any more.
+// closeStream executes primaryfsm.CloseStream.
 func (t *peer) closeStream(id uint64, why string) {
 	if s := t.stream; s != nil && s.id == id {
 		s.fail(errors.New(why))
 	}
 }
 
-// leave ends all streams at once.
+// leave closes all streams immediately.
 func (t *peer) leave() {
 	if t.stream != nil {
 		t.stream.close()
@@ -140,7 +141,7 @@ func (t *peer) leave() {
 	t.endMove()
 }
 
-// part tells the replica why this process is not the primary any more. The mutex is not held.
+// part tells the replica why this process is no longer the primary. The caller must not hold e.mu.
 func (t *peer) part(a primaryfsm.End) {
 	t.e.mu.Lock()
 	s := t.stream
@@ -156,15 +157,15 @@ func (t *peer) part(a primaryfsm.End) {
 	}
 }
 
-// stoodStill says that this process did not run until now. What the replica said meanwhile has not been read yet, so it was not the replica that was
-// silent.
+// stoodStill resets the replica's timeouts after a stall of this process. What the replica sent meanwhile has not been
+// read yet, so the silence was not the replica's.
 func (t *peer) stoodStill(now time.Duration) {
 	if s := t.stream; s != nil {
 		s.lastHeard, s.lastAck = now, now
 	}
 }
 
-// captured takes an epoch. whole: with it the replica has been sent a whole image for the first time.
+// captured adds an epoch to the flight. whole is true if the epoch completes the replica's image for the first time.
 func (t *peer) captured(s *stream, ep *epoch, whole bool) {
 	t.flight.add(ep)
 	if s.fill == nil {
@@ -179,17 +180,18 @@ func (t *peer) captured(s *stream, ep *epoch, whole bool) {
 	}
 }
 
-// wrote takes a disk write of the running epoch.
+// wrote records a disk write of the current epoch.
 func (t *peer) wrote(w *checkpoint.DiskWrite) {
 	if t.stream != nil && t.stream.fill != nil {
 		t.e.mirror.copied += int(min(t.stream.fill.Mirrored(int(w.Disk), w.Offset, w.Len()), max(int64(len(w.Data)), zeroCost)))
 	}
 	if (t.stream == nil || !t.stream.up && t.e.core.Entitled().IsZero()) && t.e.mirror.bytes > 4*t.cfg.WriteBytes {
-		t.forgetImage() // nobody comes back for all this
+		t.forgetImage() // too many writes to keep for a resume
 	}
 }
 
-// brings reports whether an epoch that the replica has yet to acknowledge may bring a page. Those that fill it bring pages in the background too.
+// brings reports whether an unacknowledged epoch may change the page on the replica. Epochs of a sync also carry
+// background pages.
 func (t *peer) brings(page uint32) bool {
 	for _, ep := range t.flight.epochs {
 		if ep.brings(page) || ep.Number <= t.image.whole {
@@ -199,11 +201,11 @@ func (t *peer) brings(page uint32) bool {
 	return false
 }
 
-// contactSilences is how many times the silence limit the peer of a switchover may take to answer its
-// new primary's first call.
+// contactSilences is how long, in multiples of Config.Silence, the peer may take to answer the new primary's first dial
+// after a switchover.
 const contactSilences = 3
 
-// tick looks at everything that depends on time, once a pulse.
+// tick does all time-based checks. It is called once per pulse.
 func (t *peer) tick(now time.Duration) {
 	t.watchLinks(now)
 	t.checkHealth(now)
@@ -248,12 +250,12 @@ func (t *peer) overdue(s *stream, now time.Duration) error {
 	if s.fill != nil {
 		limit *= ipc.SyncSilences // no output waits for it
 		if !t.e.waits() {
-			// Epochs are large, nobody waits, and a synchronization that begins anew is the slower one.
+			// Epochs are large, the guest is not waiting, and restarting the sync would take longer.
 			ackLimit *= ipc.SyncSilences
 		}
 	}
 	switch {
-	case now-s.lastHeard > limit && !socket.ReceivedWithin(s.conn, limit/2): // what this process has not read yet is no silence
+	case now-s.lastHeard > limit && !socket.ReceivedWithin(s.conn, limit/2): // unread data does not count as silence
 		return fmt.Errorf("the replica has been silent for %v", now-s.lastHeard)
 	case t.unacknowledged(now) > ackLimit && !t.drains(s, now, ackLimit):
 		return errNoAcks
@@ -261,7 +263,7 @@ func (t *peer) overdue(s *stream, now time.Duration) error {
 	return nil
 }
 
-// unacknowledged is how long the replica has owed an acknowledgement without giving any.
+// unacknowledged returns how long an acknowledgement has been outstanding without any arriving.
 func (t *peer) unacknowledged(now time.Duration) time.Duration {
 	if len(t.flight.epochs) == 0 || t.stream == nil {
 		return 0
@@ -269,8 +271,8 @@ func (t *peer) unacknowledged(now time.Duration) time.Duration {
 	return now - max(t.flight.epochs[0].captured, t.stream.lastAck)
 }
 
-// abandon gives up on an overdue replica. The connection stays open for a silence limit: a replica that still hears this host would take
-// its end for this process's, and race GoSolo with Promote.
+// abandon gives up on an overdue replica. The connection stays open for Config.Silence: a replica that can still reach
+// this host would mistake the close for this process's death, and race GoSolo with Promote.
 func (t *peer) abandon(s *stream, why error) {
 	s.leave()
 	s.fail(why)
@@ -281,14 +283,14 @@ func (t *peer) abandon(s *stream, why error) {
 	t.lose(s)
 }
 
-// lose tells the core of a stream that has failed, at once: the goroutine that reads from it follows.
+// lose reports a failed stream to the state machine immediately, without waiting for the receiver goroutine to exit.
 func (t *peer) lose(s *stream) {
 	s.up = false
 	t.health.link.Lost(t.cfg.Now())
 	t.e.step(primaryfsm.StreamDown{Stream: s.id, Why: s.why})
 }
 
-// status fills in what is known of the other side.
+// status fills in the fields that describe the peer.
 func (t *peer) status(s *ipc.Status) {
 	s.EpochDurable, s.Filled = t.durable, t.howFilled
 	t.progressStatus(s)

@@ -12,15 +12,15 @@ import (
 const (
 	// turnAfter is how long a stage runs before it has to take turns. A small resync doesn't queue behind terabytes.
 	turnAfter = 10 * time.Second
-	// Rate and remaining time are those of the last progressSamples.
+	// The rate and the remaining time are computed from the last progressSamples samples.
 	progressEvery, progressSamples = time.Second, 20
 )
 
-// progress follows the running stage of a synchronization. The Engine's mutex guards it.
+// progress tracks the current stage of a sync. e.mu guards it.
 type progress struct {
-	source  *initialsync.Fill // nil: there is none
+	source  *initialsync.Fill // nil if no sync is running
 	began   time.Duration
-	waiting bool // for another guest's turn to end
+	waiting bool // waiting for another guest's turn to end
 	samples []progressSample
 }
 
@@ -42,7 +42,7 @@ func (t *peer) sampleProgress(now time.Duration) progressSample {
 	return s
 }
 
-// trackProgress is called once a pulse, and for a status.
+// trackProgress is called once per pulse, and for each status.
 func (t *peer) trackProgress(s *stream, now time.Duration) {
 	p := &t.progress
 	source := s.fill
@@ -91,7 +91,8 @@ func (t *peer) progressStatus(status *ipc.Status) {
 	sync.SecondsLeft = secondsLeft(p.samples)
 }
 
-// secondsLeft returns 0 if it is not known. It ignores the best interval, in which terabytes may have been skipped.
+// secondsLeft estimates the remaining time, or returns 0 if it is unknown. It ignores the fastest interval, in which
+// terabytes may have been skipped.
 func secondsLeft(samples []progressSample) int64 {
 	var gain, best float64
 	var bestTook time.Duration

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// pulse is the Engine's clock.
+// pulse is the goroutine that runs the Engine's periodic work, once per Config.Heartbeat.
 func (e *Engine) pulse() {
 	t := fencing.NewTicker(e.cfg.Now, e.cfg.Heartbeat, e.cfg.Self.String())
 	defer t.Stop()
@@ -31,8 +31,9 @@ func (e *Engine) pulse() {
 	}
 }
 
-// gap reports to the core that this process has not run for the detection time. Everything that lets
-// output go looks here first: whoever wakes first after a standstill finds it. e.mu is held.
+// gap reports whether this process has stalled for the detection time, and if so tells the state machine. Every path
+// that releases output calls it first, so the first goroutine to wake after a stall detects it. The caller must hold
+// e.mu.
 func (e *Engine) gap() bool { return e.gapAt(e.cfg.Now()) }
 
 func (e *Engine) gapAt(now time.Duration) bool {
@@ -46,11 +47,11 @@ func (e *Engine) gapAt(now time.Duration) bool {
 	return true
 }
 
-// tick looks at everything that depends on time.
+// tick does all time-based checks.
 func (e *Engine) tick() {
 	e.mu.Lock()
 	defer e.unlock()
-	// One look at the clock for all: a standstill between two of them would pass for the replica's silence.
+	// Read the clock only once: a stall between two readings would look like silence of the replica.
 	now := e.cfg.Now()
 	e.gapAt(now)
 	e.lastPulse = now
@@ -74,7 +75,7 @@ func (e *Engine) tick() {
 	e.agree.tick(now)
 }
 
-// measure tells the policy of epochs how much the guest has dirtied. It returns Policy.CountAgain.
+// measure passes the number of dirty pages to the epoch policy. It returns Policy.CountAgain.
 func (e *Engine) measure() (again time.Duration) {
 	e.mu.Lock()
 	defer e.unlock()
@@ -95,7 +96,8 @@ func (e *Engine) measure() (again time.Duration) {
 	return e.epochs.CountAgain(now)
 }
 
-// countDirty returns 0 if pages are not logged. e.mu is held, but not meanwhile.
+// countDirty returns the number of dirty pages, or 0 if dirty logging is off. The caller must hold e.mu, which is
+// released while counting.
 func (e *Engine) countDirty() int {
 	e.mu.Unlock()
 	defer e.mu.Lock()

@@ -11,15 +11,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// errUnwanted says that the replica's process answers, and does not take the stream.
+// errUnwanted means that the replica's process answered, but rejected the stream.
 var errUnwanted = errors.New("the replica refuses")
 
-// reach is whether there is a stream to the replica, and why the last attempt has failed. What is over is forgotten: a failure once a stream is
-// there, or once the replica is another one or none.
+// reach records whether there is a stream to the replica, and why the last attempt failed. A failure is cleared when a
+// stream comes up, or when the replica is replaced or removed.
 type reach struct {
-	named  raftstate.ProcessID // the replica's process, as the daemon says; nobody: there is none
-	joined raftstate.ProcessID // to which there is a stream
-	cause  string              // of the last failure; empty: none since the process was named, or since the last stream
+	named  raftstate.ProcessID // the replica's process, according to the daemon; zero if none
+	joined raftstate.ProcessID // the process to which a stream is up
+	cause  string              // cause of the last failure; empty if none since named was set or a stream came up
 	why    string
 }
 
@@ -31,7 +31,7 @@ func (r *reach) meet(p raftstate.ProcessID) {
 
 func (r *reach) up(p raftstate.ProcessID) { r.joined, r.cause, r.why = p, "", "" }
 
-// failed takes the end of a stream, or of an attempt to make one.
+// failed records the end of a stream, or a failed attempt to open one.
 func (r *reach) failed(p raftstate.ProcessID, wasUp bool, err error) {
 	r.joined = raftstate.ProcessID{}
 	if p != r.named {
@@ -60,7 +60,8 @@ func (r *reach) facts() []ipc.Fact {
 	return nil
 }
 
-// brief is an error without the addresses of this side's sockets, which are others in every attempt: people would read a new text each time.
+// brief returns the text of err without the local socket address, which would change the status text with every
+// attempt.
 func brief(err error) string {
 	op := (*net.OpError)(nil)
 	if !errors.As(err, &op) || op.Source == nil {
@@ -71,7 +72,7 @@ func brief(err error) string {
 	return strings.Replace(err.Error(), op.Error(), shown.Error(), 1)
 }
 
-// facts are what the engine knows of why its guest is as it is. e.mu is held.
+// facts returns the conditions that explain the guest's protection status. The caller must hold e.mu.
 func (e *Engine) facts() []ipc.Fact {
 	all := append(e.core.Facts(), e.peer.reach.facts()...)
 	now := e.cfg.Now()

@@ -8,15 +8,16 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/outbox"
 )
 
-// receipts are output that says nothing but that it has left. They are for what the guest shows without emitting it: its screen lies in memory.
+// receipts tracks output items whose only purpose is to signal their own release. They provide output commit for what
+// the guest shows without emitting it, such as its screen, which is in memory.
 type receipts struct {
 	mu      sync.Mutex
 	last    uint64
 	waiting map[uint64]chan struct{}
 }
 
-// Committed returns when no takeover can undo what the guest has done before the call. That is when a reply would leave which it sent now,
-// and like one it ends the running epoch.
+// Committed waits until no failover can undo what the guest did before the call. That is when a reply sent now would be
+// released. Like a reply, it ends the current epoch.
 func (e *Engine) Committed(ctx context.Context) error {
 	r, left := &e.receipts, make(chan struct{})
 	r.mu.Lock()
@@ -32,7 +33,7 @@ func (e *Engine) Committed(ctx context.Context) error {
 		defer r.mu.Unlock()
 		delete(r.waiting, number)
 	}()
-	// The device lock keeps other output in its order. A receipt has none to keep.
+	// Other output needs the device lock to stay in order. Receipts have no order to keep.
 	e.output(outbox.Item{Channel: outbox.Receipt, Data: binary.LittleEndian.AppendUint64(nil, number)})
 	select {
 	case <-left:
@@ -44,7 +45,7 @@ func (e *Engine) Committed(ctx context.Context) error {
 	}
 }
 
-// leave takes receipts that may leave. The outbox joins those that follow one another.
+// leave wakes the waiters of released receipts. b may hold several, because the outbox merges consecutive ones.
 func (r *receipts) leave(b []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

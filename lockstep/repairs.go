@@ -15,39 +15,38 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// ErrOver says that this process does not run the guest any more: nobody waits for what it reads.
+// ErrOver means that this process no longer runs the guest, so the result of a pending read is not needed.
 var ErrOver = errors.New("this process does not run the guest any more")
 
-// mender is what a machine can do about a page that can't be read.
+// mender is a machine that can repair unreadable pages.
 type mender interface {
-	// PageDirty says whether a page has been written since the last capture.
+	// PageDirty reports whether a page has been written since the last capture.
 	PageDirty(page int) (bool, error)
-	// StillDamaged says whether a page that was reported can't be read yet.
+	// StillDamaged reports whether a page that was reported as damaged is still unreadable.
 	StillDamaged(page int) bool
 	Heal(page int, data []byte) error
-	// GiveUpDamage fails whoever waits for a page.
+	// GiveUpDamage fails all accesses that wait for a damaged page.
 	GiveUpDamage()
-	// FoundDamaged says that a page can't be read, and that the guest has not asked for it.
+	// FoundDamaged reports an unreadable page that the guest has not accessed.
 	FoundDamaged(page int)
 }
 
-// repairs exchanges what this host can't read, and what the replica can't, for the other's copies. It tells the core what is damaged and what has
-// arrived; the core says what is asked for and what is done with it. The Engine's mutex guards its fields.
+// repairs replaces data that either host can't read with the other host's copy. It reports damage and received copies
+// to the state machine, which decides what to fetch and what to do with it. e.mu guards its fields.
 type repairs struct {
 	e     *Engine
 	pages repair.Pages
 	reads repair.Reads
 	looks repair.Looks
 
-	connected uint64 // the stream that Config.Checksums has
+	connected uint64 // ID of the stream that Config.Checksums is connected to
 }
 
-// Damaged takes a page of guest memory that can't be read, from Config.OnMemoryFault of the machine.
+// Damaged handles an unreadable page of guest memory. It is called from the machine's Config.OnMemoryFault.
 func (e *Engine) Damaged(f vmm.MemoryFault) { e.repairs.damaged(f) }
 
-// FetchBlocks fills p with what a disk holds at offset, from the replica's copy of it: this host's can't be read. It
-// waits while nobody can say who goes on. The caller sees to it that nobody writes to the range meanwhile, as a disk's
-// worker does.
+// FetchBlocks reads p at offset from the replica's copy of a disk, after a local read has failed. It blocks while it is
+// undecided which host continues. The caller must prevent writes to the range meanwhile, as a disk worker does.
 func (e *Engine) FetchBlocks(disk int, p []byte, offset int64) error {
 	for len(p) > 0 {
 		n := min(len(p), checkpoint.MaxBlockBytes)
@@ -70,11 +69,11 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 	}
 	for !e.over && e.begun {
 		if mended := r.pages.Mending(page); mended != nil {
-			wait(mended) // this may be the same damage once more, or the next
+			wait(mended) // this report may be a duplicate, or new damage
 			continue
 		}
 		if e.capturing {
-			wait(e.settled) // which epoch the page is of is known when the capture is over
+			wait(e.settled) // the page's epoch is known only after the capture
 			continue
 		}
 		from := e.core.Captured()
@@ -87,7 +86,7 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 			return
 		}
 		if e.capturing || e.core.Captured() != from {
-			continue // the answer is of another epoch than the question
+			continue // a capture intervened, so the result may be stale
 		}
 		r.pages.Found(page, now)
 		e.step(primaryfsm.Damaged{Page: page, Dirty: dirty, Held: !e.peer.brings(page), Needed: !f.Optional})
@@ -95,8 +94,8 @@ func (r *repairs) damaged(f vmm.MemoryFault) {
 	}
 }
 
-// look says whether a page that was reported can't be read yet, and whether it may have been written since the newest captured
-// epoch.
+// look reports whether a damaged page is still unreadable, and whether it may have been written since the latest
+// captured epoch.
 func (r *repairs) look(page int) (damaged, dirty bool) {
 	m, ok := r.e.cfg.Machine.(mender)
 	if !ok {
@@ -106,16 +105,16 @@ func (r *repairs) look(page int) (damaged, dirty bool) {
 	if err != nil {
 		r.e.log.Debug("ask for a damaged page's state", zap.Int("page", page), zap.Error(err))
 	}
-	// In this order: a page that has been healed since the report may have been written since, too.
+	// The order matters: a page that was repaired since the report may also have been written since.
 	return m.StillDamaged(page), dirty || err != nil
 }
 
-// fetch is primaryfsm.Fetch.
+// fetch executes primaryfsm.Fetch.
 func (r *repairs) fetch(a primaryfsm.Fetch) {
 	e, s := r.e, r.e.peer.stream
 	switch {
 	case s == nil || s.id != a.Stream:
-	case a.Epoch <= e.core.Acked(): // not behind an epoch that is being sent: somebody may stand still
+	case a.Epoch <= e.core.Acked(): // don't queue behind an epoch that is being sent: the guest may be blocked
 		e.later = append(e.later, func() { e.peer.write(s, &checkpoint.PagesWanted{Epoch: a.Epoch, Pages: []uint32{a.Page}}) })
 	default:
 		s.questions.AskPage(a.Page, a.Epoch)
@@ -123,7 +122,7 @@ func (r *repairs) fetch(a primaryfsm.Fetch) {
 	}
 }
 
-// mend is primaryfsm.Mend.
+// mend executes primaryfsm.Mend.
 func (r *repairs) mend(page uint32) {
 	e := r.e
 	m, ok := e.cfg.Machine.(mender)
@@ -156,7 +155,7 @@ func (r *repairs) mend(page uint32) {
 	})
 }
 
-// giveUp is primaryfsm.GiveUp.
+// giveUp executes primaryfsm.GiveUp.
 func (r *repairs) giveUp() {
 	r.pages.GiveUp()
 	if m, ok := r.e.cfg.Machine.(mender); ok {
@@ -164,7 +163,7 @@ func (r *repairs) giveUp() {
 	}
 }
 
-// read waits for the replica's copy of a range that a message holds.
+// read waits for the replica's copy of a range that fits in one message.
 func (r *repairs) read(disk int, p []byte, offset int64) error {
 	e := r.e
 	e.mu.Lock()
@@ -173,7 +172,7 @@ func (r *repairs) read(disk int, p []byte, offset int64) error {
 		return ErrOver
 	}
 	read := r.reads.Add(disk, offset, len(p))
-	// Whatever is written there has been reported before this read began.
+	// Every write to the range was reported before this read began.
 	written := repair.Written(e.mirror.writes, &checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: p})
 	e.step(primaryfsm.Unread{Read: read.ID, Written: written})
 	e.unlock()
@@ -184,7 +183,7 @@ func (r *repairs) read(disk int, p []byte, offset int64) error {
 	return err
 }
 
-// fetchBlocks is primaryfsm.FetchBlocks.
+// fetchBlocks executes primaryfsm.FetchBlocks.
 func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
 	s := r.e.peer.stream
 	if s == nil || s.id != a.Stream {
@@ -196,7 +195,7 @@ func (r *repairs) fetchBlocks(a primaryfsm.FetchBlocks) {
 	}
 }
 
-// hurry gives up questions that the replica does not answer.
+// hurry times out block requests that the replica has not answered.
 func (r *repairs) hurry(s *stream, now time.Duration) {
 	for _, q := range r.reads.Overdue(now) {
 		r.e.log.Warn("the replica does not say what its disk holds", zap.Int64("offset", q.Offset), zap.Uint64("epoch", uint64(q.Epoch)))
@@ -204,8 +203,8 @@ func (r *repairs) hurry(s *stream, now time.Duration) {
 	}
 }
 
-// pagesLost has pages sent whole with the next epoch, because the replica's copies are of no use. Until they are
-// there it acknowledges nothing, so that epoch is captured also where as many are in flight as may be.
+// pagesLost resends pages in full with the next epoch, because the replica's copies are unusable. The replica
+// acknowledges nothing until they arrive, so that epoch is captured even if the in-flight limit has been reached.
 func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	e := r.e
 	ram := e.cfg.Machine.RAM()
@@ -228,8 +227,8 @@ func (r *repairs) pagesLost(s *stream, m *checkpoint.PagesLost) error {
 	return nil
 }
 
-// blocksLost has ranges of a disk copied to the replica, whose own are of no use: in order with the guest's writes,
-// as any copy.
+// blocksLost resends disk ranges whose copies on the replica are unusable. Like any copy, they are ordered with the
+// guest's writes.
 func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	e := r.e
 	disks := e.cfg.disks()
@@ -239,7 +238,7 @@ func (r *repairs) blocksLost(m *checkpoint.BlocksLost) error {
 	if !r.comparable() {
 		return nil
 	}
-	if c := e.cfg.Checksums; c != nil && m.Differs { // a replica of an earlier release asks for whatever differs
+	if c := e.cfg.Checksums; c != nil && m.Differs { // an older replica requests every range that differs
 		m.Ranges = slices.DeleteFunc(m.Ranges, func(b checkpoint.BlockRange) bool { return c.Doubts(int(m.Disk), b.Offset, int64(b.Bytes)) })
 		if len(m.Ranges) == 0 {
 			return nil

@@ -11,42 +11,43 @@ import (
 )
 
 const (
-	// lateSilences is how many silence limits an epoch may wait for its acknowledgement until the replica counts as slow.
+	// lateSilences is how long, in multiples of Config.Silence, an epoch may be unacknowledged before the replica
+	// counts as slow.
 	lateSilences = 2
-	// A replica that was dropped is tried again after restMin, and after twice as long each further time, up to restMax.
-	// One that has kept up for restMax begins anew.
+	// A dropped replica is retried after restMin. The backoff doubles each time, up to restMax, and is reset once the
+	// replica has kept up for restMax.
 	restMin = 30 * time.Second
 	restMax = 30 * time.Minute
-	// releaseRest is how long a replica is left alone that an operator has released: by then another host has its place, or it is
-	// called again.
+	// releaseRest is how long a replica that an operator has released is not dialed. By then another host has replaced
+	// it, or it is dialed again.
 	releaseRest = 10 * time.Second
 )
 
 const tooSlow = "the replica could not keep up"
 
-// slowness is what is known of a replica that can't keep up.
+// slowness tracks a replica that can't keep up.
 type slowness struct {
-	limit   time.Duration // that the guest bears it, until it goes on without one for a while; 0: for ever
-	waited  time.Duration // that the guest has waited for it, less what it has not
-	looked  time.Duration // when that was last counted
-	rest    time.Duration // how long it is left alone
-	until   time.Duration // and until when; 0: it is not
-	dropped time.Duration // when it last was
-	why     string        // it is left alone
-	host    string        // of the last replica
+	limit   time.Duration // value of waited at which the replica is dropped for a while; 0 for never
+	waited  time.Duration // time that the guest has waited for the replica, minus time that it has not
+	looked  time.Duration // when waited was last updated
+	rest    time.Duration // current backoff
+	until   time.Duration // end of the backoff; 0 if there is none
+	dropped time.Duration // when the last backoff began
+	why     string        // reason for the backoff
+	host    string        // host of the last replica
 
 	mirrorAfter time.Duration // the alternative to limit: the guest falls back to a mirror
-	mirrorUntil time.Duration // when that ends
+	mirrorUntil time.Duration // end of that fallback
 }
 
-// meet ends the rest where the replica is another host's from now on: that one has not been slow.
+// meet ends the backoff if the replica moves to another host, which has not been slow.
 func (s *slowness) meet(host string) {
 	if host != "" && host != s.host {
 		s.host, s.until, s.mirrorUntil = host, 0, 0
 	}
 }
 
-// bear takes over what the guest's operator has said of a slow replica last.
+// bear applies the guest's configured policy for a slow replica.
 func (s *slowness) bear(spec raftstate.Spec) {
 	s.limit = time.Duration(spec.DropReplicaMS) * time.Millisecond
 	if s.mirrorAfter = time.Duration(spec.MirrorAfterMS) * time.Millisecond; s.mirrorAfter == 0 && s.limit == 0 {
@@ -54,7 +55,7 @@ func (s *slowness) bear(spec raftstate.Spec) {
 	}
 }
 
-// resting says why no replica is called for now; empty: one may be.
+// resting returns the reason why no replica is dialed for now, or "" if one may be.
 func (s *slowness) resting(now time.Duration) string {
 	if now >= s.until {
 		return ""
@@ -62,10 +63,10 @@ func (s *slowness) resting(now time.Duration) string {
 	return s.why
 }
 
-// count notes whether the guest waits for the replica, and returns for how long it has in all: more than half of the
-// time, or the sum falls again.
+// count records whether the guest is waiting for the replica, and returns the accumulated wait. The sum grows only if
+// the guest waits more than half of the time.
 func (s *slowness) count(now time.Duration, waits bool) time.Duration {
-	d := min(now-s.looked, 100*time.Millisecond) // a standstill of this process says nothing of the replica
+	d := min(now-s.looked, 100*time.Millisecond) // a stall of this process must not count against the replica
 	s.looked = now
 	if !waits {
 		d = -d
@@ -74,10 +75,10 @@ func (s *slowness) count(now time.Duration, waits bool) time.Duration {
 	return s.waited
 }
 
-// drop leaves the replica alone for a while.
+// drop starts a backoff during which the replica is not dialed.
 func (s *slowness) drop(now time.Duration) { s.until, s.why = s.backOff(now), tooSlow }
 
-// backOff returns when a slow replica is tried again.
+// backOff advances the backoff and returns when to retry the replica.
 func (s *slowness) backOff(now time.Duration) time.Duration {
 	s.rest = min(max(2*s.rest, restMin), restMax)
 	if now-s.dropped > restMax+s.rest {
@@ -87,19 +88,21 @@ func (s *slowness) backOff(now time.Duration) time.Duration {
 	return now + s.rest
 }
 
-// drains reports that the oldest epoch is late only because the link is slow. That is for the guest's policy on a slow replica to decide.
+// drains reports whether the oldest epoch is late only because the link is slow. That case is left to the guest's
+// policy for a slow replica.
 func (t *peer) drains(s *stream, now, limit time.Duration) bool {
 	return now-max(cmp.Or(t.flight.epochs[0].sentAt, s.lastProgress), s.lastDrained) <= limit
 }
 
-// fallBack makes the replica a mirror for a while, if the guest's policy says so.
+// fallBack switches to mirror mode for a while, if the guest's policy asks for it.
 func (t *peer) fallBack(now time.Duration) {
 	if t.slow.mirrorAfter != 0 && !t.e.memory.off && now >= t.slow.mirrorUntil {
 		t.slow.mirrorUntil = t.slow.backOff(now)
 	}
 }
 
-// bearSlowness has the guest go on without a replica that it has waited for long enough, and reports that it does.
+// bearSlowness applies the policy for a slow replica: once the guest has waited too long, it falls back to a mirror or
+// drops the replica. It reports whether it aborted a sync and closed the stream.
 func (t *peer) bearSlowness(s *stream, now time.Duration) bool {
 	waits := t.e.waits() || t.health.delaysOutput() || s.fill == nil && t.unacknowledged(now) > lateSilences*t.cfg.Silence
 	throttled := t.e.memory.copy.throttles() && !t.e.memory.requested(now)
@@ -117,7 +120,7 @@ func (t *peer) bearSlowness(s *stream, now time.Duration) bool {
 	}
 	why := fmt.Sprintf("the replica can't keep up: the guest has waited for it for %v", waited.Round(time.Second))
 	if s.fill != nil {
-		// Nobody is entitled yet.
+		// No replica is entitled yet.
 		t.slow.drop(now)
 		s.fail(errors.New(why))
 		t.lose(s)
@@ -131,7 +134,7 @@ func (t *peer) bearSlowness(s *stream, now time.Duration) bool {
 	return false
 }
 
-// endRest calls the replica again when its time has come.
+// endRest dials the replica again when the backoff has expired.
 func (t *peer) endRest(now time.Duration) {
 	if t.slow.until == 0 || now < t.slow.until {
 		return
@@ -140,8 +143,8 @@ func (t *peer) endRest(now time.Duration) {
 	t.tryCall()
 }
 
-// Release has the guest go on without its replica, over Raft as ever: another host is to have its place. Until that has committed the
-// replica may take the guest over.
+// Release drops the replica, so that another host can replace it. As always this goes through Raft, and the replica may
+// take over until the change is committed.
 func (e *Engine) Release() {
 	e.mu.Lock()
 	defer e.unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// The phases of an epoch, in the names of ipc.Status.
+// The phases of an epoch, as named in ipc.Status.
 const (
 	phaseStop = iota
 	phaseHarvest
@@ -21,13 +21,13 @@ const (
 	phaseSend
 	phaseAck     // from the last byte sent
 	phaseRelease // from the pause to the acknowledgement that releases the epoch's output
-	phaseHeal    // of a damaged page, from its discovery until it can be read again
+	phaseHeal    // repair of a damaged page, from its discovery until it is readable again
 	phases
 )
 
 var phaseNames = [phases]string{"stop", "harvest", "copy", "state", "clear", "resume", "pause", "encode", "send", "ack", "release", "heal"}
 
-// samples is how many of the newest epochs a summary speaks of.
+// samples is how many recent epochs a summary covers.
 const samples = 1024
 
 // rolling keeps the newest samples of one phase.
@@ -35,11 +35,11 @@ type rolling struct {
 	ring []time.Duration
 	at   int
 
-	summed ipc.Summary // of the ring as it was
-	since  int         // samples that have come after that
+	summed ipc.Summary // last computed summary
+	since  int         // samples added since then
 }
 
-// resumPart is which part of the samples may be newer than their summary.
+// A summary is recomputed once more than 1/resumPart of the samples are newer than it.
 const resumPart = 32
 
 func (r *rolling) add(d time.Duration) {
@@ -52,10 +52,11 @@ func (r *rolling) add(d time.Duration) {
 	r.at = (r.at + 1) % samples
 }
 
-// summary changes the order of s. It does not sort it: for all phases of a busy guest that would take as long as several checkpoints, with each status.
+// summary returns the quantiles of s, which it reorders. It avoids sorting: for all phases of a busy guest, that would
+// cost as much as several checkpoints for each status.
 func summary(s []time.Duration) ipc.Summary {
 	from := 0
-	at := func(q float64) float64 { // with ascending q
+	at := func(q float64) float64 { // must be called with ascending q
 		i := int(q * float64(len(s)-1))
 		quickselect(s[from:], i-from)
 		from = i
@@ -64,7 +65,7 @@ func summary(s []time.Duration) ipc.Summary {
 	return ipc.Summary{P50: at(0.5), P90: at(0.9), P99: at(0.99), Max: at(1), Samples: len(s)}
 }
 
-// quickselect puts at s[k] what sorting would, with nothing larger before it and nothing smaller behind it.
+// quickselect moves the k-th smallest element to s[k], with nothing larger before it and nothing smaller after it.
 func quickselect(s []time.Duration, k int) {
 	for low, high := 0, len(s)-1; low < high; {
 		pivot, i, j := s[k], low, high
@@ -89,7 +90,7 @@ func quickselect(s []time.Duration, k int) {
 	}
 }
 
-// counters count from the Engine's start.
+// counters holds statistics since the Engine's start.
 type counters struct {
 	epochs, dirtyPages, wireBytes, framesReleased, heals, resent, scrubbed, diverged uint64
 	diskResent, diskScrubbed, diskDiverged                                           uint64 // bytes
@@ -116,8 +117,8 @@ func (c *counters) sentPages(s checkpoint.Stats) {
 	c.sent.CacheMisses += uint64(s.Missed)
 }
 
-// stale returns the samples of those phases whose summaries are too old. To sum them up takes a while, in which nobody should have
-// to wait for the Engine.
+// stale returns copies of the samples of phases whose summaries are out of date, so that the slow summarizing can run
+// without e.mu.
 func (c *counters) stale() (s [phases][]time.Duration) {
 	for i := range c.phase {
 		if r := &c.phase[i]; r.since*resumPart > len(r.ring) {
@@ -127,7 +128,7 @@ func (c *counters) stale() (s [phases][]time.Duration) {
 	return s
 }
 
-// timings takes new summaries, and returns all that there are.
+// timings stores the fresh summaries, and returns all summaries by phase name.
 func (c *counters) timings(fresh *[phases]ipc.Summary) map[string]ipc.Summary {
 	m := make(map[string]ipc.Summary, phases)
 	for i := range c.phase {
@@ -142,7 +143,7 @@ func (c *counters) timings(fresh *[phases]ipc.Summary) map[string]ipc.Summary {
 	return m
 }
 
-// Status fills in what the primary's side knows.
+// Status fills in the primary's fields of s.
 func (e *Engine) Status(s *ipc.Status) {
 	e.mu.Lock()
 	stale := e.stats.stale()

@@ -8,32 +8,33 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// SuspendedState is the machine of a guest that is suspended, beside its memory and disks.
+// SuspendedState is a suspended guest's machine state, apart from its memory and disks.
 type SuspendedState struct {
-	State []byte        // for Machine.LoadState; nil: the guest may still run
-	At    time.Duration // when it was taken, on the clock of Config.Now
+	State []byte        // for Machine.LoadState; nil while the guest may still run
+	At    time.Duration // when it was saved, on the clock of Config.Now
 }
 
-// Suspend ends the guest as a power-off does: its last epoch is acknowledged and its output leaves. The Stop asks that its memory be kept, and is
-// not proposed before the machine's state has been taken.
+// Suspend stops the guest like a power-off: its last epoch is acknowledged and its output is released. The Stop command
+// asks to keep the guest's memory, and is proposed only after the machine state has been saved.
 func (e *Engine) Suspend() {
 	e.mu.Lock()
 	defer e.unlock()
 	e.suspends = true
 	e.step(primaryfsm.PoweredOff{Why: "an operator has suspended the guest", Suspend: true})
 	if e.begun && !e.over {
-		e.cfg.Machine.RequestPause() // also where the vCPUs stand still already
+		e.cfg.Machine.RequestPause() // needed even if the vCPUs are already paused
 	}
 }
 
-// SuspendedState returns what a suspended guest's machine was when it stood still.
+// SuspendedState returns the machine state that was saved when the guest was suspended.
 func (e *Engine) SuspendedState() SuspendedState {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.standstill
 }
 
-// saveSuspendedState is the end of a pause of a guest that is to be suspended. A lone guest has no final epoch that would hold its state. e.mu is held.
+// saveSuspendedState saves the machine state at the end of a pause, if the guest is being suspended. A solo guest has
+// no final epoch that would hold the state. The caller must hold e.mu.
 func (e *Engine) saveSuspendedState(p Pause) {
 	e.standstill = SuspendedState{}
 	if e.epochs.Ordered() != epochs.Stand {

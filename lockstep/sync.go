@@ -45,7 +45,7 @@ func (t *peer) synchronize(s *stream, f *initialsync.Fill) {
 			}
 			yielder.GiveWay()
 			t.e.mu.Lock()
-			full := t.e.mirror.copyFull(t.cfg.WriteBytes) // the next epoch comes first
+			full := t.e.mirror.copyFull(t.cfg.WriteBytes) // if so, wait for the next epoch
 			t.e.mu.Unlock()
 			asked := f.CopyDisks(full)
 			if f.Over() {
@@ -76,7 +76,7 @@ func (t *peer) fillFailed(s *stream, err error) {
 	t.e.mu.Unlock()
 }
 
-// filled notes how the replica's disks were filled.
+// filled records and logs how the replica's disks were synchronized.
 func (t *peer) filled(f *initialsync.Fill) {
 	if t.howFilled = f.Summary(); t.howFilled != "" {
 		t.e.log.Info("the replica's disks are synchronized", zap.String("how", t.howFilled))

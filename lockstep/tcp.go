@@ -10,15 +10,15 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/pace"
 )
 
-// pacing is how a synchronization leaves room on its link.
+// pacing limits the rate of a sync, to leave bandwidth for other traffic on its link.
 type pacing struct {
 	pace  pace.Pace
-	at    time.Duration // when it was last adapted; 0: it is not paced
-	acked uint64        // by then
+	at    time.Duration // when the rate was last adjusted; 0 if not paced
+	acked uint64        // bytes acknowledged by then
 }
 
-// makeRoom has the kernel send a synchronization no faster than leaves the link's queues short, where other guests'
-// checkpoints wait in them. Those of a guest that is protected are never held back.
+// makeRoom has the kernel pace a sync on a shared link, to keep the queues short for other guests' checkpoints. The
+// checkpoints of a protected guest are never paced.
 func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 	p := &s.pacing
 	if s.fill == nil && !copiesMemory || !shared {
@@ -39,7 +39,7 @@ func (s *stream) makeRoom(now time.Duration, shared, copiesMemory bool) {
 	}
 }
 
-// due returns the state of a connection if it is time for a new rate.
+// due returns the connection's TCP state if it is time to adjust the rate.
 func (p *pacing) due(c net.Conn, now time.Duration) (*unix.TCPInfo, bool) {
 	if now-p.at < pace.Every {
 		return nil, false
@@ -47,7 +47,7 @@ func (p *pacing) due(c net.Conn, now time.Duration) (*unix.TCPInfo, bool) {
 	return socket.Info(c)
 }
 
-// next returns that rate. acked is what all connections of the transfer have delivered.
+// next returns the new rate. acked is the total that all connections of the transfer have delivered.
 func (p *pacing) next(i *unix.TCPInfo, acked uint64, now time.Duration) uint64 {
 	arrives := uint64(0)
 	if p.at != 0 && acked > p.acked {
@@ -57,8 +57,8 @@ func (p *pacing) next(i *unix.TCPInfo, acked uint64, now time.Duration) uint64 {
 	return p.pace.Next(time.Duration(i.Rtt)*time.Microsecond, time.Duration(i.Min_rtt)*time.Microsecond, arrives)
 }
 
-// Yield paces a connection as a synchronization is paced on a link that it shares with checkpoints. One goroutine writes to it. Its Close does not wait
-// for that one.
+// Yield returns c paced like a sync on a link that is shared with checkpoints. Only one goroutine may write to it.
+// Close does not wait for that goroutine.
 func Yield(c net.Conn, now func() time.Duration) net.Conn { return &yielding{Conn: c, now: now} }
 
 type yielding struct {
@@ -77,19 +77,19 @@ func (c *yielding) Write(p []byte) (int, error) {
 func (c *yielding) Close() error { return closeAtOnce(c.Conn) }
 
 func closeAtOnce(c net.Conn) error {
-	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // TLS would say goodbye first
+	if t, ok := c.(interface{ NetConn() net.Conn }); ok { // skip TLS close_notify, which can block
 		return t.NetConn().Close()
 	}
 	return c.Close()
 }
 
-// limitRate bounds what a connection sends, in bytes a second.
+// limitRate sets a connection's maximum send rate, in bytes per second.
 func limitRate(c net.Conn, rate uint64) bool {
 	return socket.Do(c, func(fd int) error { return unix.SetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, rate) }) == nil
 }
 
-// lags reports whether the connection is still busy with a good part of the bytes that have just been written to it, as far as there is
-// room for them: writing waits for the rest. It does where the kernel says nothing.
+// lags reports whether much of the data just written is still unsent. The threshold is capped by the size of the send
+// buffer, because Write blocks for the rest. It returns true if the kernel provides no information.
 func (s *stream) lags(bytes uint64) bool {
 	room, conn := 0, s.conn
 	if all := s.carriers(); bytes >= tellingBytes {
@@ -103,7 +103,7 @@ func (s *stream) lags(bytes uint64) bool {
 	return !ok || uint64(i.Notsent_bytes) > min(bytes/2, uint64(room)/4)
 }
 
-// deliveryRate is how many bytes a second connections have lately delivered in a burst; 0: unknown.
+// deliveryRate returns the sum of the connections' recent burst delivery rates, in bytes per second, or 0 if unknown.
 func deliveryRate(conns ...net.Conn) (rate uint64) {
 	for _, c := range conns {
 		if i, ok := socket.Info(c); ok {
@@ -113,11 +113,11 @@ func deliveryRate(conns ...net.Conn) (rate uint64) {
 	return rate
 }
 
-// backlogBytes in a send buffer are more than heartbeats.
+// backlogBytes is the amount of unsent data above which a send buffer holds more than heartbeats.
 const backlogBytes = 16 << 10
 
-// delivered reports whether what was sent arrives at the replica's host: something has since the last call, or nothing is
-// under way. ok: it can be known. A replica that reads slowly is none of its concern.
+// delivered reports whether sent data reaches the replica's host: some has since the last call, or none is in transit.
+// ok is false if that can't be determined. It does not detect a replica that reads slowly.
 func (s *stream) delivered(now time.Duration) (yes, ok bool) {
 	var acked uint64
 	var underWay, backlog bool
@@ -139,7 +139,8 @@ func (s *stream) delivered(now time.Duration) (yes, ok bool) {
 	return yes, true
 }
 
-// deliverer is a connection that knows by itself how many bytes have arrived at the other host, and whether more are under way.
+// deliverer is a connection that can itself report how many bytes have reached the other host, and whether more are in
+// transit.
 type deliverer interface {
 	Delivered() (bytes uint64, underWay bool)
 }

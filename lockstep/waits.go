@@ -8,10 +8,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// waits measures what protection adds to the guest's answers: for each epoch, how long the first frame waited that the outbox held. It
-// is told what the outbox is told.
+// waits measures the latency that protection adds to the guest's replies: for each epoch, how long its first held frame
+// waited. It must receive the same events as the outbox.
 type waits struct {
-	running  time.Duration // when the running epoch's first frame was held; 0: none was
+	running  time.Duration // when the current epoch's first frame was held; 0 if none was
 	sealed   []wait        // ascending
 	measured ipc.Histogram
 }
@@ -34,7 +34,7 @@ func (w *waits) seal(number raftstate.Epoch) {
 	}
 }
 
-// release ends the waits of epochs up to one. The clock is asked only where there is one.
+// release ends the waits of all epochs through upTo. It reads the clock only if there are any.
 func (w *waits) release(upTo raftstate.Epoch, clock func() time.Duration) {
 	n := 0
 	for n < len(w.sealed) && w.sealed[n].epoch <= upTo {
@@ -50,7 +50,8 @@ func (w *waits) release(upTo raftstate.Epoch, clock func() time.Duration) {
 	w.sealed = slices.Delete(w.sealed, 0, n)
 }
 
-// agree ends the wait of frames that leave without their epoch, of which the first was held at a time. next is when the one behind them was; 0: none is.
+// agree ends the wait of frames that are released ahead of their epoch. since is when the first of them was held, and
+// next is when the following frame was, or 0 if there is none.
 func (w *waits) agree(since, next, now time.Duration) {
 	w.measured.Add(now - since)
 	w.running = next
@@ -62,5 +63,5 @@ func (w *waits) open(clock func() time.Duration) {
 	w.release(^raftstate.Epoch(0), clock)
 }
 
-// drop forgets what will never leave.
+// drop discards the waits of output that will never leave.
 func (w *waits) drop() { w.running, w.sealed = 0, nil }
