@@ -1,7 +1,8 @@
-// Package hotplug decides what a guest's process does about disks and network cards that come or go while the guest runs (raftstate.Step). It does no I/O.
+// Package hotplug decides how a data-plane process handles disks and NICs that are added to or removed from a running
+// guest (raftstate.Step). It does no I/O.
 //
-// A process gets a device before it says that it is ready, and gives it up only after the assignment has lost it. The guest sees a device only
-// while the Spec has it. So a replica has every device that an epoch can show.
+// A process opens a device before it reports ready, and closes it only after the device has left the assignment. The
+// guest sees a device only while it is in the Spec. A replica therefore has every device that an epoch can refer to.
 package hotplug
 
 import (
@@ -12,21 +13,23 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// View is what a process knows.
+// View is the state of one process on which the decisions are based.
 type View struct {
 	Self  raftstate.ProcessID
-	Guest raftstate.Assignment // the newest
-	Has   raftstate.Spec       // with the devices that its machine has
-	// Lacks says why devices could not be had, by raftstate.Place.Plug.
+	Guest raftstate.Assignment // the latest assignment
+	Has   raftstate.Spec       // the spec with the devices that the machine has
+	// Lacks holds the reasons why devices could not be opened, by raftstate.Place.Plug.
 	Lacks map[uint32]string
-	// Shown has a bit for each slot whose device the guest sees: now on the primary, in the last epochs on the replica.
+	// Shown has a bit for each slot whose device the guest sees: currently on the primary, or in the latest epochs on
+	// the replica.
 	Shown uint32
 
-	// Of the primary: its machine runs, a replica is being filled, and the guest has the ACPI tables for hot plug.
+	// Primary only: the machine is running, a replica is syncing, and the guest has the ACPI tables for hot plug.
 	Runs, Fills, Pluggable bool
 }
 
-// processID says that the process runs the guest, or may. Others are replaced when the guest's devices change.
+// processID reports whether the assignment names this process, so that it runs the guest or may take over. Other
+// processes are replaced when the guest's devices change.
 func (v View) processID() bool { return slices.Contains(v.Guest.ProcessIDs(), v.Self) }
 
 func same(a, b raftstate.Device) bool {
@@ -37,7 +40,7 @@ func among(all []raftstate.Device, d raftstate.Device) bool {
 	return slices.ContainsFunc(all, func(o raftstate.Device) bool { return same(o, d) })
 }
 
-// coming are the devices that steps add.
+// coming returns the devices that the assignment's steps add.
 func coming(a raftstate.Assignment) (all []raftstate.Device) {
 	for _, s := range a.Steps() {
 		if !s.Remove {
@@ -47,7 +50,7 @@ func coming(a raftstate.Assignment) (all []raftstate.Device) {
 	return all
 }
 
-// Gone are the devices that the process has and the guest will never need, the last of each kind first.
+// Gone returns the devices that the process has and the guest will never need again, the last of each kind first.
 func (v View) Gone() (all []raftstate.Device) {
 	if !v.processID() {
 		return nil
@@ -61,7 +64,8 @@ func (v View) Gone() (all []raftstate.Device) {
 	return all
 }
 
-// Missing are the devices that the process needs next. One of the Spec is among them only where a replica was entitled just as it came.
+// Missing returns the devices that the process must open next. It includes a device of the Spec only if the process
+// became the assigned replica just as that device was added.
 func (v View) Missing() (all []raftstate.Device) {
 	if !v.processID() {
 		return nil
@@ -74,7 +78,8 @@ func (v View) Missing() (all []raftstate.Device) {
 	return all
 }
 
-// DesiredStates says of the slots with the Spec's devices whether the guest should have them, or let go of them.
+// DesiredStates maps the slot of each device in the Spec to true if the guest should have it, or false if it should
+// eject it.
 func (v View) DesiredStates() map[int]bool {
 	wishes := map[int]bool{}
 	for _, d := range v.Guest.Spec.Placed() {
@@ -85,7 +90,8 @@ func (v View) DesiredStates() map[int]bool {
 	return wishes
 }
 
-// Disks is how many of AllDisks of a process are the guest's: those of the Spec, and one that comes and that the guest sees already.
+// Disks returns how many of has.AllDisks belong to the guest: those in the Spec, plus one being added that the guest
+// already sees.
 func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 	n := len(has.AllDisks())
 	for _, d := range has.Placed() {
@@ -96,7 +102,8 @@ func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 	return n
 }
 
-// Decide returns what the daemon is told, and the steps for which the process says that it is ready. told is nil where nothing is on its way.
+// Decide returns the status for the daemon, and the steps for which the process is ready. told is nil if no change is
+// pending.
 func (v View) Decide() (told *ipc.Plugging, ready []raftstate.Ready) {
 	steps, missing := v.Guest.Steps(), v.Missing()
 	if !v.processID() || len(steps)+len(missing) == 0 {
@@ -118,10 +125,10 @@ func (v View) Decide() (told *ipc.Plugging, ready []raftstate.Ready) {
 	for _, s := range steps {
 		shown := v.Shown&(1<<s.Place().Slot) != 0
 		switch {
-		case primary == s.Begun, primary && !v.Runs: // it is the other one's turn, or too early
+		case primary == s.Begun, primary && !v.Runs: // the peer's turn, or too early
 		case primary && !v.Pluggable && !s.Remove:
 			told.Stuck = append(told.Stuck, fmt.Sprintf("%v can't be plugged in: the guest OS does not handle hot plug. A guest booted by an earlier version does after its next reboot", s.Device))
-		case primary && v.Fills: // the replica would have to begin anew
+		case primary && v.Fills: // the sync would have to restart
 			told.Stuck = append(told.Stuck, fmt.Sprintf("%v is changed when the replica is synchronized", s.Device))
 		case s.Remove && shown && primary:
 			told.Held = append(told.Held, s.String())
