@@ -5,8 +5,9 @@ import (
 	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
-// markCleanStop flushes the disks and writes the marker of a raftstate.CleanStop, if this process has all of the guest's writes.
-// The replica's marker lets its host start the guest. Both markers date the disks' last legitimate change.
+// markCleanStop flushes the disks and writes the marker of a raftstate.CleanStop, if this process has all of the
+// guest's writes. The replica's marker lets its host start the guest. Both markers date the disks' last legitimate
+// change.
 func (r *Roles) markCleanStop() error {
 	a, e := r.Applied()
 	c := a.CleanStop

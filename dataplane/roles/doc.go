@@ -1,10 +1,12 @@
-// Package roles is what a data-plane process is to its guest's pair: a would-be replica, a replica, or the primary. It joins
-// the replica's side (replica.Side), the primary's (lockstep.Engine), the machine and the disks, and takes the process from
-// one role to the next:
+// Package roles moves a data-plane process between its roles: candidate replica, replica and primary. It connects the
+// replica's side (replica.Side), the primary's side (lockstep.Engine), the machine and the disks:
 //
 //	Applied ─> Side ─┬─> ColdStart, Activate ─> begin ─> Engine
 //	                 └─> TakeReplica <──────── final epoch ─┘
 //
-// What a process has besides (sockets, certificates, an event log, operators' orders) stands around it, in Config. The program
-// and the simulation of pairs use the same roles.
+// The process becomes primary only under an assignment that its host's Raft log has applied. The machine's output
+// passes through the engine, and is dropped while there is none.
+//
+// Sockets, certificates, the event log and operator commands stay outside the package, behind Config. The product and
+// the pair simulation therefore run the same code.
 package roles

@@ -12,11 +12,12 @@ import (
 	"github.com/pollux-ha/pollux/replica"
 )
 
-// testifyEvery is how long after a takeover its record is written, and how often it is put off while the guest has sent no frame. By then the disk
-// marker, for which the guest's output waits, has long had the disk to itself.
+// testifyEvery is the delay before a failover's record is written, and the retry interval while the guest has sent no
+// frame. The delay keeps the record from competing for the disk with the disk marker, for which the guest's output
+// waits.
 const testifyEvery = 100 * time.Millisecond
 
-// testimony is the record of a takeover that is not written yet.
+// testimony is a failover record that has not been written yet.
 type testimony struct {
 	evidence.Survivor
 	engine *lockstep.Engine
@@ -24,7 +25,7 @@ type testimony struct {
 	timer  *time.Timer
 }
 
-// survived prepares the record of the takeover or switchover by which the guest runs here now.
+// survived prepares the record of the failover or switchover that brought the guest here.
 func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
 	_, acked, _ := r.side.State()
 	r.mu.Lock()
@@ -35,14 +36,15 @@ func (r *Roles) survived(a raftstate.Assignment, i *replica.Image) {
 		Acked: acked, Epoch: i.Epoch, Digest: fmt.Sprintf("%x", i.Digest), Resent: len(i.Resend), Injected: len(i.Received), Ran: i.Ran,
 		Restarted: a.Restarts(),
 	}}
-	if a.Mode == raftstate.Protected { // nobody has asked: the guest has stood still since its final epoch
+	if a.Mode == raftstate.Protected { // a switchover, not a promotion: the guest has been paused since its final epoch
 		t.took.heard, t.took.asked = 0, i.Arrived
 	}
 	r.owed = t
 	t.timer = time.AfterFunc(testifyEvery, func() { r.testify(false) })
 }
 
-// testify writes the record that is owed, once the guest's first frame has left or has been waited for long enough; or now.
+// testify writes the pending record, if any. Unless now is set, it postpones that until the guest's first frame has
+// left or evidence.FrameWait has passed.
 func (r *Roles) testify(now bool) {
 	r.mu.Lock()
 	t := r.owed
@@ -67,7 +69,7 @@ func (r *Roles) testify(now bool) {
 	r.cfg.Events.Note(audit.Evidence, t.Detail())
 }
 
-// account writes what this process has let out as the primary, unless the guest has merely stopped.
+// account logs what this process released as the primary, unless the guest merely stopped.
 func (r *Roles) account(a lockstep.Account) {
 	r.testify(true)
 	if a.Outcome == primaryfsm.Stopped {

@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Facts are what the replica's side knows of the guest's protection now. The primary's side has its own (lockstep.Engine.Status).
+// Facts returns the replica side's current facts about the guest's protection. Those of the primary's side come from
+// lockstep.Engine.Status.
 func (r *Roles) Facts() (all []ipc.Fact) {
 	r.mu.Lock()
 	unfit := r.unfit
@@ -34,7 +35,8 @@ func (r *Roles) Facts() (all []ipc.Fact) {
 // lagLimit is how long an acknowledged epoch may take to become durable on the replica, and its storage to respond.
 const lagLimit = 3 * time.Second
 
-// lags reports that the limit is exceeded, or just was: the lag drops with each fsync, and the alarm must not flap.
+// lags reports whether lagLimit is or recently was exceeded. The lag drops with each fsync, and the alarm must not
+// flap.
 func (r *Roles) lags() bool {
 	if r.cfg.Store == nil {
 		return false

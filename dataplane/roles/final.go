@@ -10,7 +10,7 @@ import (
 
 var errNotExchanged = errors.New("the primary that this process was has kept no final epoch")
 
-// final is the image as of the final epoch of an engine whose guest has been handed over.
+// final returns the image at the final epoch of an engine that has handed its guest over.
 func final(e *lockstep.Engine) (*replica.Image, error) {
 	f, ok := e.Final()
 	if !ok {

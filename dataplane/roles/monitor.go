@@ -32,7 +32,7 @@ type monitor struct {
 	host      degradation.Host
 	testBegan time.Duration // 0: no test write is in progress
 	testEnded time.Duration
-	testTook  [4]time.Duration // newest first. The slowest counts, so that the end of a fault of both hosts moves nothing
+	testTook  [4]time.Duration // newest first. The slowest counts, so recovery from a fault of both hosts moves no guest
 }
 
 func (m *monitor) snapshot() degradation.Host {

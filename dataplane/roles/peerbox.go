@@ -6,12 +6,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// peerBox keeps the newest word on who the peer is, for whoever follows it: an engine that comes and goes. Its mutex is held while the
-// follower is told, so that a newer word is never overtaken by an older one.
+// peerBox holds the latest peer and passes it to the current engine, if any. mu is held during the callback, so that an
+// older update never overwrites a newer one.
 type peerBox struct {
 	mu     sync.Mutex
 	peer   ipc.Peer
-	follow func(ipc.Peer) // nil: nobody does
+	follow func(ipc.Peer) // may be nil
 }
 
 func (b *peerBox) set(p ipc.Peer) {
@@ -23,7 +23,7 @@ func (b *peerBox) set(p ipc.Peer) {
 	}
 }
 
-// attach tells follow of the newest peer, and of each that comes after; nil ends that.
+// attach calls follow with the current peer and with every update. A nil follow detaches.
 func (b *peerBox) attach(follow func(ipc.Peer)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

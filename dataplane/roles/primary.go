@@ -16,14 +16,14 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
-// primarySide is the process as its primary's side sees it.
+// primarySide adapts Roles to lockstep.Host.
 type primarySide Roles
 
 var _ lockstep.Host = (*primarySide)(nil)
 
 func (h *primarySide) Propose(c raftstate.Command) {
 	r := (*Roles)(h)
-	if c.Kind != raftstate.Confirm && c.Kind != raftstate.Mark { // which change nothing for anybody
+	if c.Kind != raftstate.Confirm && c.Kind != raftstate.Mark { // these two change no role
 		r.mu.Lock()
 		if e := r.evacuation.Load(); e != nil && e.primaryTerm == r.applied.PrimaryTerm && c.Kind == raftstate.Switchover {
 			c = incident.AsEvacuation(c, e.cause, e.why)
@@ -42,7 +42,7 @@ func (h *primarySide) WriteMarker(t raftstate.Term) {
 	go func() {
 		if err := r.cfg.Store.WriteMarker(t, epoch); err != nil {
 			r.log.Error("write the disk marker", zap.Error(err))
-			return // the store has failed, and says so
+			return // the store has failed, and reports that itself
 		}
 		r.cfg.Events.Note(audit.DiskMark, map[string]any{"state": "current", "marker_term": uint64(t), "epoch": uint64(epoch)})
 		e.MarkerDurable(t)
@@ -56,7 +56,7 @@ func (h *primarySide) Ended(o primaryfsm.Outcome, a raftstate.Assignment, why st
 	r.log.Info("the primary's side has ended", zap.Stringer("outcome", o), zap.Uint64("term", uint64(a.Term)), zap.String("why", why))
 	r.cfg.Changed("")
 	if o == primaryfsm.Failed || o == primaryfsm.Lost && a.Primary == r.cfg.Self {
-		// The replica's side knows of no other primary that would end this process.
+		// The replica's side will see no other primary, so it would not end this process by itself.
 		go r.side.Step(replicafsm.Failed{Err: why})
 	}
 }
@@ -71,18 +71,18 @@ func (h *primarySide) LinkChanged(l ipc.Link) {
 
 func (h *primarySide) Changed() { h.cfg.Changed("") }
 
-// Healed notes a page that can be read again.
+// Healed logs the repair of a page.
 func (h *primarySide) Healed(page int, took time.Duration) {
 	h.cfg.Events.Note(audit.Heal, map[string]any{"what": "memory", "page": page, "us": took.Microseconds(), incident.Key: incident.MarkMemoryRepair})
 	h.cfg.Changed("")
 }
 
-// ReplicaLost notes what the replica has asked for again.
+// ReplicaLost logs the pages that the replica has requested again.
 func (h *primarySide) ReplicaLost(pages []uint32, differs bool) {
 	h.replicaRepaired(incident.MarkMemoryRepair, map[string]any{"what": "replica-memory", "pages": pages, "reason": lostBecause(differs)})
 }
 
-// ReplicaDiskLost notes the same of a disk.
+// ReplicaDiskLost logs the disk ranges that the replica has requested again.
 func (h *primarySide) ReplicaDiskLost(disk int, ranges []checkpoint.BlockRange, differs bool) {
 	h.replicaRepaired(incident.MarkDiskRepair, map[string]any{"what": "replica-disk", "disk": disk, "ranges": ranges, "reason": lostBecause(differs)})
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/replica"
 )
 
-// Suspended has this process's copy saved, of which i is the replica's side. What the copy is made of is at rest by then.
+// Suspended saves this process's copy of a suspended guest, once machine and disks are quiescent. i is the image on the
+// replica's side.
 func (h *replicaSide) Suspended(t raftstate.Term, i *replica.Image) error {
 	r := (*Roles)(h)
 	still := lockstep.SuspendedState{State: i.State, At: i.Arrived}
@@ -28,15 +29,16 @@ func (h *replicaSide) Suspended(t raftstate.Term, i *replica.Image) error {
 	return r.cfg.Save(t, still)
 }
 
-// Loaded says that the machine holds the memory and the state of Config.Resumes, and since when the guest stands still, on Config.Clock.
+// Loaded records that the machine holds the memory and state of Config.Resumes. stood is when the guest was paused, on
+// Config.Clock.
 func (r *Roles) Loaded(stood time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stood = &stood
 }
 
-// outlived reports that this process was started for a saved memory which, by an assignment, it will not resume. Its memory is not blank, so it is of
-// no use for anything else. r.mu is held.
+// outlived reports whether this process was started for a saved memory that, according to a, it will not resume. Its
+// memory is not blank, so it can't serve any other purpose. The caller must hold r.mu.
 func (r *Roles) outlived(a raftstate.Assignment) bool {
 	if r.cfg.Resumes == 0 || r.resumed {
 		return false
@@ -45,7 +47,7 @@ func (r *Roles) outlived(a raftstate.Assignment) bool {
 	return !r.resumed && (a.Suspended.Term != r.cfg.Resumes || !a.Suspended.Has(r.cfg.Self.Host))
 }
 
-// resume lets the guest go on from what was loaded. The Start entry is the permission.
+// resume continues the guest from the loaded state. Permission comes from the Start entry.
 func (r *Roles) resume(a raftstate.Assignment, decided time.Duration) error {
 	r.mu.Lock()
 	stood := r.stood
@@ -54,11 +56,11 @@ func (r *Roles) resume(a raftstate.Assignment, decided time.Duration) error {
 		return fmt.Errorf("term %d continues from the memory of term %d, which this process does not hold", a.Term, a.BaseTerm)
 	}
 	detail := map[string]any{"resumed": true, "suspended_seconds": (r.cfg.Clock() - *stood).Seconds()}
-	r.cfg.Events.Note(audit.GuestStart, detail) // Raft's entry is the record: the memory can't be resumed a second time
+	r.cfg.Events.Note(audit.GuestStart, detail) // the Raft entry is the durable record: the memory can be resumed only once
 	if err := r.cfg.Store.Flush(); err != nil {
 		return err
 	}
-	if a.Rewound == a.BaseTerm && r.cfg.Generation != nil { // the memory has come with restored disks, and has gone another way before
+	if a.Rewound == a.BaseTerm && r.cfg.Generation != nil { // restored from a snapshot, so the guest has run from this state before
 		r.cfg.Generation(a)
 	}
 	r.cfg.Machine.AdvanceClock(r.cfg.Clock() - *stood)

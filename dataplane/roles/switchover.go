@@ -9,12 +9,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// callAheadLimit bounds how long a switchover waits for a connection that only makes it quicker. The guest runs meanwhile.
+// callAheadLimit is how long a switchover waits for the spare connection, which is only an optimization. The guest runs
+// meanwhile.
 const callAheadLimit = time.Second
 
-// Switchover asks for the roles to be exchanged, if this process is the primary. First it opens the connection over which the replica will
-// call this host once it runs the guest. Both ends take it for a stream on which nobody has spoken yet, so that a version that does not know
-// of this drops it after a while, and calls anew.
+// Switchover requests an exchange of roles if this process is the primary. It first opens the connection that the
+// replica will use to reach this host once it is the primary. Both ends treat that as a stream without a first message,
+// so a version that lacks this feature drops it after a while and dials again.
 func (r *Roles) Switchover() {
 	r.evacuation.Store(nil)
 	e := r.Engine()
@@ -33,7 +34,7 @@ func (r *Roles) Switchover() {
 	e.Switchover()
 }
 
-// evacuation is why this process has started a switchover by itself.
+// evacuation records why this process started a switchover on its own.
 type evacuation struct {
 	primaryTerm raftstate.Term
 	cause       raftstate.Cause

@@ -5,15 +5,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// primaryTermEvent is what the event log of a primary's host says when one assignment has followed another: that a replica
-// may take over now, that none may any more, or that the guest was given away. asked is the primary's last question;
-// it knows the reason. An empty kind: nothing that others do not tell of.
+// primaryTermEvent returns the event that a primary's host logs for a change of assignment: the guest became protected,
+// went solo, or was surrendered. asked is the primary's last proposal, which supplies the reason. The kind is empty if
+// there is nothing to log that is not logged elsewhere.
 func primaryTermEvent(self raftstate.ProcessID, from, to raftstate.Assignment, asked raftstate.Command) (audit.Kind, map[string]any) {
 	if from.Primary != self || !from.Runs() || !to.Runs() || to.Term <= from.Term {
 		return "", nil
 	}
 	if asked.Term != from.Term {
-		asked = raftstate.Command{} // of another matter
+		asked = raftstate.Command{} // unrelated to this change
 	}
 	stays, protected := to.Primary == self, to.Mode == raftstate.Protected
 	switch {

@@ -7,20 +7,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// takeover keeps when the phases of the last one began, on Config.Clock.
+// takeover records when each phase of the last failover began, on Config.Clock.
 type takeover struct {
 	ask                      raftstate.Command
 	heard, asked, given, ran time.Duration
 }
 
-// question notes that this process asks for the guest; heard is when its primary last gave a sign of life.
+// question records that this process requests promotion. heard is when it last heard from its primary.
 func (t *takeover) question(c raftstate.Command, heard, now time.Duration) {
 	if t.ask.ID != c.ID {
 		*t = takeover{ask: c, heard: heard, asked: now}
 	}
 }
 
-// decided notes that the guest is this process's as of a term. It may be a gift that nobody has asked for.
+// decided records that this process is the primary as of term, possibly without having requested it.
 func (t *takeover) decided(term raftstate.Term, now time.Duration) {
 	if t.ask.Term+1 != term {
 		*t = takeover{}
@@ -30,7 +30,7 @@ func (t *takeover) decided(term raftstate.Term, now time.Duration) {
 
 func (t *takeover) activated(now time.Duration) { t.ran = now }
 
-// Timings adds how long the phases of this process's last takeover took, if it had one.
+// Timings adds the phase durations of this process's last failover, if any.
 func (r *Roles) Timings(into map[string]ipc.Summary) {
 	r.mu.Lock()
 	e, took := r.engine, r.takeover
@@ -40,7 +40,7 @@ func (r *Roles) Timings(into map[string]ipc.Summary) {
 	}
 }
 
-// timings adds the phases that took time.
+// timings adds the phases with a non-zero duration.
 func (t *takeover) timings(into map[string]ipc.Summary, first time.Duration) {
 	for name, d := range t.phases(first) {
 		if us := float64(d) / float64(time.Microsecond); us > 0 {
@@ -49,8 +49,8 @@ func (t *takeover) timings(into map[string]ipc.Summary, first time.Duration) {
 	}
 }
 
-// phases are those that have begun and ended; first is when a frame of the guest's left this host first, 0: none has. A frame that is sent again
-// may leave before the guest runs.
+// phases returns the durations of the completed phases. first is when the guest's first frame left this host, or 0 if
+// none has. A resent frame may leave before the guest runs.
 func (t *takeover) phases(first time.Duration) map[string]time.Duration {
 	all := map[string]time.Duration{}
 	for _, phase := range []struct {
