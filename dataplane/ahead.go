@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// aheadEvery is how often a replica looks for memory that its primary's guest has begun to use.
+	// aheadEvery is how often a replica scans for memory that the guest has newly used on the primary.
 	aheadEvery = time.Minute
-	// aheadAfter is how long it leaves the host's processors to others first: the guest's output begins to wait for it just then.
+	// aheadAfter delays the first scan to leave the CPUs free, because output has just begun to wait for the replica.
 	aheadAfter = 500 * time.Millisecond
 )
 
-// loadable proves that a machine state can be loaded here. From then on the replica is a whole one.
+// loadable verifies that a machine state can be loaded here. On success it signals that the replica is complete.
 func (p *process) loadable(state []byte) error {
 	if err := p.machine.LoadState(state); err != nil {
 		return err
@@ -29,8 +29,8 @@ func (p *process) loadable(state []byte) error {
 	return nil
 }
 
-// mapAhead has a replica's memory mapped while nobody waits for it: the guest runs at full speed sooner after a takeover, and
-// after a switchover what it only reads does not travel back.
+// mapAhead maps a replica's memory in the background. The guest then reaches full speed sooner after a failover, and
+// after a switchover the pages that it only reads are not sent back.
 func (p *process) mapAhead(ctx context.Context) {
 	again := time.NewTimer(0)
 	again.Stop()
@@ -49,7 +49,7 @@ func (p *process) mapAhead(ctx context.Context) {
 		case errors.Is(err, errors.ErrUnsupported):
 			p.log.Info("memory is mapped once the guest uses it", zap.Error(err))
 			return
-		case errors.Is(err, vmm.ErrRunning), errors.Is(err, vmm.ErrStopped): // until this is a replica again
+		case errors.Is(err, vmm.ErrRunning), errors.Is(err, vmm.ErrStopped): // idle until this is a replica again
 		default:
 			if err != nil {
 				p.log.Info("not all memory is mapped before the guest uses it", zap.Error(err))
@@ -59,7 +59,7 @@ func (p *process) mapAhead(ctx context.Context) {
 	}
 }
 
-// mapAll goes through the memory once. Other guests of this host may have few processors: it rests for as long as it works.
+// mapAll makes one pass over the memory. It sleeps as long as it works, to leave CPU time for other guests.
 func (p *process) mapAll(ctx context.Context) error {
 	for at := 0; at < p.machine.RAM().Pages() && ctx.Err() == nil; {
 		begin := time.Now()

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// pauseMax is for how long a guest may stand still for its fork. Linux takes twice as much for a locked processor.
+// pauseMax limits how long a guest is paused for a fork. Linux reports a CPU lockup after twice that time.
 const pauseMax = 10 * time.Second
 
 var (
@@ -21,19 +21,19 @@ var (
 	errNotAlone  = errors.New("the guest now has a replica, or no longer runs here: run the command again")
 )
 
-// nextPause has the work that waits for the machine to stand still. There is one at a time.
+// nextPause holds a function to run in the machine's next pause. Only one may be pending at a time.
 type nextPause struct {
 	work atomic.Pointer[func(*vmm.Pause)]
 }
 
-// attend is called in each pause.
+// attend runs the pending function, if any. It is called in every pause.
 func (s *nextPause) attend(p *vmm.Pause) {
 	if work := s.work.Swap(nil); work != nil {
 		(*work)(p)
 	}
 }
 
-// do has fn called in the pause that ask brings about. It is not called after do has returned.
+// do calls ask to request a pause, and runs fn in that pause. fn is never called after do has returned.
 func (s *nextPause) do(ctx context.Context, ask func(), fn func(*vmm.Pause) error) error {
 	done := make(chan error, 1)
 	work := func(p *vmm.Pause) { done <- fn(p) }
@@ -45,15 +45,15 @@ func (s *nextPause) do(ctx context.Context, ask func(), fn func(*vmm.Pause) erro
 	case <-ctx.Done():
 	}
 	if !s.work.CompareAndSwap(&work, nil) {
-		return <-done // it has begun
+		return <-done // fn has already started
 	}
 	return context.Cause(ctx)
 }
 
-// forkAlone gives a fork of the guest that runs here without a replica its moment, and says for how long the guest has stood still. c is the
-// origin's memory.
+// forkAlone captures the fork point of a guest that runs solo here, and returns how long the guest was paused. c is the
+// copy that serves as the origin's memory.
 func (p *process) forkAlone(ctx context.Context, o *fork.Origin, c *fork.Copy) (pause time.Duration, err error) {
-	// A protected guest must not stand still: its replica might take it for dead.
+	// A protected guest must not be paused for long: its replica might declare it dead.
 	alone := func() error {
 		if a, e := p.roles.Applied(); e == nil || a.Mode != raftstate.Solo {
 			return errNotAlone
@@ -71,7 +71,7 @@ func (p *process) forkAlone(ctx context.Context, o *fork.Origin, c *fork.Copy) (
 	if err := c.Refresh(alone); err != nil {
 		return 0, err
 	}
-	if err := quickly(fencing.Boot()); err != nil { // a rehearsal, so that no guest stands still in vain
+	if err := quickly(fencing.Boot()); err != nil { // a dry run, to avoid a pause that would time out
 		return 0, err
 	}
 	err = p.nextPause.do(ctx, p.machine.RequestPause, func(still *vmm.Pause) error {

@@ -18,14 +18,15 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// backups copy the disks of this process's copy to files that the daemon has made.
+// backups tracks the copying of this process's disks to files that the daemon has created.
 type backups struct {
 	mu    sync.Mutex
-	path  string      // of the next one
-	files []*os.File  // of it, by disk, as far as they have come; nil: none was ordered, or it was refused
-	here  int         // so many have
-	last  *ipc.Backup // that has begun, or was refused; nil: there is none
-	// cancel ends the last one that has begun; nil: none has. Only whoever follows orders uses it.
+	path  string      // of the pending backup
+	files []*os.File  // its files received so far, by disk; nil if none is pending or it was refused
+	here  int         // number of files received
+	last  *ipc.Backup // the latest backup that was started or refused, or nil
+	// cancel cancels the latest started backup, and is nil before the first. Only the goroutine in followOrders uses
+	// it.
 	cancel context.CancelCauseFunc
 
 	refreshing atomic.Bool // see refreshTracking
@@ -33,14 +34,15 @@ type backups struct {
 
 var errBackupStopped = errors.New("the backup was cancelled by a user")
 
-// stop gives up the backup under way, if any.
+// stop cancels the running backup, if any.
 func (b *backups) stop() {
 	if b.cancel != nil {
 		b.cancel(errBackupStopped)
 	}
 }
 
-// take takes one more file. files are all, once the last has come, and the backup counts as begun; an error says that there will be none.
+// take adds one file to the pending backup. With the last file it marks the backup as started and returns all files. An
+// error means that the backup will not run.
 func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,11 +51,11 @@ func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, er
 		return nil, errors.New("the guest's disks are being backed up already")
 	case f == nil || o.Disk < 0 || o.Disk >= disks || o.Files < 1 || o.Files > disks:
 		return nil, errors.New("the backup request names no disk of the guest")
-	case !o.Again: // the daemon may have ended before it had sent all files of the one before
+	case !o.Again: // the daemon may have exited before it sent all files of the previous backup
 		b.closeAll()
 		b.path, b.files = o.Path, make([]*os.File, disks)
 	case b.files == nil || b.path != o.Path || b.files[o.Disk] != nil:
-		f.Close() // an order before this one was refused, and people know why
+		f.Close() // an earlier command of this backup was refused, which has been reported
 		return nil, nil
 	}
 	b.files[o.Disk] = f
@@ -65,7 +67,7 @@ func (b *backups) take(o ipc.Order, f *os.File, disks int) (files []*os.File, er
 	return files, nil
 }
 
-// turn is the number of the next backup. b.mu is held.
+// turn returns the number of the next backup. The caller must hold b.mu.
 func (b *backups) turn() int {
 	if b.last == nil {
 		return 1
@@ -73,7 +75,7 @@ func (b *backups) turn() int {
 	return b.last.Turn + 1
 }
 
-// refuse tells why there is no backup that was ordered, unless another one is under way.
+// refuse records why a requested backup was refused, unless another one is running.
 func (b *backups) refuse(path, why string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -84,7 +86,7 @@ func (b *backups) refuse(path, why string) {
 	b.last = &ipc.Backup{Path: path, Done: true, Error: why, Turn: b.turn()}
 }
 
-// closeAll gives up a backup whose files have not all come. b.mu is held.
+// closeAll abandons a pending backup and closes its files. The caller must hold b.mu.
 func (b *backups) closeAll() {
 	for _, f := range b.files {
 		if f != nil {
@@ -100,7 +102,7 @@ func (b *backups) close() {
 	b.closeAll()
 }
 
-// set changes what is told of the backup under way.
+// set updates the reported status of the running backup.
 func (b *backups) set(change func(*ipc.Backup)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -115,7 +117,7 @@ func (b *backups) tell(s *ipc.Status) {
 	s.Backup = b.last
 }
 
-// backUp takes a file for a backup, and begins it with the last one. The file is this process's from now on.
+// backUp takes ownership of one file of a backup, and starts the backup once it has all files.
 func (p *process) backUp(o ipc.Order, f *os.File) {
 	files, err := p.backups.take(o, f, len(p.store.Sizes()))
 	if err != nil {
@@ -135,13 +137,13 @@ func (p *process) backUp(o ipc.Order, f *os.File) {
 		defer cancel(nil)
 		go func() {
 			select {
-			case <-p.stopped: // the guest has been stopped, or its copy is of no use any more
+			case <-p.stopped: // the guest has stopped, or this copy is obsolete
 				cancel(nil)
 			case <-ctx.Done():
 			}
 		}()
 		to, options, note := targets(o, files, func() (raftstate.Epoch, error) { return p.awaitUpToDate(ctx) })
-		// A daemon that does not read must not keep the process from its end.
+		// A daemon that stops reading must not block the process's exit.
 		defer context.AfterFunc(ctx, func() {
 			for _, f := range files {
 				if f != nil && o.Stream {
@@ -181,7 +183,7 @@ func (p *process) backUp(o ipc.Order, f *os.File) {
 	})
 }
 
-// checkpointTimeout is how long a backup of a replica waits to hear from the primary.
+// checkpointTimeout is how long a backup on a replica waits for a message from the primary.
 const checkpointTimeout = 30 * time.Second
 
 // awaitUpToDate waits until this copy has every acknowledged write, and returns its last epoch.
@@ -200,7 +202,8 @@ var (
 	_ store.Suspectable = (*ipc.BackupDisk)(nil)
 )
 
-// targets are the files of a backup as the store takes them: files, or the daemon's connection. note is what the daemon has said in the end.
+// targets wraps a backup's files, which are regular files or connections to the daemon, as store targets. note returns
+// the daemon's final note.
 func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, error)) (to []store.Target, options store.BackupOptions, note func() string) {
 	to = make([]store.Target, len(files))
 	var disks []*ipc.BackupDisk
@@ -220,8 +223,8 @@ func targets(o ipc.Order, files []*os.File, upToDate func() (raftstate.Epoch, er
 	return to, streamOptions(o, disks[0], upToDate), func() string { return disks[len(disks)-1].Note }
 }
 
-// streamOptions connect a backup with the daemon. That dates it when it answers ipc.StreamNear, so it must include every
-// write that was acknowledged before.
+// streamOptions returns the options of a backup that is streamed to the daemon. The daemon timestamps the backup when
+// it answers ipc.StreamNear, so the backup must include every write acknowledged before then.
 func streamOptions(o ipc.Order, first *ipc.BackupDisk, upToDate func() (raftstate.Epoch, error)) (options store.BackupOptions) {
 	if o.Near {
 		options.Before = func() error {

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// ready is the connection that a peer has opened ahead, and its link.
+// ready returns the spare connection that the peer opened in advance, and its link.
 func (p *process) ready(twin raftstate.ProcessID) (conn net.Conn, link int) {
 	conn = p.roles.Side().Spare(twin.Host, func(c net.Conn) bool {
 		t, ok := c.(*tls.Conn)

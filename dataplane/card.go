@@ -11,21 +11,21 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// switchFramesTold is for how long after the last one it is told that a guest sends frames for switches.
+// switchFramesTold is how long switch control frames stay in the status after the last one.
 const switchFramesTold = 10 * time.Minute
 
-// switchFrames watches what the guest's network cards have dropped because switches act upon it. It belongs to whoever tells the status.
+// switchFrames tracks the switch control frames that the guest's NICs have dropped. It is guarded by process.mu.
 type switchFrames struct {
 	cards []cardFrames
 }
 
 type cardFrames struct {
 	frames uint64
-	last   time.Duration // when the number was seen to rise
+	last   time.Duration // when the count was last seen to rise
 }
 
-// look brings the numbers up to date. refused asks a card; first is called once for each that has dropped something. What is returned
-// is of the last minutes.
+// look updates the counts and returns those that rose within switchFramesTold. refused reads a NIC's count. first is
+// called once per NIC, at its first dropped frame.
 func (s *switchFrames) look(now time.Duration, cards int, refused func(card int) (uint64, string), first func(ipc.SwitchFrames)) (told []ipc.SwitchFrames) {
 	s.cards = s.cards[:min(len(s.cards), cards)]
 	s.cards = append(s.cards, make([]cardFrames, cards-len(s.cards))...)
@@ -46,7 +46,7 @@ func (s *switchFrames) look(now time.Duration, cards int, refused func(card int)
 	return told
 }
 
-// droppedFrames are those of the last minutes.
+// droppedFrames returns the counts of the NICs that recently dropped switch control frames.
 func (p *process) droppedFrames() []ipc.SwitchFrames {
 	cards := len(p.plugs.devices().Nets)
 	p.mu.Lock()
@@ -54,7 +54,7 @@ func (p *process) droppedFrames() []ipc.SwitchFrames {
 	return p.switchFrames.look(fencing.Boot(), cards, p.machine.Refused, p.noteSwitchFrames)
 }
 
-// followCards does what a guest's newest assignment says of its network cards.
+// followCards applies the NIC settings of the guest's latest assignment.
 func (p *process) followCards(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest {
 		return
@@ -62,14 +62,14 @@ func (p *process) followCards(a raftstate.Assignment) {
 	has := p.plugs.devices().Nets
 	for i, n := range a.Spec.Nets[:min(len(a.Spec.Nets), len(has))] {
 		if n.MAC != has[i].MAC {
-			return // the guest has stopped, and got the cards that have waited
+			return // the guest has stopped, and its pending NIC changes took effect
 		}
 		p.machine.SetSwitchControl(i, n.SwitchControl)
 		p.machine.SetLink(i, !n.Pulled)
 	}
 }
 
-// noteSwitchFrames has the event log say once what a guest does to the network.
+// noteSwitchFrames logs that the guest sends switch control frames. It is called once per NIC.
 func (p *process) noteSwitchFrames(f ipc.SwitchFrames) {
 	p.log.Warn("the guest sends switch control frames, which are dropped", zap.Int("card", f.Card), zap.String("protocol", f.Protocol))
 	p.events.Note(audit.Fault, map[string]any{"what": "network-card", "card": f.Card, "protocol": f.Protocol,

@@ -16,22 +16,22 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// cdrom is what is in the guest's drives. Each host has files of its own: a medium is not mirrored.
+// cdrom holds the media in the guest's drives. Media are not replicated: each host has its own files.
 type cdrom struct {
-	changes chan ipc.Message // of the daemon's
+	changes chan ipc.Message // media changes from the daemon
 
 	mu     sync.Mutex
 	drives [vmm.SATADrives]drive
 }
 
-// drive is what is in one of them.
+// drive is the state of one CD-ROM drive.
 type drive struct {
-	path  string   // of the medium that is meant to be there; empty: none
-	file  *os.File // nil: the drive is empty
-	lacks string   // why it is, where it should not be
+	path  string   // of the configured medium; empty if none
+	file  *os.File // nil if the drive is empty
+	lacks string   // why the configured medium is missing
 }
 
-// open puts in what the guest's spec names. A guest starts without a medium that can't be had.
+// open inserts the media that spec names. If one can't be opened, the guest starts without it.
 func (c *cdrom) open(spec raftstate.CDROM, allowed hostfile.Rules) *vmm.DriveConfig {
 	c.changes = make(chan ipc.Message, 16)
 	if !spec.Drive {
@@ -52,7 +52,7 @@ func (c *cdrom) open(spec raftstate.CDROM, allowed hostfile.Rules) *vmm.DriveCon
 	return config
 }
 
-// load takes a file over; nil: it is no medium.
+// load takes ownership of file. It returns nil if the file is not a valid medium.
 func (d *drive) load(file *os.File) *vmm.Medium {
 	m, err := vmm.OpenMedium(file)
 	if err != nil {
@@ -64,7 +64,7 @@ func (d *drive) load(file *os.File) *vmm.Medium {
 	return m
 }
 
-// change does what the daemon says. set puts a medium into the machine's drive.
+// change applies a media change from the daemon. set inserts a medium into the machine's drive.
 func (c *cdrom) change(m ipc.Message, set func(drive int, m *vmm.Medium) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,7 +89,7 @@ func (c *cdrom) change(m ipc.Message, set func(drive int, m *vmm.Medium) error) 
 	return err
 }
 
-// missing says why drives are empty that should not be.
+// missing returns the reasons why configured media are missing.
 func (c *cdrom) missing() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,7 +112,8 @@ func (c *cdrom) close() {
 	}
 }
 
-// take keeps a change until changeMedia comes to it. A file system may take its time, and what the daemon says next must not wait.
+// take queues a change for changeMedia, and reports whether it fit. A file system may be slow, and must not delay the
+// daemon's next message.
 func (c *cdrom) take(m ipc.Message) bool {
 	select {
 	case c.changes <- m:
@@ -125,7 +126,7 @@ func (c *cdrom) take(m ipc.Message) bool {
 	}
 }
 
-// changeMedia follows the daemon's words on the guest's drive, one after the other.
+// changeMedia applies the queued media changes in order.
 func (p *process) changeMedia(ctx context.Context) {
 	for {
 		select {
@@ -140,7 +141,8 @@ func (p *process) changeMedia(ctx context.Context) {
 	}
 }
 
-// mediumFact tells of a medium that this host has not got. The guest that runs here finds its drive empty; a copy would find it so after a takeover.
+// mediumFact reports a medium that is missing on this host. On the primary the guest's drive is empty now; on a replica
+// it would be empty after a failover.
 func (p *process) mediumFact(role ipc.Role) (f ipc.Fact, is bool) {
 	why := p.cdrom.missing()
 	if role == ipc.RolePrimary {

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// clockSettles is how long after the guest has set its clock the cluster hears of it: some guests write field by field. Others set it last
-	// of all before they switch off.
+	// clockSettles is the delay between the guest setting its clock and the proposal. Some guests write the clock field
+	// by field, but others set it just before they power off.
 	clockSettles = 200 * time.Millisecond
-	// clockRests bounds how often the cluster hears of it.
+	// clockRests is the minimum interval between two proposals.
 	clockRests = 10 * time.Second
-	// clockAccuracy is the difference that two hosts' clocks may have, and a guest's that follows a time server.
+	// clockAccuracy is the skew tolerated between two hosts' clocks, and in a guest that follows a time server.
 	clockAccuracy = 5 * time.Second
 )
 
-// clockBase is what a new guest's hardware clock shows beyond this host's UTC.
+// clockBase returns the offset of a new guest's RTC from this host's UTC.
 func clockBase(clock string, now time.Time) time.Duration {
 	if clock != raftstate.ClockLocal {
 		return 0
@@ -30,18 +30,18 @@ func clockBase(clock string, now time.Time) time.Duration {
 	return time.Duration(east) * time.Second
 }
 
-// clockOffset is what a guest's hardware clock shows beyond this host's UTC when it boots.
+// clockOffset returns the offset of a guest's RTC from this host's UTC at boot.
 func clockOffset(s raftstate.Spec, now time.Time) time.Duration {
 	return clockBase(s.Clock, now) + time.Duration(s.ClockOffset)*time.Second
 }
 
-// clockRecorder has the cluster remember what the guest has made of its hardware clock, as the battery of a real one does.
+// clockRecorder stores the guest's RTC setting in the Raft state, which acts as the battery of a real RTC.
 type clockRecorder struct {
 	set     chan struct{}
 	propose func(raftstate.Command)
 
 	mu      sync.Mutex
-	offset  time.Duration // beyond this host's UTC
+	offset  time.Duration // from this host's UTC
 	applied raftstate.Assignment
 }
 
@@ -49,7 +49,7 @@ func newClockRecorder(propose func(raftstate.Command)) *clockRecorder {
 	return &clockRecorder{set: make(chan struct{}, 1), propose: propose}
 }
 
-// heard takes what the clock shows since the guest has set it. It returns at once.
+// heard records the offset to which the guest has set its RTC. It does not block.
 func (k *clockRecorder) heard(offset time.Duration) {
 	k.mu.Lock()
 	k.offset = offset
@@ -60,15 +60,15 @@ func (k *clockRecorder) heard(offset time.Duration) {
 	}
 }
 
-// follow takes the newest assignment.
+// follow records the latest assignment.
 func (k *clockRecorder) follow(a raftstate.Assignment) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.applied = a
 }
 
-// command is what is to be proposed, if anything. A guest for which nobody has chosen a clock has none that the cluster keeps: from the first such
-// entry in its log on a cluster can't go back to the version before, and no guest is to decide that.
+// command returns the command to propose, if any. Nothing is stored for a guest without a configured clock: the first
+// such log entry prevents a downgrade to the previous version, and a guest must not be able to cause that.
 func (k *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raftstate.Command, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -83,7 +83,8 @@ func (k *clockRecorder) command(self raftstate.ProcessID, now time.Time) (c raft
 	}, true
 }
 
-// run proposes what has settled. A word that is lost is not repeated: the guest sets its clock again, or nobody has missed it.
+// run proposes each RTC change once it has settled. A lost proposal is not retried: a guest that notices sets its clock
+// again.
 func (k *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settles time.Duration) {
 	for {
 		select {
@@ -109,5 +110,5 @@ func (k *clockRecorder) run(ctx context.Context, self raftstate.ProcessID, settl
 	}
 }
 
-// proposeClock asks the daemon to have the cluster remember.
+// proposeClock sends the proposal to the daemon.
 func (p *process) proposeClock(c raftstate.Command) { p.control.say(ipc.Message{Proposal: &c}) }

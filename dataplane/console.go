@@ -12,31 +12,31 @@ import (
 )
 
 const (
-	consoleLimit    = 1 << 20     // bytes that wait for the disk; of more the oldest are dropped
-	consoleFarewell = time.Second // that the end of a process waits for them
-	// consoleFile is how long the log gets, in bytes, before it becomes the earlier log. So the newest consoleFile bytes are always there, and never more than
-	// twice as many.
+	consoleLimit    = 1 << 20     // bytes buffered for the disk; beyond that the oldest are dropped
+	consoleFarewell = time.Second // how long an exiting process waits for them to be written
+	// consoleFile is the size in bytes at which the log is rotated. The newest consoleFile bytes are always kept, and
+	// never more than twice that.
 	consoleFile = 8 << 20
-	// consoleEarlier ends the name of the earlier log.
+	// consoleEarlier is the file name suffix of the rotated log.
 	consoleEarlier = ".1"
 )
 
-// consoleLog keeps the newest part of what the guest writes to its console. Its files are on a disk of this host, and nothing that leaves the
-// guest may wait for that one. The process can't rename them: they are root's.
+// consoleLog keeps the guest's most recent console output. It writes asynchronously, because guest output must never
+// wait for a host disk. It rotates by copying: the files belong to root, so the process can't rename them.
 type consoleLog struct {
-	f, earlier *os.File // earlier is nil where the log is no file
-	from, size int64    // of f, at the start of the process and now
-	failed     string   // the last write, and that was logged
+	f, earlier *os.File // earlier is nil if the log is not a file
+	from, size int64    // size of f at process start, and now
+	failed     string   // error of the last write, already logged
 	log        *zap.Logger
 	wake       chan struct{} // capacity 1
 	stop, done chan struct{}
 
 	mu      sync.Mutex
 	pending []byte
-	lost    int // bytes before them that were dropped
+	lost    int // bytes dropped before pending
 }
 
-// openConsoleLog goes on with the log at path. Stored before level 2: it may have grown without a limit.
+// openConsoleLog opens the log at path for appending. Stored before level 2: it may have grown without a limit.
 func openConsoleLog(path string, log *zap.Logger) (*consoleLog, error) {
 	var files [2]*os.File
 	for i, name := range []string{path, path + consoleEarlier} {
@@ -62,7 +62,7 @@ func newConsoleLog(f, earlier *os.File, size int64, log *zap.Logger) *consoleLog
 	return c
 }
 
-// begun is how long the log was when the process began; there may be none.
+// begun returns the log's size at process start. c may be nil.
 func (c *consoleLog) begun() int64 {
 	if c == nil {
 		return 0
@@ -70,11 +70,11 @@ func (c *consoleLog) begun() int64 {
 	return c.from
 }
 
-// write takes a copy of p and does not wait. What a guest says last is worth most.
+// write buffers a copy of p without blocking. On overflow it drops the oldest output, which matters least.
 func (c *consoleLog) write(p []byte) {
 	c.mu.Lock()
 	if len(c.pending)+len(p) > consoleLimit {
-		drop := min(len(c.pending), len(p)+consoleLimit/2) // more than needed, so that it is seldom
+		drop := min(len(c.pending), len(p)+consoleLimit/2) // drop extra, so that this is rare
 		c.pending = append(c.pending[:0], c.pending[drop:]...)
 		c.lost += drop
 		if over := len(p) - consoleLimit; over > 0 {
@@ -113,7 +113,7 @@ func (c *consoleLog) run() {
 	}
 }
 
-// put writes p, after making room for it.
+// put writes p, rotating the log first if necessary.
 func (c *consoleLog) put(p []byte) error {
 	if c.earlier != nil && c.size+int64(len(p)) > consoleFile {
 		if err := c.turn(); err != nil {
@@ -125,15 +125,15 @@ func (c *consoleLog) put(p []byte) error {
 	return err
 }
 
-// turn makes what the log has the earlier log. A crash on the way loses nothing of the newest part: it is in one of the two, or in both.
+// turn rotates the log. A crash midway loses none of the newest output: it is in one file or in both.
 func (c *consoleLog) turn() error {
 	if err := c.earlier.Truncate(0); err != nil {
 		return err
 	}
-	// Not with io.Copy alone, which would use system calls that a confined process does not have.
+	// Hide the file types, or io.Copy would use system calls that the sandbox forbids.
 	_, err := io.CopyBuffer(struct{ io.Writer }{c.earlier}, struct{ io.Reader }{c.newest(consoleFile)}, make([]byte, 256<<10))
 	var rest []byte
-	if err != nil { // the disk is full: the log keeps a little, and gives back the rest
+	if err != nil { // the disk is full: keep a short tail and free the rest
 		if rest, err = io.ReadAll(c.newest(consoleLimit)); err != nil {
 			return err
 		}
@@ -149,12 +149,12 @@ func (c *consoleLog) turn() error {
 	return err
 }
 
-// newest are the last bytes of the log, n at most.
+// newest returns a reader of at most the last n bytes of the log.
 func (c *consoleLog) newest(n int64) io.Reader {
 	return io.NewSectionReader(c.f, max(0, c.size-n), n)
 }
 
-// noteError logs what has changed, and not each attempt.
+// noteError logs the result of a write only if it differs from the previous one.
 func (c *consoleLog) noteError(err error) {
 	now := ""
 	if err != nil {
@@ -170,7 +170,7 @@ func (c *consoleLog) noteError(err error) {
 	}
 }
 
-// close writes what waits, if the disk takes it.
+// close flushes the buffer, waiting at most consoleFarewell.
 func (c *consoleLog) close() {
 	close(c.stop)
 	select {

@@ -14,15 +14,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
-// control is the process's end of the conversation with the daemon. Daemons come and go; the newest
-// connection counts. What can't be said is not kept: both sides repeat what is still true when they
-// meet again.
+// control is the process's end of the connection to the daemon. The daemon may restart, and the newest connection wins.
+// Messages that can't be sent are dropped: after a reconnect both sides resend what still applies.
 type control struct {
 	l     net.Listener
 	log   *zap.Logger
-	hello func() []ipc.Message // what a new daemon is told first
-	take  func(ipc.Message)    // one message of the daemon's
-	up    func()               // after hello
+	hello func() []ipc.Message // returns the first messages for a new connection
+	take  func(ipc.Message)    // handles a message from the daemon
+	up    func()               // called after hello has been sent
 	queue chan ipc.Message
 
 	mu     sync.Mutex
@@ -33,8 +32,7 @@ type control struct {
 }
 
 func listenControl(path string) (net.Listener, error) {
-	// A socket that a predecessor left behind: nobody listens on it any more, since the disks' locks
-	// are this process's.
+	// Remove a predecessor's socket. It has no listener, since this process holds the disk locks.
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("remove the stale control socket: %w", err)
 	}
@@ -96,7 +94,7 @@ func (c *control) serve(conn *ipc.Conn) {
 	}
 }
 
-// drop forgets a connection that has failed.
+// drop closes and forgets a failed connection.
 func (c *control) drop(conn *ipc.Conn) {
 	conn.Close()
 	c.mu.Lock()
@@ -106,11 +104,11 @@ func (c *control) drop(conn *ipc.Conn) {
 	}
 }
 
-// say sends a message if a daemon is there. It does not wait.
+// say sends a message if a daemon is connected. It does not block.
 func (c *control) say(m ipc.Message) {
 	select {
 	case c.queue <- m:
-	default: // the daemon does not read; what matters will be said again
+	default: // the daemon is not reading; important messages are resent
 	}
 }
 

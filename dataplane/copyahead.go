@@ -21,25 +21,26 @@ import (
 )
 
 const (
-	// aheadRests is the pause between the rounds of a copy that is ready, and after a first failure. The latter doubles up to aheadAgainMax.
+	// aheadRests is the pause between rounds once a pre-seed is ready, and the initial backoff after a failure. The
+	// backoff doubles up to aheadAgainMax.
 	aheadRests    = time.Second
 	aheadAgainMax = time.Minute
-	// aheadDial bounds a call over one link.
+	// aheadDial is the dial timeout for one link.
 	aheadDial = 5 * time.Second
 )
 
-// copier copies the disks of a guest that runs here to the host that is to be its next replica. Its zero value copies nothing.
+// copier pre-seeds the guest's next replica host with the disks of the guest that runs here. The zero value is idle.
 type copier struct {
 	mu     sync.Mutex
 	to     ipc.Peer
-	told   *ipc.Ahead         // nil: nothing is copied
-	cancel context.CancelFunc // of that copy
-	term   raftstate.Term     // of that copy
-	noted  string             // the host for which the store may have notes; "": none
-	over   chan struct{}      // closed when the last one's goroutine has ended; nil: there was none
+	told   *ipc.Ahead         // status of the current pre-seed; nil if idle
+	cancel context.CancelFunc // cancels it
+	term   raftstate.Term     // the term in which it started
+	noted  string             // the host for which the store may hold pre-seed notes, or ""
+	over   chan struct{}      // closed when the latest pre-seed's goroutine exits; nil before the first
 }
 
-// end stops the copy; c.mu is held. The store's notes stay: the synchronization that follows needs them.
+// end stops the pre-seed. The store keeps its notes, which the subsequent sync needs. The caller must hold c.mu.
 func (c *copier) end() {
 	if c.cancel != nil {
 		c.cancel()
@@ -47,14 +48,14 @@ func (c *copier) end() {
 	c.to, c.told, c.cancel = ipc.Peer{}, nil, nil
 }
 
-// close stops the copy. It does not wait for a disk that hangs.
+// close stops the pre-seed without waiting for it, because a disk may hang.
 func (c *copier) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.end()
 }
 
-// orderAhead follows ipc.OrderAhead. The daemon repeats it until the status shows that it is followed.
+// orderAhead handles ipc.OrderAhead. The daemon repeats the command until the status reflects it.
 func (p *process) orderAhead(to *ipc.Peer) {
 	a, engine := p.roles.Applied()
 	c := &p.copier
@@ -63,7 +64,7 @@ func (p *process) orderAhead(to *ipc.Peer) {
 	defer p.change("")
 	was := c.told
 	switch {
-	case to == nil && was == nil: // it has ended with its term, and the daemon has not heard of that yet
+	case to == nil && was == nil: // it ended with its term, which the daemon does not know yet
 		return
 	case to == nil:
 		c.end()
@@ -92,7 +93,8 @@ func (p *process) orderAhead(to *ipc.Peer) {
 	}()
 }
 
-// followAhead ends a copy with its term, and drops its notes once their host is the replica, or none of the guest's.
+// followAhead stops a pre-seed when its term ends. It drops the notes once their host has become the replica, or is no
+// longer one of the guest's hosts.
 func (p *process) followAhead(a raftstate.Assignment) {
 	c := &p.copier
 	c.mu.Lock()
@@ -107,7 +109,7 @@ func (p *process) followAhead(a raftstate.Assignment) {
 	}
 }
 
-// copyAhead tries again and again until ctx ends: the daemon decides when to give up. told is guarded by the copier's mutex.
+// copyAhead retries until ctx ends: the daemon decides when to give up. told is guarded by the copier's mutex.
 func (p *process) copyAhead(ctx context.Context, to ipc.Peer, hello checkpoint.Hello, told *ipc.Ahead) {
 	tell := func(change func(*ipc.Ahead)) {
 		p.copier.mu.Lock()
@@ -168,7 +170,7 @@ func (p *process) copyRounds(ctx context.Context, to ipc.Peer, hello checkpoint.
 	}
 }
 
-// dialAny takes the first link that leads to a peer.
+// dialAny tries the peer's links in order and returns the first connection that succeeds.
 func (p *process) dialAny(ctx context.Context, to ipc.Peer) (_ net.Conn, failed error) {
 	for i, address := range to.Addresses() {
 		call, cancel := context.WithTimeout(ctx, aheadDial)

@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// loopRule defines a boot loop: so many consecutive boots, each of which ended within a time.
+// loopRule defines a boot loop as a number of consecutive boots, each of which ended within a time limit.
 type loopRule struct {
 	boots  int
 	within time.Duration
@@ -15,7 +15,8 @@ type loopRule struct {
 
 var (
 	crashRule = loopRule{3, 5 * time.Minute, "the guest crashes at every boot"}
-	// A kernel that panics before it has loaded pvpanic just resets the machine. So do installers and updates, but only a few times.
+	// A kernel that panics before it has loaded pvpanic just resets the machine. So do installers and updates, but only
+	// a few times.
 	resetRule = loopRule{8, time.Minute, "the guest resets at every boot"}
 )
 
@@ -27,7 +28,8 @@ type streak struct {
 	longest time.Duration // uptime
 }
 
-// continues reports that the current boot may still fail. A loop ends once a boot has clearly outlasted the failed ones.
+// continues reports whether the current boot may still fail. A loop ends once a boot has clearly outlasted the failed
+// ones.
 func (s *streak) continues(r loopRule, now time.Duration) bool {
 	limit := r.within
 	if s.boots >= r.boots {

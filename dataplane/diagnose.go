@@ -25,7 +25,8 @@ const (
 	crashLogLines    = 32 // in one record: bundles withhold very long ones
 )
 
-// diagnostics answers requests for support bundles. It uses only the machine, so it works while the roles, the event log or a disk hang.
+// diagnostics answers requests for support bundles. It uses only the machine, so it works while the roles, the
+// event log or a disk hang.
 type diagnostics struct {
 	requests  chan ipc.Message
 	lastCrash atomic.Pointer[crashReport]
@@ -37,7 +38,7 @@ type crashReport struct {
 	state        vmm.Diagnostics
 }
 
-// take never waits, because the daemon's next message may be a failover.
+// take queues a request. It never blocks, because the daemon's next message may be a failover.
 func (d *diagnostics) take(m ipc.Message) {
 	if m.File == nil {
 		return
@@ -79,7 +80,8 @@ func (p *process) answerDiagnostics(ctx context.Context, m ipc.Message) {
 	fmt.Fprint(m.File, state) // the daemon notices a failure
 }
 
-// recordCrash saves the machine's state before a reset or stop destroys it. The log outlives the process, and gets no guest data.
+// recordCrash saves the machine's state before a reset or stop destroys it. The log outlives the process, and gets
+// no guest data.
 func (p *process) recordCrash(reason string) {
 	now := time.Now()
 	c := &crashReport{time: now, logged: now, reason: reason, state: p.machine.Diagnose(context.Background(), 1, crashTimeout)}

@@ -16,16 +16,18 @@ import (
 )
 
 const (
-	// smallSegment is what fits into packets of 1,280 bytes, which every path takes, with headers and options.
+	// smallSegment is a TCP segment size that, with headers and options, fits the 1,280-byte MTU that every path
+	// supports.
 	smallSegment = 1200
-	// deliveryLimit is when the kernel gives up a connection whose other end takes nothing. Both sides give a stream up
-	// earlier; this is for what they have left behind. A replica may read nothing for a while that is filled: it is well above that.
+	// deliveryLimit is when the kernel aborts a connection whose peer accepts no data. Both sides time a stream out
+	// earlier, so this only cleans up abandoned sockets. It is well above the time for which a syncing replica may stop
+	// reading.
 	deliveryLimit = 90 * time.Second
-	// muteAfter bounds the TLS handshake on a connection that was made: it takes milliseconds.
+	// muteAfter is the timeout of the TLS handshake on an established connection, which normally takes milliseconds.
 	muteAfter = 2 * time.Second
 )
 
-// streamSocket sets what all sockets of streams have in common.
+// streamSocket sets the options common to all stream sockets.
 func streamSocket(c syscall.RawConn) error {
 	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deliveryLimit/time.Millisecond))
 }
@@ -38,12 +40,12 @@ func setOption(c syscall.RawConn, level, option, value int) error {
 	return err
 }
 
-// listenStream listens on an address, whether this machine has it now or not.
+// listenStream listens on an address, even if this host does not currently have it.
 func listenStream(address string) (net.Listener, error) {
 	l := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		return errors.Join(streamSocket(c), setOption(c, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)) // for IPv6 as well
+		return errors.Join(streamSocket(c), setOption(c, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)) // also covers IPv6
 	}}
-	l.SetMultipathTCP(false) // links are chosen by the primary, and the process that listens is to have TCP alone
+	l.SetMultipathTCP(false) // the primary chooses the links, and the listening process must use only plain TCP
 	return l.Listen(context.Background(), "tcp", address)
 }
 
@@ -58,7 +60,7 @@ func (p *process) dial(ctx context.Context, r lockstep.Route) (net.Conn, error) 
 	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
 		err := streamSocket(c)
 		if r.Small {
-			_ = setOption(c, unix.IPPROTO_TCP, unix.TCP_MAXSEG, smallSegment) // both ways: the other side is told
+			_ = setOption(c, unix.IPPROTO_TCP, unix.TCP_MAXSEG, smallSegment) // both directions: the MSS is advertised
 		}
 		return err
 	}}

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// growDisks makes this copy's disks as large as the guest's newest assignment says. A guest that runs here is told.
+// growDisks grows this copy's disks to the sizes in the latest assignment, and notifies the guest if it runs here.
 func (p *process) growDisks(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest || !sameDisks(a.Spec, p.plugs.devices()) {
 		return
@@ -36,20 +36,21 @@ func (p *process) growDisks(a raftstate.Assignment) {
 	}
 }
 
-// sameDisks says that a spec has the disks of a process, of whatever sizes, but for one that comes or has gone. With its stop a guest gets the disks that have waited, and their sizes are not
-// meant for the files that had their numbers until then.
+// sameDisks reports whether two specs have the same disks, ignoring sizes and a disk that is being added or was
+// removed. Pending disk changes take effect when a guest stops, and the new disks' sizes must not be applied to the
+// files that had their numbers before.
 func sameDisks(a, b raftstate.Spec) bool {
 	n := min(len(a.Disks), len(b.Disks))
 	return a.FirmwareIndex() == b.FirmwareIndex() &&
 		slices.EqualFunc(a.Disks[:n], b.Disks[:n], func(x, y raftstate.DiskSpec) bool { return x.Place == y.Place && (x.Plug != 0 || x.Since == y.Since) })
 }
 
-// diskError takes an access to a disk that failed under the guest. While a replica is entitled the guest
-// never hears of it: the request stays in flight and the replica issues it again, on its own copy of the
-// disk. A guest without one is told, as by any disk that fails.
+// diskError handles a failed disk access by the guest. While the guest is protected it never sees the error: the
+// request stays in flight, and the replica reissues it on its own copy of the disk. An unprotected guest gets an I/O
+// error.
 func (p *process) diskError(e vmm.DiskError) (hold bool) {
 	if errors.Is(e, lockstep.ErrOver) {
-		return true // it waited for the replica's copy; whoever runs the guest now issues it again
+		return true // it was waiting for the replica's copy; the new primary reissues it
 	}
 	applied, engine := p.roles.Applied()
 	p.mu.Lock()
@@ -61,7 +62,7 @@ func (p *process) diskError(e vmm.DiskError) (hold bool) {
 		p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": e.Error()})
 	}
 	if hold {
-		go engine.Fault(raftstate.CauseDisk, e.Error()) // it may wait for the disk to drain, whose goroutine this is
+		go engine.Fault(raftstate.CauseDisk, e.Error()) // it may wait for the disk to drain, and this is the disk's goroutine
 	}
 	return hold
 }

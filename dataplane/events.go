@@ -15,32 +15,32 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// logTimeout bounds how long a change waits for the event log before it is not made.
+// logTimeout is how long a change waits for the event log before it is refused.
 const logTimeout = 5 * time.Second
 
-// faultDelay is how long the note of a fault waits: whoever deals with it goes first.
+// faultDelay postpones logging a fault, so that handling it comes first.
 const faultDelay = 5 * time.Millisecond
 
-// actor is who writes, in every event.
+// actor is the Actor of every event.
 const actor = "dataplane"
 
-// eventLog is the host's, or what leads there.
+// eventLog is the host's event log, or a proxy for it.
 type eventLog interface {
 	Append(ctx context.Context, e audit.Event) error
 	Close() error
 }
 
-// ownLog is the event log of a process that opens it itself.
+// ownLog is an event log that the process has opened directly.
 type ownLog struct{ *audit.Log }
 
 // Append writes the event as an event writer does.
 func (l ownLog) Append(ctx context.Context, e audit.Event) error { return l.Record(ctx, e) }
 
-// events writes to the host's event log: at once and durably before a change (Log), or beside it,
-// where the change may not wait or its record is a Raft entry (Note).
+// events writes to the host's event log. Log writes durably before a change. Note writes asynchronously, for changes
+// that must not wait or that a Raft entry records.
 type events struct {
 	log          eventLog
-	eventWriters *eventWriters // the same, of a process that is shut in
+	eventWriters *eventWriters // same as log if the process is confined, otherwise nil
 	zap          *zap.Logger
 	guest        string
 	term         func() raftstate.Term
@@ -61,7 +61,7 @@ func newEvents(cfg ipc.ProcessConfig, log *zap.Logger, term func() raftstate.Ter
 	return e, nil
 }
 
-// open opens the log, or has it opened by somebody whom the guest can't reach.
+// open opens the log. A confined process delegates that to an event writer, which is out of the guest's reach.
 func (e *events) open(cfg ipc.ProcessConfig) (err error) {
 	if cfg.Confine.Off() {
 		log, err := audit.Open(cfg.EventLog, cfg.ProcessID.Host)
@@ -81,13 +81,13 @@ func (e *events) event(kind audit.Kind, detail map[string]any) audit.Event {
 	return audit.Event{Time: time.Now(), Kind: kind, Guest: e.guest, Term: uint64(e.term()), Actor: actor, Detail: detail}
 }
 
-// Log returns once the event is durable. On an error what it announces must not happen.
+// Log returns once the event is durable. If it fails, the caller must not make the change.
 func (e *events) Log(kind audit.Kind, detail map[string]any) error {
 	return e.append(e.event(kind, detail))
 }
 
-// Note writes the event when the log has time. What comes after Close, as a signal to a process that is
-// ending already, is no event any more.
+// Note queues the event without blocking. After Close, events (such as a signal during exit) go only to the process's
+// log.
 func (e *events) Note(kind audit.Kind, detail map[string]any) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -121,7 +121,8 @@ func (e *events) write() {
 	}
 }
 
-// LogOrder is Log for who may wait until the daemon has sent another event writer: not for whoever takes its messages.
+// LogOrder is like Log, but waits for the daemon to replace a dead event writer. The goroutine that receives the
+// daemon's messages must not call it.
 func (e *events) LogOrder(kind audit.Kind, detail map[string]any) error {
 	ev := e.event(kind, detail)
 	err := e.append(ev)
@@ -131,10 +132,10 @@ func (e *events) LogOrder(kind audit.Kind, detail map[string]any) error {
 	return err
 }
 
-// again writes an event that could not be written for that reason.
+// again retries an event whose write failed with why.
 func (e *events) again(ev audit.Event, why error) error {
 	if errors.Is(why, audit.ErrUncertain) {
-		detail := map[string]any{"repeated": true} // it may be there already
+		detail := map[string]any{"repeated": true} // it may already be in the log
 		maps.Copy(detail, ev.Detail)
 		ev.Detail = detail
 	}
@@ -147,10 +148,10 @@ func (e *events) append(ev audit.Event) error {
 	return e.log.Append(ctx, ev)
 }
 
-// unwritten says that nobody writes what is noted, until the daemon sends another event writer.
+// unwritten reports whether the event writer is gone, so that no event is written until the daemon replaces it.
 func (e *events) unwritten() bool { return e.eventWriters != nil && e.eventWriters.gone() }
 
-// useEventWriter goes on with an event writer that the daemon has started.
+// useEventWriter switches to an event writer that the daemon has started.
 func (e *events) useEventWriter(socket *os.File) {
 	if e.eventWriters == nil || socket == nil {
 		e.zap.Warn("unusable event log writer")
@@ -161,7 +162,7 @@ func (e *events) useEventWriter(socket *os.File) {
 	}
 }
 
-// Close writes what is queued.
+// Close writes the queued events and closes the log.
 func (e *events) Close() {
 	e.mu.Lock()
 	e.closed = true

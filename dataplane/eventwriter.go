@@ -21,15 +21,16 @@ import (
 	"github.com/pollux-ha/pollux/dataplane/confine"
 )
 
-// An event writer (ipc.StartScribe) holds the host's event log for one process, takes events over a socket that only the two
-// have, and writes them in this guest's name. It ends with its process, after the last event.
+// An event writer (ipc.StartEventWriter) is a helper process that holds the host's event log for one data plane. It
+// receives events over a private socket and logs them under the guest's name. It exits with its data plane, after
+// writing the last event.
 
 const (
 	eventWriterSocket = 3
-	eventWriterLine   = 2 * audit.MaxLine // bytes of a request
+	eventWriterLine   = 2 * audit.MaxLine // maximum size of a request, in bytes
 )
 
-// What a process may write of. The rest is others' to say.
+// allowedKinds lists the event kinds that a data-plane process may log.
 var allowedKinds = []audit.Kind{
 	audit.GuestStart, audit.GuestStop, audit.GuestReset, audit.GuestKept, audit.GuestDump, audit.GuestBackup, audit.GuestExport, audit.Protect, audit.GoSolo, audit.RoleChange,
 	audit.Takeover, audit.Switchover, audit.Surrender, audit.Fault, audit.Heal, audit.DiskMark, audit.Operator,
@@ -42,7 +43,7 @@ type (
 		ID    uint64      `json:"id"`
 		Event audit.Event `json:"event"`
 	}
-	// eventWriterResponse answers the order of that number; 0: the log is open, or can't be opened.
+	// eventWriterResponse answers the request with the same ID. ID 0 reports the result of opening the log.
 	eventWriterResponse struct {
 		ID        uint64 `json:"id"`
 		Error     string `json:"error,omitempty"`
@@ -50,15 +51,15 @@ type (
 	}
 )
 
-// RunEventWriter is a process that writes a guest's events, which it hears from the process that has started it.
+// RunEventWriter is the command of an event writer, which logs the events that a guest's data plane sends it.
 type RunEventWriter struct {
 	Log         string // the event log
 	Host, Guest string
 	Root        string // an empty directory to mount on
-	Strict      bool   // end at any system call that is not expected
+	Strict      bool   // exit on any unexpected system call
 }
 
-// Run ends when the process that has started it has: what that has to say of its end still gets written.
+// Run returns only when the data plane has exited, so that the events about that exit are still written.
 func (s RunEventWriter) Run() error {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	socket := os.NewFile(eventWriterSocket, "events")
@@ -68,7 +69,8 @@ func (s RunEventWriter) Run() error {
 	return serveEvents(socket, s.Log, s.Host, s.Guest, func() error { return confineEventWriter(s.Log, s.Root, s.Strict) })
 }
 
-// confineEventWriter confines an event writer: it hears a process that may be the guest's. It stays root, whose the log is.
+// confineEventWriter confines an event writer, because its input comes from a process that the guest may have
+// compromised. It stays root, which owns the log.
 func confineEventWriter(path, root string, strict bool) error {
 	_, err := confine.Apply(confine.Options{
 		Root: root, Without: "it has no mounts of its own", WithoutUser: "the event log is root's", Kill: strict,
@@ -77,7 +79,7 @@ func confineEventWriter(path, root string, strict bool) error {
 	return err
 }
 
-// serveEvents is an event writer's life.
+// serveEvents is an event writer's main loop.
 func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() error) error {
 	say := json.NewEncoder(socket)
 	log, err := audit.Open(path, host)
@@ -96,7 +98,7 @@ func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() e
 	for in.Scan() {
 		var o eventWriterRequest
 		d := json.NewDecoder(bytes.NewReader(in.Bytes()))
-		d.UseNumber() // an epoch's number stays what it is
+		d.UseNumber() // keep epoch numbers exact
 		if err := d.Decode(&o); err != nil {
 			return fmt.Errorf("invalid request: %w", err)
 		}
@@ -104,13 +106,13 @@ func serveEvents(socket io.ReadWriter, path, host, guest string, shutIn func() e
 		if err := write(log, o.Event, guest); err != nil {
 			w.Error, w.Uncertain = err.Error(), errors.Is(err, audit.ErrUncertain)
 		}
-		// A process that does not listen any more is ending; what it has said before is still written.
+		// A data plane that no longer reads is exiting. The events that it has sent are still written.
 		_ = say.Encode(w)
 	}
 	return in.Err()
 }
 
-// write appends what the process says, in this guest's name whatever it says.
+// write appends an event. It overrides the guest, actor and time that the data plane has claimed.
 func write(log *audit.Log, e audit.Event, guest string) error {
 	if !slices.Contains(allowedKinds, e.Kind) {
 		return fmt.Errorf("an event of the kind %q is not a data-plane process's to write", e.Kind)
@@ -121,7 +123,7 @@ func write(log *audit.Log, e audit.Event, guest string) error {
 	return log.Record(ctx, e)
 }
 
-// errEventWriter says that the event writer is gone.
+// errEventWriter means that the event writer is gone.
 var errEventWriter = errors.New("the process that writes the event log is gone, and its daemon has sent no other")
 
 type eventWriterConn interface {
@@ -129,7 +131,7 @@ type eventWriterConn interface {
 	SetWriteDeadline(time.Time) error
 }
 
-// eventWriter is the process's end.
+// eventWriter is the data plane's client of an event writer.
 type eventWriter struct {
 	socket  eventWriterConn
 	sending sync.Mutex
@@ -140,13 +142,13 @@ type eventWriter struct {
 	gone    error
 }
 
-// startEventWriter starts one and returns when the log is open.
+// startEventWriter starts an event writer and waits until it has opened the log.
 func startEventWriter(cfg ipc.ProcessConfig) (*eventWriter, error) {
 	cmd, socket, err := ipc.StartEventWriter([]string{"/proc/self/exe"}, cfg, os.Stderr)
 	if err != nil {
 		return nil, err
 	}
-	// It is not waited for: whoever inherits it when this process ends does that.
+	// It outlives this process, and is reaped by the process that inherits it.
 	if err := cmd.Process.Release(); err != nil {
 		socket.Close()
 		return nil, fmt.Errorf("start the process that writes the event log: %w", err)
@@ -154,7 +156,7 @@ func startEventWriter(cfg ipc.ProcessConfig) (*eventWriter, error) {
 	return converse(socket)
 }
 
-// converse begins the conversation with an event writer.
+// converse waits for an event writer's first response, and returns a client for it.
 func converse(socket eventWriterConn) (*eventWriter, error) {
 	s := &eventWriter{socket: socket, waiting: map[uint64]chan error{}}
 	words := json.NewDecoder(bufio.NewReader(socket))
@@ -198,7 +200,7 @@ func (w eventWriterResponse) err() error {
 	return errors.New(w.Error)
 }
 
-// end gives everybody who waits the reason why there will be no answer.
+// end marks the event writer as gone and fails all pending requests.
 func (s *eventWriter) end(why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,7 +232,7 @@ func (s *eventWriter) Append(ctx context.Context, e audit.Event) error {
 }
 
 func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error) (id uint64, err error) {
-	// Not with mu held: the event writer may be waiting for its answers to be taken, before it reads on.
+	// Don't write with mu held: the event writer may not read on until its responses have been consumed.
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	s.mu.Lock()
@@ -256,7 +258,7 @@ func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error
 	if len(b) > audit.MaxLine {
 		return 0, fmt.Errorf("the event takes %d bytes, a line holds at most %d: shorten its detail", len(b), audit.MaxLine)
 	}
-	// An event writer whose disk hangs reads no more after a while, and nobody may wait longer than he wants to.
+	// An event writer whose disk hangs eventually stops reading, and the caller must not wait beyond its deadline.
 	deadline, _ := ctx.Deadline()
 	n, err := 0, s.socket.SetWriteDeadline(deadline)
 	if err == nil {
@@ -265,7 +267,7 @@ func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error
 	switch {
 	case err == nil:
 		return id, nil
-	case n > 0: // half an event: what follows would make no sense
+	case n > 0: // a partial write has corrupted the stream
 		s.end(errEventWriter)
 		return 0, fmt.Errorf("%w: %w", audit.ErrUncertain, errEventWriter)
 	case !errors.Is(err, os.ErrDeadlineExceeded):
@@ -275,7 +277,7 @@ func (s *eventWriter) send(ctx context.Context, e audit.Event, answer chan error
 	return 0, fmt.Errorf("send the event to be written: %w", err)
 }
 
-// Close ends the conversation; what was appended is durable already.
+// Close closes the connection. Appended events are already durable.
 func (s *eventWriter) Close() error {
 	s.end(audit.ErrClosed)
 	return s.socket.Close()
@@ -287,12 +289,12 @@ func (s *eventWriter) isGone() bool {
 	return s.gone != nil
 }
 
-// eventWriters are the event log of a process that is shut in: its event writer, and after that one's death the next.
+// eventWriters is the event log of a confined process: the current event writer, which is replaced if it dies.
 type eventWriters struct {
 	mu      sync.Mutex
 	now     *eventWriter
-	next    chan struct{} // closed once another has taken its place
-	closing chan struct{} // closed when nobody waits for another any more
+	next    chan struct{} // closed when now is replaced
+	closing chan struct{} // closed to stop waiting for a replacement
 }
 
 func newEventWriters(first *eventWriter) *eventWriters {
@@ -305,7 +307,8 @@ func (s *eventWriters) current() (*eventWriter, <-chan struct{}) {
 	return s.now, s.next
 }
 
-// Append is the event writer's. It waits for no other: the daemon's messages, which bring one, may be waiting for the caller.
+// Append writes through the current event writer. It does not wait for a replacement, because the daemon's message that
+// brings one may be waiting for the caller.
 func (s *eventWriters) Append(ctx context.Context, e audit.Event) error {
 	now, _ := s.current()
 	return now.Append(ctx, e)
@@ -316,7 +319,7 @@ func (s *eventWriters) gone() bool {
 	return now.isGone()
 }
 
-// another waits until an event writer has taken the place of the one that is gone; false: none will, or none has within the limit.
+// another waits until there is a live event writer. It returns false if limit fires or the log is closing.
 func (s *eventWriters) another(limit <-chan time.Time) bool {
 	for {
 		now, next := s.current()
@@ -333,7 +336,7 @@ func (s *eventWriters) another(limit <-chan time.Time) bool {
 	}
 }
 
-// replace goes on with the event writer at the other end of socket, where there is need of one.
+// replace switches to the event writer at the other end of socket if the current one is gone, and otherwise closes it.
 func (s *eventWriters) replace(socket eventWriterConn) error {
 	next, err := converse(socket)
 	if err != nil {
@@ -353,10 +356,10 @@ func (s *eventWriters) replace(socket eventWriterConn) error {
 	s.now = next
 	close(s.next)
 	s.next = make(chan struct{})
-	return old.Close() // one that only hangs must not write the half of an event later
+	return old.Close() // if it merely hangs, it must not write a partial event later
 }
 
-// hurry ends the wait for another event writer.
+// hurry aborts all waits for a replacement.
 func (s *eventWriters) hurry() { close(s.closing) }
 
 func (s *eventWriters) Close() error {

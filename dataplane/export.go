@@ -18,16 +18,16 @@ var (
 	errForked     = errors.New("the replica is in use by a drill, a snapshot or another export: run the command again when that has finished")
 )
 
-// exports has the one of this process.
+// exports holds the process's latest export.
 type exports struct{ last atomic.Pointer[export] }
 
-// export is a fork of the disks alone.
+// export is a fork of the disks only.
 type export struct {
 	*fork.Origin
 	told ipc.Export
 }
 
-// underWay is the export that lasts; nil: there is none.
+// underWay returns the running export, or nil.
 func (e *exports) underWay() *export {
 	if x := e.last.Load(); x != nil && !x.Dropped() {
 		return x
@@ -49,8 +49,8 @@ func (e *exports) tell(s *ipc.Status) {
 	}
 }
 
-// serveExport keeps this replica's disks as they are now for the reader at the other end of a socket, who hears why if that can't be. The socket is
-// this process's from now on.
+// serveExport serves a point-in-time view of this replica's disks to the reader at the other end of socket, or sends it
+// the reason why it can't. It takes ownership of socket.
 func (p *process) serveExport(limits *ipc.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()

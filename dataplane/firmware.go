@@ -10,13 +10,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// The disk of the Raft state is the flash memory of the machine.
+// This compiles only if the firmware disk in the Raft state has the size of the machine's flash.
 const _ = uint(raftstate.FirmwareBytes-platform.FlashSize) + uint(platform.FlashSize-raftstate.FirmwareBytes)
 
-// firmwareConfig is the firmware of the guest whose flash memory is kept in disk. The code that a guest was
-// booted with lies there, beside its variables, and is mirrored: hosts may have different versions of the
-// package, and a guest that is running goes on with the one that it has. A cold boot takes this host's. Where
-// this host has none, a disk that holds some already will do; without either the host is of no use to the guest.
+// firmwareConfig returns the firmware of a guest whose flash is stored in disk. The flash holds the code with which the
+// guest booted as well as its variables, and is replicated: hosts may have different versions of the firmware package,
+// and a running guest keeps its own. A cold boot uses this host's version. If this host has none, code that is already
+// on the disk suffices. Without either, the host can't run the guest.
 func firmwareConfig(where ipc.FirmwareImage, disk vmm.BlockFile, secureBoot bool) (*vmm.FirmwareConfig, error) {
 	image, err := firmware.ReadImage(where.Code, where.Vars)
 	if errors.Is(err, firmware.ErrMissing) && firmware.Holds(disk) {

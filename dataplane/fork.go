@@ -21,23 +21,24 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// forkNice is how much later than guests a fork gets the host's processors (nice(1)).
+// forkNice is a fork's nice(1) value, which lets guests have the CPUs first.
 const forkNice = 10
 
-// brokenError says that a fork can't go on because of the guest itself, or of its state.
+// brokenError means that a fork failed because of the guest itself or its state.
 type brokenError struct{ error }
 
-// forkProcess is a process in which a fork of a replica runs. It frees nothing: its end does.
+// forkProcess is a process that runs a fork of a replica. It frees no resources: its exit does.
 type forkProcess struct {
 	cfg   ipc.ForkConfig
 	end   context.CancelCauseFunc
 	state ipc.ForkState
 	told  chan ipc.ForkState
-	// replay is the machine's output if its answers are compared, and nil otherwise.
+	// replay receives the machine's output if replies are compared, and is nil otherwise.
 	replay *replay
 }
 
-// Fork runs a fork of a replica (ipc.ForkCommand) until the daemon closes in, or the fork can't go on. The process has to end then.
+// Fork runs a fork of a replica (ipc.ForkCommand) until the daemon closes in or the fork fails. The process must then
+// exit.
 func Fork(in io.Reader, out io.Writer) error {
 	ctx, end := context.WithCancelCause(context.Background())
 	defer end(nil)
@@ -64,7 +65,7 @@ func Fork(in io.Reader, out io.Writer) error {
 	}
 }
 
-// run returns why the fork is over.
+// run runs the fork and returns why it ended.
 func (p *forkProcess) run(origin *os.File) error {
 	if err := comeLast(); err != nil {
 		return err
@@ -95,7 +96,8 @@ func (p *forkProcess) run(origin *os.File) error {
 	if err != nil {
 		return err
 	}
-	// As in a takeover. So the VM generation ID stays, too: another one would have a domain controller wait for its partners.
+	// Restore as in a failover, which keeps the VM generation ID. A new one would make a domain controller wait for its
+	// partners.
 	if err = m.LoadState(f.State); err == nil {
 		if p.replay != nil {
 			p.replay.begin()
@@ -139,7 +141,7 @@ func (p *forkProcess) boot(f *fork.Fork, m *vmm.Machine) error {
 	return f.Err()
 }
 
-// comeLast has guests go first where the host is short of processors, and this process killed first where it is short of memory.
+// comeLast gives this process a lower CPU priority than guests, and makes it the OOM killer's first victim.
 func comeLast() error {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0); err != nil {
 		return fmt.Errorf("set the fork's OOM score: %w", err)
@@ -169,7 +171,7 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	for i := range c.Nets {
 		c.Nets[i].VLAN = 0 // its taps lead only to the drill's probes, which are untagged
 	}
-	// A fork's TPM is a copy, as its disks are. One that fails must not be taken for the guest's fault.
+	// A fork's TPM is a copy, like its disks. Its failure must not be blamed on the guest.
 	err = new(guestTPM).open(cfg, &c, func(kind audit.Kind, why error) {
 		if kind == audit.Fault {
 			p.end(why)
@@ -181,7 +183,7 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	wire := &forkWire{}
 	c.ClockOffset = clockOffset(cfg.Spec, time.Now())
 	c.Output, c.Drive = wire, new(cdrom).open(cfg.Spec.CDROM, cfg.BootFiles)
-	if p.cfg.Limits.Compare > 0 { // its taps stay switched off
+	if p.cfg.Limits.Compare > 0 { // its taps stay down
 		p.replay = newReplay()
 		c.Output = p.replay
 	} else if err := wireFork(p.cfg); err != nil {
@@ -190,7 +192,8 @@ func (p *forkProcess) makeMachine(f *fork.Fork) (*vmm.Machine, error) {
 	c.OnPower = func(e platform.PowerEvent) { p.end(brokenError{fmt.Errorf("the guest has stopped (%v)", e)}) }
 	c.OnFault = func(err error) { p.end(err) }
 	c.OnMemoryFault = func(vmm.MemoryFault) { p.end(errors.New("a page of the fork's own memory is damaged")) }
-	// The fork is over then, and run says why. The guest must not answer a probe with what it makes of the error.
+	// A disk error ends the fork, and run reports why. Hold the request, so that the error can't affect the guest's
+	// reply to a probe.
 	c.OnDiskError = func(vmm.DiskError) (hold bool) { return true }
 	wire.machine, err = vmm.New(c)
 	return wire.machine, err

@@ -14,34 +14,36 @@ import (
 var replayLimits = netcompare.Limits{Patience: 10 * time.Second, Bytes: 12 << 20, Repeats: 4 << 20, Flows: 32768}
 
 const (
-	// offerEvery is how often a frame is offered to a card that has no room for it, and replayTellEvery how often the daemon hears how far a replay is.
+	// offerEvery is the retry interval for a frame that a NIC has no buffer for. replayTellEvery is how often progress
+	// is reported to the daemon.
 	offerEvery      = 200 * time.Microsecond
 	replayTellEvery = 250 * time.Millisecond
-	// A fork that hesitates is prompted after promptFirst, and then ever more rarely, up to promptMost.
+	// A fork that does not reply is prompted after promptFirst, and then with a backoff up to promptMost.
 	promptFirst, promptMost = 5 * time.Millisecond, 500 * time.Millisecond
-	// askTimeout is how long the fork has to ask for a neighbour as the guest has. It may have no reason to.
+	// askTimeout is how long to wait for the fork to repeat a neighbour query of the guest. It may not need to.
 	askTimeout = 200 * time.Millisecond
 )
 
-// replay gives a fork the frames that the running guest has received, and compares what both send. It is the fork's output: nothing of that goes anywhere
-// else.
+// replay feeds a fork the frames that the running guest received, and compares the output of both. The fork's output
+// goes nowhere else.
 //
-// The fork is behind by the time that its memory took to copy, and so is its clock. It gets each frame as long after the moment as the guest did, and not
-// before it has said all that the guest had said by then: a client's next request acknowledges the last answer.
+// The fork and its clock lag by the time that it took to copy the memory. The fork receives each frame at the same
+// offset from the fork point as the guest did, but only after it has sent everything that the guest had sent by then,
+// because a client's next request acknowledges the previous reply.
 type replay struct {
 	unheard
 	spoke chan struct{} // capacity 1
 
-	mu       sync.Mutex // after the device lock
+	mu       sync.Mutex // taken after the device lock
 	comparer *netcompare.Comparer
-	began    time.Time // when the fork was at the moment
+	began    time.Time // when the fork resumed from the fork point
 }
 
 func newReplay() *replay {
 	return &replay{spoke: make(chan struct{}, 1), comparer: netcompare.New(replayLimits)}
 }
 
-// begin is called just before the fork's processors start.
+// begin must be called just before the fork's vCPUs start.
 func (r *replay) begin() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,10 +58,10 @@ func (r *replay) Transmit(nic int, frame []byte) {
 	}
 }
 
-// standing is how a comparison is at a moment.
+// standing is a snapshot of the comparer's state.
 type standing struct{ owed, unasked, over bool }
 
-// with uses the comparer, and says how it stands afterwards.
+// with calls do with r.mu held, and returns the comparer's resulting state.
 func (r *replay) with(do func(*netcompare.Comparer)) standing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,7 +70,8 @@ func (r *replay) with(do func(*netcompare.Comparer)) standing {
 	return standing{c.Owed(), c.Unasked(), c.Verdict() != nil}
 }
 
-// run replays a span of the guest's traffic, or up to the first difference. offer gives the fork a frame if it has room. tell hears how far it is.
+// run replays span of the guest's traffic, stopping at the first difference. offer delivers a frame to the fork if its
+// NIC has a buffer. tell receives progress reports.
 func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offer func(nic int, frame []byte) bool, tell func(ipc.Comparison)) ipc.Comparison {
 	for told := time.Now(); ; {
 		p, err := next()
@@ -97,7 +100,7 @@ func (r *replay) run(span time.Duration, next func() (fork.Passage, error), offe
 	}
 }
 
-// give gives the fork a frame when its time has come.
+// give delivers a frame to the fork when it is due.
 func (r *replay) give(p fork.Passage, offer func(int, []byte) bool) error {
 	time.Sleep(time.Until(r.began.Add(p.At)))
 	r.with(func(c *netcompare.Comparer) { c.Receive(p.Card, p.Data) })
@@ -109,14 +112,14 @@ func (r *replay) give(p fork.Passage, offer func(int, []byte) bool) error {
 	return nil
 }
 
-// await waits for the fork to say what the guest has said in a frame, and reports whether the comparison is over.
+// await waits for the fork to send what the guest sent in p, and reports whether the comparison is over.
 func (r *replay) await(p fork.Passage, offer func(int, []byte) bool) bool {
 	s := r.with(func(c *netcompare.Comparer) { c.Say(netcompare.Guest, p.Card, p.Data, p.At) })
 	patience := replayLimits.Patience
 	if !s.owed {
 		patience = askTimeout
 	}
-	// What a timer of the guest has sent, that of the fork sends no earlier.
+	// If a timer in the guest sent the frame, the fork's timer will not fire any earlier.
 	early, pause := max(time.Until(r.began.Add(p.At)), 0), promptFirst
 	late, prompt := time.After(early+patience), time.After(early+pause)
 	for (s.owed || s.unasked) && !s.over {
@@ -145,7 +148,7 @@ func (r *replay) sofar() (ipc.Comparison, *netcompare.Verdict) {
 	return ipc.Comparison{Seconds: t.Until.Seconds(), Answers: t.Answers, Bytes: t.Bytes, Connections: t.Connections}, r.comparer.Verdict()
 }
 
-// outcome is that of a replay which is over. cut is why it could not go on; nil: it could.
+// outcome returns the result of a finished replay. cut is the error that interrupted it, or nil.
 func (r *replay) outcome(cut error) ipc.Comparison {
 	switch c, v := r.sofar(); {
 	case v != nil && v.Differs():

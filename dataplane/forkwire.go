@@ -12,10 +12,11 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// neighbourMAC is the address of a fork's taps: of the only other station on each of its wires.
+// neighbourMAC is the address of a fork's taps. Each tap is the only other station on its network.
 var neighbourMAC = net.HardwareAddr{0xfe, 'd', 'r', 'i', 'l', 'l'}
 
-// takeNamespace makes sure that this process's network namespace is a new one, in which nothing is switched on, and switches its loopback on.
+// takeNamespace verifies that this process has a new network namespace, with no interface up, and brings up its
+// loopback.
 func takeNamespace() error {
 	links, err := netlink.LinkList()
 	if err != nil {
@@ -32,7 +33,7 @@ func takeNamespace() error {
 	return nil
 }
 
-// wireFork switches a fork's taps on, and gives one of them the address from which probes come.
+// wireFork brings up a fork's taps, and assigns the probes' source address to one of them.
 func wireFork(c ipc.ForkConfig) error {
 	for i, n := range c.Process.Spec.Nets {
 		tap, err := netlink.LinkByName(ipc.ForkTap(i))
@@ -49,19 +50,19 @@ func wireFork(c ipc.ForkConfig) error {
 	return nil
 }
 
-// forkWire takes what leaves a fork's machine. Frames go to its taps, and the rest nowhere.
+// forkWire receives a fork's output. It sends frames to the taps and discards the rest.
 type forkWire struct {
 	unheard
 	machine *vmm.Machine
-	frame   []byte // the device lock guards it
+	frame   []byte // guarded by the device lock
 }
 
 func (w *forkWire) Transmit(nic int, frame []byte) {
 	w.frame = toNeighbour(append(w.frame[:0], frame...))
-	_ = w.machine.Emit(nic, w.frame) // lost, as on any network
+	_ = w.machine.Emit(nic, w.frame) // on error the frame is lost, as on any network
 }
 
-// unheard drops the output of a fork that is no frame.
+// unheard discards all output of a fork other than frames.
 type unheard struct{}
 
 func (unheard) Console([]byte)                      {}
@@ -69,10 +70,10 @@ func (unheard) Agent([]byte)                        {}
 func (unheard) DiskWritten(int, int64, []byte) bool { return false }
 func (unheard) DiskZeroed(int, int64, int64, bool)  {}
 
-// toNeighbour addresses a frame that is for one station to the tap. The guest remembers the hardware addresses of its real neighbours, and probes
-// come from the IP address of one of them.
+// toNeighbour readdresses a unicast frame to the tap. The guest has cached the MAC addresses of its real neighbours,
+// and probes use the IP address of one of them.
 func toNeighbour(frame []byte) []byte {
-	const group = 1 // this bit of an address's first byte
+	const group = 1 // the multicast bit in an address's first byte
 	if at := platform.FrameHeaderBytes; len(frame) >= at+len(neighbourMAC) && frame[at]&group == 0 {
 		copy(frame[at:], neighbourMAC)
 	}

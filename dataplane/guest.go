@@ -21,10 +21,11 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
-// builtinLedger is the kernel that is in the program.
+// builtinLedger names the kernel that is embedded in the binary.
 const builtinLedger = "builtin:ledger"
 
-// kernelMax bounds the file of a kernel, in bytes. It may have more than goes into the guest's memory: an ELF image with symbols.
+// kernelMax limits the size of a kernel file, in bytes. An ELF image with symbols may be larger than what is loaded
+// into the guest's memory.
 const kernelMax = 1 << 30
 
 // machineConfig describes the machine of the configured guest.
@@ -43,7 +44,7 @@ func machineConfig[D vmm.BlockFile](cfg ipc.ProcessConfig, disks []D, openTap ta
 		}
 		m.CPU = &model
 	}
-	// What is wrong is found out now, and not when the guest is being started.
+	// Detect errors now rather than when the guest starts.
 	switch cfg.Spec.Firmware {
 	case "":
 		err = loadKernel(&m, cfg.Spec, cfg.BootFiles)
@@ -84,7 +85,7 @@ func netConfig(n raftstate.NetSpec, t netio.Tap) (vmm.NetConfig, error) {
 		E1000: n.Model == raftstate.NICE1000, SlotNumber: uint32(n.SlotNumber)}, err
 }
 
-// identity is what the guest's machine says of itself. Both hosts come to the same.
+// identity returns the guest's SMBIOS identity, which is the same on both hosts.
 func identity(cfg ipc.ProcessConfig) smbios.Identity {
 	i := smbios.Identity(cfg.Spec.Identity)
 	if i.UUID == "" {
@@ -110,8 +111,8 @@ func loadKernel(m *vmm.Config, s raftstate.Spec, allowed hostfile.Rules) (err er
 	return nil
 }
 
-// bootDigest is that of what the guest boots from: it has to be the same on both hosts, also for a reset after a
-// takeover. A reset of a guest with firmware begins with what lies in its flash memory, which is mirrored.
+// bootDigest returns the digest of what the guest boots from. It must match on both hosts, because the guest may reset
+// after a failover. A guest with firmware resets into its flash, which is replicated.
 func bootDigest(kernel string, m vmm.Config) checkpoint.Digest {
 	if m.Firmware != nil && m.Firmware.BIOS {
 		return checkpoint.BootDigest([]byte(raftstate.FirmwareBIOS))
@@ -128,7 +129,7 @@ func bootDigest(kernel string, m vmm.Config) checkpoint.Digest {
 // tapOpener opens a tap by its name, in a network namespace.
 type tapOpener func(netns, name string, o tap.Options) (netio.Tap, error)
 
-// openTap opens a tap, in the network namespace at path where one is named.
+// openTap opens a tap, in the network namespace at the path netns unless that is empty.
 func openTap(netns, name string, o tap.Options) (netio.Tap, error) {
 	if netns == "" {
 		return tap.Open(name, o)
@@ -137,7 +138,7 @@ func openTap(netns, name string, o tap.Options) (netio.Tap, error) {
 		tap netio.Tap
 		err error
 	}
-	// The thread is never unlocked: it ends with its goroutine, and its namespace with it.
+	// The thread is never unlocked, so it exits with the goroutine and is not reused in that namespace.
 	done := make(chan result, 1)
 	go func() {
 		runtime.LockOSThread()

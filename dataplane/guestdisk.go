@@ -22,45 +22,46 @@ import (
 )
 
 const (
-	// wornReads is how many ranges of a disk that can't be read within wornWindow are too many: the guest is given to the
-	// replica's host while its copy can still be read.
+	// wornReads is the number of failed reads within wornWindow at which a disk counts as worn out. The guest then
+	// moves to the replica's host while this copy is still readable.
 	wornReads  = 16
 	wornWindow = time.Hour
 
-	// slowDisk is what no operation on a guest's disk takes on storage that is fit for it. The daemon hears of a longer
-	// one for slowTold.
+	// slowDisk is a latency that no disk operation reaches on suitable storage. A slower operation is reported to the
+	// daemon for slowTold.
 	slowDisk = 2 * time.Second
 	slowTold = 10 * time.Second
 )
 
-// fetches limits the reads from the replica for all disks together. A replica refuses more than 64 at a time, including the scrub's.
+// fetches limits the reads from the replica for all disks together. A replica refuses more than 64 at a time,
+// including the scrub's.
 var fetches = make(chan struct{}, 32)
 
-// storage is what a disk is kept in.
+// storage is a disk's backing store.
 type storage = shadow.Storage
 
-// guestDisk is a disk as the guest uses it. What can't be read here comes from the replica's copy, and goes back to the
-// disk, which puts it elsewhere.
+// guestDisk is a disk as the guest uses it. An unreadable range is fetched from the replica and written back, which
+// makes the drive remap it.
 type guestDisk struct {
 	storage
 	index    int
 	readOnly bool
 	// fetch is lockstep's Engine.FetchBlocks.
 	fetch func(disk int, p []byte, offset int64) error
-	// tell notes an event; worn says that the disk fails too often.
+	// tell logs an event. worn is called when the disk fails too often.
 	tell func(kind audit.Kind, detail map[string]any)
 	worn func(why string)
 	log  *zap.Logger
 
 	mu     sync.Mutex
 	health ipc.DiskHealth
-	recent []time.Duration // when it could not be read
+	recent []time.Duration // times of recent read errors
 }
 
-// Expect is for diskio.Expect.
+// Expect forwards diskio.Expect to the backing store.
 func (d *guestDisk) Expect(off, n int64) { diskio.Expect(d.storage, off, n) }
 
-// ReadAt implements io.ReaderAt. Nobody writes to the range meanwhile: the disk's worker sees to that.
+// ReadAt implements io.ReaderAt. The disk's worker ensures that there is no concurrent write to the range.
 func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {
 	n, err := d.storage.ReadAt(b, off)
 	if n == len(b) {
@@ -75,7 +76,7 @@ func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {
 		}
 		return len(b), nil
 	}
-	for at := 0; at < len(b); at += checkpoint.MaxBlockBytes { // mostly a few sectors are bad
+	for at := 0; at < len(b); at += checkpoint.MaxBlockBytes { // usually only a few sectors are bad
 		if _, err := d.ReadAt(b[at:min(at+checkpoint.MaxBlockBytes, len(b))], off+int64(at)); err != nil {
 			return at, err
 		}
@@ -83,7 +84,7 @@ func (d *guestDisk) ReadAt(b []byte, off int64) (int, error) {
 	return len(b), nil
 }
 
-// mend fills p from the replica's copy.
+// mend reads p from the replica's copy and repairs the local range.
 func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 	start := fencing.Boot()
 	worn := d.failed(start, cause)
@@ -97,7 +98,7 @@ func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 	if err != nil {
 		return fmt.Errorf("%w; not healed: %w", cause, err)
 	}
-	// The guest has what it asked for. Where the disk does not take it back, it is asked for again the next time.
+	// The guest gets its data even if the write-back fails. The next read then fetches the range again.
 	var back error
 	if !d.readOnly {
 		_, back = d.WriteAt(p, off)
@@ -120,7 +121,7 @@ func (d *guestDisk) mend(p []byte, off int64, cause error) error {
 	return nil
 }
 
-// failed counts a range that can't be read, and reports that there are too many.
+// failed counts a read error, and reports whether the disk is worn out.
 func (d *guestDisk) failed(now time.Duration, cause error) (worn bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -138,14 +139,15 @@ func (d *guestDisk) failed(now time.Duration, cause error) (worn bool) {
 	return false
 }
 
-// suspect says what is known of a disk that has failed; ok: it has.
+// suspect returns the disk's health, and whether it has had errors.
 func (d *guestDisk) suspect() (h ipc.DiskHealth, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.health, d.health.Errors > 0
 }
 
-// watchReads puts guestDisks between the machine and its disks, and over all of them what keeps a run's writes apart.
+// watchReads wraps the machine's disks in guestDisks, and puts the overlay that isolates a second copy's writes on top
+// of all disks.
 func (p *process) watchReads(disks []*store.Disk) {
 	for i := range p.config.Disks {
 		d := p.watchDisk(i, disks[p.cfg.Spec.DiskIndex(i)])
@@ -158,7 +160,7 @@ func (p *process) watchReads(disks []*store.Disk) {
 	}
 }
 
-// watchDisk makes the guestDisk of a number.
+// watchDisk returns a guestDisk for the disk with the given number.
 func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 	return &guestDisk{
 		storage: p.diskWatch.Shared(disk), index: number, readOnly: disk.ReadOnly, log: p.log, tell: p.events.Note, worn: p.diskWorn,
@@ -175,8 +177,8 @@ func (p *process) watchDisk(number int, disk *store.Disk) *guestDisk {
 	}
 }
 
-// diskHangs is told again and again while a disk does not answer the guest. A replica goes on from its own copy; a guest
-// without one waits, as any machine does.
+// diskHangs is called repeatedly while a guest's disk operation hangs. A protected guest fails over to the replica's
+// copy. An unprotected one waits, as a physical machine would.
 func (p *process) diskHangs(err error) (enough bool) {
 	applied, engine := p.roles.Applied()
 	protected := applied.Mode == raftstate.Protected
@@ -191,7 +193,7 @@ func (p *process) diskHangs(err error) (enough bool) {
 	return engine != nil && protected && engine.DiskHangs("disk: "+err.Error())
 }
 
-// slowDisks returns the longest operation on this copy's disks that was slow lately, or 0.
+// slowDisks returns the duration of the longest recent slow operation on this copy's disks, or 0.
 func (p *process) slowDisks(now time.Duration) time.Duration {
 	took := max(p.diskWatch.Slow(slowDisk), p.store.Slow(slowDisk))
 	p.mu.Lock()
@@ -203,14 +205,14 @@ func (p *process) slowDisks(now time.Duration) time.Duration {
 	return took
 }
 
-// diskWorn gives the guest to the replica's host before this one's disk gets worse.
+// diskWorn evacuates the guest to the replica's host before the local disk gets worse.
 func (p *process) diskWorn(why string) {
 	p.events.Note(audit.Fault, map[string]any{"what": "disk", "reason": why})
 	p.change(why)
 	p.roles.Evacuate(raftstate.CauseDisk, why)
 }
 
-// injectDisk has a disk of this copy fail, by an operator's order. The event log has the order already.
+// injectDisk injects a fault into a disk of this copy at an operator's request, which has already been logged.
 func (p *process) injectDisk(f *ipc.DiskFault) {
 	disks := p.store.Disks()
 	err := errors.New("there is no such disk")

@@ -6,24 +6,26 @@ import (
 	"runtime/metrics"
 )
 
-// garbageBytes may come together before they are collected.
+// garbageBytes is how much garbage may accumulate between two collections.
 const garbageBytes = 10 << 20
 
-// boundGarbage has the garbage collector begin after garbageBytes, from now on. Left alone it begins when as much has come together as is in use.
-// A replica uses so little that it would be searched many times a second, and a primary would take twice the memory of its large buffers.
+// boundGarbage makes every later collection start after garbageBytes. By default one starts when the garbage equals the
+// live heap. A replica's heap is so small that it would be collected many times a second, and a primary would use twice
+// the memory of its large buffers.
 func boundGarbage() {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	debug.SetGCPercent(garbagePercent(live[0].Value.Uint64()))
-	// Nobody keeps this, so the next collection finds it. It has a pointer, or it could share its place with something that is kept.
+	// The object is unreachable, so the next collection triggers the cleanup. It holds a pointer, or the tiny allocator
+	// could put it in one block with a live object.
 	runtime.AddCleanup(new(*byte), func(struct{}) { boundGarbage() }, struct{}{})
 }
 
-// garbagePercent is garbageBytes in percent of what is in use.
+// garbagePercent returns garbageBytes as a percentage of the live heap.
 func garbagePercent(live uint64) int {
 	const (
-		leastLive = 4 << 20 // the runtime reckons with that much
-		// leastPercent is for a guest that keeps hundreds of megabytes waiting: each search takes longer then.
+		leastLive = 4 << 20 // the runtime's minimum heap size
+		// leastPercent applies when a guest has hundreds of megabytes buffered, which makes each collection slower.
 		leastPercent = 10
 	)
 	return max(int(100*garbageBytes/max(live, leastLive)), leastPercent)

@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// keysMax is how much of what people have typed waits for a guest that does not read its console, in bytes, before more is dropped.
+// keysMax limits the buffered input for a guest that does not read its console, in bytes. Further input is dropped.
 const keysMax = 64 << 10
 
-// keys are what people type on the guest's console. The machine reads them while the guest runs here.
+// keys buffers the guest's console input. The machine reads it while the guest runs here.
 type keys struct {
 	mu      sync.Mutex
 	changed sync.Cond
@@ -22,7 +22,7 @@ func newKeys() *keys {
 	return k
 }
 
-// add takes what was typed, and says how much of it there was room for.
+// add buffers as much of p as fits, and returns that number of bytes.
 func (k *keys) add(p []byte) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -54,9 +54,9 @@ func (k *keys) close() {
 	k.changed.Signal()
 }
 
-// typed gives the guest what people type. Who has begun to type is in the event log already.
+// typed passes console input to the guest. The event log already records the user who is typing.
 func (p *process) typed(input []byte) {
-	if p.roles.Engine() == nil { // it has moved: whoever types sees that nothing comes of it, and types again
+	if p.roles.Engine() == nil { // the guest has moved: the user sees no response and types again
 		return
 	}
 	if n := p.keys.add(input); n < len(input) {

@@ -9,20 +9,20 @@ import (
 	"github.com/pollux-ha/pollux/vmm"
 )
 
-// memoryFault takes a page of guest memory that the hardware can't read any more.
+// memoryFault handles a page of guest memory that the hardware can no longer read.
 func (p *process) memoryFault(f vmm.MemoryFault) {
 	if e := p.roles.Engine(); e != nil {
-		e.Damaged(f) // before all else: the guest may stand still
+		e.Damaged(f) // first, because the guest may be stalled on the page
 	} else {
 		p.roles.Side().LosePage(uint32(f.Page))
 	}
 	p.events.Note(audit.Fault, map[string]any{"what": "memory", "page": f.Page, "gpa": f.GPA, "vcpu": f.VCPU, "optional": f.Optional})
 }
 
-// injectTries is how many pages are looked at for one that is as ordered.
+// injectTries limits the attempts to find a page in the requested state.
 const injectTries = 1000
 
-// inject has a page of this copy's memory break, by an operator's order. The event log has the order already.
+// inject damages a page of this copy's memory at an operator's request, which has already been logged.
 func (p *process) inject(d *ipc.Damage) {
 	if d == nil {
 		p.log.Warn("the fault request names no page")
@@ -55,7 +55,7 @@ func (p *process) inject(d *ipc.Damage) {
 
 var errNoPage = errors.New("the guest uses no memory yet")
 
-// anyPage is a page that the guest uses.
+// anyPage returns a random populated page.
 func (p *process) anyPage() (int, error) {
 	ram := p.machine.RAM()
 	from := rand.IntN(ram.Pages())

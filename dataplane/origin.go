@@ -14,8 +14,8 @@ import (
 
 var errForkTime = errors.New("the fork timed out")
 
-// serveFork has this replica forked for the process at the other end of a socket, which hears why if that can't be. The socket is this process's from
-// now on.
+// serveFork serves a fork of this replica to the process at the other end of socket, or sends it the reason why it
+// can't. It takes ownership of socket.
 func (p *process) serveFork(limits *ipc.ForkLimits, socket *os.File) {
 	if socket == nil || limits == nil {
 		socket.Close()

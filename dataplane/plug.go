@@ -22,25 +22,26 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
-// plugEvery is how often a process looks at devices that are on their way.
+// plugEvery is the polling interval while a device change is pending.
 const plugEvery = 250 * time.Millisecond
 
-// plugs are the disks and network cards that a process has, and those that come or go. Package plug decides.
+// plugs tracks the process's disks and NICs, and pending changes to them. Package hotplug makes the decisions.
 type plugs struct {
-	wake  chan struct{}    // capacity 1: there is another assignment
-	files chan ipc.Message // of the daemon's
-	// shown has a bit for each slot whose device the guest sees in the newest epoch of this replica, and before has those of the one before that.
+	wake  chan struct{}    // capacity 1: signals a new assignment
+	files chan ipc.Message // device files from the daemon
+	// shown has a bit for each slot whose device the guest sees in this replica's latest epoch. before is the same for
+	// the previous epoch.
 	shown, before atomic.Uint32
-	slots         atomic.Uint32 // of the devices that the machine has
+	slots         atomic.Uint32 // a bit for each device that the machine has
 
 	mu      sync.Mutex
-	has     raftstate.Spec // with the devices that the machine has
+	has     raftstate.Spec // the spec with the devices that the machine has
 	applied raftstate.Assignment
-	told    *ipc.Plugging // nil: nothing is on its way
+	told    *ipc.Plugging // nil if no change is pending
 
-	// Of followPlugs alone.
-	queues []*os.File        // of a tap, as far as they have come
-	lacks  map[uint32]string // why a device could not be had, by its Plug
+	// Used only by followPlugs.
+	queues []*os.File        // a device's files received so far, such as a tap's queues
+	lacks  map[uint32]string // why a device could not be opened, by its Plug
 }
 
 func (s *plugs) open(spec raftstate.Spec) {
@@ -49,13 +50,14 @@ func (s *plugs) open(spec raftstate.Spec) {
 	s.forgetEpochs()
 }
 
-// forgetEpochs begins a time as a replica, or ends one. Until an epoch has come, the guest may hold on to any device.
+// forgetEpochs is called when the process becomes or ceases to be a replica. Until an epoch arrives, the guest may be
+// using any device.
 func (s *plugs) forgetEpochs() {
 	s.shown.Store(0)
 	s.before.Store(^uint32(0))
 }
 
-// set notes which devices the machine has now.
+// set records which devices the machine has now.
 func (s *plugs) set(has raftstate.Spec) {
 	var slots uint32
 	for _, d := range has.Placed() {
@@ -67,14 +69,14 @@ func (s *plugs) set(has raftstate.Spec) {
 	s.slots.Store(slots)
 }
 
-// devices is the spec with the devices that the machine has. Nobody may change it.
+// devices returns the spec with the devices that the machine has. The caller must not modify it.
 func (s *plugs) devices() raftstate.Spec {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.has
 }
 
-// take keeps a file until followPlugs comes to it. The daemon sends one again that is dropped.
+// take queues a file for followPlugs. If the queue is full it drops the file, and the daemon resends it.
 func (s *plugs) take(m ipc.Message) {
 	select {
 	case s.files <- m:
@@ -94,7 +96,8 @@ func (s *plugs) tell(status *ipc.Status) {
 	}
 }
 
-// assignPlugs does at once what takes no time, before the roles hear of the assignment: they may have to run the guest, or to save it.
+// assignPlugs does the non-blocking part of applying an assignment. It must run before the roles receive the
+// assignment, because they may have to run or save the guest.
 func (p *process) assignPlugs(a raftstate.Assignment) {
 	if a.Guest != p.cfg.Guest {
 		return
@@ -109,17 +112,18 @@ func (p *process) assignPlugs(a raftstate.Assignment) {
 	}
 }
 
-// settlePlugs tells store and machine which of their devices are the guest's.
+// settlePlugs tells the store how many of its disks belong to the guest.
 func (p *process) settlePlugs() {
 	s := &p.plugs
 	s.mu.Lock()
-	if a := s.applied; a.Runs() || a.Suspended.Stands() { // a guest that has stopped may have other disks, which are not this process's
+	if a := s.applied; a.Runs() || a.Suspended.Stands() { // a stopped guest may have disks other than this process's
 		p.store.Count(hotplug.Disks(s.has, a, s.shown.Load()))
 	}
 	s.mu.Unlock()
 }
 
-// admit refuses an epoch in which the guest sees a device that this replica has not got. Each whole epoch passes here.
+// admit rejects an epoch in which the guest sees a device that this replica lacks. It is called for every complete
+// epoch.
 func (p *process) admit(state []byte) error {
 	s, shown := &p.plugs, vmm.Shown(state)
 	if lacks := shown &^ s.slots.Load(); lacks != 0 {
@@ -132,7 +136,7 @@ func (p *process) admit(state []byte) error {
 	return nil
 }
 
-// followPlugs brings the machine to what the newest assignment says.
+// followPlugs reconciles the machine's devices with the latest assignment until ctx ends.
 func (p *process) followPlugs(ctx context.Context) {
 	var again <-chan time.Time
 	for {
@@ -159,7 +163,7 @@ func (p *process) plugView() hotplug.View {
 	return v
 }
 
-// stepPlugs does what is due, and reports whether something is still on its way.
+// stepPlugs reconciles once, and reports whether a change is still pending.
 func (p *process) stepPlugs() (busy bool) {
 	v := p.plugView()
 	for _, d := range v.Gone() {
@@ -169,7 +173,7 @@ func (p *process) stepPlugs() (busy bool) {
 		v = p.plugView()
 	}
 	e, seen := p.roles.Engine(), uint32(0)
-	runs := e != nil && p.machine.Runs() // first: until then the machine may have an earlier state
+	runs := e != nil && p.machine.Runs() // check first: until it runs, the machine may hold an older state
 	for slot, there := range v.DesiredStates() {
 		wish := vmm.Ejected
 		if there {
@@ -180,7 +184,7 @@ func (p *process) stepPlugs() (busy bool) {
 		}
 	}
 	if runs && slices.ContainsFunc(v.Guest.Steps(), func(s raftstate.Step) bool { return s.Remove && s.Begun }) {
-		e.EndEpoch() // the replica waits for epochs without the device, and a guest that sleeps has none
+		e.EndEpoch() // the replica waits for epochs without the device, and an idle guest produces none
 	}
 	if v.Guest.Primary == v.Self && len(v.Guest.Steps()) > 0 {
 		var s ipc.Status
@@ -209,7 +213,8 @@ func (p *process) stepPlugs() (busy bool) {
 	return told != nil
 }
 
-// takeDevice takes a file of the daemon's, and makes a device of it if that is still wanted.
+// takeDevice receives a file from the daemon. Once it has all files of a device, it adds the device if that is still
+// needed.
 func (p *process) takeDevice(m ipc.Message) {
 	s, o := &p.plugs, m.Order
 	if !o.Again {
@@ -254,11 +259,11 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// addDisk takes the files of a disk, as ipc.OrderPlug lists them.
+// addDisk adds a disk from its files, in the order that ipc.OrderPlug defines.
 func (p *process) addDisk(d raftstate.Device, files []*os.File, o *ipc.Order) error {
 	sent, rest := files[0], files[1:]
 	defer func() { closeAll(rest) }()
-	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // a file that has the disk's name
+	fd, err := unix.FcntlInt(sent.Fd(), unix.F_DUPFD_CLOEXEC, 0) // to get an os.File with the disk's name
 	if sent.Close(); err != nil {
 		return err
 	}
@@ -301,7 +306,7 @@ func (p *process) addCard(n raftstate.NetSpec, queues []*os.File, name string) e
 	return nil
 }
 
-// dropDevice closes the last disk or the last network card.
+// dropDevice closes the last disk or the last NIC.
 func (p *process) dropDevice(d raftstate.Device) error {
 	has := p.plugs.devices().Clone()
 	if d.Disk != nil {

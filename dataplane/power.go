@@ -21,8 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// A guest that resets over and over must not take the pair's time, nor fill the event log: after the first few
-// resets in a row each waits twice as long as the one before.
+// A guest in a reset loop must not tie up both hosts or flood the event log. After the first few consecutive resets,
+// each waits twice as long as the previous one.
 const (
 	resetsFree    = 3
 	resetPauseMin = 100 * time.Millisecond
@@ -30,7 +30,7 @@ const (
 	resetsInARow  = 30 * time.Second // a guest that has run for so long has booted
 )
 
-// resetPace says how long a reset waits.
+// resetPace computes the backoff between resets.
 type resetPace struct {
 	last time.Duration // when the last one was due
 	row  int           // resets in a row
@@ -49,24 +49,23 @@ func (r *resetPace) next(now time.Duration) time.Duration {
 	return pause
 }
 
-// life is what becomes of the guest as its policy, or an operator, will have it. It is this process's for as
-// long as it is the primary; what it forgets is part of the machine's state, and told again by a machine that
-// has been restored.
+// life is the guest's power state, as set by its crash policy or an operator. It is valid while this process is the
+// primary. What it forgets at a role change is part of the machine state, and a restored machine reports it again.
 type life struct {
 	mu    sync.Mutex
-	turn  uint64              // rises with each event and order: what waits under an older one is void
-	kept  platform.PowerEvent // the guest stands still after it, until somebody orders otherwise; 0: it does not
+	turn  uint64              // incremented by each event and command, which cancels older pending work
+	kept  platform.PowerEvent // the event after which the guest stays paused until an operator acts; 0 if none
 	pace  resetPace
 	loop  crashLoop
 	dump  *ipc.Dump
-	dumps int    // that were ordered
-	off   string // the guest has stopped for good, and why
+	dumps int    // number of dumps requested
+	off   string // why the guest has stopped for good, or ""
 
 	crashed    atomic.Bool // the guest is handling a crash itself
 	terminated atomic.Bool // SIGTERM has pressed the power button
 }
 
-// begin voids all that waits, and returns what stands for the event or order that begins.
+// begin cancels pending work, and returns the turn that identifies the new event or command.
 func (l *life) begin(kept platform.PowerEvent) (turn uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,7 +105,8 @@ func (l *life) poweroffReason() (raftstate.Cause, string) {
 	return raftstate.CausePoweroff, ipc.StopPoweroff
 }
 
-// crashLoaded logs a crash that the guest handles itself. The guest keeps running, to write its dump. The device lock is held.
+// crashLoaded logs a crash that the guest handles itself. The guest keeps running, to write its dump. The caller holds
+// the device lock.
 func (p *process) crashLoaded() {
 	p.life.crashed.Store(true)
 	go func() {
@@ -117,7 +117,7 @@ func (p *process) crashLoaded() {
 	}()
 }
 
-// died says what the event is in words.
+// died returns the stop reason for a fatal event.
 func died(ev platform.PowerEvent) string {
 	switch ev {
 	case platform.Panicked:
@@ -128,8 +128,8 @@ func died(ev platform.PowerEvent) string {
 	return ipc.StopCrash
 }
 
-// power takes what the guest asked of its platform, or what became of it: one event of the pair's, never a
-// fault of this host. The guest stands still meanwhile.
+// power handles a power request or crash of the guest, which is paused meanwhile. It is one event for the whole pair,
+// and never counts as a fault of this host.
 func (p *process) power(ev platform.PowerEvent) {
 	if !ev.Died() {
 		if ev == platform.Reset {
@@ -158,7 +158,7 @@ func (p *process) power(ev platform.PowerEvent) {
 	}
 }
 
-// onPanic is what the operator wants of a guest that has died, by the newest word.
+// onPanic returns the guest's crash policy from the latest assignment.
 func (p *process) onPanic() raftstate.PanicPolicy {
 	a, _ := p.roles.Applied()
 	if a.Guest == "" {
@@ -167,7 +167,7 @@ func (p *process) onPanic() raftstate.PanicPolicy {
 	return a.Spec.OnPanic
 }
 
-// powerDetail is the detail of a stop or reset. After a crash it belongs to an incident.
+// powerDetail returns the event detail of a stop or reset. A crash is marked as an incident.
 func powerDetail(cause raftstate.Cause, why string) map[string]any {
 	detail := map[string]any{"reason": why}
 	if cause == raftstate.CauseCrash {
@@ -187,7 +187,7 @@ func (p *process) stopGuest(cause raftstate.Cause, why string) {
 	}
 }
 
-// reset has the guest boot again, after a pause.
+// reset reboots the guest after pause, unless turn has been superseded.
 func (p *process) reset(turn uint64, cause raftstate.Cause, why string, pause time.Duration) {
 	detail := powerDetail(cause, why)
 	if pause > 0 {
@@ -207,9 +207,9 @@ func (p *process) reset(turn uint64, cause raftstate.Cause, why string, pause ti
 		began := time.Now()
 		switch err := p.machine.Reset(e.EndEpoch); {
 		case err == nil:
-			p.thaw.limit(0) // what was frozen is mounted anew
+			p.thaw.limit(0) // a reboot ends any file system freeze
 			p.log.Info("the guest boots again", zap.String("why", why), zap.Duration("took", time.Since(began)))
-		case errors.Is(err, vmm.ErrStopped): // whoever goes on with the guest begins anew
+		case errors.Is(err, vmm.ErrStopped): // the process that runs the guest next starts the reset over
 		case errors.Is(err, vmm.ErrPoweredOff):
 			p.log.Info("no reset", zap.Error(err))
 		default:
@@ -219,7 +219,7 @@ func (p *process) reset(turn uint64, cause raftstate.Cause, why string, pause ti
 	})
 }
 
-// hostFault takes what this host can't do for the guest any more: a fault of its own.
+// hostFault handles a fault of this host that prevents it from running the guest.
 func (p *process) hostFault(err error) {
 	go p.recordCrash(err.Error()) // the failover does not wait for it
 	p.events.Note(audit.Fault, map[string]any{"what": "kvm", "reason": err.Error()})
@@ -232,7 +232,7 @@ func (p *process) hostFault(err error) {
 	}
 }
 
-// powerButton presses the guest's; one that stands still for good is stopped by it.
+// powerButton presses the guest's power button. A guest that is kept paused after a crash is stopped instead.
 func (p *process) powerButton() {
 	p.life.mu.Lock()
 	kept := p.life.kept
@@ -246,7 +246,7 @@ func (p *process) powerButton() {
 	p.stopGuest(raftstate.CauseOrdered, died(kept)+", and an operator has stopped it")
 }
 
-// writesNothing tells why there is no dump or backup that was ordered: the daemon waits for the end of each.
+// writesNothing reports why a requested dump or backup will not run, because the daemon waits for each to finish.
 func (p *process) writesNothing(o ipc.Order, why string) {
 	if o.Kind == ipc.OrderBackup {
 		p.backups.refuse(o.Path, why)
@@ -259,8 +259,8 @@ func (p *process) writesNothing(o ipc.Order, why string) {
 	}
 }
 
-// writeDump writes the memory of a guest that stands still to a file of this host: f, which the daemon has made at
-// path, or one that is made now.
+// writeDump writes a paused guest's memory to a local file. f is the file that the daemon has created at path; if it is
+// nil, the file is created here.
 func (p *process) writeDump(path string, f *os.File, key encryption.PublicKey) {
 	p.life.mu.Lock()
 	if d := p.life.dump; d != nil && !d.Done {
@@ -293,7 +293,7 @@ func (p *process) writeDump(path string, f *os.File, key encryption.PublicKey) {
 }
 
 func (p *process) dumpTo(path string, f *os.File, key encryption.PublicKey) (bytes int64, err error) {
-	remove := func(string) error { return nil } // who has made the file removes it
+	remove := func(string) error { return nil } // only the file's creator removes it
 	if f == nil {
 		if f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 			return 0, err
@@ -324,7 +324,7 @@ func (p *process) dumpTo(path string, f *os.File, key encryption.PublicKey) (byt
 	return st.Size(), nil
 }
 
-// tellLife adds to the status what an operator has to know.
+// tellLife adds the power state, the dump and any crash loop to the status.
 func (p *process) tellLife(s *ipc.Status) {
 	p.life.mu.Lock()
 	defer p.life.mu.Unlock()

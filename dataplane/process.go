@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// statusEvery is how often a process looks whether there is something new to tell the daemon.
+	// statusEvery is how often a process checks its status for changes.
 	statusEvery = 250 * time.Millisecond
-	// statusRests is how many times it may find nothing before it tells the daemon all the same.
+	// statusRests is how many checks may find no change before the status is sent anyway.
 	statusRests = 3
 )
 
@@ -34,19 +34,19 @@ const (
 type process struct {
 	cfg      ipc.ProcessConfig
 	log      *zap.Logger
-	identity *pki.Identity // nil: no streams
+	identity *pki.Identity // nil if there are no streams
 	store    *store.Store
-	grown    chan struct{} // has a token when its disks have become larger
-	// diskWatch looks at what the guest does to its disks.
+	grown    chan struct{} // signals that the disks have grown
+	// diskWatch monitors the guest's disk operations.
 	diskWatch store.Watch
 	config    vmm.Config
-	boot      checkpoint.Digest // of what the guest boots from
+	boot      checkpoint.Digest // digest of what the guest boots from
 	machine   *vmm.Machine
 	roles     roles.Roles
-	console   *consoleLog // nil: none
-	keys      *keys       // that people type there
+	console   *consoleLog // may be nil
+	keys      *keys       // console input
 	screen    screen
-	agent     *qga.Socket // nil: none
+	agent     *qga.Socket // may be nil
 	events    *events
 	control   *control
 	streams   *streams
@@ -63,13 +63,13 @@ type process struct {
 	copier    copier
 	saved     savedMemory
 	nextPause nextPause
-	why       string // it ends; set before exit
-	// confinement is how the process is shut in, for people.
+	why       string // the exit reason; set before sending on exit
+	// confinement describes the process's sandbox for users.
 	confinement string
 	sandboxGaps []ipc.SandboxGap
 
-	changed chan struct{} // capacity 1: there is something to tell the daemon
-	whole   chan struct{} // capacity 1: this is a whole replica now
+	changed chan struct{} // capacity 1: the status has changed
+	whole   chan struct{} // capacity 1: the replica has become complete
 
 	diagnostics diagnostics
 
@@ -77,28 +77,28 @@ type process struct {
 	cdrom  cdrom
 	plugs  plugs
 	tpm    guestTPM
-	orders chan ipc.Message // of operators, that wait for their turn
+	orders chan ipc.Message // queued operator commands
 
 	mu    sync.Mutex
-	disks []*guestDisk // by their numbers
-	// notice is what has just happened to an order, a disk or the event log, as people are told until noticed + noticeFor.
-	notice      string
-	noticeCause string // its ipc.Fact.Cause
-	noticed     time.Duration
-	booting     booting
-	timeline    ipc.Timeline // of the facts that the daemon is told
-	// switchFrames is what the guest's network cards have dropped.
+	disks []*guestDisk // by disk number
+	// notice describes a recent event concerning a command, a disk or the event log. It is reported until noticed +
+	// noticeFor.
+	notice       string
+	noticeCause  string // its ipc.Fact.Cause
+	noticed      time.Duration
+	booting      booting
+	timeline     ipc.Timeline // dates the facts reported to the daemon
 	switchFrames switchFrames
 	runLoad      runLoad
 
-	diskFailed bool          // under the guest, and it is in the event log
-	diskHung   bool          // the same of one that did not answer
-	slow       time.Duration // an operation on a disk has taken, as was found at slowAt
+	diskFailed bool          // a guest's disk access has failed, and that was logged
+	diskHung   bool          // a guest's disk access has hung, and that was logged
+	slow       time.Duration // duration of a slow disk operation, observed at slowAt
 	slowAt     time.Duration
 	room       shortage
 }
 
-// start makes the process: disks locked, machine ready, sockets open, no right to anything.
+// start creates the process with its disks locked, its machine ready and its sockets open, but without a role.
 func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap tapOpener) (_ *process, err error) {
 	p := &process{cfg: cfg, log: log, exit: make(chan int, 1), changed: make(chan struct{}, 1), whole: make(chan struct{}, 1), grown: make(chan struct{}, 1), orders: make(chan ipc.Message, 16), stopped: make(chan struct{}), thaw: newThawer(), keys: newKeys()}
 	p.clock = newClockRecorder(p.proposeClock)
@@ -112,7 +112,7 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 			}
 		}
 	}()
-	// Logged before done needs a log first of all.
+	// Open the event log first, because actions are logged before they are taken.
 	if p.events, err = newEvents(cfg, log, p.roles.Term); err != nil {
 		return nil, err
 	}
@@ -142,14 +142,14 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 			return nil, err
 		}
 	}
-	p.boot = bootDigest(p.cfg.Spec.Kernel, p.config) // here, where nobody waits for it
+	p.boot = bootDigest(p.cfg.Spec.Kernel, p.config) // computed now, off the critical path
 	p.openThawer()
 	p.openRoles()
 	undo = append(undo, p.roles.Close)
 	if err := p.listen(&undo); err != nil {
 		return nil, err
 	}
-	// All that has to be opened is open, and nobody has been heard yet.
+	// Everything is open, and no input has been accepted yet.
 	if p.confinement, p.sandboxGaps, err = shutIn(cfg, log); err != nil {
 		return nil, err
 	}
@@ -178,13 +178,13 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 	return p, nil
 }
 
-// openRoles makes the process a would-be replica.
+// openRoles makes the process a candidate replica.
 func (p *process) openRoles() {
 	p.roles.Open(roles.Config{
 		Guest: p.cfg.Guest, Self: p.cfg.ProcessID, Timeouts: p.cfg.Timeouts, Machine: p.machine, Store: p.store, GuestIO: &p.diskWatch, Events: p.events,
 		Boot: p.boot, Loadable: p.loadable, Admit: p.admit, Grown: p.grown, Generation: func(a raftstate.Assignment) {
 			p.machine.SetGeneration(generation(p.cfg.Cluster, a))
-			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock goes on from a saved state
+			if a.BaseTerm == 0 || a.Restarts() { // otherwise the clock continues from a saved state
 				p.machine.SetClockOffset(clockOffset(a.Spec, time.Now()))
 			}
 		},
@@ -231,7 +231,7 @@ func (p *process) makeMachine(openTap tapOpener) (err error) {
 	p.config.OnPower = p.power
 	p.config.OnCrashLoaded = p.crashLoaded
 	p.config.OnClockSet = p.clock.heard
-	p.config.ClockOffset = clockOffset(p.cfg.Spec, time.Now()) // here, where the time zone can still be read
+	p.config.ClockOffset = clockOffset(p.cfg.Spec, time.Now()) // now, while the time zone file is still readable
 	p.config.OnMemoryFault = p.memoryFault
 	p.config.OnFault = p.hostFault
 	p.config.OnDiskError = p.diskError
@@ -269,7 +269,7 @@ func (p *process) streamAddress() string {
 	return p.streams.all[0].Addr().String()
 }
 
-// streamAlso are the addresses on further links.
+// streamAlso returns the listening addresses on the additional links.
 func (p *process) streamAlso() (all []string) {
 	if p.streams != nil {
 		for _, l := range p.streams.all[1:] {
@@ -279,15 +279,15 @@ func (p *process) streamAlso() (all []string) {
 	return all
 }
 
-// wait returns the exit code once the process has nothing to do any more.
+// wait blocks until the process has finished, and returns its exit code.
 func (p *process) wait(ctx context.Context) int {
 	select {
 	case code := <-p.exit:
 		return code
 	case <-ctx.Done():
 	}
-	// Nobody ends a data-plane process by SIGTERM as a matter of routine. What still runs here stops (shutDown has seen to a
-	// guest without a replica), its stream closes, and a replica that is entitled takes over.
+	// SIGTERM is not a routine way to end a data plane. Whatever still runs here stops (shutDown has handled a solo
+	// guest), the stream closes, and the assigned replica of a protected guest takes over.
 	p.events.Note(audit.Fault, map[string]any{"reason": "SIGTERM", incident.Key: incident.MarkExit, "process": p.cfg.ProcessID.String()})
 	p.roles.Side().Step(replicafsm.Failed{Err: "terminated by a signal"})
 	return <-p.exit
@@ -304,7 +304,7 @@ func (p *process) end(code int, why string) {
 	})
 }
 
-// finish closes what the Side's own goroutines may still be using.
+// finish releases the resources that the Side's goroutines may still be using when end is called.
 func (p *process) finish(code int) {
 	close(p.stopped)
 	p.stop()

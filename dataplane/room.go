@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// roomQuiet is how long there has to be room before a new shortage is an event of its own.
+	// roomQuiet is how long there must be free space before another shortage counts as a new event.
 	roomQuiet = time.Minute
-	// roomDoubt is how long this host counts as one that may have no room for the guest after it had none.
+	// roomDoubt is how long after a shortage this host is reported as possibly short of space for the guest.
 	roomDoubt = 10 * time.Minute
 )
 
-// shortage follows whether there is room for a guest's disks.
+// shortage tracks a lack of free space for the guest's disks.
 type shortage struct {
-	why   string // there is none; "": there is
-	told  bool   // the event log knows
+	why   string // describes the current shortage; "" if none
+	told  bool   // the shortage has been logged
 	since time.Duration
-	ended time.Duration // the last one; 0: there was none
+	ended time.Duration // when the last shortage ended; 0 if there was none
 }
 
-// look takes what is so now. began and over are worth an event: a shortage that comes and goes is one.
+// look records the current state. began and over report the transitions to log; an intermittent shortage counts as one.
 func (s *shortage) look(now time.Duration, why string) (began, over bool) {
 	switch {
 	case why != "" && s.why == "":
@@ -41,12 +41,12 @@ func (s *shortage) look(now time.Duration, why string) (began, over bool) {
 	return began, over
 }
 
-// recent says that there was none a short while ago.
+// recent reports whether there is a shortage, or was one within roomDoubt.
 func (s *shortage) recent(now time.Duration) bool {
 	return s.why != "" || s.ended != 0 && now-s.ended < roomDoubt
 }
 
-// tellRoom adds to the status what waits for room on this host.
+// tellRoom adds to the status what is waiting for disk space on this host, and logs when a shortage begins or ends.
 func (p *process) tellRoom(s *ipc.Status, now time.Duration) {
 	why := ""
 	if disk, _, err := p.machine.ShortOfRoom(); err != nil {

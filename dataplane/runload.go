@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// runLoad is how many processors the vCPUs of a replica take, which run only in lockstep.
+// runLoad measures how many CPUs a replica's vCPUs use. They run only in lockstep.
 type runLoad struct {
-	at, ran    time.Duration // of the last look that has counted
+	at, ran    time.Duration // time and vCPU run time at the last sample
 	processors float64
 }
 
-// look returns the figure of the last second, or so. ran says for how long the vCPUs have been on a processor.
+// look returns the load over about the last second. ran returns the vCPUs' total CPU time.
 func (l *runLoad) look(now time.Duration, ran func() time.Duration) float64 {
 	if took := now - l.at; took >= time.Second {
 		total := ran()

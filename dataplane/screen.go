@@ -8,15 +8,16 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// screenQuestionsMax bounds the questions about the screen that are answered at once, and those that wait. Of more, the connection is closed.
+// screenQuestionsMax limits both the screen requests in progress and those queued. Further requests have their
+// connection closed.
 const screenQuestionsMax = 64
 
-// screen answers the daemon's questions about the guest's screen.
+// screen serves the daemon's requests for the guest's screen.
 type screen struct {
-	questions chan ipc.Message // nil: the guest has none
+	questions chan ipc.Message // nil if the guest has no screen
 }
 
-// take never waits: what the daemon says next may be a takeover.
+// take queues a request. It never blocks, because the daemon's next message may be a failover.
 func (s *screen) take(m ipc.Message) {
 	if m.File == nil {
 		return
@@ -28,7 +29,8 @@ func (s *screen) take(m ipc.Message) {
 	}
 }
 
-// openScreen has questions answered until ctx ends. The machine is there for as long as they are.
+// openScreen serves screen requests in the background until ctx ends. The machine is not closed before they have
+// finished.
 func (p *process) openScreen(ctx context.Context) {
 	if !p.cfg.Spec.Screen {
 		return

@@ -15,7 +15,7 @@ import (
 
 var errNotHere = errors.New("the guest is not running here")
 
-// listenAgent makes the socket of the guest's agent. It answers only while the guest runs here.
+// listenAgent creates the guest agent's socket. It answers only while the guest runs here.
 func (p *process) listenAgent() (err error) {
 	if p.cfg.AgentSocket == "" {
 		return nil
@@ -29,14 +29,14 @@ func (p *process) listenAgent() (err error) {
 	return err
 }
 
-// agentSaid passes on what the guest's agent said, now that it may be heard.
+// agentSaid forwards the guest agent's output once it has been released.
 func (p *process) agentSaid(b []byte) {
 	if p.agent != nil {
 		p.agent.Output(b)
 	}
 }
 
-// setBalloon asks the guest to keep only so much of its memory.
+// setBalloon asks the guest to keep only the given number of bytes of its memory.
 func (p *process) setBalloon(keep uint64) {
 	size := p.cfg.Spec.MemoryBytes
 	if err := p.machine.SetBalloon(size - min(keep, size)); err != nil {
@@ -45,8 +45,7 @@ func (p *process) setBalloon(keep uint64) {
 	}
 }
 
-// balloon is the guest's memory as its balloon tells of it, nil where it has no driver for one and nobody
-// wants it smaller.
+// balloon returns the balloon's status, or nil if the guest has no balloon driver and no target is set.
 func (p *process) balloon() *ipc.Balloon {
 	s := p.machine.Balloon()
 	if !s.Driver && s.Target == 0 {
@@ -59,12 +58,16 @@ func (p *process) balloon() *ipc.Balloon {
 	}
 }
 
-// generation is the VM generation ID with which a guest boots, or goes on from a snapshot. The Raft state knows what it depends on: which
-// guest of which cluster it is (Created tells it from an earlier one of its name, or a copy in another
-// cluster), and the term of the last start from a disk copy that was not known to be current (Rewound),
-// which begins another life of the same guest. All else keeps it: a takeover and a switchover, for it is part
-// of the machine's state; a restart of the guest; a plain cold start, from the disk that went on last. A disk
-// file that is copied behind Pollux's back and put under the same guest is not seen.
+// generation returns the VM generation ID with which a guest boots or resumes a snapshot. The ID is derived from the
+// Raft state:
+//
+//   - the cluster and the guest. Created distinguishes it from an earlier guest of the same name, or a copy in another
+//     cluster;
+//   - Rewound, the term of the last start from a disk copy that was not known to be current, which begins a new history
+//     of the same guest.
+//
+// Everything else keeps the ID: a failover or switchover (it is part of the machine state), a reboot, and a plain cold
+// start from the current disk. A disk file that is replaced outside Pollux is not detected.
 func generation(cluster string, a raftstate.Assignment) (id legacy.GenerationID) {
 	h := sha256.New()
 	for _, s := range []string{"pollux vm generation", cluster, a.Guest} {

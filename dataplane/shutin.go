@@ -16,28 +16,27 @@ import (
 	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
-// What a process opens later, and how it can:
+// How a confined process gets the resources that it needs later:
 //
-//   - the marks beside its disks are replaced, and their directory synced: the guest's directory is there, and the
-//     process may make files in it, and replace its own;
-//   - the image of a suspended guest's memory: it makes that there too;
-//   - a certificate that was renewed: the daemon keeps a copy of what a process needs of the host's in a directory of
-//     its own, which is there, for reading;
-//   - the file of a dump: the daemon opens it (ipc.Message.File);
-//   - the medium in the guest's drive: the daemon opens the file (ipc.OrderMedium);
-//   - a disk or a tap that is plugged in: the daemon opens it (ipc.OrderPlug);
-//   - the connection for an answer about its screen: the daemon makes it (ipc.OrderScreen);
-//   - the event log: the event writer has it, and the daemon starts another after its death (ipc.OrderEventWriter);
-//   - the sockets of another swtpm: its TPM launcher starts it, and sends them;
+//   - disk markers: it may create files in the guest's directory, replace its own, and sync the directory;
+//   - a suspended guest's memory image: it creates that in the same directory;
+//   - a renewed certificate: the daemon copies the host's files that the process needs to a separate directory, which
+//     the process can read;
+//   - a dump file: the daemon opens it (ipc.Message.File);
+//   - a CD-ROM medium: the daemon opens it (ipc.OrderMedium);
+//   - a hot-plugged disk or tap: the daemon opens it (ipc.OrderPlug);
+//   - the connection for a screen request: the daemon creates it (ipc.OrderScreen);
+//   - the event log: the event writer holds it, and the daemon replaces a dead writer (ipc.OrderEventWriter);
+//   - the sockets of a new swtpm: the TPM launcher starts it and sends them;
 //   - connections to the peer: TCP sockets are allowed.
 //
-// Kernel, initial RAM disk and firmware are read once, at the start; disks, journal, console log, taps, /dev/kvm and
-// sockets stay open.
+// The kernel, initrd and firmware are read once at startup. Disks, journal, console log, taps, /dev/kvm and sockets
+// stay open.
 
-// errConfine says that the confinement that is required can't be had.
+// errConfine means that the required confinement is not available.
 var errConfine = errors.New("confine the process")
 
-// shutIn confines this process, and says how in words.
+// shutIn confines this process, and returns a description of the sandbox and its gaps.
 func shutIn(cfg ipc.ProcessConfig, log *zap.Logger) (string, []ipc.SandboxGap, error) {
 	c := cfg.Confine
 	if c.Off() {
@@ -55,11 +54,11 @@ func shutIn(cfg ipc.ProcessConfig, log *zap.Logger) (string, []ipc.SandboxGap, e
 	}
 	if c.User != 0 {
 		if err := handOver(cfg, int(c.User)); err != nil {
-			// A user that this host, or the user namespace that it is in, does not have.
+			// The user does not exist on this host, or in its user namespace.
 			o.User, o.Groups, o.WithoutUser = 0, nil, err.Error()
 		}
 	}
-	log.Info("shutting in") // with its local time, whose zone is read from a file once
+	log.Info("shutting in") // logging the local time loads the time zone file while it is readable
 	r, err := confine.Apply(o)
 	if err != nil {
 		return "", nil, fmt.Errorf("%w: %w", errConfine, err)
@@ -79,7 +78,7 @@ func shutIn(cfg ipc.ProcessConfig, log *zap.Logger) (string, []ipc.SandboxGap, e
 	return "full", nil, nil
 }
 
-// diskDirs are the directories in which marks lie, and the image of a suspended guest.
+// diskDirs returns the directories that hold disk markers and a suspended guest's memory image.
 func diskDirs(cfg ipc.ProcessConfig) (dirs []string) {
 	if cfg.Journal != "" {
 		dirs = append(dirs, guestDir(cfg))
@@ -91,8 +90,8 @@ func diskDirs(cfg ipc.ProcessConfig) (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// handOver lets the process's own user make and replace marks. Disks, journal and console log stay root's: the process
-// has them open, and the directory is such (sticky) that it can't put others in their place.
+// handOver lets the process's user create and replace disk markers. Disks, journal and console log stay owned by root:
+// the process has them open, and the sticky bit keeps it from replacing them.
 func handOver(cfg ipc.ProcessConfig, user int) error {
 	for _, dir := range diskDirs(cfg) {
 		if err := os.Chown(dir, 0, user); err != nil {
@@ -106,7 +105,7 @@ func handOver(cfg ipc.ProcessConfig, user int) error {
 			return fmt.Errorf("look for marks: %w", err)
 		}
 		for _, e := range entries {
-			// Also temporary ones that a crash has left behind.
+			// Include temporary markers that a crash has left behind.
 			if !strings.Contains(e.Name(), diskstate.Suffix) {
 				continue
 			}

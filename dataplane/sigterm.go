@@ -13,15 +13,16 @@ import (
 
 const (
 	termLook = 100 * time.Millisecond
-	// termPress is how often the power button is pressed: a guest that boots does not see it.
+	// termPress is how often the power button is pressed, because a booting guest misses it.
 	termPress = 10 * time.Second
-	// termNoted is how long the process of a guest that is off waits for the cluster to take note of it.
+	// termNoted is how long the process waits for the cluster to record that the guest is off.
 	termNoted = 3 * time.Second
 )
 
-// shutDown has a guest end in order that nobody could go on with, and returns when the process may end. It is for SIGTERM, which the daemon sends
-// to nobody: it comes from a machine that shuts down after its daemon was stopped, and that gives what is left some time (systemd: 90 s).
-// A guest with a replica does not wait for that: the replica takes over as soon as this process has ended. Another signal means now.
+// shutDown shuts a solo guest down cleanly, and returns when the process may exit. It handles SIGTERM, which the daemon
+// never sends: it comes from a host that shuts down after its daemon was stopped, and allows a grace period (systemd:
+// 90 s). For a guest with a replica it returns at once, since the replica takes over when this process exits. A second
+// signal ends the wait.
 func (p *process) shutDown(again <-chan os.Signal) {
 	t := time.NewTicker(termLook)
 	defer t.Stop()

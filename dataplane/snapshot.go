@@ -15,30 +15,31 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// forkLook is how often a snapshot looks whether the fork of a drill or an export has ended.
+// forkLook is how often a snapshot checks whether the fork of a drill or an export has ended.
 const forkLook = 100 * time.Millisecond
 
 var errSnapshotRoom = errors.New("the guest has overwritten more data meanwhile than this host's memory can buffer: free memory there, or retry when the guest is less busy")
 
-// snapshot is a backup with the guest's memory. Its moment is that of a fork, which this process reads itself. It is a store.Frozen.
+// snapshot is a backup that includes the guest's memory. It takes its point in time from a fork, which this process
+// reads itself. It implements store.Frozen.
 type snapshot struct {
 	p      *process
 	memory ipc.MemoryStream
-	room   int64 // for the fork, in bytes
+	room   int64 // the fork's buffer limit, in bytes
 	alone  bool  // see ipc.Order
 
 	ctx    context.Context
 	tell   func(done, all int64)
 	header memimage.Header
 
-	copied *fork.Copy // of a guest that runs here
+	copied *fork.Copy // the memory copy, if the guest runs here
 	origin *fork.Origin
 	conn   net.Conn
-	served chan error // why the fork is over
+	served chan error // receives why the fork ended
 	*fork.Fork
 }
 
-// take is store.Store.Backup with the memory.
+// take is like store.Store.Backup, but includes the memory.
 func (s *snapshot) take(ctx context.Context, to []store.Target, o store.BackupOptions) (scanned store.Scanned, err error) {
 	s.ctx, s.tell, o.Frozen = ctx, o.Progress, s
 	fixed, err := s.p.store.FixedStamps(ctx.Err)
@@ -105,7 +106,7 @@ func (s *snapshot) serve(memory *io.SectionReader) {
 	go func() { s.served <- s.origin.Serve() }()
 }
 
-// Thaw tells the memory, and ends the fork.
+// Thaw streams the memory and ends the fork.
 func (s *snapshot) Thaw() error {
 	s.origin.View.Close()
 	err := memimage.Write(s.memory, s.header, s.Memory(), func(bytes uint64) error {
@@ -113,12 +114,12 @@ func (s *snapshot) Thaw() error {
 		return nil
 	})
 	if err == nil {
-		_ = s.close() // all has been read
+		_ = s.close() // everything has been read
 	}
 	return err
 }
 
-// close frees all that the fork has taken, and says why it is over.
+// close frees the fork's resources and returns why it ended.
 func (s *snapshot) close() (why error) {
 	if s.origin != nil {
 		s.conn.Close()
@@ -126,7 +127,7 @@ func (s *snapshot) close() (why error) {
 		s.origin, why = nil, <-s.served
 	}
 	if s.copied != nil {
-		_ = s.copied.Close() // it fails only for what was never mapped
+		_ = s.copied.Close() // fails only if nothing was mapped
 		s.copied = nil
 	}
 	return why

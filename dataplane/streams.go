@@ -18,20 +18,20 @@ import (
 // handshakeTimeout bounds a TLS handshake.
 const handshakeTimeout = 5 * time.Second
 
-// pendingHandshakes bounds connections that have not shown a certificate yet. A peer's takes milliseconds.
+// pendingHandshakes limits the unauthenticated connections. A peer's handshake takes milliseconds.
 const pendingHandshakes = 32
 
-// complainEvery bounds how often strangers are mentioned in the log: they must not fill it.
+// complainEvery rate-limits log messages about rejected connections, so that clients can't flood the log.
 const complainEvery = 10 * time.Second
 
-// server takes authenticated streams.
+// server handles authenticated streams.
 type server interface {
 	Serve(conn net.Conn, host string)
 }
 
 // streams listens for checkpoint streams.
 type streams struct {
-	all     []net.Listener // one a link
+	all     []net.Listener // one per link
 	wires   *wires
 	id      *pki.Identity
 	config  *tls.Config
@@ -48,8 +48,8 @@ type streams struct {
 	wg     sync.WaitGroup
 }
 
-// listenStreams listens on every link's address, also on one that this machine does not have at the moment: an interface whose cable has no other
-// end may have lost it, and the guest has to start all the same. Streams come in as soon as the address is there.
+// listenStreams listens on every link's address, even one that this host does not currently have: an interface without
+// carrier may have lost it, and the guest must still start. Streams are accepted as soon as the address returns.
 func listenStreams(address string, also []string, id *pki.Identity, s server, w *wires, log *zap.Logger) (*streams, error) {
 	if id == nil {
 		return nil, errors.New("a checkpoint stream needs certificates: pki is empty")
@@ -82,7 +82,7 @@ func (s *streams) run() {
 	}
 }
 
-// complain mentions a stranger in the log, now and then.
+// complain logs a rejected connection, at most once per complainEvery.
 func (s *streams) complain(what string, c net.Conn, err error) {
 	s.complaints.Lock()
 	defer s.complaints.Unlock()
@@ -94,7 +94,7 @@ func (s *streams) complain(what string, c net.Conn, err error) {
 	s.complained, s.unsaid = time.Now(), 0
 }
 
-// serve takes a connection that came over a link.
+// serve authenticates a connection on link at, and passes it to the server.
 func (s *streams) serve(c net.Conn, at int, leave func()) {
 	onLink, err := s.wires.take(c, at)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *streams) serve(c net.Conn, at int, leave func()) {
 	s.server.Serve(t, peer.Name)
 }
 
-// close ends listening. Streams that are open are the server's to end.
+// close stops listening. The server is responsible for closing open streams.
 func (s *streams) close() {
 	s.cancel()
 	for _, l := range s.all {

@@ -27,20 +27,20 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// roomLook is how often a process looks whether there is room for an image that has found none.
+// roomLook is how often free space is checked after an image did not fit.
 const roomLook = 500 * time.Millisecond
 
-// errUnwanted ends the writing of an image.
+// errUnwanted aborts the writing of an image.
 var errUnwanted = errors.New("the guest has been resumed elsewhere, or its memory was discarded")
 
-// savedMemory is what a process does with the image of a suspended guest.
+// savedMemory is the state of saving or loading a suspended guest's memory image.
 type savedMemory struct {
-	restored []string     // what ipc.RestoredFile has; nil: the image is no snapshot's
+	restored []string     // contents of ipc.RestoredFile; nil unless the image is from a snapshot
 	key      atomic.Value // the encryption.PublicKey for a new image
 
 	mu       sync.Mutex
-	told     *ipc.Memory // nil: nothing
-	unusable bool        // the image that was to be resumed is
+	told     *ipc.Memory // the progress to report, or nil
+	unusable bool        // the image to resume is unusable
 }
 
 func (s *savedMemory) set(m *ipc.Memory) {
@@ -55,7 +55,7 @@ func (s *savedMemory) tell(status *ipc.Status) {
 	status.Memory = s.told
 }
 
-// exitCode is that of a process that would end with code.
+// exitCode returns code, or ipc.ExitUnusable if the failure was due to an unusable image.
 func (s *savedMemory) exitCode(code int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,10 +65,10 @@ func (s *savedMemory) exitCode(code int) int {
 	return code
 }
 
-// guestDir is where this host keeps the guest, also one without disks.
+// guestDir returns the guest's directory on this host, which exists even for a guest without disks.
 func guestDir(cfg ipc.ProcessConfig) string { return filepath.Dir(cfg.Journal) }
 
-// moment is what the image of a term has to fit.
+// moment returns the identity that the image of term t must match, and a callback that reports progress.
 func (p *process) moment(t raftstate.Term, goOn func() error) (memimage.Moment, memimage.Progress, error) {
 	size := p.cfg.Spec.MemoryBytes
 	p.saved.set(&ipc.Memory{Of: size})
@@ -79,7 +79,7 @@ func (p *process) moment(t raftstate.Term, goOn func() error) (memimage.Moment, 
 	}, err
 }
 
-// save writes the image of a suspended guest. While there is no room for it the process keeps the memory: it may be the only one that has it.
+// save writes a suspended guest's image. If the disk is full it waits and keeps the memory, which may be the only copy.
 func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
 	began, path := time.Now(), ipc.MemoryFile(guestDir(p.cfg), t)
 	wanted := func() error {
@@ -111,7 +111,8 @@ func (p *process) save(t raftstate.Term, still lockstep.SuspendedState) error {
 	return err
 }
 
-// awaitRoom waits until a directory has room for so many bytes. To try with less could fill it again and again, under other guests.
+// awaitRoom waits until dir has space for the given bytes. Retrying with less could repeatedly fill a file system that
+// other guests use.
 func awaitRoom(dir string, bytes uint64, goOn func() error) error {
 	for {
 		time.Sleep(roomLook)
@@ -122,10 +123,10 @@ func awaitRoom(dir string, bytes uint64, goOn func() error) error {
 	}
 }
 
-// restoredMax bounds a ipc.RestoredFile, in bytes.
+// restoredMax limits the size of an ipc.RestoredFile, in bytes.
 const restoredMax = 64 << 10
 
-// open opens the image that the process is to resume, while it still may: somebody else has made it, as a user of his own.
+// open opens the image to resume. It must run before confinement, because the image belongs to another process's user.
 func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 	if cfg.Resumes == 0 {
 		return nil, nil
@@ -133,7 +134,7 @@ func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 	const flags = os.O_RDONLY | unix.O_NOFOLLOW | unix.O_NONBLOCK
 	if f, err := os.OpenFile(ipc.RestoredFile(guestDir(cfg), cfg.Resumes), flags, 0); err == nil {
 		defer f.Close()
-		_ = json.NewDecoder(io.LimitReader(f, restoredMax)).Decode(&s.restored) // without it the image is found not to fit
+		_ = json.NewDecoder(io.LimitReader(f, restoredMax)).Decode(&s.restored) // on error the image fails validation later
 	}
 	f, err := os.OpenFile(ipc.MemoryFile(guestDir(cfg), cfg.Resumes), flags, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ELOOP) {
@@ -142,7 +143,8 @@ func (s *savedMemory) open(cfg ipc.ProcessConfig) (*os.File, error) {
 	return f, err
 }
 
-// load reads an image into the machine and checks it, before anybody asks for the guest: a bad one must leave the other host's of use.
+// load reads an image into the machine and validates it before the start is proposed, so that a bad image leaves the
+// other host's usable.
 func (p *process) load(ctx context.Context, f *os.File) {
 	defer f.Close()
 	var h memimage.Header

@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
-// hello is what a new daemon is told first.
+// hello returns the first messages for a newly connected daemon.
 func (p *process) hello() []ipc.Message {
 	s := p.status()
 	return []ipc.Message{
@@ -29,7 +29,7 @@ func (p *process) hello() []ipc.Message {
 	}
 }
 
-// follows are the orders that only this version knows, and later ones.
+// follows lists the commands and capabilities that this process supports and older versions may lack.
 func (p *process) follows() []string {
 	all := []string{ipc.OrderAnnounce, ipc.OrderFork, ipc.OrderType, ipc.OrderBackup, ipc.BackupStreams, ipc.OrderBackupStop, ipc.OrderSuspend}
 	all = append(all, ipc.BackupMemory, ipc.BackupReflink, ipc.BackupTracking, ipc.OrderPlug, ipc.AdvancesGenerations, ipc.ReportsHealth)
@@ -43,7 +43,7 @@ func (p *process) follows() []string {
 	return append(all, ipc.EncryptsMemory, ipc.Mirrors, ipc.OrderBoot, ipc.OrderMemory, ipc.OrderVLANs, ipc.DropsTags, ipc.OrderDiagnose, ipc.EmulatesDevices)
 }
 
-// take handles a message of the daemon's.
+// take handles a message from the daemon.
 func (p *process) take(m ipc.Message) {
 	if m.Assignment != nil {
 		p.saved.key.Store(m.EncryptTo)
@@ -51,12 +51,12 @@ func (p *process) take(m ipc.Message) {
 		p.assignPlugs(*m.Assignment)
 		p.followCards(*m.Assignment)
 		p.followAhead(*m.Assignment)
-		p.growDisks(*m.Assignment) // before the roles: a new primary may have to load a state that knows of the new size
+		p.growDisks(*m.Assignment) // before the roles: a new primary may have to load a state with the new size
 	}
 	switch {
 	case p.roles.Take(m):
 	case m.Order != nil && m.Order.Kind == ipc.OrderEventWriter:
-		go p.events.useEventWriter(m.File) // which has its log to open first
+		go p.events.useEventWriter(m.File) // waits for the writer to open the log
 	case m.Order != nil && m.Order.Kind == ipc.OrderMedium:
 		if !p.cdrom.take(m) {
 			p.log.Error("a CD-ROM change is dropped: earlier ones are still pending", zap.String("medium", m.Order.Path))
@@ -87,10 +87,10 @@ func (p *process) take(m ipc.Message) {
 		}
 	case m.Order != nil && m.Order.Kind == ipc.OrderRefreshTracking:
 		p.refreshTracking()
-	case m.Order != nil && m.Order.Kind == ipc.OrderThaw: // what it belongs to is in the event log
+	case m.Order != nil && m.Order.Kind == ipc.OrderThaw: // the operation that it belongs to is in the event log
 		p.thaw.limit(time.Duration(m.Order.ThawSeconds * float64(time.Second)))
 		p.change("")
-	case m.Order != nil && (m.Order.Kind == ipc.OrderKill || m.Order.Kind == ipc.OrderAcceptInconsistent): // before what the daemon says next
+	case m.Order != nil && (m.Order.Kind == ipc.OrderKill || m.Order.Kind == ipc.OrderAcceptInconsistent): // before the daemon's next message
 		p.follow(*m.Order, m.File)
 	case m.Order != nil:
 		select {
@@ -108,7 +108,8 @@ func (p *process) take(m ipc.Message) {
 	}
 }
 
-// followOrders takes one after the other. The event log may take its time, and what the daemon says next must not wait for it.
+// followOrders executes the queued commands in order. The event log may be slow, and must not delay the daemon's next
+// message.
 func (p *process) followOrders(ctx context.Context) {
 	for {
 		select {
@@ -120,7 +121,7 @@ func (p *process) followOrders(ctx context.Context) {
 	}
 }
 
-// follow does what an operator wants, once the event log has it.
+// follow logs an operator's command and then executes it.
 func (p *process) follow(o ipc.Order, file *os.File) {
 	defer func() {
 		if file != nil {
@@ -130,7 +131,7 @@ func (p *process) follow(o ipc.Order, file *os.File) {
 	detail := map[string]any{"order": o.Kind}
 	log := p.events.LogOrder
 	if o.Kind == ipc.OrderAcceptInconsistent {
-		log = p.events.Log // it is followed where the daemon's messages are taken
+		log = p.events.Log // this runs on the goroutine that receives the daemon's messages
 	}
 	var err error
 	switch {
@@ -200,10 +201,10 @@ func (p *process) follow(o ipc.Order, file *os.File) {
 	}
 }
 
-// noticeFor is how long people are told of something that has happened, and that no lasting fact shows.
+// noticeFor is how long a notice stays in the status. Notices describe events that no lasting fact shows.
 const noticeFor = time.Minute
 
-// change has the daemon told soon that something is new, with a notice for people if there is one.
+// change schedules a status report. A non-empty notice is included for users.
 func (p *process) change(notice string) {
 	if notice != "" {
 		p.mu.Lock()
@@ -216,7 +217,7 @@ func (p *process) change(notice string) {
 	}
 }
 
-// tell sends the status soon after a change, and now and then.
+// tell sends the status shortly after each change, and periodically.
 func (p *process) tell(ctx context.Context) {
 	t := fencing.NewTicker(fencing.Boot, fencing.Beats(statusEvery, p.cfg.Timeouts.Heartbeat), p.cfg.ProcessID.String())
 	defer t.Stop()
@@ -234,11 +235,11 @@ func (p *process) tell(ctx context.Context) {
 	})
 }
 
-// gatherChanges is how long the daemon hears nothing of a change. When a guest moves to another host there are a dozen within some
-// milliseconds, and its clients wait for the processors that as many reports would take on both sides.
+// gatherChanges is how long changes are coalesced before a report. A failover or switchover causes a dozen within
+// milliseconds, and reporting each would take CPU time on both hosts while the guest's clients wait.
 const gatherChanges = 20 * time.Millisecond
 
-// tellChanges calls tell once for all changes that come close together, and at each tick.
+// tellChanges calls tell once for each burst of changes, and at each tick.
 func tellChanges(ctx context.Context, t *fencing.Ticker, changes <-chan struct{}, tell func(changed bool)) {
 	for {
 		changed := false
@@ -259,18 +260,19 @@ func tellChanges(ctx context.Context, t *fencing.Ticker, changes <-chan struct{}
 	}
 }
 
-// leftoversAfter is how long after a synchronization the memory that only it has used goes back to the host: up to 48 MiB. The garbage
-// collector would take minutes, because a guest that has become protected leaves little garbage. Output has just begun to wait for the
-// replica, and that comes first.
+// leftoversAfter is the delay after a sync before its buffers, up to 48 MiB, are returned to the OS. The garbage
+// collector would take minutes, because a protected guest produces little garbage. The delay gives priority to the
+// output, which has just begun to wait for the replica.
 const leftoversAfter = 2 * time.Second
 
-// told is the status that the daemon has heard last. An idle guest's stays the same, and to send it costs both more than to look at it.
+// told is the status last sent to the daemon. An idle guest's status does not change, and comparing it is cheaper than
+// sending it.
 type told struct {
 	status ipc.Status
-	rested int // looks since then
+	rested int // checks since it was sent
 }
 
-// news reports whether to send a status: it differs from the last one, or that was a while ago.
+// news reports whether to send s: it has changed, or statusRests checks have passed.
 func (t *told) news(s ipc.Status) bool {
 	if t.rested < statusRests && reflect.DeepEqual(s, t.status) {
 		t.rested++
@@ -351,7 +353,7 @@ func (p *process) status() ipc.Status {
 	return s
 }
 
-// tellFacts adds to the status what the process knows of its guest's protection, and the sentence that comes of it. It is the last part.
+// tellFacts adds the facts about the guest's protection and their summary to the status. It must be called last.
 func (p *process) tellFacts(s *ipc.Status, a raftstate.Assignment) {
 	s.Facts = append(append([]ipc.Fact{}, s.Facts...), p.roles.Facts()...) // never nil
 	if f, is := p.mediumFact(s.Role); is {

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	thawSettle   = time.Second // after a move, before the agent is asked
+	thawSettle   = time.Second // delay after a move before the agent is queried
 	thawPauseMin = time.Second // between two attempts
 	thawPauseMax = time.Minute
-	thawLooks    = 8 // unanswered questions after a move, until the guest counts as not frozen
+	thawLooks    = 8 // unanswered queries after a move before the guest counts as not frozen
 )
 
 // Reasons for which a process thaws file systems.
@@ -28,18 +28,18 @@ const (
 	thawEnds  = "the guest was to shut down"
 )
 
-// thawer keeps a freeze of the guest's file systems from outliving whoever ordered it. Who runs the guest thaws it: at the time limit, and at once after
-// a takeover or a switchover, for the copy that it was frozen for is of the other host's disk. The agent knows whether file systems are frozen; the
-// process that froze them may be gone.
+// thawer keeps a freeze of the guest's file systems from outliving its requester. The primary thaws them at the time
+// limit, and right after a failover or switchover, because the freeze was for a copy of the other host's disk. It asks
+// the agent whether they are frozen, since the process that froze them may be gone.
 type thawer struct {
-	here  func() error // why the agent can't be asked now
+	here  func() error // returns why the agent is unreachable, or nil
 	ask   func(ctx context.Context, command string) (json.RawMessage, error)
 	ended func(why string)
 	wake  chan struct{} // capacity 1
 
 	mu     sync.Mutex
-	turn   uint64    // rises with each order and move: what an older one began is void
-	due    time.Time // of the next attempt; zero: none
+	turn   uint64    // incremented by each command and move, which invalidates older attempts
+	due    time.Time // of the next attempt; zero if none
 	why    string
 	known  bool // file systems are frozen, as far as this process knows
 	tries  int
@@ -48,7 +48,7 @@ type thawer struct {
 
 func newThawer() thawer { return thawer{wake: make(chan struct{}, 1)} }
 
-// limit has file systems thawed after d at the latest; 0: they are thawed already.
+// limit schedules a thaw after d. Zero means that the file systems are already thawed.
 func (t *thawer) limit(d time.Duration) {
 	t.begin(func(now time.Time) {
 		if d > 0 {
@@ -58,12 +58,12 @@ func (t *thawer) limit(d time.Duration) {
 	})
 }
 
-// moved says that the process runs the guest from now on, or does no more.
+// moved is called when the process starts or stops running the guest.
 func (t *thawer) moved() {
 	t.begin(func(now time.Time) { t.due, t.why = now.Add(thawSettle), thawMoved })
 }
 
-// hurry thaws what is known to be frozen now: a guest that is to shut down has to write.
+// hurry triggers a thaw now if the file systems are known to be frozen, because a guest must write to shut down.
 func (t *thawer) hurry() {
 	t.mu.Lock()
 	if t.known {
@@ -89,7 +89,7 @@ func (t *thawer) poke() {
 	}
 }
 
-// state is what there is to tell; nil: nothing.
+// state returns the freeze status to report, or nil.
 func (t *thawer) state() *ipc.Freeze {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -121,7 +121,7 @@ func (t *thawer) run(ctx context.Context) {
 	}
 }
 
-// attempt thaws what is frozen, and says whether anything was.
+// attempt thaws the file systems if they are frozen, and reports whether they were.
 func (t *thawer) attempt(ctx context.Context) (frozen bool, err error) {
 	if err := t.here(); err != nil {
 		return false, err
@@ -138,7 +138,7 @@ func (t *thawer) attempt(ctx context.Context) (frozen bool, err error) {
 	return true, err
 }
 
-// settle notes what came of an attempt: it was the last, or another follows.
+// settle records the result of an attempt, and schedules a retry if necessary.
 func (t *thawer) settle(turn uint64, known, thawed bool, err error) {
 	t.mu.Lock()
 	if t.turn != turn {
@@ -163,7 +163,7 @@ func (t *thawer) settle(turn uint64, known, thawed bool, err error) {
 	}
 }
 
-// openThawer gives the thawer its guest.
+// openThawer connects the thawer to the guest's agent.
 func (p *process) openThawer() {
 	p.thaw.here = func() error {
 		if p.agent == nil || p.roles.Engine() == nil {
@@ -180,7 +180,7 @@ func (p *process) openThawer() {
 	}
 }
 
-// tellFreeze adds to the status that file systems are frozen.
+// tellFreeze adds the freeze state to a primary's status.
 func (p *process) tellFreeze(s *ipc.Status) {
 	if s.Role != ipc.RolePrimary {
 		return

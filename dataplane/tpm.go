@@ -28,20 +28,21 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm/swtpm"
 )
 
-// TPMLauncherCommand is the hidden command of the process that starts swtpm for a guest's process (package swtpm). Its arguments are the guest's name,
-// for people who look at processes, and a minderConfig.
+// TPMLauncherCommand is the hidden command of the helper process that starts swtpm for a data plane (package swtpm).
+// Its arguments are the guest's name, for process listings, and a launcherConfig.
 const TPMLauncherCommand = "dataplane-tpm"
 
 const (
 	launcherSocket = 3
-	// tpmEventEvery is how often the event log hears of a TPM: a guest may know a command at which swtpm dies.
+	// tpmEventEvery rate-limits TPM events, because a guest may know a command that crashes swtpm.
 	tpmEventEvery = time.Minute
-	// A process whose TPM can't run looks at its role often, since it counts as a replica until it ends. It asks for a switchover less often.
+	// A process with an unusable TPM polls its role often, since it counts as a replica until it exits. It requests a
+	// switchover less often.
 	tpmLookEvery  = 20 * time.Millisecond
 	tpmLeaveEvery = 5 * time.Second
 )
 
-// The Raft state's disk has room for the machine's TPM.
+// This compiles only if the Raft state and the machine agree on the size of the TPM's state.
 const _ = uint(raftstate.TPMBytes-tpm.StateBytes) + uint(tpm.StateBytes-raftstate.TPMBytes)
 
 type launcherConfig struct {
@@ -49,9 +50,9 @@ type launcherConfig struct {
 	Confine ipc.Confinement `json:"confine"`
 }
 
-// MindTPM is the life of a TPM launcher.
+// MindTPM is the main function of a TPM launcher.
 func MindTPM(config string) error {
-	// It ends with the guest's process, which may need the TPM while its host shuts down.
+	// Exit only with the data plane, which may need the TPM while its host shuts down.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	var c launcherConfig
 	if err := json.Unmarshal([]byte(config), &c); err != nil {
@@ -60,7 +61,8 @@ func MindTPM(config string) error {
 	return swtpm.Serve(os.NewFile(launcherSocket, "engine"), c.Program, c.shutIn)
 }
 
-// shutIn confines a TPM launcher, and with it each swtpm, which parses what the guest says. They are the guest's user, and see none of its files.
+// shutIn confines a TPM launcher and thereby each swtpm, which parses guest input. They run as the guest's user, and
+// see none of its files.
 func (m launcherConfig) shutIn() error {
 	c := m.Confine
 	if c.Off() {
@@ -76,7 +78,7 @@ func (m launcherConfig) shutIn() error {
 	return nil
 }
 
-// startLauncher starts one, before this process is confined, and returns the socket that leads to it.
+// startLauncher starts a TPM launcher and returns a socket to it. It must be called before this process is confined.
 func startLauncher(cfg ipc.ProcessConfig) (*os.File, error) {
 	program, err := ipc.FindSWTPM(cfg.Firmware.SWTPM)
 	if err != nil {
@@ -94,11 +96,12 @@ func startLauncher(cfg ipc.ProcessConfig) (*os.File, error) {
 	cmd := exec.Command("/proc/self/exe", TPMLauncherCommand, cfg.Guest, string(config))
 	cmd.Args[0], cmd.ExtraFiles = os.Args[0], []*os.File{theirs}
 	if cfg.Confine.Root != "" {
-		// It has no network and sees no other process. As the first process of its namespace it takes all others along when it ends.
+		// The launcher has no network and sees no other process. It is PID 1 of its namespace, so its exit kills all
+		// its children.
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWIPC, Unshareflags: unix.CLONE_NEWNS}
 	}
 	if err = cmd.Start(); err == nil {
-		err = cmd.Process.Release() // whoever inherits it when this process ends waits for it
+		err = cmd.Process.Release() // reaped by the process that inherits it when this one exits
 	}
 	if err != nil {
 		ours.Close()
@@ -107,16 +110,16 @@ func startLauncher(cfg ipc.ProcessConfig) (*os.File, error) {
 	return ours, nil
 }
 
-// guestTPM is what a process knows of the guest's TPM.
+// guestTPM is the process's handle on the guest's TPM.
 type guestTPM struct {
-	engine   *swtpm.Engine // nil: the guest has none
+	engine   *swtpm.Engine // nil if the guest has no TPM
 	unusable chan error    // capacity 1
 
 	mu   sync.Mutex
 	told map[audit.Kind]time.Duration
 }
 
-// open gives a machine its TPM, if the guest has one. tell hears what has happened to it.
+// open adds a TPM to m if the guest has one. tell is called on its failures and recoveries.
 func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Kind, error)) error {
 	if !cfg.Spec.Trust.TPM || m.Firmware == nil {
 		return nil
@@ -147,7 +150,7 @@ func (t *guestTPM) close() {
 	}
 }
 
-// tellOfTPM notes that a new swtpm has stood in for one (Heal), or that the guest's TPM has failed (Fault).
+// tellOfTPM logs that swtpm was restarted (Heal), or that the guest's TPM has failed (Fault).
 func (p *process) tellOfTPM(kind audit.Kind, why error) {
 	t, now := &p.tpm, fencing.Boot()
 	t.mu.Lock()
@@ -167,8 +170,8 @@ func (p *process) tellOfTPM(kind audit.Kind, why error) {
 	}
 }
 
-// watchTPM has a process that can't run the TPM any more give way to one that can: a primary switches over as soon as it has a replica, and a
-// replica ends, so that its daemon starts another. A guest without a replica is not stopped for its TPM.
+// watchTPM makes a process whose TPM is unusable yield to another. A primary switches over as soon as it has a replica.
+// A replica exits, so that its daemon starts a new one. A solo guest is not stopped because of its TPM.
 func (p *process) watchTPM(ctx context.Context) {
 	if p.tpm.engine == nil {
 		return
@@ -186,7 +189,7 @@ func (p *process) watchTPM(ctx context.Context) {
 	defer again.Stop()
 	for asked := (time.Time{}); ; {
 		switch applied, engine := p.roles.Applied(); {
-		case engine == nil && applied.Primary != p.cfg.ProcessID: // not one that is taking the guest over
+		case engine == nil && applied.Primary != p.cfg.ProcessID: // a replica that is not taking over
 			p.roles.Side().Step(replicafsm.Failed{Err: why.Error()})
 		case engine != nil && applied.Mode == raftstate.Protected && time.Since(asked) >= tpmLeaveEvery:
 			asked = time.Now()

@@ -9,7 +9,7 @@ import (
 // Filters pass unconverted between the spec and the machine, so this compiles only if both agree.
 var _ = [1]struct{}{}[raftstate.UntaggedOnly-netio.UntaggedOnly]
 
-// setVLANs follows ipc.OrderVLANs.
+// setVLANs handles ipc.OrderVLANs.
 func (p *process) setVLANs(ids []int) {
 	for i := range p.machine.NICs() {
 		if id := ipc.VLANOf(ids, i); id == raftstate.UntaggedOnly || raftstate.CheckVLAN(id) == nil {

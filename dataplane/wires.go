@@ -17,21 +17,21 @@ import (
 	"github.com/pollux-ha/pollux/internal/socket"
 )
 
-// wires are this process's sockets on the links to the peer. All of them are made through here, so that a link can fail by an
-// operator's order. The kernel drops what comes in, and a connection swallows what it is to send: neither side is told anything.
+// wires tracks all of this process's sockets on the links to the peer, so that an operator can inject a link fault.
+// During a fault the kernel drops incoming packets and connections discard writes. Neither side gets an error.
 type wires struct {
 	mu        sync.Mutex
-	listeners []net.Listener // one a link
+	listeners []net.Listener // one per link
 	open      map[*linkConn]struct{}
-	fault     *wireFault // nil: none
+	fault     *wireFault // nil if none
 }
 
-// wireFault is what links suffer from by an operator's order.
+// wireFault is an injected link fault.
 type wireFault struct {
 	ipc.LinkFault
-	over chan struct{} // closed when it is
-	// held are duplicates of the cut sockets. The kernel says goodbye to the peer when a socket's last descriptor is
-	// closed: while the cable is cut, that must not be its owner's.
+	over chan struct{} // closed when the fault ends
+	// held has duplicates of the cut sockets' descriptors. Closing a socket's last descriptor notifies the peer, which
+	// must not happen while the link is cut.
 	held []int
 }
 
@@ -40,13 +40,13 @@ type linkConn struct {
 	*socket.Direct
 	all  *wires
 	link int
-	cut  atomic.Bool // for good: what it has swallowed is lost
+	cut  atomic.Bool // never reset, because the discarded writes are lost
 }
 
 // Write implements net.Conn.
 func (w *linkConn) Write(b []byte) (int, error) {
 	if w.cut.Load() {
-		return len(b), nil // as a socket whose packets go nowhere; who waits for an answer notices
+		return len(b), nil // like a black hole: the caller notices only the missing reply
 	}
 	return w.Direct.Write(b)
 }
@@ -59,7 +59,7 @@ func (w *linkConn) Close() error {
 	return w.TCPConn.Close()
 }
 
-// take has a connection share its link's fate from now on.
+// take registers a connection on link at, which subjects it to that link's faults.
 func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
@@ -85,7 +85,7 @@ func (ws *wires) take(c net.Conn, at int) (net.Conn, error) {
 	return w, nil
 }
 
-// ready waits until calls over a link get anywhere: those over a cut one are not answered.
+// ready blocks while link at is cut, as a dial over a dead link would.
 func (ws *wires) ready(ctx context.Context, at int) error {
 	for {
 		ws.mu.Lock()
@@ -97,12 +97,12 @@ func (ws *wires) ready(ctx context.Context, at int) error {
 		select {
 		case <-f.over:
 		case <-ctx.Done():
-			return os.ErrDeadlineExceeded // what the network says then
+			return os.ErrDeadlineExceeded // as a real dial would
 		}
 	}
 }
 
-// inject has links fail as ordered, and ends what was ordered before.
+// inject starts a link fault, ending any previous one.
 func (ws *wires) inject(f ipc.LinkFault) error {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -137,7 +137,7 @@ func (ws *wires) inject(f ipc.LinkFault) error {
 	return nil
 }
 
-// cut has nothing pass on a connection any more. The wires' mutex is held.
+// cut blocks all traffic on a connection. The caller must hold wires.mu.
 func (f *wireFault) cut(w *linkConn) error {
 	w.cut.Store(true)
 	err := socket.Do(w.TCPConn, func(fd int) error {
@@ -151,19 +151,19 @@ func (f *wireFault) cut(w *linkConn) error {
 		return err
 	})
 	if errors.Is(err, net.ErrClosed) {
-		return nil // its owner was quicker
+		return nil // its owner has already closed it
 	}
 	return err
 }
 
-// good ends the fault before its time.
+// good ends the fault early.
 func (ws *wires) good() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.mend()
 }
 
-// mend ends the fault, if there is one. Connections that were cut end with it: what they have swallowed is missing. ws.mu is held.
+// mend ends the fault, if any. It closes the cut connections, because they have lost data. The caller must hold ws.mu.
 func (ws *wires) mend() {
 	f := ws.fault
 	if f == nil {
@@ -182,20 +182,20 @@ func (ws *wires) mend() {
 		}
 	}
 	for _, fd := range f.held {
-		// A reset: nothing of what the kernel still keeps for the peer is sent now.
+		// Reset the connection, so that the kernel does not send the data that it still has queued.
 		_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 		_ = unix.Close(fd)
 	}
 	close(f.over)
 }
 
-// deafen has the kernel drop all packets that come for a socket, connections and their ends included.
+// deafen makes the kernel drop all incoming packets of a socket, including SYN, FIN and RST.
 func deafen(fd int) error {
 	nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
 	return os.NewSyscallError("attach a filter", unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &nothing}))
 }
 
-// injectLink has links to the peer fail at this end, by an operator's order. The event log has the order already.
+// injectLink injects a link fault at this end at an operator's request, which has already been logged.
 func (p *process) injectLink(f *ipc.LinkFault) {
 	err := errors.New("it does not say how")
 	if f != nil {
