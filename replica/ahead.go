@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// takeAhead has the disks copied here while another host protects the guest. Such a connection gives this process no role, and leaves the image alone.
+// takeAhead serves a pre-seeding connection, which copies the disks here while another host protects the guest. The
+// connection gives this process no role and does not touch the image.
 func (x *session) takeAhead(m *checkpoint.Ahead) error {
 	s, disks := x.s, x.s.cfg.Store
 	x.hello = &m.Hello
@@ -48,7 +49,7 @@ func (x *session) takeAhead(m *checkpoint.Ahead) error {
 	return fmt.Errorf("copy ahead: %w", err)
 }
 
-// Full says why a copy ahead has found no room in this process; nil: none has failed for that.
+// Full returns the error with which pre-seeding ran out of disk space in this process, or nil if it has not.
 func (s *Side) Full() error {
 	if err := s.full.Load(); err != nil {
 		return *err

@@ -9,9 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// digests tells the primary what the disks hold, so that it sends only what differs. First it names the base of this
-// host's record. If the primary's record reaches back to the same base, only the regions that either host has changed
-// since need digests.
+// digests sends the primary digests of the disks, so that it sends only what differs. It first sends the base of this
+// host's write-intent record. If the primary's record has the same base, only the regions that either host has changed
+// since then need digests.
 func (x *session) digests() {
 	base := x.s.cfg.Disks.Base()
 	err := x.write(&checkpoint.DiskBase{Base: base})
@@ -48,7 +48,7 @@ func (x *session) sendDigests(m *checkpoint.DiskDigests) error {
 	return x.write(m)
 }
 
-// changed takes the primary's answer to the base that digests has named.
+// changed handles the primary's reply to the base that digests sent.
 func (x *session) changed(m *checkpoint.DiskChanges) error {
 	select {
 	case x.changes <- m:
@@ -58,14 +58,14 @@ func (x *session) changed(m *checkpoint.DiskChanges) error {
 	}
 }
 
-// takeBase starts the record of changes anew once the disks are as of the base that the primary has named, and tells
-// the primary. Nothing waits for that.
+// takeBase restarts the write-intent record once the disks have reached the base announced by the primary, and then
+// confirms that base. The work is done in the background.
 func (x *session) takeBase() {
 	if p, scope := x.partial, x.scope.Load(); p != nil && scope != nil && x.s.image.Epoch >= p.Epoch {
 		x.partial = nil
 		x.s.running.Go(func() {
 			if scope.TakeBase(p.Base, p.Synced) {
-				_ = x.write(&checkpoint.DiskBase{Base: p.Base}) // the next sync names it again
+				_ = x.write(&checkpoint.DiskBase{Base: p.Base}) // the next sync sends it again
 			}
 		})
 	}
@@ -76,7 +76,7 @@ func (x *session) takeBase() {
 	x.base = nil
 	x.s.running.Go(func() {
 		if x.s.cfg.Disks.TakeBase(b.Base) {
-			_ = x.write(&checkpoint.DiskBase{Base: b.Base}) // a primary that does not hear it asks again
+			_ = x.write(&checkpoint.DiskBase{Base: b.Base}) // the primary asks again if this is lost
 		}
 	})
 }

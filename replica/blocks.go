@@ -8,10 +8,10 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// maxLooks is how many ranges of disks are looked at for a primary at a time: a primary asks for fewer.
+// maxLooks limits the concurrent disk reads on behalf of the primary. A primary requests fewer than that.
 const maxLooks = 64
 
-// inDisk refuses a range that is not on the disk.
+// inDisk returns an error if r is not within the disk.
 func (x *session) inDisk(disk uint8, r checkpoint.BlockRange) error {
 	return x.onceGrown(func() error {
 		sizes := x.s.cfg.Disks.Sizes()
@@ -22,8 +22,8 @@ func (x *session) inDisk(disk uint8, r checkpoint.BlockRange) error {
 	})
 }
 
-// blocks answers a primary whose disk can't be read. Only a complete copy can help. Nobody has written to the range
-// since the epoch that is asked for, so every later epoch holds the same there.
+// blocks serves a range that the primary cannot read from its own disk. Only a complete copy can supply it. The range
+// has not been written since the requested epoch, so every later epoch has the same data there.
 func (x *session) blocks(m *checkpoint.BlocksWanted) error {
 	s := x.s
 	if err := x.inDisk(m.Disk, checkpoint.BlockRange{Offset: m.Offset, Bytes: m.Bytes}); err != nil {
@@ -39,7 +39,7 @@ func (x *session) blocks(m *checkpoint.BlocksWanted) error {
 	default:
 		return x.write(answer)
 	}
-	// The read is queued now, after the epoch that the answer names and before any later one. It may take a while.
+	// Queue the read now, after the epoch named in the reply and before any later one. It may be slow.
 	wait := s.cfg.Disks.Look(int(m.Disk), m.Offset, m.Bytes)
 	s.running.Go(func() {
 		defer func() { <-x.looks }()
@@ -48,13 +48,13 @@ func (x *session) blocks(m *checkpoint.BlocksWanted) error {
 			s.log.Error("a range of a disk that the primary can't read can't be read here, either", zap.Error(err))
 		}
 		answer.Data = data
-		_ = x.write(answer) // an error ends the stream's reader, too
+		_ = x.write(answer) // the stream's reader sees the error too
 	})
 	return nil
 }
 
-// compareBlocks compares ranges of a disk with the primary's sums, as of the newest epoch. Those that are bad here are sent
-// again, in order with the guest's writes.
+// compareBlocks compares disk ranges with the primary's checksums, as of the latest epoch. The primary resends the
+// ranges that are bad here, ordered with the guest's writes.
 func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 	s := x.s
 	for _, r := range m.Ranges {
@@ -68,20 +68,20 @@ func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 	select {
 	case x.looks <- struct{}{}:
 	default:
-		return nil // the scrub comes to these ranges again
+		return nil // the scrub will revisit these ranges
 	}
 	wait := s.cfg.Disks.Compare(int(m.Disk), m.Ranges)
 	s.running.Go(func() {
 		defer func() { <-x.looks }()
 		differ, unreadable, err := wait()
 		if err != nil {
-			return // the store has failed, and says so
+			return // the store has failed and reports that itself
 		}
 		for _, lost := range []*checkpoint.BlocksLost{{Disk: m.Disk, Differs: true, Ranges: differ}, {Disk: m.Disk, Ranges: unreadable}} {
 			if len(lost.Ranges) > 0 {
 				s.log.Error("ranges of a disk are not what the primary has: it is to send them again", zap.Uint8("disk", m.Disk), zap.Bool("can_be_read", lost.Differs),
 					zap.Int64("first", lost.Ranges[0].Offset), zap.Int("ranges", len(lost.Ranges)), zap.Uint64("epoch", uint64(m.Epoch)))
-				_ = x.write(lost) // an error ends the stream's reader, too
+				_ = x.write(lost) // the stream's reader sees the error too
 			}
 		}
 	})
@@ -91,7 +91,7 @@ func (x *session) compareBlocks(m *checkpoint.BlockSums) error {
 // exchange passes a BlockQuery or a BlockReply to the store.
 func (x *session) exchange(m checkpoint.Message) {
 	if q, ok := m.(*checkpoint.BlockQuery); ok && q.Bytes == 0 {
-		x.s.cfg.Disks.Connect(func(m checkpoint.Message) { _ = x.write(m) }, x.gone) // an error ends the stream's reader, too
+		x.s.cfg.Disks.Connect(func(m checkpoint.Message) { _ = x.write(m) }, x.gone) // the stream's reader sees the error too
 		return
 	}
 	x.s.cfg.Disks.Receive(m)

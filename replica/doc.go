@@ -1,17 +1,17 @@
-// Package replica is the peer's side of a guest: it receives checkpoints, commits them, keeps memory
-// and disks as of the newest committed epoch, and hands the image over when Raft gives it the guest.
+// Package replica is the replica's side of replication. It receives and commits checkpoints, keeps the guest's memory
+// and disks at the latest committed epoch, and hands this image over when Raft makes the process the primary.
 //
-// What to do is decided by replica/replicafsm, a pure state machine. Side drives it: it owns the streams, the
-// silence detector and the image. The order on the guest's critical path is
+// The decisions are made by replica/replicafsm, a pure state machine. Side is its driver, and owns the streams, the
+// silence detector and the image. The steps on the guest's critical path are
 //
 //	receive -> verify -> reserve journal space -> ack -> apply to RAM -> journal -> sync -> disk -> durable
 //
-// all of it up to the RAM on the one goroutine that reads the stream. Disks are replica/store's. In lockstep
-// replica/shadow has the guest run from each epoch.
+// The goroutine that reads the stream performs all of them up to and including "apply to RAM". replica/store manages
+// the disks. In lockstep mode, replica/shadow executes the guest from each epoch; such an execution is a "run".
 //
-// Invariants beyond those of the core:
+// The package adds these invariants to those of the state machine:
 //
-//   - An epoch that the core has committed is applied, whatever becomes of its stream meanwhile; nobody
-//     uses the image before.
-//   - Two streams never touch the image at the same time: the next waits for the end of the one before.
+//   - An epoch that the state machine has committed is applied even if its stream breaks, and the image is not used
+//     until then.
+//   - Two streams never access the image concurrently: each waits for its predecessor to end.
 package replica

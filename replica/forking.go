@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
-// Why a Side drops a fork.
+// Reasons for dropping a fork.
 var (
 	errTakesOver    = errors.New("the guest is failing over to this host, which takes priority")
 	errRefilled     = errors.New("the replica is resynchronizing")
@@ -18,8 +18,9 @@ var (
 	errNewerFork    = errors.New("another fork has taken its place")
 )
 
-// Fork has the replica forked as soon as it is up to date (see progress), so the fork has all that clients were told until now. The fork
-// lasts only as long as this side is a replica that may take over and does not. There is one at a time.
+// Fork forks the replica as soon as it is up to date (see progress), so the fork includes everything acknowledged to
+// clients so far. The fork lasts only while this side is a replica that is eligible for failover and has not begun one.
+// There is at most one fork at a time.
 func (s *Side) Fork(o *fork.Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,20 +32,20 @@ func (s *Side) Fork(o *fork.Origin) {
 	s.fork.Store(o)
 }
 
-// Forked says that a fork lasts, whose place another one would take.
+// Forked reports whether a fork is active, which a new one would replace.
 func (s *Side) Forked() bool {
 	o := s.fork.Load()
 	return o != nil && !o.Dropped()
 }
 
-// dropFork gives the fork up, if there is one; s.mu is held. It waits for nothing.
+// dropFork drops the current fork, if any, without blocking. The caller must hold s.mu.
 func (s *Side) dropFork(why error) {
 	if o := s.fork.Swap(nil); o != nil {
 		o.Drop(why)
 	}
 }
 
-// endOfFork is why a fork can't go on with a replica that has come to another state.
+// endOfFork returns the reason for dropping a fork when the replica enters the given state.
 func endOfFork(now replicafsm.State) error {
 	switch now {
 	case replicafsm.Promoting, replicafsm.Activating:
@@ -55,20 +56,20 @@ func endOfFork(now replicafsm.State) error {
 	return errNoReplica
 }
 
-// keepFor saves for a fork what an epoch is about to overwrite in memory.
+// keepFor preserves for a fork the pages that e is about to overwrite.
 func (x *session) keepFor(o *fork.Origin, e *checkpoint.Staged) {
 	if o.Begun() {
 		o.KeepPages(e.Pages())
 	}
 }
 
-// beginFork gives a fork that waits for its moment the epoch that was applied last, and forgets one that is over.
+// beginFork starts a pending fork at the last applied epoch, or clears a fork that has been dropped.
 func (x *session) beginFork(o *fork.Origin) {
 	s, i := x.s, x.s.image
 	switch {
 	case o.Dropped():
 		s.fork.CompareAndSwap(o, nil)
-	case !o.Begun() && s.runs.Has() && x.declineRun(i.Epoch): // the primary sends another epoch
+	case !o.Begun() && s.runs.Has() && x.declineRun(i.Epoch): // the primary will send another epoch
 	case !o.Begun() && x.whole && len(x.lostPages()) == 0:
 		o.Begin(fork.Moment{Epoch: i.Epoch, State: i.State, Arrived: i.Arrived, DisksOnly: !s.holdsMemory()}, o.View.Begin())
 		x.beginTraffic(o.Traffic())

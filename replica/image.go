@@ -8,42 +8,42 @@ import (
 )
 
 const (
-	// resendEpochs is for how many of the last epochs the frames are kept. The primary may have died before it got the
-	// acknowledgements, and then nobody has sent these frames yet.
+	// resendEpochs is the number of recent epochs whose output frames are kept. If the primary died before it received
+	// the acknowledgements, those frames were never sent.
 	resendEpochs = 8
-	// resendBytes bounds the frames that are kept to be sent again, and those to be received again.
+	// resendBytes limits the size of Image.Resend and, separately, of Image.Received.
 	resendBytes = 4 << 20
 )
 
-// Image is the guest as of an epoch, without its memory, which is in the machine's RAM, and its disks.
+// Image is the guest's state at an epoch. It excludes the memory, which is in the machine's RAM, and the disks.
 type Image struct {
 	Epoch  raftstate.Epoch
 	Digest checkpoint.Digest
-	State  []byte // for Machine.LoadState; nil: the memory is not complete
+	State  []byte // for Machine.LoadState; nil if the memory is incomplete
 	// Arrived is when the epoch arrived, on the clock of Config.Clock.
 	Arrived time.Duration
-	// Decided is when it was decided that the image runs, on the same clock. A process that has not run
-	// since then for the detection time asks Raft before it lets anything out.
+	// Decided is when the decision to run the image was made, on the same clock. A process that has since stalled for
+	// the detection time must confirm with Raft before it releases any output.
 	Decided time.Duration
-	// Marker is the term of a disk marker that was written before a restart; 0: none was.
+	// Marker is the term of the disk marker written before a restart, or 0 if none was.
 	Marker raftstate.Term
-	// Ran says that the image is further than Epoch: it is what a run has made of that.
+	// Ran is true if a run has advanced the image past Epoch.
 	Ran bool
-	// SecondCopy says that a run had started from Epoch, whether or not the image is made of it.
+	// SecondCopy is true if a run had started from Epoch, whether or not the image includes its results.
 	SecondCopy bool
-	// Resend are frames that the primary may not have let out any more, oldest first.
+	// Resend holds the frames that the primary may not have released, oldest first.
 	Resend []checkpoint.Frame
-	// Received are frames that the primary's network card took after the epoch, oldest first.
+	// Received holds the frames that the primary's NIC received after the epoch, oldest first.
 	Received []checkpoint.Frame
 
-	lost                       []uint32 // pages of the memory that are of no use
+	lost                       []uint32 // unusable memory pages
 	disksOnly                  bool     // the epoch had only disk writes
 	resendBytes, receivedBytes int
-	// missing is the newest epoch of which Received may lack frames.
+	// missing is the latest epoch for which Received may be incomplete.
 	missing raftstate.Epoch
 }
 
-// advance makes s the epoch of the image.
+// advance moves the image to epoch s.
 func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	i.Epoch, i.Digest, i.State, i.Arrived = s.Number, s.Digest, s.State, now
 	i.lost, i.disksOnly = s.Lost, s.Flags&checkpoint.FlagDisksOnly != 0
@@ -65,7 +65,7 @@ func (i *Image) advance(s *checkpoint.Staged, now time.Duration) {
 	i.Received = trim(i.Received, drop)
 }
 
-// Hold adds the frames of an epoch to those that may have to be sent again.
+// Hold appends an epoch's output frames to Resend.
 func (i *Image) Hold(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		i.Resend = append(i.Resend, f)
@@ -73,7 +73,7 @@ func (i *Image) Hold(frames []checkpoint.Frame) {
 	}
 }
 
-// received keeps frames for the case of a takeover. Beyond the bound they are dropped, as a network may.
+// received keeps inbound frames for replay after a failover. Frames over the limit are dropped, as on any network.
 func (i *Image) received(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		switch {
@@ -87,10 +87,11 @@ func (i *Image) received(frames []checkpoint.Frame) {
 	}
 }
 
-// miss notes that frames which the guest has received until now are not all here. The primary is fewer than resendEpochs ahead.
+// miss records that some frames received by the guest so far are missing here. The primary is fewer than resendEpochs
+// epochs ahead.
 func (i *Image) miss() { i.missing = i.Epoch + resendEpochs }
 
-// trim drops the first n frames without keeping their memory.
+// trim removes the first n frames and releases their data.
 func trim(f []checkpoint.Frame, n int) []checkpoint.Frame {
 	if n == 0 {
 		return f

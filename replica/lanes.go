@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/socket"
 )
 
-// A lane is lost after laneChecks in a row without a byte of a frame that is due. That leaves time for two TCP retransmissions, and
-// a stall of this process counts only once.
+// A lane is lost after laneChecks consecutive checks find no data of an expected frame. That leaves time for two TCP
+// retransmissions, and a stall of this process counts only once.
 const laneChecks, laneCheckEvery = 4, 250 * time.Millisecond
 
 var errLaneStalled = errors.New("no data arrives")
@@ -21,11 +21,11 @@ var errLaneStalled = errors.New("no data arrives")
 // lane is an additional connection of a stream.
 type lane struct {
 	*checkpoint.LaneReader
-	active atomic.Bool // it has received data since the last check
+	active atomic.Bool // data has arrived since the last check
 	main   *session
 }
 
-// received notes a sign of life without reading the clock.
+// received records activity without reading the clock.
 func (l *lane) received() {
 	l.active.Store(true)
 	l.main.resumed.Store(true)
@@ -54,7 +54,7 @@ func (x *session) serveLane(m *checkpoint.Lane) error {
 	return l.Err()
 }
 
-// fromLane is checkpoint.Reader.FromLane.
+// fromLane implements checkpoint.Reader.FromLane.
 func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 	l := x.lanes[index].Load()
 	if l == nil {
@@ -86,7 +86,8 @@ func (x *session) fromLane(index int) (f checkpoint.LaneFrame, err error) {
 	return f, errLaneStalled
 }
 
-// abandonLane ends a wait for a lane if unread data may have closed the main connection's window, which blocks heartbeats.
+// abandonLane interrupts a wait for a lane if unread data may have closed the main connection's receive window, which
+// blocks heartbeats. It reports whether it did.
 func (x *session) abandonLane() bool {
 	var info uint64
 	err := socket.Do(x.conn, func(fd int) (err error) {

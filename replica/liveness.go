@@ -9,23 +9,26 @@ import (
 )
 
 const (
-	// reportEvery is how often a replica reports its health while it gets no probes, for example because it can't read them.
+	// reportEvery is the interval of health reports while the replica receives no probes, for example because it cannot
+	// read them.
 	reportEvery = 500 * time.Millisecond
 	// blockedAfter is how long a replica may leave its stream unread before it counts as impaired.
 	blockedAfter = time.Second
-	// cleanSegments in order show that a link has stopped losing packets. A busy link's occasional drop then rarely delays a failover.
+	// cleanSegments is the number of in-order segments after which a link no longer counts as lossy. An occasional drop
+	// on a busy link then rarely delays a failover.
 	cleanSegments = 256
 )
 
-// Monitor knows the health of this host.
+// Monitor reports the health of this host.
 type Monitor interface {
-	// Report returns at once. With testDisk it also starts a test write, for later reports.
+	// Report does not block. If testDisk is set, it also starts a test write, whose result appears in later reports.
 	Report(testDisk bool) degradation.Report
 	// Impaired is degradation.Host.Impaired.
 	Impaired() bool
 }
 
-// beginWait and endWait surround every wait that is not for this host's own work. Only that time can be the primary's silence.
+// beginWait and endWait bracket every wait that is not for this host's own work. Only time spent in such waits counts
+// as silence of the primary.
 func (x *session) beginWait() {
 	if x.waits.Add(1) == 1 {
 		x.resumed.Store(true)
@@ -43,13 +46,14 @@ func (w peerWriter) Write(p []byte) (int, error) {
 	return w.x.conn.Write(p)
 }
 
-// Busy reports that the replica is working on what it has read, instead of waiting for the primary.
+// Busy reports whether the replica is processing what it has read rather than waiting for the primary.
 func (s *Side) Busy() bool {
 	x := s.current.Load()
 	return x != nil && x.waits.Load() == 0
 }
 
-// excuseOwnDelay keeps the time in which this host did not read its stream from counting as silence. It runs before each check of the detector.
+// excuseOwnDelay prevents time in which this host did not read the stream from counting as silence. It runs before each
+// check of the silence detector.
 func (s *Side) excuseOwnDelay(now time.Duration) {
 	x := s.current.Load()
 	if x == nil {
@@ -73,11 +77,11 @@ func (s *Side) excuseOwnDelay(now time.Duration) {
 	}
 }
 
-// packetLoss tells from TCP's counters whether a stream is losing packets. A gap alone is no usable sign: when TCP waits for its
-// retransmission timeout, nothing arrives at all.
+// packetLoss uses TCP counters to detect whether a stream is losing packets. A gap alone is not a usable signal: while
+// TCP waits for its retransmission timeout, nothing arrives at all.
 type packetLoss struct {
-	outOfOrder uint32 // at the last sample
-	at         uint32 // the number of received segments when that last grew
+	outOfOrder uint32 // out-of-order count at the last sample
+	at         uint32 // count of received segments when outOfOrder last grew
 	recent     bool
 }
 
@@ -88,8 +92,8 @@ func (l *packetLoss) sample(received, outOfOrder uint32) {
 	l.recent = l.recent && received-l.at < cleanSegments
 }
 
-// losingPackets reports recent packet loss on the stream. The silence of a lossy link says nothing about the primary, and the loss may be this
-// host's. Only watch calls it.
+// losingPackets reports whether the stream has recently lost packets. Silence on a lossy link is no evidence against
+// the primary, and this host may be causing the loss. Only watch may call it.
 func (s *Side) losingPackets() bool {
 	x := s.current.Load()
 	if x == nil {
@@ -101,17 +105,17 @@ func (s *Side) losingPackets() bool {
 	return x.loss.recent
 }
 
-// noteOutage remembers that the stream was interrupted although the primary was alive.
+// noteOutage records that the stream was interrupted although the primary was alive.
 func (s *Side) noteOutage(now time.Duration) {
 	s.unreliableUntil.Store(int64(now + degradation.RecentFor))
 }
 
-// impaired reports that this host or its link is a likelier cause of a lost stream than the primary.
+// impaired reports whether this host or its link is a more likely cause of a lost stream than the primary.
 func (s *Side) impaired() bool {
 	return s.cfg.Monitor != nil && (s.cfg.Monitor.Impaired() || s.cfg.Clock() < time.Duration(s.unreliableUntil.Load()))
 }
 
-// report answers a probe. An empty one makes a report that echoes nothing.
+// report replies to a health probe. An empty probe produces an unsolicited report, which echoes no sequence number.
 func (x *session) report(probe checkpoint.Health) error {
 	if x.s.cfg.Monitor == nil {
 		return nil
@@ -120,7 +124,8 @@ func (x *session) report(probe checkpoint.Health) error {
 	return x.write(&checkpoint.Health{Sequence: probe.Sequence, Report: checkpoint.HealthReport(x.s.cfg.Monitor.Report(probe.TestDisk))})
 }
 
-// reportDue is false until a probe has shown that the primary understands reports.
+// reportDue reports whether an unsolicited health report is due. It returns false until a probe has shown that the
+// primary supports reports.
 func (x *session) reportDue() bool {
 	last := time.Duration(x.reported.Load())
 	return last != 0 && x.s.cfg.Clock()-last > reportEvery

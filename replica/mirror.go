@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// headStart is the least time that a mirror leaves its primary for a Raft commit, beyond the silence limit after which the primary has noticed
-	// that the stream is lost.
+	// headStart is the minimum time that a mirror allows its primary for a Raft commit. It is added to the silence
+	// limit, by which time the primary has detected the loss of the stream.
 	headStart = 200 * time.Millisecond
-	// reconnectTime limits what is added after an outage of the cluster's network. The primary's backoff has grown with the outage.
+	// reconnectTime caps the extra delay after a cluster network outage, during which the primary's backoff has grown.
 	reconnectTime = 10 * time.Second
-	// reclaimPages are freed at once, in about a millisecond.
+	// reclaimPages is the number of pages freed per step, which takes about a millisecond.
 	reclaimPages = 2048
 )
 
-// startDelay runs with s.mu held. It does not use the silence detector, whose grace a late probe cancels and every stall of this process renews.
+// startDelay starts the timer for d. It does not use the silence detector, whose grace period is cancelled by a late
+// probe and renewed by every stall of this process. The caller must hold s.mu.
 func (s *Side) startDelay(d replicafsm.Delay) {
 	s.stopDelay()
 	outage := min(max(0, s.cfg.Clock()-s.Heard()-s.cfg.Silence), reconnectTime)
@@ -35,7 +36,7 @@ func (s *Side) stopDelay() {
 	}
 }
 
-// Suspicion says why a mirror is waiting to restart the guest; "": it is not.
+// Suspicion returns the reason why a mirror is waiting to restart the guest, or "" if it is not waiting.
 func (s *Side) Suspicion() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -47,25 +48,25 @@ func (s *Side) Suspicion() string {
 type reclaimer struct {
 	mu      sync.Mutex
 	ram     checkpoint.Base
-	left    int  // the pages before this one may hold data
-	started bool // nothing uses the memory
+	left    int  // pages below this index may hold data
+	started bool // the memory is unused and may be freed
 }
 
-// keep is called before the memory is written.
+// keep stops reclaiming. It must be called before the memory is written.
 func (r *reclaimer) keep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.left, r.started = r.ram.Pages(), false
 }
 
-// start gives the memory up.
+// start allows the memory to be freed.
 func (r *reclaimer) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.started = true
 }
 
-// run frees memory until all is zero, keep is called or quit is closed.
+// run frees memory until all of it is zero, keep is called or quit is closed.
 func (r *reclaimer) run(quit <-chan struct{}) error {
 	for {
 		select {
@@ -93,7 +94,7 @@ func (r *reclaimer) step() (more bool, err error) {
 	return true, nil
 }
 
-// dropMemory is called after each epoch that carries only disk writes.
+// dropMemory starts to free the image's memory, unless a fork reads it. It is called after each disks-only epoch.
 func (x *session) dropMemory() {
 	s := x.s
 	x.missFrames()
@@ -109,20 +110,20 @@ func (x *session) dropMemory() {
 	s.running.Go(func() { s.log.Info("the replica holds only the disks", zap.Error(s.memory.run(s.quit))) })
 }
 
-// keepMemory is called before the image's memory is written.
+// keepMemory must be called before the image's memory is written.
 func (s *Side) keepMemory() {
 	s.disksOnly = false
 	s.memory.keep()
 }
 
-// clearMemory makes the memory blank for a boot.
+// clearMemory zeroes the memory for a boot.
 func (s *Side) clearMemory() error {
 	s.memory.start()
 	return s.memory.run(s.quit)
 }
 
-// markEarly writes and proposes the disk marker of a restart that waits for other guests. If this host reboots meanwhile, the guest can then start
-// here without the lost one.
+// markEarly writes and proposes the disk marker for a restart that is waiting for other guests. If this host reboots in
+// the meantime, the guest can then start here without the failed host.
 func (s *Side) markEarly(primaryTerm raftstate.Term) {
 	s.waitSessions(0)
 	err := s.adoptRunWrites()
@@ -137,11 +138,11 @@ func (s *Side) markEarly(primaryTerm raftstate.Term) {
 		return
 	}
 	s.image.Marker = primaryTerm
-	// If this is lost, the primary's side repeats it after the boot.
+	// If this proposal is lost, the primary's side repeats it after the boot.
 	s.cfg.Handler.Propose(raftstate.Command{Kind: raftstate.Mark, Guest: s.cfg.Guest, Term: primaryTerm, By: s.cfg.Self, ID: fmt.Sprint("mark-", s.cfg.Self, "-", primaryTerm)})
 }
 
-// AwaitsBoot reports that a restart waits for replicafsm.MayBoot.
+// AwaitsBoot reports whether a restart is waiting for replicafsm.MayBoot.
 func (s *Side) AwaitsBoot() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

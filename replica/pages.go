@@ -13,11 +13,11 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
-// errUnreadable says that a page of the image can't be read.
+// errUnreadable means that a page of the image cannot be read.
 var errUnreadable = errors.New("the memory is damaged")
 
-// copies answers a primary that has lost pages. Only a complete image can help: its pages are as of the epoch that the
-// answer names, except those that are known to be lost.
+// copies serves pages that the primary has lost. Only a complete image can supply them. Its pages are those of the
+// epoch named in the reply, except for pages known to be lost here.
 func (x *session) copies(m *checkpoint.PagesWanted) error {
 	s := x.s
 	whole := s.holdsMemory()
@@ -44,8 +44,8 @@ func (x *session) copies(m *checkpoint.PagesWanted) error {
 	return nil
 }
 
-// LosePage says that a page of the image is damaged, or does not hold what it should. While a primary is there it
-// is asked to send the page again.
+// LosePage records that a page of the image is damaged or has the wrong content. If a primary is connected, it is asked
+// to resend the page.
 func (s *Side) LosePage(page uint32) {
 	s.mu.Lock()
 	if s.losing == nil {
@@ -56,7 +56,7 @@ func (s *Side) LosePage(page uint32) {
 	s.pagesLost()
 }
 
-// pagesLost tells the state machine that the image has unusable pages, and drops a fork that may copy them.
+// pagesLost notifies the state machine that the image has unusable pages, and drops a fork that might copy them.
 func (s *Side) pagesLost() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,7 +66,7 @@ func (s *Side) pagesLost() {
 	s.step(replicafsm.PagesLost{})
 }
 
-// stepStaged is Step for an epoch. A page that was lost while it was being read counts.
+// stepStaged is Step for a staged epoch. It accounts for pages that were lost while the epoch was being read.
 func (s *Side) stepStaged(e replicafsm.Staged) {
 	s.mu.Lock()
 	e.Lost = e.Lost || len(s.losing) > 0
@@ -93,8 +93,8 @@ func (x *session) lostPages() []uint32 {
 	return x.s.image.lost
 }
 
-// askAgain has the primary asked for pages that are of no use here, each once on this stream. It is called with
-// every message: while there is a stream they come often.
+// askAgain asks the primary to resend unusable pages, with one request per page on this stream. It is called after
+// every message, and messages are frequent while a stream is open.
 func (x *session) askAgain() error {
 	lost := x.lostPages()
 	if len(lost) == 0 {
@@ -111,7 +111,7 @@ func (x *session) askAgain() error {
 		return nil
 	}
 	asked := make(map[uint32]bool, len(lost))
-	for _, p := range lost { // pages that have come are left out, because they may be lost again
+	for _, p := range lost { // omit pages that have arrived, because they may be lost again
 		asked[p] = x.askedFor[p]
 	}
 	for _, p := range m.Pages {
@@ -123,7 +123,7 @@ func (x *session) askAgain() error {
 	return x.write(&m)
 }
 
-// compare compares pages of the image with the primary's sums, which hold for one epoch only.
+// compare checks pages of the image against the primary's checksums, which are valid for one epoch only.
 func (x *session) compare(m *checkpoint.PageSums) error {
 	s := x.s
 	if !s.holdsMemory() || s.image.Epoch != m.Epoch {
@@ -147,7 +147,7 @@ func (x *session) compare(m *checkpoint.PageSums) error {
 	return x.diverged(differ, m.Epoch)
 }
 
-// diverged asks for pages that differ from the primary's, as many as fit into one message.
+// diverged requests pages that differ from the primary's, as many as fit in one message.
 func (x *session) diverged(pages []uint32, epoch raftstate.Epoch) error {
 	if len(pages) == 0 {
 		return nil
@@ -167,7 +167,7 @@ func (x *session) diverged(pages []uint32, epoch raftstate.Epoch) error {
 	return x.write(differs)
 }
 
-// sparse is an image that knows which of its pages the host keeps memory for.
+// sparse is implemented by RAM that can report which of its pages are backed by host memory.
 type sparse interface {
 	Populated(from, most int) (start, end int, err error)
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// moveSilences is how many times the silence limit a stream may be silent while its primary is heard over another link:
-// time to move there. After that only the stream counts, so that a primary that can't do it is taken over.
+// moveSilences is how long a stream may be silent, in multiples of the silence limit, while the primary's probes arrive
+// on another link. It gives the primary time to move the stream there. After that only the stream counts, so a primary
+// that cannot move it causes a failover.
 const moveSilences = 4
 
-// answerProbes sends each probe back until the connection ends, which shows both ends that the link works. m is the
-// first probe.
+// answerProbes echoes probes until the connection ends, which shows both ends that the link works. m is the first
+// probe.
 func (x *session) answerProbes(m checkpoint.Message) error {
 	for {
 		p, ok := m.(*checkpoint.Probe)
@@ -35,7 +36,7 @@ func (x *session) answerProbes(m checkpoint.Message) error {
 	}
 }
 
-// probed notes a probe. The primary's is a sign of life as long as its stream may be moving.
+// probed records a probe. A probe from the primary counts as liveness while its stream may be moving to another link.
 func (s *Side) probed(x *session, primary raftstate.ProcessID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,8 +47,8 @@ func (s *Side) probed(x *session, primary raftstate.ProcessID) {
 	}
 }
 
-// livesOn reports whether the primary whose connection has broken still speaks over another link. If the primary's
-// process has ended, its probes end too, a moment earlier or later.
+// livesOn reports whether a primary whose stream has broken is still sending probes on another link. If its process has
+// exited, the probe connections close at about the same time as the stream.
 func (s *Side) livesOn(primary raftstate.ProcessID) bool {
 	s.mu.Lock()
 	var others []*session

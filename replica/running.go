@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/shadow"
 )
 
-// runWriteBytes is how much a run may write to its disks: twice what ends the primary's epoch.
+// runWriteBytes limits a run's disk writes. It is twice the amount that ends an epoch on the primary.
 const runWriteBytes = 16 << 20
 
 func (s *Side) newRunner() *shadow.Runner {
@@ -26,7 +26,7 @@ func (s *Side) newRunner() *shadow.Runner {
 	})
 }
 
-// runRequest is the primary's for a run from its next epoch.
+// runRequest is the primary's request to start a run from its next epoch.
 type runRequest struct {
 	epoch    raftstate.Epoch
 	captured time.Duration // on this host's clock
@@ -43,17 +43,17 @@ func (x *session) wished(m *checkpoint.Run) error {
 	return nil
 }
 
-// declineRun makes the primary use checkpoints while a fork follows the guest's traffic, and reports whether it does.
-// In lockstep the guest's replies don't reach this host.
+// declineRun makes the primary use checkpoints while a fork is recording the guest's traffic, because in lockstep mode
+// the guest's replies do not reach this host. It reports whether it declined.
 func (x *session) declineRun(common raftstate.Epoch) bool {
 	if !x.s.fork.Load().Follows() {
 		return false
 	}
-	_ = x.write(&checkpoint.Halted{Common: common, Failed: true, Why: "a drill is comparing replies"}) // the reader finds a broken stream
+	_ = x.write(&checkpoint.Halted{Common: common, Failed: true, Why: "a drill is comparing replies"}) // the stream's reader sees the error too
 	return true
 }
 
-// runFrom has a run begin from an epoch that has just been applied, or with 0 none.
+// runFrom starts run id from the epoch that has just been applied. If id is 0, it ends the current run instead.
 func (x *session) runFrom(e *checkpoint.Staged, id replicafsm.RunID) {
 	if id == 0 {
 		x.s.runs.End()
@@ -64,17 +64,17 @@ func (x *session) runFrom(e *checkpoint.Staged, id replicafsm.RunID) {
 	})
 }
 
-// say tells the primary what a run has sent, if the state machine lets it.
+// say reports a run's output to the primary, if the state machine permits it.
 func (s *Side) say(id replicafsm.RunID, frames []checkpoint.Frame) {
 	s.mu.Lock()
 	x := s.speaks(id)
 	s.mu.Unlock()
 	if x != nil {
-		_ = x.write(&checkpoint.Said{Frames: frames}) // whoever reads the stream finds it broken too
+		_ = x.write(&checkpoint.Said{Frames: frames}) // the stream's reader sees the error too
 	}
 }
 
-// trySay is say without waiting, for the mutex or for the stream.
+// trySay is like say, but returns false instead of blocking on the mutex or the stream.
 func (s *Side) trySay(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 	if !s.mu.TryLock() {
 		return false
@@ -88,7 +88,8 @@ func (s *Side) trySay(id replicafsm.RunID, frames []checkpoint.Frame) bool {
 	return true
 }
 
-// speaks binds this host to a run, and returns the stream on which that may be heard; nil: it may not. s.mu is held.
+// speaks commits this host to a run and returns the stream on which the run's output may be reported, or nil if it may
+// not be. The caller must hold s.mu.
 func (s *Side) speaks(id replicafsm.RunID) *session {
 	s.listener = nil
 	s.step(replicafsm.Spoke{Run: id})
@@ -98,7 +99,7 @@ func (s *Side) speaks(id replicafsm.RunID) *session {
 	return s.listener
 }
 
-// runEnded tells the state machine and the primary of a run that does not go on.
+// runEnded notifies the primary that a run has stopped. If the run failed, it also notifies the state machine.
 func (s *Side) runEnded(id replicafsm.RunID, common raftstate.Epoch, why string, failed bool) {
 	s.mu.Lock()
 	if failed {
@@ -113,11 +114,11 @@ func (s *Side) runEnded(id replicafsm.RunID, common raftstate.Epoch, why string,
 	}
 	s.mu.Unlock()
 	for _, x := range streams {
-		_ = x.write(&checkpoint.Halted{Common: common, Failed: failed, Why: why}) // as above
+		_ = x.write(&checkpoint.Halted{Common: common, Failed: failed, Why: why}) // the stream's reader sees the error too
 	}
 }
 
-// takeRun makes the image what a run has made of it, for a takeover. With 0 it drops whatever run there is.
+// takeRun merges run id into the image for a failover. If id is 0, it discards any run instead.
 func (s *Side) takeRun(id replicafsm.RunID) error {
 	s.image.SecondCopy = s.runs.Started()
 	if id == 0 {

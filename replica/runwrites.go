@@ -9,24 +9,24 @@ import (
 	"github.com/pollux-ha/pollux/replica/replicafsm"
 )
 
-// A run's disk writes are in memory only, though clients may have been told that they are durable. Normally the next epoch replaces
-// them. This file saves them when none comes.
+// A run's disk writes exist only in memory, although clients may have been told that they are durable. Normally the
+// next epoch supersedes them. This file saves them when no epoch arrives.
 
 const (
-	// stashAfter is how long a halted run waits for a takeover or the next epoch before its writes are journalled.
+	// stashAfter is how long a halted run waits for a failover or the next epoch before its writes are journalled.
 	stashAfter = 500 * time.Millisecond
-	// drainSpaceWait is how long a process that ends waits for disk space.
+	// drainSpaceWait is how long an exiting process waits for disk space.
 	drainSpaceWait = time.Second
 )
 
-// heardWrites returns the writes of the run whose replies clients may have, and the epoch that they follow.
+// heardWrites returns the writes of the run whose replies may have reached clients, and the epoch that they follow.
 func (s *Side) heardWrites() ([]checkpoint.DiskWrite, raftstate.Term, raftstate.Epoch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.runs.Writes(s.progress.heard), s.core.Term(), s.progress.epoch
 }
 
-// stashRunWrites protects the writes of a halted run against a crash, as while the replica waits for a quorum.
+// stashRunWrites protects a halted run's writes against a crash, for example while the replica waits for a quorum.
 func (s *Side) stashRunWrites() {
 	s.saving <- struct{}{}
 	defer func() { <-s.saving }()
@@ -34,11 +34,11 @@ func (s *Side) stashRunWrites() {
 	halted, from := s.progress.heard != s.core.Running(), s.progress.epoch
 	s.mu.Unlock()
 	if writes, term, epoch := s.heardWrites(); halted && epoch == from && len(writes) > 0 && s.cfg.Store.Stash(writes, term, epoch) == nil {
-		s.stash.Reset(stashAfter) // an epoch that arrives and is dropped voids the stash
+		s.stash.Reset(stashAfter) // an epoch that arrives and is dropped invalidates the stash
 	}
 }
 
-// adoptRunWrites adds the heard run's writes to the disks. No stream uses the image any more.
+// adoptRunWrites applies the result of heardWrites to the disks. No stream may be using the image.
 func (s *Side) adoptRunWrites() error {
 	s.saving <- struct{}{}
 	defer func() { <-s.saving }()
@@ -53,8 +53,8 @@ func (s *Side) adoptRunWrites() error {
 	return nil
 }
 
-// Drain prepares for closing the store. When it returns, nothing is acknowledged any more, no run uses the machine, and the store has
-// every write that clients may have been told of.
+// Drain prepares for closing the store. After it returns, no more epochs are acknowledged, no run uses the machine, and
+// the store has every write that may have been acknowledged to clients.
 func (s *Side) Drain() error {
 	defer time.AfterFunc(drainSpaceWait, s.cfg.Store.StopWaitingForSpace).Stop()
 	s.mu.Lock()
@@ -65,6 +65,6 @@ func (s *Side) Drain() error {
 	}
 	s.mu.Unlock()
 	s.runs.Close()
-	s.waitSessions(0) // one may be applying an epoch that it has acknowledged
+	s.waitSessions(0) // a session may still be applying an epoch that it has acknowledged
 	return s.adoptRunWrites()
 }

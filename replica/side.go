@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// Disks is what a Side needs of replica/store.
+// Disks is the part of replica/store that a Side uses.
 type Disks interface {
 	Sizes() []uint64
 	BeginResync(raftstate.Term) error
@@ -40,111 +40,116 @@ type Disks interface {
 	Scope(there *checkpoint.DiskChanges) *store.Scope
 }
 
-// Handler is the process around a Side. Propose, Heard and Note return at once; the other methods run
-// one after the other on a goroutine of the Side's, and may take their time.
+// Handler is implemented by the process that contains a Side. Propose, Heard and Note must not block. The other methods
+// are called sequentially on one of the Side's goroutines, and may block.
 type Handler interface {
-	// Propose puts a question to Raft, through the daemon.
+	// Propose submits a command to Raft through the daemon.
 	Propose(raftstate.Command)
-	// Heard says that somebody spoke of a higher term while this process is the primary.
+	// Heard reports that a peer has named a higher term while this process is the primary.
 	Heard(raftstate.Term)
-	// Note is something that happened.
+	// Note reports an event.
 	Note(kind, text string)
 
-	// Log makes a line of the event log durable. What the line announces takes effect only after that.
+	// Log writes an event log entry durably. The action that it announces takes effect only afterwards.
 	Log(kind, text string) error
-	// ColdStart boots the guest. Afterwards the primary's side decides. decided is as in Image.
+	// ColdStart boots the guest and hands control to the primary's side. For decided, see Image.Decided.
 	ColdStart(a raftstate.Assignment, decided time.Duration) error
-	// Activate makes the image run, or boots the guest from the image's disks if the assignment Restarts it. Afterwards the primary's side decides.
+	// Activate resumes the image, or boots the guest from the image's disks if the assignment Restarts it. It hands
+	// control to the primary's side.
 	Activate(raftstate.Assignment, *Image) error
-	// TakeReplica stops what is left of the primary that this process was, and returns the image as of
-	// the final epoch.
+	// TakeReplica stops what remains of this process's primary role, and returns the image at the final epoch.
 	TakeReplica(raftstate.Assignment) (*Image, error)
-	// Suspended saves the guest's memory and state before End: the image, or what the primary that this process is has stood still with.
+	// Suspended saves the guest's memory and state before End. A replica saves the image, and a primary saves its
+	// paused guest.
 	Suspended(raftstate.Term, *Image) error
-	// End stops everything that still runs, drops what is held, and drains the disks.
+	// End stops everything that is still running, discards held output and drains the disks.
 	End(how replicafsm.Ending, why string)
 }
 
-// Config makes a Side.
+// Config configures a Side.
 type Config struct {
 	Guest string
 	Self  raftstate.ProcessID
 	RAM   checkpoint.Base
 	Disks Disks
-	Store *store.Store // the same, for a copy ahead and for runs; nil: no copy ahead is taken
-	// Machine runs the guest in lockstep, on disks under Overlay, and RAM is its image; nil: no primary may ask for that.
+	Store *store.Store // same store as Disks, for pre-seeding and runs; if nil, pre-seeding is refused
+	// Machine runs the guest in lockstep mode, with RAM as its image and its disks behind Overlay. If it is nil, the
+	// primary must not request a run.
 	Machine shadow.Machine
 	Overlay *shadow.Overlay
 	Handler Handler
 	Monitor Monitor // may be nil
 	Limits  checkpoint.Limits
-	// Boot is the digest of what the guest would boot from here (checkpoint.BootDigest): it must be the primary's.
+	// Boot is the digest of the files that the guest would boot here (checkpoint.BootDigest). It must match the
+	// primary's.
 	Boot checkpoint.Digest
-	// Check proves that a machine state can be loaded here, before the first whole epoch of a stream
-	// is acknowledged: a replica that can't run the guest must not say that it could. May be nil.
+	// Check verifies that a machine state can be loaded here. It is called before a stream's first complete epoch is
+	// acknowledged, because a replica that cannot run the guest must not claim that it can. It may be nil.
 	Check func(state []byte) error
-	// Admit is the same for each whole epoch, and has to be quick: the guest may have got a device that is not here. May be nil.
+	// Admit is like Check, but is called for every complete epoch and must be fast. The guest may have gained a device
+	// that is missing here. It may be nil.
 	Admit func(state []byte) error
-	// Grown has a token whenever Disks have become larger. Nil: they never do.
+	// Grown is signalled whenever Disks have grown. It is nil if they never do.
 	Grown <-chan struct{}
 
-	Silence   time.Duration // on the stream, until it asks Raft
-	Heartbeat time.Duration // between signs of life on an idle stream
-	AskAgain  time.Duration // between repetitions of a question
+	Silence   time.Duration // how long the stream may be silent before the replica proposes to Raft
+	Heartbeat time.Duration // interval between heartbeats on an idle stream
+	AskAgain  time.Duration // interval between retries of a proposal
 	// FirstContact is how much longer than Silence the new primary of a switchover has to open its stream.
 	FirstContact time.Duration
 
-	// Outdated is called when a primary calls whose term is over: it may have run until now. It may be nil.
+	// Outdated is called when a primary with a stale term connects; it may have been running until now. Outdated may be
+	// nil.
 	Outdated func()
 
-	// First are the threads that come first on this host's processors while the image is being filled. Nil: all threads
-	// that need the processor on which this work runs.
+	// First selects the threads that have priority on this host's CPUs during a sync. If it is nil, all threads that
+	// need the CPU on which the sync runs have priority.
 	First cpuyield.Others
 
-	Clock fencing.Clock // nil: fencing.Boot
-	Log   *zap.Logger   // nil: none
+	Clock fencing.Clock // defaults to fencing.Boot
+	Log   *zap.Logger   // nil disables logging
 }
 
-// Side is the replica's side of a process. Its methods are safe from any goroutine.
+// Side is the replica's side of a data-plane process. Its methods are safe for concurrent use.
 type Side struct {
 	cfg     Config
 	log     *zap.Logger
 	silence *fencing.Silence
-	// streamHeard is when the accepted stream last gave a sign of life.
+	// streamHeard is the time of the last activity on the accepted stream.
 	streamHeard atomic.Int64
-	fork        atomic.Pointer[fork.Origin] // nil: there is none
+	fork        atomic.Pointer[fork.Origin] // nil if there is no fork
 	full        atomic.Pointer[error]       // see Full
 	runs        *shadow.Runner
 	memory      reclaimer
-	disksOnly   bool          // the memory has been given up; used like image
+	disksOnly   bool          // the memory has been released; same access rules as image
 	stash       *time.Timer   // calls stashRunWrites
 	saving      chan struct{} // a lock, held while a run's writes are passed to the store
 
-	current         atomic.Pointer[session] // the accepted stream; nil: there is none
+	current         atomic.Pointer[session] // the accepted stream, or nil
 	unreliableUntil atomic.Int64            // see noteOutage
 
 	mu       sync.Mutex
 	core     *replicafsm.Core
 	sessions map[replicafsm.Conn]*session
 	conns    replicafsm.Conn
-	again    *time.Timer     // runs while there is a question to repeat
-	delay    *time.Timer     // of replicafsm.Delay; nil: there was none
-	losing   map[uint32]bool // pages of the image that were lost, and that the session does not know of yet
-	image    *Image          // used by the one session that owns it, or by work
-	unsaved  error           // why replicafsm.Save has failed; used by work
-	listener *session        // that replicafsm.Say has named last
+	again    *time.Timer     // runs while a proposal needs to be retried
+	delay    *time.Timer     // timer for replicafsm.Delay; nil before the first
+	losing   map[uint32]bool // lost pages of the image that the session has not yet picked up
+	image    *Image          // accessed only by the session that owns it, or by jobs on work
+	unsaved  error           // error from replicafsm.Save; accessed only by jobs on work
+	listener *session        // the session named by the last replicafsm.Say
 	closed   bool
 	draining bool // see Drain
 	progress progress
 
-	work    chan func() // jobs that may take their time, in order
-	pending int         // jobs that have not ended
-	idle    *sync.Cond  // work is done, an assignment has been applied
+	work    chan func() // jobs that may block, run in order
+	pending int         // number of unfinished jobs
+	idle    *sync.Cond  // signalled when a job finishes or an assignment is applied
 	quit    chan struct{}
 	running sync.WaitGroup
 }
 
-// New makes a Side and starts its goroutines. Close ends them.
+// New creates a Side and starts its goroutines. Close stops them.
 func New(cfg Config) *Side {
 	if cfg.Clock == nil {
 		cfg.Clock = fencing.Boot
@@ -173,7 +178,7 @@ func New(cfg Config) *Side {
 	return s
 }
 
-// Close drops all streams and ends the Side's goroutines. Nothing is decided any more.
+// Close aborts all streams and stops the Side's goroutines. Later events are ignored.
 func (s *Side) Close() {
 	s.mu.Lock()
 	if s.closed {
@@ -196,7 +201,7 @@ func (s *Side) Close() {
 	s.runs.Wait()
 }
 
-// State is where the state machine is, for status and tests.
+// State returns the state machine's state and the latest acknowledged epoch, for status reports and tests.
 func (s *Side) State() (state replicafsm.State, acked raftstate.Epoch, complete bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,21 +209,21 @@ func (s *Side) State() (state replicafsm.State, acked raftstate.Epoch, complete 
 	return s.core.State(), acked, complete
 }
 
-// Asking is the open question to Raft, if there is one.
+// Asking returns the pending Raft proposal, if any.
 func (s *Side) Asking() (raftstate.Command, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.core.Asking()
 }
 
-// Step gives the state machine an event and does what it says.
+// Step passes an event to the state machine and performs the resulting actions.
 func (s *Side) Step(e replicafsm.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.step(e)
 }
 
-// step is Step with s.mu held.
+// step is like Step, but the caller must hold s.mu.
 func (s *Side) step(e replicafsm.Event) {
 	if s.closed || s.draining {
 		return
@@ -232,7 +237,7 @@ func (s *Side) step(e replicafsm.Event) {
 		s.do(a)
 	}
 	if _, ok := e.(replicafsm.Applied); ok {
-		s.idle.Broadcast() // a stream may wait for it
+		s.idle.Broadcast() // a stream may be waiting in awaitTerm
 	}
 	if after := s.core.State(); after != before {
 		s.dropFork(endOfFork(after))
@@ -244,7 +249,7 @@ func (s *Side) step(e replicafsm.Event) {
 	}
 }
 
-// do performs an action, or starts it. s.mu is held, so nothing here may wait.
+// do performs or starts an action. The caller must hold s.mu, so do must not block.
 func (s *Side) do(a replicafsm.Action) {
 	switch a := a.(type) {
 	case replicafsm.Prepare:
@@ -272,7 +277,7 @@ func (s *Side) do(a replicafsm.Action) {
 		if x := s.sessions[a.Conn]; x != nil {
 			s.log.Info("stream closed", zap.Uint64("conn", uint64(a.Conn)), zap.String("why", a.Why))
 			if a.Reset {
-				_ = socket.ResetOnClose(x.conn) // on an error it is closed as usual
+				_ = socket.ResetOnClose(x.conn) // on error, the connection is closed normally
 			}
 			x.abort()
 		}
@@ -286,8 +291,8 @@ func (s *Side) do(a replicafsm.Action) {
 			grace = s.cfg.FirstContact
 		}
 		if s.core.State() == replicafsm.Syncing {
-			// Nobody's output waits and nothing could be taken over yet: giving up a busy primary would
-			// only have everything copied again.
+			// No output is held and no failover is possible yet. Timing out a busy primary would only cause everything
+			// to be copied again.
 			limit *= ipc.SyncSilences
 		}
 		s.silence.Arm(s.cfg.Clock(), limit, grace)
@@ -336,7 +341,7 @@ func (s *Side) do(a replicafsm.Action) {
 			s.started(err)
 		})
 	case replicafsm.TakeReplica:
-		s.streamHeard.Store(0) // the time as the primary was no outage
+		s.streamHeard.Store(0) // the time spent as primary was not an outage
 		s.later(func() {
 			image, err := s.cfg.Handler.TakeReplica(a.Assignment)
 			if err == nil && image.Epoch != a.Base {
@@ -367,7 +372,7 @@ func (s *Side) do(a replicafsm.Action) {
 	}
 }
 
-// activating says that what was decided still stands: a process that is ending runs nothing any more.
+// activating reports whether the decision to activate still stands. An exiting process must not start the guest.
 func (s *Side) activating() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -382,15 +387,15 @@ func (s *Side) started(err error) {
 	s.Step(replicafsm.Activated{})
 }
 
-// own notes that the session may use the image from now on; s.mu is held.
+// own grants the session access to the image. The caller must hold s.mu.
 func (s *Side) own(c replicafsm.Conn) {
 	if x := s.sessions[c]; x != nil {
 		x.owns = true
 	}
 }
 
-// tell gives a decision to the session that waits for it; s.mu is held. A session has at most one question open, so the
-// channel has room; a session that is ending does not read it any more.
+// tell delivers a decision to the session that awaits it. A session has at most one request outstanding, so the channel
+// has space, unless the session is ending and no longer reads it. The caller must hold s.mu.
 func (s *Side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	if x := s.sessions[c]; x != nil {
 		select {
@@ -400,13 +405,13 @@ func (s *Side) tell(c replicafsm.Conn, a replicafsm.Action) {
 	}
 }
 
-// later runs fn after all that was put there before; s.mu is held.
+// later queues fn to run after all previously queued jobs. The caller must hold s.mu.
 func (s *Side) later(fn func()) {
 	s.pending++
 	select {
 	case s.work <- fn:
 	default:
-		// The queue is full: assignments come faster than disks can be marked.
+		// The queue is full: assignments are arriving faster than disk markers can be written.
 		s.running.Go(func() {
 			select {
 			case s.work <- fn:
@@ -431,8 +436,8 @@ func (s *Side) worker() {
 	}
 }
 
-// awaitTerm gives this host's log a moment to arrive at the term of a stream. The knowledge that the term exists takes
-// effect at once.
+// awaitTerm waits up to behindLimit for the local Raft log to reach a stream's term. The state machine learns
+// immediately that the term exists.
 func (s *Side) awaitTerm(x *session, t raftstate.Term) {
 	s.Step(replicafsm.HeardTerm{Term: t})
 	end := time.Now().Add(behindLimit)
@@ -447,7 +452,7 @@ func (s *Side) awaitTerm(x *session, t raftstate.Term) {
 	}
 }
 
-// waitIdle waits until nothing is under way that may use the image. False: x has to end instead.
+// waitIdle waits for all queued jobs, which may use the image. It returns false if x must end instead.
 func (s *Side) waitIdle(x *session) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -457,8 +462,8 @@ func (s *Side) waitIdle(x *session) bool {
 	return !s.closed && !x.aborted()
 }
 
-// waitSessions waits for the end of all streams that came before the given one and may use the image;
-// 0 means all.
+// waitSessions waits for all sessions older than before that may use the image to end. If before is 0, it waits for all
+// that may use the image.
 func (s *Side) waitSessions(before replicafsm.Conn) {
 	s.mu.Lock()
 	var wait []*session
@@ -477,10 +482,10 @@ func (s *Side) waitSessions(before replicafsm.Conn) {
 	}
 }
 
-// Heard is when the accepted stream last gave a sign of life, on the clock of Config.Clock; 0: never.
+// Heard returns the time of the last activity on the accepted stream, on Config.Clock, or 0 if there has been none.
 func (s *Side) Heard() time.Duration { return time.Duration(s.streamHeard.Load()) }
 
-// heard notes a sign of life on the stream.
+// heard records activity on the stream.
 func (s *Side) heard() {
 	now := s.cfg.Clock()
 	if last := time.Duration(s.streamHeard.Swap(int64(now))); last != 0 && now-last > s.cfg.Silence {
@@ -489,7 +494,7 @@ func (s *Side) heard() {
 	s.silence.Heard(now)
 }
 
-// watch asks the silence detector: several times within the limit, and once more at the moment when that is over.
+// watch polls the silence detector several times within the silence limit, and once more when the limit expires.
 func (s *Side) watch() {
 	interval := fencing.LookEvery(s.cfg.Silence, s.cfg.Heartbeat)
 	t := fencing.NewTicker(s.cfg.Clock, interval, s.cfg.Self.String())
@@ -518,5 +523,5 @@ func (s *Side) watch() {
 	}
 }
 
-// overLimit is how far beyond its limit the silence is looked at.
+// overLimit is how long after the silence limit the final check is made.
 const overLimit = 100 * time.Microsecond

@@ -9,18 +9,19 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// errLent ends a session whose connection is used the other way round from now on.
+// errLent ends a session whose connection has been handed over for use in the opposite direction.
 var errLent = errors.New("the connection is used for a call from here")
 
-// Spare returns a connection that a host has opened and said nothing on yet, and that suits the caller; nil: there is none. The old
-// primary of a switchover opens one while its guest still runs, because output waits for the new primary's first call.
+// Spare returns a connection from host that has carried no data yet and satisfies suits, or nil if there is none. In a
+// switchover the old primary opens one while its guest is still running, because output is held until the new primary
+// has connected.
 func (s *Side) Spare(host string, suits func(net.Conn) bool) net.Conn {
 	s.mu.Lock()
 	for _, x := range s.sessions {
 		if x.silent && x.lend == nil && x.host == host && suits(x.conn) {
 			lend := make(chan bool, 1)
 			x.lend = lend
-			_ = x.conn.SetReadDeadline(time.Unix(1, 0)) // its reader comes back
+			_ = x.conn.SetReadDeadline(time.Unix(1, 0)) // unblock the session's reader
 			s.mu.Unlock()
 			if !<-lend {
 				return nil
@@ -33,7 +34,7 @@ func (s *Side) Spare(host string, suits func(net.Conn) bool) net.Conn {
 	return nil
 }
 
-// first waits for what a connection begins with. Until something comes, the connection can be lent.
+// first waits for the connection's first message. Until data arrives, Spare may take the connection.
 func (x *session) first() (checkpoint.Message, error) {
 	set := func(silent bool) (lend chan bool) {
 		x.s.mu.Lock()

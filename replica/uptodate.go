@@ -12,12 +12,12 @@ import (
 // progress tracks whether the store has every write that the guest has acknowledged to a client. It lacks some while an
 // acknowledged epoch is being applied, and in lockstep from a run's first output until the next epoch.
 //
-// Every reader of the replica goes by it. Backups and forks wait until nothing is lacking. If no epoch will follow, as in a
-// takeover or a shutdown, the run's writes are added (runwrites.go).
+// Every reader of the replica relies on it. Backups and forks wait until no write is missing. If no epoch will follow,
+// as in a failover or a shutdown, the run's writes are applied (see runwrites.go).
 type progress struct {
-	epoch    raftstate.Epoch  // the last one passed to the store
-	heard    replicafsm.RunID // the run from that epoch, if clients may have its replies; else 0
-	upToDate uint64           // counts the moments at which nothing was lacking
+	epoch    raftstate.Epoch  // last epoch passed to the store
+	heard    replicafsm.RunID // the run from that epoch if its replies may have reached clients, else 0
+	upToDate uint64           // incremented whenever no write is found missing
 }
 
 // noteEpoch is called when an epoch has been passed to the store.
