@@ -30,7 +30,7 @@ const (
 
 	recHeader   = 64
 	writeHeader = 18
-	oldHeader   = 13 // in format 1, which knew no zeros
+	oldHeader   = 13 // size of a write header in format 1, which had no zero ranges
 	segments    = 2
 
 	// MinBytes is the size of the smallest journal.
@@ -41,13 +41,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Errors of this package.
 var (
-	// ErrFull says that the epoch does not fit at the moment: records have to reach the disks first.
+	// ErrFull means that the epoch does not fit until earlier records have reached the disks.
 	ErrFull = errors.New("disk journal is full")
-	// ErrTooLarge says that the epoch would not fit into an empty journal.
+	// ErrTooLarge means that the epoch would not fit even in an empty journal.
 	ErrTooLarge = errors.New("epoch's disk writes exceed the disk journal")
 )
 
-// File is where a journal lies.
+// File is the storage that backs a journal.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -76,14 +76,14 @@ type plan struct {
 	off int64 // next free byte of the segment, relative to its start
 }
 
-// Journal is an open journal. Reserve, Cancel and Refuse may be called beside the other methods, which belong
-// to one goroutine.
+// Journal is an open journal. Reserve, Cancel and Refuse may be called concurrently with the other methods, which must
+// be called from a single goroutine.
 type Journal struct {
 	f       File
 	segSize int64
-	want    int64 // segSize from the next Reset on: the file may have been made for another size
+	want    int64 // segSize after the next Reset; the file may have been created with another size
 
-	found      uint32 // format of what the file held
+	found      uint32 // format of the file when it was opened
 	generation uint64
 	slot       uint64 // number of the newest header slot
 	next       uint64 // number of the next record
@@ -94,17 +94,16 @@ type Journal struct {
 	mu      sync.Mutex
 	cond    *sync.Cond
 	plan    plan
-	busy    [segments]bool   // holds records that are not known to be on the disks, or is reserved
-	last    [segments]uint64 // newest record in it
+	busy    [segments]bool   // the segment is reserved, or holds records not known to be on the disks
+	last    [segments]uint64 // newest record in the segment
 	open    [segments]int    // reserved and not yet appended or cancelled
 	err     error
-	refusal error // nothing is taken for now
-	voiding bool  // a Reset is under way
+	refusal error // while set, reservations fail with it
+	voiding bool  // a Reset is in progress
 }
 
-// Open opens the journal in f, which has size bytes, and hands every whole epoch that may not be on
-// the disks yet to replay, in order. Afterwards the caller makes the disks durable and calls Reset. An
-// empty file becomes an empty journal.
+// Open opens the journal in f, which is size bytes long, and calls replay in order for every complete epoch that may
+// not be on the disks yet. The caller must then sync the disks and call Reset. An empty file yields an empty journal.
 func Open(f File, size int64, replay func(Epoch) error) (*Journal, error) {
 	if size < MinBytes {
 		return nil, fmt.Errorf("disk journal of %d bytes: at least %d are needed", size, MinBytes)
@@ -123,12 +122,12 @@ func Open(f File, size int64, replay func(Epoch) error) (*Journal, error) {
 	return j, nil
 }
 
-// Reset makes all records void, durably. The disks hold what is needed of them.
+// Reset durably invalidates all records. Those that are still needed must already be on the disks.
 func (j *Journal) Reset() error {
 	j.mu.Lock()
 	j.voiding = true
 	j.mu.Unlock()
-	// Not under the lock: where the disk does not answer, Reserve must still be able to fail.
+	// Write without the lock, so that Reserve can still fail if the disk hangs.
 	err := j.writeHeader(j.generation+1, j.next-1, j.want)
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -145,7 +144,7 @@ func (j *Journal) Reset() error {
 	return nil
 }
 
-// Size is the number of bytes that an epoch with these writes takes.
+// Size returns the number of journal bytes that an epoch with these writes occupies.
 func Size(writes []checkpoint.DiskWrite) int64 {
 	n := int64(recHeader)
 	for _, w := range writes {
@@ -154,9 +153,8 @@ func Size(writes []checkpoint.DiskWrite) int64 {
 	return (n + block - 1) &^ (block - 1)
 }
 
-// Reserve finds space for an epoch of so many bytes (see Size). It does not wait: ErrFull says that
-// the caller should, with WaitFree. Slots are appended or cancelled in the order of their reservation;
-// only the newest may be cancelled.
+// Reserve reserves size bytes (see Size) for an epoch. It does not block: after ErrFull the caller should wait with
+// WaitFree. Slots must be appended or cancelled in the order of reservation, and only the newest may be cancelled.
 func (j *Journal) Reserve(size int64) (Slot, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -188,7 +186,7 @@ func (j *Journal) Reserve(size int64) (Slot, error) {
 	return s, nil
 }
 
-// Cancel gives the newest reservation back.
+// Cancel releases the newest reservation.
 func (j *Journal) Cancel(s Slot) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -203,7 +201,7 @@ func (j *Journal) Cancel(s Slot) {
 	j.cond.Broadcast()
 }
 
-// WaitFree waits until Done, Cancel, Reset or Fail may have made room.
+// WaitFree blocks until Done, Cancel or Reset may have freed space. After Fail or Refuse it returns their error.
 func (j *Journal) WaitFree(size int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -231,7 +229,7 @@ func (j *Journal) Fail(err error) {
 	j.cond.Broadcast()
 }
 
-// Append writes an epoch into its slot and returns its number. It is durable after Sync.
+// Append writes an epoch to its slot and returns the record's number. The record is durable after Sync.
 func (j *Journal) Append(s Slot, e Epoch) (uint64, error) {
 	if Size(e.Writes) != s.size {
 		return 0, fmt.Errorf("epoch %d takes %d bytes of the disk journal, %d were reserved", e.Number, Size(e.Writes), s.size)
@@ -265,8 +263,8 @@ func (j *Journal) Sync() error {
 	return nil
 }
 
-// Done says that the records up to number n are durable on the disks. Segments that hold nothing
-// newer, and into which nothing goes any more, become free.
+// Done records that all records up to number n are durable on the disks. It frees a segment that holds no newer record
+// and will receive no more.
 func (j *Journal) Done(n uint64) error {
 	j.mu.Lock()
 	free := j.frees(n)
@@ -278,8 +276,8 @@ func (j *Journal) Done(n uint64) error {
 	if free < 0 {
 		return nil
 	}
-	// All that precede the other segment's first record are on the disks. The header must say so
-	// before the segment is overwritten: a replay that found the gap would cut what follows.
+	// All records before the other segment's first are on the disks. The header must record that before this segment is
+	// overwritten, or a replay would find a gap and discard what follows.
 	if last > j.done {
 		if err := j.writeHeader(j.generation, last, j.segSize); err != nil {
 			return err
@@ -288,21 +286,21 @@ func (j *Journal) Done(n uint64) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.frees(n) == free { // else a cancelled reservation has led back into it
+	if j.frees(n) == free { // otherwise a cancelled reservation has made it the current segment again
 		j.busy[free] = false
 		j.cond.Broadcast()
 	}
 	return nil
 }
 
-// Frees says whether Done(n) would make room.
+// Frees reports whether Done(n) would free space.
 func (j *Journal) Frees(n uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.frees(n) >= 0
 }
 
-// frees is the segment that Done(n) frees, or -1; j.mu is held.
+// frees returns the segment that Done(n) would free, or -1. The caller must hold j.mu.
 func (j *Journal) frees(n uint64) int {
 	for i := range j.busy {
 		if i != j.plan.seg && j.busy[i] && j.open[i] == 0 && j.last[i] <= n {
@@ -314,7 +312,7 @@ func (j *Journal) frees(n uint64) int {
 
 func (j *Journal) start(seg int) int64 { return 2*block + int64(seg)*j.segSize }
 
-// encode puts the record into j.buf.
+// encode serializes the record for e into j.buf.
 func (j *Journal) encode(e Epoch) {
 	size := Size(e.Writes)
 	if int64(cap(j.buf)) < size {
@@ -374,7 +372,7 @@ func (j *Journal) beginSegment(seg int) error {
 	return nil
 }
 
-// writeHeader writes these into the older slot, durably.
+// writeHeader durably writes a header to the older slot.
 func (j *Journal) writeHeader(generation, done uint64, segSize int64) error {
 	j.slot++
 	var b [block]byte

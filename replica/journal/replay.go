@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// readHeader takes the newer of the two slots; a file without any is an empty journal.
+// readHeader loads the newer of the two header slots. A file with no valid slot is an empty journal.
 func (j *Journal) readHeader() error {
 	le := binary.LittleEndian
 	var found bool
@@ -42,8 +42,7 @@ func (j *Journal) readHeader() error {
 	return nil
 }
 
-// replay hands out the whole epochs that may not be on the disks, and returns the number of the next
-// record.
+// replay calls apply for each complete epoch that may not be on the disks, and returns the next record number.
 func (j *Journal) replay(apply func(Epoch) error) (uint64, error) {
 	type segment struct {
 		at    int64
@@ -68,7 +67,7 @@ func (j *Journal) replay(apply func(Epoch) error) (uint64, error) {
 	next := j.done + 1
 	for _, s := range segs {
 		if s.first > next {
-			break // a gap: what precedes this segment was torn off
+			break // a gap: the records before this segment were lost in a torn write
 		}
 		n, err := j.replaySegment(s.at, s.first, apply)
 		if err != nil {
@@ -79,7 +78,7 @@ func (j *Journal) replay(apply func(Epoch) error) (uint64, error) {
 	return next, nil
 }
 
-// replaySegment goes through the records of a segment and returns the number after its last whole one.
+// replaySegment replays a segment's records and returns the number that follows its last complete one.
 func (j *Journal) replaySegment(start int64, number uint64, apply func(Epoch) error) (uint64, error) {
 	le := binary.LittleEndian
 	for at := start + block; at+recHeader <= start+j.segSize; number++ {
@@ -147,7 +146,7 @@ func parseWrites(b []byte, count int, format uint32) ([]checkpoint.DiskWrite, bo
 	return out, len(out) == count
 }
 
-// readAt is ReadAt where what lies beyond the end of the file reads as zeros.
+// readAt is like ReadAt, but bytes past the end of the file read as zeros.
 func readAt(f io.ReaderAt, p []byte, off int64) error {
 	n, err := f.ReadAt(p, off)
 	if errors.Is(err, io.EOF) {
