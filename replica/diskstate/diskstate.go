@@ -1,6 +1,6 @@
-// Package diskstate keeps the word that lies beside each disk copy: whether it may be the current one, and
-// the marker (term, epoch) that its last primary made durable before it let anything out. A mark only
-// forbids; permission to start from a disk comes from Raft.
+// Package diskstate reads and writes the marker file next to each disk copy. The file records whether the copy may be
+// the current one, and the term and epoch that its last primary made durable before releasing any output. Updates are
+// atomic and durable. A marker can only forbid a start from the disk; permission comes from Raft.
 package diskstate
 
 import (
@@ -16,60 +16,62 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// State is what is known of a disk copy.
+// State is the known state of a disk copy.
 type State string
 
 const (
-	// None: no mark was ever written; the disk has not been used under Pollux.
+	// None means that no mark was ever written: Pollux has not used the disk.
 	None State = ""
-	// Current: the host ran the guest from it as of the marker, and knows of nobody who did later.
+	// Current means that the host ran the guest from the copy as of the marker, and knows of no later primary.
 	Current State = "current"
-	// Outdated: whole as of some epoch, but the guest went on elsewhere.
+	// Outdated means that the copy is consistent as of some epoch, but the guest continued elsewhere.
 	Outdated State = "outdated"
-	// Inconsistent: a synchronization has begun to overwrite it and has not come to an end.
+	// Inconsistent means that a sync has started to overwrite the copy and has not finished.
 	Inconsistent State = "inconsistent"
 )
 
-// Suffix is appended to a disk's path to get its mark's.
+// Suffix is appended to a disk's path to form the path of its marker file.
 const Suffix = ".mark"
 
 const format = 1
 
-// Mark is the word on one disk copy.
+// Mark is the content of a disk copy's marker file.
 type Mark struct {
 	Format int    `json:"format"`
 	Guest  string `json:"guest"`
 	State  State  `json:"state"`
-	// Term and Epoch are the durable marker: in this term the host went on from this epoch as the
-	// guest's primary. They stay when the copy becomes outdated.
+	// Term and Epoch are the durable marker: in this term, the host continued from this epoch as the guest's primary.
+	// They are kept when the copy becomes outdated.
 	Term  raftstate.Term  `json:"term"`
 	Epoch raftstate.Epoch `json:"epoch"`
-	// Since is the term that made it outdated or began the synchronization.
+	// Since is the term in which the copy became outdated or the sync started.
 	Since raftstate.Term `json:"since,omitempty"`
-	// Device is the block device on which the copy is (blockdev.Device.ID); "": it is a file.
+	// Device identifies the block device that holds the copy (blockdev.Device.ID). It is empty for a file.
 	Device string `json:"device,omitempty"`
-	// Plug is that of the disk's raftstate.Place, where the copy was made while the guest ran: no term tells it from an earlier disk's then.
+	// Plug is the Plug of the disk's raftstate.Place if the copy was created while the guest was running. In that case
+	// the term cannot distinguish it from the copy of an earlier disk.
 	Plug uint32 `json:"plug,omitempty"`
-	// Undo is the ID of the undo log that has the previous state of an inconsistent copy. Releases that write without the log drop it.
+	// Undo is the ID of the undo log that holds the previous state of an inconsistent copy. Releases that write without
+	// the log drop this field.
 	Undo uint64 `json:"undo,omitempty"`
-	// Replaced says that the file is not the one that got the marker: it did not show the recorded generation.
+	// Replaced is true if the file is not the one that the marker was written for: it did not have the recorded
+	// generation.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Errors of this package.
 var (
-	// ErrDamaged says that a mark can't be read. Its disk counts as inconsistent.
+	// ErrDamaged means that a mark cannot be read. Its disk counts as inconsistent.
 	ErrDamaged = errors.New("disk mark is damaged")
-	// ErrForbidden says that a disk copy may not be started from without an operator's order.
+	// ErrForbidden means that a guest must not start from a disk copy unless an operator accepts the loss.
 	ErrForbidden = errors.New("disk copy is not known to be current")
 )
 
-// Path is where the mark of a disk lies.
+// Path returns the path of a disk's marker file.
 func Path(disk string) string { return disk + Suffix }
 
-// Read returns the mark of a disk; a disk without one has the state None. A mark that can't be
-// understood is returned as Inconsistent together with ErrDamaged: it forbids. With any other
-// error nothing is known of the disk.
+// Read returns a disk's mark. A disk without one has the state None. A damaged mark is returned as Inconsistent
+// together with ErrDamaged, and so forbids a start. After any other error the disk's state is unknown.
 func Read(disk string) (Mark, error) {
 	b, _, err := hostfile.ReadSmall(Path(disk))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -77,8 +79,8 @@ func Read(disk string) (Mark, error) {
 	}
 	bad := Mark{State: Inconsistent}
 	if err != nil && !errors.Is(err, unix.EIO) && !errors.Is(err, hostfile.ErrNoFile) {
-		// For example, no file descriptor or no memory is left. That must not count as damage, because the journal of a
-		// damaged disk is thrown away.
+		// The process may be out of file descriptors or memory, for example. That must not count as damage, because a
+		// damaged disk's journal is discarded.
 		return bad, fmt.Errorf("read the disk mark: %w", err)
 	}
 	if err != nil {
@@ -98,8 +100,7 @@ func Read(disk string) (Mark, error) {
 	return bad, fmt.Errorf("%w: %s has the unknown state %q", ErrDamaged, Path(disk), m.State)
 }
 
-// Write replaces the mark of a disk, atomically and durably: when it returns, the mark survives a
-// loss of power.
+// Write replaces a disk's mark atomically and durably: once it returns, the mark survives a power loss.
 func Write(disk string, m Mark) error {
 	m.Format = format
 	b, err := json.MarshalIndent(m, "", "  ")
@@ -112,8 +113,8 @@ func Write(disk string, m Mark) error {
 	return nil
 }
 
-// MayStart says whether a guest may start from a disk with this mark; order is what an operator has
-// explicitly accepted (Current: nothing).
+// MayStart returns an error if a guest must not start from a disk with this mark. order is the worst state that an
+// operator has explicitly accepted; Current accepts no loss.
 func (m Mark) MayStart(order State) error {
 	switch {
 	case m.State == None, m.State == Current:
@@ -127,7 +128,7 @@ func (m Mark) MayStart(order State) error {
 		ErrForbidden, m.State, m.Since, m.Term, m.Epoch)
 }
 
-// Worst returns the mark that forbids most among those of a guest's disks.
+// Worst returns the most restrictive of the marks of a guest's disks.
 func Worst(marks []Mark) Mark {
 	rank := map[State]int{Current: 1, Outdated: 2, Inconsistent: 3}
 	var worst Mark
