@@ -27,10 +27,10 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errNone says that the file holds no base, and that nothing is wrong with that.
+// errNone means that the file has no base, which is not a fault.
 var errNone = errors.New("this host's record of written disk regions has just begun")
 
-// File is where a record lies.
+// File is the storage that backs a record.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -38,7 +38,7 @@ type File interface {
 	Truncate(size int64) error
 }
 
-// sum is the checksum of a sector whose bytes 8 to 11 hold it.
+// sum returns a sector's checksum. It skips bytes 8 to 11, where the checksum is stored.
 func sum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:8], castagnoli), castagnoli, b[12:sector])
 }
@@ -47,13 +47,13 @@ func seal(b []byte) { binary.LittleEndian.PutUint32(b[8:], sum(b)) }
 
 func sealed(b []byte) bool { return binary.LittleEndian.Uint32(b[8:]) == sum(b) }
 
-// areaBytes is the size of an area, in whole blocks of 4,096 bytes.
+// areaBytes returns the size of an area in bytes, rounded up to 4,096-byte blocks.
 func areaBytes(words int) int64 {
 	sectors := (words + sectorWords - 1) / sectorWords
 	return (int64(sectors)*sector + 4095) &^ 4095
 }
 
-// Bytes is how long the file of such a record is at most.
+// Bytes returns the maximum file size of a record with this configuration.
 func (c Config) Bytes() int64 {
 	r := Record{cfg: c}
 	return areasAt + 2*areaBytes(r.lay())
@@ -111,7 +111,7 @@ func sectorOf(words []uint64, n int) []uint64 {
 	return words[n*sectorWords : min((n+1)*sectorWords, len(words))]
 }
 
-// writeArea makes a bitmap durable. old is what the area holds of this generation; nil: nothing.
+// writeArea writes a bitmap durably. old is the area's current content in this generation, or nil if it has none.
 func (r *Record) writeArea(area int, generation uint64, words, old []uint64) error {
 	var sectors []int
 	for n := 0; n*sectorWords < len(words); n++ {
@@ -122,12 +122,12 @@ func (r *Record) writeArea(area int, generation uint64, words, old []uint64) err
 	return r.writeSectors(area, generation, words, sectors)
 }
 
-// writeSectors makes some sectors of a bitmap durable. They are in ascending order.
+// writeSectors durably writes the given sectors of a bitmap, which must be in ascending order.
 func (r *Record) writeSectors(area int, generation uint64, words []uint64, sectors []int) error {
 	return r.writePiece(area, generation, words, 0, sectors)
 }
 
-// writePiece is writeSectors for words that begin with sector first of the bitmap.
+// writePiece is like writeSectors, but words starts at sector first of the bitmap.
 func (r *Record) writePiece(area int, generation uint64, words []uint64, first int, sectors []int) error {
 	if len(sectors) == 0 {
 		return nil
@@ -135,7 +135,7 @@ func (r *Record) writePiece(area int, generation uint64, words []uint64, first i
 	le := binary.LittleEndian
 	chunk := platform.NewChunk(min(len(sectors)*sector, platform.ChunkBytes))
 	defer platform.RecycleChunk(chunk)
-	b := chunk[:0:len(chunk)] // of neighbours
+	b := chunk[:0:len(chunk)] // collects adjacent sectors
 	for k, n := range sectors {
 		b = append(b, make([]byte, sector)...)
 		s := b[len(b)-sector:]
@@ -156,7 +156,7 @@ func (r *Record) writePiece(area int, generation uint64, words []uint64, first i
 	return r.f.Sync()
 }
 
-// read takes the record from the file.
+// read loads the record from the file.
 func (r *Record) read() error {
 	le := binary.LittleEndian
 	var b [sector]byte
@@ -184,7 +184,7 @@ func (r *Record) read() error {
 	return r.readArea()
 }
 
-// damaged says what is wrong with the record; err may be nil: the file can be read, and what it holds is wrong.
+// damaged returns an error for a damaged record. err is nil if the file is readable but its content is invalid.
 func damaged(what string, err error) error {
 	if err != nil {
 		return fmt.Errorf("this host's record of written disk regions is damaged %s: %w", what, err)

@@ -11,12 +11,13 @@ import (
 // growSectors is how many sectors of the bitmap Grow handles before it yields to the guest.
 const growSectors = platform.ChunkBytes / sector
 
-// newBitmap leaves room for disks to grow. A large allocation at that time would start the garbage collector on both
-// hosts at once, which clients notice.
+// newBitmap allocates a bitmap with spare capacity for disks to grow. A large allocation during a resize would start
+// the garbage collector on both hosts at once, which clients notice.
 func newBitmap[T any](words int) []T { return make([]T, words, words+words/4) }
 
-// Grow makes room for disks that are larger now, and follows those that come or go at the end; identity is theirs from then on. What is new counts as written: the other copy may not have it yet.
-// The base stays. An error says that the file could neither be written nor be made void: the disks must not grow.
+// Grow adapts the record to disks that have grown, or were added or removed at the end of the list. identity is the
+// disks' new identity. New regions count as written, because the other copy may not have them yet. The base is kept. An
+// error means that the file could be neither written nor invalidated, and the disks must not grow.
 func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	if r == nil {
 		return nil
@@ -42,12 +43,12 @@ func (r *Record) Grow(sizes []int64, identity [16]byte) error {
 	return r.endMove(r.rewrite(giveWay))
 }
 
-// beginMove makes the file void, and keeps the base in memory. The bitmaps move within the file, and until they are
-// complete again a loss of power must leave no base.
+// beginMove invalidates the file and keeps the base in memory. The bitmaps are about to move within the file, and until
+// they are complete again a power loss must leave no base.
 func (r *Record) beginMove() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stamp() // a resized or new file has a new ctime, which must not pass for an administrator's change
+	r.stamp() // a resized or new file has a new ctime, which must not be mistaken for an administrator's change
 	base, marked := r.base, r.marked
 	if !r.unclear && base.IsZero() {
 		return nil
@@ -60,7 +61,8 @@ func (r *Record) beginMove() error {
 	return err
 }
 
-// resize changes the layout in memory, and reports whether there is a base to write. Only this step stops all writes.
+// resize changes the in-memory layout and reports whether there is a base to write back. It is the only step that
+// blocks all writes.
 func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
 	r.laying.Lock()
 	defer r.laying.Unlock()
@@ -75,7 +77,7 @@ func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
 			return nil
 		}
 		more := slices.Grow(bits, max(0, words-len(bits)))[:words]
-		for i, size := range slices.Backward(sizes) { // in place, and disks only move up
+		for i, size := range slices.Backward(sizes) { // in place; disks only move to higher offsets
 			was, kept := int64(0), 0
 			if i < len(old) {
 				was, kept = old[i], copy(more[to[i]:to[i+1]], bits[from[i]:from[i+1]])
@@ -91,11 +93,11 @@ func (r *Record) resize(sizes []int64, identity [16]byte) (moving bool) {
 	r.hot = slices.Grow(r.hot[:0], words)[:words]
 	clear(r.hot)
 	clear(r.moved)
-	r.wishes = nil // whose callers have found their regions named already
+	r.wishes = nil // their callers found the regions already marked
 	return r.moving
 }
 
-// rewrite makes the whole bitmap durable in pieces, and holds no lock during I/O.
+// rewrite durably writes the whole bitmap in pieces. It holds neither r.mu nor r.laying during I/O.
 func (r *Record) rewrite(giveWay func()) error {
 	piece := make([]uint64, 0, min(len(r.hot), growSectors*sectorWords))
 	for first := 0; first*sectorWords < len(r.hot); first += growSectors {
@@ -115,7 +117,7 @@ func (r *Record) rewrite(giveWay func()) error {
 	return nil
 }
 
-// endMove adds what was marked during rewrite, whose outcome is err, and restores the base in the file.
+// endMove writes the regions marked during rewrite and restores the base in the file. err is the result of rewrite.
 func (r *Record) endMove(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +130,7 @@ func (r *Record) endMove(err error) error {
 		err = r.writeHeader(r.base, r.area, r.generation)
 	}
 	if err != nil {
-		r.unclear = true // until void has told the file
+		r.unclear = true // until void has updated the file
 		defer r.heat()
 		return r.void("this host's record of written disk regions could not be written when a disk grew: " + err.Error())
 	}

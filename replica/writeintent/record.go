@@ -12,90 +12,94 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// RegionBytes is the unit in which writes are remembered: coarse enough that a guest rarely waits for the record, and
-// fine enough that a region is compared quickly.
+// RegionBytes is the granularity of write tracking: coarse enough that a guest rarely waits for the record, and fine
+// enough that a region is compared quickly.
 const RegionBytes = 4 << 20
 
 const (
-	// stampEvery is how old the durable stamp may be when a disk is written to.
+	// stampEvery is the maximum age of the durable stamp when a disk is written.
 	stampEvery = 30 * time.Second
-	// stampSlack is how much later than the stamp the disks of a process that died may have been written to.
+	// stampSlack is how long after the stamp a process that crashed may have written to the disks.
 	stampSlack = 2 * stampEvery
-	// ahead is how many more regions are named when a write goes on from a named region into the next: such writes are
-	// mostly sequential.
+	// ahead is the number of extra regions marked when writes continue from a marked region into the next, because such
+	// writes are mostly sequential.
 	ahead = 7
 )
 
-// Config says whose record it is.
+// Config describes the disks that a record tracks.
 type Config struct {
-	Sizes []int64 // of the disks, in bytes
-	// RegionBytes is the unit; 0: RegionBytes.
+	Sizes []int64 // disk sizes in bytes
+	// RegionBytes is the region size. If it is 0, the constant RegionBytes is used.
 	RegionBytes int64
-	// Identity is the same for as long as the disks are the same files.
+	// Identity stays the same as long as the disks are the same files.
 	Identity [16]byte
-	// Last says when one of the disks was written to last.
+	// Last describes the most recent write to any of the disks.
 	Last
-	// Exits are times that no earlier holder of the disks has outlived, such as the host's boot. They shorten stampSlack.
+	// Exits are times by which every earlier holder of the disks had exited, such as the host's boot time. They shorten
+	// stampSlack.
 	Exits []time.Time
-	// Doubt says why the record can't be trusted, whatever it holds; empty: there is no doubt.
+	// Doubt, if not empty, is a reason to distrust the record regardless of its content.
 	Doubt string
-	// TrustDevices says that nothing else writes to the block devices, so a closed record stays valid when their counts restart.
+	// TrustDevices is true if nothing else writes to the block devices, so that a closed record stays valid when their
+	// write counters are reset.
 	TrustDevices bool
-	// Now is the clock that Written goes by; nil: time.Now.
+	// Now is the clock that Written refers to. It defaults to time.Now.
 	Now func() time.Time
 }
 
-// Last says when the disks were written to last.
+// Last describes the most recent write to the disks.
 type Last struct {
-	// Written is that time for those that are files.
+	// Written is the time of the last write to the disks that are files.
 	Written time.Time
-	// Devices stands for the kernel's counts of what was written to those that are block devices, which bear no time; zero: none is one.
+	// Devices summarizes the kernel's write counters for the disks that are block devices, which have no modification
+	// time. It is zero if there are no such disks.
 	Devices [16]byte
-	// Uncounted says that the kernel does not count for one of them.
+	// Uncounted is true if the kernel keeps no counters for one of the devices.
 	Uncounted bool
-	// Touched says that one of the counts is above zero.
+	// Touched is true if any of the counters is nonzero.
 	Touched bool
 }
 
-// Record is an open record. A nil one remembers nothing. Its methods are safe from any goroutine.
+// Record is an open write-intent record. A nil Record tracks nothing. Its methods are safe for concurrent use.
 type Record struct {
 	f File
 
 	laying sync.RWMutex // held for writing, together with mu, while disks grow
 	cfg    Config
-	first  []int // word of the bitmaps where each disk begins
+	first  []int // index of each disk's first word in the bitmaps
 	hot    []atomic.Uint64
 
-	idle    atomic.Bool  // Mark has nothing to do: there is no base, and none is being made
-	stamped atomic.Int64 // Unix time in ns; 0: not since it was opened
+	idle    atomic.Bool  // Mark is a no-op: there is no base, and none is pending
+	stamped atomic.Int64 // Unix time of the last stamp in ns; 0 if none since Open
 
 	wishing sync.Mutex
-	wishes  []run // ranges of callers that wait for mu: one sync serves them all
+	wishes  []run // ranges of callers waiting for mu; one sync serves them all
 
 	mu     sync.Mutex
-	base   checkpoint.BaseID // zero: none
+	base   checkpoint.BaseID // zero if there is none
 	why    string            // why there is no base
-	marked []uint64          // regions that were written since base, durably
-	next   checkpoint.BaseID // the base that is being made; zero: none
-	fresh  []uint64          // regions that were written since Begin, in memory only
-	frozen string            // why no base can be made any more
-	// unclear says that the file may hold another record than this one. The file is made void before anybody writes to
-	// a region that is not in safe.
+	marked []uint64          // regions written since base; durable
+	next   checkpoint.BaseID // the pending base; zero if there is none
+	fresh  []uint64          // regions written since Begin; in memory only
+	frozen string            // why no new base can be created
+	// unclear is true if the file may differ from the record in memory. The file must then be invalidated before any
+	// write to a region that is not in safe.
 	unclear    bool
 	safe       []uint64
 	area       int
 	generation uint64
-	moving     bool         // Grow has made the file void, and writes what is marked meanwhile
-	moved      map[int]bool // the sectors of these marks
+	moving     bool         // Grow has invalidated the file, and will write the regions marked meanwhile
+	moved      map[int]bool // the sectors that hold those regions
 
-	spare sync.Mutex // guards the area that is not in use; taken before the other locks
-	blank []uint64   // what Prepare has written there; nil: nothing
+	spare sync.Mutex // guards the inactive area; acquired before the other locks
+	blank []uint64   // what Prepare wrote to that area, or nil
 }
 
-// run is a range of bits, from the first to the last, of a disk that ends with bit end.
+// run is an inclusive range of bits. end is the last bit of the disk that contains it.
 type run struct{ from, to, end int }
 
-// Open reads the record in f; an empty file is one without a base. Base says what is wrong with it.
+// Open reads the record in f. An empty file yields a record without a base. If the record is invalid, Base returns the
+// reason.
 func Open(f File, cfg Config) *Record {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -112,13 +116,13 @@ func Open(f File, cfg Config) *Record {
 		r.why = err.Error()
 	case err != nil:
 		r.why, r.base, r.unclear = err.Error(), checkpoint.BaseID{}, true
-		_ = r.void(r.why) // if this fails, it is done before the first write
+		_ = r.void(r.why) // on failure, this is retried before the first write
 	}
 	r.heat()
 	return r
 }
 
-// lay finds where in a bitmap each disk begins, and returns how many words it has.
+// lay computes each disk's offset in the bitmaps and returns the length of a bitmap in words.
 func (r *Record) lay() (words int) {
 	if r.cfg.RegionBytes == 0 {
 		r.cfg.RegionBytes = RegionBytes
@@ -131,7 +135,7 @@ func (r *Record) lay() (words int) {
 	return words
 }
 
-// Base is the base of the record, or why there is none.
+// Base returns the record's base, or the reason why it has none.
 func (r *Record) Base() (checkpoint.BaseID, string) {
 	if r == nil {
 		return checkpoint.BaseID{}, "no record is kept"
@@ -141,8 +145,8 @@ func (r *Record) Base() (checkpoint.BaseID, string) {
 	return r.base, r.why
 }
 
-// Since tells what was written since a base. Where the record does not reach back to it, the answer has no base but
-// says why.
+// Since returns the regions written since base id. If the record does not go back to id, the result has a zero Base and
+// gives the reason in Why.
 func (r *Record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {
 	if r == nil {
 		return &checkpoint.DiskChanges{Why: "no record is kept"}
@@ -157,7 +161,7 @@ func (r *Record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {
 		return &checkpoint.DiskChanges{Why: "the other copy has no record"}
 	case id == r.base:
 		set = r.marked
-	case id == r.next: // the peer has adopted it, and its answer was lost
+	case id == r.next: // the peer has adopted it, but its reply was lost
 		set = r.fresh
 	case r.base.IsZero():
 		return &checkpoint.DiskChanges{Why: r.why}
@@ -175,8 +179,8 @@ func (r *Record) Since(id checkpoint.BaseID) *checkpoint.DiskChanges {
 	return m
 }
 
-// Mark names a range durably before it is written to. An error says that neither that nor making the record void was
-// possible: the write must not go on, and may be tried again.
+// Mark durably marks a range, and must be called before the range is written. An error means that the record could be
+// neither updated nor invalidated: the write must not proceed, but may be retried.
 func (r *Record) Mark(disk int, offset, n int64) error {
 	if r == nil || r.idle.Load() {
 		return nil
@@ -194,12 +198,12 @@ func (r *Record) Mark(disk int, offset, n int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stamp()
-	r.heatWords(w.from/64, w.to/64+1) // Grow may not have got there yet
+	r.heatWords(w.from/64, w.to/64+1) // Grow may not have reached these words yet
 	if r.isHot(w) {
 		return nil
 	}
 	r.wishing.Lock()
-	runs := append(r.wishes, w) // somebody else may have taken this one's wish and failed
+	runs := append(r.wishes, w) // another caller may have dequeued this range and failed
 	r.wishes = nil
 	r.wishing.Unlock()
 	return r.mark(runs)
@@ -222,14 +226,15 @@ func (r *Record) wish(w run) {
 	r.wishes = append(r.wishes, w)
 }
 
-// runOf returns the regions of a range, unless it is empty or outside the disk; r.laying is held.
+// runOf returns the regions that cover a range, or false if the range is empty or outside the disk. The caller must
+// hold r.laying.
 func (r *Record) runOf(disk int, offset, n int64) (run, bool) {
 	size, bits := r.cfg.Sizes[disk], r.first[disk]*64
 	bit := func(at int64) int { return bits + int(at/r.cfg.RegionBytes) }
 	return run{from: bit(offset), to: bit(min(offset+n, size) - 1), end: bit(size - 1)}, n > 0 && offset >= 0 && offset < size
 }
 
-// mark names runs of regions; r.mu is held.
+// mark marks runs of regions. The caller must hold r.mu.
 func (r *Record) mark(runs []run) error {
 	if r.unclear {
 		if err := r.void(r.why); err != nil {
@@ -244,7 +249,7 @@ func (r *Record) mark(runs []run) error {
 	if !r.base.IsZero() {
 		if err := r.addDurably(stretched); err != nil {
 			if err := r.void("this host's record of written disk regions could not be written: " + err.Error()); err != nil {
-				return err // the file still names what it named before
+				return err // the file still has its previous marks
 			}
 			r.heat()
 		}
@@ -258,7 +263,8 @@ func (r *Record) mark(runs []run) error {
 	return nil
 }
 
-// addDurably adds runs to marked, and touches only their sectors; r.mu is held. After an error marked is unchanged.
+// addDurably adds runs to r.marked and writes only the affected sectors. On error r.marked is unchanged. The caller
+// must hold r.mu.
 func (r *Record) addDurably(runs []run) error {
 	before := map[int][]uint64{}
 	for _, w := range runs {
@@ -285,7 +291,7 @@ func (r *Record) addDurably(runs []run) error {
 	return err
 }
 
-// stretch adds to a run what is likely to be written next.
+// stretch extends a run by the regions that are likely to be written next.
 func (r *Record) stretch(w run) run {
 	if w.from%64 == 0 || r.marked[(w.from-1)/64]&(1<<((w.from-1)%64)) == 0 {
 		return w
@@ -309,7 +315,7 @@ func (r *Record) isHot(w run) bool {
 	return true
 }
 
-// heat notes for which regions Mark has nothing to do; r.mu is held.
+// heat recomputes r.hot, the set of regions for which Mark has nothing to do. The caller must hold r.mu.
 func (r *Record) heat() { r.heatWords(0, len(r.hot)) }
 
 func (r *Record) heatWords(from, end int) {
@@ -333,7 +339,7 @@ func (r *Record) heatWords(from, end int) {
 	r.idle.Store(r.base.IsZero() && r.fresh == nil && !r.unclear)
 }
 
-// Count is how many regions were written since the base.
+// Count returns the number of regions written since the base.
 func (r *Record) Count() int {
 	if r == nil {
 		return 0
@@ -343,8 +349,8 @@ func (r *Record) Count() int {
 	return count(r.marked)
 }
 
-// Begin starts to make a new base, and gives up one that was being made. Writes that are under way meanwhile, and those
-// that have landed and are not in the stream yet, have to be marked once more after it. False: there can't be one.
+// Begin starts a new base and abandons any pending one. Writes that are in flight during the call, or have completed
+// but are not yet in the stream, must be marked again afterwards. It returns false if no base can be created.
 func (r *Record) Begin(id checkpoint.BaseID) bool {
 	if r == nil {
 		return false
@@ -359,7 +365,8 @@ func (r *Record) Begin(id checkpoint.BaseID) bool {
 	return true
 }
 
-// Carry adds regions to the base that is being made: on each disk those from an offset on. nil stands for all regions.
+// Carry marks regions in the pending base, on each disk only those from its entry in offsets onward. If regions is nil,
+// it stands for all regions.
 func (r *Record) Carry(regions *checkpoint.DiskChanges, offsets []int64) {
 	r.laying.RLock()
 	defer r.laying.RUnlock()
@@ -382,13 +389,13 @@ func (r *Record) Carry(regions *checkpoint.DiskChanges, offsets []int64) {
 	}
 }
 
-// Prepare writes an empty bitmap for the next base, which for large disks is most of the work of Commit. Mark does not
-// wait for it.
+// Prepare writes an empty bitmap for the next base, which for large disks is most of the work of Commit. It does not
+// block Mark.
 func (r *Record) Prepare() {
 	if r == nil {
 		return
 	}
-	r.spare.Lock() // which keeps the layout, area and generation as they are
+	r.spare.Lock() // keeps the layout, area and generation stable
 	defer r.spare.Unlock()
 	r.mu.Lock()
 	words, unclear := len(r.marked), r.unclear
@@ -401,8 +408,8 @@ func (r *Record) Prepare() {
 	}
 }
 
-// Commit makes the new base that of the record. The caller has made everything durable that was written to the disks
-// before Begin. On an error the old base remains, or none.
+// Commit makes the pending base the record's base. The caller must have synced everything written to the disks before
+// Begin. On error the record keeps its old base or has none.
 func (r *Record) Commit(id checkpoint.BaseID) error {
 	if r == nil {
 		return nil
@@ -412,7 +419,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id.IsZero() || r.next != id {
-		return nil // given up
+		return nil // the base was abandoned
 	}
 	fresh, blank := r.fresh, r.blank
 	r.next, r.fresh, r.blank = checkpoint.BaseID{}, nil, nil
@@ -432,7 +439,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 		return fmt.Errorf("begin a new record of written disk regions: %w", err)
 	}
 	if err := r.writeHeader(id, 1-r.area, r.generation+1); err != nil {
-		// Nobody knows which of the two the file holds now.
+		// The file may now hold either the old or the new record.
 		r.unclear, r.safe = true, fresh
 		return errors.Join(err, r.void("a new record of written disk regions could not be begun: "+err.Error()))
 	}
@@ -441,7 +448,7 @@ func (r *Record) Commit(id checkpoint.BaseID) error {
 	return nil
 }
 
-// Abandon gives up a base that is being made.
+// Abandon discards the pending base.
 func (r *Record) Abandon() {
 	if r == nil {
 		return
@@ -452,8 +459,8 @@ func (r *Record) Abandon() {
 	r.heat()
 }
 
-// Freeze says that a disk has failed: what is on it may be older than what was written. The present base stays valid,
-// but no new one can be made.
+// Freeze records that a disk has failed, so its content may be older than what was written to it. The current base
+// stays valid, but no new one can be created.
 func (r *Record) Freeze(why string) {
 	if r == nil {
 		return
@@ -467,7 +474,7 @@ func (r *Record) Freeze(why string) {
 	r.heat()
 }
 
-// void makes it durable that there is no base; r.mu is held.
+// void invalidates the record by durably clearing its base. The caller must hold r.mu.
 func (r *Record) void(why string) error {
 	err := r.writeHeader(checkpoint.BaseID{}, r.area, r.generation)
 	if err != nil && r.truncate() != nil {
@@ -478,8 +485,8 @@ func (r *Record) void(why string) error {
 	return nil
 }
 
-// stamp records durably, before a disk is written to, that this program writes to it; r.mu is held. Without a stamp the
-// record is not trusted later, which is safe, so an error stops no write.
+// stamp durably records, before a disk write, that Pollux is the writer. Without a stamp the record is distrusted
+// later, which is safe, so an error does not fail the write. The caller must hold r.mu.
 func (r *Record) stamp() {
 	now := r.cfg.Now()
 	if now.UnixNano()-r.stamped.Load() < int64(stampEvery) {
@@ -491,7 +498,7 @@ func (r *Record) stamp() {
 	r.stamped.Store(now.UnixNano())
 }
 
-// Close says when the disks were written to last. Whatever is done to them from here on voids the record.
+// Close records the last write to the disks. Any later change to them invalidates the record.
 func (r *Record) Close(last Last) error {
 	if r == nil {
 		return nil
