@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// WriteFile writes an image to a new file, and returns its size. The file gets its name only when it is whole and durable.
-// It is encrypted unless key is "".
+// WriteFile writes an image to a new file and returns its size. The file is renamed to path only once it is complete
+// and durable. It is encrypted unless key is "".
 func WriteFile(path string, key encryption.PublicKey, h Header, ram io.ReaderAt, progress Progress) (int64, error) {
 	f, err := os.OpenFile(path+".part", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -25,13 +25,13 @@ func WriteFile(path string, key encryption.PublicKey, h Header, ram io.ReaderAt,
 		err = durable.Rename(f.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(f.Name()) // else the daemon does
+		_ = os.Remove(f.Name()) // if this fails, the daemon removes it
 		return 0, fmt.Errorf("write %s: %w", path, err)
 	}
 	return w.Written, nil
 }
 
-// ReadFile is Read for a file that may be encrypted. fileKey is from encryption.Keys.FileKey.
+// ReadFile is like Read, for a file that may be encrypted. fileKey comes from encryption.Keys.FileKey.
 func ReadFile(f *os.File, fileKey []byte, want Moment, ram []byte, progress Progress) (Header, error) {
 	if !encryption.IsEncrypted(f) {
 		return Read(f, want, ram, progress)

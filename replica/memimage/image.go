@@ -1,14 +1,16 @@
-// Package memimage is the file in which a host keeps the memory and the machine's state of a suspended guest, or of a snapshot.
+// Package memimage reads and writes the file that holds the memory and machine state of a suspended guest or a
+// snapshot. An image is read sequentially, and is accepted only if it is complete, has a valid checksum and matches the
+// guest and its disks.
 //
-// An image is read only from its beginning to its end, and is of use only if all of it is right. Integers are little endian:
+// Integers are little endian:
 //
 //	"PXMEMORY", u32 version
 //	an S2 stream (github.com/klauspost/compress/s2) of
 //	    u32 length, Header as JSON
-//	    u32 length, the machine's state
-//	    runs of pages that are not zero, ascending: u32 first page, u32 pages, their bytes
+//	    u32 length, the machine state
+//	    runs of nonzero pages, ascending: u32 first page, u32 pages, their bytes
 //	    u64 0
-//	    XXH3-128 of all of the stream before it
+//	    XXH3-128 of the preceding stream
 package memimage
 
 import (
@@ -35,29 +37,30 @@ const (
 
 	maxHeaderBytes = 64 << 10
 	maxStateBytes  = 16 << 20
-	runPages       = 256 // at most
+	runPages       = 256 // maximum pages per run
 	blockBytes     = 1 << 20
-	// compressors leave the host's other processors to other guests.
+	// compressors is small, to leave the host's other CPUs to other guests.
 	compressors = 2
 )
 
-// ErrUnusable says that an image will never be of use: it is damaged, cut off, or not of this guest and these disks.
+// ErrUnusable means that an image is permanently unusable: it is damaged or truncated, or belongs to another guest or
+// other disks.
 var ErrUnusable = errors.New("the saved memory can't be used")
 
 var le = binary.LittleEndian
 
-// Moment names a suspension of a guest, and what the memory has to be resumed with. That of a snapshot has no term, and names only the disks
-// that are read-only: the others are copies.
+// Moment identifies a suspension of a guest and the disks that its memory must be resumed with. A snapshot's Moment has
+// no term and identifies only the read-only disks, because the others are copies.
 type Moment struct {
 	Guest       string         `json:"guest"`
 	Term        raftstate.Term `json:"term"`
 	MemoryBytes uint64         `json:"memory_bytes"`
-	// Disks change whenever a disk does (store.Store.Stamps).
+	// Disks holds a stamp for each disk, which changes whenever the disk does (store.Store.Stamps).
 	Disks []string `json:"disks"`
 }
 
-// AsSnapshot is what the image of a snapshot has to say of itself to be resumed at this moment. restored are the stamps that the disks had when the
-// snapshot's were put in their place.
+// AsSnapshot returns the Moment that a snapshot's image must have in order to be resumed at m. restored holds the
+// stamps that the disks had when they were restored from the snapshot.
 func (m Moment) AsSnapshot(restored []string) Moment {
 	m.Term, m.Disks = 0, slices.Clone(m.Disks)
 	for i, stamp := range m.Disks {
@@ -68,21 +71,22 @@ func (m Moment) AsSnapshot(restored []string) Moment {
 	return m
 }
 
-// Header is what an image says of itself.
+// Header is an image's metadata.
 type Header struct {
 	Moment
-	// Stood is when the machine's state was taken, by the clock of the host that has the image.
+	// Stood is when the machine state was captured, on the clock of the host that holds the image.
 	Stood time.Time `json:"stood"`
 	State []byte    `json:"-"` // for vmm.Machine.LoadState
 }
 
-// Pause is for how long the guest has stood still by now. A host's clock that was set back does not take the guest's with it.
+// Pause returns how long the guest has been paused at now. It is never negative, so setting the host's clock back does
+// not set the guest's back.
 func (h Header) Pause(now time.Time) time.Duration { return max(now.Sub(h.Stood), 0) }
 
-// Progress is told how many bytes of the guest's memory have been gone through. Its error ends the work.
+// Progress is called with the number of bytes of guest memory processed so far. Returning an error aborts the work.
 type Progress func(bytes uint64) error
 
-// Write writes an image. It reads ram once, from its beginning to its end, and nothing may write to it meanwhile.
+// Write writes an image. It reads ram once, sequentially, and ram must not be modified meanwhile.
 func Write(to io.Writer, h Header, ram io.ReaderAt, progress Progress) (err error) {
 	header, err := json.Marshal(h)
 	if err != nil {
@@ -142,7 +146,8 @@ func writePages(w io.Writer, ram io.ReaderAt, size uint64, progress Progress) er
 	return err
 }
 
-// Read puts the image of a moment into ram, which is zero. After an error ram is of no use.
+// Read loads an image into ram, which must be zeroed. The image must match want. After an error the content of ram is
+// undefined.
 func Read(from io.Reader, want Moment, ram []byte, progress Progress) (h Header, err error) {
 	var lead [len(magic) + 4]byte
 	if _, err := io.ReadFull(from, lead[:]); err != nil {
@@ -151,7 +156,7 @@ func Read(from io.Reader, want Moment, ram []byte, progress Progress) (h Header,
 	switch v := le.Uint32(lead[len(magic):]); {
 	case string(lead[:len(magic)]) != magic:
 		return h, damaged(errors.New("it does not begin as an image does"))
-	case v == version+1: // any other number is damage
+	case v == version+1: // any other number indicates corruption
 		return h, fmt.Errorf("the saved memory has format %d, and this program reads %d: install the version that has suspended the guest", v, version)
 	case v != version:
 		return h, damaged(fmt.Errorf("there is no format %d", v))
@@ -221,7 +226,7 @@ func readPages(r io.Reader, ram []byte, progress Progress) error {
 	}
 }
 
-// differs says why an image is not that of the wanted moment; "": it is.
+// differs describes how m differs from want, or returns "" if they match.
 func (m Moment) differs(want Moment) string {
 	switch {
 	case m.Guest != want.Guest || m.Term != want.Term:
