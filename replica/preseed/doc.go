@@ -1,17 +1,23 @@
-// Package preseed copies the disks of a protected guest from its primary to a third host, which is to be its replica. The old replica protects the guest
-// meanwhile. When it is let go, the synchronization of the new one has only the memory to copy, and the regions of the disks that were written last.
+// Package preseed copies a protected guest's disks from its primary to a third host that will become its replica. The
+// old replica keeps protecting the guest meanwhile. Once it is released, the new replica's sync has to copy only the
+// memory and the most recently written disk regions.
 //
-// The copy is made in rounds, each like the comparison of a host that returns:
+// The copy proceeds in rounds, each of which works like the resync of a returning host. A "note" (store.Store.Note)
+// tracks the regions written on the primary since a base.
 //
 //	primary                                              third host
-//	   |<------------------ disk base ----------------------| the base of its record: none, or that of the last round
-//	   | begins a note with a new base; disks durable       |
-//	   |------------------- disk changes ------------------>| what was written here since the old base
-//	   |<------------------ disk digests -------------------| of what either has written; without a common base, of all
+//	   |<------------------ disk base ----------------------| its record's base: none, or the last round's
+//	   | starts a note with a new base; syncs the disks     |
+//	   |------------------- disk changes ------------------>| regions written on the primary since the old base
+//	   |<------------------ disk digests -------------------| of regions either has written; of all if no common base
 //	   |------------------- disk data --------------------->| the chunks that differ
-//	   |------------------- disk base --------------------->| disks durable; its record begins anew with the new base
+//	   |------------------- disk base --------------------->| syncs the disks; restarts its record at the new base
 //
-// Invariants. The copy is marked inconsistent before its first byte, and nothing here changes that. The new base is named only after every chunk was found
-// equal, sent, or proved unchanged, and its note was begun before any of them was read. So a chunk that was read while the guest wrote it is in the note.
-// Nothing else rests on this package: a synchronization treats the copy as it treats any other.
+// Invariants:
+//
+//   - The copy is marked inconsistent before its first byte is written, and this package never changes that.
+//   - The new base is sent only after every chunk has been found equal, sent, or proved unchanged, and its note starts
+//     before any chunk is read. A chunk that was read while the guest wrote to it is therefore in the note.
+//
+// Nothing else relies on this package for correctness: a sync treats the copy like any other.
 package preseed

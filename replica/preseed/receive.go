@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/replica/store"
 )
 
-// Receive is the third host's side, from its Welcome on. It returns why the connection is of no more use; hangUp closes that.
+// Receive runs the third host's side of the protocol, after its Welcome. It returns the error that made the connection
+// unusable. hangUp must close the connection.
 func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoint.Writer, hangUp func()) error {
 	giveWay, end := cpuyield.Begin()
 	defer end()
@@ -47,7 +48,7 @@ func Receive(s *store.Store, to *store.Ahead, r *checkpoint.Reader, w *checkpoin
 	}
 }
 
-// write takes the data of a round, and returns the base that ends it.
+// write stores the data of one round and returns the base that ends the round.
 func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoint.BaseID, err error) {
 	for {
 		m, err := r.Next()
@@ -68,7 +69,7 @@ func write(to *store.Ahead, r *checkpoint.Reader, giveWay func()) (base checkpoi
 	}
 }
 
-// next reads a message that has to be of one kind.
+// next reads a message, which must be of type M.
 func next[M checkpoint.Message](r *checkpoint.Reader) (due M, err error) {
 	m, err := r.Next()
 	if err != nil {

@@ -13,27 +13,28 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// ErrChanged says that a round is of no use: a disk has grown, come, gone or failed meanwhile.
+// ErrChanged means that a round is invalid, because a disk grew, was added, was removed or failed during it.
 var ErrChanged = errors.New("the guest's disks have changed while they were copied: they are compared again")
 
-// runBytes limits a message, which both hosts process without a pause.
+// runBytes limits the data in one message, which both hosts process without yielding.
 const runBytes = checkpoint.MaxDataBytes / 4
 
-// Sender is the primary's side. After an error it is of no more use.
+// Sender is the primary's side of the protocol. It must not be used after an error.
 type Sender struct {
 	s     *store.Store
 	r     *checkpoint.Reader
 	w     *checkpoint.Writer
 	sizes []uint64
-	base  checkpoint.BaseID // of the other host's record
+	base  checkpoint.BaseID // base of the other host's record
 	tell  func(passed, sent int64) error
 
 	chunk []byte
-	run   checkpoint.DiskData // neighbouring chunks that differ, and are not sent yet
+	run   checkpoint.DiskData // adjacent differing chunks that have not been sent yet
 }
 
-// Open asks for a copy ahead. hello gets the sizes of the disks here. tell is called after each piece of work, and may take its time: with how many
-// more bytes of the disks the round has gone through, and how many more it has sent. Its error ends the round.
+// Open asks the other host to accept pre-seeding. It fills in the local disk sizes in hello. tell is called after each
+// piece of work with the numbers of disk bytes processed and sent since the previous call. It may block, and an error
+// from it ends the round.
 func Open(s *store.Store, conn io.ReadWriter, hello checkpoint.Hello, tell func(passed, sent int64) error) (*Sender, error) {
 	hello.Version, hello.DiskSizes = checkpoint.Version, s.Sizes()
 	x := &Sender{
@@ -61,14 +62,15 @@ func (x *Sender) hearBase() error {
 	return err
 }
 
-// Round brings the other host's copy up to its own beginning, durably. left is how many bytes the regions have that were written since then.
+// Round durably brings the other host's copy up to date as of the start of the round. It returns the size in bytes of
+// the regions written since then.
 func (x *Sender) Round() (left int64, err error) {
 	base, sizes := x.s.Note(x.base)
 	if !slices.Equal(sizes, x.sizes) {
 		return 0, ErrChanged
 	}
 	record := x.s.Record()
-	// Before that, a range that is reported as a hole may hold data (blockfile.NextData).
+	// Until the disks are synced, a range reported as a hole may hold data (blockfile.NextData).
 	if err := record.Sync(); err != nil {
 		return 0, err
 	}
@@ -98,7 +100,7 @@ func (x *Sender) Round() (left int64, err error) {
 	return left, nil
 }
 
-// compareDisk goes through the other host's digests of a disk, which have to cover all that was written here.
+// compareDisk processes the other host's digests of a disk. They must cover every region written on this host.
 func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.DiskChanges) error {
 	const chunk = store.ChunkBytes
 	size := int64(x.sizes[number])
@@ -122,7 +124,7 @@ func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.Di
 			}
 		}
 		for zeros := min(at+int64(m.Zeros)*chunk, size); at < zeros; {
-			if data := min(d.NextData(at), zeros) / chunk * chunk; data > at { // what is a hole here as well needs no reading
+			if data := min(d.NextData(at), zeros) / chunk * chunk; data > at { // a range that is a hole here too need not be read
 				err, at = x.tell(data-at, 0), data
 			} else {
 				err, at = x.compare(number, d, at, nil), at+chunk
@@ -142,15 +144,15 @@ func (x *Sender) compareDisk(number uint8, d *store.Disk, written *checkpoint.Di
 	}
 }
 
-// touches says whether a range may have been written to.
+// touches reports whether a range may have been written.
 func touches(written *checkpoint.DiskChanges, disk int, from, to int64) bool {
 	return written.Base.IsZero() || disk >= len(written.Disks) || written.Touches(disk, from, to)
 }
 
-// compare has a chunk sent unless the other host's has that digest; nil: it has zeros.
+// compare queues a chunk for sending unless it matches there, the other host's digest. A nil digest stands for zeros.
 func (x *Sender) compare(number uint8, d *store.Disk, at int64, there *checkpoint.Digest) error {
 	b := x.chunk[:min(store.ChunkBytes, int64(x.sizes[number])-at)]
-	x.s.Verify(int(number), at) // while the present replica can still repair it
+	x.s.Verify(int(number), at) // while the current replica can still repair it
 	if n, err := d.ReadAt(b, at); n < len(b) {
 		return fmt.Errorf("read disk %d at %d: %w", number, at, err)
 	}
@@ -194,14 +196,14 @@ func (x *Sender) flush() error {
 }
 
 const (
-	// little is what takes no longer to compare than a small guest's memory takes to copy, in bytes.
+	// little is the number of bytes that can be compared in the time it takes to copy a small guest's memory.
 	little = 64 << 20
-	// enoughRounds bounds the wait for a guest that writes a little less in each round.
+	// enoughRounds limits the rounds for a guest that writes only slightly less in each.
 	enoughRounds = 10
 )
 
-// Ready says whether more rounds would hardly shorten the time without protection. left is what Round has returned in a round, counted from 1, and before
-// in the one before.
+// Ready reports whether further rounds would barely shorten the unprotected period. round counts from 1. left is what
+// Round returned in that round, and before is what it returned in the previous one.
 func Ready(round int, before, left int64) bool {
 	return left <= little || round > 1 && left > before/8*7 || round >= enoughRounds
 }
