@@ -1,12 +1,14 @@
-// Package shadow has a replica run its guest beside the primary, for lockstep.
+// Package shadow runs a second copy of the guest on the replica, for lockstep mode.
 //
-// A run begins at an epoch of the image, the common state. It gets the frames that the primary's guest gets, and what it sends goes to the primary to be
-// compared. It changes neither the image nor the disks: its memory is a branch (vmm.Branch), and its disk writes stay in an Overlay. The next epoch ends it,
-// and all that it has done is taken back. A takeover ends it too, and makes all that it has done part of the image, which then goes on as any other.
+// A "run" starts from an epoch of the image, the common state. It receives the same frames as the primary's guest, and
+// its output goes to the primary for comparison. It modifies neither the image nor the disks: its memory is a branch
+// (vmm.Branch), and its disk writes stay in an Overlay. The next epoch ends the run and rolls back its changes. A
+// failover also ends it, but merges its changes into the image, which then resumes like any other.
 //
-// replica/replicafsm decides whether a run begins, is heard, and is taken over from. Invariants:
+// replica/replicafsm decides whether a run starts, whether its output is reported, and whether a failover continues
+// from it. Invariants:
 //
-//   - The stream never waits for a run to stop or to begin. One whose epoch has been followed by the next may see parts of that for a moment: nobody hears it
-//     any more.
-//   - A run that is halted keeps its state, its pages and its writes until the next one begins or the runs end.
+//   - The stream never waits for a run to stop or start. A superseded run may briefly see parts of the next epoch, but
+//     its output is no longer reported.
+//   - A halted run keeps its state, pages and writes until the next run starts or lockstep ends.
 package shadow

@@ -12,25 +12,27 @@ import (
 	"github.com/pollux-ha/pollux/vmm/diskio"
 )
 
-// Overlay lies between a machine and its disks. While there is a run it keeps what that writes, and otherwise it does nothing. Its zero value is ready.
+// Overlay sits between a machine and its disks. During a run it buffers the run's writes; otherwise it passes all I/O
+// through. The zero value is ready to use.
 type Overlay struct{ now atomic.Pointer[layer] }
 
-// layer is what one run has written.
+// layer holds the disk writes of one run.
 type layer struct {
 	limit int
-	full  func() // is told of each write beyond the limit. It must not wait
+	full  func() // called for each write over the limit; must not block
 
-	// behind has a bit for each disk that may not hold all of the common state before settled is closed. A run that is over waits no more.
+	// behind has a bit for each disk that may lack part of the common state until settled is closed. Closing over, when
+	// the run ends, aborts the wait.
 	behind  uint64
 	settled <-chan struct{}
 	over    <-chan struct{}
 
 	mu     sync.RWMutex
-	writes []checkpoint.DiskWrite // in their order
+	writes []checkpoint.DiskWrite // oldest first
 	bytes  int
 }
 
-// writeCost is what a write counts beside its data. It bounds their number, which each read goes through.
+// writeCost is the overhead in bytes charged for each write. It bounds the number of writes, which every read scans.
 const writeCost = 2048
 
 func (l *layer) add(w checkpoint.DiskWrite) {
@@ -56,7 +58,7 @@ func (l *layer) await(disk uint8) error {
 	}
 }
 
-// cover lays what was written over p, which was read from a disk at off.
+// cover applies the buffered writes to p, which was read from the disk at off.
 func (l *layer) cover(disk uint8, p []byte, off int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -73,21 +75,21 @@ func (l *layer) cover(disk uint8, p []byte, off int64) {
 	}
 }
 
-// Storage is a disk of this host.
+// Storage is a local disk.
 type Storage interface {
 	vmm.BlockFile
 	diskio.Zeroer
 	diskio.Sparse
 }
 
-// Disk is a Storage under an Overlay.
+// Disk is a Storage behind an Overlay.
 type Disk struct {
 	Storage
 	o     *Overlay
 	index uint8
 }
 
-// Disk returns what the machine is to use for a disk. index is as in checkpoint.DiskWrite.
+// Disk wraps own for use by the machine. index is the disk's number, as in checkpoint.DiskWrite.
 func (o *Overlay) Disk(index int, own Storage) *Disk { return &Disk{own, o, uint8(index)} }
 
 // ReadAt implements io.ReaderAt.
@@ -135,7 +137,8 @@ func (d *Disk) keep(l *layer, w checkpoint.DiskWrite) error {
 	return nil
 }
 
-// Sync has nothing to do for a run. Before anybody hears of it from this host, a takeover has made its writes durable.
+// Sync is a no-op during a run. This host releases none of the run's output until a failover has made its writes
+// durable.
 func (d *Disk) Sync() error {
 	if d.o.now.Load() != nil {
 		return nil
@@ -151,7 +154,7 @@ func (d *Disk) NextData(off int64) int64 {
 	return d.Storage.NextData(off)
 }
 
-// Expect is for diskio.Expect.
+// Expect supports diskio.Expect.
 func (d *Disk) Expect(off, n int64) {
 	if d.o.now.Load() == nil {
 		diskio.Expect(d.Storage, off, n)

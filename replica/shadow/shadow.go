@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Machine is what a Runner needs of vmm.Machine.
+// Machine is the part of vmm.Machine that a Runner uses.
 type Machine interface {
 	RAM() *memory.RAM
 	Branch(vmm.Branch) error
@@ -31,53 +31,54 @@ type Machine interface {
 	Unbranch() error
 }
 
-// Config is what a Runner is made of. Its functions are called on goroutines of the Runner's, but for TrySay.
+// Config configures a Runner. Except for TrySay, its functions are called on the Runner's goroutines.
 type Config struct {
 	Machine Machine
-	Overlay *Overlay // under which the machine's disks are
-	// WriteBytes is how much a run may write to its disks. Then it is halted.
+	Overlay *Overlay // the overlay that wraps the machine's disks
+	// WriteBytes limits a run's disk writes. A run that exceeds it is halted.
 	WriteBytes int
-	// Settled is store.Store's.
+	// Settled is store.Store.Settled.
 	Settled func() (wait func() error)
 	Clock   func() time.Duration
 
-	// Say is given what a run has sent, at most checkpoint.MaxReceivedBytes at a time.
+	// Say receives a run's output frames, at most checkpoint.MaxReceivedBytes per call.
 	Say func(replicafsm.RunID, []checkpoint.Frame)
-	// TrySay is Say under the device lock, and must not wait. After false, Say is given the frames.
+	// TrySay is like Say, but is called under the device lock and must not block. If it returns false, the frames are
+	// passed to Say.
 	TrySay func(replicafsm.RunID, []checkpoint.Frame) bool
-	// Ended says that a run does not go on. With failed its state is of no use.
+	// Ended is called when a run cannot continue. If failed is true, the run's state is unusable.
 	Ended func(id replicafsm.RunID, common raftstate.Epoch, why string, failed bool)
-	// Broken says that the machine must never run again.
+	// Broken is called when the machine must never run again.
 	Broken func(error)
 }
 
-// Order has a run begin.
+// Order is a request to start a run.
 type Order struct {
 	ID     replicafsm.RunID
 	Common raftstate.Epoch
 	State  []byte
-	// Captured is when the primary has captured the epoch, on Config.Clock.
+	// Captured is when the primary captured the epoch, on Config.Clock.
 	Captured time.Duration
-	// Pages and Writes are what the epoch has changed in the image. They are not kept.
+	// Pages and Writes are the epoch's changes to the image. Begin does not retain them.
 	Pages  iter.Seq[int]
 	Writes []checkpoint.DiskWrite
-	// Received are the frames that the primary's guest has got since.
+	// Received holds the frames that the primary's guest has received since the epoch.
 	Received []checkpoint.Frame
 }
 
-// run is one, from its order to its end.
+// run is the state of one run, from its Order until it ends.
 type run struct {
 	id       replicafsm.RunID
 	common   raftstate.Epoch
-	state    []byte // from which it begins, and then with which it was halted
+	state    []byte // the initial machine state; after a halt, the final one
 	at       time.Duration
-	over     chan struct{} // closed when it is to stop
+	over     chan struct{} // closed to stop the run
 	ending   sync.Once
-	reported atomic.Bool // to Config.Ended
+	reported atomic.Bool // Config.Ended has been notified
 
 	// Guarded by Runner.feeding.
-	fed     bool               // frames go to the machine
-	waiting []checkpoint.Frame // otherwise here
+	fed     bool               // frames go directly to the machine
+	waiting []checkpoint.Frame // frames queued while fed is false
 	bytes   int
 
 	// Guarded by Runner.turn.
@@ -103,35 +104,35 @@ func (r *run) ended() bool {
 	}
 }
 
-// Runner has a replica's runs, one after the other. Begin, Give and End are called by whoever reads the stream, and do not wait for the machine to stop or
-// to start.
+// Runner executes a replica's runs, one at a time. Begin, Give and End are called by the goroutine that reads the
+// stream, and do not wait for the machine to stop or start.
 type Runner struct {
 	cfg     Config
-	used    atomic.Bool // Begin has been called: until then there is nothing, and no goroutine
+	used    atomic.Bool // set by the first Begin; until then there is no state and no goroutine
 	wake    chan struct{}
 	speak   chan struct{}
 	quit    chan struct{}
 	running sync.WaitGroup
 
-	feeding sync.Mutex // keeps frames in their order. It is taken before the device lock
-	saying  sync.Mutex // does that for those that a run has sent. It is taken before mu
+	feeding sync.Mutex // keeps inbound frames in order; acquired before the device lock
+	saying  sync.Mutex // keeps outbound frames in order; acquired before mu
 
-	mu      sync.Mutex       // taken after the device lock
-	newest  *run             // that was ordered; nil: the runs have ended since
-	heard   *run             // whose frames the machine sends
-	hushed  replicafsm.RunID // runs up to this one are not to go on
-	leave   bool             // the runs have ended since the worker looked
+	mu      sync.Mutex       // acquired after the device lock
+	newest  *run             // the run requested last; nil after End
+	heard   *run             // the run to which the machine's output belongs
+	hushed  replicafsm.RunID // runs up to this ID must stop
+	leave   bool             // End has ended a run since the last call to follow
 	changed *memory.PageSet
-	written uint64 // a bit for each disk that the same epochs have written to
+	written uint64 // a bit for each disk written by the epochs that changed covers
 	closed  bool
 
-	turn     chan struct{} // a lock for the machine and all below. Who has it may wait for a disk
-	now      *run          // that is in the machine; nil: none
+	turn     chan struct{} // a lock for the machine and the fields below; its holder may block on disk I/O
+	now      *run          // the run loaded in the machine, or nil
 	branched bool
 	spare    *memory.PageSet
 }
 
-// New makes a Runner. Close ends it.
+// New creates a Runner. Close stops it.
 func New(cfg Config) *Runner {
 	return &Runner{cfg: cfg, wake: make(chan struct{}, 1), speak: make(chan struct{}, 1), quit: make(chan struct{}), turn: make(chan struct{}, 1)}
 }
@@ -143,7 +144,8 @@ func poke(c chan struct{}) {
 	}
 }
 
-// Begin ends the last run, and has the next one begin. The image holds its epoch, and the store has been given the writes.
+// Begin ends the previous run and starts the next. The image must be at o's epoch, and the epoch's writes must have
+// been passed to the store.
 func (r *Runner) Begin(o Order) {
 	next := &run{id: o.ID, common: o.Common, state: o.State, at: o.Captured, over: make(chan struct{})}
 	next.failed = r.cfg.Machine.RAM().Part()
@@ -172,10 +174,11 @@ func (r *Runner) Begin(o Order) {
 	poke(r.wake)
 }
 
-// waitingBytes bounds the frames that wait for a run to begin, or for the takeover from one that is halted. More are dropped, as on any network.
+// waitingBytes limits the frames queued until a run starts, or until a failover continues from a halted run. Excess
+// frames are dropped, as on any network.
 const waitingBytes = 4 << 20
 
-// keep puts those frames aside that the primary's guest has got in the epoch after the common state.
+// keep queues the frames that the primary's guest received in the epoch after the common state.
 func (r *run) keep(frames []checkpoint.Frame) {
 	for _, f := range frames {
 		if f.Epoch == r.common+1 && r.bytes+len(f.Data) <= waitingBytes {
@@ -184,7 +187,7 @@ func (r *run) keep(frames []checkpoint.Frame) {
 	}
 }
 
-// Give takes frames that the primary's guest has got.
+// Give passes the current run frames that the primary's guest has received.
 func (r *Runner) Give(frames []checkpoint.Frame) {
 	if !r.used.Load() {
 		return
@@ -202,7 +205,7 @@ func (r *Runner) Give(frames []checkpoint.Frame) {
 	}
 }
 
-// feed gives the machine what waits; r.feeding is held.
+// feed delivers the queued frames to the machine. The caller must hold r.feeding.
 func (r *Runner) feed(to *run) {
 	for _, f := range to.waiting {
 		r.cfg.Machine.Feed(int(f.NIC), f.Data)
@@ -211,7 +214,7 @@ func (r *Runner) feed(to *run) {
 	to.fed, to.waiting, to.bytes = true, to.waiting[:0], 0
 }
 
-// Halt stops a run, also if Begin is still to be called for it.
+// Halt stops run id, even if Begin has not been called for it yet.
 func (r *Runner) Halt(id replicafsm.RunID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -221,7 +224,7 @@ func (r *Runner) Halt(id replicafsm.RunID) {
 	}
 }
 
-// End says that an epoch has come from which no run begins.
+// End ends the current run without starting another. It is called for an epoch from which no run starts.
 func (r *Runner) End() {
 	if !r.used.Load() {
 		return
@@ -235,21 +238,21 @@ func (r *Runner) End() {
 	}
 }
 
-// Has reports that there is a run from the image's epoch, be it halted.
+// Has reports whether a run from the image's epoch exists, even a halted one.
 func (r *Runner) Has() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.newest != nil
 }
 
-// Started reports that the machine has been started from the image's epoch. It may have been halted since.
+// Started reports whether the machine has been started from the image's epoch. It may have been halted since.
 func (r *Runner) Started() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.newest != nil && r.newest == r.heard
 }
 
-// Writes returns the disk writes of a run so far, also after its end, until the next run starts.
+// Writes returns a run's disk writes so far. They stay available after the run ends, until the next one starts.
 func (r *Runner) Writes(id replicafsm.RunID) []checkpoint.DiskWrite {
 	of := r.inMachine()
 	if of == nil || of.id != id {
@@ -260,7 +263,7 @@ func (r *Runner) Writes(id replicafsm.RunID) []checkpoint.DiskWrite {
 	return slices.Clip(of.layer.writes)
 }
 
-// work is the goroutine that does to the machine what was ordered last.
+// work is the goroutine that applies the latest request to the machine.
 func (r *Runner) work() {
 	for {
 		select {
@@ -277,7 +280,8 @@ func (r *Runner) work() {
 	}
 }
 
-// follow brings the machine to the newest order. It is the caller's turn. After an error the machine must never run again.
+// follow brings the machine in line with the latest request. After an error the machine must never run again. The
+// caller must hold r.turn.
 func (r *Runner) follow() error {
 	r.mu.Lock()
 	next, leave := r.newest, r.leave
@@ -300,7 +304,7 @@ func (r *Runner) follow() error {
 		if err == nil {
 			return nil
 		}
-		// What has changed since the last run is not known any more, so the next one needs a branch of its own.
+		// The set of pages changed since the last run is lost, so the next run needs a new branch.
 		if next.failed = err; !errors.Is(err, vmm.ErrStopped) {
 			r.report(next, err.Error(), true)
 		}
@@ -312,7 +316,7 @@ func (r *Runner) follow() error {
 	return nil
 }
 
-// start takes back what the last run has done, and starts the next. written are the disks that the epochs between have written to.
+// start rolls back the previous run and starts next. written has a bit for each disk that the intervening epochs wrote.
 func (r *Runner) start(next *run, written uint64) error {
 	m := r.cfg.Machine
 	if next.failed != nil {
@@ -340,7 +344,7 @@ func (r *Runner) start(next *run, written uint64) error {
 	r.heard = next
 	r.mu.Unlock()
 	m.AdvanceClock(r.cfg.Clock() - next.at)
-	next.runs = true // devices may, even if the start fails
+	next.runs = true // devices may be running even if Start fails
 	if err := m.Start(); err != nil {
 		return err
 	}
@@ -350,7 +354,7 @@ func (r *Runner) start(next *run, written uint64) error {
 	return nil
 }
 
-// layerFor makes the overlay of the next run. Its reads wait for a disk that the store may still be writing to.
+// layerFor creates the overlay layer for next. Its reads wait for any disk that the store may still be writing.
 func (r *Runner) layerFor(next *run, written uint64) *layer {
 	l := &layer{limit: r.cfg.WriteBytes, over: next.over, behind: written, full: func() {
 		r.report(next, "it has written as much to its disks as can be kept", false)
@@ -368,7 +372,7 @@ func (r *Runner) layerFor(next *run, written uint64) *layer {
 		settled := make(chan struct{})
 		l.settled = settled
 		go func() {
-			if r.cfg.Settled()() == nil { // a store that fails ends the process
+			if r.cfg.Settled()() == nil { // a store failure ends the process
 				close(settled)
 			}
 		}()
@@ -376,14 +380,14 @@ func (r *Runner) layerFor(next *run, written uint64) *layer {
 	return l
 }
 
-// unfeed has a run's frames wait from now on.
+// unfeed makes a run queue its inbound frames from now on.
 func (r *Runner) unfeed(of *run) {
 	r.feeding.Lock()
 	defer r.feeding.Unlock()
 	of.fed = false
 }
 
-// stop stops the run that is in the machine, whose state is of no use any more.
+// stop stops the loaded run and discards its state.
 func (r *Runner) stop() error {
 	if r.now == nil || !r.now.runs {
 		return nil
@@ -393,14 +397,14 @@ func (r *Runner) stop() error {
 	return r.cfg.Machine.Stop()
 }
 
-// halt stops the run that is in the machine, and keeps its state.
+// halt stops the loaded run and keeps its state.
 func (r *Runner) halt() {
 	now := r.now
 	if !now.runs {
 		return
 	}
 	r.unfeed(now)
-	now.runs, now.at = false, r.cfg.Clock() // rather too early: the guest's clocks must not go back
+	now.runs, now.at = false, r.cfg.Clock() // err on the early side: the guest's clocks must not go back
 	h, err := r.cfg.Machine.Halt()
 	if now.state, now.failed = h.State, err; err != nil {
 		r.report(now, err.Error(), true)
@@ -415,7 +419,7 @@ func (r *Runner) halt() {
 	now.waiting = append(unread, now.waiting...)
 }
 
-// unbranch gives the machine back as it was before the first run.
+// unbranch restores the machine to its state before the first run.
 func (r *Runner) unbranch() error {
 	err := r.stop()
 	if r.branched {
@@ -426,7 +430,8 @@ func (r *Runner) unbranch() error {
 	return err
 }
 
-// Drop ends the runs, and returns when the machine is as it was before the first. After an error it must never run again.
+// Drop discards any run and waits until the machine is restored to its state before the first run. After an error the
+// machine must never run again.
 func (r *Runner) Drop() error {
 	if !r.used.Load() {
 		return nil
@@ -437,15 +442,17 @@ func (r *Runner) Drop() error {
 	return r.follow()
 }
 
-// Moment is the guest as a run has left it. Its memory is the image's.
+// Moment is the guest's state at the end of a run. Its memory is in the image.
 type Moment struct {
 	State []byte
 	At    time.Duration // when it stopped, on Config.Clock
-	// Sent are the last frames that it has sent, and Unread those that it has not got yet. Both are oldest first.
+	// Sent holds the run's last output frames, and Unread the inbound frames that it has not consumed. Both are ordered
+	// oldest first.
 	Sent, Unread []checkpoint.Frame
 }
 
-// Take ends the runs with one that goes on as the guest. No epoch has been applied since its common state. After an error the image is of no use.
+// Take halts run id and merges it into the image, so that the guest can continue from it. No epoch may have been
+// applied since the run's common state. After an error the image is unusable.
 func (r *Runner) Take(id replicafsm.RunID) (Moment, error) {
 	r.Halt(id)
 	r.turn <- struct{}{}
@@ -473,7 +480,7 @@ func (r *Runner) Take(id replicafsm.RunID) (Moment, error) {
 	return Moment{State: now.state, At: now.at, Sent: now.words.last(), Unread: now.waiting}, nil
 }
 
-// Close ends the runs for good, and returns when the machine is left alone.
+// Close permanently stops all runs and waits until the Runner no longer uses the machine.
 func (r *Runner) Close() {
 	r.mu.Lock()
 	was := r.closed
@@ -482,8 +489,9 @@ func (r *Runner) Close() {
 	if !was {
 		close(r.quit)
 	}
-	_ = r.Drop() // nothing runs any more
+	_ = r.Drop() // the machine will not run again anyway
 }
 
-// Wait returns after Close when the Runner's goroutines have ended. One may be in a function of Config until its stream is closed.
+// Wait waits, after Close, for the Runner's goroutines to exit. One may be blocked in a Config function until its
+// stream is closed.
 func (r *Runner) Wait() { r.running.Wait() }

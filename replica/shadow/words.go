@@ -7,20 +7,22 @@ import (
 )
 
 const (
-	// unsaidBytes bounds what a run has sent and the primary has not been told. The link is too slow for a run that gets there.
+	// unsaidBytes limits a run's output that has not been reported to the primary. A run that reaches the limit sends
+	// faster than the link can carry.
 	unsaidBytes = 8 << 20
-	// lastFrames are kept of those that it was told, to be sent after a takeover: it may not have let them out. For more TCP's own repetitions are there.
+	// lastFrames is the number of reported frames kept for resending after a failover, because the primary may not have
+	// released them. TCP retransmission covers older ones.
 	lastFrames = 256
 )
 
-// words are the frames that a run has sent.
+// words buffers a run's output frames.
 type words struct {
 	frames []checkpoint.Frame
-	told   int // so many of them
-	bytes  int // of the others
+	told   int // number of leading frames already reported
+	bytes  int // size of the unreported frames
 }
 
-// next returns frames for one message, which count as told from now on.
+// next returns the frames for one message and marks them as reported.
 func (w *words) next() []checkpoint.Frame {
 	if w.told > 2*lastFrames {
 		w.frames, w.told = append([]checkpoint.Frame(nil), w.frames[w.told-lastFrames:]...), lastFrames
@@ -33,10 +35,10 @@ func (w *words) next() []checkpoint.Frame {
 	return w.frames[from:w.told:w.told]
 }
 
-// last are those that may have reached nobody.
+// last returns the frames that may not have reached clients.
 func (w *words) last() []checkpoint.Frame { return w.frames[max(0, w.told-lastFrames):] }
 
-// transmit takes a frame of the machine's. The device lock is held.
+// transmit handles a frame sent by the machine. The caller must hold the device lock.
 func (r *Runner) transmit(nic int, frame []byte) {
 	r.mu.Lock()
 	from := r.heard
@@ -54,8 +56,9 @@ func (r *Runner) transmit(nic int, frame []byte) {
 	poke(r.speak)
 }
 
-// trySay passes on a frame that is the only one to wait, if that can be done at once: a client waits for it, and waking the goroutine takes as long as
-// sending. The device lock is held, so no other comes meanwhile.
+// trySay reports a frame inline if it is the only one pending and can be sent without blocking. A client is waiting for
+// it, and waking the goroutine takes as long as sending. The caller must hold the device lock, so no other frame
+// arrives meanwhile.
 func (r *Runner) trySay(from *run) bool {
 	if !r.saying.TryLock() {
 		return false
@@ -73,7 +76,7 @@ func (r *Runner) trySay(from *run) bool {
 	return true
 }
 
-// say is the goroutine that passes frames on. The stream may keep it waiting, and the machine must not.
+// say is the goroutine that reports output frames. It may block on the stream, which the machine must not do.
 func (r *Runner) say() {
 	for {
 		select {
@@ -86,7 +89,7 @@ func (r *Runner) say() {
 	}
 }
 
-// saySome passes on what fits into a message, and reports whether there was anything.
+// saySome reports one message's worth of frames, and returns false if none were pending.
 func (r *Runner) saySome() bool {
 	r.saying.Lock()
 	defer r.saying.Unlock()
@@ -100,7 +103,7 @@ func (r *Runner) saySome() bool {
 	return len(frames) > 0
 }
 
-// stuck and spoiled take what the machine says of the run that it has.
+// stuck and spoiled are the machine's callbacks for problems with the loaded run.
 func (r *Runner) stuck(why string) { r.report(r.inMachine(), why, false) }
 
 func (r *Runner) spoiled(err error) { r.report(r.inMachine(), err.Error(), true) }
@@ -111,7 +114,7 @@ func (r *Runner) inMachine() *run {
 	return r.heard
 }
 
-// report halts a run and has that told, without waiting. A failure is told even after its end.
+// report halts a run and calls Config.Ended asynchronously. A failure is reported even if the run has already ended.
 func (r *Runner) report(of *run, why string, failed bool) {
 	if of == nil || !failed && (of.ended() || of.reported.Swap(true)) {
 		return
