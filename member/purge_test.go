@@ -50,7 +50,7 @@ func TestUnownedVolumesArePurged(t *testing.T) {
 	w.seesStorageAlarm(alarms.VolumesUnowned)
 
 	b.restartWithBulk(dir)
-	w.seesStorage("a shared directory is refused", "b", "bulk", func(s console.Storage) bool { return strings.Contains(s.Problem, "belongs to host a") })
+	a.seesStorage("a shared directory is refused", "b", "bulk", func(s console.Storage) bool { return strings.Contains(s.Problem, "belongs to host a") })
 	shared := spec()
 	shared.Disks[0].Storage = "bulk"
 	if g, err := c.Create(ctx, console.CreateRequest{Name: "g", Spec: shared}); err != nil || !strings.Contains(fmt.Sprint(g.Warnings), "must not share") {
@@ -58,7 +58,7 @@ func TestUnownedVolumesArePurged(t *testing.T) {
 	}
 	says(t, "shared", purge("a"), console.CodeRefused, "host b has the same directory")
 	b.restartWithBulk(storageDirectory(t))
-	w.seesStorage("b has its own", "b", "bulk", func(s console.Storage) bool { return s.Problem == "" })
+	a.seesStorage("b has its own", "b", "bulk", func(s console.Storage) bool { return s.Problem == "" })
 
 	a.catchesUp()
 	says(t, "a stopped guest's", purge("a"), console.CodeRefused, "may be the last copy")
