@@ -441,7 +441,11 @@ func (s *Side) worker() {
 func (s *Side) awaitTerm(x *session, t raftstate.Term) {
 	s.Step(replicafsm.HeardTerm{Term: t})
 	end := time.Now().Add(behindLimit)
-	defer time.AfterFunc(behindLimit, s.idle.Broadcast).Stop()
+	defer time.AfterFunc(behindLimit, func() {
+		s.mu.Lock() // or the wakeup could fall between the check below and Wait
+		defer s.mu.Unlock()
+		s.idle.Broadcast()
+	}).Stop()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for !s.closed && !x.aborted() && time.Now().Before(end) {
