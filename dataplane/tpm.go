@@ -128,10 +128,10 @@ func (t *guestTPM) open(cfg ipc.ProcessConfig, m *vmm.Config, tell func(audit.Ki
 	if err != nil {
 		return err
 	}
+	t.unusable, t.told = make(chan error, 1), map[audit.Kind]time.Duration{}
 	if t.engine, err = swtpm.Open(socket, swtpm.Patience, func(err error) { tell(audit.Heal, err) }); err != nil {
 		return err
 	}
-	t.unusable, t.told = make(chan error, 1), map[audit.Kind]time.Duration{}
 	m.Firmware.TPM = &vmm.TPMConfig{Engine: t.engine, FollowFirmware: cfg.Spec.Trust.FollowFirmware, OnFailure: func(err error) {
 		tell(audit.Fault, err)
 		if errors.Is(err, tpm.ErrUnusable) {
