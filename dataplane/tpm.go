@@ -50,8 +50,8 @@ type launcherConfig struct {
 	Confine ipc.Confinement `json:"confine"`
 }
 
-// MindTPM is the main function of a TPM launcher.
-func MindTPM(config string) error {
+// RunTPMLauncher is the main function of a TPM launcher.
+func RunTPMLauncher(config string) error {
 	// Exit only with the data plane, which may need the TPM while its host shuts down.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE)
 	var c launcherConfig

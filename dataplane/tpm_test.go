@@ -24,7 +24,7 @@ import (
 // TestMain has the tests' program stand in for the real one as a TPM launcher.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 4 && os.Args[1] == TPMLauncherCommand {
-		if MindTPM(os.Args[3]) != nil {
+		if RunTPMLauncher(os.Args[3]) != nil {
 			os.Exit(1)
 		}
 		return

@@ -75,6 +75,6 @@ func newTPMLauncherCommand() *cobra.Command {
 		Short:  "Start swtpm for a guest (started by its data-plane process)",
 		Hidden: true,
 		Args:   cobra.ExactArgs(2),
-		RunE:   func(_ *cobra.Command, args []string) error { return dataplane.MindTPM(args[1]) },
+		RunE:   func(_ *cobra.Command, args []string) error { return dataplane.RunTPMLauncher(args[1]) },
 	}
 }

@@ -28,9 +28,9 @@ type View struct {
 	Runs, Fills, Pluggable bool
 }
 
-// processID reports whether the assignment names this process, so that it runs the guest or may take over. Other
+// isAssigned reports whether the assignment names this process, so that it runs the guest or may take over. Other
 // processes are replaced when the guest's devices change.
-func (v View) processID() bool { return slices.Contains(v.Guest.ProcessIDs(), v.Self) }
+func (v View) isAssigned() bool { return slices.Contains(v.Guest.ProcessIDs(), v.Self) }
 
 func same(a, b raftstate.Device) bool {
 	return a.Number == b.Number && (a.Card == nil) == (b.Card == nil) && a.Place() == b.Place()
@@ -52,7 +52,7 @@ func coming(a raftstate.Assignment) (all []raftstate.Device) {
 
 // Gone returns the devices that the process has and the guest will never need again, the last of each kind first.
 func (v View) Gone() (all []raftstate.Device) {
-	if !v.processID() {
+	if !v.isAssigned() {
 		return nil
 	}
 	needed := append(v.Guest.Spec.Placed(), coming(v.Guest)...)
@@ -67,7 +67,7 @@ func (v View) Gone() (all []raftstate.Device) {
 // Missing returns the devices that the process must open next. It includes a device of the Spec only if the process
 // became the assigned replica just as that device was added.
 func (v View) Missing() (all []raftstate.Device) {
-	if !v.processID() {
+	if !v.isAssigned() {
 		return nil
 	}
 	for _, d := range append(v.Guest.Spec.Placed(), coming(v.Guest)...) {
@@ -83,7 +83,7 @@ func (v View) Missing() (all []raftstate.Device) {
 func (v View) DesiredStates() map[int]bool {
 	wishes := map[int]bool{}
 	for _, d := range v.Guest.Spec.Placed() {
-		if v.processID() && among(v.Has.Placed(), d) {
+		if v.isAssigned() && among(v.Has.Placed(), d) {
 			wishes[d.Place().Slot] = !slices.ContainsFunc(v.Guest.Steps(), func(s raftstate.Step) bool { return s.Remove && same(s.Device, d) })
 		}
 	}
@@ -106,7 +106,7 @@ func Disks(has raftstate.Spec, a raftstate.Assignment, shown uint32) int {
 // pending.
 func (v View) Decide() (told *ipc.Plugging, ready []raftstate.Ready) {
 	steps, missing := v.Guest.Steps(), v.Missing()
-	if !v.processID() || len(steps)+len(missing) == 0 {
+	if !v.isAssigned() || len(steps)+len(missing) == 0 {
 		return nil, nil
 	}
 	told = &ipc.Plugging{Turn: v.Guest.Plugging.Turn}
