@@ -52,6 +52,8 @@ type run struct {
 	known  map[string]*point
 	held   bool
 	site   secondSite
+
+	noUndo *bool // if set, replaces the random choice of RestoreRequest.NoUndo
 }
 
 func newRun(t *testing.T, seed uint64, s storage) *run {

@@ -45,6 +45,9 @@ func restore(name string, suits func(*run, *point) bool, request func(*point) co
 // restore keeps the writer away until the cluster has settled. Only then is it known whether an interrupted restore took effect.
 func (c *call) restore(p *point, request console.RestoreRequest) error {
 	request.Confirm, request.Start, request.NoUndo = guest, c.random.IntN(2) == 0, c.random.IntN(8) == 0
+	if c.noUndo != nil {
+		request.NoUndo = *c.noUndo
+	}
 	send := c.client.Restore
 	if request.Snapshot != "" {
 		send = c.client.Revert

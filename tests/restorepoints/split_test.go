@@ -133,13 +133,18 @@ func (r *run) openingSplit() {
 	if r.succeedsWhenFull(snapshot) {
 		r.t.Fatal("a snapshot has used the reserve")
 	}
+	if r.noUndo = new(bool); r.succeedsWhenFull(revert) {
+		r.t.Fatal("a revert has gone ahead without space for its undo point")
+	}
+	*r.noUndo = true
 	got := r.succeedsWhenFull(revert)
 	if !got { // any one operation may fail
 		got = r.succeedsWhenFull(revert)
 	}
 	if got != r.storage.reflinks("b") {
-		r.t.Fatalf("a revert on full %s succeeds: %t", r.storage, got)
+		r.t.Fatalf("a revert without undo on full %s succeeds: %t", r.storage, got)
 	}
+	r.noUndo = nil
 	r.insist(moveDisk)
 	r.insist(revert)
 	r.take(step{first: stop, operations: []*operation{moveDisk}, fault: killHost, victim: r.before.Primary, outage: silence})
