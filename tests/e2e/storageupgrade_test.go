@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pollux-ha/pollux/checkpoint"
 	"github.com/pollux-ha/pollux/cluster/ipc"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/storage/volume"
@@ -73,6 +74,7 @@ func TestUpgradeCopiesNoDisk(t *testing.T) {
 		}
 	}
 
+	u.awaitBase(stoppedGuest)
 	u.copiesNothing("power cut", func() {
 		primary := u.protected().Primary
 		u.failOver(primary)
@@ -95,6 +97,7 @@ func newStorageUpgrade(t *testing.T) *storageUpgrade {
 		u.command("guest", "create", name, "--hosts", "a", "--kernel", "builtin:ledger", "--memory", "32M", "--cpus", "1", "--net", "bridge=lan",
 			"--cmdline", fmt.Sprintf("ip=10.77.0.%d/24 quiet=1", 10+i), "--start",
 			"--disk", "size=16M,storage=bulk", "--disk", fmt.Sprintf("size=%dM,storage=bulk", upgradeMiB))
+		u.awaitNamed(name, "its first start", func(g *console.Guest) bool { return g.State == "solo" })
 		u.command("guest", "stop", name, "--force", "--yes")
 		u.fill(name)
 		u.command("guest", "start", name)
@@ -103,6 +106,7 @@ func newStorageUpgrade(t *testing.T) *storageUpgrade {
 			t.Fatalf("the first resync of %s sent %d MiB, and its data has %d", name, sent, upgradeMiB)
 		}
 	}
+	u.awaitBase(stoppedGuest)
 	u.command("guest", "stop", stoppedGuest, "--yes")
 	u.awaitNamed(stoppedGuest, "both copies to be current", func(g *console.Guest) bool { return g.Assignment.SecondDisk() != "" })
 	u.reconnect()
@@ -150,6 +154,23 @@ func (u *storageUpgrade) awaitNamed(guest, what string, done func(*console.Guest
 	u.await(guest+": "+what, func() bool {
 		g, err := u.Node("w").Client().Guest(u.t.Context(), guest)
 		return err == nil && done(g)
+	})
+}
+
+// awaitBase waits until both hosts' write-intent records have the same base. A primary sets it up shortly after a
+// resync, and without it the next resync compares everything.
+func (u *storageUpgrade) awaitBase(guest string) {
+	u.t.Helper()
+	base := func(host string) (id checkpoint.BaseID) {
+		const offset = 24 // in the header (replica/writeintent)
+		if b, _ := os.ReadFile(filepath.Join(u.Node(host).Config.GuestDir(guest), "changes")); len(b) > offset {
+			copy(id[:], b[offset:])
+		}
+		return id
+	}
+	u.await(guest+": a common base", func() bool {
+		id := base("a")
+		return !id.IsZero() && id == base("b")
 	})
 }
 
