@@ -316,9 +316,7 @@ func (n *Node) catchUp(ctx context.Context) {
 	for {
 		if n.caughtUp(ctx) {
 			if err := n.checkPeerLevels(ctx); err != nil {
-				if !n.stalled.Swap(true) {
-					n.o.Stalled(err)
-				}
+				n.stall(err)
 				return
 			}
 			n.mu.Lock()

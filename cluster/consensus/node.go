@@ -154,11 +154,7 @@ func Open(o Options) (*Node, error) {
 	n.fsm.changed, n.fsm.decided = o.Changed, o.Decided
 	n.fsm.joined = func() { poke(n.wake); poke(n.recheck); o.Joined() }
 	n.fsm.rose = func() { poke(n.rose) }
-	n.fsm.outdated = func(why error) {
-		if !n.stalled.Swap(true) {
-			o.Stalled(why)
-		}
-	}
+	n.fsm.outdated = n.stall
 	if err := n.standing(); err != nil {
 		return nil, err
 	}
@@ -565,8 +561,8 @@ func (n *Node) pollVoter(ctx context.Context, at string) {
 		}
 		n.o.Stalled(fmt.Errorf("%w: it ends with entry %d, and %s knows that entry %d was committed here", ErrReverted, last, at, st.Recalls))
 	}
-	if err == nil && st.LaterIs == laterRuns && !n.stalled.Swap(true) {
-		n.o.Stalled(fmt.Errorf("%w: %s has seen its start number %d, and this is number %d. Switch one of the two off", ErrCopied, at, st.Later.Number, n.start.Number))
+	if err == nil && st.LaterIs == laterRuns {
+		n.stall(fmt.Errorf("%w: %s has seen its start number %d, and this is number %d. Switch one of the two off", ErrCopied, at, st.Later.Number, n.start.Number))
 	}
 }
 

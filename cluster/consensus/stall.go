@@ -95,3 +95,10 @@ func (n *Node) Stalled() bool {
 	leader, _ := n.raft.LeaderWithID()
 	return leader == "" || n.stalled.Load() || n.waits.Load()
 }
+
+// stall calls Options.Stalled, unless it has been called before.
+func (n *Node) stall(why error) {
+	if !n.stalled.Swap(true) {
+		n.o.Stalled(why)
+	}
+}
