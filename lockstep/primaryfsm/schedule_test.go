@@ -158,6 +158,12 @@ func (w *world) run() error {
 	if err := w.step(Begin{Assignment: w.history[0]}); err != nil {
 		return err
 	}
+	// A random schedule seldom stays protected for long enough to complete a switchover, so some begin with one.
+	if w.maybe(4) {
+		if err := w.beginSwitchover(); err != nil {
+			return err
+		}
+	}
 	for range 50 + w.rng.IntN(300) {
 		if err := w.random(); err != nil {
 			return err
@@ -170,6 +176,19 @@ func (w *world) run() error {
 		}
 	}
 	return w.settle()
+}
+
+// beginSwitchover runs until the guest is protected, and requests a switchover.
+func (w *world) beginSwitchover() error {
+	for range healRounds {
+		if err := w.healRound(); err != nil {
+			return err
+		}
+		if w.c.Mode() == "protected" {
+			return w.step(SwitchoverOrdered{})
+		}
+	}
+	return fmt.Errorf("never protected: %s (%s)", w.c.Mode(), w.c.Detail())
 }
 
 // random lets one thing happen.
@@ -683,72 +702,11 @@ func (w *world) check() error {
 // settle heals the network and lets Raft answer everything: nobody may be stuck.
 func (w *world) settle() error {
 	w.logf("--- healing")
-	for range 60 {
+	for range healRounds {
 		if w.outcome != 0 {
 			return w.check()
 		}
-		if err := w.step(Retry{}); err != nil {
-			return err
-		}
-		if t := w.truth(); w.r.asked == t.Term && t.Replica == w.r.processID {
-			w.inFlight = append(w.inFlight, w.promote(t.Term)) // it goes on asking, too
-		}
-		for len(w.inFlight) > 0 {
-			q := w.inFlight[0]
-			w.inFlight = w.inFlight[1:]
-			v := w.apply(q)
-			if q.By == processIDs["a"] {
-				w.answers = append(w.answers, Answered{ID: q.ID, Verdict: &v})
-			}
-		}
-		for len(w.answers) > 0 {
-			if err := w.deliverAnswer(); err != nil {
-				return err
-			}
-		}
-		for w.delivered < len(w.history)-1 {
-			if err := w.deliverAssignment(w.delivered + 1); err != nil {
-				return err
-			}
-		}
-		if err := w.step(Assigned{w.truth()}); err != nil {
-			return err
-		}
-		for len(w.markers) > 0 {
-			m := w.markers[0]
-			w.markers = w.markers[1:]
-			if err := w.step(MarkerDurable{m}); err != nil {
-				return err
-			}
-		}
-		w.r.seen = len(w.history) - 1
-		if w.streamOn && !w.wire {
-			w.streamOn = false
-			if err := w.step(StreamDown{w.streamID, "cut"}); err != nil {
-				return err
-			}
-		}
-		if !w.streamOn {
-			if err := w.dial(); err != nil {
-				return err
-			}
-		}
-		for range 6 {
-			w.guestRuns()
-			if err := w.capture(); err != nil {
-				return err
-			}
-			for range 12 {
-				if err := w.network(); err != nil {
-					return err
-				}
-				if err := w.copyPage(); err != nil {
-					return err
-				}
-				w.copyBlocks()
-			}
-		}
-		if err := w.check(); err != nil {
+		if err := w.healRound(); err != nil {
 			return err
 		}
 	}
@@ -768,4 +726,73 @@ func (w *world) settle() error {
 		return fmt.Errorf("everything works, but the mode is %s (%s)", w.c.Mode(), w.c.Detail())
 	}
 	return nil
+}
+
+// healRounds bounds the wait for protection. It is large because the model still refuses commands and dials at random.
+const healRounds = 60
+
+// healRound delivers everything that is pending, reconnects the stream and runs a few epochs.
+func (w *world) healRound() error {
+	if err := w.step(Retry{}); err != nil {
+		return err
+	}
+	if t := w.truth(); w.r.asked == t.Term && t.Replica == w.r.processID {
+		w.inFlight = append(w.inFlight, w.promote(t.Term)) // it goes on asking, too
+	}
+	for len(w.inFlight) > 0 {
+		q := w.inFlight[0]
+		w.inFlight = w.inFlight[1:]
+		v := w.apply(q)
+		if q.By == processIDs["a"] {
+			w.answers = append(w.answers, Answered{ID: q.ID, Verdict: &v})
+		}
+	}
+	for len(w.answers) > 0 {
+		if err := w.deliverAnswer(); err != nil {
+			return err
+		}
+	}
+	for w.delivered < len(w.history)-1 {
+		if err := w.deliverAssignment(w.delivered + 1); err != nil {
+			return err
+		}
+	}
+	if err := w.step(Assigned{w.truth()}); err != nil {
+		return err
+	}
+	for len(w.markers) > 0 {
+		m := w.markers[0]
+		w.markers = w.markers[1:]
+		if err := w.step(MarkerDurable{m}); err != nil {
+			return err
+		}
+	}
+	w.r.seen = len(w.history) - 1
+	if w.streamOn && !w.wire {
+		w.streamOn = false
+		if err := w.step(StreamDown{w.streamID, "cut"}); err != nil {
+			return err
+		}
+	}
+	if !w.streamOn {
+		if err := w.dial(); err != nil {
+			return err
+		}
+	}
+	for range 6 {
+		w.guestRuns()
+		if err := w.capture(); err != nil {
+			return err
+		}
+		for range 12 {
+			if err := w.network(); err != nil {
+				return err
+			}
+			if err := w.copyPage(); err != nil {
+				return err
+			}
+			w.copyBlocks()
+		}
+	}
+	return w.check()
 }
