@@ -274,7 +274,12 @@ func copyBesideTheGuest(t *testing.T, bytes uint64, rings int) {
 	}
 	c.work()
 	c.begin()
-	for range 3000 {
+	covered := func() bool {
+		return c.captures >= 100 && c.parts >= 20 && c.fills >= 3 && c.failures >= 10 && c.same >= 5 &&
+			(rings == 0 && c.beside >= 10 || rings > 0 && c.log.interrupted >= 10)
+	}
+	// An unlucky seed needs more steps to reach every case.
+	for step := 0; step < 3000 || step < 30_000 && !covered(); step++ {
 		c.work()
 		c.copySome()
 		switch c.rng.IntN(6) {
@@ -293,11 +298,9 @@ func copyBesideTheGuest(t *testing.T, bytes uint64, rings int) {
 			c.begin()
 		}
 	}
-	if c.captures < 100 || c.parts < 20 || c.fills < 3 || c.failures < 10 || rings == 0 && c.beside < 10 || c.same < 5 {
-		t.Errorf("%d captures, %d of them in parts, %d fills, %d failures, %d events beside KVM's work, %d pages that are as they were: too few to tell", c.captures, c.parts, c.fills, c.failures, c.beside, c.same)
-	}
-	if rings > 0 && c.log.interrupted < 10 {
-		t.Errorf("%d times KVM was interrupted: too few to tell", c.log.interrupted)
+	if !covered() {
+		t.Errorf("too little coverage: %d captures (%d in parts), %d full copies, %d failures, %d concurrent events, %d unchanged pages, %d interruptions",
+			c.captures, c.parts, c.fills, c.failures, c.beside, c.same, c.log.interrupted)
 	}
 	if c.log.longest > 64*watchWords {
 		t.Errorf("KVM was busy with %d pages at a time", c.log.longest)
