@@ -125,7 +125,7 @@ func TestLostPagesDoNotWaitForTheirTurn(t *testing.T) {
 			return kept == b.e.cfg.InFlight
 		})
 		const lost = testPages - 1
-		var w *checkpoint.Writer
+		var w *fakeWriter
 		b.r.get(func() { w = b.r.w })
 		if err := w.Write(&checkpoint.PagesLost{Pages: []uint32{lost}}); err != nil {
 			t.Fatal(err)

@@ -82,7 +82,7 @@ func (r *fakeRecord) Commit(id checkpoint.BaseID) error {
 }
 
 // digests tells the primary what the disks hold. With a record it first says of what, and hears what the primary's has.
-func (r *fakeReplica) digests(w *checkpoint.Writer, answer <-chan *checkpoint.DiskChanges, stop <-chan struct{}) {
+func (r *fakeReplica) digests(w *fakeWriter, answer <-chan *checkpoint.DiskChanges, stop <-chan struct{}) {
 	var there *checkpoint.DiskChanges
 	if r.record != nil {
 		if w.Write(&checkpoint.DiskBase{Base: r.record.base}) != nil {
@@ -108,7 +108,7 @@ func (r *fakeReplica) digests(w *checkpoint.Writer, answer <-chan *checkpoint.Di
 }
 
 // all sends digests of a whole disk.
-func (r *fakeReplica) all(disk int, d *fakeDisk, w *checkpoint.Writer) error {
+func (r *fakeReplica) all(disk int, d *fakeDisk, w *fakeWriter) error {
 	m := &checkpoint.DiskDigests{Disk: uint8(disk), ChunkBytes: fakeRegion, Last: true}
 	r.mu.Lock()
 	for off := 0; off < len(d.data); off += fakeRegion {
@@ -123,7 +123,7 @@ func (r *fakeReplica) all(disk int, d *fakeDisk, w *checkpoint.Writer) error {
 }
 
 // recorded sends digests of what either side has changed.
-func (r *fakeReplica) recorded(disk int, d *fakeDisk, there *checkpoint.DiskChanges, w *checkpoint.Writer) error {
+func (r *fakeReplica) recorded(disk int, d *fakeDisk, there *checkpoint.DiskChanges, w *fakeWriter) error {
 	chunks := uint64(len(d.data) / fakeRegion)
 	for c := range chunks {
 		if !there.Has(disk, int64(c)) && !r.record.marked[int64(c)] {

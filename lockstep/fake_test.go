@@ -491,7 +491,7 @@ type fakeReplica struct {
 	mu         sync.Mutex
 	held       string // the newest machine state that was acknowledged
 	conn       net.Conn
-	w          *checkpoint.Writer
+	w          *fakeWriter
 	last       raftstate.Epoch
 	sum        checkpoint.Digest
 	whole      bool
@@ -530,6 +530,23 @@ type fakeReplica struct {
 	links      map[string]*fakeLink // by address; none: all is well
 	// called takes calls in place of the replica, if it is not nil.
 	called func(context.Context, Route) (net.Conn, error)
+}
+
+// fakeWriter makes concurrent writers wait on a channel. A write to a pipe that the primary has abandoned blocks until a
+// timer closes the pipe, and synctest's clock does not advance while a goroutine waits for checkpoint.Writer's mutex.
+type fakeWriter struct {
+	w    *checkpoint.Writer
+	lock chan struct{}
+}
+
+func newFakeWriter(conn net.Conn) *fakeWriter {
+	return &fakeWriter{w: checkpoint.NewWriter(conn), lock: make(chan struct{}, 1)}
+}
+
+func (w *fakeWriter) Write(m checkpoint.Message) error {
+	w.lock <- struct{}{}
+	defer func() { <-w.lock }()
+	return w.w.Write(m)
 }
 
 func newFakeReplica(t testing.TB, pages int, disks ...*fakeDisk) *fakeReplica {
@@ -577,7 +594,7 @@ func (r *fakeReplica) serve(conn net.Conn) {
 	defer conn.Close()
 	rd := checkpoint.NewReader(conn, r.ram, checkpoint.DefaultLimits())
 	defer rd.Close()
-	w := checkpoint.NewWriter(conn)
+	w := newFakeWriter(conn)
 	m, err := rd.Next()
 	if err != nil {
 		return
