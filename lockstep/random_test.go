@@ -46,10 +46,11 @@ func randomSchedule(t *testing.T, seed uint64) {
 		b.m.wireMu.Lock()
 		since := b.m.since[frame]
 		b.m.wireMu.Unlock()
-		held := ""
-		b.r.get(func() { held = b.r.held })
-		// The assignment is looked at after the frame: had it been solo before, it would still be.
-		if a := b.h.now(); a.Mode == raftstate.Protected && held < since {
+		// Read both under the replica's lock. Otherwise an acknowledgement and the commit that follows it could fall between the reads.
+		var held string
+		var a raftstate.Assignment
+		b.r.get(func() { held, a = b.r.held, b.h.now() })
+		if a.Mode == raftstate.Protected && held < since {
 			t.Errorf("%q leaves in term %d (%s), the replica has not acknowledged it", frame, a.Term, a.Mode)
 		}
 	}
