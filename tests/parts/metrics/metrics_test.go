@@ -215,6 +215,8 @@ func TestPrometheus(t *testing.T) {
 		case copies.MatchString(name):
 		case strings.HasPrefix(name, "pollux_collector_"): // this cluster has none
 		case name == "pollux_reserve_enough", strings.HasPrefix(name, "pollux_loss_"), strings.HasPrefix(name, "pollux_host_guest_memory_"): // nor three hosts
+		case name == "pollux_unacknowledged_incidents", name == "pollux_guest_failover_timestamp_seconds":
+			has("absent(" + name + ")") // nothing has failed here; member/incidentmetric_test.go checks them after a failover
 		case string(m[2]) == "histogram":
 			has(name + "_count")
 		default:
