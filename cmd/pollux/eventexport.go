@@ -307,7 +307,7 @@ func eventsOfExport(path string, about *console.HistoryEnd) historySource {
 			<-ctx.Done() // nothing follows
 			return nil, ctx.Err()
 		}
-		filter, newest := (&console.EventQuery{Guest: q.Guest, Actor: q.Actor, Kinds: q.Kinds, Since: q.Since, Until: q.Until}).Filter(), lastLines{limit: q.Limit, fn: fn}
+		filter, newest := filterOf(&q), lastLines{limit: q.Limit, fn: fn}
 		x, err := readExport(ctx, path, func(line []byte, e *audit.Event) error {
 			if !filter.Match(*e) {
 				return nil

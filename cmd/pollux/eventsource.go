@@ -16,7 +16,7 @@ type historySource func(ctx context.Context, q console.HistoryQuery, fn func(lin
 
 // historySource is the logs of all members, or what a file has.
 func (p *program) historySource(file string) historySource {
-	one := ofOneLog(eventsOfFile(file))
+	one := eventsOfFile(file)
 	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
 		if file != "" {
 			about, err := descriptionOf(file)
@@ -42,22 +42,9 @@ func needsHistory(q *console.HistoryQuery) bool {
 	return q.Member != "" || q.About != "" || q.Order != "" || q.SinceReview
 }
 
-// ofOneLog makes a history of one log, which has no name there.
-func ofOneLog(source eventSource) historySource {
-	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
-		asked := console.EventQuery{Guest: q.Guest, Actor: q.Actor, Kinds: q.Kinds, Since: q.Since, Until: q.Until, Limit: q.Limit}
-		for _, n := range q.After {
-			asked.After, asked.Limit, asked.Wait = max(asked.After, n), 0, followWait
-		}
-		end, err := source(ctx, asked, fn, damaged)
-		if err != nil {
-			return nil, err
-		}
-		if end.Through < asked.After { // the log has begun anew
-			end.Through = 0
-		}
-		return &console.HistoryEnd{Events: end.Events, Selection: q.Selection(), Logs: []console.HistoryLog{{Through: end.Through, Hash: end.Hash}}, Warnings: end.Warnings}, nil
-	}
+// filterOf returns the part of a query that applies to the lines of a file.
+func filterOf(q *console.HistoryQuery) audit.Filter {
+	return (&console.EventQuery{Guest: q.Guest, Actor: q.Actor, Kinds: q.Kinds, Since: q.Since, Until: q.Until}).Filter()
 }
 
 // lastLines hands on the last of the lines that it takes, or all if there is no limit.
@@ -86,9 +73,6 @@ func (l *lastLines) flush() error {
 	return nil
 }
 
-// eventSource hands on the lines of one event log, as console.Client.EventLog does.
-type eventSource func(ctx context.Context, q console.EventQuery, fn func(line []byte) error, damaged func(string)) (*console.EventsEnd, error)
-
 // quietMax is how long a daemon may say nothing: it may have to make the index of a large log first.
 const quietMax = 2 * time.Minute
 
@@ -102,13 +86,20 @@ func quietly[T any](ctx context.Context, call func(ctx context.Context, heard fu
 }
 
 // eventsOfFile reads a log file, without a daemon. At first it reads and checks all of it, whatever is asked for.
-func eventsOfFile(path string) eventSource {
+// The log has no member name in the result.
+func eventsOfFile(path string) historySource {
 	log := audit.OpenHistory(path)
-	return func(ctx context.Context, q console.EventQuery, fn func([]byte) error, damaged func(string)) (*console.EventsEnd, error) {
-		if q.Wait > 0 {
-			waiting, cancel := context.WithTimeout(ctx, q.Wait)
+	return func(ctx context.Context, q console.HistoryQuery, fn func([]byte) error, damaged func(string)) (*console.HistoryEnd, error) {
+		var after uint64
+		for _, n := range q.After {
+			after = max(after, n)
+		}
+		newest := lastLines{limit: q.Limit, fn: fn}
+		if len(q.After) > 0 { // a follower waits for new lines, and gets all of them
+			newest.limit = 0
+			waiting, cancel := context.WithTimeout(ctx, followWait)
 			defer cancel()
-			if _, err := log.Wait(waiting, q.After); err != nil {
+			if _, err := log.Wait(waiting, after); err != nil {
 				return nil, err
 			}
 		}
@@ -116,10 +107,12 @@ func eventsOfFile(path string) eventSource {
 		if err != nil {
 			return nil, err
 		}
-		end := &console.EventsEnd{Through: head, Hash: hash}
-		newest := lastLines{limit: q.Limit, fn: fn}
+		if head < after { // the log was replaced
+			head = 0
+		}
+		end := &console.HistoryEnd{Selection: q.Selection(), Logs: []console.HistoryLog{{Through: head, Hash: hash}}}
 		var broken *audit.Broken
-		for line, err := range log.Check(ctx, audit.Query{Filter: q.Filter(), After: q.After}) {
+		for line, err := range log.Check(ctx, audit.Query{Filter: filterOf(&q), After: after}) {
 			switch {
 			case errors.As(err, &broken):
 				damaged(broken.Error())
