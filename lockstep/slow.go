@@ -55,7 +55,7 @@ func (s *slowness) bear(spec raftstate.Spec) {
 	}
 }
 
-// resting returns the reason why no replica is dialed for now, or "" if one may be.
+// resting returns the reason why dialing a replica is paused, or "" if it is not.
 func (s *slowness) resting(now time.Duration) string {
 	if now >= s.until {
 		return ""

@@ -74,15 +74,14 @@ func (r *Restores) pointsIn(ctx context.Context, p *Plan, w RestoreOptions, a ra
 	points := slices.DeleteFunc(listed, func(p restorepoint.Point) bool { return !p.In(w.From.Directory) || p.Name != "" })
 	var failures []string
 	for _, answer := range r.ask(ctx, o, hosts...) {
-		switch {
-		case answer.err != nil:
+		if answer.err != nil {
 			if failures = append(failures, answer.failure()); a.Guest == "" || slices.Contains(a.Spec.Hosts, answer.host) {
 				p.Elsewhere = append(p.Elsewhere, answer.failure())
 			}
-		default:
-			scan := restorepoint.Scan{Host: answer.host, Directory: w.From.Directory, Found: answer.Points, Adopt: func(restorepoint.Point) bool { return true }}
-			points = scan.Apply(points, time.Now())
+			continue
 		}
+		scan := restorepoint.Scan{Host: answer.host, Directory: w.From.Directory, Found: answer.Points, Adopt: func(restorepoint.Point) bool { return true }}
+		points = scan.Apply(points, time.Now())
 	}
 	if len(points) == 0 {
 		none := fmt.Sprintf("there is no backup of %s in %s", w.From.Guest, textfmt.Shell(w.From.Directory))

@@ -113,7 +113,7 @@ func syncPath(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// lockTimeout is how long somebody may keep a disk file's lock who does not use the file any more.
+// lockTimeout limits the wait for a lock that is still held after the disk file was closed.
 const lockTimeout = 500 * time.Millisecond
 
 // lockFile retries, because a child of the file's last user shares its lock between fork and exec.
