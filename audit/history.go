@@ -263,7 +263,7 @@ func (h *History) lines(ctx context.Context, q Query, choose func(context.Contex
 			return
 		}
 		w := walk{q: &q, skip: over, yield: yield}
-		if err := w.run(ctx, parts, pieces); err != nil {
+		if err := w.run(ctx, parts, pieces); err != nil && !w.over {
 			yield(nil, h.failed(err))
 		}
 	}

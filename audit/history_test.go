@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -389,5 +390,29 @@ func TestQuestionsDoNotWaitForAWriter(t *testing.T) {
 	}
 	if got := numbers(t, OpenHistory(path), Query{}); !slices.Equal(got, []uint64{1, 2, 3, 4}) {
 		t.Errorf("with a line that may not be durable yet: %v", got)
+	}
+}
+
+// Yielding the context's error to a loop that has ended would panic.
+func TestReaderStopsWhileItsContextEnds(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "events.jsonl")
+	script(t, path, 10, 0)
+	h := OpenHistory(path)
+	for name, read := range map[string]func(context.Context) iter.Seq2[[]byte, error]{
+		"Lines": func(ctx context.Context) iter.Seq2[[]byte, error] { return h.Lines(ctx, Query{}) },
+		"Check": func(ctx context.Context) iter.Seq2[[]byte, error] { return h.Check(ctx, Query{}) },
+		"Raw":   func(ctx context.Context) iter.Seq2[[]byte, error] { return h.Raw(ctx, 0) },
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		var errs []error
+		read(ctx)(func(_ []byte, err error) bool {
+			errs = append(errs, err)
+			cancel()
+			return false
+		})
+		cancel()
+		if len(errs) != 1 || errs[0] != nil {
+			t.Errorf("%s yields %v, want one line and no error", name, errs)
+		}
 	}
 }
