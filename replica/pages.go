@@ -88,36 +88,30 @@ func (s *Side) takeLosing() map[uint32]bool {
 func (x *session) lostPages() []uint32 {
 	for p := range x.s.takeLosing() {
 		x.reader.Lose(p)
+		delete(x.askedFor, p) // the copy that was requested may be the one that is lost now
 	}
 	x.s.image.lost = x.reader.Lost() // for a stream that resumes after this one
 	return x.s.image.lost
 }
 
-// askAgain asks the primary to resend unusable pages, with one request per page on this stream. It is called after
+// askAgain asks the primary to resend unusable pages, with one request per loss on this stream. It is called after
 // every message, and messages are frequent while a stream is open.
 func (x *session) askAgain() error {
 	lost := x.lostPages()
-	if len(lost) == 0 {
-		x.askedFor = nil
-		return nil
-	}
+	maps.DeleteFunc(x.askedFor, func(p uint32, _ bool) bool { // a page that has arrived may be lost again
+		_, stillLost := slices.BinarySearch(lost, p)
+		return !stillLost
+	})
 	var m checkpoint.PagesLost
 	for _, p := range lost {
 		if !x.askedFor[p] && len(m.Pages) < checkpoint.MaxPagesPerMessage {
 			m.Pages = append(m.Pages, p)
+			x.askedFor[p] = true
 		}
 	}
 	if len(m.Pages) == 0 {
 		return nil
 	}
-	asked := make(map[uint32]bool, len(lost))
-	for _, p := range lost { // omit pages that have arrived, because they may be lost again
-		asked[p] = x.askedFor[p]
-	}
-	for _, p := range m.Pages {
-		asked[p] = true
-	}
-	x.askedFor = asked
 	x.s.log.Error("pages of the image are of no use: the primary is to send them again", zap.Uint32s("pages", m.Pages))
 	x.s.pagesLost()
 	return x.write(&m)
@@ -154,15 +148,10 @@ func (x *session) diverged(pages []uint32, epoch raftstate.Epoch) error {
 	}
 	s, differs := x.s, &checkpoint.PagesLost{Differs: true, Pages: pages[:min(len(pages), checkpoint.MaxPagesPerMessage)]}
 	s.log.Error("pages of the image are not what the primary has: it is to send them again", zap.Uint32s("pages", differs.Pages), zap.Uint64("epoch", uint64(epoch)))
-	asked := maps.Clone(x.askedFor)
-	if asked == nil {
-		asked = make(map[uint32]bool)
-	}
 	for _, p := range differs.Pages {
 		x.reader.Lose(p)
-		asked[p] = true
+		x.askedFor[p] = true
 	}
-	x.askedFor = asked
 	s.pagesLost()
 	return x.write(differs)
 }

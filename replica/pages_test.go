@@ -183,6 +183,67 @@ func TestLostPage(t *testing.T) {
 	}
 }
 
+// A request for a page does not cover a later loss of the same page. Without a second request the replica would never
+// acknowledge an epoch again.
+func TestPageLostTwiceIsRequestedTwice(t *testing.T) {
+	resend := func(p *twin, epoch raftstate.Epoch, page int) {
+		p.enc.Forget(uint32(page))
+		p.send(epoch, 2, 0, func(ep *checkpoint.Epoch) {
+			clear(p.ram.Page(int(epoch)))
+			ep.Pages, ep.Data = []uint32{uint32(page)}, p.ram.Page(page)
+		})
+	}
+	expectRequest := func(p *twin, want ...uint32) {
+		p.t.Helper()
+		if m := expect[*checkpoint.PagesLost](p); !slices.Equal(m.Pages, want) {
+			p.t.Fatalf("the replica requests pages %v, want %v", m.Pages, want)
+		}
+	}
+	lose := func(r *rig, p *twin, lost ...uint32) {
+		p.t.Helper()
+		synctest.Wait()
+		for _, page := range lost {
+			r.side.LosePage(page)
+		}
+		if err := p.w.Write(&checkpoint.Heartbeat{Term: 2}); err != nil {
+			p.t.Fatal(err)
+		}
+		expectRequest(p, lost...)
+		synctest.Wait()
+	}
+	t.Run("while it is being resent", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r, p, ram := protectedRig(t)
+			lose(r, p, 3)
+			r.side.LosePage(3)
+			resend(p, 5, 3)
+			expectRequest(p, 3)
+			resend(p, 6, 3)
+			p.acked(6)
+			same(t, p, ram)
+		})
+	})
+	t.Run("while another page is still missing", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r, p, ram := protectedRig(t)
+			lose(r, p, 2, 3)
+			resend(p, 5, 3)
+			synctest.Wait()
+			poison(t, ram, 3)
+			p.send(6, 2, 0, func(ep *checkpoint.Epoch) { // a delta, whose base cannot be read
+				clear(p.ram.Page(6))
+				p.ram.Page(3)[9]++
+				ep.Pages, ep.Data = []uint32{3}, p.ram.Page(3)
+			})
+			expectRequest(p, 3)
+			resend(p, 7, 2)
+			resend(p, 8, 3)
+			p.acked(8)
+			same(t, p, ram)
+		})
+	})
+}
+
 // A page that has silently changed is found by its sum, of the image's own epoch only, and asked for again.
 func TestScrubFindsAChangedPage(t *testing.T) {
 	r, p, ram := protectedRig(t)

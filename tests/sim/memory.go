@@ -218,10 +218,11 @@ func (x *session) copies(m pagesWanted) {
 	x.end.send(answer)
 }
 
-// askAgain has the primary asked for pages that are of no use here, each once on this stream.
+// askAgain asks the primary to resend unusable pages, with one request per loss on this stream.
 func (x *session) askAgain() {
 	s := x.s
 	s.image.lost |= s.losing
+	x.askedFor &^= s.losing
 	s.losing = 0
 	missing := s.image.lost &^ x.askedFor
 	x.askedFor = s.image.lost
