@@ -14,6 +14,7 @@ type disk struct {
 	owner   *process // has the lock
 	broken  bool     // every write fails: EIO, or no space
 	torn    bool     // a power cut has taken what was not flushed
+	untorn  *event   // what the disk held before that power cut
 }
 
 // flush makes a state durable that the disk has taken.
@@ -33,7 +34,7 @@ func (d *disk) powerLoss(w *World) {
 		e = e.parent
 	}
 	if e != d.holds {
-		d.torn = true
+		d.torn, d.untorn = true, d.holds
 	}
 	d.holds, d.durable = e, e
 }

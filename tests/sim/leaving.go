@@ -93,9 +93,14 @@ func (c *checks) left(before, after raftstate.Assignment) {
 			newest = h
 		}
 	}
-	// After a clean stop the replica's marker has the higher term, but both disks hold the same.
+	// After a clean stop the replica's marker has the higher term, but both disks hold the same. A power cut may
+	// since have taken writes that the guest had not flushed, which goesOn allows for a cold start.
 	keepsCopy := func(h *host) bool {
-		return !leaves(h.name) && h.disk.state == "current" && !h.disk.torn && h.disk.holds == newest.disk.holds
+		held := h.disk.holds
+		if h.disk.torn {
+			held = h.disk.untorn
+		}
+		return !leaves(h.name) && h.disk.state == "current" && held == newest.disk.holds
 	}
 	if newest != nil && leaves(newest.name) && !slices.ContainsFunc(c.g.hosts[:], keepsCopy) {
 		c.w.fail(checkStale, "%s is none of the guest's hosts any more, and has its newest disk (term %d)", newest.name, newest.disk.term)

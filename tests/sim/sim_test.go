@@ -110,3 +110,10 @@ func TestLateModeChangeSettles(t *testing.T) {
 		}
 	}
 }
+
+// After a clean stop a power cut takes unflushed writes from the primary's disk. The guest starts there, so the other host may leave.
+func TestHostLeavesAfterAPowerCut(t *testing.T) {
+	if err := NewWorld(NewPlan(9498), nil, false).Run(); err != nil {
+		t.Error(err)
+	}
+}
