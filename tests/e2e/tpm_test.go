@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pollux-ha/pollux/cluster/ipc"
+	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/dataplane"
 	"github.com/pollux-ha/pollux/tools/demo"
@@ -111,10 +112,15 @@ func (s trusting) protected(guest, on string) (primary string) {
 	s.t.Helper()
 	s.until(guest+" is protected "+on, func() bool {
 		g, err := s.stage.Node("w").Client().Guest(s.t.Context(), guest)
-		if err == nil {
-			primary = g.Primary
+		if err != nil {
+			return false
 		}
-		return err == nil && (g.State == "protected" || g.State == ipc.ModeMirrored) && (on == "" || primary == on)
+		want := "protected" // a guest in another mode is mirrored too, until its memory has been copied
+		if g.Spec.Mode == raftstate.Mirror {
+			want = ipc.ModeMirrored
+		}
+		primary = g.Primary
+		return g.State == want && (on == "" || primary == on)
 	})
 	return primary
 }
