@@ -117,6 +117,7 @@ func TestCauses(t *testing.T) {
 		"stalled host":            {[]clue{gone, stalled(9000, 8*time.Second), measured(Sample{StallMS: 8900, Retransmissions: 1})}, Stall, "Both the daemon"},
 		"later stall":             {[]clue{stalled(300, time.Minute), measured(Sample{Retransmissions: 5})}, Unknown, "unknown"},
 		"link, with an old stall": {[]clue{stalled(300, -time.Hour), measured(Sample{Retransmissions: 5})}, Network, "5 TCP retransmissions"},
+		"rebooted after the loss": {[]clue{stalled(0, 0), rebooted}, Unknown, "original cause is unknown"},
 		"nothing was measured":    {[]clue{stalled(0, 0), measured(Sample{})}, Unknown, "unknown"},
 	} {
 		s := newScene(t)

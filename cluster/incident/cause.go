@@ -113,7 +113,7 @@ func (x *index) investigate(r *Record) (d diagnosis) {
 		say(Process, "The guest's process on %s exited unexpectedly: %s.", host, reason(cmp.Or(exit.Reason, "it was killed, or left no message")))
 	case survived && peak.Isolated && gone != nil && hostStall < time.Second:
 		say(Network, "Host %s kept running, but was cut off from the cluster.", host)
-	case back != nil && (fenced != nil || survived):
+	case back != nil && (fenced != nil || survived || x.about(markLoser, r) != nil): // the host was still up after the failover
 		say(Unknown, "Host %s stopped responding and was restarted later. The original cause is unknown.", host)
 		d.title = "Host " + host + " failed"
 	case back != nil && back.Rebooted:
