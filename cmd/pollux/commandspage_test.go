@@ -11,8 +11,9 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/extension"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	markdownhtml "github.com/yuin/goldmark/v2/renderer/html"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/commands.md")
@@ -37,7 +38,8 @@ func TestMarkdownKeepsSpecialCharacters(t *testing.T) {
 	const text = `<b> a|b *c* _d_ [e](f) &amp; \. ~~g~~ $A $B`
 	var out strings.Builder
 	source := markdownTable("Name", []helpItem{{"on|off", text}}) + markdownText(text)
-	if err := goldmark.New(goldmark.WithExtensions(extension.GFM)).Convert([]byte(source), &out); err != nil {
+	root := parser.New(parser.WithExtensions(extension.NewGFMParser())).Parse([]byte(source))
+	if err := markdownhtml.New(markdownhtml.WithExtensions(extension.NewGFMHTMLRenderer())).Render(&out, []byte(source), root); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Count(out.String(), html.EscapeString(text)) != 2 || !strings.Contains(out.String(), "<code>on|off</code>") {

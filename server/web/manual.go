@@ -7,18 +7,14 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
-	"regexp"
 	"strings"
 	"sync"
-	"unicode"
 
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/parser"
-	"github.com/yuin/goldmark/renderer"
-	source "github.com/yuin/goldmark/text"
-	"github.com/yuin/goldmark/util"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/renderer/html"
+	source "github.com/yuin/goldmark/v2/text"
 
 	"github.com/pollux-ha/pollux/console"
 	"github.com/pollux-ha/pollux/docs"
@@ -72,12 +68,10 @@ var manual = sync.OnceValues(func() (map[string]chapter, error) {
 })
 
 func chapterOf(page []byte) (c chapter, err error) {
-	m := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()),
-		goldmark.WithRendererOptions(renderer.WithNodeRenderers(util.Prioritized(oldAnchors{}, 0))))
-	root := m.Parser().Parse(source.NewReader(page), parser.WithContext(parser.NewContext(parser.WithIDs(anchors{}))))
+	root := parser.New(parser.WithExtensions(extension.NewTableParser()), parser.WithAutoHeadingID(), parser.WithIDGenerator(githubAnchors{})).Parse(page)
 	if h, is := root.FirstChild().(*ast.Heading); is && h.Level == 1 { // the page has it as its first line
-		c.Title = strings.ReplaceAll(string(h.Lines().Value(page)), "`", "")
-		root.RemoveChild(root, h)
+		c.Title = strings.ReplaceAll(string(h.Source()[0].Bytes(page)), "`", "")
+		root.RemoveChild(h)
 	}
 	var links []*ast.Link
 	err = ast.Walk(root, func(n ast.Node, begins bool) (ast.WalkStatus, error) {
@@ -87,50 +81,27 @@ func chapterOf(page []byte) (c chapter, err error) {
 		return ast.WalkContinue, nil
 	})
 	for _, l := range links {
-		to := string(l.Destination)
+		to := l.Destination.Value(page)
 		if strings.HasPrefix(to, "#") || strings.HasPrefix(to, "https://") {
 			continue
 		}
 		if to = manualPage(to); to != "" {
-			l.Destination = []byte(to)
+			l.Destination = source.NewSingleLineValueFromString(to, source.IdentityDecoder)
 			continue
 		}
 		for in := l.Parent(); l.FirstChild() != nil; { // a file of the source, which is not here
-			in.InsertBefore(in, l, l.FirstChild())
+			in.InsertBefore(l, l.FirstChild())
 		}
-		l.Parent().RemoveChild(l.Parent(), l)
+		l.Parent().RemoveChild(l)
 	}
 	var b bytes.Buffer
 	if err == nil {
-		err = m.Renderer().Render(&b, page, root)
+		err = html.New(html.WithExtensions(extension.NewTableHTMLRenderer()),
+			html.WithNodeRenderer(ast.KindRawHTML, html.NodeRendererFunc(renderOldAnchor))).Render(&b, page, root)
 	}
 	c.HTML = template.HTML(strings.ReplaceAll(b.String(), "<th>", `<th scope="col">`))
 	return c, err
 }
-
-// anchors are those that GitHub makes of headings: links in the manual count on them.
-type anchors map[string]int
-
-var linkText = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
-
-func (a anchors) Generate(value []byte, _ ast.NodeKind) []byte {
-	anchor := strings.Map(func(r rune) rune {
-		switch {
-		case r == ' ':
-			return '-'
-		case r == '-', r == '_', unicode.IsLetter(r), unicode.IsDigit(r):
-			return unicode.ToLower(r)
-		}
-		return -1
-	}, linkText.ReplaceAllString(strings.TrimSpace(string(value)), "$1"))
-	a[anchor]++
-	if n := a[anchor]; n > 1 {
-		anchor = fmt.Sprintf("%s-%d", anchor, n-1)
-	}
-	return []byte(anchor)
-}
-
-func (a anchors) Put(value []byte) { a[string(value)]++ }
 
 // manualPicture serves a picture of the manual's. It has its colours in itself, which the policy for pages would not allow.
 func manualPicture(rw http.ResponseWriter, r *http.Request) {

@@ -1,23 +1,39 @@
 package web
 
 import (
+	"io"
 	"regexp"
+	"strings"
+	"unicode"
 
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/renderer"
-	"github.com/yuin/goldmark/util"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/renderer"
 )
 
-// oldAnchors renders <a id="name"></a>, which keeps links to a renamed heading working. It drops all other inline HTML.
-type oldAnchors struct{}
+var (
+	linkText  = regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`)
+	oldAnchor = regexp.MustCompile(`^<a id="[a-z0-9_-]+">$`)
+)
 
-var oldAnchor = regexp.MustCompile(`^<a id="[a-z0-9_-]+">$`)
+// githubAnchors derives heading IDs as GitHub does, because the manual's links rely on them.
+type githubAnchors struct{}
 
-func (oldAnchors) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
-	r.Register(ast.KindRawHTML, func(w util.BufWriter, page []byte, n ast.Node, entering bool) (_ ast.WalkStatus, err error) {
-		if tag := n.(*ast.RawHTML).Segments.Value(page); entering && oldAnchor.Match(tag) {
-			_, err = w.WriteString(string(tag) + "</a>")
+func (githubAnchors) Generate(heading []byte, _ ast.NodeKind) []byte {
+	return []byte(strings.Map(func(r rune) rune {
+		switch {
+		case r == ' ':
+			return '-'
+		case r == '-', r == '_', unicode.IsLetter(r), unicode.IsDigit(r):
+			return unicode.ToLower(r)
 		}
-		return ast.WalkSkipChildren, err
-	})
+		return -1
+	}, linkText.ReplaceAllString(strings.TrimSpace(string(heading)), "$1")))
+}
+
+// renderOldAnchor renders <a id="name"></a>, which keeps links to a renamed heading working. It drops all other inline HTML.
+func renderOldAnchor(w io.Writer, page []byte, n ast.Node, entering bool, _ renderer.Context) (_ ast.WalkStatus, err error) {
+	if tag := n.(*ast.RawHTML).Value.Value(page); entering && oldAnchor.MatchString(tag) {
+		_, err = io.WriteString(w, tag+"</a>")
+	}
+	return ast.WalkSkipChildren, err
 }
