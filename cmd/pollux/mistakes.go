@@ -31,8 +31,8 @@ func explained(cmd *cobra.Command, err error) error {
 	if strings.Contains(text, "arg(s), ") { // cobra's words for too few or too many
 		return usagef("%s. Usage: `%s`", cmp.Or(which(cmd), miscounted(cmd)), usage(cmd))
 	}
-	if number := withoutUnit.FindStringSubmatch(text); number != nil {
-		return fmt.Errorf("%w: did you mean %ss?", err, number[1])
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok && invalid.GetFlag().Value.Type() == "duration" && bareNumber.MatchString(invalid.GetValue()) {
+		return fmt.Errorf("%w: did you mean %ss?", err, invalid.GetValue())
 	}
 	return err
 }
@@ -58,8 +58,7 @@ func miscounted(cmd *cobra.Command) string {
 	return "an argument is missing"
 }
 
-// withoutUnit finds the number in pflag's error about a time.
-var withoutUnit = regexp.MustCompile(`missing unit in duration "([0-9.]+)"$`)
+var bareNumber = regexp.MustCompile(`^[0-9.]+$`)
 
 // commandHint suggests what to type instead of a word that is no subcommand of cmd. It is "" if nothing is close.
 func commandHint(cmd *cobra.Command, word string, rest []string) string {
