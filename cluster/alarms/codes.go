@@ -31,6 +31,7 @@ const (
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
 
 	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, hangs, or is another storage's
+	DiskReplaced       = "disk-replaced"       // a disk file is not the copy that its host last used
 	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move, or a disk is outside all configured storage
 	VolumesUnowned     = "volumes-unowned"     // a storage has files that no guest or snapshot owns
 
@@ -149,6 +150,7 @@ var kinds = map[string]kind{
 	SnapshotsFill:  {Careful, "snapshots-fill-a-host"},
 
 	StorageUnavailable: {Act, "storage-is-unavailable"},
+	DiskReplaced:       {Act, "a-disk-file-was-replaced"},
 	DiskMisplaced:      {Careful, "a-disk-is-on-the-wrong-storage"},
 	VolumesUnowned:     {Careful, "a-storage-has-unowned-volumes"},
 

@@ -180,11 +180,12 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	})
 	d.supervisors = supervisor.New(supervisor.Deps{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
-		IsUp:      func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
-		Keys:      func() encryption.Keys { return d.keyring.Keys() },
-		BootHold:  d.bootHold,
-		LinkWorks: func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
-		ImagePath: func(name string) (string, error) { return d.guests.Library.Path(name) },
+		IsUp:         func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		Keys:         func() encryption.Keys { return d.keyring.Keys() },
+		BootHold:     d.bootHold,
+		LinkWorks:    func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
+		ImagePath:    func(name string) (string, error) { return d.guests.Library.Path(name) },
+		DiskReplaced: func(guest string) bool { return d.up.Load() && d.guests.Storage.Replaced(guest) },
 	})
 	if err := d.open(cpu); err != nil {
 		d.cancel()

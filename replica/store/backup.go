@@ -306,6 +306,9 @@ func (b *backup) markSuspect() error {
 }
 
 func (b *backup) finish() error {
+	if err := b.s.checkGenerations(); err != nil {
+		return err
+	}
 	for _, d := range b.disks {
 		if dated, ok := d.Target.(Dated); ok {
 			dated.AsOf(b.asOf)

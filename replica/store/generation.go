@@ -15,7 +15,8 @@ import (
 )
 
 // The generation of a linked disk file advances with every mark and base, when the disk is closed, and regularly while it is written to.
-// A rollback of its storage therefore goes unnoticed only if it returns to the last interval before a crash.
+// It is checked before each advance, at the same interval while the disk is idle, before a promotion and at the end of a backup.
+// A rollback of its storage therefore goes unnoticed only if it returns to the last interval.
 const (
 	// The interval is generationCostRatio times as long as the last advance took, within these limits.
 	minGenerationInterval, maxGenerationInterval = time.Second, 10 * time.Second
@@ -35,7 +36,7 @@ func (g *generation) touch() {
 	}
 }
 
-// advance is retried by advanceRegularly after an error.
+// advance is retried by watchGenerations after an error.
 func (g *generation) advance() error {
 	if g.file == nil {
 		return nil
@@ -48,17 +49,36 @@ func (g *generation) advance() error {
 	return err
 }
 
+// failIfChanged fails the store and returns err if that says that a disk was changed under it. It ignores other errors
+// of a generation: they prove nothing about the disk, and must not prevent a failover.
+func (s *Store) failIfChanged(err error) error {
+	if !errors.Is(err, volume.ErrChangedInUse) {
+		return nil
+	}
+	s.w.fail(err)
+	return err
+}
+
+// checkGenerations fails the store and returns an error if a disk was rolled back while it was open.
+func (s *Store) checkGenerations() (err error) {
+	for _, d := range s.all() {
+		err = errors.Join(err, d.generation.file.Check())
+	}
+	return s.failIfChanged(err)
+}
+
 // openGenerations runs before anything uses the records about the disks. It returns the disks that don't show their recorded generation, and
 // marks these as replaced.
 func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	var own []string // the guest's writable disks, without the firmware's
+	mixed := false
 	for _, d := range s.all() {
 		if d.ReadOnly {
 			continue
 		}
 		switch err := volume.Verify(d.Name()); {
 		case errors.Is(err, volume.ErrMismatch):
-			replaced = append(replaced, d)
+			replaced, mixed = append(replaced, d), mixed || errors.Is(err, volume.ErrChangedInUse)
 		case err != nil:
 			return nil, err
 		}
@@ -68,7 +88,7 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	}
 	for i, d := range s.all() {
 		if slices.Contains(replaced, d) {
-			if err := replace(d, &s.marks[i], !volume.Together(own)); err != nil {
+			if err := replace(d, &s.marks[i], mixed || !volume.Together(own)); err != nil {
 				return nil, err
 			}
 		}
@@ -83,7 +103,7 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	return replaced, nil
 }
 
-// replace durably withdraws what a disk's mark says about another file. mixed says that the guest's disks are from different times.
+// replace durably withdraws what a disk's mark says about another file. mixed says that the guest's data is from different times.
 func replace(d *Disk, m *diskstate.Mark, mixed bool) error {
 	if m.State == diskstate.None {
 		return nil
@@ -119,11 +139,12 @@ func (s *Store) advanceGenerations() (err error) {
 	for _, d := range s.all() {
 		err = errors.Join(err, d.generation.advance())
 	}
+	_ = s.failIfChanged(err)
 	return err
 }
 
-// advanceRegularly runs until the worker stops. It is not under the Watch, which would end a solo guest whose disk is slow.
-func (s *Store) advanceRegularly() {
+// watchGenerations runs until the worker stops. It is not under the Watch, which would end a solo guest whose disk is slow.
+func (s *Store) watchGenerations() {
 	for t := time.NewTimer(minGenerationInterval); ; {
 		select {
 		case <-s.w.stopped:
@@ -132,8 +153,12 @@ func (s *Store) advanceRegularly() {
 		}
 		began := time.Now()
 		for _, d := range s.all() {
+			step := d.generation.file.Check
 			if d.generation.dirty.Load() {
-				_ = d.generation.advance() // it stays dirty
+				step = d.generation.advance
+			}
+			if s.failIfChanged(step()) != nil {
+				return
 			}
 		}
 		t.Reset(min(max(generationCostRatio*time.Since(began), minGenerationInterval), maxGenerationInterval))

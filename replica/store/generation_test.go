@@ -130,3 +130,62 @@ func TestAHotPluggedDiskAdvancesItsGeneration(t *testing.T) {
 		t.Error("the generation has not advanced")
 	}
 }
+
+// Whichever step comes first notices the rollback, and none of them erases the evidence.
+func TestARollbackUnderAnOpenDisk(t *testing.T) {
+	failure := func(s *Store) error {
+		select {
+		case <-s.Failed():
+		case <-time.After(time.Minute):
+		}
+		return s.Err()
+	}
+	for name, step := range map[string]func(linked, *Store) error{
+		"idle": func(_ linked, s *Store) error { return failure(s) },
+		"write": func(l linked, s *Store) error {
+			_, err := s.Disks()[0].WriteAt([]byte("data"), 0)
+			l.must(err)
+			return failure(s)
+		},
+		"promotion":      func(_ linked, s *Store) error { return s.Flush() },
+		"mark":           func(_ linked, s *Store) error { return s.TestWrite() },
+		"replica's base": func(_ linked, s *Store) error { s.TakeBase(checkpoint.BaseID{2}); return s.Err() },
+		"primary's base": func(_ linked, s *Store) error {
+			s.Record().Begin(checkpoint.BaseID{2})
+			return s.Record().Commit(checkpoint.BaseID{2})
+		},
+		"backup": func(l linked, s *Store) error {
+			to, err := os.Create(filepath.Join(l.TempDir(), "backup"))
+			l.must(err)
+			defer to.Close()
+			_, err = s.Backup(l.Context(), files(to), BackupOptions{})
+			return err
+		},
+		"close": func(l linked, s *Store) error { _ = s.Close(); return volume.Verify(l.cfg.Disks[0].Path) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLinked(t)
+			l.stamp()
+			s := open(t, l.cfg)
+			l.must(s.MarkOutdated(2))
+			rollBack := l.snapshot()
+			commit(t, s, 1, false, 0, "later")
+			if !s.TakeBase(checkpoint.BaseID{1}) {
+				t.Fatal("no base")
+			}
+			rollForward := l.snapshot()
+			rollBack()
+			if err := step(l, s); !errors.Is(err, volume.ErrChangedInUse) {
+				t.Fatalf("it returns %v", err)
+			}
+			_ = s.Close() // it has failed
+			rollForward() // which lacks whatever was written meanwhile
+			s = open(t, l.cfg)
+			if m := state(t, l.cfg); m.State != diskstate.Inconsistent || !m.Replaced || !s.Base().IsZero() {
+				t.Errorf("%+v with base %x", m, s.Base())
+			}
+			l.must(s.Flush(), s.Close(), volume.Verify(l.cfg.Disks[0].Path))
+		})
+	}
+}

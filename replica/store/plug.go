@@ -53,7 +53,9 @@ func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.Fi
 	case d.device != nil || d.NextData(0) < size:
 		err = fmt.Errorf("%s is not an empty file", d.Name())
 	default:
-		err = s.onWorker(func() error { return s.attach(d, plug) })
+		if err = s.watch.Do(d.generation.file.Accept); err == nil { // an empty file is right in any generation
+			err = s.onWorker(func() error { return s.attach(d, plug) })
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.Close())

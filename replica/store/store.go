@@ -207,7 +207,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 		limit = DefaultHangLimit
 	}
 	go s.w.run()
-	go s.advanceRegularly()
+	go s.watchGenerations()
 	go s.watch.Run(s.w.stopped, limit, s.w.hangs)
 	return s, nil
 }
@@ -346,7 +346,9 @@ func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 			return err
 		}
 		s.marks[i] = m
-		_ = s.watch.Do(d.generation.advance) // it is retried, and a failover must not fail for it
+		if err := s.failIfChanged(s.watch.Do(d.generation.advance)); err != nil {
+			return err
+		}
 	}
 	s.torn.Store(diskstate.Worst(s.writableMarks()).State == diskstate.Inconsistent)
 	return nil
@@ -438,13 +440,18 @@ func (s *Store) Hurry() {
 }
 
 // Flush makes the journal durable, brings the disks up to it and empties it. When it returns the
-// machine may write to the disks.
+// machine may write to the disks. It returns an error if a disk was rolled back.
 func (s *Store) Flush() error {
 	defer s.promoting.Store(nil)
 	s.w.setDirect(false)
 	s.own.Store(true)
 	s.taken.Store(true)
-	return s.w.do(s.w.flush)
+	return s.w.do(func() error {
+		if err := s.w.flush(); err != nil {
+			return err
+		}
+		return s.watch.Do(s.checkGenerations)
+	})
 }
 
 // WriteMarker makes it durable that this host goes on from epoch as the guest's primary in term: its

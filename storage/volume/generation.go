@@ -3,7 +3,6 @@ package volume
 import (
 	"bytes"
 	"cmp"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -13,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -38,8 +36,12 @@ const (
 	timeSlack = 2 * time.Second
 )
 
-// ErrMismatch means that a disk file is not the copy that its host has recorded.
-var ErrMismatch = errors.New("is not the copy that this host last used")
+var (
+	// ErrMismatch means that a disk file is not the copy that its host has recorded.
+	ErrMismatch = errors.New("is not the copy that this host last used")
+	// ErrChangedInUse is an ErrMismatch that arose while the disk was open. The file may have newer writes on top of older data.
+	ErrChangedInUse = fmt.Errorf("%w: it was rolled back or overwritten while in use", ErrMismatch)
+)
 
 // Owner is the guest whose disk a file holds, and the host that wrote it.
 type Owner struct {
@@ -57,7 +59,14 @@ type stamp struct {
 	Time       int64  `json:"time"` // when the generation began, in Unix seconds
 	// Modified is the disk's durable modification time when it was closed, in Unix seconds. It is zero while the disk is in use.
 	Modified int64 `json:"modified,omitempty"`
+	// ChangedInUse is set only in a record, which then matches no stamp.
+	ChangedInUse bool `json:"changed_in_use,omitempty"`
 	Owner
+}
+
+// shows reports whether a stamp has a generation, or the one after it.
+func (s stamp) shows(generation string) bool {
+	return generation != "" && (s.Generation == generation || s.Previous == generation)
 }
 
 // readStamp returns the zero stamp for an empty file, and one without a generation for a damaged file.
@@ -92,11 +101,19 @@ func (s stamp) write(f *os.File) error {
 	if _, err := f.WriteAt(append(b, bytes.Repeat([]byte{'\n'}, sectorBytes-len(b))...), 0); err != nil {
 		return err
 	}
+	return control(f, unix.Fdatasync)
+}
+
+// control makes a system call on a file that may be closed concurrently.
+func control(f *os.File, call func(fd int) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	return cmp.Or(conn.Control(func(fd uintptr) { err = unix.Fdatasync(int(fd)) }), err)
+	if closed := conn.Control(func(fd uintptr) { err = call(int(fd)) }); closed != nil {
+		return closed
+	}
+	return err
 }
 
 // verify compares a record with the stamp and the modification time of a disk file.
@@ -104,11 +121,13 @@ func (s stamp) verify(path string, found stamp, modified time.Time) error {
 	format := func(t int64) string { return time.Unix(t, 0).UTC().Format(time.DateTime + " UTC") }
 	var why string
 	switch {
+	case s.ChangedInUse:
+		return fmt.Errorf("%s %w, at %s", path, ErrChangedInUse, format(s.Time))
 	case s.Generation == "":
 		why = "the record of its generation is damaged"
 	case found.Generation == "":
 		why = "its file " + filepath.Base(path) + GenerationSuffix + " is missing or damaged"
-	case found.Generation != s.Generation && found.Previous != s.Generation:
+	case !found.shows(s.Generation):
 		why = fmt.Sprintf("it is from %s, and that copy from %s", format(found.Time), format(s.Time))
 	case modified.Add(timeSlack).Unix() < s.Modified:
 		why = fmt.Sprintf("it was modified at %s, and that copy at %s", format(modified.Unix()), format(s.Modified))
@@ -263,69 +282,4 @@ func restamp(link string, owner Owner, needed func() (bool, error)) error {
 	}
 	g.last.Owner = cmp.Or(owner, g.last.Owner)
 	return g.Reset(link)
-}
-
-// Generation is the open generation of a disk. A nil one does nothing. Its methods are safe for concurrent use.
-type Generation struct {
-	record, stamp *os.File
-
-	mu   sync.Mutex
-	last stamp
-	// incomplete means that last may not be in both files. It is written again before another generation begins.
-	incomplete bool
-}
-
-// NewGeneration takes over the files from OpenGeneration, and returns nil if there are none.
-func NewGeneration(files []*os.File) (*Generation, error) {
-	if len(files) == 0 {
-		return nil, nil
-	}
-	g := &Generation{record: files[0], stamp: files[1]}
-	var err error
-	if g.last, _, err = readStamp(g.record); err != nil {
-		return nil, errors.Join(err, closeAll(files))
-	}
-	return g, nil
-}
-
-// Reset makes the file behind the link the recorded copy, whichever generation it had. It must precede any other use of g.
-func (g *Generation) Reset(link string) error {
-	g.last.File = fileKey(link)
-	return g.Advance(time.Time{})
-}
-
-// Advance durably begins a new generation. closed is the disk's durable modification time if it is being closed, and otherwise zero.
-func (g *Generation) Advance(closed time.Time) error {
-	if g == nil {
-		return nil
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.incomplete {
-		if err := g.write(); err != nil {
-			return err
-		}
-	}
-	g.last.Previous, g.last.Generation = g.last.Generation, rand.Text()
-	g.last.Time, g.last.Modified = time.Now().Unix(), max(closed.Unix(), 0)
-	return g.write()
-}
-
-func (g *Generation) write() error {
-	err := g.last.write(g.stamp)
-	if err == nil {
-		err = g.last.write(g.record)
-	}
-	if g.incomplete = err != nil; err != nil {
-		return fmt.Errorf("advance the disk's generation: %w", err)
-	}
-	return nil
-}
-
-// Close closes the files, without waiting for an Advance that hangs.
-func (g *Generation) Close() error {
-	if g == nil {
-		return nil
-	}
-	return closeAll([]*os.File{g.record, g.stamp})
 }

@@ -163,7 +163,9 @@ func readMark(disk string) reconcile.Disk {
 	}
 	d := reconcile.Disk{State: m.State, Term: m.Term}
 	if err := volume.Verify(disk); errors.Is(err, volume.ErrMismatch) {
-		d.Missing = err.Error()
+		if d.Missing = err.Error(); errors.Is(err, volume.ErrChangedInUse) {
+			d.State = "inconsistent"
+		}
 	} else if err != nil {
 		return reconcile.Disk{Unread: err.Error()}
 	}

@@ -37,7 +37,7 @@ type Deps struct {
 	Guest     func(name string) (raftstate.Assignment, bool)
 	GuestsOf  func(host string) iter.Seq[*raftstate.Assignment]
 	Snapshots func() []*snapshotstore.Entry
-	// Changed is called when a storage has become usable or unusable, or has got another path.
+	// Changed is called when a storage has become usable or unusable, has got another path, or has more replaced disk files.
 	Changed func()
 }
 
@@ -108,7 +108,7 @@ func (w *Watch) begin() (running []chan struct{}) {
 func (w *Watch) update(p *probe, before measurement) {
 	m := w.measure(before.Name)
 	// A first measurement counts too: until then, a new drive's volumes were unavailable.
-	if m.Name != raftstate.DefaultStorage && (before.Problem != m.Problem || before.ID != m.ID) {
+	if m.Name != raftstate.DefaultStorage && (before.Problem != m.Problem || before.ID != m.ID) || len(m.replaced) > len(before.replaced) {
 		defer w.p.Changed()
 	}
 	w.mu.Lock()
@@ -174,6 +174,13 @@ func (w *Watch) Hung(name string) error {
 	return nil
 }
 
+// Replaced reports whether one of a guest's disk files did not show its generation at the last measurement. It does not block.
+func (w *Watch) Replaced(guest string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.probes, func(p *probe) bool { return slices.Contains(p.last.replaced, guest) })
+}
+
 // DirOn returns a storage directory on a device, or "". It does not block.
 func (w *Watch) DirOn(device uint64) string {
 	for _, m := range w.last() {
@@ -184,7 +191,7 @@ func (w *Watch) DirOn(device uint64) string {
 	return ""
 }
 
-// Troubles are named storage that can't be used or has unowned volumes, and disks that are not where their guests' configuration says.
+// Troubles are named storage that can't be used or has unowned volumes, and disks that were replaced or are on the wrong storage.
 func (w *Watch) Troubles() (all []alarms.Trouble) {
 	for _, m := range w.last() {
 		if m.Problem != "" && !m.Forgotten && m.Name != raftstate.DefaultStorage {
@@ -193,7 +200,7 @@ func (w *Watch) Troubles() (all []alarms.Trouble) {
 		if m.Unowned.Count > 0 {
 			all = append(all, unownedTrouble(m.Storage))
 		}
-		all = append(all, m.misplaced...)
+		all = append(all, m.troubles...)
 	}
 	return all
 }

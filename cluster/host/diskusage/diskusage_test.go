@@ -48,6 +48,16 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 	marker := filepath.Join(first, volume.Marker)
 	must(os.WriteFile(marker, nil, 0o600), os.WriteFile(filepath.Join(second, volume.Marker), nil, 0o600), disks.Prepare(cfg, a), disks.Allocate(cfg, a))
 	want("at first")
+	link := disks.Path(cfg.GuestDir("g"), a.Spec, 0)
+	v, _ := volume.Of(link)
+	must(volume.Stamp(link, volume.Owner{}), os.Remove(v.Path()+volume.GenerationSuffix))
+	if want("without the generation", alarms.DiskReplaced); !w.Replaced("g") || w.Replaced("other") {
+		t.Error("the wrong guest's disk counts as replaced")
+	}
+	must(volume.Restamp(link))
+	if want("after a resync"); w.Replaced("g") {
+		t.Error("the disk still counts as replaced")
+	}
 	cfg.Storage["bulk"] = second
 	want("with another path", alarms.DiskMisplaced)
 	cfg.Storage["bulk"] = first

@@ -12,6 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/snapshotstore"
 	"github.com/pollux-ha/pollux/cluster/config"
 	"github.com/pollux-ha/pollux/cluster/host/disks"
+	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 	"github.com/pollux-ha/pollux/internal/textfmt"
@@ -21,10 +22,11 @@ import (
 
 type measurement struct {
 	hostinfo.Storage
-	hung      bool
-	dir       string
-	device    uint64
-	misplaced []alarms.Trouble
+	hung     bool
+	dir      string
+	device   uint64
+	troubles []alarms.Trouble // of single disks
+	replaced []string         // guests with a disk file that does not show its generation
 }
 
 func (w *Watch) blank(name string) measurement {
@@ -135,6 +137,9 @@ func (m *measurement) disksOf(cfg *config.Config, a *raftstate.Assignment) (use 
 			continue
 		}
 		use.ProvisionedBytes += d.SizeBytes
+		if !reconcile.Superseded(*a, cfg.Name) { // otherwise nothing depends on this copy, and a resync replaces it
+			m.verify(a.Guest, number, path)
+		}
 		if d.StorageName() != m.Name && (owns || m.Name == raftstate.DefaultStorage) && disks.LeftByMoves(filepath.Dir(path)) == nil {
 			m.misplace(a.Guest, number, d, "on storage "+m.Name)
 		}
@@ -142,9 +147,18 @@ func (m *measurement) disksOf(cfg *config.Config, a *raftstate.Assignment) (use 
 	return use
 }
 
+// verify goes by the path, so it also finds what a process can't: another file in the place of the one that it has open.
+func (m *measurement) verify(guest string, number int, path string) {
+	if err := volume.Verify(path); errors.Is(err, volume.ErrMismatch) {
+		subject := fmt.Sprintf("disk %d of guest %s", number, guest)
+		m.replaced = append(m.replaced, guest)
+		m.troubles = append(m.troubles, alarms.Trouble{Code: alarms.DiskReplaced, Subject: subject, Text: subject + ": " + textfmt.Text(err.Error())})
+	}
+}
+
 func (m *measurement) misplace(guest string, number int, d raftstate.DiskSpec, where string) {
 	subject := fmt.Sprintf("disk %d of guest %s", number, guest)
-	m.misplaced = append(m.misplaced, alarms.Trouble{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
+	m.troubles = append(m.troubles, alarms.Trouble{Code: alarms.DiskMisplaced, Subject: subject, Text: fmt.Sprintf(
 		"%s is %s instead of %s: when the guest is stopped, run `pollux guest move-disk %s %d %s`",
 		subject, where, d.StorageName(), textfmt.Shell(guest), number, textfmt.Shell(d.StorageName()))})
 }

@@ -58,6 +58,8 @@ type Deps struct {
 	Keys func() encryption.Keys
 	// LinkWorks tests whether this host reaches other members without packet loss. nil: it does.
 	LinkWorks func() bool
+	// DiskReplaced reports whether one of a guest's disk files was recently found to be another copy. It does not block, and may be nil.
+	DiskReplaced func(guest string) bool
 }
 
 // Outlook is what this host can't tell of a guest by its own log and disks.

@@ -383,7 +383,8 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 		v.Processes = append(v.Processes, k.seen(p, a, v.Ahead))
 	}
 	lent := k.host.holds(k.Guest) != "" // before the files are looked at: a revert may be putting them in their place
-	if v.NeedsDisk() || exists && a.Mode == raftstate.Solo && a.Primary.Host != v.Host {
+	replaced := k.host.DiskReplaced != nil && k.host.DiskReplaced(k.Guest)
+	if v.NeedsDisk() || exists && a.Primary.Host != v.Host && (a.Mode == raftstate.Solo || replaced) {
 		v.Disk = disks.Read(k.host.Config, a)
 	}
 	k.noteDisk(v.Disk)

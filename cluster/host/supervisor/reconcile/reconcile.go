@@ -18,7 +18,7 @@ type View struct {
 	Exists bool                 // false: the guest was deleted
 	// Processes are the guest's living processes on this host: one, as a rule.
 	Processes []Process
-	Disk      Disk // Decide reads it only where NeedsDisk says so
+	Disk      Disk // needed where NeedsDisk says so; elsewhere Decide uses only Missing
 	// Chosen says that, of the guest's hosts, this is where a replica is wanted.
 	Chosen bool
 	// Ahead says that the guest's replica is to move here, and that its disks come first.
@@ -321,7 +321,9 @@ func (v View) runsElsewhere(p *Steps) {
 	}
 	// The process that takes the disks ahead is the one that is filled afterwards.
 	ahead := v.Ahead && a.Mode == raftstate.Protected && !here
-	if v.Bye || !named && !(next && v.Chosen) && !ahead {
+	// A replica that writes to a file which is no longer its disk would lose everything at its exit. Its successor resyncs the new file.
+	replaced := named && v.Disk.Missing != "" && !a.IsGone(a.Primary)
+	if v.Bye || replaced || !named && !(next && v.Chosen) && !ahead {
 		for _, o := range v.Processes {
 			p.Abandon = append(p.Abandon, o.ProcessID)
 		}

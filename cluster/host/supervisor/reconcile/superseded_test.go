@@ -45,3 +45,15 @@ func TestAMissingCopyDoesNotResume(t *testing.T) {
 		t.Errorf("the other host gives up its image too: %+v", Decide(v))
 	}
 }
+
+func TestAReplicaWhoseDiskWasReplacedEndsUnlessItMustTakeOver(t *testing.T) {
+	a := raftstatetest.Guest(raftstatetest.Protected)
+	v := View{Host: a.Replica.Host, Guest: a, Exists: true, Chosen: true, Disk: rolledBack, Processes: []Process{{ProcessID: a.Replica, Ready: true}}}
+	if p := Decide(v); len(p.Abandon) != 1 || p.Spawn {
+		t.Errorf("with a primary: %+v", p)
+	}
+	v.Guest.Gone = []raftstate.ProcessID{a.Primary}
+	if p := Decide(v); p.Abandon != nil || p.Replica != a.Replica {
+		t.Errorf("without a primary: %+v", p)
+	}
+}

@@ -1,0 +1,51 @@
+package e2e
+
+import (
+	"os/exec"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/pollux-ha/pollux/cluster/raftstate"
+	"github.com/pollux-ha/pollux/console"
+)
+
+// Storage is rolled back while its host stays up, in place or by putting other files there. The guest loses no
+// acknowledged write, the copy is not backed up, and a resync repairs it.
+func TestLiveRollback(t *testing.T) {
+	inPlace := func(old, dir string) error { return exec.Command("cp", "-a", old+"/.", dir).Run() }
+	exchange := func(old, dir string) error {
+		return unix.Renameat2(unix.AT_FDCWD, old, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE)
+	}
+	for _, mode := range []raftstate.OutputMode{raftstate.Checkpoints, raftstate.AlwaysLockstep, raftstate.Mirror} {
+		t.Run(string(mode), func(t *testing.T) {
+			if !session(t) {
+				return
+			}
+			a := newAccidents(t, mode)
+			for _, c := range []struct {
+				onPrimary bool
+				restore   func(old, dir string) error
+			}{{false, inPlace}, {true, inPlace}, {false, exchange}} {
+				before := a.protected()
+				victim := map[bool]string{true: before.Primary, false: before.Replica}[c.onPrimary]
+				old := a.copyOf(victim)
+				a.writeAfter(victim, old)
+				a.must(c.restore(old, a.storage(victim, "bulk")))
+				a.backsUpNothingOld(victim)
+				a.until("a new replica on "+victim, func(g *console.Guest) bool {
+					return g.Assignment.Mode == raftstate.Protected && g.Replica == victim && g.Assignment.Replica != before.Assignment.Replica
+				})
+				if a.protected(); mode == raftstate.Mirror && c.onPrimary {
+					a.reconnect()
+				}
+				a.serves()
+				if !a.backsUpNothingOld(victim) {
+					t.Fatalf("the repaired copy on %s makes no backup", victim)
+				}
+			}
+			a.failOver(a.protected().Primary)
+			a.continues()
+		})
+	}
+}
