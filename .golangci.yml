@@ -34,6 +34,8 @@ linters:
     rules:
       - path: vmm/kvm/ # structures of the kernel have fields that nobody sets
         linters: [unused]
+      - text: 'SA1019: .*(s2\.Encode|age\.(Generate|Parse)X25519)' # the replication stream and released keys have these formats
+        linters: [staticcheck]
       - path: test/ # packages of test doubles
         linters: [errcheck]
       - path: _test\.go
