@@ -94,8 +94,7 @@ func TestDamageIsNotTakenForACrash(t *testing.T) {
 	} {
 		path := writeLog(t, []byte(before+tail))
 		_, err := Open(path, "a")
-		var b *Broken
-		if !errors.As(err, &b) {
+		if _, ok := errors.AsType[*Broken](err); !ok {
 			t.Errorf("%s: Open returned %v, want *Broken", name, err)
 		}
 		if now, _ := os.ReadFile(path); string(now) != before+tail {

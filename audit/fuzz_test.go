@@ -39,8 +39,7 @@ func FuzzRead(f *testing.F) {
 		}
 		l, err := Open(path, "a")
 		if err != nil {
-			var b *Broken
-			if !errors.As(err, &b) {
+			if _, ok := errors.AsType[*Broken](err); !ok {
 				t.Fatalf("Open: %v, want *Broken", err)
 			}
 			return

@@ -103,8 +103,7 @@ func (l *Log) begin(ctx context.Context, f file) error {
 	if err != nil {
 		l.f.Close()
 		l.f, l.head, l.loaded, l.rows = nil, head{hash: genesis}, false, nil
-		var broken *Broken
-		if errors.As(err, &broken) {
+		if _, ok := errors.AsType[*Broken](err); ok {
 			err = fmt.Errorf("%w: nothing can be written to a damaged log; keep the file for the auditor, run \"pollux events verify\", then move it away to start a new one", err)
 		}
 		return fmt.Errorf("open the event log %s: %w", l.path, explain(err))

@@ -262,8 +262,7 @@ func TestOpenRefusesWhatIsNoLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := Open(path, "a")
-		var broken *Broken
-		if !errors.As(err, &broken) {
+		if _, ok := errors.AsType[*Broken](err); !ok {
 			t.Errorf("%s: %v, want *Broken", name, err)
 		}
 		if b, _ := os.ReadFile(path); string(b) != content {

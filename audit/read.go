@@ -159,8 +159,7 @@ func Follow(ctx context.Context, path string, f Filter) iter.Seq2[Event, error] 
 		defer tick.Stop()
 		for {
 			more, err := s.run(log.files[0], func(e Event, err error) bool {
-				var b *Broken
-				if errors.As(err, &b) {
+				if b, ok := errors.AsType[*Broken](err); ok {
 					if b.Torn || b.Offset == told {
 						return true // the next writer repairs it
 					}

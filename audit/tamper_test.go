@@ -84,8 +84,7 @@ func TestReadGoesOnBehindABrokenLine(t *testing.T) {
 	}
 	var good, bad []uint64
 	for e, err := range Read(path, Filter{}) {
-		var b *Broken
-		if errors.As(err, &b) {
+		if b, ok := errors.AsType[*Broken](err); ok {
 			bad = append(bad, b.Line)
 		} else if err != nil {
 			t.Fatal(err)

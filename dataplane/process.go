@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -107,8 +108,8 @@ func start(ctx context.Context, cfg ipc.ProcessConfig, log *zap.Logger, openTap 
 	var undo []func()
 	defer func() {
 		if err != nil {
-			for i := len(undo) - 1; i >= 0; i-- {
-				undo[i]()
+			for _, u := range slices.Backward(undo) {
+				u()
 			}
 		}
 	}()

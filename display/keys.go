@@ -89,7 +89,7 @@ func Named(name string) Key { return named[name] }
 // ParseStroke reads keys that are pressed together, like ctrl-alt-del, and returns the events that leave none of them down.
 func ParseStroke(text string) ([]Event, error) {
 	var e Event
-	for _, name := range strings.Split(strings.ReplaceAll(text, "+", "-"), "-") {
+	for name := range strings.SplitSeq(strings.ReplaceAll(text, "+", "-"), "-") {
 		k := named[strings.ToLower(name)]
 		if len(name) == 1 {
 			if c, shift := American(rune(name[0])); !shift {

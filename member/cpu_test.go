@@ -2,6 +2,7 @@ package member
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -160,12 +161,7 @@ func TestACPUForBothHosts(t *testing.T) {
 }
 
 func has(c *console.CPU, feature string) bool {
-	for _, f := range c.Features {
-		if f == feature {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(c.Features, feature)
 }
 
 // notes are the alarms that m's daemon knows of.

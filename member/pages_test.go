@@ -3,6 +3,7 @@ package member
 import (
 	"crypto/tls"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -78,9 +79,7 @@ func TestFormsOfPages(t *testing.T) {
 	} {
 		q := url.Values{}
 		for _, from := range []url.Values{guest, change} {
-			for k, v := range from {
-				q[k] = v
-			}
+			maps.Copy(q, from)
 		}
 		if status, page := ask(http.MethodPost, "/create", q); status != http.StatusBadRequest || !strings.Contains(page, `id="`+field+`-wrong"`) {
 			t.Errorf("%v: %d, nothing is wrong with %s:\n%s", change, status, field, page)

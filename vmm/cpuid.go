@@ -167,7 +167,7 @@ func cpuInfo() map[string]string {
 		return info
 	}
 	first, _, _ := strings.Cut(string(b), "\n\n")
-	for _, line := range strings.Split(first, "\n") {
+	for line := range strings.SplitSeq(first, "\n") {
 		key, value, _ := strings.Cut(line, ":")
 		info[strings.TrimSpace(key)] = strings.TrimSpace(value)
 	}

@@ -70,7 +70,7 @@ func astray(file map[string]any) (warnings []string) {
 // table of names has only what is right above it confused with it.
 func home(table []string, key string) string {
 	const before = "If you mean the setting of that name, move it up: "
-	for n := len(table) - 1; n >= 0; n-- {
+	for n := range slices.Backward(table) {
 		in := typeOf(table[:n])
 		if in == nil || in.Kind() != reflect.Struct {
 			continue

@@ -42,8 +42,7 @@ func Parse(b []byte) (*Config, error) {
 }
 
 func explain(err error, file []byte) error {
-	var strict *toml.StrictMissingError
-	if errors.As(err, &strict) {
+	if strict, ok := errors.AsType[*toml.StrictMissingError](err); ok {
 		var errs []error
 		for i := range strict.Errors {
 			e := &strict.Errors[i]

@@ -13,7 +13,7 @@ import (
 // seated reads seats: a name that begins with w is a witness, "+" votes, "?" is not well, "!" is lost.
 func seated(text string) []seat {
 	var all []seat
-	for _, f := range strings.Fields(text) {
+	for f := range strings.FieldsSeq(text) {
 		all = append(all, seat{
 			id: strings.Trim(f, "+?!"), witness: f[0] == 'w', votes: strings.Contains(f, "+"),
 			well: !strings.ContainsAny(f, "?!"), lost: strings.Contains(f, "!"),

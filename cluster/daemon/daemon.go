@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -337,9 +338,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		Busy: d.series.Busy, Keys: d.keyring.Troubles, Storage: d.guests.Storage.Troubles,
 	})
 	h := d.node.Handlers()
-	for name, f := range handlers(d.calls()) {
-		h[name] = f
-	}
+	maps.Copy(h, handlers(d.calls()))
 	d.server = d.port.Serve(h)
 	if d.isHost() {
 		d.supervisors.Begin(d.node, d.cluster.ID, d.audit)

@@ -182,8 +182,7 @@ func (i *Issuer) Serve(conn net.Conn) error {
 
 // refusal is what a stranger is told.
 func refusal(err error) string {
-	var n *nameError
-	if errors.As(err, &n) {
+	if n, ok := errors.AsType[*nameError](err); ok {
 		return n.Error()
 	}
 	for _, told := range []error{ErrToken, ErrTaken} {

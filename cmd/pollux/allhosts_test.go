@@ -20,7 +20,7 @@ func TestHostsOfANewGuest(t *testing.T) {
 			t.Fatal(err)
 		}
 		status := console.ClusterStatus{Members: []console.Member{{Name: "w", Role: "witness"}}}
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			status.Members = append(status.Members, console.Member{Name: name, Role: "host"})
 		}
 		s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(status) })}

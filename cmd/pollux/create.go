@@ -202,7 +202,7 @@ func parseMemory(s string) (uint64, error) {
 // options reads key=value pairs and bare words, separated by commas.
 func options(s string, known ...string) (map[string]string, error) {
 	found := make(map[string]string)
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		key, value, _ := strings.Cut(part, "=")
 		ok := false
 		for _, k := range known {

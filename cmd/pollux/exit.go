@@ -88,15 +88,13 @@ func exitCode(err error) int {
 	if err == nil {
 		return exitDone
 	}
-	var own *exitError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*exitError](err); ok {
 		return own.code
 	}
 	if errors.Is(err, config.ErrInvalid) {
 		return exitUsage
 	}
-	var api *console.Error
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[*console.Error](err); ok {
 		if code, ok := exitCodes[api.Code]; ok {
 			return code
 		}

@@ -268,7 +268,7 @@ func commandsOfPages(t *testing.T) (all []shown) {
 	walk(t, ".md", func(path, text string) {
 		var line string
 		fenced := false
-		for _, l := range strings.Split(text, "\n") {
+		for l := range strings.SplitSeq(text, "\n") {
 			switch {
 			case strings.HasPrefix(l, synopsisLabel):
 			case strings.HasPrefix(l, "```"):

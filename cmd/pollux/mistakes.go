@@ -47,7 +47,7 @@ func withHint(err error, hint string) error {
 // miscounted says whether a command has got too few words or too many.
 func miscounted(cmd *cobra.Command) string {
 	typed := cmd.Flags().Args()
-	for n := len(typed) - 1; n >= 0; n-- {
+	for n := range slices.Backward(typed) {
 		if cmd.Args(cmd, typed[:n]) == nil {
 			return fmt.Sprintf("unexpected argument %q", strings.Join(typed[n:], " "))
 		}

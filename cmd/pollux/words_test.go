@@ -279,7 +279,7 @@ func checkOutput(t *testing.T, what, format, out string) {
 			texts = append(texts, textsOf(v)...)
 		}
 	case "yaml":
-		for _, l := range strings.Split(out, "\n") {
+		for l := range strings.SplitSeq(out, "\n") {
 			if i := strings.Index(l, `"`); i >= 0 {
 				for rest := l[i:]; strings.HasPrefix(rest, `"`); {
 					quoted, err := strconv.QuotedPrefix(rest)
@@ -342,7 +342,7 @@ func textsOf(v any) (all []string) {
 // checkPage looks for what acts on a terminal, and for lines that are nobody's. strict: an indented one is none of the page's own either.
 func checkPage(t *testing.T, what, page string, strict bool) {
 	t.Helper()
-	for _, l := range strings.Split(page, "\n") {
+	for l := range strings.SplitSeq(page, "\n") {
 		begin := l
 		if strict {
 			begin = strings.TrimSpace(l)

@@ -399,7 +399,7 @@ func TestNoThreadKeepsARight(t *testing.T) {
 		if err != nil {
 			continue // the runtime has ended it
 		}
-		for _, line := range strings.Split(string(b), "\n") {
+		for line := range strings.SplitSeq(string(b), "\n") {
 			key, value, _ := strings.Cut(line, ":")
 			if w, ok := want[key]; ok && strings.TrimSpace(value) != w {
 				t.Errorf("%s: %s is %q, want %q", path, key, strings.TrimSpace(value), w)
@@ -410,7 +410,7 @@ func TestNoThreadKeepsARight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range strings.Split(string(limits), "\n") {
+	for line := range strings.SplitSeq(string(limits), "\n") {
 		if strings.HasPrefix(line, "Max core file size") && !slices.Equal(strings.Fields(line)[4:6], []string{"0", "0"}) {
 			t.Error(line)
 		}

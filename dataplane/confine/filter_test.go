@@ -183,10 +183,10 @@ func TestNoCallTwice(t *testing.T) {
 // Of all families, types and protocols a confined process gets TCP's sockets alone, whatever flags come with the type.
 func TestOnlyTCP(t *testing.T) {
 	f := policy(t, refuse)
-	for family := uint64(0); family < 64; family++ {
-		for kind := uint64(0); kind < 16; kind++ {
+	for family := range uint64(64) {
+		for kind := range uint64(16) {
 			for _, flags := range []uint64{0, unix.SOCK_CLOEXEC, unix.SOCK_NONBLOCK, unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK} {
-				for protocol := uint64(0); protocol < 512; protocol++ {
+				for protocol := range uint64(512) {
 					want := refuse
 					if (family == unix.AF_INET || family == unix.AF_INET6) && kind == unix.SOCK_STREAM && (protocol == 0 || protocol == unix.IPPROTO_TCP) {
 						want = allow

@@ -55,7 +55,7 @@ const capabilities = 64 // more than there are
 
 // dropBounding empties the set of capabilities that the process could ever have.
 func dropBounding() error {
-	for c := uintptr(0); c < capabilities; c++ {
+	for c := range uintptr(capabilities) {
 		has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0)
 		if errors.Is(err, unix.EINVAL) {
 			return nil // that was the last one

@@ -132,7 +132,7 @@ func TestShortSecrets(t *testing.T) {
 	const words = "Connection timed out: unable to connect on port 623, invalid session (code 110)"
 	for _, secret := range []string{"n", "in", "on", "out", "nec", "6", "11", "id"} {
 		d := Device{Secrets: map[string]string{"password": secret}, Parameters: map[string]string{"login": "admin"}}
-		for _, word := range strings.Fields(words) {
+		for word := range strings.FieldsSeq(words) {
 			if got := d.redact(word); got != word && strings.Trim(word, ":,()") != secret {
 				t.Errorf("%q makes %q of %q", secret, got, word)
 			}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -188,10 +189,8 @@ func (r *rule) check(name string) error {
 	if len(name) > r.most {
 		return r.refuse(name, fmt.Sprintf("it has %d bytes, and at most %d are possible", len(name), r.most))
 	}
-	for _, w := range r.words {
-		if name == w {
-			return r.refuse(name, "it has a meaning of its own")
-		}
+	if slices.Contains(r.words, name) {
+		return r.refuse(name, "it has a meaning of its own")
 	}
 	// A mark or a joiner has nothing to lean on.
 	if textfmt.Text(name) != name {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -125,12 +126,7 @@ func (w words) num(key string) uint64 {
 }
 
 func (w words) has(s string) bool {
-	for _, b := range w.bare {
-		if b == s {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(w.bare, s)
 }
 
 func (w words) text() string { return strings.Join(w.bare, " ") }

@@ -96,7 +96,7 @@ func schedule(seed uint64, logf func(string, ...any)) (tally, error) {
 	w := &world{r: rand.New(rand.NewPCG(seed, 1)), log: logf, b: New("g", processB)}
 	w.commit(raftstate.Assignment{Guest: "g", Term: 1, Mode: raftstate.Solo, Primary: processA, CurrentDisk: raftstate.DiskCopy{Host: "a", Term: 1}})
 	w.a.next, w.a.running = 1, true
-	for i := 0; i < 400; i++ {
+	for i := range 400 {
 		if err := w.step(); err != nil {
 			return w.tally, fmt.Errorf("step %d: %w", i, err)
 		}

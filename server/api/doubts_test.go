@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,10 +13,8 @@ import (
 func TestQuestionsAboutWhatDoesNotExist(t *testing.T) {
 	logged := []audit.Event{{Kind: "takeover", Guest: "deleted", Actor: "daemon"}, {Kind: "of-old", Guest: "Former Name"}}
 	has := func(f audit.Filter) (bool, error) {
-		for _, e := range logged {
-			if f.Match(e) {
-				return true, nil
-			}
+		if slices.ContainsFunc(logged, f.Match) {
+			return true, nil
 		}
 		return false, nil
 	}

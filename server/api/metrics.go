@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
-	"google.golang.org/protobuf/proto"
 )
 
 // metricKind is what a metric is to Prometheus.
@@ -69,7 +68,7 @@ type exposition struct {
 func newExposition() *exposition {
 	e := &exposition{families: map[string]*dto.MetricFamily{}, seen: map[string]bool{}}
 	for _, m := range metricTable {
-		e.families[m.name] = &dto.MetricFamily{Name: proto.String(m.name), Help: proto.String(m.help), Type: m.kind.Enum()}
+		e.families[m.name] = &dto.MetricFamily{Name: new(m.name), Help: new(m.help), Type: m.kind.Enum()}
 	}
 	return e
 }

@@ -187,8 +187,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 
 // explain gives each error its code.
 func explain(err error) *console.Error {
-	var e *console.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*console.Error](err); ok {
 		return e
 	}
 	var remote *rpc.RPCError

@@ -40,7 +40,7 @@ func TestAlarmsBeforeATokenEnds(t *testing.T) {
 		if len(got) != len(strings.Fields(want)) {
 			t.Errorf("%v gets %q", caller.Context().Value(callerKey{}), got)
 		}
-		for _, name := range strings.Fields(want) {
+		for name := range strings.FieldsSeq(want) {
 			if all := strings.Join(got, "\n"); !strings.Contains(all, "of user "+name+" ") || !strings.Contains(all, "`pollux user renew "+name+"`") {
 				t.Errorf("nothing of %s: %q", name, got)
 			}

@@ -263,9 +263,9 @@ func fill(v reflect.Value, at string, depth int, texts map[string]bool) {
 func TestWhatUsersSee(t *testing.T) {
 	decided := map[string]string{}
 	for who, list := range seen {
-		for _, line := range strings.Split(strings.TrimSpace(list), "\n") {
+		for line := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
 			typ, fields, _ := strings.Cut(strings.TrimSpace(line), ":")
-			for _, f := range strings.Fields(fields) {
+			for f := range strings.FieldsSeq(fields) {
 				decided[typ+"."+f] = who
 			}
 		}

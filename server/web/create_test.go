@@ -1,6 +1,7 @@
 package web
 
 import (
+	"maps"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -117,9 +118,7 @@ func TestAWrongGuestIsNotCreated(t *testing.T) {
 		site := invented.Calm()
 		site.Refuse = c.refusal
 		q := url.Values{}
-		for k, v := range good {
-			q[k] = v
-		}
+		maps.Copy(q, good)
 		q.Set(c.field, c.typed)
 		a := post(New(site, nil), "/create", q)
 		page := a.Body.String()

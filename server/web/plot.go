@@ -41,9 +41,9 @@ var strokes = []string{"line", "line dashed", "line dotted"}
 
 // Now is the last value that is known.
 func (p plot) Now() string {
-	for i := len(p.Values) - 1; i >= 0; i-- {
-		if p.Values[i] != nil {
-			return amount(*p.Values[i], p.Unit)
+	for _, v := range slices.Backward(p.Values) {
+		if v != nil {
+			return amount(*v, p.Unit)
 		}
 	}
 	return "unknown"

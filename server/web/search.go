@@ -40,7 +40,7 @@ const factMAC = "MAC address"
 type query []string
 
 func parseQuery(text string) (q query) {
-	for _, w := range strings.Fields(strings.ToLower(text)) {
+	for w := range strings.FieldsSeq(strings.ToLower(text)) {
 		if w = strings.Trim(w, "\"'`“”„‘’,;"); w != "" { // as it comes along from a mail or a ticket
 			q = append(q, w)
 		}

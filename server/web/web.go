@@ -100,8 +100,7 @@ func (w *Web) policy() string {
 
 // asError is what the API has said, or the like of it.
 func asError(err error) *console.Error {
-	var e *console.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*console.Error](err); ok {
 		return e
 	}
 	return console.Errorf(console.CodeFailed, "%v", err)

@@ -129,7 +129,7 @@ func checkThreads(t *testing.T, proc string, want map[string]string) {
 		if err != nil {
 			continue // it has just ended
 		}
-		for _, line := range strings.Split(string(b), "\n") {
+		for line := range strings.SplitSeq(string(b), "\n") {
 			key, value, _ := strings.Cut(line, ":")
 			if w, ok := want[key]; ok && strings.TrimSpace(value) != w {
 				t.Errorf("%s: %s is %q, want %q", path, key, strings.TrimSpace(value), w)
@@ -145,7 +145,7 @@ func checkConfined(t *testing.T, proc, foreign, lab, host string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range strings.Split(string(b), "\n") {
+	for line := range strings.SplitSeq(string(b), "\n") {
 		switch f := strings.Fields(line); {
 		case len(f) == 5 && f[0] == "Uid:":
 			id = f[1]

@@ -24,8 +24,7 @@ func qualifyPair(t *testing.T, stage *demo.Stage, args ...string) (r qualify.Rep
 	t.Helper()
 	a := stage.Node("a")
 	out, err := a.Exec(t.Context(), "", testbed.Program, append(qualifyArgs(a), args...)...)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code = exit.ExitCode()
 	} else if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,7 @@ func TestGuestReset(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		for _, line := range strings.Split(out, "\n") {
+		for line := range strings.SplitSeq(out, "\n") {
 			switch {
 			case strings.Contains(line, "guest-reset"):
 				resets++

@@ -257,7 +257,7 @@ func (s *site) inspect(ctx context.Context, a, b, w *server) {
 	owner := map[string]string{}
 	for _, m := range []*server{a, b, w} {
 		own := s.types(ctx, m, "cat /etc/machine-id && cut -d' ' -f2 /etc/ssh/ssh_host_*.pub && findmnt -no UUID / && findmnt -no UUID /var/lib/pollux", "")
-		for _, id := range strings.Fields(own) {
+		for id := range strings.FieldsSeq(own) {
 			if owner[id] != "" {
 				s.Errorf("%s and %s share %s", owner[id], m.name, id)
 			}

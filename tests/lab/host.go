@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -66,9 +67,7 @@ func (l *Lab) newHost(ctx context.Context, number byte, o HostOptions) (*Host, e
 	}
 	files := make(map[string]string)
 	for _, m := range []map[string]string{l.options.Data, o.Data} {
-		for to, from := range m {
-			files[to] = from
-		}
+		maps.Copy(files, m)
 	}
 	if err := artifacts.Disk(ctx, o.Name, h.disk(), h.make.DiskFormat(), o.DiskMiB, files); err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", o.Name, err)

@@ -126,7 +126,7 @@ func useScreen(ctx context.Context, s *trial, m *emulator.Machine) {
 	key := display.Named
 	reads("Boot Maintenance Manager", key("esc"))
 	sees("firmware")
-	for _, name := range strings.Fields("down down down down enter") { // to Continue
+	for name := range strings.FieldsSeq("down down down down enter") { // to Continue
 		press(key(name))
 	}
 	reads("L2: asks")

@@ -141,7 +141,7 @@ func linksOf(text string) (all []string) {
 // prose are a page's lines without blocks of code.
 func prose(text string) (lines []string) {
 	fenced := false
-	for _, l := range strings.Split(text, "\n") {
+	for l := range strings.SplitSeq(text, "\n") {
 		switch {
 		case strings.HasPrefix(l, "```"):
 			fenced = !fenced
@@ -193,7 +193,7 @@ func blocks(text string) (all [][]string) {
 		block = nil
 	}
 	fenced := false
-	for _, l := range strings.Split(text, "\n") {
+	for l := range strings.SplitSeq(text, "\n") {
 		inner, indented := strings.CutPrefix(l, "    ")
 		switch {
 		case strings.HasPrefix(l, "```"):

@@ -54,7 +54,7 @@ func TestShownGoalsAndTestsExist(t *testing.T) {
 func goalsOf(makefile string) map[string]bool {
 	goals := map[string]bool{}
 	for _, m := range goalSyntax.FindAllStringSubmatch(makefile, -1) {
-		for _, g := range strings.Fields(m[1]) {
+		for g := range strings.FieldsSeq(m[1]) {
 			goals[g] = true
 		}
 	}
@@ -82,7 +82,7 @@ func untested(t *testing.T, pkg, line string) string {
 			if m[1] == "bench" {
 				begin = "func Benchmark"
 			}
-			for _, l := range strings.Split(string(b), "\n") {
+			for l := range strings.SplitSeq(string(b), "\n") {
 				found = found || strings.HasPrefix(l, begin) && strings.Contains(l, m[2])
 			}
 		}

@@ -73,7 +73,7 @@ func ParseCalm(s string) (Calm, error) {
 		return 0, nil
 	}
 next:
-	for _, part := range strings.Split(s, ",") {
+	for part := range strings.SplitSeq(s, ",") {
 		for i, n := range calmNames {
 			if n == part {
 				c |= 1 << i
@@ -173,11 +173,8 @@ func (p *Plan) strike(rng *rand.Rand, kinds []int, at time.Duration) {
 func (p Plan) Only(numbers []int) Plan {
 	var kept []Fault
 	for _, f := range p.Faults {
-		for _, n := range numbers {
-			if n == f.N {
-				kept = append(kept, f)
-				break
-			}
+		if slices.Contains(numbers, f.N) {
+			kept = append(kept, f)
 		}
 	}
 	p.Faults = kept

@@ -91,8 +91,8 @@ func (h *host) start(c raftstate.Command) {
 
 // dismiss ends processes that are not wanted: by order first, by force after a while.
 func (h *host) dismiss(a *raftstate.Assignment, abandon, stray []raftstate.ProcessID) {
-	for i := len(h.procs) - 1; i >= 0; i-- {
-		o := h.procs[i]
+	for _, o := range slices.Backward(h.procs) {
+
 		asked := slices.Contains(abandon, o.processID)
 		acts := (o.role() == ipc.RolePrimary || o.role() == ipc.RoleLoser) && !a.Suspended.Writes(o.processID)
 		if !asked && !slices.Contains(stray, o.processID) && !(acts && !(a.Runs() && a.Primary == o.processID)) {

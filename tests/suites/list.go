@@ -123,7 +123,7 @@ func (l *list) addEntries(suite string, number int, line string) error {
 	names, reason, _ := strings.Cut(line, ":")
 	add := func(t test) { l.entries = append(l.entries, entry{t, suite, number, strings.TrimSpace(reason)}) }
 	pkg := ""
-	for _, word := range strings.Fields(names) {
+	for word := range strings.FieldsSeq(names) {
 		switch t := (test{pkg, word}); {
 		case strings.HasPrefix(word, "./"):
 			add(test{pkg: word[2:]})

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"maps"
 )
 
 const (
@@ -81,9 +82,7 @@ func (p *flushing) rows() []Row {
 			noted("one write at a time; guest, replica and daemons share the CPUs. The disks are files in the cluster directory: " +
 				"the faster a FLUSH is there, the larger the relative overhead")
 		r.Phases = map[string]Phase{"writes per epoch": k.epoch.phase("writes")}
-		for phase, took := range k.last {
-			r.Phases[phase] = took
-		}
+		maps.Copy(r.Phases, k.last)
 		rows = append(rows, r, k.rate.cpu.rateRow("P10", name+", by processor time", "1/s").noted(byProcessorTime))
 	}
 	return rows

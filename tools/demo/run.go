@@ -104,11 +104,9 @@ func (r *run) play1(ctx context.Context, l *testbed.Lab) (*Result, error) {
 		return nil, fmt.Errorf("create the guest: %w", err)
 	}
 	r.monitor = newMonitor(r.cluster)
-	r.workers.Add(1)
-	go func() {
-		defer r.workers.Done()
+	r.workers.Go(func() {
 		r.monitor.run(workers)
-	}()
+	})
 	begin := time.Now()
 	if _, err := r.awaitProtected(ctx); err != nil {
 		return nil, err
@@ -170,11 +168,9 @@ func (r *run) startClients(ctx, workers context.Context, l *testbed.Lab) error {
 		Seed:        r.options.Seed,
 	}
 	r.workloads = make(chan error, 1)
-	r.workers.Add(1)
-	go func() {
-		defer r.workers.Done()
+	r.workers.Go(func() {
 		r.workloads <- r.workload.Run(workers, 0)
-	}()
+	})
 	first, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	if err := r.recorder.AwaitReplies(first, 0, clients); err != nil {

@@ -15,7 +15,7 @@ func Libraries(ctx context.Context, ldd ...string) ([]string, error) {
 	}
 	var files []string
 	for line := range strings.Lines(string(out)) {
-		for _, word := range strings.Fields(line) {
+		for word := range strings.FieldsSeq(line) {
 			if strings.HasPrefix(word, "/") {
 				files = append(files, word)
 			}

@@ -1,7 +1,7 @@
 package lincheck
 
 import (
-	"sort"
+	"slices"
 	"time"
 )
 
@@ -21,6 +21,6 @@ func (r *Recorder) Latency(from, to time.Duration) Latency {
 	for i := range replies {
 		waits[i] = replies[i].Return - replies[i].Call
 	}
-	sort.Slice(waits, func(i, j int) bool { return waits[i] < waits[j] })
+	slices.Sort(waits)
 	return Latency{P50: waits[len(waits)/2], P99: waits[len(waits)*99/100], Replies: len(waits)}
 }

@@ -127,9 +127,7 @@ func CheckLinearizable(operations []Operation, limit time.Duration) (verdict Lin
 	keys := make(chan string)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+		workers.Go(func() {
 			for key := range keys {
 				result := porcupine.Unknown
 				if left := time.Until(deadline); left > 0 {
@@ -145,7 +143,7 @@ func CheckLinearizable(operations []Operation, limit time.Duration) (verdict Lin
 				}
 				mu.Unlock()
 			}
-		}()
+		})
 	}
 	for key := range byKey {
 		keys <- key

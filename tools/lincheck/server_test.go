@@ -3,6 +3,7 @@ package lincheck
 import (
 	"bufio"
 	"context"
+	"maps"
 	"net"
 	"strconv"
 	"strings"
@@ -37,22 +38,18 @@ func newServer(t *testing.T, m misdeed) *server {
 		t.Fatal(err)
 	}
 	s := &server{listener: l, data: map[string]string{}, before: map[string]string{}, calls: map[string]int{}, misdeed: m}
-	s.wg.Add(1)
-	go func() {
-		defer s.wg.Done()
+	s.wg.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
-			s.wg.Add(1)
-			go func() {
-				defer s.wg.Done()
+			s.wg.Go(func() {
 				defer c.Close()
 				s.serve(c)
-			}()
+			})
 		}
-	}()
+	})
 	t.Cleanup(func() {
 		l.Close()
 		s.wg.Wait()
@@ -141,9 +138,7 @@ func (s *server) execute(args []string) (string, bool) {
 	}
 	s.data[key] = value
 	if wrong == "forget" { // the whole state falls back, as a takeover from an old epoch would
-		for k, v := range s.before {
-			s.data[k] = v
-		}
+		maps.Copy(s.data, s.before)
 	}
 	if wrong == "reset-after" {
 		return "", false

@@ -82,11 +82,9 @@ func (w *Workload) Run(ctx context.Context, limit int64) error {
 	}
 	var clients sync.WaitGroup
 	for i, c := range opened {
-		clients.Add(1)
-		go func() {
-			defer clients.Done()
+		clients.Go(func() {
 			w.client(ctx, i, c, limit)
-		}()
+		})
 	}
 	clients.Wait()
 	return nil

@@ -49,7 +49,7 @@ func (m *Machine) Processes() ([]Process, error) {
 		if err != nil {
 			continue
 		}
-		for _, line := range strings.Split(string(status), "\n") {
+		for line := range strings.SplitSeq(string(status), "\n") {
 			switch f := strings.Fields(line); {
 			case len(f) > 1 && f[0] == "NSpid:":
 				p.Own, _ = strconv.Atoi(f[len(f)-1])

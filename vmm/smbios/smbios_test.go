@@ -37,7 +37,7 @@ func walk(t testing.TB, entry, b []byte) map[byte][]table {
 	for len(b) > 0 {
 		s := table{kind: b[0], b: b[:b[1]]}
 		end := bytes.Index(b[len(s.b):], []byte{0, 0}) + len(s.b) + 2
-		for _, text := range bytes.Split(b[len(s.b):end-2], []byte{0}) {
+		for text := range bytes.SplitSeq(b[len(s.b):end-2], []byte{0}) {
 			if len(text) > 0 {
 				s.strings = append(s.strings, string(text))
 			}

@@ -143,7 +143,7 @@ func TestPagesLoseNothing(t *testing.T) {
 		seen := map[string]int{}
 		for q := (Query{Selection: *s, Newest: 2, Before: map[string]uint64{}}); ; {
 			got, end := c.read(q)
-			for _, e := range strings.Fields(got) {
+			for e := range strings.FieldsSeq(got) {
 				seen[e]++
 			}
 			if !end.Older {

@@ -4,6 +4,7 @@ package review
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
@@ -73,12 +74,8 @@ func (r *Review) Next(by, note string, at time.Time, every int64, through map[st
 		next.EverySeconds = r.EverySeconds
 	}
 	if r != nil {
-		for log, line := range r.Through {
-			next.Through[log] = line
-		}
+		maps.Copy(next.Through, r.Through)
 	}
-	for log, line := range through {
-		next.Through[log] = line
-	}
+	maps.Copy(next.Through, through)
 	return next, nil
 }

@@ -90,7 +90,7 @@ func (s *scene) did(format string, a ...any) {
 	orders, _ := os.ReadFile(filepath.Join(s.dir, "log"))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, o := range strings.Fields(string(orders)) {
+	for o := range strings.FieldsSeq(string(orders)) {
 		if o == "on" || o == "off" {
 			s.log = append(s.log, "switch "+o)
 		}

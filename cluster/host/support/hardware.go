@@ -29,7 +29,7 @@ const systemFileMax = 32 << 10
 // readSystem lists the files that exist and can be read.
 func readSystem(patterns string) string {
 	var out strings.Builder
-	for _, pattern := range strings.Fields(patterns) {
+	for pattern := range strings.FieldsSeq(patterns) {
 		paths, _ := filepath.Glob(pattern) // the patterns are valid
 		for _, path := range paths {
 			f, err := os.Open(path)
@@ -53,7 +53,7 @@ var shownParameters = regexp.MustCompile(`^(kvm[\w.-]*|\w*iommu|mitigations|\w*h
 
 func kernelParameters(cmdline string) string {
 	var shown []string
-	for _, p := range strings.Fields(cmdline) {
+	for p := range strings.FieldsSeq(cmdline) {
 		if shownParameters.MatchString(p) {
 			shown = append(shown, p)
 		}

@@ -67,7 +67,7 @@ func (p Page) Text(w io.Writer) {
 func wrapped(text string, most int, between string) string {
 	var b strings.Builder
 	line := 0
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		switch {
 		case line > 0 && line+1+len(word) > most:
 			b.WriteString(between)

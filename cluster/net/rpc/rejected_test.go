@@ -44,8 +44,7 @@ func TestARevokedMemberIsTold(t *testing.T) {
 		for {
 			var got string
 			err := outcast.Call(ctx, at, question, "x", &got)
-			var told *RPCError
-			if errors.As(err, &told) {
+			if told, ok := errors.AsType[*RPCError](err); ok {
 				if told.Code != CodeRevoked || told.Serial != b.Serial() {
 					t.Errorf("%s: %+v", question, told)
 				}
@@ -66,8 +65,7 @@ func TestARevokedMemberIsTold(t *testing.T) {
 		_, err = conn.Read(make([]byte, 1)) // with TLS 1.3 a refusal comes after the handshake
 		conn.Close()
 	}
-	var alert *net.OpError
-	if !errors.As(err, &alert) {
+	if _, ok := errors.AsType[*net.OpError](err); !ok {
 		t.Errorf("a revoked member takes part in Raft: %v", err)
 	}
 }

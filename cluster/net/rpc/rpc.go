@@ -116,8 +116,7 @@ func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
 	}
 	fail := func(err error) {
 		e := &RPCError{Status: http.StatusInternalServerError, Code: "failed", Message: err.Error()}
-		var given *RPCError
-		if errors.As(err, &given) {
+		if given, ok := errors.AsType[*RPCError](err); ok {
 			e = given
 		}
 		reply(e.Status, e)

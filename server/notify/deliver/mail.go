@@ -69,9 +69,8 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 			}
 			continue
 		}
-		var refusal *mail.SendError
 		code := 0 // it has hung, or cut the connection
-		if errors.As(err, &refusal) {
+		if refusal, ok := errors.AsType[*mail.SendError](err); ok {
 			code = refusal.ErrorCode()
 		}
 		if code == 0 || code == closing {

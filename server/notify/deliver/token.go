@@ -33,8 +33,7 @@ func fetchToken(ctx context.Context, r alert.Receiver) (string, error) {
 	if err == nil {
 		return t.AccessToken, nil
 	}
-	var inner *url.Error
-	if errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
 	return "", fmt.Errorf("get a token for the mail server from %s: %w", r.TokenURL, err)

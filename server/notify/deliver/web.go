@@ -229,8 +229,7 @@ func ask(ctx context.Context, r alert.Receiver, method string, b []byte, headers
 		}
 		a, err := c.Do(q)
 		if err != nil {
-			var inner *url.Error
-			if errors.As(err, &inner) {
+			if inner, ok := errors.AsType[*url.Error](err); ok {
 				err = inner.Err // the outer one repeats the URL
 			}
 			return fmt.Errorf("request to %s: %w", u.Host, err)

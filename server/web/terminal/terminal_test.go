@@ -127,7 +127,7 @@ func TestColours(t *testing.T) {
 		for bg := range uint8(17) {
 			for _, turned := range []bool{false, true} {
 				f, b := usual, usual
-				for _, class := range strings.Fields(style{fg: fg, bg: bg, turned: turned}.classes(false)) {
+				for class := range strings.FieldsSeq(style{fg: fg, bg: bg, turned: turned}.classes(false)) {
 					_, _ = fmt.Sscanf(class, "f%d", &f)
 					_, _ = fmt.Sscanf(class, "b%d", &b)
 				}

@@ -16,7 +16,7 @@ func TestUnsuitableMachinesAreRefused(t *testing.T) {
 		"kvm_pvm:nested=Y":                   "neither kvm_intel nor kvm_amd",
 	} {
 		modules := fstest.MapFS{}
-		for _, p := range strings.Fields(strings.ReplaceAll(parameters, ":", "/parameters/")) {
+		for p := range strings.FieldsSeq(strings.ReplaceAll(parameters, ":", "/parameters/")) {
 			file, value, _ := strings.Cut(p, "=")
 			modules[file] = &fstest.MapFile{Data: []byte(value + "\n")}
 		}

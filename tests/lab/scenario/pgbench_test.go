@@ -77,8 +77,7 @@ func fsck(ctx context.Context, disk string) error {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, path, "-fn", fmt.Sprintf("%s?offset=%d", disk, images.RootOffset)).CombinedOutput()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok {
 		return fmt.Errorf("e2fsck: %w\n%s", err, out)
 	}
 	return err

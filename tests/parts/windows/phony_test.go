@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -222,9 +223,7 @@ func (p phony) content(t *testing.T) map[string]string {
 		"Windows/System32/config/SYSTEM": p.registry(t, system+p.system), "Windows/System32/config/SOFTWARE": p.registry(t, software),
 		"Windows/System32/drivers/storahci.sys": "storahci", "Windows/Setup/State/State.ini": "[State]", "Records/patients.mdf": strings.Repeat("patient", 100_000),
 	}
-	for name, content := range p.files {
-		files[name] = content
-	}
+	maps.Copy(files, p.files)
 	return files
 }
 

@@ -55,7 +55,7 @@ func files(a Answers, m Machine, id Identity) []File {
 
 func kernelOptions(a Answers, m Machine) string {
 	var all []string
-	for _, w := range strings.Fields(m.Cmdline) {
+	for w := range strings.FieldsSeq(m.Cmdline) {
 		if strings.HasPrefix(w, "console=") && kernelOption.MatchString(w) {
 			all = append(all, w)
 		}

@@ -262,7 +262,7 @@ func checkKernelOptions(text string, _ Answers, _ Machine) error {
 	if len(text) > most {
 		return fmt.Errorf("the options are limited to %d bytes", most)
 	}
-	for _, w := range strings.Fields(text) {
+	for w := range strings.FieldsSeq(text) {
 		if !kernelOption.MatchString(w) {
 			return isNo(w, "kernel option: use letters, digits and _.,:=/@+-")
 		}

@@ -16,7 +16,7 @@ var ours = regexp.MustCompile(`^(vmm|lockstep|replica|checkpoint|dataplane)\.(?:
 func TestRulesNameWhatIsThere(t *testing.T) {
 	for _, r := range slices.Concat(primaryRules, replicaRules) {
 		for _, names := range r.in {
-			for _, name := range strings.Split(names, "&") {
+			for name := range strings.SplitSeq(names, "&") {
 				m := ours.FindStringSubmatch(name)
 				if m == nil {
 					continue // Go's, the kernel's, or a package

@@ -145,8 +145,7 @@ func (m *Machine) Run(ctx context.Context, c Command) error {
 func (m *Machine) Exec(ctx context.Context, stdin io.Reader, argv ...string) (string, error) {
 	var out, errs bytes.Buffer
 	err := m.Run(ctx, Command{Argv: argv, Stdin: stdin, Stdout: &out, Stderr: &errs})
-	var exit *ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*ExitError](err); ok {
 		exit.Stderr = errs.String()
 	}
 	return out.String(), err

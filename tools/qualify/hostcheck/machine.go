@@ -27,7 +27,7 @@ type processors struct {
 }
 
 func (s system) processors() (p processors) {
-	for _, block := range strings.Split(s.text("proc/cpuinfo"), "\n\n") {
+	for block := range strings.SplitSeq(s.text("proc/cpuinfo"), "\n\n") {
 		f := fields(block, ":")
 		if _, ok := f["processor"]; !ok {
 			continue

@@ -2,6 +2,7 @@ package paircheck
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
@@ -149,11 +150,8 @@ func judgeNetwork(a, b *console.Survey, wanted string, used []string) (hostinfo.
 			return
 		}
 		n := 0
-		for _, u := range used {
-			if u == name {
-				n += 4
-				break
-			}
+		if slices.Contains(used, name) {
+			n += 4
 		}
 		if here.Cut == "" && there.Cut == "" {
 			n += 2

@@ -112,8 +112,7 @@ func openWhole(path string) (*source, error) {
 	// A pipe would have the opening wait for somebody who writes.
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		var named *fs.PathError
-		if errors.As(err, &named) {
+		if named, ok := errors.AsType[*fs.PathError](err); ok {
 			err = named.Err // callers say which file it was
 		}
 		return nil, err

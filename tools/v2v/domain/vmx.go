@@ -191,7 +191,7 @@ func (d *Domain) vmxDisk(s *settings, name string) {
 	if strings.Contains(strings.ToLower(s.get(name+".mode")), "nonpersistent") {
 		d.leave(where+s.get(name+".mode"), keepsWrites)
 	}
-	if bus := strings.Split(name, ":")[0]; !oneOf(s.get(bus+".sharedBus"), "", "none") || oneOf(s.get(name+".sharing"), "multi-writer") {
+	if bus, _, _ := strings.Cut(name, ":"); !oneOf(s.get(bus+".sharedBus"), "", "none") || oneOf(s.get(name+".sharing"), "multi-writer") {
 		d.leave(where+"shared", shared)
 	}
 	d.Disks = append(d.Disks, k)

@@ -25,7 +25,7 @@ func CPUID(ask func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.L
 		}
 		for function := first; function <= last; function++ {
 			more, zero := indexes[function], get(function, 0)
-			for index := uint32(0); index < limit; index++ {
+			for index := range uint32(limit) {
 				l := get(function, index)
 				out = append(out, l)
 				if more == nil || !more(index, zero, l) {

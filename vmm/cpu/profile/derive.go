@@ -134,14 +134,14 @@ func (d *deriving) offer() {
 		}
 	}
 	give := func(on bool, names string) {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			if on {
 				d.offered[bit(name)] = true
 			}
 		}
 	}
 	take := func(on bool, names string) {
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			if on {
 				delete(d.offered, bit(name))
 			}

@@ -182,7 +182,7 @@ type row struct {
 
 func table(text string) []row {
 	var rows []row
-	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
+	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
 		words := strings.Fields(line)
 		if len(words) < 2 || len(words[0]) != len(Kernels) {
 			panic(fmt.Sprintf("a row of a table of kernels: %q", line))

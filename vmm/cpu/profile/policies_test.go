@@ -387,7 +387,7 @@ func (o *outcomes) add(n int, err error, names ...string) {
 	if !ok {
 		message = "NO REFUSAL: " + message
 	}
-	for _, part := range strings.Split(message, "; ") {
+	for part := range strings.SplitSeq(message, "; ") {
 		for _, name := range names {
 			part = strings.TrimPrefix(part, name+" ")
 		}

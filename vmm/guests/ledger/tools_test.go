@@ -190,7 +190,7 @@ func cli(t *testing.T, args ...string) string {
 func benchmark(t *testing.T, tests string, args ...string) {
 	t.Helper()
 	out := run(t, "redis-benchmark", append([]string{"-h", guestAddress, "-t", tests, "--csv"}, args...)...)
-	for _, name := range strings.Split(tests, ",") {
+	for name := range strings.SplitSeq(tests, ",") {
 		if !strings.Contains(out, `"`+strings.ToUpper(name)) {
 			t.Errorf("redis-benchmark has no result for %s:\n%s", name, out)
 		}

@@ -57,7 +57,7 @@ func (r results) fetch(ctx context.Context, m *emulator.Machine) error {
 		return err
 	}
 	var errs []error
-	for _, name := range strings.Fields(names) {
+	for name := range strings.FieldsSeq(names) {
 		errs = append(errs, m.Get(ctx, path.Join(r.there, name), filepath.Join(r.here, name)))
 	}
 	return errors.Join(errs...)

@@ -111,7 +111,7 @@ func one(o options, m *sim.Mutant) error {
 	p.Salt = o.salt
 	if o.only != "" {
 		var numbers []int
-		for _, s := range strings.Split(strings.TrimSuffix(o.only, "none"), ",") {
+		for s := range strings.SplitSeq(strings.TrimSuffix(o.only, "none"), ",") {
 			n, err := strconv.Atoi(s)
 			if err != nil && s != "" {
 				return fmt.Errorf("--only %s: numbers of faults, with commas", o.only)
