@@ -1,5 +1,5 @@
-// Package dialer makes connections to the peer over the links between the two hosts, and finds out by probes which links work. Which link is taken is
-// decided in lockstep/multipath.
+// Package dialer connects to the peer over the links between the two hosts, and probes which links work.
+// lockstep/multipath chooses the link.
 package dialer
 
 import (
@@ -15,46 +15,49 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/multipath"
 )
 
-// Route is one way to a peer.
+// Route is one link to a peer.
 type Route struct {
 	ProcessID raftstate.ProcessID
-	Link      int    // from 0, in the operator's order
-	Address   string // host:port of its checkpoint stream there
-	Small     bool   // packets must be small: full ones vanish there
+	Link      int    // index, in the configured order
+	Address   string // host:port of the peer's checkpoint stream on that link
+	Small     bool   // use small packets, because the link drops full-size ones
 }
 
-// ErrMute is what Config.Dial returns where a connection is made, and then nothing larger than its first packets arrives.
+// ErrBlackhole is returned by Config.Dial if a connection is established, but nothing larger than its first packets
+// arrives.
 var ErrMute = errors.New("the connection is established, but nothing arrives")
 
-// Vanished is what an operator should look at when only small packets arrive.
+// MTUAdvice tells the operator what to check when only small packets arrive.
 const Vanished = "full-size packets are dropped: a switch, tunnel or interface on the path probably has a smaller MTU than this host's interface"
 
-// Config is what a Caller is made of.
+// Config holds the dependencies of a Dialer.
 type Config struct {
 	Self raftstate.ProcessID
 	// Dial opens an authenticated connection to a peer.
 	Dial func(ctx context.Context, r Route) (net.Conn, error)
-	// Ready returns a connection that a peer has made, on which nobody has spoken, and its link; nil: there is none. It may be nil itself.
+	// Ready returns an unused connection that the peer has opened, and its link, or nil if there is none. Ready may be
+	// nil.
 	Ready     func(raftstate.ProcessID) (conn net.Conn, link int)
 	Heartbeat time.Duration // between two probes
 	Silence   time.Duration // after which a link counts as down
 	Now       func() time.Duration
-	// Lock guards the Caller and its links. Call and the probes take it; whoever calls another method holds it, except for Wait.
+	// Lock guards the Dialer and its links. Call, Preconnect and the probes acquire it. Callers of other methods hold
+	// it, except for Wait.
 	Lock sync.Locker
 }
 
-// Caller calls one peer at a time.
+// Dialer connects to one peer at a time.
 type Caller struct {
 	cfg  Config
 	ctx  context.Context // of the probes
-	work sync.WaitGroup  // they
+	work sync.WaitGroup
 
 	peer       ipc.Peer
-	links      *multipath.Set     // to the peer; nil: there has been none
-	stopProbes context.CancelFunc // nil: no probes run
+	links      *multipath.Set     // nil until there has been a peer
+	stopProbes context.CancelFunc // nil if no probes run
 	kept       *Call
-	ahead      raftstate.ProcessID // it may have made a connection for the first call to it; nobody: none is looked for
-	pulse      time.Duration       // the newest Watch
+	ahead      raftstate.ProcessID // a peer that may have preconnected for the next Call; zero if none
+	pulse      time.Duration
 }
 
 // Call is a connection to the peer over one of its links.
@@ -64,22 +67,23 @@ type Call struct {
 	Link  int
 }
 
-// New makes a Caller that has no peer yet. It sends probes until ctx ends.
+// New returns a Dialer without a peer. Its probes run until ctx ends.
 func New(ctx context.Context, cfg Config) *Caller { return &Caller{cfg: cfg, ctx: ctx} }
 
 // Wait returns when the probes have ended.
 func (c *Caller) Wait() { c.work.Wait() }
 
-// Peer is the peer; a zero ProcessID: there is none.
+// Peer returns the peer. Its ProcessID is zero if there is none.
 func (c *Caller) Peer() ipc.Peer { return c.peer }
 
-// Links are the links to the peer; nil: there has been none.
+// Links returns the links to the peer, or nil if there has never been one.
 func (c *Caller) Links() *multipath.Set { return c.links }
 
-// SetPeer names the peer, and reports whether it is another one or has other addresses. Then nothing is known of its links.
+// SetPeer sets the peer, and reports whether its identity or addresses changed. In that case the state of the links is
+// reset.
 func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
 	if c.peer.Same(p) {
-		c.peer = p // with what is said of it
+		c.peer = p // its other fields may have changed
 		return false
 	}
 	c.peer = p
@@ -93,7 +97,7 @@ func (c *Caller) SetPeer(p ipc.Peer) (changed bool) {
 	return true
 }
 
-// Call calls the peer over the link that is best now, or returns the connection that Keep was given.
+// Call connects to the peer over the best link, or returns the connection that was passed to Keep.
 func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	c.cfg.Lock.Lock()
 	if !c.peer.Same(p) {
@@ -127,10 +131,11 @@ func (c *Caller) Call(ctx context.Context, p ipc.Peer) (*Call, error) {
 	return &Call{conn, set, r.Link}, nil
 }
 
-// Expect says that a peer may have made a connection for the first call to it. No other call takes one: it may be on a link that has failed since.
+// Expect records that a peer may have preconnected for the next Call. Later calls don't use such a connection, because
+// its link may have failed since.
 func (c *Caller) Expect(p raftstate.ProcessID) { c.ahead = p }
 
-// Ahead makes a connection to the peer over a link, for later. Its failure says nothing of the link.
+// Preconnect opens a connection over a link for later use. A failure does not count against the link.
 func (c *Caller) Ahead(ctx context.Context, over int) (net.Conn, raftstate.ProcessID, error) {
 	c.cfg.Lock.Lock()
 	p := c.peer
@@ -148,7 +153,7 @@ func route(p ipc.Peer, set *multipath.Set, i int, now time.Duration) Route {
 	return Route{ProcessID: p.ProcessID, Link: i, Address: p.Addresses()[i], Small: set.Small(i, now)}
 }
 
-// failed notes what a failed call says about its link. It says nothing if this process stood still after the call had begun.
+// failed records a failed call against its link, unless this process was stalled after the call began.
 func (c *Caller) failed(set *multipath.Set, i int, began time.Duration, err error) {
 	c.cfg.Lock.Lock()
 	defer c.cfg.Lock.Unlock()
@@ -162,13 +167,13 @@ func (c *Caller) failed(set *multipath.Set, i int, began time.Duration, err erro
 	}
 }
 
-// Keep has the next Call return this connection.
+// Keep makes the next Call return this connection.
 func (c *Caller) Keep(call *Call) {
 	c.Drop()
 	c.kept = call
 }
 
-// Drop ends the connection that Keep was given, if nobody has taken it.
+// Drop closes the connection that was passed to Keep, if it is still unused.
 func (c *Caller) Drop() {
 	if c.kept != nil {
 		go c.kept.Conn.Close()
@@ -176,8 +181,8 @@ func (c *Caller) Drop() {
 	}
 }
 
-// Watch is called with every pulse of the guest's process, and keeps probes running where there are several links. The end of a single link looks the
-// same as the end of the peer.
+// Watch is called on each heartbeat of the guest's process, and keeps probes running if there are several links. The
+// failure of a single link is indistinguishable from that of the peer.
 func (c *Caller) Watch(now time.Duration) {
 	c.pulse = now
 	if c.links == nil {
@@ -196,7 +201,7 @@ func (c *Caller) Watch(now time.Duration) {
 	}
 }
 
-// News are the links whose condition has changed, for people. Of a single link there is none.
+// Changes returns the links whose condition has changed, for logging. It returns nothing if there is only one link.
 func (c *Caller) News(now time.Duration) (news []ipc.Link) {
 	if c.links == nil || c.links.Len() == 1 {
 		return nil
@@ -209,7 +214,7 @@ func (c *Caller) News(now time.Duration) (news []ipc.Link) {
 	return news
 }
 
-// States tells of all links to the peer.
+// States returns the state of each link to the peer.
 func (c *Caller) States(now time.Duration) (all []ipc.Link) {
 	if c.links == nil || c.peer.ProcessID.IsZero() {
 		return nil

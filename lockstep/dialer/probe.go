@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	probeDial  = time.Second            // bounds the making of a connection for probes
-	probeAgain = 250 * time.Millisecond // until a link that does not work is tried again
-	fullEvery  = 10                     // each tenth probe takes full packets
-	// probeSilences is how many times the silence limit a probe may go unanswered until a new connection is tried: the
-	// old one would notice late that the link is back.
+	probeDial  = time.Second
+	probeAgain = 250 * time.Millisecond // before a failed link is tried again
+	fullEvery  = 10                     // every tenth probe uses full-size packets
+	// probeSilences is how many silence timeouts a probe may go unanswered before a new connection is tried. The old
+	// one would be slow to notice that the link is back.
 	probeSilences = 5
 )
 
-// trial is what a conversation of probes is to find out.
+// trial is the question that a probe connection should answer.
 type trial int
 
 const (
 	noTrial    trial = iota
-	smallTrial       // full packets have got no answer: do small ones?
-	fullTrial        // they do: do full ones now, or was the link cut for a moment?
+	smallTrial       // full-size packets got no answer: do small ones?
+	fullTrial        // small ones do: do full-size ones now, so that the link was only briefly down?
 )
 
-// probeLink keeps a conversation of probes over one link.
+// probeLink probes one link until ctx ends.
 func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc.Peer) {
 	what := noTrial
 	for ctx.Err() == nil {
@@ -54,7 +54,7 @@ func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc
 		switch {
 		case what == smallTrial && errors.Is(err, errProbeAnew):
 			what = fullTrial
-		case errors.Is(err, errStoodStill): // the same once more
+		case errors.Is(err, errStoodStill): // repeat the trial
 		case what == noTrial && errors.Is(err, ErrMute) && !r.Small:
 			what = smallTrial
 		default:
@@ -69,11 +69,11 @@ func (c *Caller) probeLink(ctx context.Context, set *multipath.Set, i int, p ipc
 
 var (
 	errProbeAnew  = errors.New("full packets are tried again")
-	errMuteSince  = fmt.Errorf("%w any more", ErrMute) // full packets did before
+	errMuteSince  = fmt.Errorf("%w any more", ErrMute) // full-size packets arrived earlier
 	errStoodStill = errors.New("this process was stalled while connecting")
 )
 
-// probe makes a connection and sends probes until it fails.
+// probe connects and sends probes until that fails.
 func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, what trial) error {
 	dial, cancel := context.WithTimeout(ctx, probeDial)
 	defer cancel()
@@ -147,7 +147,7 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 		case anew:
 			return errProbeAnew
 		case late:
-			switch { // the first without an answer is a full one
+			switch { // the first unanswered probe is a full-size one
 			case answered == 0:
 				return fmt.Errorf("%w: %s", ErrMute, Vanished)
 			case answered%fullEvery == 0:
@@ -155,7 +155,7 @@ func (c *Caller) probe(ctx context.Context, set *multipath.Set, i int, r Route, 
 			}
 			return fmt.Errorf("silent for %v", now-heard)
 		case !alive:
-			continue // a probe says that the guest's process runs, and not this goroutine alone
+			continue // a probe must prove that the guest's process runs, not just this goroutine
 		}
 		fill := 0
 		if sent%fullEvery == 0 {

@@ -6,34 +6,35 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// An epoch's size is its dirty pages and disk writes. At its limit the epoch ends, or the guest stops until it can. The limits leave room for
-// what the guest writes until the dirty pages are counted next, within 128 MiB and a second of the stream.
+// An epoch's size is its dirty pages plus its disk writes. At the limit the epoch ends, or the guest pauses until it
+// can. The limits leave headroom for what the guest writes until the next count of dirty pages, so that an epoch stays
+// within 128 MiB and one second of transmission.
 const (
 	// MaxBytes is the limit on any link.
 	MaxBytes = 80 << 20
-	// streamTime is the limit in terms of the stream's speed, and minBytes its floor.
+	// streamTime expresses the limit as transmission time, and minBytes is its floor.
 	streamTime = 500 * time.Millisecond
 	minBytes   = 256 << 10
-	// sampleBytes is the size from which an epoch's time says something about that speed.
+	// sampleBytes is the smallest epoch that is used to estimate the stream's throughput.
 	sampleBytes = 64 << 10
-	// rateWindow is how much of the stream's busy time the speed is measured over.
+	// rateWindow is how much of the stream's busy time the throughput is averaged over.
 	rateWindow = time.Second
-	// burstFor is how long after a large epoch the dirty pages are counted more often than once a heartbeat.
+	// burstDuration is how long after a large epoch dirty pages are counted more often than once per heartbeat.
 	burstFor = 3 * time.Second
 )
 
-// bounds is what the limit depends on.
+// bounds is the state from which the size limit is computed.
 type bounds struct {
-	bytes float64       // that the stream has carried lately
-	busy  time.Duration // and how long that took
+	bytes float64       // recently transmitted
+	busy  time.Duration // time that took
 
 	countEvery time.Duration
 	burstTo    time.Duration
 	grewTo     int // dirty pages of the running epoch, as of the last call of Grew
-	perSlice   int // pages that the next slice may add: 1.5 times the recent maximum
+	perSlice   int // pages that the next time slice may add: 1.5 times the recent maximum
 }
 
-// Carried takes the size of an acknowledged epoch, and the time for which it has occupied the stream.
+// Transmitted records the size of an acknowledged epoch, and how long it occupied the stream.
 func (p *Policy) Carried(bytes int, took time.Duration) {
 	b := &p.bounds
 	if bytes < sampleBytes {
@@ -45,7 +46,7 @@ func (p *Policy) Carried(bytes int, took time.Duration) {
 	b.bytes, b.busy = b.bytes+float64(bytes), b.busy+took
 }
 
-// SizeLimit is in bytes.
+// SizeLimit returns the size limit of an epoch in bytes.
 func (p *Policy) SizeLimit() int {
 	if p.bounds.busy <= 0 {
 		return MaxBytes
@@ -53,12 +54,12 @@ func (p *Policy) SizeLimit() int {
 	return int(min(max(p.bounds.bytes*float64(streamTime)/float64(p.bounds.busy), minBytes), MaxBytes))
 }
 
-// CapturePages is the room that a capture needs for an epoch that ends a little after the limit of a fast link.
+// CapturePages returns the buffer size, in pages, for an epoch that slightly exceeds the limit of a fast link.
 func (p *Policy) CapturePages() int {
 	return min(MaxBytes/checkpoint.PageSize, 4*p.DirtyBudget) * 9 / 8
 }
 
-// writeLimit is Limits.WriteBytes, or less if output waits for a slow link.
+// writeLimit returns Limits.WriteBytes, or less if output waits for a slow link.
 func (p *Policy) writeLimit(f Facts) int {
 	if !f.Gated {
 		return p.WriteBytes
@@ -66,7 +67,7 @@ func (p *Policy) writeLimit(f Facts) int {
 	return min(p.WriteBytes, p.SizeLimit()/4)
 }
 
-// atLimit takes a count of the dirty pages, and reports whether the running epoch must not grow.
+// atLimit records a count of dirty pages, and reports whether the running epoch must not grow.
 func (p *Policy) atLimit(f Facts, dirty int, now time.Duration) bool {
 	size, limit := dirty*checkpoint.PageSize+f.Written, p.SizeLimit()
 	if dirty > 0 && size >= limit/4 {
@@ -80,8 +81,9 @@ func (p *Policy) reachesLimit(f Facts, dirty int) bool {
 	return dirty > 4*p.DirtyBudget || dirty > 0 && dirty*checkpoint.PageSize+f.Written >= p.SizeLimit()
 }
 
-// Grew takes the count of dirty pages that a vCPU makes after each time slice. Only the size limit applies. MaxBytes bounds memory, so it
-// counts as reached if the next slice may reach it. A lower limit does not: that would stop guests whose working set is below it.
+// Grew records the count of dirty pages that a vCPU takes after each time slice. Only the size limit applies. MaxBytes
+// bounds memory use, so it counts as reached if the next slice may reach it. A lower limit does not, because that would
+// pause guests whose working set is below it.
 func (p *Policy) Grew(f Facts, dirty int) {
 	b := &p.bounds
 	b.grewTo, b.perSlice = dirty, max((dirty-b.grewTo)*3/2, b.perSlice*15/16)
@@ -95,12 +97,12 @@ func (p *Policy) Grew(f Facts, dirty int) {
 	}
 }
 
-// ExpectBurst says that a guest is no longer throttled.
+// ExpectBurst is called when a guest is no longer throttled.
 func (p *Policy) ExpectBurst(now time.Duration) {
 	p.bounds.countEvery, p.bounds.burstTo = time.Millisecond, now+burstFor
 }
 
-// CountAgain is after how long Measured is due, if that is before the next heartbeat; else 0.
+// CountAgain returns the delay until Measured is due, or 0 if that is not before the next heartbeat.
 func (p *Policy) CountAgain(now time.Duration) time.Duration {
 	if now >= p.bounds.burstTo || p.bounds.countEvery >= p.Heartbeat {
 		return 0

@@ -2,29 +2,29 @@ package epochs
 
 import "time"
 
-// distance is how long the link to the replica is, by the acknowledgements that come over it.
+// roundTrip estimates the round-trip time to the replica from its acknowledgements.
 //
-// Within a building an acknowledgement is there so soon that output which has missed an epoch waits for it, and the next epoch brings
-// all that has come meanwhile. Over a long link that output would wait for two round trips instead of one. So there several epochs are
-// on their way at a time, spread over a round trip.
+// Within a building, an acknowledgement arrives so quickly that output which has missed an epoch can wait for it, and
+// the next epoch takes everything that has accumulated. On a long link that output would wait for two round trips
+// instead of one, so several epochs are kept in flight there, spread over a round trip.
 type distance struct {
-	trip  time.Duration // the shortest time of late from sending an epoch to its acknowledgement; 0: nothing is known
-	least time.Duration // the same of the running count
+	trip  time.Duration // the shortest recent time from sending an epoch to its acknowledgement; 0 if unknown
+	least time.Duration // the same within the current window
 	count int
 }
 
 const (
-	// farFrom is from which round trip on a link is long. On a shorter one the epochs that are saved are worth more than the wait, and
-	// timers are not exact enough.
+	// longLinkRTT is the round-trip time from which a link counts as long. Below it, saving epochs is worth the wait,
+	// and timers are not precise enough.
 	farFrom = 2 * time.Millisecond
-	// recentTrips are as many acknowledgements as it takes to believe that a link has become longer. Other processes delay many of them, but
-	// not all.
+	// rttWindow is how many acknowledgements it takes to accept a longer round trip. Other processes delay many
+	// acknowledgements, but not all.
 	recentTrips = 16
-	// companyShare is the part of a round trip that output waits for company, at most.
+	// batchShare limits the wait for more output to this fraction of a round trip.
 	companyShare = 8
 )
 
-// acknowledged takes how long after it had been sent an epoch was acknowledged.
+// acknowledged records the time from sending an epoch to its acknowledgement.
 func (d *distance) acknowledged(after time.Duration) {
 	if d.count == 0 || after < d.least {
 		d.least = after
@@ -35,12 +35,12 @@ func (d *distance) acknowledged(after time.Duration) {
 	}
 }
 
-// far reports that the link is so long that several epochs are on their way at a time. None is where all share one processor: there one epoch
-// gathers the replies to all clients anyway, and each further one would take time from the guest.
+// longLink reports whether the link is so long that several epochs are kept in flight. It is false on a single CPU:
+// there one epoch gathers the replies to all clients anyway, and each further one would take CPU time from the guest.
 func (p *Policy) far() bool { return p.distance.trip >= farFrom && !p.OneProcessor }
 
-// apart is how long after an epoch the next one ends for output that somebody waits for, although the first is still on its way. 0: it does
-// not.
+// epochSpacing returns how long after an epoch the next one may end for urgent output while the first is still in
+// flight. It returns 0 if the next one must wait.
 func (p *Policy) apart() time.Duration {
 	if !p.far() {
 		return 0
@@ -48,7 +48,7 @@ func (p *Policy) apart() time.Duration {
 	return p.distance.trip / time.Duration(p.InFlight)
 }
 
-// company is for how long output can wait for more: little beside what it waits for its epoch anyway.
+// batchDelay returns how long output may wait for more output. That is small compared to its wait for the epoch.
 func (p *Policy) company() time.Duration {
 	if p.far() {
 		return min(p.distance.trip/companyShare, soonMost)

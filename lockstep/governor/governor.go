@@ -1,13 +1,15 @@
-// Package governor decides for one guest between checkpoints and lockstep, by what its answers wait.
+// Package governor chooses between checkpoints and lockstep for one guest, by the latency of its answers.
 //
 //	Checkpoints ──> Trial ──> Lockstep
 //	     ^            │          │
-//	     └────────────┴──────────┘   and a rest, twice as long each time
+//	     └────────────┴──────────┘   with a backoff that doubles each time
 //
-// With checkpoints it learns what an answer waits for its epoch. In a trial the replica runs and is compared, and answers still leave with their epochs. In
-// lockstep it keeps an account of what each answer has waited less than that, or more, and leaves once the account is overdrawn, or most answers need a checkpoint.
+// With checkpoints it measures how long an answer waits for its epoch. In a trial the replica executes and its output
+// is compared, but answers are still released with their epochs. In lockstep it keeps an account of the time that each
+// answer saves or loses against that wait. It falls back when the account is overdrawn, or most answers need a
+// checkpoint.
 //
-// The package does no I/O and has no clock. Its owner guards it with his own lock.
+// The package does no I/O, reads no clock and is not safe for concurrent use.
 package governor
 
 import (
@@ -18,99 +20,103 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// State is how a guest's answers leave.
+// State determines when a guest's answers are released.
 type State string
 
 const (
-	Checkpoints State = "checkpoints"  // each with its epoch. The replica does not run
-	Trial       State = "trial"        // the same, once the replica's run has said it too, or has not
-	Lockstep    State = ipc.InLockstep // at once, if the run has said it too
+	Checkpoints State = "checkpoints"  // each with its epoch; the replica does not execute
+	Trial       State = "trial"        // the same, after comparison with the replica's output
+	Lockstep    State = ipc.InLockstep // as soon as the replica has produced the same output
 )
 
 const (
-	// Every is how often Decide is called.
+	// Interval is how often Decide is called.
 	Every = time.Second
 
-	// restMin is the rest after lockstep has not paid, and restMax the longest. After lockstep has lasted for steady it begins anew.
+	// minBackoff and maxBackoff bound the delay after lockstep has not paid off. The backoff is reset once lockstep has
+	// lasted for steady.
 	restMin = 10 * time.Second
 	restMax = time.Hour
 	steady  = time.Minute
-	// quietMost is for how long the replica runs a guest that answers nobody.
+	// maxIdle is how long the replica executes a guest that sends no answers.
 	quietMost = time.Minute
-	// enough answers in a second tell what they wait, and are worth a trial.
+	// minAnswers per second suffice to measure their latency, and justify a trial.
 	enough = 16
 
-	// A trial is passed as soon as trialAgreed of the last 16 answers were agreed upon. A run is slow until the host has mapped its memory, so lateness
-	// only puts that off, for up to trialAnswers or trialTime.
+	// A trial passes as soon as trialAgreed of the last 16 answers have matched. The replica executes slowly until the
+	// host has mapped its memory, so late answers only prolong the trial, up to trialAnswers or trialTime.
 	trialAgreed   = 12
 	trialDiffered = 8
 	trialAnswers  = 64
 	trialTime     = 3 * time.Second
 
-	// The account is in units of what a second's answers would wait for checkpoints, at least unitMin. It begins with one unit and holds
-	// at most creditUnits, so that a good hour does not pay for a bad minute. A debt of one unit ends lockstep before the second is over.
+	// The account's unit is the total time that one second's answers would wait for checkpoints, and at least unitMin.
+	// It starts with one unit and holds at most creditUnits, so that a good hour does not pay for a bad minute. A debt
+	// of one unit ends lockstep before the second is over.
 	unitMin     = 40 * time.Millisecond
 	creditUnits = 5
-	// smoothing is over about how many seconds rates are averaged.
+	// smoothing is the approximate number of seconds over which rates are averaged.
 	smoothing = 8
-	// While the load differs by the factor loadChange from the one that lockstep failed with, the rest is shorter by the factor restCut.
+	// While the load differs by the factor loadChange from the load at which lockstep failed, the backoff is divided by
+	// backoffCut.
 	loadChange = 4
 	restCut    = 16
 
-	// A frame waits for the run for patienceWaits times what it would wait for its epoch: longer than a run takes to begin and to catch up, or each
-	// checkpoint would bring about the next.
+	// A frame waits for the replica's output timeoutFactor times as long as it would for its epoch. That must exceed
+	// the time that the replica takes to start and catch up, or each checkpoint would cause the next.
 	patienceWaits = 3
 	patienceMin   = time.Millisecond
 	patienceMax   = 500 * time.Millisecond
-	patienceBlind = 100 * time.Millisecond // where no answer has had a checkpoint yet
+	patienceBlind = 100 * time.Millisecond // until the wait for a checkpoint has been measured
 )
 
-// Figures are what has come of lockstep.
+// Stats describes the results of lockstep.
 type Figures struct {
 	State State
-	Why   string // it is not Lockstep
-	// Differed is what has differed first since the last trial began.
+	Why   string // why State is not Lockstep
+	// Differed describes the first difference since the last trial began.
 	Differed string
-	// Checkpoint is what an answer waits for its epoch, and Wait what one has waited in the last second of lockstep that had any. 0: not known.
+	// Checkpoint is how long an answer waits for its epoch, and Wait how long one waited in the last second of lockstep
+	// that had answers. 0 means unknown.
 	Checkpoint, Wait time.Duration
-	// Saved is what all answers together have waited less in lockstep.
+	// Saved is the total time that answers have saved in lockstep.
 	Saved time.Duration
-	// Agreed are the answers that the run has said too. Differences and Late count the checkpoints for those that it has not.
+	// Agreed counts the answers that the replica matched. Differences and Late count the checkpoints for the others.
 	Agreed, Differences, Late uint64
 }
 
-// Governor decides for one guest. Its zero value has checkpoints.
+// Governor decides for one guest. Its zero value is in the state Checkpoints.
 type Governor struct {
 	f       Figures
 	insists bool
 	barred  bool
 
-	since, heard time.Duration // when the state began, and the last second ended that had answers
+	since, heard time.Duration // when the state began, and the end of the last second with answers
 	rest, until  time.Duration
 
-	answers int           // of this second
-	agreed  int           // of those
-	waited  time.Duration // by all of them
+	answers int           // in this second
+	agreed  int           // of those, the ones that matched
+	waited  time.Duration // their total wait
 	account time.Duration
 
-	load       float64       // answers a second, smoothed
-	surplus    float64       // agreed answers less the others in this lockstep, smoothed
-	saved      time.Duration // in this lockstep
-	failedLoad float64       // when the rest began
-	failedWait time.Duration // of an answer when the account was overdrawn; 0 once checkpoints have been measured again
+	load       float64       // answers per second, smoothed
+	surplus    float64       // matched minus unmatched answers since lockstep began, smoothed
+	saved      time.Duration // since lockstep began
+	failedLoad float64       // when the backoff began
+	failedWait time.Duration // an answer's wait when the account was overdrawn; 0 once checkpoints are measured again
 
 	compared, differed int    // in this trial
-	recent             uint16 // a bit for each of its last answers that was agreed upon
+	recent             uint16 // one bit for each of its last answers, set if it matched
 }
 
-// Figures are those of now.
+// Stats returns the current statistics.
 func (g *Governor) Figures() Figures {
 	f := g.f
 	f.State = g.State()
 	return f
 }
 
-// State is that of now.
+// State returns the current state.
 func (g *Governor) State() State {
 	if g.f.State == "" {
 		return Checkpoints
@@ -118,11 +124,12 @@ func (g *Governor) State() State {
 	return g.f.State
 }
 
-// Allow says why the replica can't run, or with "" that it can. Who insists has lockstep without a trial, whatever it costs.
+// Allow records why the replica can't execute, or with "" that it can. If forced is true, lockstep is used without a
+// trial and regardless of its cost.
 func (g *Governor) Allow(whyNot string, insists bool, now time.Duration) {
 	if insists != g.insists {
 		g.insists, g.until = insists, 0
-		g.begin(Checkpoints, "", now) // what a checkpoint takes may never have been measured
+		g.begin(Checkpoints, "", now) // the wait for a checkpoint may never have been measured
 	}
 	switch {
 	case whyNot != "" && g.State() != Checkpoints:
@@ -135,14 +142,14 @@ func (g *Governor) Allow(whyNot string, insists bool, now time.Duration) {
 	g.barred = whyNot != ""
 }
 
-// Failed says that the replica could not run, or should not have. It gets a rest.
+// Failed records that the replica could not execute, or should not have, and starts a backoff.
 func (g *Governor) Failed(why string, now time.Duration) {
 	if g.State() != Checkpoints {
 		g.fallBack(why, now)
 	}
 }
 
-// Left says that answers have left, and how long all of them together have waited.
+// Released records released answers and their total wait.
 func (g *Governor) Left(answers int, waited, now time.Duration) {
 	g.answers, g.waited = g.answers+answers, g.waited+waited
 	if g.State() != Lockstep || g.f.Checkpoint == 0 {
@@ -161,14 +168,14 @@ func (g *Governor) unit() time.Duration {
 	return max(unitMin, time.Duration(g.load*float64(g.f.Checkpoint)))
 }
 
-// Agreed says that the run has said an answer too.
+// Agreed records that the replica matched an answer.
 func (g *Governor) Agreed(now time.Duration) {
 	g.f.Agreed++
 	g.agreed++
 	g.tried(true, now)
 }
 
-// Differed says that the run has said something else than the guest.
+// Differed records that the replica's output differed from the primary's.
 func (g *Governor) Differed(what string, now time.Duration) {
 	g.f.Differences++
 	if g.differed++; g.differed == 1 {
@@ -177,7 +184,7 @@ func (g *Governor) Differed(what string, now time.Duration) {
 	g.tried(false, now)
 }
 
-// Late says that the run has not said in time what the guest has.
+// Late records that the replica did not produce an answer in time.
 func (g *Governor) Late(what string, now time.Duration) {
 	if g.f.Late++; g.f.Differed == "" {
 		g.f.Differed = what
@@ -185,7 +192,7 @@ func (g *Governor) Late(what string, now time.Duration) {
 	g.tried(false, now)
 }
 
-// tried takes the outcome of a comparison into a trial.
+// recordTrial counts the outcome of a comparison towards a running trial.
 func (g *Governor) tried(agreed bool, now time.Duration) {
 	if g.State() != Trial {
 		return
@@ -204,7 +211,7 @@ func (g *Governor) tried(agreed bool, now time.Duration) {
 	}
 }
 
-// Patience is for how long a frame waits for the run.
+// CompareTimeout returns how long a frame waits for the replica's output.
 func (g *Governor) Patience() time.Duration {
 	if g.f.Checkpoint == 0 {
 		return patienceBlind
@@ -212,7 +219,7 @@ func (g *Governor) Patience() time.Duration {
 	return min(max(patienceWaits*g.f.Checkpoint, patienceMin), patienceMax)
 }
 
-// Decide is called once in Every.
+// Decide is called once per Interval.
 func (g *Governor) Decide(now time.Duration) {
 	answers, agreed, mean := g.answers, g.agreed, g.waited/time.Duration(max(g.answers, 1))
 	g.answers, g.agreed, g.waited = 0, 0, 0
@@ -239,7 +246,7 @@ func (g *Governor) Decide(now time.Duration) {
 		case g.account < 0:
 			g.overdrawn(mean, now)
 		case g.insists:
-		case answers >= enough && g.surplus < 0: // the account may be kept against the checkpoints of a heavier load
+		case answers >= enough && g.surplus < 0: // the account may be based on checkpoints under a heavier load
 			g.fallBack(tooDifferent, now)
 		case now-max(g.heard, g.since) >= quietMost:
 			g.begin(Checkpoints, fewAnswers, now)
@@ -252,7 +259,7 @@ const (
 	tooDifferent = "the responses of primary and replica differ too often"
 )
 
-// consider ends a second of checkpoints.
+// consider ends a second in the state Checkpoints, and may start a trial.
 func (g *Governor) consider(answers int, mean, now time.Duration) {
 	if answers >= enough || answers > 0 && g.f.Checkpoint == 0 {
 		g.f.Checkpoint = mean
@@ -275,13 +282,13 @@ func (g *Governor) consider(answers int, mean, now time.Duration) {
 	}
 }
 
-// rests reports that it is too early for another trial.
+// backingOff reports whether it is too early for another trial.
 func (g *Governor) rests(now time.Duration) bool {
 	changed := g.load > loadChange*g.failedLoad || loadChange*g.load < g.failedLoad
 	return now < g.until && (!changed || now-g.since < max(restMin, g.rest/restCut))
 }
 
-// compare has the replica run.
+// compare enters a state in which the replica executes.
 func (g *Governor) compare(s State, why string, now time.Duration) {
 	g.compared, g.differed, g.recent, g.f.Differed = 0, 0, 0, ""
 	g.begin(s, why, now)

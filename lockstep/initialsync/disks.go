@@ -14,34 +14,33 @@ import (
 
 const (
 	copySpan    = 1 << 20 // bytes of one CopyDisk
-	copyAtOnce  = 4 << 20 // bytes asked for and not reported yet
+	copyAtOnce  = 4 << 20 // bytes requested and not yet reported
 	copyTimeout = 3 * time.Second
-	maxChunk    = 64 << 20 // bytes of a chunk that a replica may digest
+	maxChunk    = 64 << 20 // largest chunk that a replica may digest, in bytes
 )
 
-// CopiedAhead bounds the bytes of a disk that are copied before an epoch takes them.
+// MaxUncaptured bounds the bytes of a disk that are copied before an epoch takes them.
 const CopiedAhead = copyAtOnce + copySpan
 
-// diskFill is the state of one disk's comparison and copying.
+// diskSync is the progress of one disk's comparison and copy.
 type diskFill struct {
 	size       int64
 	chunkBytes int64
 	next       uint64 // chunk whose digest comes next
-	last       bool   // all digests are there
+	last       bool   // all digests have arrived
 	compare    []chunkDigest
 	todo       []span
-	jobs       []span // asked for; from moves on as the worker reports
+	jobs       []span // requested copies; from advances as the worker reports them
 }
 
-// chunkDigest is what the replica says of a chunk, or of zeros whole chunks that hold nothing else.
+// chunkDigest is the replica's digest of a chunk or, if zeros is not 0, a run of that many chunks of zeros.
 type chunkDigest struct {
 	chunk uint64
 	sum   checkpoint.Digest
 	zeros uint64
 }
 
-// Sparse is a Disk that knows its holes: NextData is the offset of the first byte from offset on that may
-// not be zero.
+// Sparse is a Disk that knows its holes. NextData returns the first offset, at or after offset, that may not be zero.
 type Sparse interface{ NextData(offset int64) int64 }
 
 // Fixed is a Disk that may be read-only. Such a disk is not copied: operators put the same image on both hosts.
@@ -66,8 +65,9 @@ func (f *Fill) disksDone() bool {
 	return true
 }
 
-// Settle makes durable what the guest has written so far, which may take as long as the disk likes. No disk is compared before: until then a
-// hole that the file system reports may hold data (blockfile.NextData). What the guest writes from now on is in the stream.
+// FlushDisks makes the guest's writes so far durable, which may take arbitrarily long. No disk is compared before that,
+// because until then a hole that the file system reports may hold data (blockfile.NextData). Later writes are in the
+// stream.
 func (f *Fill) Settle() {
 	if f.cfg.Record == nil {
 		return
@@ -79,7 +79,7 @@ func (f *Fill) Settle() {
 	f.Poke()
 }
 
-// Digests takes what the replica says its copy of a disk holds.
+// Digests records the replica's digests of a disk.
 func (f *Fill) Digests(m *checkpoint.DiskDigests) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -146,7 +146,7 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 	file := f.cfg.Disks[disk]
 	r := span{from: int64(c.chunk) * d.chunkBytes}
 	if hole, ok := file.(Sparse); ok && c.zeros > 0 {
-		// What is a hole here as well needs no reading.
+		// A range that is a hole on both hosts need not be read.
 		same := min(uint64(max(hole.NextData(r.from)-r.from, 0)/d.chunkBytes), c.zeros)
 		if same > 0 {
 			f.mu.Lock()
@@ -186,7 +186,7 @@ func (f *Fill) compareOne(buf *[]byte) (bool, error) {
 	return true, nil
 }
 
-// matches reports whether a disk holds at offset what the replica does. buf has the size of the chunk.
+// matches reports whether a disk has the replica's content at offset. buf has the size of the chunk.
 func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, error) {
 	read := func(b []byte) error {
 		n, err := disk.ReadAt(b, offset)
@@ -202,7 +202,7 @@ func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, 
 		err := read(buf)
 		return err == nil && xxh3.Hash128(buf).Bytes() == c.sum, err
 	}
-	// The first sector mostly decides, so that an initial sync does not read all data twice.
+	// The first sector usually decides, so an initial sync does not read all data twice.
 	head := buf[:min(len(buf), 512)]
 	if err := read(head); err != nil || !blockfile.IsZero(head) {
 		return false, err
@@ -211,7 +211,7 @@ func (c chunkDigest) matches(disk io.ReaderAt, offset int64, buf []byte) (bool, 
 	return err == nil && blockfile.IsZero(buf), err
 }
 
-// compared takes n chunks off the front of the list.
+// compared removes n chunks from the front of the queue.
 func (d *diskFill) compared(n uint64) {
 	if c := &d.compare[0]; c.zeros > n {
 		c.chunk += n
@@ -221,8 +221,8 @@ func (d *diskFill) compared(n uint64) {
 	d.compare = d.compare[1:]
 }
 
-// CopyDisks has the workers of the disks copy one range each, and reports whether it did. full: the running epoch has no room for more, so only
-// what was asked for and forgotten is asked for again.
+// CopyDisks asks each disk's worker to copy one range, and reports whether it asked for any. If full is true, the
+// running epoch has no space left, and only lost requests are repeated.
 func (f *Fill) CopyDisks(full bool) bool {
 	var ask []request
 	f.mu.Lock()
@@ -230,7 +230,7 @@ func (f *Fill) CopyDisks(full bool) bool {
 	for i := range f.disks {
 		d := &f.disks[i]
 		if len(d.jobs) > 0 && now-f.touched > copyTimeout {
-			for _, j := range d.jobs { // forgotten, by an I/O error or a drained worker
+			for _, j := range d.jobs { // lost to an I/O error or a drained worker
 				ask, f.stalled = append(ask, request{i, j}), append(f.stalled, request{i, j})
 			}
 			f.touched = now
@@ -261,8 +261,8 @@ func (f *Fill) CopyDisks(full bool) bool {
 	return len(ask) > 0
 }
 
-// Mirrored notes that a range of a disk travels in the running epoch, copied or written by the guest: either way the replica gets what it holds
-// here. It returns how many bytes of that were waiting to be copied.
+// Mirrored records that a disk range is in the running epoch, whether copied or written by the guest: either way the
+// replica gets the current content. It returns how many of these bytes were waiting to be copied.
 func (f *Fill) Mirrored(disk int, offset, n int64) (copied int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

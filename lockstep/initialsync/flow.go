@@ -5,7 +5,7 @@ import "github.com/pollux-ha/pollux/checkpoint"
 // maxQueued digests take 8 MiB. Those of 20 TiB would take 10 GiB.
 const maxQueued = 1 << 18
 
-// Flow returns the message that keeps the queue of digests short, or nil. The copying goroutine calls it.
+// Flow returns a flow control message that keeps the queue of digests short, or nil. The copying goroutine calls it.
 func (f *Fill) Flow() *checkpoint.DigestFlow {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,12 +1,13 @@
-// Package initialsync copies a running guest to a replica that has nothing of it: its memory and its disks, while the guest goes on.
+// Package initialsync copies the memory and disks of a running guest to a new replica.
 //
-// A page travels in one of two ways. Either the guest has written it, and an epoch brings it like any other dirty page; or it is copied
-// between two captures and travels in the Background of the later one's epoch. The replica applies an epoch's dirty pages after its
-// background, so a copy never replaces anything newer. A page is copied only after the machine has begun to record what is written to it:
-// what changes after the copy is in a later epoch.
+// A page is sent in one of two ways. If the guest has written it, an epoch includes it like any other dirty page.
+// Otherwise it is copied between two captures, and sent in the Background of the later one's epoch. The replica applies
+// an epoch's dirty pages after its background, so a copy never replaces newer content. A page is copied only after the
+// machine has begun to log writes to it, so any later change is in a later epoch.
 //
-// Disks are compared by digests of their chunks, which the replica sends. A chunk that differs is copied by the disk's own worker, in order with
-// the guest's writes. Chunks that neither host has written since both had the same content need no comparison (since.go).
+// Disks are compared by digests of their chunks, which the replica sends. A chunk that differs is copied by the disk's
+// own worker, in order with the guest's writes. Chunks that neither host has written since their common base need no
+// comparison (since.go).
 package initialsync
 
 import (
@@ -18,12 +19,12 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Machine is what a Fill needs of the guest's machine.
+// Machine is the part of the VM that a Sync uses.
 type Machine interface {
 	RAM() *memory.RAM
-	// Watch begins to record what is written to the pages before upTo.
+	// Watch starts dirty logging for the pages before upTo.
 	Watch(upTo int) error
-	// CopyDisk has a range of a disk reported as if the guest had just written it.
+	// CopyDisk reports a range of a disk as if the guest had just written it.
 	CopyDisk(disk int, offset, n int64)
 }
 
@@ -33,69 +34,73 @@ type Disk interface {
 	Size() int64 // bytes
 }
 
-// Record remembers which regions of this host's disks were written since both copies had the same content.
+// Record is the write-intent bitmap: it tracks which regions of this host's disks were written since both copies were
+// equal.
 type Record interface {
-	// Since answers a replica whose own record begins with this content.
+	// Since returns this host's changes since the replica's base.
 	Since(checkpoint.BaseID) *checkpoint.DiskChanges
 	// Sync makes the disks durable.
 	Sync() error
 }
 
-// Config is what a Fill works with.
+// Config holds the dependencies and settings of a Sync.
 type Config struct {
 	Machine   Machine
 	Disks     []Disk
-	Record    Record // nil: there is none, and disks are compared as a whole
-	Pages     int    // with content that travel in one epoch
+	Record    Record // if nil, disks are compared in full
+	Pages     int    // non-zero pages per epoch
 	DisksOnly bool   // the replica is to be a mirror
 	Now       func() time.Duration
-	// Salvage gets each range before it is copied, and the error if it is unreadable. It returns the parts to leave out. It may be nil.
+	// Salvage is called for each range before it is copied, with the error if it is unreadable. It returns the parts to
+	// skip. It may be nil.
 	Salvage func(disk int, offset, n int64, readErr error) (skip []checkpoint.BlockRange, err error)
 }
 
-// Fill is one synchronization. One goroutine calls Copy and CopyDisks, again and again; captures and the stream's receiver call the rest.
+// Sync is one synchronization. One goroutine calls Copy and CopyDisks in a loop. Captures and the stream's receiver
+// call the other methods.
 type Fill struct {
 	cfg  Config
 	ram  *memory.RAM
 	wake chan struct{}
 
-	// These are the copying goroutine's own.
-	watched int       // the machine records what is written to the pages before this one
+	// These belong to the copying goroutine.
+	watched int       // the machine logs writes to the pages before this one
 	hole    pageRun   // found in the RAM file by the newest copy
-	used    pageRun   // the memory behind that hole
-	paused  bool      // the replica was told to send no digests
-	stalled []request // copies that were asked for again
+	used    pageRun   // the populated pages after that hole
+	paused  bool      // the replica was asked to stop sending digests
+	stalled []request // disk copies that were requested again
 
-	// A vCPU's thread takes the mutex in every pause, so nobody copies, reads or waits while holding it. It is taken after the Engine's.
+	// A vCPU thread acquires mu in every pause, so it is never held while copying, reading or waiting. It is acquired
+	// after the Engine's mutex.
 	mu       sync.Mutex
 	pages    pageSet // neither copied nor sent as dirty yet
 	cursor   int     // the page after the newest copy
 	copied   Batch   // for the next epoch
-	batch    int     // pages with content that fill it
+	batch    int     // non-zero pages that make a full batch
 	captures uint64
 	spare    []Batch
-	made     int // batches that have memory
+	made     int // batches that have a slab
 	disks    []diskFill
 	total    uint64 // bytes of memory and disks
 	left     uint64 // bytes of disks that have been neither found equal nor copied
 	over     bool
-	touched  time.Duration // when a copy of a disk last made progress
+	touched  time.Duration // of any disk copy
 	since    since
 
 	settled   bool  // the disks can be compared
-	unsettled error // why they never can be
+	unsettled error // why they can never be compared
 }
 
-// Batch is what one epoch brings of the copied pages. Its memory is used again.
+// Batch holds the copied pages of one epoch. Its memory is reused.
 type Batch struct {
 	List []checkpoint.Page // ascending
 	slab []byte            // the content of those that are not zero
 }
 
-// Bytes is how much content the pages have.
+// Bytes returns the size of the non-zero pages.
 func (b *Batch) Bytes() int { return len(b.slab) }
 
-// New begins a synchronization. The machine has just begun its record of written pages anew, and watches no page yet.
+// New starts a sync. The machine must just have reset its dirty log, and watch no page yet.
 func New(cfg Config) *Fill {
 	f := &Fill{cfg: cfg, batch: cfg.Pages, ram: cfg.Machine.RAM(), wake: make(chan struct{}, 1), settled: cfg.Record == nil}
 	if !cfg.DisksOnly {
@@ -111,10 +116,10 @@ func New(cfg Config) *Fill {
 	return f
 }
 
-// Wake has a value when there may be something to copy.
+// Wake returns a channel that receives a value when there may be something to copy.
 func (f *Fill) Wake() <-chan struct{} { return f.wake }
 
-// Poke wakes the copying goroutine.
+// Notify wakes the copying goroutine.
 func (f *Fill) Poke() {
 	select {
 	case f.wake <- struct{}{}:
@@ -122,7 +127,8 @@ func (f *Fill) Poke() {
 	}
 }
 
-// Copy copies a few pages and compares a chunk of a disk. It reports whether it did anything. A page that can't be read is an *UnreadablePage.
+// Copy copies a few pages and compares one disk chunk. It reports whether it did anything, and returns an
+// *UnreadablePage if a page can't be read.
 func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
 	if err := f.watch(); err != nil {
 		return false, err
@@ -138,14 +144,14 @@ func (f *Fill) Copy(buf *[]byte) (did bool, err error) {
 	return pages || compared, err
 }
 
-// Due reports that what was copied should travel now: the running epoch is to end.
+// Due reports whether the running epoch should end, so that the copied data is sent.
 func (f *Fill) Due() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.batchReady() || f.pages.left == 0 && f.disksDone()
 }
 
-// Take gives the copied pages to the epoch that is being captured.
+// Take returns the copied pages for the epoch that is being captured.
 func (f *Fill) Take() Batch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -156,7 +162,7 @@ func (f *Fill) Take() Batch {
 	return b
 }
 
-// Untake takes back the pages of a capture that has failed. They have not travelled, and are copied once more.
+// Requeue takes back the pages of a failed capture. They were not sent, and are copied again.
 func (f *Fill) Untake(b Batch) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,7 +174,7 @@ func (f *Fill) Untake(b Batch) {
 	}
 }
 
-// GiveBack returns the memory of pages that have been sent.
+// Recycle takes back the memory of a batch that has been sent.
 func (f *Fill) GiveBack(b Batch) {
 	if b.slab == nil {
 		return
@@ -179,8 +185,8 @@ func (f *Fill) GiveBack(b Batch) {
 	f.Poke()
 }
 
-// Captured takes the pages that an epoch brings as dirty or discarded off the list. It reports whether the replica has been sent everything
-// with that epoch.
+// Captured removes an epoch's dirty and discarded pages from those left to copy. It reports whether that epoch
+// completes the sync.
 func (f *Fill) Captured(dirty, zero []uint32) (complete bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -195,7 +201,7 @@ func (f *Fill) Captured(dirty, zero []uint32) (complete bool) {
 	return f.pages.left == 0 && len(f.copied.List) == 0 && f.disksDone()
 }
 
-// End says that nothing is left to copy.
+// End records that nothing is left to copy.
 func (f *Fill) End() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -203,14 +209,14 @@ func (f *Fill) End() {
 	f.Poke()
 }
 
-// Over reports that End was called.
+// Ended reports whether End was called.
 func (f *Fill) Over() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.over
 }
 
-// Progress is how many bytes there are, and how many of them the replica has or will be sent.
+// Progress returns the total bytes, and how many of them the replica has or is about to be sent.
 func (f *Fill) Progress() (total, done uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	chunkPages   = 32   // copied at once: a capture that comes between makes the copies useless
-	batches      = 3    // one being filled, one being sent, one to spare
-	zerosPerPage = 16   // pages of zeros that an epoch may bring for each one with content
-	watchAhead   = 4096 // pages that the machine watches before they are copied: some are written meanwhile, and travel twice
+	chunkPages   = 32 // copied at once; a capture in between invalidates the copies
+	batches      = 3  // one being filled, one being sent, one to spare
+	zerosPerPage = 16 // zero pages that an epoch may hold for each non-zero one
+	// watchAhead is how many pages are logged ahead of the copy. Some of them are written meanwhile, and sent twice.
+	watchAhead = 4096
 )
 
 // UnreadablePage is a page of guest memory that the hardware can't read.
@@ -22,8 +23,9 @@ func (e *UnreadablePage) Error() string {
 	return fmt.Sprintf("page %d of guest memory can't be read", e.Page)
 }
 
-// laden reports that the next epoch has no room for more pages. Zero pages count little, because they take hardly any room: a large guest that
-// uses little of its memory would otherwise pause for every few MiB of it. f.mu is held.
+// batchFull reports whether the next epoch has no space for more pages. Zero pages count little, because they take
+// hardly any space: a large guest that uses little of its memory would otherwise pause every few MiB. The caller holds
+// f.mu.
 func (f *Fill) laden() bool {
 	return len(f.copied.slab) >= f.batch*checkpoint.PageSize || len(f.copied.List) >= zerosPerPage*f.batch
 }
@@ -32,14 +34,14 @@ func (f *Fill) batchReady() bool {
 	return f.laden() || len(f.copied.List) > 0 && (f.pages.left == 0 || f.pages.next(f.cursor) < 0)
 }
 
-// BatchReady reports that Take has pages, and that no more will join them.
+// BatchReady reports whether Take would return pages, and no more will be added to them.
 func (f *Fill) BatchReady() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.batchReady()
 }
 
-// SetBatch sets how many pages travel in one epoch, up to Config.Pages.
+// SetBatch sets the number of pages per epoch, up to Config.Pages.
 func (f *Fill) SetBatch(pages int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -49,14 +51,14 @@ func (f *Fill) SetBatch(pages int) {
 	f.batch = pages
 }
 
-// PagesLeft is the number of pages that no epoch has taken yet.
+// PagesLeft returns the number of pages that no epoch has taken yet.
 func (f *Fill) PagesLeft() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.pages.left + len(f.copied.List)
 }
 
-// Again has pages copied once more, which the caller has taken from the dirty log. No pages may be left.
+// Recopy queues pages that the caller has taken from the dirty log. No earlier pages may be left.
 func (f *Fill) Again(pages []uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -70,7 +72,7 @@ func (f *Fill) Again(pages []uint32) {
 	f.Poke()
 }
 
-// watch has the machine record what is written to the pages that are copied next.
+// watch starts dirty logging for the pages that are copied next.
 func (f *Fill) watch() error {
 	f.mu.Lock()
 	next := f.pages.next(f.cursor)
@@ -90,14 +92,14 @@ func (f *Fill) watch() error {
 // zeroPage stands for every page of zeros.
 var zeroPage = make([]byte, checkpoint.PageSize)
 
-// copyPages copies a few of the watched pages that are left. It returns false if there is no room, or nothing is left.
+// copyPages copies a few of the remaining watched pages. It returns false if the batch is full or nothing is left.
 func (f *Fill) copyPages() (did bool, err error) {
 	var room [chunkPages]int
 	pages, slab, captures := f.nextPages(room[:0])
 	if len(pages) == 0 {
 		return false, nil
 	}
-	// The guest may have written to a hole that was found earlier, before the page was watched: look again.
+	// The guest may have written to a hole that was found before its page was watched, so check again.
 	f.hole, f.used = pageRun{}, pageRun{}
 	var copies [chunkPages]checkpoint.Page
 	fault := memfault.Catch(func() {
@@ -118,7 +120,7 @@ func (f *Fill) copyPages() (did bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.captures != captures {
-		return true, nil // that capture may bring newer content of some of these pages; the others are copied again
+		return true, nil // that capture may have newer content of some of these pages; the others are copied again
 	}
 	for _, c := range copies[:len(pages)] {
 		f.pages.remove(int(c.Index))
@@ -128,8 +130,8 @@ func (f *Fill) copyPages() (did bool, err error) {
 	return true, nil
 }
 
-// nextPages appends the pages that are copied next, and returns the slab for their content. The copies are of use only until the number of
-// captures changes.
+// nextPages appends the pages to copy next, and returns the slab for their content. The copies are valid only until the
+// number of captures changes.
 func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -143,7 +145,7 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 			f.spare = f.spare[:n-1]
 		case f.made < batches:
 			f.made++
-			f.mu.Unlock() // the guest's disk writes need it, and clearing megabytes takes milliseconds
+			f.mu.Unlock() // the guest's disk writes need the lock, and clearing megabytes takes milliseconds
 			slab = make([]byte, 0, f.cfg.Pages*checkpoint.PageSize)
 			f.mu.Lock()
 			f.copied.slab = slab
@@ -153,7 +155,7 @@ func (f *Fill) nextPages(pages []int) (_ []int, slab []byte, captures uint64) {
 	}
 	page := f.pages.next(f.cursor)
 	if page < 0 && len(f.copied.List) == 0 {
-		// A capture that failed has put back pages before the cursor. They begin a new list, because a list ascends.
+		// A failed capture has requeued pages before the cursor. They start a new list, because a list must ascend.
 		page = f.pages.next(0)
 	}
 	most := min(chunkPages, f.batch-len(f.copied.slab)/checkpoint.PageSize)
@@ -167,13 +169,14 @@ func isZero(p []byte) bool {
 	return string(p) == string(zeroPage) // compiles to a comparison without copies
 }
 
-// Memory that the guest does not use is not read. It is a hole in the RAM file, which stands for zero pages and which a read would fill. Some
-// holes were never touched; others the guest has reported as free, a few seconds after it last used them (virtio.Balloon).
+// Memory that the guest does not use is not read. It is a hole in the RAM file, which stands for zero pages and which a
+// read would populate. Some holes were never touched. Others are pages that the guest has reported as free, a few
+// seconds after their last use (virtio.Balloon).
 
 // pageRun is pages [from, to).
 type pageRun struct{ from, to int }
 
-// content is what a page holds; nil: zeros.
+// content returns a page's data, or nil if it is all zeros.
 func (f *Fill) content(page int) []byte {
 	if page >= f.hole.from && page < f.hole.to {
 		return nil
@@ -183,7 +186,7 @@ func (f *Fill) content(page int) []byte {
 	}
 	start, end, err := f.ram.Populated(page, chunkPages)
 	if err != nil || start < page {
-		start, end = page, page+1 // look at it as it is
+		start, end = page, page+1 // read the page to find out
 	}
 	f.hole, f.used = pageRun{page, start}, pageRun{start, end}
 	if page < start {
@@ -199,7 +202,7 @@ func nonZero(p []byte) []byte {
 	return p
 }
 
-// background is the entry of a page that was copied; content nil: it is zero.
+// background returns the entry for a copied page. nil content means zeros.
 func background(page int, content []byte) checkpoint.Page {
 	if content == nil {
 		content = zeroPage

@@ -2,7 +2,7 @@ package initialsync
 
 import "math/bits"
 
-// pageSet is a bitmap of memory pages; left is how many are in it.
+// pageSet is a bitmap of memory pages. left is the number of set bits.
 type pageSet struct {
 	words []uint64
 	left  int
@@ -33,7 +33,7 @@ func (s *pageSet) remove(page int) {
 	}
 }
 
-// next returns the first page of the set from a page on, or -1.
+// next returns the first page in the set at or after from, or -1.
 func (s *pageSet) next(from int) int {
 	if from >= len(s.words)*64 {
 		return -1

@@ -9,7 +9,7 @@ import (
 
 var errStalled = errors.New("the copy makes no progress")
 
-// salvage returns the parts of a range that may be copied. f.mu is not held.
+// salvage returns the parts of a range that may be copied. The caller does not hold f.mu.
 func (f *Fill) salvage(disk int, r span, readErr error) ([]span, error) {
 	if d, ok := f.cfg.Disks[disk].(Fixed); ok && d.Fixed() || f.cfg.Salvage == nil {
 		return []span{r}, readErr
@@ -18,7 +18,8 @@ func (f *Fill) salvage(disk int, r span, readErr error) ([]span, error) {
 	return without([]span{r}, skip), err
 }
 
-// salvageStalled takes unreadable sectors out of copies that have stalled: the comparison does not read all that it has copied.
+// salvageStalled removes unreadable sectors from stalled copies. The comparison does not read everything that it queues
+// for copying, so it can miss them.
 func (f *Fill) salvageStalled() error {
 	stalled := f.stalled
 	if f.stalled = nil; f.cfg.Salvage == nil {

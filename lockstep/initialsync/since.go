@@ -6,17 +6,17 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// since is how much of the disks needs no comparison, because neither host has written there since both copies had the same content. It is guarded
-// by the Fill's mutex.
+// since tracks the parts of the disks that need no comparison, because neither host has written there since their
+// common base. The Sync's mutex guards it.
 type since struct {
-	asked  *checkpoint.BaseID // the replica's; an answer is due
-	heard  bool               // it has named one, or none
+	asked  *checkpoint.BaseID // the replica's base, until it has been answered
+	heard  bool               // the replica has announced its base, or that it has none
 	known  *checkpoint.DiskChanges
-	passed uint64 // bytes that neither has changed
+	passed uint64 // bytes that neither host has changed
 	copied uint64
 }
 
-// Base takes the content with which the replica's record begins. It returns false if the replica has named one before.
+// Base records the base of the replica's write-intent bitmap. It returns false if the replica has announced one before.
 func (f *Fill) Base(id checkpoint.BaseID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -33,7 +33,8 @@ func (f *Fill) Base(id checkpoint.BaseID) bool {
 	return true
 }
 
-// Answer returns what the replica is to be told of this host's writes since its base, or nil. What is written from now on is in the stream.
+// Answer returns the message with this host's writes since the replica's base, or nil if none is due. Later writes are
+// in the stream.
 func (f *Fill) Answer() *checkpoint.DiskChanges {
 	f.mu.Lock()
 	id := f.since.asked
@@ -52,7 +53,8 @@ func (f *Fill) Answer() *checkpoint.DiskChanges {
 	return m
 }
 
-// pass accepts that the replica sends no digests of a disk's chunks up to one: neither host has written there. f.mu is held.
+// skip accepts that the replica sends no digests for a disk's chunks before to, because neither host has written there.
+// The caller holds f.mu.
 func (f *Fill) pass(disk int, to uint64) error {
 	d, known := &f.disks[disk], f.since.known
 	if known == nil || known.Base.IsZero() || to > uint64((d.size+d.chunkBytes-1)/d.chunkBytes) {
@@ -68,7 +70,7 @@ func (f *Fill) pass(disk int, to uint64) error {
 	return nil
 }
 
-// Summary says how the replica's disks were filled; empty: the guest has none.
+// Summary describes how the replica's disks were synchronized. It is empty if the guest has none.
 func (f *Fill) Summary() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,67 +1,69 @@
-// Package multipath chooses among the links to a peer: which one a checkpoint stream takes, when it leaves that one, when
-// it goes back. It is pure: times come from the caller, on a clock that never steps and is never 0. Nothing here
-// decides who may run a guest; a stream that has moved to another link is the same pair's.
+// Package multipath chooses among the links to a peer: which one a checkpoint stream uses, when it leaves that one, and
+// when it returns. It is pure: the caller supplies times from a monotonic clock that is never 0. Nothing here decides
+// which host may run a guest. A stream that moves to another link still belongs to the same pair.
 package multipath
 
 import "time"
 
 const (
-	// settle is how long a better link has to be good before a stream goes back to it. It doubles with each
-	// failure of the last hour, up to settleMax: a link that comes and goes is left alone.
+	// minHoldDown is how long a better link must be good before a stream returns to it. The time doubles with each
+	// failure within failureWindow, up to maxHoldDown, so that a flapping link is left alone.
 	settle    = 10 * time.Second
 	settleMax = 10 * time.Minute
 	memory    = time.Hour
-	// narrowFor is how long a link on which full packets vanish is used with small ones before those are tried again.
+	// narrowDuration is how long a link that drops full-size packets is used with small ones before full-size ones are
+	// tried again.
 	narrowFor = 5 * time.Minute
-	// certain is how long a link has to be down, and another one good, until people are told.
+	// reportDelay is how long a link must be down, and another one good, before that is reported.
 	certain = time.Second
-	// shunned is how many silences a link that has failed counts as down, whatever still comes over it.
+	// ignoreSilences is for how many silence timeouts a failed link counts as down, whatever still arrives over it.
 	shunned = 5
 )
 
-// Set is what is known of the links to one peer, in the operator's order.
+// Set is the state of the links to one peer, in the configured order.
 type Set struct {
 	silence time.Duration
 	links   []state
-	used    int // by the stream; -1: by none
-	next    int // to be tried where none is known to be good
+	used    int // by the stream; -1 if none
+	next    int // the one to try if none is known to be good
 
-	looked time.Duration // the last call of Awake
-	awake  time.Duration // what it returned
+	looked time.Duration
+	awake  time.Duration // what the last call of Awake returned
 }
 
 type state struct {
-	heard  time.Duration // the last word that came over it; 0: none since it failed
-	since  time.Duration // from when on it has been good without a break
+	heard  time.Duration // 0 if nothing has arrived since it failed
+	since  time.Duration // start of the current period in which it is good
 	rtt    time.Duration
-	failed time.Duration // when it last ceased to be good
-	shun   time.Duration // until when it is not good, whatever is heard
-	falls  int           // how often it has, with less than an hour in between
+	failed time.Duration // when it last stopped being good
+	shun   time.Duration // messages before this time don't make it good
+	falls  int           // number of failures, each less than failureWindow after the last
 	narrow time.Duration // until when only small packets are sent
 	why    string
-	slow   bool      // it was left for its latency, and has not been used since
-	told   Condition // by News
+	slow   bool      // it was abandoned for its latency, and has not been used since
+	told   Condition // by Changed
 }
 
-// Condition is a link's, for people and programs.
+// Condition is the state of a link as the API reports it.
 type Condition string
 
 const (
 	Good   Condition = "good"
-	Narrow Condition = "narrow" // good for small packets only: full ones vanish on the way
+	Narrow Condition = "narrow" // good for small packets only; full-size ones are dropped
 	Down   Condition = "down"
 )
 
-// New makes a Set of n links, of which none has been heard of. A link is good that was heard within silence.
+// New returns a Set of n links with unknown state. A link is good if a message has arrived over it within silence.
 func New(n int, silence time.Duration) *Set {
 	return &Set{silence: silence, links: make([]state, n), used: -1}
 }
 
-// Len is the number of links.
+// Len returns the number of links.
 func (s *Set) Len() int { return len(s.links) }
 
-// Awake returns since when this process has run without a standstill. It is called several times within each silence: a longer break
-// between two calls is a standstill. What a link did meanwhile nobody has seen, so silence and missing answers count from here on.
+// Awake returns the end of this process's last stall. It must be called several times per silence timeout, because a
+// longer gap between two calls counts as a stall. The links were not observed during a stall, so silence and missing
+// answers count from its end.
 func (s *Set) Awake(now time.Duration) time.Duration {
 	if s.looked != 0 && now-s.looked > s.silence {
 		s.awake = now
@@ -70,7 +72,7 @@ func (s *Set) Awake(now time.Duration) time.Duration {
 	return s.awake
 }
 
-// Heard notes a word of the peer's over a link, and how long it took to come back (0: not known).
+// Received records a message from the peer over a link, with its round-trip time, or 0 if that is unknown.
 func (s *Set) Heard(i int, now, rtt time.Duration) {
 	l := &s.links[i]
 	if now < l.shun {
@@ -86,8 +88,8 @@ func (s *Set) Heard(i int, now, rtt time.Duration) {
 	}
 }
 
-// Failed notes that a link can't be used for now. Where there are others it is left alone for a moment: what still
-// comes over it says nothing of what vanishes.
+// Failed records that a link is unusable. If there are other links, it is ignored for a while: what still arrives over
+// it proves nothing about what is dropped.
 func (s *Set) Failed(i int, now time.Duration, why string) {
 	l := &s.links[i]
 	s.fall(l, now)
@@ -97,7 +99,7 @@ func (s *Set) Failed(i int, now time.Duration, why string) {
 	}
 }
 
-// fall ends a time in which the link was good.
+// endGoodPeriod counts a failure if the link has been good.
 func (s *Set) fall(l *state, now time.Duration) {
 	if l.since == 0 {
 		return
@@ -109,10 +111,10 @@ func (s *Set) fall(l *state, now time.Duration) {
 	l.falls++
 }
 
-// Vanish notes that small packets arrive over a link and full ones don't. It is tried with small ones from now on.
+// MarkNarrow records that a link passes small packets and drops full-size ones. It is used with small ones from now on.
 func (s *Set) Vanish(i int, now time.Duration) { s.links[i].narrow = now + narrowFor }
 
-// Small says whether only small packets are to be sent over a link.
+// Small reports whether only small packets should be sent over a link.
 func (s *Set) Small(i int, now time.Duration) bool { return now < s.links[i].narrow }
 
 func (s *Set) good(i int, now time.Duration) bool {
@@ -120,20 +122,20 @@ func (s *Set) good(i int, now time.Duration) bool {
 	return l.heard != 0 && now-l.heard <= s.silence
 }
 
-// Use says which link the stream has taken; -1: none.
+// Use records which link the stream uses, or -1 for none.
 func (s *Set) Use(i int) {
 	if s.used = i; i >= 0 {
 		s.links[i].slow = false
 	}
 }
 
-// Slow keeps the stream from going back to a link until that is about as fast as the one in use.
+// Slow keeps the stream from returning to a link until that is about as fast as the one in use.
 func (s *Set) Slow(i int) { s.links[i].slow = true }
 
-// Used is the link that the stream has taken; -1: none.
+// Used returns the link that the stream uses, or -1.
 func (s *Set) Used() int { return s.used }
 
-// Pick chooses the link for a new stream: the first good one that takes full packets, else the first good one,
+// Pick chooses the link for a new stream: the first good one that passes full-size packets, else the first good one,
 // else each in turn.
 func (s *Set) Pick(now time.Duration) int {
 	if i := s.best(now, -1); i >= 0 {
@@ -144,7 +146,8 @@ func (s *Set) Pick(now time.Duration) int {
 	return i
 }
 
-// best is the first good link but one, those that take full packets before others; -1: none.
+// best returns the first good link other than except, preferring those that pass full-size packets. It returns -1 if
+// there is none.
 func (s *Set) best(now time.Duration, but int) int {
 	narrow := -1
 	for i := range s.links {
@@ -159,21 +162,22 @@ func (s *Set) best(now time.Duration, but int) int {
 	return narrow
 }
 
-// Elsewhere reports whether the peer has spoken over another link after the stream fell silent: then it is the
-// link that fails, and not the peer. silent is when the stream last gave a sign of life or, where that is earlier,
-// of progress.
+// AliveElsewhere reports whether the peer has responded over another link since the stream fell silent. In that case
+// the link has failed, not the peer. silent is the time of the stream's last message or its last progress, whichever is
+// earlier.
 func (s *Set) Elsewhere(now, silent time.Duration) bool {
 	i := s.best(now, s.used)
 	return i >= 0 && s.links[i].heard-silent > s.silence/4
 }
 
-// Faster reports that another link works, with less than half the round-trip time.
+// Faster reports whether another link works with less than half the given round-trip time.
 func (s *Set) Faster(now, rtt time.Duration) bool {
 	i := s.best(now, s.used)
 	return i >= 0 && 2*s.links[i].rtt < rtt
 }
 
-// Back reports whether the stream should go back to a link that comes before its own, or takes full packets.
+// ShouldReturn reports whether the stream should return to a link that precedes its own, or that passes full-size
+// packets.
 func (s *Set) Back(now time.Duration) bool {
 	if s.used < 0 {
 		return false
@@ -194,17 +198,17 @@ func (s *Set) patience(i int, now time.Duration) time.Duration {
 	return min(settle<<min(l.falls-1, 10), settleMax)
 }
 
-// Link is what there is to say of a link.
+// Link is the reported state of a link.
 type Link struct {
 	Used      bool
 	Condition Condition
-	RTT       time.Duration // 0: not known
-	Why       string        // it is down
+	RTT       time.Duration // 0 if unknown
+	Why       string        // why it is down
 }
 
-// News tells of a link whose condition is another one than News has told last, and has been so for a while: one that
-// comes and goes makes no long story. A link is known to have failed only while another one works; else it may be the
-// peer.
+// Changed returns a link's state, and true if its condition differs from the last reported one and has done so for a
+// while, so that a flapping link does not flood the log. A link is reported as down only while another one works.
+// Otherwise the peer may be the cause.
 func (s *Set) News(i int, now time.Duration) (Link, bool) {
 	l := &s.links[i]
 	state := s.State(i, now)
@@ -217,7 +221,7 @@ func (s *Set) News(i int, now time.Duration) (Link, bool) {
 			return state, false
 		}
 	case l.told == "" && state.Condition == Good:
-		l.told = Good // as it should be
+		l.told = Good // the expected state needs no report
 		return state, false
 	case now-l.since < settle:
 		return state, false
@@ -226,7 +230,7 @@ func (s *Set) News(i int, now time.Duration) (Link, bool) {
 	return state, true
 }
 
-// State tells of a link.
+// State returns the state of a link.
 func (s *Set) State(i int, now time.Duration) Link {
 	l := &s.links[i]
 	out := Link{Used: i == s.used, Condition: Good, RTT: l.rtt}

@@ -8,43 +8,45 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Agreement says which frames of the guest may leave because its copy has said the same since their common state. Unlike a Comparer it passes nothing over,
-// and translates nothing: after a takeover the copy has to stand by all that a frame has told its receiver. Make it with NewAgreement.
+// Agreement decides which of the guest's frames may be released, because its copy has sent the same since their common
+// state. Unlike a Comparer it ignores no protocol and translates nothing: after a failover the copy must honour
+// everything that a released frame implies. Create it with NewAgreement.
 //
-// The copy has said a TCP segment if it has sent the same bytes at the same positions, the same FIN or RST, and has acknowledged at least as much. It has
-// said any other frame if it has sent one that differs in nothing but what IP chooses for each packet. Each of those counts once.
+// A TCP segment matches if the copy has sent the same bytes at the same sequence numbers, the same FIN or RST, and has
+// acknowledged at least as much. Any other frame matches if the copy has sent one that differs only in fields that IP
+// chooses per packet. Each such frame of the copy matches only once.
 type Agreement struct {
 	limit int // of held
-	held  int // bytes that the copy has said and the guest not yet
+	held  int // bytes that the copy has sent and the guest has not yet
 	full  bool
 	tcp   map[key]*words
-	other map[string]int // by likeness
+	other map[string]int // counts by normalized frame
 }
 
-// connectionBytes is what a connection counts besides its data.
+// connectionBytes is the memory charged for a connection, apart from its data.
 const connectionBytes = 2 * pieceBytes
 
-// words are what the copy has said on a connection.
+// copyStream is what the copy has sent on a connection.
 type words struct {
-	side // its pieces are in the order in which they came
-	// from and to bound the positions that both have said last. The guest may repeat them.
+	side // its pieces are in order of arrival
+	// from and to bound the most recently matched sequence numbers. The guest may retransmit them.
 	from, to uint32
 	matched  bool
 }
 
-// NewAgreement makes an Agreement that keeps up to limit bytes of what the copy has said ahead of the guest.
+// NewAgreement returns an Agreement that buffers up to limit bytes that the copy has sent ahead of the guest.
 func NewAgreement(limit int) *Agreement {
 	return &Agreement{limit: limit, tcp: map[key]*words{}, other: map[string]int{}}
 }
 
-// Reset forgets everything: both go on from a newer common state.
+// Reset discards all state, when both sides continue from a newer common state.
 func (a *Agreement) Reset() {
 	a.held, a.full = 0, false
 	clear(a.tcp)
 	clear(a.other)
 }
 
-// Hear takes a frame that the copy has sent, with platform's header. It keeps the slice.
+// AddCopyFrame records a frame that the copy has sent, with package platform's header. It retains the slice.
 func (a *Agreement) Hear(card uint8, frame []byte) {
 	if a.full = a.full || a.held+len(frame) > a.limit; a.full {
 		return
@@ -84,8 +86,8 @@ func (a *Agreement) Hear(card uint8, frame []byte) {
 	}
 }
 
-// Match reports whether the copy has said a frame that the guest has sent. If it has not, and never will, the verdict says why. The guest's frames are
-// matched in their order, each until it has been said.
+// Match reports whether the copy has sent the equivalent of one of the guest's frames. If it has not and never will,
+// the verdict gives the reason. The guest's frames must be passed in order, each until it matches.
 func (a *Agreement) Match(card uint8, frame []byte) (said bool, differs *Verdict) {
 	s, is := stream(card, frame)
 	switch {
@@ -105,10 +107,11 @@ func (a *Agreement) Match(card uint8, frame []byte) (said bool, differs *Verdict
 	return said, nil
 }
 
-// Ahead reports that the copy has said something that has not been matched.
+// Ahead reports whether the copy has sent something that has not been matched.
 func (a *Agreement) Ahead() bool { return a.held > len(a.tcp)*connectionBytes }
 
-// Surplus returns a verdict if the copy has answered on a TCP connection on which none of the guest's unmatched frames does.
+// Surplus returns a verdict if the copy has replied on a TCP connection on which none of the guest's unmatched frames
+// does.
 func (a *Agreement) Surplus(unmatched []checkpoint.Frame) *Verdict {
 	answered := map[key]bool{}
 	for _, f := range unmatched {
@@ -156,7 +159,7 @@ func (a *Agreement) matchSegment(w *words, s *segment) (said bool, differs Kind)
 		}
 		end++
 	}
-	// Whoever gets an acknowledgement throws the data away.
+	// The receiver of an acknowledgement discards that data.
 	if s.flags&ack != 0 && !w.has(s.answers) {
 		return false, 0
 	}
@@ -166,8 +169,8 @@ func (a *Agreement) matchSegment(w *words, s *segment) (said bool, differs Kind)
 	return true, 0
 }
 
-// says returns how many positions from one on the copy has said as the guest has: data, or a FIN if there is none. With 0 it has said nothing there yet, or
-// what the kind tells.
+// compareAt returns how many sequence numbers, starting at at, the copy has sent identically: data, or a FIN if data is
+// nil. If n is 0, the copy has sent nothing there yet, or differs describes the difference.
 func (w *words) says(at uint32, data []byte) (n int, differs Kind) {
 	if w.matched && !after(w.from, at) && after(w.to, at) {
 		return min(max(len(data), 1), int(w.to-at)), 0
@@ -194,7 +197,7 @@ func (w *words) says(at uint32, data []byte) (n int, differs Kind) {
 	return 0, 0
 }
 
-// agree notes that both have said the positions [from, to), and returns what has been freed.
+// agree records that the sequence numbers [from, to) have matched, and returns the bytes freed.
 func (w *words) agree(from, to uint32) (freed int) {
 	switch {
 	case !w.matched || after(from, w.to):
@@ -208,10 +211,11 @@ func (w *words) agree(from, to uint32) (freed int) {
 	return w.dropBefore(w.to)
 }
 
-// repeatsMax is how far back a guest may repeat itself: TCP's largest window.
+// maxRetransmit is how far back a guest may retransmit: TCP's largest window.
 const repeatsMax = 1 << 30
 
-// stream reads a frame that the guest or its copy sends, if it is a whole TCP segment that is known by its positions alone.
+// parseTCP parses an outgoing frame if it is an unfragmented TCP segment without urgent data, which its sequence
+// numbers therefore describe fully.
 func stream(card uint8, frame []byte) (s segment, is bool) {
 	const urgent, moreFragments = 0x20, 0x2000
 	s, known := parse(card, frame, true)
@@ -222,7 +226,8 @@ func stream(card uint8, frame []byte) (s segment, is bool) {
 	return s, be.Uint16(p) != etherIPv4 || be.Uint16(p[2+6:])&moreFragments == 0
 }
 
-// likeness is a frame without what says nothing to its receiver: the card's queue, IPv4's identification with the checksum over it, IPv6's flow label.
+// normalize returns a frame without the fields that mean nothing to its receiver: the NIC's queue, IPv4's
+// identification and header checksum, and IPv6's flow label.
 func likeness(card uint8, frame []byte) string {
 	const queueAt = 10
 	like := slices.Concat(frame, []byte{card})
@@ -247,7 +252,7 @@ func (s *segment) verdict(k Kind) *Verdict {
 	return &Verdict{Kind: k, UDP: s.key.udp, Port: s.key.port()}
 }
 
-// Unsaid is the verdict on a frame of the guest for which the copy has had its time.
+// Unmatched returns the verdict on a frame of the guest that the copy has not matched in time.
 func Unsaid(card uint8, frame []byte) *Verdict {
 	s, known := parse(card, frame, true)
 	if !known {
@@ -256,7 +261,7 @@ func Unsaid(card uint8, frame []byte) *Verdict {
 	return s.verdict(OnlyGuest)
 }
 
-// Answers reports whether somebody may be waiting for a frame that the guest sends: it is more than an acknowledgement.
+// Answers reports whether a client may be waiting for a frame of the guest, which is so unless it is a pure ACK.
 func Answers(frame []byte) bool {
 	s, is := stream(0, frame)
 	return !is || len(s.data) > 0 || s.flags&(syn|fin|rst) != 0

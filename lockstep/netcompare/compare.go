@@ -1,11 +1,12 @@
-// Package netcompare compares what two copies of a guest say on the network, once they have gone on from one state and get the same frames. It does no I/O
-// and has no clock. A Comparer is for drills, and tells for how long the two have said the same. An Agreement is for lockstep, and tells what may leave.
+// Package netcompare compares the network output of two copies of a guest that continue from one state and receive the
+// same frames. It does no I/O and reads no clock. A Comparer is for drills, and measures how long the two have sent the
+// same. An Agreement is for lockstep, and decides which frames may be released.
 //
-// A Comparer compares TCP by the position in each connection's stream, so segments may be cut differently, repeated, or come in another order. Its data, SYN, FIN
-// and RST count. Acknowledgements, windows, options, checksums and the IP header do not. UDP is compared as the bytes that go to each peer. Frames of other
-// protocols are passed over.
+// A Comparer compares TCP by position in each connection's stream, so segments may be split differently, retransmitted
+// or reordered. Data, SYN, FIN and RST count. Acknowledgements, windows, options, checksums and the IP header do not.
+// UDP is compared as the bytes sent to each peer. Frames of other protocols are ignored.
 //
-// Invariants. What a Comparer tells holds no byte of what a copy has said, and no address. Its memory is bounded. The first verdict stays.
+// A Comparer's results contain no payload and no address. Its memory is bounded. The first verdict is final.
 package netcompare
 
 import (
@@ -18,35 +19,36 @@ import (
 type Side uint8
 
 const (
-	Guest Side = iota // the copy that clients hear
+	Guest Side = iota // the copy whose output clients receive
 	Copy
 )
 
 // Limits bound a comparison.
 type Limits struct {
-	// Patience is how long one side has to say what the other one has said.
+	// Timeout is how long one side may take to send what the other has sent.
 	Patience time.Duration
-	Bytes    int // that one side has said and the other not yet
+	Bytes    int // that one side has sent and the other has not yet
 	Repeats  int // bytes of frames that are kept for Prompt
-	Flows    int // connections and peers of UDP, also those that are over
+	Flows    int // TCP connections and UDP peers, including finished ones
 }
 
-// Tally is what both sides have said alike.
+// Tally counts what both sides have sent identically.
 type Tally struct {
-	// Until is the guest's time up to which they have.
+	// Until is the guest's time up to which their output has matched.
 	Until time.Duration
-	// Answers are the guest's datagrams, and those of its TCP segments with new data after which it had nothing more to say (PSH).
+	// Answers counts the guest's datagrams, and its TCP segments with new data that end a message (PSH).
 	Answers, Bytes int64
-	// Connections are those that were opened. Each side numbers such a one in its own way: see Comparer.Receive.
+	// Connections counts newly opened ones. Each side chooses its own sequence numbers for these: see Comparer.Receive.
 	Connections int64
 }
 
-// Comparer compares the two copies of one guest. Make it with New. Times count from the common state, on the clock of the side that they are told for.
+// Comparer compares the two copies of one guest. Create it with New. Times count from the common state, on the clock of
+// the side that they refer to.
 type Comparer struct {
 	limits  Limits
 	flows   map[key]*flow
-	owed    map[*flow]struct{} // on which the copy has to speak next
-	ahead   map[*flow]struct{} // on which the guest has to
+	owed    map[*flow]struct{} // flows on which the copy must send next
+	ahead   map[*flow]struct{} // flows on which the guest must
 	held    int                // bytes
 	tally   Tally
 	verdict *Verdict
@@ -56,21 +58,21 @@ type Comparer struct {
 	givenBytes int
 }
 
-// New makes a Comparer for two copies that are in the same state now.
+// New returns a Comparer for two copies that are in the same state now.
 func New(l Limits) *Comparer {
 	return &Comparer{limits: l, flows: map[key]*flow{}, owed: map[*flow]struct{}{}, ahead: map[*flow]struct{}{}}
 }
 
-// Tally is what both have said alike, up to the verdict if there is one.
+// Tally returns what has matched, up to the verdict if there is one.
 func (c *Comparer) Tally() Tally { return c.tally }
 
-// Verdict is why the comparison is over; nil: it goes on.
+// Verdict returns why the comparison has ended, or nil while it continues.
 func (c *Comparer) Verdict() *Verdict { return c.verdict }
 
-// Owed reports that the guest has said something which the copy has not said yet.
+// Owed reports whether the guest has sent something that the copy has not sent yet.
 func (c *Comparer) Owed() bool { return len(c.owed) > 0 }
 
-// Say takes a frame that one side sends, with platform's header. It does not keep the slice.
+// Sent records a frame that one side sends, with package platform's header. It does not retain the slice.
 func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 	if who == Guest {
 		c.questions.open = nil
@@ -109,8 +111,9 @@ func (c *Comparer) Say(who Side, card uint8, frame []byte, at time.Duration) {
 	c.match(f)
 }
 
-// Receive takes a frame that the guest has received, before the copy gets it, and changes it for the copy. Each side has chosen its own first sequence
-// number and timestamp for a connection that was opened since the common state, and the peer echoes the guest's.
+// Receive records a frame that the guest has received, and rewrites it for the copy, which must not have got it yet. On
+// a connection opened since the common state, each side has chosen its own initial sequence number and timestamp, and
+// the peer echoes the guest's.
 func (c *Comparer) Receive(card uint8, frame []byte) {
 	s, known := parse(card, frame, false)
 	if !known || c.verdict != nil || s.flags&ack == 0 {
@@ -122,7 +125,7 @@ func (c *Comparer) Receive(card uint8, frame []byte) {
 	}
 	f.peer.hear(&s)
 	f.renumber(&s)
-	if !f.fresh { // what the peer has is settled: only one side may have repeated it
+	if !f.fresh { // what the peer has acknowledged is settled; perhaps only one side retransmitted it
 		f.skipTo(s.answers)
 		c.match(f)
 	}
@@ -132,7 +135,8 @@ func (c *Comparer) Receive(card uint8, frame []byte) {
 	}
 }
 
-// Pass says that all which the guest has sent before a time has been told. What only the copy has said for too long by then is a difference.
+// Advance records that everything the guest sent before the given time has been passed to Sent. Output that only the
+// copy has sent for longer than the timeout is then a difference.
 func (c *Comparer) Pass(guest time.Duration) {
 	if c.verdict != nil {
 		return
@@ -145,7 +149,7 @@ func (c *Comparer) Pass(guest time.Duration) {
 	}
 }
 
-// GiveUp says that the copy has had its time for what it owes.
+// GiveUp records that the copy has run out of time for what it owes.
 func (c *Comparer) GiveUp() {
 	switch f, p := oldest(c.owed, Guest); {
 	case p == nil || c.verdict != nil:
@@ -156,7 +160,7 @@ func (c *Comparer) GiveUp() {
 	}
 }
 
-// oldest finds what one side has been waiting with for longest.
+// oldest returns a side's oldest unmatched piece.
 func oldest(among map[*flow]struct{}, who Side) (of *flow, first *piece) {
 	for f := range among {
 		if p := f.head(who); first == nil || p.since < first.since || p.since == first.since && f.key.port() < of.key.port() {
@@ -166,7 +170,7 @@ func oldest(among map[*flow]struct{}, who Side) (of *flow, first *piece) {
 	return of, first
 }
 
-// flow finds or makes a flow; nil: there are too many.
+// flow finds or creates a flow. It returns nil if there are too many.
 func (c *Comparer) flow(k key) *flow {
 	f := c.flows[k]
 	switch {
@@ -180,14 +184,14 @@ func (c *Comparer) flow(k key) *flow {
 	return f
 }
 
-// forget drops what waits on a flow whose ports are used anew.
+// forget stops counting the unmatched pieces of a flow that is reset, or whose ports are reused.
 func (c *Comparer) forget(f *flow) {
 	for _, p := range slices.Concat(f.sides[Guest].said, f.sides[Copy].said) {
 		c.held -= p.cost()
 	}
 }
 
-// match compares what both sides have said on a flow, as far as both have come.
+// match compares a flow as far as both sides have sent.
 func (c *Comparer) match(f *flow) {
 	for c.verdict == nil {
 		c.held -= f.sides[Guest].dropBefore(f.next) + f.sides[Copy].dropBefore(f.next)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// flow is a TCP connection, or the datagrams to one peer. Positions on it count from each side's first sequence number if it is fresh, and are the sequence
-// numbers themselves otherwise.
+// flow is a TCP connection, or the datagrams to one peer. If it is fresh, positions count from each side's initial
+// sequence number. Otherwise they are the sequence numbers themselves.
 type flow struct {
 	key   key
 	fresh bool   // it was opened since the common state
@@ -18,33 +18,33 @@ type flow struct {
 	fed   bool // the peer has sent data since the common state
 }
 
-// side is what one copy has said on a flow.
+// side is what one copy has sent on a flow.
 type side struct {
 	said         []piece // not compared yet, by position
 	spoke        bool
 	opened       bool   // it has sent its SYN
-	first, stamp uint32 // the sequence number and the timestamp of that
+	first, stamp uint32 // sequence number and timestamp of the SYN
 	answered     bool
-	answers      uint32 // its highest acknowledgement
+	answers      uint32 // its highest acknowledgement number
 	sent         uint32 // bytes in datagrams
 	reset        *piece // its RST, which has no position
 }
 
-// piece is data, or one of TCP's controls, which takes one position.
+// piece is a range of data, or a TCP control flag, which takes one position.
 type piece struct {
 	at      uint32
 	data    []byte
 	control byte // syn, fin or rst
-	last    bool // of an answer
+	last    bool // it ends a message
 	since   time.Duration
-	before  Tally // when it was said
+	before  Tally // the tally when it was sent
 }
 
-// pieceBytes is about what a piece takes beside its data.
+// pieceBytes is the approximate memory of a piece, apart from its data.
 const pieceBytes = 96
 
 func (p *piece) cost() int {
-	if p.control == rst { // a flow has room for it
+	if p.control == rst { // it is stored in the flow
 		return 0
 	}
 	return pieceBytes + len(p.data)
@@ -52,21 +52,21 @@ func (p *piece) cost() int {
 
 func (p *piece) end() uint32 { return p.at + uint32(max(len(p.data), 1)) }
 
-// after compares positions, which wrap around.
+// after compares sequence numbers, which wrap around.
 func after(a, b uint32) bool { return int32(a-b) > 0 }
 
-// openedBefore reports that a SYN repeats one from before the common state, which the peer has acknowledged.
+// openedBefore reports whether a SYN retransmits one from before the common state that the peer has acknowledged.
 func (f *flow) openedBefore(sequence uint32) bool {
 	return !f.fresh && f.peer.heard && f.peer.answers == sequence+1
 }
 
-// opens reports that a SYN belongs to this connection, and not to a later one between the same ports.
+// opens reports whether a SYN belongs to this connection, and not to a later one with the same ports.
 func (f *flow) opens(who Side, sequence uint32) bool {
 	s := &f.sides[who]
 	return f.fresh && !f.over && (!s.opened || s.first == sequence)
 }
 
-// pieces takes a side's segment apart. Each piece begins as like.
+// pieces splits a side's segment. like is the template of each piece.
 func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
 	me := &f.sides[who]
 	add := func(at uint32, control byte, data []byte) {
@@ -89,9 +89,9 @@ func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
 			me.stamp = be.Uint32(stamps)
 		}
 	case f.fresh && !me.opened:
-		return nil // of the connection before
+		return nil // it belongs to the previous connection
 	case !f.fresh && (!f.begun || who == Guest && !me.spoke):
-		// If the copy has begun earlier, it has repeated what was said before the common state.
+		// If the copy started at an earlier position, it has retransmitted data from before the common state.
 		f.skipTo(s.sequence)
 	}
 	me.spoke = true
@@ -109,21 +109,21 @@ func (f *flow) pieces(who Side, s *segment, like piece) (all []piece) {
 	return all
 }
 
-// renumber changes a segment of the peer for the copy.
+// renumber rewrites a segment from the peer for the copy.
 func (f *flow) renumber(s *segment) {
 	if g, o := &f.sides[Guest], &f.sides[Copy]; g.opened && o.opened {
 		s.shift(o.first-g.first, o.stamp-g.stamp)
 	}
 }
 
-// skipTo has the comparison go on at a position, unless it is beyond that.
+// skipTo advances the comparison to a position, unless it is already beyond it.
 func (f *flow) skipTo(at uint32) {
 	if !f.begun || after(at, f.next) {
 		f.begun, f.next = true, at
 	}
 }
 
-// head is what a side has said next; nil: nothing, or something before it is missing.
+// head returns a side's next piece, or nil if there is none or a gap precedes it.
 func (f *flow) head(who Side) *piece {
 	s := &f.sides[who]
 	if len(s.said) > 0 && !after(s.said[0].at, f.next) {
@@ -139,7 +139,7 @@ func (f *flow) reset() {
 	}
 }
 
-// acknowledges notes how much of the peer's data a side has.
+// acknowledges records how much of the peer's data a side has received.
 func (s *side) acknowledges(g *segment) {
 	if g.flags&ack != 0 && !s.has(g.answers) {
 		s.answered, s.answers = true, g.answers
@@ -160,7 +160,7 @@ func (s *side) add(p piece) {
 	s.said = slices.Insert(s.said, i, p)
 }
 
-// dropBefore forgets the first pieces as far as they lie before a position, and returns what they have cost.
+// dropBefore removes the leading pieces that lie before a position, and returns the bytes freed.
 func (s *side) dropBefore(at uint32) (freed int) {
 	for len(s.said) > 0 && !after(s.said[0].end(), at) {
 		freed += s.said[0].cost()

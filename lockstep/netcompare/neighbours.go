@@ -3,22 +3,24 @@ package netcompare
 import "bytes"
 
 const (
-	// questionBytes is how much of a question tells it from others, and questionsMax how many of the copy's are remembered.
+	// requestBytes is the prefix that identifies a request, and maxRequests how many of the copy's are remembered.
 	questionBytes = 64
 	questionsMax  = 256
 )
 
-// questions are those for a neighbour's hardware address. Each side asks by timers of its own, so they make no difference. But the copy gets only the replies
-// to the guest's, and takes no notice of one that comes before it has asked.
+// neighbourRequests tracks ARP requests and neighbour solicitations. Each side sends them on its own timers, so they
+// are not a difference. But the copy receives only the replies to the guest's requests, and ignores one that arrives
+// before its own request.
 type questions struct {
-	open   []byte   // the guest's last one, if the copy has not asked it
-	copies [][]byte // those that only the copy has asked, oldest first
+	open   []byte   // the guest's last one, if the copy has not sent it
+	copies [][]byte // those that only the copy has sent, oldest first
 }
 
-// Unasked reports that the guest has just asked for a neighbour's hardware address, and the copy has not. It should get a moment for that.
+// NeighbourRequestPending reports whether the guest has just requested a neighbour's hardware address and the copy has
+// not. The caller should give the copy time to do so.
 func (c *Comparer) Unasked() bool { return c.questions.open != nil }
 
-// note takes a frame that is not compared, from its EtherType on.
+// note records a frame that is not compared. p starts at its EtherType.
 func (q *questions) note(who Side, p []byte) {
 	if p = question(p); p == nil {
 		return
@@ -40,7 +42,7 @@ func (q *questions) note(who Side, p []byte) {
 	q.open = bytes.Clone(p)
 }
 
-// question is what counts of an ARP request or a neighbour solicitation; nil: it is neither.
+// neighbourRequest returns the identifying part of an ARP request or a neighbour solicitation, or nil for other frames.
 func question(p []byte) []byte {
 	const arp, arpBytes, request, icmp6, solicitation = 0x0806, 28, 1, 58, 135
 	if len(p) >= 2+arpBytes && be.Uint16(p) == arp && be.Uint16(p[2+6:]) == request {

@@ -7,40 +7,41 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Peers talk with the guest, and fit what they send to its windows. A copy that has been held up has other ones: its timer has run out and it sends less at a
-// time, or it has had no room for data. So the Comparer does for the copy what a peer would, or the copy's silence would pass for a difference.
+// Peers talk to the guest, and adapt to its windows. A copy that was delayed has different windows: its retransmission
+// timer has expired and it sends less at a time, or its receive buffer was full. The Comparer therefore acts as the
+// peer towards the copy. Otherwise the copy's silence would count as a difference.
 
-// Frame is one for a card of the copy, with platform's header.
+// Frame is a frame for one of the copy's NICs, with package platform's header.
 type Frame struct {
 	Card uint8
 	Data []byte
 }
 
-// given is a frame with data that the copy has been given.
+// deliveredFrame is a frame with data that was passed to the copy.
 type given struct {
 	Frame
 	flow *flow
 	end  uint32 // the peer's sequence number after it
 }
 
-// peer is what a flow's other end has said last.
+// peer is the latest acknowledgement and window from a flow's other end.
 type peer struct {
 	heard   bool
-	answers uint32 // in the guest's numbers
+	answers uint32 // in the guest's sequence numbers
 	window  uint16
 }
 
-// hear notes a segment of the peer.
+// update records a segment from the peer.
 func (p *peer) hear(s *segment) {
 	if !p.heard || !after(p.answers, s.answers) {
 		*p = peer{true, s.answers, s.window}
 	}
 }
 
-// has reports that a side has acknowledged the peer's data up to a sequence number.
+// has reports whether a side has acknowledged the peer's data up to a sequence number.
 func (s *side) has(end uint32) bool { return s.answered && !after(end, s.answers) }
 
-// keep remembers a frame until the copy has acknowledged it, as long as there is room.
+// keep buffers a frame until the copy has acknowledged it, within Limits.Repeats.
 func (c *Comparer) keep(g given) {
 	g.Data = bytes.Clone(g.Data)
 	c.given, c.givenBytes = append(c.given, g), c.givenBytes+len(g.Data)+pieceBytes
@@ -53,8 +54,9 @@ func (c *Comparer) keep(g given) {
 	}
 }
 
-// Prompt returns frames for a copy that hesitates to say what the guest has said in a frame: data that only the guest has acknowledged, once more, and an
-// acknowledgement of what both have said on that connection. They are not for Receive.
+// Prompt returns frames for a copy that is slow to match the guest's frame sent: retransmissions of data that only the
+// guest has acknowledged, and an acknowledgement of what has matched on that connection. They must not be passed to
+// Receive.
 func (c *Comparer) Prompt(card uint8, said []byte) (frames []Frame) {
 	for _, g := range c.given {
 		if g.flow.sides[Guest].has(g.end) && !g.flow.sides[Copy].has(g.end) {
@@ -78,7 +80,7 @@ func (c *Comparer) Prompt(card uint8, said []byte) (frames []Frame) {
 	return append(frames, Frame{card, frame})
 }
 
-// deaf reports that the copy has not taken data which the guest has.
+// missesInput reports whether the copy has not acknowledged data that the guest has.
 func (c *Comparer) deaf() bool {
 	for _, f := range c.flows {
 		if g := &f.sides[Guest]; f.fed && !f.over && g.answered && !f.sides[Copy].has(g.answers) {
@@ -88,7 +90,7 @@ func (c *Comparer) deaf() bool {
 	return false
 }
 
-// acknowledgement makes the peer's answer to a frame of the guest, which s is the segment of.
+// acknowledgement builds the peer's ACK for the guest's frame sent, whose parsed form is s.
 func acknowledgement(said []byte, s *segment, p peer) []byte {
 	const address, pairAt, hops, dontFragment = 6, 10, 64, 0x40
 	tcp := be.AppendUint32(be.AppendUint32(be.AppendUint16(be.AppendUint16(nil, s.key.farther), s.key.here), s.answers), p.answers)

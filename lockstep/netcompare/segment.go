@@ -17,22 +17,22 @@ const (
 	checksumAt               = 16 // in TCP's header
 	tcpHeader, udpHeader     = 20, 8
 	optionSACK, optionStamps = 5, 8
-	// firstEphemeral is where Linux begins to choose ports for clients. Windows begins later.
+	// firstEphemeral is the start of Linux's ephemeral port range. That of Windows starts higher.
 	firstEphemeral = 32768
 )
 
 var be = binary.BigEndian
 
-// key names a flow, in both of its directions.
+// key identifies a flow, in both directions.
 type key struct {
 	card          uint8
 	udp           bool
 	vlan          uint16 // the innermost
 	guest, peer   [16]byte
-	here, farther uint16 // their ports
+	here, farther uint16
 }
 
-// port is the one by which people know the flow: the guest's, unless the guest looks like the client.
+// port returns the flow's service port: the guest's, unless the guest appears to be the client.
 func (k *key) port() uint16 {
 	if k.here >= firstEphemeral && k.farther < firstEphemeral {
 		return k.farther
@@ -40,17 +40,18 @@ func (k *key) port() uint16 {
 	return k.here
 }
 
-// segment is a TCP segment or a UDP datagram. Its slices are parts of the frame.
+// segment is a TCP segment or a UDP datagram. Its slices point into the frame.
 type segment struct {
 	key               key
 	sequence, answers uint32
 	flags             byte
 	window            uint16
 	header, data      []byte
-	unsummed          bool // its checksum is still to be made
+	unsummed          bool // the checksum is left to offload
 }
 
-// parse reads a frame that begins with platform's header, and that the guest sends or receives.
+// parse parses a frame that starts with package platform's header. sent is true if the guest sends it, and false if it
+// receives it.
 func parse(card uint8, frame []byte, sent bool) (s segment, known bool) {
 	const needsChecksum = 1
 	vlan, p := untagged(frame)
@@ -78,7 +79,7 @@ func parse(card uint8, frame []byte, sent bool) (s segment, known bool) {
 	return s, true
 }
 
-// untagged is a frame from the EtherType behind its VLAN tags on.
+// untagged returns the innermost VLAN ID, and the frame from the EtherType after its VLAN tags.
 func untagged(frame []byte) (vlan uint16, p []byte) {
 	const addresses = 12
 	p = frame[min(len(frame), platform.FrameHeaderBytes+addresses):]
@@ -88,7 +89,8 @@ func untagged(frame []byte) (vlan uint16, p []byte) {
 	return vlan, p
 }
 
-// packet reads an EtherType and the IP packet behind it. The payload is without Ethernet's padding. Of a packet in fragments only the first one has any.
+// packet parses an EtherType and the IP packet after it. The payload excludes Ethernet padding. Of a fragmented packet,
+// only the first fragment has a payload.
 func packet(p []byte) (protocol byte, from, to, payload []byte) {
 	if len(p) < 2+ipv4Header {
 		return 0, nil, nil, nil
@@ -97,7 +99,7 @@ func packet(p []byte) (protocol byte, from, to, payload []byte) {
 	switch ether, ip := be.Uint16(p), p[2:]; {
 	case ether == etherIPv4 && be.Uint16(ip[6:])&0x1fff == 0:
 		protocol, from, to, header, total = ip[9], ip[12:16], ip[16:20], int(ip[0]&15)*4, int(be.Uint16(ip[2:]))
-		if total == 0 { // Windows leaves it to the card that cuts segments
+		if total == 0 { // Windows leaves it to the NIC with segmentation offload
 			total = len(ip)
 		}
 	case ether == etherIPv6 && len(ip) >= ipv6Header:
@@ -128,7 +130,7 @@ func (s *segment) options() iter.Seq2[byte, []byte] {
 	}
 }
 
-// stamps are the sender's timestamp and the one that it echoes; nil: it has none.
+// stamps returns the sender's timestamp and the echoed one, or nil if the segment has none.
 func (s *segment) stamps() []byte {
 	for kind, value := range s.options() {
 		if kind == optionStamps && len(value) == 8 {
@@ -138,7 +140,7 @@ func (s *segment) stamps() []byte {
 	return nil
 }
 
-// shift adds to the receiver's sequence numbers and to its timestamp, wherever the frame echoes them.
+// shift adds offsets to the receiver's sequence numbers and timestamp, wherever the segment echoes them.
 func (s *segment) shift(sequence, stamp uint32) {
 	add := func(p []byte, n uint32) { be.PutUint32(p, be.Uint32(p)+n) }
 	was := sum(s.header)
@@ -151,7 +153,7 @@ func (s *segment) shift(sequence, stamp uint32) {
 			add(value, sequence)
 		}
 	}
-	if !s.unsummed { // RFC 1624: a checksum that was wrong stays so
+	if !s.unsummed { // incremental update (RFC 1624), so a wrong checksum stays wrong
 		at := s.header[checksumAt:]
 		be.PutUint16(at, ^fold(uint32(^be.Uint16(at))+uint32(^was)+uint32(sum(s.header))))
 	}

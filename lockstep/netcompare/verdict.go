@@ -2,36 +2,38 @@ package netcompare
 
 import "fmt"
 
-// Kind is why a comparison is over.
+// Kind is why a comparison has ended.
 type Kind uint8
 
 const (
-	// Content is other bytes in the same place.
+	// Content means different bytes at the same position.
 	Content Kind = iota + 1
-	// Ending is a connection that one side closes or resets where the other does something else.
+	// Ending means that one side closes or resets a connection where the other does something else.
 	Ending
-	// OnlyGuest and OnlyCopy are something that the other side has not said in time.
+	// OnlyGuest and OnlyCopy mean output that the other side has not matched in time.
 	OnlyGuest
 	OnlyCopy
-	// Opened is a new connection, which each side numbers in its own way. Only an Agreement takes that for a difference.
+	// Opened means a new connection, for which each side chooses its own sequence numbers. Only an Agreement counts
+	// that as a difference.
 	Opened
-	// TooMuch and TooMany are the Limits of bytes and of flows. They say nothing of the guest.
+	// TooMuch and TooMany mean that the Limits of bytes or flows were reached. They prove nothing about the guest.
 	TooMuch
 	TooMany
-	// Deaf is a copy that is silent and lacks data which the guest has. That says nothing of the guest either.
+	// MissingInput means that the copy is silent and lacks data that the guest has. That proves nothing about the guest
+	// either.
 	Deaf
 )
 
-// Verdict is why a comparison is over.
+// Verdict is why a comparison has ended.
 type Verdict struct {
 	Kind Kind
 	UDP  bool
-	Port uint16 // of the service, on whichever machine that is
-	// Other says that it is about a frame that has no port.
+	Port uint16 // of the service, on whichever end that is
+	// Other is true if the frame is neither TCP nor UDP.
 	Other bool
 }
 
-// Differs reports that the copies have said different things.
+// Differs reports whether the copies have sent different output.
 func (v Verdict) Differs() bool { return v.Kind < TooMuch }
 
 var kindWords = map[Kind]string{
@@ -45,7 +47,7 @@ var kindWords = map[Kind]string{
 	Deaf:      "the replica has not received all of the guest's input",
 }
 
-// String is for people.
+// String describes the verdict for operators.
 func (v Verdict) String() string {
 	switch {
 	case !v.Differs():

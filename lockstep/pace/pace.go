@@ -1,36 +1,36 @@
-// Package pace says how fast a bulk transfer may send on a link that it shares. Filling a replica takes whatever a link
-// has; where that makes a queue, every other guest's epochs wait in it, and their output with them. So a transfer looks at the
-// delay that its own packets meet, and gives way before there is more than a little: as LEDBAT (RFC 6817) does, with the
-// decrease of TCP, by which several transfers come to equal shares. It is pure.
+// Package pace computes the rate of a bulk transfer on a shared link. A sync uses all available bandwidth, and if that
+// builds a queue, the epochs and output of every other guest wait in it. A transfer therefore measures the queueing
+// delay of its own packets, and backs off while that is still small. This follows LEDBAT (RFC 6817), with TCP's
+// multiplicative decrease, by which several transfers converge to equal shares. The package is pure.
 package pace
 
 import "time"
 
 const (
-	// Every is how often Next is to be called.
+	// Interval is how often Next should be called.
 	Every = 100 * time.Millisecond
-	// target is the delay in queues that a transfer makes at most, before it gives way.
+	// target is the queueing delay above which a transfer backs off.
 	target = 3 * time.Millisecond
 
-	least   = 1 << 20 // bytes a second
+	least   = 1 << 20 // bytes per second
 	most    = 100 << 30
-	step    = 1 << 20 // added with each call on a link without a queue
+	step    = 1 << 20 // added with each call while there is no queue
 	begin   = 32 << 20
 	backoff = 0.7
-	// share is the part of the best speed that a transfer keeps in any case: a host that is short of time answers late, too,
-	// and that is no queue.
+	// share is the fraction of its best rate that a transfer always keeps: an overloaded host also answers late,
+	// without any queue.
 	share = 1.0 / 8
 )
 
-// Pace is that of one transfer. The zero value begins one.
+// Pace is the state of one transfer. The zero value starts one.
 type Pace struct {
 	rate    float64
-	best    float64 // that has ever arrived
-	crowded bool    // there was a queue before: it grows by steps, and does not double any more
+	best    float64 // highest delivery rate so far
+	crowded bool    // a queue has been seen, so the rate grows by steps instead of doubling
 }
 
-// Next takes the newest round trip, the shortest one that the connection has seen, and how many bytes a second arrive.
-// It returns how many may be sent.
+// Next takes the latest round-trip time, the connection's shortest one, and the delivery rate. It returns the allowed
+// rate. Rates are in bytes per second.
 func (p *Pace) Next(rtt, shortest time.Duration, arrives uint64) uint64 {
 	p.best = max(p.best, float64(arrives))
 	switch queue := rtt - shortest; {
@@ -39,7 +39,7 @@ func (p *Pace) Next(rtt, shortest time.Duration, arrives uint64) uint64 {
 	case queue > target:
 		p.crowded = true
 		if a := float64(arrives); a > 0 {
-			p.rate = min(p.rate, a) // what was allowed beyond it was never sent
+			p.rate = min(p.rate, a) // any allowance beyond it was never used
 		}
 		p.rate *= backoff
 	case !p.crowded:

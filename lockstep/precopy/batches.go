@@ -10,27 +10,29 @@ const (
 	minPages, firstPages, maxPages = 16, 64, 4096
 	// batchTime is how long a batch should occupy the stream, and idleBatchTime the same after idleAfter without a reply.
 	batchTime, idleBatchTime, idleAfter = 10 * time.Millisecond, 40 * time.Millisecond, time.Second
-	// restFactor times as long as a reply has waited behind batches, the stream is left to replies. So clients keep two thirds of their time.
+	// After a reply has waited behind batches, the stream is reserved for replies for yieldFactor times that wait.
+	// Clients thus keep two thirds of their time.
 	restFactor = 2
-	// maxRest limits that after a stall of the replica.
+	// maxYield limits that after a stall of the replica.
 	maxRest     = time.Second
 	maxInFlight = 2
 )
 
-// Batches decides when copied pages travel, and how many at once. They share one ordered stream with the epochs that replies wait for.
+// Batches decides when copied pages are sent, and how many at once. They share one ordered stream with the epochs that
+// replies wait for.
 type Batches struct {
 	pages    int
 	inFlight int
 	rtt      time.Duration // the shortest time that any epoch has taken
 	outputAt time.Duration
-	heldAt   time.Duration // since when a reply waits behind batches; 0: none does
+	heldAt   time.Duration // since when a reply has waited behind batches; 0 if none does
 	restTo   time.Duration
-	applying bool // the replica applies a batch after its acknowledgement, which delays the next epoch too
+	applying bool // the replica applies a batch after acknowledging it, which delays the next epoch too
 	credit   int  // pages that the guest's disk writes have earned the copy
-	earned   int  // the same, of the last epoch
+	earned   int  // the same, in the last epoch
 }
 
-// Pages is the size of the next batch.
+// Pages returns the size of the next batch.
 func (b *Batches) Pages() int {
 	if b.pages == 0 {
 		return firstPages
@@ -38,12 +40,13 @@ func (b *Batches) Pages() int {
 	return min(max(b.pages, b.earned), maxPages)
 }
 
-// Due reports whether a batch may be sent. urgent: the guest is throttled for the copy, so a rest would only prolong that.
+// Due reports whether a batch may be sent. urgent is true if the guest is throttled for the copy, so that yielding
+// would only prolong that.
 func (b *Batches) Due(now time.Duration, urgent bool) bool {
 	return b.inFlight < maxInFlight && (urgent || b.credit >= b.Pages() || b.heldAt == 0 && now >= b.restTo)
 }
 
-// Sealed takes each epoch. Disk writes earn the copy a share of the stream, so that they can't starve it.
+// Sealed is called for each epoch. Disk writes earn the copy a share of the stream, so that they can't starve it.
 func (b *Batches) Sealed(withBatch bool, writtenBytes int) {
 	if withBatch {
 		b.inFlight++
@@ -57,15 +60,15 @@ func (b *Batches) Sealed(withBatch bool, writtenBytes int) {
 	}
 }
 
-// Output says that a reply is held.
+// Output records that a reply is held.
 func (b *Batches) Output(now time.Duration) {
 	if b.outputAt = now; b.inFlight > 0 && b.heldAt == 0 {
 		b.heldAt = now
 	}
 }
 
-// Acked takes the time for which an epoch has occupied the stream, and the number of batches that are still in flight. It returns the length of
-// a rest that begins or grows, or 0.
+// Acked records how long an epoch occupied the stream, and how many batches are still in flight. If the copy starts or
+// continues to yield, it returns for how long, and otherwise 0.
 func (b *Batches) Acked(now, took time.Duration, withBatch bool, inFlight int) (rest time.Duration) {
 	if b.inFlight = inFlight; b.rtt == 0 || took < b.rtt {
 		b.rtt = took

@@ -1,36 +1,38 @@
-// Package precopy decides how a mirrored guest's memory is copied to its replica: when the rounds end, how much the vCPUs are throttled so that
-// they do, and how the copy shares the stream with the guest's replies. It does no I/O and has no clock.
+// Package precopy decides how a mirrored guest's memory is copied to its replica: when the pre-copy rounds end, how
+// much the vCPUs are throttled so that they converge, and how the copy shares the stream with the guest's replies. It
+// does no I/O and reads no clock.
 package precopy
 
 import "time"
 
 const (
-	// fewPages are no reason for another round.
+	// fewPages do not justify another round.
 	fewPages = 256
-	// shrinkTo is the size of a round, relative to the one before, that a throttling step aims at.
+	// shrinkTo is the target size of a round after a throttling step, relative to the previous round.
 	shrinkTo = 0.35
-	// minShare is the least part of the time in which the vCPUs run.
+	// minShare is the smallest fraction of the time in which the vCPUs run.
 	minShare = 0.01
-	// maxMisses rounds may look like the last one, and not be, before the guest is throttled anyway.
+	// maxMisses is how many rounds may wrongly appear to be the last one before the guest is throttled anyway.
 	maxMisses = 3
-	// calmCounts in a row suspend the throttle. Each relapse doubles that, so the copy of a guest that writes in bursts converges too.
+	// calmCounts consecutive calm counts suspend the throttle. Each relapse doubles that number, so the copy also
+	// converges for a guest that writes in bursts.
 	calmCounts = 5
 
 	period  = 30 * time.Millisecond
 	maxStop = 200 * time.Millisecond
 )
 
-// Limits are sizes of the epoch that completes the copy, in pages.
+// Limits are the maximum sizes of the epoch that completes the copy, in pages.
 type Limits struct {
 	Budget int // for a guest that is not throttled
 	Link   int // for one that is
-	Most   int // when throttling can do no more
+	Most   int // once throttling is exhausted
 }
 
 // Rounds is the state of one copy. The first round sends all memory, and each further one what the guest has written meanwhile.
 type Rounds struct {
 	Done     int     // rounds
-	Throttle float64 // the part of the time in which the vCPUs are stopped
+	Throttle float64 // fraction of the time in which the vCPUs are paused
 	// Final is the number of dirty pages up to which a pause copies them, and so completes the copy.
 	Final int
 
@@ -41,11 +43,11 @@ type Rounds struct {
 	calm, relapses int
 }
 
-// Throttles reports that Throttle applies. A round can last far longer than the load that caused it.
+// Throttles reports whether Throttle applies. A round can last far longer than the load that caused it.
 func (r *Rounds) Throttles() bool { return r.Throttle > 0 && r.calm < calmCounts<<r.relapses }
 
-// Counted takes, about once a second, the pages that were sent so far and those that the replica lacks. The guest is calm if the copy would
-// converge with it at full speed.
+// Counted is called about once per second with the number of pages sent so far, and the number that the replica lacks.
+// The guest is calm if the copy would converge without throttling.
 func (r *Rounds) Counted(sent, backlog int) {
 	carried := sent - r.sent
 	if carried == 0 {
@@ -69,17 +71,17 @@ func (r *Rounds) busy() {
 	r.calm = 0
 }
 
-// Over reports that the round has taken all its pages from the dirty log.
+// Over reports whether the round has taken all its pages from the dirty log.
 func (r *Rounds) Over() bool { return r.left <= 0 }
 
-// Harvested takes the number of pages that a pause has taken from the dirty log, and whether more are there.
+// Harvested records how many pages a pause has taken from the dirty log, and whether more remain.
 func (r *Rounds) Harvested(pages int, more bool) {
 	if r.left -= max(pages, 1); !more {
 		r.left = 0
 	}
 }
 
-// Next begins a round of so many dirty pages. sent is the number of pages that the copy has sent so far.
+// Next starts a round with the given number of dirty pages. sent is the number of pages that the copy has sent so far.
 func (r *Rounds) Next(sent, dirty int, l Limits) {
 	before := r.size
 	if r.Done == 0 {
@@ -108,13 +110,13 @@ func (r *Rounds) limit(l Limits) int {
 	return min(l.Budget, l.Link)
 }
 
-// Exhausted reports that the guest is throttled as much as it can be.
+// Exhausted reports whether the guest is throttled to the maximum.
 func (r *Rounds) Exhausted() bool { return r.Throttle >= 1-minShare }
 
-// RunFor is how long the vCPUs run between two stops.
+// RunFor returns how long the vCPUs run between two pauses.
 func (r *Rounds) RunFor() time.Duration { return time.Duration((1 - r.Throttle) * float64(period)) }
 
-// StopFor is how long they stop after they have run for a time, which a late timer makes longer than RunFor.
+// StopFor returns how long the vCPUs pause after running for ran, which a late timer makes longer than RunFor.
 func (r *Rounds) StopFor(ran time.Duration) time.Duration {
 	return min(time.Duration(float64(ran)*r.Throttle/(1-r.Throttle)), maxStop)
 }

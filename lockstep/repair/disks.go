@@ -11,13 +11,15 @@ import (
 )
 
 const (
-	// DiskScrubEvery is how often some of a disk is read.
+	// DiskScrubInterval is the time between two steps of the disk scrub.
 	DiskScrubEvery = 250 * time.Millisecond
-	// holeBytes is how much of a hole is gone through at a time: it is not read.
+	// holeBytes is how much of a hole one step covers. Holes are not read.
 	holeBytes = 64 << 20
-	// lostMost bounds how many bytes a replica may ask for again at once. It is never given more than it was sent sums of.
+	// maxLostBytes bounds how many bytes a replica may request again at once. It never gets more than it was sent
+	// checksums for.
 	lostMost = 2 * holeBytes
-	// passTime is the goal for a pass over all disks. The rest of 30 days is for resyncs and other interruptions.
+	// passTime is the target for one pass over all disks. The rest of 30 days is left for resyncs and other
+	// interruptions.
 	passTime = 25 * 24 * time.Hour
 	// maxStepBytes limits the data of one step, which stays in memory until its epoch ends.
 	maxStepBytes = 48 << 20
@@ -25,11 +27,11 @@ const (
 	idleWait = 2 * time.Second
 )
 
-// DiskScrub goes through the disks at a low rate: a sector that has gone bad is found before the guest needs it, and so is one that holds something else
-// than the replica's.
+// DiskScrub reads the disks at a low rate, to find bad sectors before the guest needs them, and sectors that differ
+// from the replica's.
 type DiskScrub struct {
 	Disks   []initialsync.Disk
-	Bytes   int           // a second, or more if passTime needs it
+	Bytes   int           // per second, or more if passTime requires it
 	Elapsed time.Duration // since the last step
 
 	disk int
@@ -41,7 +43,7 @@ func (d *DiskScrub) Resume(disk int, offset int64) { d.disk, d.at = disk, max(of
 
 func (d *DiskScrub) usualStep() int64 { return int64(d.Bytes) / int64(time.Second/DiskScrubEvery) }
 
-// neededStep is the share of a pass that is due after Elapsed, in whole blocks.
+// neededStep returns the share of a pass that is due after Elapsed, in whole blocks.
 func (d *DiskScrub) neededStep() int64 {
 	var total float64
 	for _, disk := range d.Disks {
@@ -53,14 +55,14 @@ func (d *DiskScrub) neededStep() int64 {
 // Overdue reports whether the epoch that the last step waits for should be ended.
 func (d *DiskScrub) Overdue() bool { return d.Elapsed >= idleWait || d.neededStep() > d.usualStep() }
 
-// Next returns the range that is read next; n is 0 where there is nothing to read yet.
+// Next returns the range to read next. n is 0 if there is nothing to read in this step.
 func (d *DiskScrub) Next() (disk int, offset, n int64) {
 	if d.disk >= len(d.Disks) {
 		d.disk, d.at = 0, 0
 	}
 	file := d.Disks[d.disk]
 	if f, ok := file.(initialsync.Fixed); ok && f.Fixed() || d.at >= file.Size() {
-		d.disk, d.at = d.disk+1, 0 // what nobody writes can't be sent again, either
+		d.disk, d.at = d.disk+1, 0 // a read-only disk can't be sent again anyway
 		return 0, 0, 0
 	}
 	n = max(d.usualStep(), d.neededStep())
@@ -72,22 +74,22 @@ func (d *DiskScrub) Next() (disk int, offset, n int64) {
 	return d.disk, offset, n
 }
 
-// Looks are pieces of this host's disks as they were at a moment of the running epoch.
+// Samples are ranges of this host's disks, read during the running epoch.
 //
-// The disk's own worker reads them, between the guest's requests: at the moment at which it reports a piece, all that was changed there has been reported
-// and belongs to the running epoch or an earlier one. What the guest does not write there until the epoch ends is what the replica's disk holds as of that
-// epoch. The sums follow it on the stream.
+// The disk's own worker reads them between the guest's requests. When it reports a sample, every change to that range
+// has been reported, and belongs to the running epoch or an earlier one. If the guest does not write there before the
+// epoch ends, the sample equals the replica's disk as of that epoch. The checksums follow the epoch on the stream.
 type Looks struct {
 	running []look
-	allowed int64 // bytes that the replica may say it has lost
+	allowed int64 // bytes that the replica may report as lost
 }
 
 type look struct {
-	piece  checkpoint.DiskWrite // though nothing was written
-	writes int                  // that the running epoch had by then
+	piece  checkpoint.DiskWrite // the data that was read
+	writes int                  // number of writes in the running epoch at that time
 }
 
-// Add takes a piece that was read when the running epoch had so many writes. Data is nil where it holds zeros.
+// Add records a range that was read when the running epoch had the given number of writes. data is nil for zeros.
 func (l *Looks) Add(disk int, offset, n int64, data []byte, writes int) {
 	piece := checkpoint.DiskWrite{Disk: uint8(disk), Offset: offset, Data: data}
 	if data == nil {
@@ -96,10 +98,10 @@ func (l *Looks) Add(disk int, offset, n int64, data []byte, writes int) {
 	l.running = append(l.running, look{piece, writes})
 }
 
-// Pending reports that there are pieces which no epoch has taken.
+// Pending reports whether there are samples that no epoch has taken.
 func (l *Looks) Pending() bool { return len(l.running) > 0 }
 
-// Take returns the pieces that hold for an epoch with these writes: what it has not written since.
+// Take returns the samples that are valid for an epoch with these writes, because it has not overwritten them since.
 func (l *Looks) Take(writes []checkpoint.DiskWrite) []checkpoint.DiskWrite {
 	var kept []checkpoint.DiskWrite
 	for i := range l.running {
@@ -111,7 +113,7 @@ func (l *Looks) Take(writes []checkpoint.DiskWrite) []checkpoint.DiskWrite {
 	return kept
 }
 
-// Forget drops the pieces: no epoch with this host's writes follows.
+// Forget drops the samples, because no epoch with this host's writes will follow.
 func (l *Looks) Forget() { l.running = nil }
 
 // Written reports whether any of the writes touches the range of a piece.
@@ -124,10 +126,11 @@ func Written(writes []checkpoint.DiskWrite, piece *checkpoint.DiskWrite) bool {
 	return false
 }
 
-// Compared says that the replica is about to be sent sums of so many bytes.
+// Compared records that the replica is about to be sent checksums for that many bytes.
 func (l *Looks) Compared(bytes int64) { l.allowed = min(l.allowed+bytes, lostMost) }
 
-// Lost takes what the replica has lost of a disk, and returns how many bytes that are. A replica that loses more than it was asked about is an error.
+// Lost checks the ranges that the replica reports as lost, and returns their size. It returns an error if they exceed
+// what the replica was asked to compare.
 func (l *Looks) Lost(m *checkpoint.BlocksLost, size int64) (bytes int64, err error) {
 	for _, r := range m.Ranges {
 		if int64(r.Bytes) > size-r.Offset {
@@ -142,7 +145,7 @@ func (l *Looks) Lost(m *checkpoint.BlocksLost, size int64) (bytes int64, err err
 	return bytes, nil
 }
 
-// BlockSums sums up pieces of disks that hold for an epoch. A message is good until the next one.
+// BlockSums yields the checksums of samples that are valid for an epoch. Each message is valid until the next one.
 func BlockSums(epoch raftstate.Epoch, pieces []checkpoint.DiskWrite) iter.Seq[*checkpoint.BlockSums] {
 	return func(yield func(*checkpoint.BlockSums) bool) {
 		m := &checkpoint.BlockSums{Epoch: epoch}

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// Window is how many pages the memory scrub sums up at a time. It takes some tens of microseconds.
+	// Window is how many pages the memory scrub checksums at a time, which takes tens of microseconds.
 	Window = 32
-	// tries is how often a window is tried between captures that come too fast for it.
+	// maxTries is how often a window is tried if captures come too fast for it.
 	tries = 8
 )
 
-// MemoryScrub compares this host's memory with the replica's at a low rate, so that a bit that has turned over on either side is found before somebody
-// needs it.
+// MemoryScrub compares this host's memory with the replica's at a low rate, so that a flipped bit on either side is
+// found before it is needed.
 //
-// Pages are summed up between two captures, while the guest runs. The later capture says which of them the guest has written meanwhile; all others are,
-// in the epoch that it makes, what they were when they were summed up. Their sums follow that epoch on the stream, and the replica compares its own pages
-// as of that very epoch.
+// Pages are checksummed between two captures, while the guest runs. The later capture shows which of them the guest has
+// written meanwhile. All others have the checksummed content in that capture's epoch. Their checksums follow the epoch
+// on the stream, and the replica compares its own pages as of exactly that epoch.
 type MemoryScrub struct {
 	RAM *memory.RAM
 	// Unreadable is called with a page that can't be read.
@@ -28,7 +28,7 @@ type MemoryScrub struct {
 	page, tried int
 }
 
-// Next sums up the next pages for the epoch that is running.
+// Next checksums the next pages for the running epoch.
 func (m *MemoryScrub) Next() *checkpoint.PageSums {
 	sums := &checkpoint.PageSums{}
 	for p := m.page; p < min(m.page+Window, m.RAM.Pages()); p++ {
@@ -39,7 +39,8 @@ func (m *MemoryScrub) Next() *checkpoint.PageSums {
 	return sums
 }
 
-// Done says whether the sums from Next could be used. If not, the same pages come again, some times.
+// Done records whether the checksums from Next could be used. If not, the same pages are tried again, up to maxTries
+// times.
 func (m *MemoryScrub) Done(used bool) {
 	if m.tried++; !used && m.tried < tries {
 		return
@@ -50,7 +51,7 @@ func (m *MemoryScrub) Done(used bool) {
 	}
 }
 
-// sum sums a page up. It does not fill a hole in the RAM file.
+// sum checksums a page without populating a hole in the RAM file.
 func (m *MemoryScrub) sum(page int) (sum uint64, ok bool) {
 	if start, _, err := m.RAM.Populated(page, 1); err == nil && start > page {
 		return checkpoint.ZeroPageSum, true
@@ -63,8 +64,9 @@ func (m *MemoryScrub) sum(page int) (sum uint64, ok bool) {
 	return checkpoint.PageSum(content[:]), true
 }
 
-// Unwritten returns the sums that hold for an epoch in which pages were written, in ascending order: those of all others. It returns nil if there
-// are none. Pages that are the same again count as written, too: they may have been something else when they were summed up.
+// Unwritten returns the checksums of the pages that an epoch has neither written nor discarded, or nil if there are
+// none. Both lists are in ascending order. Pages that were written with their old content count as written, because
+// they may have differed when they were checksummed.
 func Unwritten(all *checkpoint.PageSums, written, discarded []uint32) *checkpoint.PageSums {
 	m := &checkpoint.PageSums{Epoch: all.Epoch}
 	for i, p := range all.Pages {
@@ -78,7 +80,7 @@ func Unwritten(all *checkpoint.PageSums, written, discarded []uint32) *checkpoin
 	return m
 }
 
-// Brings reports whether a page is among those that an epoch brings.
+// InEpoch reports whether a page is among an epoch's written or discarded pages.
 func Brings(written, discarded []uint32, page uint32) bool {
 	_, w := slices.BinarySearch(written, page)
 	_, d := slices.BinarySearch(discarded, page)

@@ -1,7 +1,8 @@
-// Package repair keeps track of what two hosts mend with each other's copies: pages of guest memory and ranges of disks that one of them can't read, or that
-// differ. The scrubs that look for such differences are here as well.
+// Package repair tracks what two hosts repair from each other's copies: pages of guest memory and disk ranges that one
+// of them can't read, or that differ. It also has the scrubs that search for such differences.
 //
-// What is asked for, and whether an answer may be used, is decided in lockstep/primaryfsm. The types have no goroutines; the engine's mutex guards them.
+// lockstep/primaryfsm decides what is requested, and whether an answer may be used. The types here have no goroutines.
+// The engine's mutex guards them.
 package repair
 
 import (
@@ -11,17 +12,17 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// Pages are the pages of guest memory that can't be read.
+// Pages tracks the unreadable pages of guest memory.
 type Pages struct{ damaged map[uint32]*Page }
 
-// Page is one of them.
+// Page is an unreadable page.
 type Page struct {
 	Since  time.Duration // on the engine's clock
-	Copy   []byte        // the replica's newest
-	mended chan struct{} // closed by Mended; nil: Mend was not called yet
+	Copy   []byte        // the newest copy from the replica
+	mended chan struct{} // closed by EndRepair; nil before BeginRepair
 }
 
-// Found notes a damaged page.
+// Found records a damaged page.
 func (p *Pages) Found(page uint32, now time.Duration) {
 	if p.damaged == nil {
 		p.damaged = make(map[uint32]*Page)
@@ -31,7 +32,7 @@ func (p *Pages) Found(page uint32, now time.Duration) {
 	}
 }
 
-// Mending returns what is closed when a page that is just being replaced has been; nil: it is not being replaced.
+// Repairing returns a channel that is closed when a page has been replaced, or nil if it is not being replaced.
 func (p *Pages) Mending(page uint32) <-chan struct{} {
 	if d := p.damaged[page]; d != nil {
 		return d.mended
@@ -39,7 +40,7 @@ func (p *Pages) Mending(page uint32) <-chan struct{} {
 	return nil
 }
 
-// Busy reports whether any page is between Mend and Mended.
+// Busy reports whether any page is between BeginRepair and EndRepair.
 func (p *Pages) Busy() bool {
 	for _, d := range p.damaged {
 		if d.mended != nil {
@@ -49,7 +50,7 @@ func (p *Pages) Busy() bool {
 	return false
 }
 
-// Copied takes a page from the replica, and returns what the core is to hear of it.
+// Copied records a page from the replica, and returns the event for the state machine.
 func (p *Pages) Copied(stream uint64, m *checkpoint.PageCopy) primaryfsm.Copied {
 	if d := p.damaged[m.Page]; d != nil {
 		d.Copy = m.Data
@@ -57,8 +58,8 @@ func (p *Pages) Copied(stream uint64, m *checkpoint.PageCopy) primaryfsm.Copied 
 	return primaryfsm.Copied{Stream: stream, Page: m.Page, Epoch: m.Epoch, Good: len(m.Data) > 0}
 }
 
-// Mend returns a page that is to be replaced with its Copy now, or nil if nobody has reported it. Mended follows. Another copy that arrives meanwhile
-// is not used.
+// BeginRepair returns a page to replace with its Copy, or nil if it was not reported as damaged. The caller must then
+// call EndRepair. A copy that arrives in between is not used.
 func (p *Pages) Mend(page uint32) *Page {
 	d := p.damaged[page]
 	if d == nil {
@@ -68,7 +69,7 @@ func (p *Pages) Mend(page uint32) *Page {
 	return &Page{Since: d.Since, Copy: d.Copy, mended: d.mended}
 }
 
-// Mended says that a page from Mend has been replaced, or can't be.
+// EndRepair records that a page from BeginRepair has been replaced, or can't be.
 func (p *Pages) Mended(page uint32, d *Page) {
 	delete(p.damaged, page)
 	close(d.mended)

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Questions wait on one stream until the replica has been sent the epochs that they refer to.
+// Requests queues repair requests on one stream until the replica has been sent the epochs that they refer to.
 type Questions struct {
 	pages  []wantedPage
 	blocks []checkpoint.BlocksWanted
@@ -19,15 +19,16 @@ type wantedPage struct {
 	epoch raftstate.Epoch
 }
 
-// AskPage asks for a page as of an epoch or a later one.
+// AskPage requests a page as of an epoch or a later one.
 func (q *Questions) AskPage(page uint32, epoch raftstate.Epoch) {
 	q.pages = append(q.pages, wantedPage{page, epoch})
 }
 
-// AskBlocks asks for a range of a disk.
+// AskBlocks requests a disk range.
 func (q *Questions) AskBlocks(w checkpoint.BlocksWanted) { q.blocks = append(q.blocks, w) }
 
-// Next returns the next question that may be sent, now that the replica has been sent all epochs up to one; nil: there is none.
+// Next returns the next request that may be sent, given the newest epoch that the replica has been sent. It returns nil
+// if there is none.
 func (q *Questions) Next(sent raftstate.Epoch) checkpoint.Message {
 	if m := q.nextPages(sent); m != nil {
 		return m
@@ -41,7 +42,7 @@ func (q *Questions) Next(sent raftstate.Epoch) checkpoint.Message {
 	return &w
 }
 
-// nextPages asks for as many pages at once as a message holds.
+// nextPages requests as many pages as fit into one message.
 func (q *Questions) nextPages(sent raftstate.Epoch) *checkpoint.PagesWanted {
 	if len(q.pages) == 0 {
 		return nil

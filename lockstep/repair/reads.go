@@ -8,26 +8,26 @@ import (
 	"github.com/pollux-ha/pollux/lockstep/primaryfsm"
 )
 
-// patience is how long a replica may take to answer for a range of its disk. It is longer than a host takes to notice that its disk hangs: then the
-// replica is given up, and not this host.
+// readTimeout is how long a replica may take to return a disk range. It is longer than a host takes to detect its own
+// hung disk, so that the replica is given up in that case, and not this host.
 const patience = time.Minute
 
-// Reads are reads of disks that this host can't serve, and that wait for the replica's copy.
+// Reads tracks disk reads that this host can't serve, and that wait for the replica's copy.
 type Reads struct {
 	waiting map[uint64]*Read
 	last    uint64
 }
 
-// Read is one of them.
+// Read is one such read.
 type Read struct {
 	ID       uint64
-	Data     []byte     // the replica's newest copy
-	Done     chan error // gets one value
+	Data     []byte     // the newest copy from the replica
+	Done     chan error // receives one value
 	question checkpoint.BlocksWanted
-	asked    time.Duration // on the engine's clock; 0: not yet
+	asked    time.Duration // on the engine's clock; 0 until it is requested
 }
 
-// Add notes a read.
+// Add registers a read.
 func (r *Reads) Add(disk int, offset int64, n int) *Read {
 	if r.waiting == nil {
 		r.waiting = make(map[uint64]*Read)
@@ -39,7 +39,8 @@ func (r *Reads) Add(disk int, offset int64, n int) *Read {
 	return read
 }
 
-// Ask returns the question for the replica, whose answer is to be as of an epoch or a later one. It returns false if nobody waits for it any more.
+// Ask returns the request for the replica, whose answer must be as of epoch or later. It returns false if the read no
+// longer waits.
 func (r *Reads) Ask(id uint64, epoch raftstate.Epoch, now time.Duration) (q checkpoint.BlocksWanted, ok bool) {
 	read := r.waiting[id]
 	if read == nil {
@@ -49,7 +50,7 @@ func (r *Reads) Ask(id uint64, epoch raftstate.Epoch, now time.Duration) (q chec
 	return read.question, true
 }
 
-// Copied takes the replica's answer, and returns what the core is to hear of it.
+// Copied records the replica's answer, and returns the event for the state machine.
 func (r *Reads) Copied(stream uint64, m *checkpoint.BlocksCopy) primaryfsm.BlocksCopied {
 	read := r.waiting[m.Read]
 	good := read != nil && len(m.Data) == read.question.Bytes
@@ -59,7 +60,7 @@ func (r *Reads) Copied(stream uint64, m *checkpoint.BlocksCopy) primaryfsm.Block
 	return primaryfsm.BlocksCopied{Stream: stream, Read: m.Read, Epoch: m.Epoch, Good: good}
 }
 
-// End lets a read go on: with its Data, or with an error.
+// End completes a read, with its Data or with an error.
 func (r *Reads) End(id uint64, err error) {
 	if read := r.waiting[id]; read != nil {
 		delete(r.waiting, id)
@@ -74,7 +75,7 @@ func (r *Reads) EndAll(err error) {
 	}
 }
 
-// Overdue returns the questions that the replica has not answered in time.
+// Overdue returns the requests that the replica has not answered in time.
 func (r *Reads) Overdue(now time.Duration) (all []checkpoint.BlocksWanted) {
 	for _, read := range r.waiting {
 		if read.asked != 0 && now-read.asked > patience {
