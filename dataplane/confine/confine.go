@@ -22,48 +22,48 @@ const (
 	SystemCalls    Measure = ipc.SystemCalls
 )
 
-// Options say what a process keeps.
+// Options configure the confinement.
 type Options struct {
-	// User is the process's own user, and group, from now on; 0: it keeps the one that it has, and WithoutUser says why.
+	// User is the new user and group ID. If it is 0, the process keeps its own, and WithoutUser gives the reason.
 	User        uint32
 	WithoutUser string
-	// Groups are further groups of it.
+	// Groups are its supplementary groups.
 	Groups []int
-	// Root is an empty directory; what the process sees is put together there. Empty: the process has no mounts of
-	// its own, and Without says why.
+	// Root is an empty directory in which the new root is assembled. If it is "", the process has no mount namespace of
+	// its own, and Without gives the reason.
 	Root    string
 	Without string
-	// Dirs are all that is to be seen, at the places where they are.
+	// Dirs are the only visible directories. They keep their paths.
 	Dirs []Dir
-	// Programs is for a process that is there to start a program in this directory. It also sees the host's installed programs and libraries,
-	// has a small /tmp of its own, and no list of system calls: what it starts would be bound by that.
+	// Programs is set for a process whose job is to execute a program from this directory. It also sees the host's
+	// installed programs and libraries, and has a small private /tmp. It gets no seccomp filter, because the program
+	// would inherit that.
 	Programs string
-	// Kill ends the process at any call that is not on the list, and not only at those that no process of ours
-	// could ever mean.
+	// Kill ends the process at any system call that is not allowed, and not only at the hostile ones.
 	Kill bool
 }
 
-// Dir is a directory that a confined process sees. Devices and programs in it are of no use there.
+// Dir is a directory that a confined process sees. It is mounted nodev and noexec.
 type Dir struct {
 	Path     string // absolute
 	Writable bool
-	programs bool // they are of use
+	programs bool // mount it without noexec
 }
 
-// Lack is a measure that could not be taken.
+// Gap is a measure that could not be applied.
 type Lack struct {
 	Measure Measure
 	Reason  string
 	Cgo     bool // the reason is errCgo
 }
 
-// Report tells which measures are in force.
+// Report lists which measures are in force.
 type Report struct {
 	Taken   []Measure
 	Missing []Lack
 }
 
-// Err is an error that names what is missing, nil if nothing is.
+// Err returns an error that names the missing measures, or nil if there are none.
 func (r Report) Err() error {
 	if len(r.Missing) == 0 {
 		return nil
@@ -71,7 +71,7 @@ func (r Report) Err() error {
 	return errors.New("not fully sandboxed: " + r.Gaps())
 }
 
-// Gaps are the missing measures with their reasons, in words; "": none.
+// Gaps describes the missing measures and their reasons. It returns "" if there are none.
 func (r Report) Gaps() string {
 	var all []string
 	for _, l := range r.Missing {
@@ -80,7 +80,7 @@ func (r Report) Gaps() string {
 	return strings.Join(all, ", ")
 }
 
-// But is the report without what may be missing.
+// Except returns the report without the measures that are allowed to be missing.
 func (r Report) But(spared []string) Report {
 	r.Missing = slices.DeleteFunc(slices.Clone(r.Missing), func(l Lack) bool { return slices.Contains(spared, string(l.Measure)) })
 	return r
@@ -94,13 +94,13 @@ func (r *Report) note(m Measure, err error) {
 	r.Taken = append(r.Taken, m)
 }
 
-// errHalf says that a measure broke off where the process can neither go on nor back.
+// errInterrupted means that a measure failed at a point from which the process can neither continue nor go back.
 var errHalf = errors.New("sandbox setup was interrupted")
 
-// Apply takes the measures, in an order in which none needs what an earlier one has taken away. An error means that the
-// process must end; what this machine can't do is no error but in the report.
+// Apply applies the measures, in an order in which none needs what an earlier one has removed. After an error the
+// process must exit. A measure that this host does not support is not an error, and is listed in the report.
 func Apply(o Options) (Report, error) {
-	runtime.LockOSThread() // no_new_privs and the filter begin on one thread
+	runtime.LockOSThread() // no_new_privs and the filter must be set on the same thread
 	defer runtime.UnlockOSThread()
 	var r Report
 	hidden := hideFiles(o)
@@ -122,7 +122,7 @@ func Apply(o Options) (Report, error) {
 	return r, nil
 }
 
-// namedErr says what was being done when the kernel refused.
+// namedErr prefixes a non-nil error with the operation that failed.
 func namedErr(what string, err error) error {
 	if err == nil {
 		return nil

@@ -1,15 +1,15 @@
-// Package confine shuts a data-plane process in: what runs a guest has to expect that the guest gets hold of it.
+// Package confine sandboxes a data-plane process, on the assumption that the guest may compromise it.
 //
-// Apply comes when the process has opened all that it needs from the host (/dev/kvm, taps, disks, journal, sockets)
-// and before it hears of anybody. After it
+// Apply is called when the process has opened everything that it needs from the host (/dev/kvm, taps, disks, journal,
+// sockets), and before it accepts any input. Afterwards:
 //
-//   - it is a user and a group of its own, that no account and no other guest's process is, without any capability, and
-//     can gain none;
-//   - it sees no files but its guest's directory and the certificates, by a root directory of its own;
-//   - the kernel answers only the system calls on a list (policy.go). The others fail, or end the process: see there;
-//   - core dumps are off, descriptors and threads are bounded.
+//   - It runs as a user and group that no account and no other guest's process has. It has no capabilities, and can
+//     gain none.
+//   - It has a private root directory, with only its guest's directory and the certificates.
+//   - A seccomp filter allows only the system calls in policy.go. Others fail or end the process.
+//   - Core dumps are off, and descriptors and threads are limited.
 //
-// What a machine can't do is left out and named (Report); whether a guest may run without is for the caller to decide.
-// The measures hold for every thread of the process, those that the Go runtime makes later included, and nothing can
-// take them back.
+// Measures that the host does not support are skipped and listed in the Report. The caller decides whether a guest may
+// run without them. The measures apply to every thread, including those that the Go runtime creates later, and can't be
+// undone.
 package confine

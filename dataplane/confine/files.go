@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rootBytes is room for the names of directories in the new root.
+// rootMountOptions leave space only for the directories of the new root.
 const rootBytes = "size=1m,nr_inodes=1k,mode=0755"
 
-// hideFiles gives the process a root directory with o.Dirs in it and nothing else.
+// hideFiles gives the process a root directory that contains only o.Dirs.
 func hideFiles(o Options) error {
 	if o.Root == "" {
 		return errors.New(o.Without)
@@ -59,12 +59,12 @@ func fill(root string, dirs []Dir) error {
 	return nil
 }
 
-// fillPrograms adds what the programs in a directory need to run, if one is named.
+// bindPrograms adds what the programs in dir need to run, unless dir is "".
 func fillPrograms(root, dir string) error {
 	if dir == "" {
 		return nil
 	}
-	unix.Umask(0o022) // the process's next user has to get through the directories that are made here
+	unix.Umask(0o022) // the process's next user must be able to traverse the directories created here
 	tmp := filepath.Join(root, "tmp")
 	if err := os.Mkdir(tmp, 0o755); err != nil {
 		return err
@@ -81,8 +81,8 @@ func fillPrograms(root, dir string) error {
 	return fill(root, dirs)
 }
 
-// enter makes root the root of the process, for all its threads: they share one, and pivot_root(2) moves whoever had
-// the old one.
+// enterRoot changes the root directory of all threads: they share one, and pivot_root(2) moves every task that had the
+// old one.
 func enter(root string) error {
 	if err := unix.Chdir(root); err != nil {
 		return fmt.Errorf("enter the new root: %w", err)
@@ -90,13 +90,13 @@ func enter(root string) error {
 	err := unix.PivotRoot(".", ".")
 	switch err {
 	case nil:
-		// Both are at "/" now, the old one on top.
+		// Both roots are at "/" now, with the old one on top.
 		if err := unix.Unmount(".", unix.MNT_DETACH); err != nil {
 			return fmt.Errorf("%w: leave the old root: %w", errHalf, err)
 		}
 	case unix.EINVAL:
-		// A host that runs from its initial RAM file system, which can't be pivoted away: cover it, and go where
-		// there is no way back without CAP_SYS_CHROOT.
+		// The host runs from its initramfs, which can't be pivoted. Mount over it and chroot, which can't be escaped
+		// without CAP_SYS_CHROOT.
 		if err := unix.Mount(".", "/", "", unix.MS_MOVE, ""); err != nil {
 			return fmt.Errorf("move the new root: %w", errors.Join(err, unix.Chdir("/")))
 		}

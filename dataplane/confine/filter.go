@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What a filter returns (seccomp(2)).
+// Return values of a filter (seccomp(2)).
 const (
 	allow   = unix.SECCOMP_RET_ALLOW
 	kill    = unix.SECCOMP_RET_KILL_PROCESS
@@ -15,8 +15,8 @@ const (
 	unknown = unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)
 )
 
-// Offsets in struct seccomp_data. Arguments are 64 bits, of which the rules look at the lower half: the kernel takes
-// no more of the arguments in question.
+// Offsets in struct seccomp_data. Arguments have 64 bits, of which the rules check the lower half: the kernel uses no
+// more of the arguments in question.
 const (
 	offNumber = 0
 	offArch   = 4
@@ -29,7 +29,7 @@ const (
 	filterSize = 4096 // BPF_MAXINSNS
 )
 
-// cond is a condition on an argument: arg & mask == value; mask 0 stands for all bits.
+// cond is a condition on an argument: arg & mask == value. A mask of 0 means all bits.
 type cond struct {
 	arg   int
 	mask  uint32
@@ -37,7 +37,7 @@ type cond struct {
 	not   bool
 }
 
-// rule is what becomes of a call: then, where of each group one condition holds, otherwise els.
+// rule decides about a system call: then if at least one condition of each group holds, and otherwise els.
 type rule struct {
 	number    uint32
 	groups    [][]cond
@@ -57,8 +57,8 @@ const (
 	atOrUp = unix.BPF_JMP | unix.BPF_JGE | unix.BPF_K
 )
 
-// assemble makes a filter of rules. Calls of another architecture's numbering end the process; those that came into the
-// kernel after the newest that this package knows are answered as by a kernel without them.
+// assemble compiles rules into a BPF filter. Calls with another architecture's numbering kill the process. Calls above
+// newest fail with ENOSYS, as on a kernel without them.
 func assemble(rules []rule, newest, otherwise uint32) ([]unix.SockFilter, error) {
 	f := []unix.SockFilter{
 		stmt(load, offArch), jump(archX8664, 1, 0), stmt(result, kill),
@@ -85,20 +85,20 @@ func assemble(rules []rule, newest, otherwise uint32) ([]unix.SockFilter, error)
 	return f, nil
 }
 
-// body ends in a verdict whatever happens in it.
+// body compiles a rule's conditions. Every path through it returns a verdict.
 func (r rule) body() ([]unix.SockFilter, error) {
 	var b []unix.SockFilter
 	for _, group := range r.groups {
-		// One condition after the other: it holds, on to what follows the group; the last does not: els.
+		// Test the conditions in turn. The first that holds jumps past the group. If none does, return els.
 		var g []unix.SockFilter
-		var hit []int // jumps to what follows
+		var hit []int // the jumps past the group
 		for _, c := range group {
 			g = append(g, stmt(load, uint32(offArgs+8*c.arg)))
 			if c.mask != 0 {
 				g = append(g, stmt(and, c.mask))
 			}
 			hit = append(hit, len(g))
-			j := jump(c.value, 1, 0) // 1: to be filled in
+			j := jump(c.value, 1, 0) // 1 is a placeholder
 			if c.not {
 				j = jump(c.value, 0, 1)
 			}

@@ -9,29 +9,28 @@ import (
 	"github.com/pollux-ha/pollux/storage/reflink"
 )
 
-// What the kernel answers of a confined process.
+// The seccomp policy.
 //
-// A call that is on none of the lists fails with EPERM and is noted in the kernel's log (audit type 1326). It does not
-// end the process: such a call is far more likely one that this list, the Go runtime's next version or a rare path has
-// overlooked than an attack, an error is something that every path of the program handles, and to kill a guest over it
-// would be to fail at the one thing that this program is for. Options.Kill says otherwise, for tests, which find out
-// that way what has been overlooked.
+// A call that is on no list fails with EPERM and is logged by the kernel (audit type 1326). It does not kill the
+// process. Such a call is far more likely an omission in this list, due to a new Go runtime or a rare code path, than
+// an attack. Every code path handles errors, whereas killing the guest would defeat the purpose of Pollux. Tests set
+// Options.Kill to find such omissions.
 //
-// The calls in hostile end the process at once. Nothing in it could ever mean them: who makes one has taken it over,
-// and the guest is better off on the other host.
+// The calls in hostile kill the process at once. It never makes them itself, so one of them means that it is
+// compromised, and the guest is safer on the other host.
 
-// newestKnown is the last call that was looked at for the lists (x86-64, Linux 6.12: mseal). A libc or runtime that
-// tries a newer one must hear that the kernel has none, and falls back.
+// newestKnown is the last call that was reviewed for the lists (x86-64, Linux 6.12: mseal). A libc or runtime that
+// tries a newer one must get ENOSYS, so that it falls back.
 const newestKnown = 462
 
-// common are needed for ordinary life, by this program and by the Go runtime under it. Files can be opened: by path
-// only what own-files leaves, and of that what own-user may open.
+// common are the calls that Pollux and the Go runtime need in normal operation. Files can be opened, but only those
+// that own-files leaves visible and own-user may access.
 var common = []uint32{
-	// The hot ones first: older kernels walk through the filter for each call.
+	// Frequent calls come first, because older kernels run the filter for each call.
 	unix.SYS_FUTEX, unix.SYS_READ, unix.SYS_WRITE, unix.SYS_EPOLL_PWAIT, unix.SYS_EPOLL_WAIT, unix.SYS_NANOSLEEP, unix.SYS_CLOCK_GETTIME,
 	unix.SYS_READV, unix.SYS_WRITEV, unix.SYS_PREAD64, unix.SYS_PWRITE64, unix.SYS_PREADV, unix.SYS_PWRITEV, unix.SYS_PREADV2, unix.SYS_PWRITEV2,
 	unix.SYS_SCHED_YIELD, unix.SYS_RT_SIGTIMEDWAIT, unix.SYS_RT_SIGRETURN, unix.SYS_RT_SIGPROCMASK, unix.SYS_MADVISE,
-	// Memory. What may be executed was so from the start: see guarded.
+	// Memory. No new executable mappings are possible: see guarded.
 	unix.SYS_BRK, unix.SYS_MUNMAP, unix.SYS_MREMAP, unix.SYS_MINCORE, unix.SYS_MSYNC, unix.SYS_MEMFD_CREATE, unix.SYS_MEMBARRIER,
 	// Threads, signals, time.
 	unix.SYS_GETPID, unix.SYS_GETTID, unix.SYS_GETPPID, unix.SYS_GETUID, unix.SYS_GETEUID, unix.SYS_GETGID, unix.SYS_GETEGID,
@@ -48,12 +47,12 @@ var common = []uint32{
 	unix.SYS_UNLINKAT, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_FCHMOD, unix.SYS_FCHMODAT,
 	unix.SYS_LSEEK, unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_SYNC_FILE_RANGE, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE, unix.SYS_FADVISE64, unix.SYS_FLOCK,
 	unix.SYS_SENDFILE, unix.SYS_COPY_FILE_RANGE, unix.SYS_CACHESTAT,
-	// Sockets: those that listen are open already.
+	// Sockets. The listening ones are already open.
 	unix.SYS_CONNECT, unix.SYS_ACCEPT4, unix.SYS_SENDTO, unix.SYS_RECVFROM, unix.SYS_SENDMSG, unix.SYS_RECVMSG, unix.SYS_SHUTDOWN,
 	unix.SYS_GETSOCKNAME, unix.SYS_GETPEERNAME,
 }
 
-// hostile are calls that nothing in a data-plane process means, ever.
+// hostile are calls that a data-plane process never makes.
 var hostile = []uint32{
 	unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_FORK, unix.SYS_VFORK,
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_PIDFD_GETFD, unix.SYS_KCMP,
@@ -70,7 +69,7 @@ var hostile = []uint32{
 }
 
 const (
-	kvmCreateVM = 0xae01 // KVM_CREATE_VM: the process has its machine
+	kvmCreateVM = 0xae01 // KVM_CREATE_VM: the process already has its VM
 	// Types of ioctl commands (Documentation/userspace-api/ioctl/ioctl-number.rst).
 	typeMask = 0xff00
 	typeKVM  = 0xae00
@@ -79,13 +78,13 @@ const (
 	newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 )
 
-// Options of sockets, by their level: those that the Go runtime and this program set, and those that they read. There are many more, some
-// of which lead to parts of the kernel that are nobody's business here: TCP_ULP makes of a TCP socket one of SMC or TLS.
+// The socket options, by level, that Pollux and the Go runtime set and read. Some of the many others expose unrelated
+// kernel code: TCP_ULP turns a TCP socket into an SMC or TLS one.
 var (
 	setOptions = map[uint32][]uint32{
 		unix.SOL_SOCKET: {
 			unix.SO_KEEPALIVE, unix.SO_LINGER, unix.SO_SNDBUF, unix.SO_RCVBUF, unix.SO_MAX_PACING_RATE,
-			unix.SO_ATTACH_FILTER, unix.SO_DETACH_FILTER, // by which a link fails where an operator tries that (wires.go)
+			unix.SO_ATTACH_FILTER, unix.SO_DETACH_FILTER, // to inject a link failure (wires.go)
 		},
 		unix.IPPROTO_TCP:  {unix.TCP_NODELAY, unix.TCP_MAXSEG, unix.TCP_KEEPIDLE, unix.TCP_KEEPINTVL, unix.TCP_KEEPCNT, unix.TCP_USER_TIMEOUT},
 		unix.IPPROTO_IPV6: {unix.IPV6_V6ONLY},
@@ -96,11 +95,12 @@ var (
 	}
 )
 
-// userModeOnly is UFFD_USER_MODE_ONLY of userfaultfd(2): without it the process could have the kernel wait in the midst of a call.
+// userModeOnly is UFFD_USER_MODE_ONLY of userfaultfd(2). Without it the process could stall the kernel in the middle of
+// a system call.
 const userModeOnly = 1
 
-// rules is the policy for the process with this number. els is for calls on no list, and for those with arguments that
-// are not on it.
+// rules returns the policy for the process pid. els applies to calls that are on no list, and to those with arguments
+// that are not allowed.
 func rules(pid uint32, els uint32) []rule {
 	is := func(arg int, values ...uint32) (group []cond) {
 		for _, v := range values {
@@ -114,7 +114,7 @@ func rules(pid uint32, els uint32) []rule {
 	options := func(number uint32, allowed map[uint32][]uint32) rule {
 		levels := slices.Sorted(maps.Keys(allowed))
 		groups := [][]cond{is(1, levels...)}
-		for _, level := range levels { // it is another level, or one of these options
+		for _, level := range levels { // either the level differs, or the option is one of these
 			groups = append(groups, append([]cond{{arg: 1, value: level, not: true}}, is(2, allowed[level]...)...))
 		}
 		return guarded(number, groups...)
@@ -126,18 +126,19 @@ func rules(pid uint32, els uint32) []rule {
 			is(1, unix.TUNSETOFFLOAD, unix.TUNSETQUEUE, reflink.IoctlFiemap, unix.FS_IOC_GETFLAGS, unix.FS_IOC_SETFLAGS)...), []cond{{arg: 1, value: kvmCreateVM, not: true}}),
 		guarded(unix.SYS_MMAP, noExec),
 		guarded(unix.SYS_MPROTECT, noExec),
-		// A thread, and not a process. clone3 hides its arguments: who tries it takes clone where there is none.
+		// Threads, but no processes. A filter can't inspect clone3's arguments, and callers fall back to clone on
+		// ENOSYS.
 		guarded(unix.SYS_CLONE, []cond{{arg: 0, mask: unix.CLONE_THREAD | newNamespaces, value: unix.CLONE_THREAD}}),
 		{number: unix.SYS_CLONE3, then: unknown},
-		// Signals to itself: preemption, kicks, and an end by one's own hand.
+		// Signals to itself: preemption, vCPU kicks and killing itself.
 		guarded(unix.SYS_TGKILL, is(0, pid)),
 		guarded(unix.SYS_KILL, is(0, pid)),
-		// TCP to the peer, and nothing raw, local or of the kernel's. The protocol is named, too: streams are also those of SCTP, MPTCP and
-		// SMC. 0 stands for TCP.
+		// TCP to the peer, but no raw, Unix or netlink sockets. The protocol is checked too, because SCTP, MPTCP and
+		// SMC also have stream sockets. 0 means TCP.
 		guarded(unix.SYS_SOCKET, is(0, unix.AF_INET, unix.AF_INET6), []cond{{arg: 1, mask: 0xf, value: unix.SOCK_STREAM}}, is(2, 0, unix.IPPROTO_TCP)),
 		options(unix.SYS_SETSOCKOPT, setOptions),
 		options(unix.SYS_GETSOCKOPT, readOptions),
-		// Not F_SETOWN, by which the kernel sends signals in the process's name, nor leases and notifications.
+		// Not F_SETOWN, with which the kernel sends signals on the process's behalf, nor leases and notifications.
 		guarded(unix.SYS_FCNTL, is(1, unix.F_GETFL, unix.F_SETFL, unix.F_GETFD, unix.F_SETFD, unix.F_DUPFD_CLOEXEC)),
 		guarded(unix.SYS_USERFAULTFD, []cond{{arg: 0, mask: userModeOnly, value: userModeOnly}}),
 		guarded(unix.SYS_SCHED_SETAFFINITY, is(0, 0)),
@@ -153,7 +154,7 @@ func rules(pid uint32, els uint32) []rule {
 	return all
 }
 
-// restrictCalls installs the policy for good.
+// restrictCalls installs the policy permanently.
 func restrictCalls(strict bool) error {
 	els := refuse
 	if strict {

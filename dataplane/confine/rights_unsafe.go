@@ -9,14 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The limits. A machine takes a descriptor or two a vCPU and a queue, Go's threads follow the vCPUs and blocking calls.
+// The resource limits. A machine needs one or two descriptors per vCPU and per queue. Go needs a thread per vCPU and
+// per blocking call.
 const (
 	maxFiles   = 4096
 	maxThreads = 4096 // of the process's own user
 )
 
-// limit bounds resources. alone says that the process is a user of its own: a bound on threads counts
-// those of all processes of a user.
+// limit sets resource limits. ownUser is true if no other process has this one's user: the thread limit counts all of a
+// user's processes.
 func limit(alone bool) error {
 	set := map[int]uint64{
 		unix.RLIMIT_CORE: 0, unix.RLIMIT_NOFILE: maxFiles, unix.RLIMIT_MSGQUEUE: 0, unix.RLIMIT_RTPRIO: 0, unix.RLIMIT_NICE: 0,
@@ -39,7 +40,7 @@ func limit(alone bool) error {
 
 var errCgo = errors.New("this program was built with cgo, whose threads Go can't reach")
 
-// everywhere makes a call on every thread of the process, the later ones inherit its effect.
+// onAllThreads makes a system call on every thread. Later threads inherit its effect.
 func everywhere(what string, trap, a, b, c uintptr) error {
 	_, _, e := syscall.AllThreadsSyscall(trap, a, b, c)
 	switch e {
@@ -51,9 +52,9 @@ func everywhere(what string, trap, a, b, c uintptr) error {
 	return fmt.Errorf("%s: %w", what, e)
 }
 
-const capabilities = 64 // more than there are
+const capabilities = 64 // more than exist
 
-// dropBounding empties the set of capabilities that the process could ever have.
+// dropBounding empties the capability bounding set.
 func dropBounding() error {
 	for c := range uintptr(capabilities) {
 		has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, c, 0, 0, 0)
@@ -73,18 +74,18 @@ func dropBounding() error {
 	return nil
 }
 
-// dropCapabilities gives up what the process has. The ambient set falls with the permitted one.
+// dropCapabilities drops all capabilities. The ambient set is cleared with the permitted one.
 func dropCapabilities() error {
 	hdr := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
 	err := everywhere("drop capabilities", unix.SYS_CAPSET, uintptr(unsafe.Pointer(&hdr)), uintptr(unsafe.Pointer(&none)), 0)
 	return errors.Join(err,
 		everywhere("set no_new_privs", unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0),
-		// Nobody of the same user may look into the process, nor does it leave a core.
+		// No other process of the same user may inspect this one, and it leaves no core dump.
 		namedErr("make the process non-dumpable", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)))
 }
 
-// become makes the process its own user.
+// switchUser changes to the process's own user and groups.
 func become(o Options) error {
 	if o.User == 0 {
 		return errors.New(o.WithoutUser)
@@ -102,7 +103,7 @@ func become(o Options) error {
 	return nil
 }
 
-// install puts a filter on every thread.
+// install installs a filter on every thread.
 func install(filter []unix.SockFilter, log bool) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("give up new privileges: %w", err)

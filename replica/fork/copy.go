@@ -12,27 +12,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copiers is how many processors go through a memory at most. More would only wait for it.
+// copiers is the maximum number of CPUs that copy memory. More would only wait for memory bandwidth.
 const copiers = 8
 
-// Copy is a copy of the memory of a guest that runs. Nobody is told before its processors overwrite a page, so it has to stand still for an exact one.
-// Most of that time would go into getting pages from the host: a Refresh while the guest still runs leaves only the comparison.
+// Copy is a copy of a running guest's memory. There is no notification before a vCPU overwrites a page, so the guest
+// must pause for an exact copy. Most of that pause would be spent on allocating host pages. A Refresh while the guest
+// still runs leaves only the comparison.
 type Copy struct {
 	of  *io.SectionReader
-	mem []byte // pages that were never written take no room
+	mem []byte // pages that were never written use no memory
 }
 
-// NewCopy makes one that is all zero. Close has to follow.
+// NewCopy returns a zeroed Copy. The caller must Close it.
 func NewCopy(of *io.SectionReader) (*Copy, error) {
 	mem, err := unix.Mmap(-1, 0, int(of.Size()), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
 		return nil, fmt.Errorf("allocate a copy of the guest's memory: %w", err)
 	}
-	_ = unix.Madvise(mem, unix.MADV_NOHUGEPAGE) // a kernel that refuses has none
+	_ = unix.Madvise(mem, unix.MADV_NOHUGEPAGE) // a kernel that refuses has no huge pages
 	return &Copy{of, mem}, nil
 }
 
-// Refresh copies the pages that differ. goOn is asked now and then, by several goroutines, and its error ends the work.
+// Refresh copies the pages that differ. check is called periodically, from several goroutines, and its error ends the
+// work.
 func (c *Copy) Refresh(goOn func() error) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -47,7 +49,7 @@ func (c *Copy) Refresh(goOn func() error) error {
 				}
 				errs[i] = cmp.Or(goOn(), c.refresh(buf[:min(piece, c.of.Size()-off)], off))
 			}
-			next.Store(c.of.Size()) // which ends the others
+			next.Store(c.of.Size()) // stops the other goroutines
 		})
 	}
 	all.Wait()
@@ -71,5 +73,5 @@ func (c *Copy) Reader() *io.SectionReader {
 	return io.NewSectionReader(bytes.NewReader(c.mem), 0, c.of.Size())
 }
 
-// Close gives the memory back. Nobody may read it any more.
+// Close frees the memory. It must not be read afterwards.
 func (c *Copy) Close() error { return unix.Munmap(c.mem) }

@@ -8,18 +8,18 @@ import (
 // ErrFull ends a fork that has written too much.
 var ErrFull = errors.New("the fork's disk writes exceed its buffer: raise --room")
 
-// Disk is a disk of a fork: the replica's as of the moment, under an overlay with the fork's own writes. It is a vmm.BlockFile. An access that fails
-// ends the fork.
+// Disk is a disk of a fork: the replica's as of the snapshot, under an overlay with the fork's own writes. It is a
+// vmm.BlockFile. A failed access ends the fork.
 type Disk struct {
 	f       *Fork
 	volume  int
 	overlay *layer
 
-	allocation *allocation // the last answer to Extent
-	asked      int64       // the segment that it was asked for
+	allocation *allocation // the last answer, cached for Extent
+	asked      int64       // the segment that was requested
 }
 
-// Disks makes the fork's disks, in the guest's order. It is called once.
+// Disks creates the fork's disks, in the guest's order. It is called once.
 func (f *Fork) Disks() ([]*Disk, error) {
 	var all []*Disk
 	for volume := firstDisk; volume < len(f.Sizes); volume++ {
@@ -32,7 +32,7 @@ func (f *Fork) Disks() ([]*Disk, error) {
 	return all, nil
 }
 
-// Size is in bytes.
+// Size returns the disk's size in bytes.
 func (d *Disk) Size() int64 { return d.f.Sizes[d.volume] }
 
 // Sync does nothing: no write outlives the fork.

@@ -13,29 +13,30 @@ import (
 )
 
 var (
-	// ErrOriginGone says that the replica's process has ended, or has not taken the order.
+	// ErrOriginGone means that the replica's process has exited, or has not accepted the command.
 	ErrOriginGone = errors.New("the replica's process is no longer responding")
 	errNonsense   = errors.New("the replica's process sent an invalid message")
 )
 
-// Fork is a replica as of one epoch, for another process. Its methods are safe from any goroutine.
+// Fork is a replica as of one epoch, for another process. Its methods are safe for concurrent use.
 type Fork struct {
 	Moment
 
 	conn  io.ReadWriter
-	alive context.Context // its cause is why the fork is over
+	alive context.Context // its cause is why the fork has ended
 	end   context.CancelCauseFunc
 
 	asking   sync.Mutex  // one request at a time
-	wanted   chan []byte // where the next answer goes
+	wanted   chan []byte // the buffer for the next answer
 	answered chan struct{}
-	deaf     chan struct{} // closed when no answer is taken any more
+	deaf     chan struct{} // closed when no more answers are read
 
-	writing sync.Mutex // guards room and the disks' layers
-	room    int64      // bytes that may be written yet
+	writing sync.Mutex // guards bufferLeft and the disks' layers
+	room    int64      // bytes that may still be written
 }
 
-// Open waits for the moment of the origin at the other end. Up to room bytes can be written to the disks. Closing conn ends the fork.
+// Open waits for the origin at the other end to send its Snapshot. Up to bufferBytes can be written to the disks.
+// Closing conn ends the fork.
 func Open(conn io.ReadWriter, room int64) (*Fork, error) {
 	f := &Fork{conn: conn, room: room, wanted: make(chan []byte, 1), answered: make(chan struct{}), deaf: make(chan struct{})}
 	h, err := f.next()
@@ -57,13 +58,13 @@ func Open(conn io.ReadWriter, room int64) (*Fork, error) {
 	return f, nil
 }
 
-// Done is closed when the fork is over. Err says why.
+// Done returns a channel that is closed when the fork has ended.
 func (f *Fork) Done() <-chan struct{} { return f.alive.Done() }
 
-// Err is why the fork is over; nil: it is not.
+// Err returns why the fork has ended, or nil.
 func (f *Fork) Err() error { return context.Cause(f.alive) }
 
-// next reads a header. The word that the fork is dropped comes as an error.
+// next reads a header. A notice that the fork was dropped is returned as an error.
 func (f *Fork) next() (h header, err error) {
 	switch err := binary.Read(f.conn, binary.LittleEndian, &h); {
 	case err != nil:
@@ -80,7 +81,7 @@ func (f *Fork) next() (h header, err error) {
 	return h, errors.New(string(why))
 }
 
-// listen takes answers. It also listens while nothing is asked, to hear that the fork is dropped.
+// listen reads answers. It also reads while no request is pending, to learn that the fork was dropped.
 func (f *Fork) listen() error {
 	for {
 		h, err := f.next()
@@ -107,14 +108,14 @@ func (f *Fork) listen() error {
 	}
 }
 
-// read reads from a volume as of the moment.
+// read reads from a volume as of the snapshot.
 func (f *Fork) read(volume int, p []byte, off int64) error {
 	f.asking.Lock()
 	defer f.asking.Unlock()
 	for len(p) > 0 && f.Err() == nil {
 		n := min(len(p), piece)
 		f.wanted <- p[:n]
-		// If that fails the origin has gone, and listen finds out why.
+		// If this fails the origin is gone, and listen finds out why.
 		_ = binary.Write(f.conn, binary.LittleEndian, request{uint32(volume), uint32(n), off})
 		select {
 		case <-f.answered:
@@ -125,10 +126,11 @@ func (f *Fork) read(volume int, p []byte, off int64) error {
 	return f.Err()
 }
 
-// ReadDisk reads from a disk as of the moment, without the fork's own writes.
+// ReadDisk reads from a disk as of the snapshot, without the fork's own writes.
 func (f *Fork) ReadDisk(disk int, p []byte, off int64) error { return f.read(firstDisk+disk, p, off) }
 
-// Memory is the guest's, in place of CopyMemory. It can be read once, in whole pages from its beginning to its end.
+// Memory returns the guest's memory, as an alternative to CopyMemory. It can be read only once, sequentially and in
+// whole pages.
 func (f *Fork) Memory() io.ReaderAt { return forkedMemory{f} }
 
 type forkedMemory struct{ f *Fork }
@@ -140,7 +142,8 @@ func (m forkedMemory) ReadAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// CopyMemory fills memory that is all zero with the guest's, and leaves pages of zeros alone. It can be done once. tell hears how many bytes are there.
+// CopyMemory copies the guest's memory into zeroed memory, without touching zero pages. It can be called only once.
+// progress gets the number of bytes copied.
 func (f *Fork) CopyMemory(into []byte, tell func(done int64)) error {
 	if int64(len(into)) != f.Sizes[memoryVolume] {
 		return fmt.Errorf("the replica has %d bytes of memory, and its fork %d", f.Sizes[memoryVolume], len(into))

@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unit is the size in which content is kept, in bytes: a page of memory, and the block that guests write.
+// unit is the granularity of saved content, in bytes: a memory page, and the block size that guests write.
 const unit = 4096
 
-// layer has other content for some units of a volume. One goroutine may put while others read, and neither waits.
+// layer holds replacement content for some units of a volume. One goroutine may call put while others read, and neither
+// blocks.
 type layer struct {
-	file  *os.File // in memory and sparse, with each unit at its place in the volume
-	words sync.Map // by unit/64, an *atomic.Uint64 with a bit for each unit that is there
+	file  *os.File // a sparse memfd, with each unit at its offset in the volume
+	words sync.Map // by unit/64, an *atomic.Uint64 with a bit for each unit that is present
 }
 
 func newLayer() (*layer, error) {
@@ -26,7 +27,7 @@ func newLayer() (*layer, error) {
 	return &layer{file: os.NewFile(uintptr(fd), "memory of a fork")}, nil
 }
 
-// has says whether the unit with that offset is there.
+// has reports whether the unit at an offset is present.
 func (l *layer) has(off int64) bool {
 	word, ok := l.words.Load(off / unit / 64)
 	return ok && word.(*atomic.Uint64).Load()&(1<<(off/unit%64)) != 0
@@ -48,7 +49,7 @@ func (l *layer) put(p []byte, off int64) error {
 	return nil
 }
 
-// cover lays the units that are there over p, which was read from the volume at off.
+// overlay copies the units that are present over p, which was read from the volume at off.
 func (l *layer) cover(p []byte, off int64) error {
 	for len(p) > 0 {
 		n := min(unit-off%unit, int64(len(p)))

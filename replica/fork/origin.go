@@ -21,20 +21,21 @@ import (
 )
 
 const (
-	// epochPagesMax is how many pages are kept for one epoch: as many as the largest has. The next acknowledgement waits for that work.
+	// maxEpochPages is how many pages are saved for one epoch: as many as the largest has. The next acknowledgement
+	// waits for that work.
 	epochPagesMax = 32768
-	// farewell is how long a fork has to read why it was dropped.
+	// dropNoticeTimeout is how long a fork has to read why it was dropped.
 	farewell = 10 * time.Second
 )
 
-// Why a fork is dropped.
+// Reasons for dropping a fork.
 var (
 	ErrNoRoom  = errors.New("the guest has overwritten more data than the fork's buffer holds: raise --room")
 	errTooBusy = fmt.Errorf("the guest has changed more than %d MiB of its memory in one epoch, and is not made to wait until that is kept", epochPagesMax*unit>>20)
 	errGone    = errors.New("the fork has ended")
 )
 
-// Conn leads to a fork.
+// Conn is the connection to a fork.
 type Conn interface {
 	io.ReadWriteCloser
 	SetReadDeadline(time.Time) error
@@ -43,28 +44,29 @@ type Conn interface {
 
 // Origin is the replica's end of a fork. Only Serve waits for the fork.
 type Origin struct {
-	// View has the disks. It may be closed once the fork has all that it wants of them.
+	// View has the disks. It may be closed once the fork needs nothing more from them.
 	View *store.View
 
 	conn    Conn
 	memory  *io.SectionReader
-	kept    *layer       // pages that have been overwritten since the moment
-	page    [unit]byte   // of the one goroutine that writes to the memory
-	room    atomic.Int64 // bytes that may be kept in memory yet
-	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is kept
-	keeping sync.RWMutex // held for reading while a page is kept, and for good when the layer is closed
+	kept    *layer       // pages that have been overwritten since the snapshot
+	page    [unit]byte   // buffer of the only goroutine that writes to the memory
+	room    atomic.Int64 // bytes that may still be saved in memory
+	copied  atomic.Int64 // the fork has the memory up to this offset, so nothing before it is saved
+	keeping sync.RWMutex // read-locked while a page is saved, and locked permanently when the layer is closed
 
-	alive context.Context // its cause is why the fork is dropped
+	alive context.Context // its cause is why the fork was dropped
 	drop  context.CancelCauseFunc
 
 	begun  atomic.Bool
 	moment chan func() (Moment, error)
 
-	traffic *Traffic // nil: the fork does not follow it
+	traffic *Traffic // nil if the fork does not follow it
 	tracked bool     // see Track
 }
 
-// NewOrigin prepares a fork of a replica's memory and disks. It keeps up to room bytes in memory, and drops the fork when ctx ends. Serve has to follow.
+// NewOrigin prepares a fork of a replica's memory and disks. It saves up to bufferBytes in memory, and drops the fork
+// when ctx ends. The caller must call Serve.
 func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *store.Store, room int64) *Origin {
 	o := &Origin{conn: conn, memory: memory, moment: make(chan func() (Moment, error), 1)}
 	o.alive, o.drop = context.WithCancelCause(ctx)
@@ -77,17 +79,18 @@ func NewOrigin(ctx context.Context, conn Conn, memory *io.SectionReader, disks *
 	return o
 }
 
-// Drop gives the fork up, and returns at once. From then on it reads nothing, and nothing is kept. The first reason counts.
+// Drop abandons the fork without blocking. From then on the fork can read nothing, and nothing is saved. The first
+// reason counts.
 func (o *Origin) Drop(why error) { o.drop(why) }
 
-// Dropped says whether the fork was given up.
+// Dropped reports whether the fork was abandoned.
 func (o *Origin) Dropped() bool { return o.alive.Err() != nil }
 
-// Begun says whether the fork has its moment.
+// Begun reports whether Begin was called.
 func (o *Origin) Begun() bool { return o.begun.Load() }
 
-// Begin makes what the memory holds now the fork's. KeepPages comes before each later write to it. frozen waits until the View has begun at the same
-// moment. It is called once.
+// Begin takes the memory's current content as the snapshot. KeepPages must precede each later write to it. frozen waits
+// until the View has begun at the same point in time. Begin is called once.
 func (o *Origin) Begin(m Moment, frozen func() error) {
 	if o.traffic != nil {
 		o.traffic.zero = m.Arrived
@@ -99,7 +102,7 @@ func (o *Origin) Begin(m Moment, frozen func() error) {
 	o.moment <- func() (Moment, error) { return m, frozen() }
 }
 
-// ReadsMemory reports that the fork has yet to copy some of the memory of its moment. o may be nil.
+// ReadsMemory reports whether the fork has yet to copy some of its snapshot's memory. o may be nil.
 func (o *Origin) ReadsMemory() bool {
 	return o != nil && !o.Dropped() && o.Begun() && o.copied.Load() < o.memory.Size()
 }
@@ -140,7 +143,7 @@ func (o *Origin) keep(off int64) bool {
 	return !o.Dropped()
 }
 
-// sizes are those of the volumes.
+// sizes returns the sizes of the volumes.
 func (o *Origin) sizes() []int64 {
 	sizes := []int64{o.memory.Size()}
 	for _, d := range o.View.Disks {
@@ -149,14 +152,14 @@ func (o *Origin) sizes() []int64 {
 	return sizes
 }
 
-// Serve answers the fork until it ends or is dropped, frees all that was kept, and says why it is over.
+// Serve answers the fork until it ends or is dropped, frees everything that was saved, and returns the reason.
 func (o *Origin) Serve() error {
 	defer o.conn.Close()
 	hurried := make(chan struct{})
 	context.AfterFunc(o.alive, func() {
 		defer close(hurried)
 		_ = o.conn.SetReadDeadline(time.Unix(1, 0))
-		_ = o.conn.SetWriteDeadline(time.Now().Add(farewell)) // an answer that is under way is not cut off
+		_ = o.conn.SetWriteDeadline(time.Now().Add(farewell)) // an answer in progress is not cut off
 		o.keeping.Lock()
 		if o.kept != nil {
 			o.kept.file.Close()
@@ -164,7 +167,7 @@ func (o *Origin) Serve() error {
 	})
 	o.drop(o.answer())
 	why := context.Cause(o.alive)
-	_ = say(o.conn, saysDropped, []byte(why.Error())) // it may not be there any more
+	_ = say(o.conn, saysDropped, []byte(why.Error())) // the fork may be gone
 	<-hurried
 	return why
 }
@@ -173,7 +176,7 @@ func (o *Origin) answer() error {
 	if err := o.greet(); err != nil {
 		return err
 	}
-	runtime.LockOSThread() // whose waits for a processor are counted
+	runtime.LockOSThread() // cpuyield measures this thread's run queue delay
 	defer runtime.UnlockOSThread()
 	rest, buf := cpuyield.New(&cpuyield.Thread{}, fencing.Boot), make([]byte, piece)
 	for {
@@ -203,7 +206,7 @@ func (o *Origin) answer() error {
 	}
 }
 
-// greet waits for the moment, and tells the fork of it.
+// sendSnapshot waits for Begin, and sends the Snapshot to the fork.
 func (o *Origin) greet() error {
 	select {
 	case <-o.alive.Done():
@@ -222,7 +225,8 @@ func (o *Origin) greet() error {
 	}
 }
 
-// read reads as of the moment. It takes no lock: a unit that is overwritten meanwhile has been kept before, and what is kept is looked at last.
+// read reads as of the snapshot. It takes no lock: a unit that is overwritten meanwhile was saved before, and the saved
+// units are consulted last.
 func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	if r == (request{Volume: trafficVolume, Bytes: trafficPiece}) && o.traffic != nil {
 		return o.traffic.take(buf[:trafficPiece]), nil
@@ -242,5 +246,5 @@ func (o *Origin) read(r request, buf []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %d bytes at %d of volume %d: %w", r.Bytes, r.Offset, r.Volume, err)
 	}
-	return p, o.alive.Err() // since it was dropped, writes have not been kept
+	return p, o.alive.Err() // after a drop, overwritten data was not saved
 }

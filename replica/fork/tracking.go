@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// If Moment.Tracked is set, a request can have one of these added to a disk's volume. Its offset is then a segment.
+// If Snapshot.Tracked is set, a request may add one of these to a disk's volume. Its offset is then a segment number.
 const (
 	asksSums = 1 << 16 // answered with cbt.Sums
 	asksMap  = 2 << 16 // answered with the allocation of the first segment from there on that may have data
@@ -19,7 +19,7 @@ type allocation [8 + cbt.SegmentBlocks]byte
 
 func (a *allocation) segment() int64 { return int64(binary.LittleEndian.Uint64(a[:])) }
 
-// Track lets the fork ask for holes and checksums. It comes before Begin.
+// Track lets the fork request holes and checksums. It must precede Begin.
 func (o *Origin) Track() { o.tracked = true }
 
 func (o *Origin) answerTracking(r request, pace func()) ([]byte, error) {
@@ -46,13 +46,13 @@ func allocationFrom(nextData func(offset int64) int64, from int64) *allocation {
 	return a
 }
 
-// Sums reads the checksums of a segment as of the moment. The fork must be Tracked.
+// Sums reads the checksums of a segment as of the snapshot. The fork must be Tracked.
 func (d *Disk) Sums(segment int64, into *cbt.Sums) error {
 	return d.f.read(asksSums+d.volume, into[:], segment)
 }
 
-// Extent returns the first range from an offset on that may hold data as of the moment; it is empty if there is none. It
-// ends with its segment at the latest. The fork must be Tracked.
+// Extent returns the first range, at or after an offset, that may hold data as of the snapshot. The range is empty if
+// there is none, and never crosses the end of its segment. The fork must be Tracked.
 func (d *Disk) Extent(offset int64) (from, to int64, err error) {
 	d.f.writing.Lock()
 	defer d.f.writing.Unlock()

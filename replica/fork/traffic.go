@@ -12,36 +12,36 @@ import (
 	"github.com/pollux-ha/pollux/checkpoint"
 )
 
-// The guest's traffic since the moment is read like a volume, piece by piece: the number of bytes that count (u32), and these. Put together they are
-// passages, each a passageHead and its data.
+// The guest's traffic since the snapshot is read like a volume, in pieces. Each piece is a length (u32) and that many
+// bytes. Concatenated, the bytes form records, each a recordHeader and its data.
 const (
 	trafficVolume = math.MaxInt32
 	trafficPiece  = 32 << 10
 	countBytes    = 4
-	// TrafficBytes is how much of the guest's traffic an origin keeps that its fork has not read yet.
+	// TrafficBytes is how much unread traffic an origin buffers for its fork.
 	TrafficBytes = 32 << 20
-	// trafficPause is how long a fork waits that has read all there is.
+	// trafficPause is how long a fork waits after it has read everything.
 	trafficPause = 5 * time.Millisecond
 )
 
 var errBehind = errors.New("the fork has not kept up with the guest's traffic")
 
-// Way is what has become of a frame.
+// FrameKind is the type of a TrafficRecord.
 type Way uint8
 
 const (
-	Received Way = iota // the guest's card has taken it
+	Received Way = iota // the guest's NIC has received the frame
 	Sent                // the guest has sent it, in an epoch that the replica has
-	Passed              // there is no frame: an epoch has ended
-	cut                 // nothing follows, and the data say why
+	Passed              // no frame: an epoch has ended
+	cut                 // nothing follows, and the data gives the reason
 )
 
-// Passage is a frame of the running guest. They come in the order in which the replica has heard of them: so a frame that the guest has sent comes after all
-// that have led to it, and before all that answer it.
+// TrafficRecord is a frame of the running guest. Records come in the order in which the replica received them, so a
+// sent frame follows all frames that caused it, and precedes all that answer it.
 type Passage struct {
 	Way  Way
 	Card uint8
-	At   time.Duration // since the moment, on the replica's clock
+	At   time.Duration // since the snapshot, on the replica's clock
 	Data []byte
 }
 
@@ -52,20 +52,21 @@ type passageHead struct {
 	Bytes uint32
 }
 
-// Traffic is what the running guest receives and sends, on its way to a fork. Whoever adds to it never waits for the fork. A nil one takes nothing.
+// Traffic buffers what the running guest receives and sends, for a fork. Adding to it never waits for the fork. A nil
+// Traffic discards everything.
 type Traffic struct {
-	zero time.Duration // the moment, on the replica's clock
+	zero time.Duration // time of the snapshot, on the replica's clock
 
 	mu     sync.Mutex
-	pieces [][]byte // oldest first, each with room for its count
+	pieces [][]byte // oldest first, each with space for its length
 	over   bool
 	head   []byte
 }
 
-// Follow has the guest's traffic kept for the fork. It is called before anybody else has the Origin.
+// Follow buffers the guest's traffic for the fork. It must be called before the Origin is shared.
 func (o *Origin) Follow() { o.traffic = &Traffic{} }
 
-// Follows reports that the fork wants the guest's traffic, now or from its moment on.
+// Follows reports whether the fork wants the guest's traffic, now or from its snapshot on.
 func (o *Origin) Follows() bool {
 	if o == nil || o.traffic == nil || o.Dropped() {
 		return false
@@ -75,7 +76,7 @@ func (o *Origin) Follows() bool {
 	return !o.traffic.over
 }
 
-// Traffic takes the guest's frames from the fork's moment on; nil: nobody wants them now.
+// Traffic returns the buffer for the guest's frames from the snapshot on, or nil if they are not wanted now.
 func (o *Origin) Traffic() *Traffic {
 	if o == nil || !o.Begun() || o.Dropped() {
 		return nil
@@ -83,7 +84,8 @@ func (o *Origin) Traffic() *Traffic {
 	return o.traffic
 }
 
-// Add keeps frames that have come to the replica now, by its clock. Those that were sent are all of an epoch. Where there is no room, the traffic is cut.
+// Add buffers frames that reached the replica at now, on its clock. Sent frames must be all those of one epoch. If the
+// buffer is full, the traffic is cut.
 func (t *Traffic) Add(way Way, frames []checkpoint.Frame, now time.Duration) {
 	if t == nil {
 		return
@@ -98,7 +100,7 @@ func (t *Traffic) Add(way Way, frames []checkpoint.Frame, now time.Duration) {
 	}
 }
 
-// Cut says that frames are missing from here on. The fork still gets those before.
+// Cut records that frames are missing from here on. The fork still gets the earlier ones.
 func (t *Traffic) Cut(why error) {
 	if t == nil {
 		return
@@ -116,7 +118,7 @@ func (t *Traffic) put(p Passage) {
 		p = Passage{Way: cut, Data: []byte(errBehind.Error())}
 	}
 	t.over = p.Way == cut
-	le := binary.LittleEndian // binary.Append would take longer than all the rest
+	le := binary.LittleEndian // binary.Append would take longer than everything else
 	t.head = le.AppendUint32(le.AppendUint64(append(t.head[:0], byte(p.Way), p.Card), uint64(p.At)), uint32(len(p.Data)))
 	t.write(t.head)
 	t.write(p.Data)
@@ -147,8 +149,8 @@ func (t *Traffic) take(buf []byte) []byte {
 	return p[:trafficPiece]
 }
 
-// Passages returns what reads the guest's traffic, from an origin that follows it. Each call waits for the next passage, whose data last until the call
-// after it. An error says why there are no more.
+// TrafficRecords returns a function that reads the guest's traffic from an origin that follows it. Each call waits for
+// the next record, whose data is valid until the following call. An error gives the reason why there are no more.
 func (f *Fork) Passages() func() (Passage, error) {
 	from, buf := bufio.NewReader(&trafficReader{f: f, buf: make([]byte, trafficPiece)}), make([]byte, checkpoint.MaxFrameBytes)
 	return func() (Passage, error) {
@@ -168,7 +170,7 @@ func (f *Fork) Passages() func() (Passage, error) {
 	}
 }
 
-// trafficReader puts the pieces together.
+// trafficReader concatenates the pieces.
 type trafficReader struct {
 	f         *Fork
 	buf, rest []byte

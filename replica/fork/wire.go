@@ -8,44 +8,44 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Moment is what a fork is of, without its memory and its disks.
+// Snapshot is the state that a fork starts from, apart from memory and disks.
 type Moment struct {
 	Epoch   raftstate.Epoch `json:"epoch"`
 	State   []byte          `json:"state"`             // for vmm.Machine.LoadState
-	Arrived time.Duration   `json:"arrived"`           // when the epoch did, on the replica's clock
+	Arrived time.Duration   `json:"arrived"`           // when the epoch arrived, on the replica's clock
 	Sizes   []int64         `json:"sizes"`             // of the volumes, in bytes
 	Tracked bool            `json:"tracked,omitempty"` // see Origin.Track
-	// DisksOnly says that the replica is a mirror: the fork has no memory and no State.
+	// DisksOnly is true if the replica is a mirror: the fork has no memory and no State.
 	DisksOnly bool `json:"disks_only,omitempty"`
 }
 
-// Volumes are the guest's memory, and behind it the disks in their order.
+// The volumes are the guest's memory, followed by its disks in order.
 const (
 	memoryVolume = 0
 	firstDisk    = 1
 )
 
-// request is all that a fork can say: it wants to read. Numbers are little-endian.
+// request is a read, which is the only message that a fork can send. Numbers are little-endian.
 type request struct {
 	Volume, Bytes uint32
 	Offset        int64
 }
 
-// header stands before each thing that an origin says.
+// header precedes each message from an origin.
 type header struct{ Kind, Bytes uint32 }
 
-// The kinds of headers, and what follows them.
+// The kinds of messages, and what follows their header.
 const (
-	saysMoment  = iota + 1 // a Moment as JSON; it comes first
-	saysData               // the bytes that were asked for
-	saysZeros              // nothing: these bytes are all zero
-	saysDropped            // the reason in words; it comes last, and at any time
+	saysMoment  = iota + 1 // a Snapshot as JSON; it comes first
+	saysData               // the requested bytes
+	saysZeros              // nothing: the requested bytes are all zero
+	saysDropped            // the reason as text; it may come at any time, and is the last message
 )
 
 const (
-	// piece is the most that is read at once, in bytes.
+	// piece is the largest read, in bytes.
 	piece = 256 << 10
-	// saidMax bounds what follows a header, in bytes. The state of a machine takes some kB for each vCPU.
+	// maxMessageBytes bounds what follows a header. A machine's state takes a few kB per vCPU.
 	saidMax = 64 << 20
 )
 

@@ -8,11 +8,12 @@ import (
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
-// Settled returns at once. wait returns when the disks hold all that was committed before the call, so that it can be read from them.
+// Applied does not block. wait returns once everything that was committed before the call can be read from the disks.
 func (s *Store) Settled() (wait func() error) { return s.w.read(func() {}) }
 
-// Adopt commits what a replica's run has written since an epoch, as a part of that epoch. No further epoch may follow. It waits for room as Flush does.
-// Writes that are too many for the journal go in several pieces: a loss of power between two leaves what it would on the guest's own disk.
+// Adopt commits what a replica in lockstep has written since an epoch, as part of that epoch. No further epoch may
+// follow. Like Flush, it waits for disk space. Writes that exceed the journal are committed in several parts. A power
+// loss between two parts leaves what it would on the guest's own disk.
 func (s *Store) Adopt(writes []checkpoint.DiskWrite, t raftstate.Term, e raftstate.Epoch) error {
 	stashed, err := s.w.applyStash()
 	if err != nil {
@@ -39,7 +40,7 @@ func (s *Store) Adopt(writes []checkpoint.DiskWrite, t raftstate.Term, e raftsta
 	return nil
 }
 
-// insist ends a refusal of epochs as soon as those before have found room.
+// endRefusal accepts epochs again, as soon as the earlier ones have found disk space.
 func (w *worker) insist() error {
 	if err := w.flush(); err != nil {
 		return err

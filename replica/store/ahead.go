@@ -9,21 +9,23 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// ErrTaken says that a copy ahead may not write to the disks, because somebody else has them.
+// ErrClaimed means that a preseed may not write to the disks, because they are in use for something else.
 var ErrTaken = errors.New("this host's copy of the disks is used for something else now")
 
-// Ahead writes the disks of a guest that another host protects. They are marked inconsistent, and stay so: only a synchronization makes them whole.
-// Once a synchronization, a start or a newer Ahead has begun, it changes nothing any more: the worker asks that before each of its jobs.
+// Preseed writes the disks of a guest whose replica is still on another host. They are marked inconsistent, and only a
+// resync makes them consistent. Once a resync, a start or a newer Preseed has begun, it changes nothing more: the
+// worker checks that before each of its jobs.
 type Ahead struct{ s *Store }
 
-// BeginAhead is BeginResync for a copy ahead.
+// BeginPreseed is BeginResync for a preseed.
 func (s *Store) BeginAhead(term raftstate.Term) (*Ahead, error) {
 	a := &Ahead{s}
 	s.ahead.Store(a)
 	return a, a.do(func() error { return s.overwrite(term) })
 }
 
-// do runs fn on the worker while the disks are this copy's. Lack of room is no failure of the store, and is not waited for: other guests need the room.
+// do runs fn on the worker if the disks still belong to this preseed. A lack of disk space neither fails the store nor
+// is waited out, because other guests need the space.
 func (a *Ahead) do(fn func() error) error {
 	refusal := make(chan error, 1)
 	err := a.s.w.do(func() error {
@@ -45,7 +47,7 @@ func (a *Ahead) do(fn func() error) error {
 	return <-refusal
 }
 
-// Write overwrites a range. The error is ErrNoRoom if the file system is full.
+// Write overwrites a range. It returns ErrNoSpace if the file system is full.
 func (a *Ahead) Write(write checkpoint.DiskWrite) error {
 	writes, w := []checkpoint.DiskWrite{write}, a.s.w
 	if err := a.s.check(writes); err != nil {
@@ -68,7 +70,7 @@ func (a *Ahead) Write(write checkpoint.DiskWrite) error {
 	})
 }
 
-// TakeBase makes what was written durable, and begins the record of changes anew with the base of the primary's note.
+// TakeBase makes the writes durable, and restarts the write-intent bitmap at the base of the primary's change set.
 func (a *Ahead) TakeBase(id checkpoint.BaseID) error {
 	err := a.do(func() error { return a.s.Scope(nil).takeBase(id, nil) })
 	if base, why := a.s.record.Base(); err == nil && base != id {

@@ -12,7 +12,8 @@ import (
 // parallelWrites is how many direct writes of a replica are in flight.
 const parallelWrites = 16
 
-// applyWrites has the effect of making the writes in order. It returns what they cost, in bytes, and calls pause during long discards.
+// applyWrites has the effect of performing the writes in order. It returns their cost in bytes, and calls pause during
+// long discards.
 func applyWrites(disks []file, writes []checkpoint.DiskWrite, pause func() error) (bytes int64, err error) {
 	for len(writes) > 0 && err == nil {
 		var cost int64

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// backlogTime is how long the disks may need for the committed writes that they lack. A failover waits for those.
+	// backlogTime is how long the disks may need to catch up with the committed writes. A failover waits for that.
 	backlogTime = 500 * time.Millisecond
 	// seekCost is what each write costs in addition to its bytes.
 	seekCost = 32 << 10
@@ -17,14 +17,15 @@ const (
 	maxWindow     = 1 << 30
 )
 
-// window limits a replica's backlog to what its disks were measured to write and flush in backlogTime. While it is full,
-// no epoch with writes is acknowledged, which throttles the guest. All amounts are costs.
+// window limits a replica's backlog to what its disks were measured to write and flush in backlogTime. While it is
+// full, no epoch with writes is acknowledged, which throttles the guest. All amounts are in the unit of costOf.
 type window struct {
 	size    int64
 	used    int64         // committed, and not flushed to the disks
 	applied int64         // the part of used that only waits for the flush
 	busy    time.Duration // spent on applied
-	// suspended is set while a discard is carried out in steps. That can take longer than the primary waits for an acknowledgement.
+	// suspended is set while a discard is carried out in steps. That can take longer than the primary waits for an
+	// acknowledgement.
 	suspended bool
 }
 
@@ -37,13 +38,14 @@ func costOf(writes []checkpoint.DiskWrite) (cost int64) {
 
 func (w *window) full() bool { return w.used >= w.size && !w.suspended }
 
-// wrote reports whether the disks should be flushed now. That is always so before an idle worker leaves the window full.
+// wrote records an applied epoch, and reports whether the disks should be flushed now. That is always so before an idle
+// worker would leave the window full.
 func (w *window) wrote(cost int64, took time.Duration) (flush bool) {
 	w.applied, w.busy, w.suspended = w.applied+cost, w.busy+took, false
 	return w.applied >= w.size/2
 }
 
-// flushed frees what was applied, and adapts the size. A small batch says little about throughput.
+// flushed frees what was applied, and adapts the size unless the batch is too small to measure throughput.
 func (w *window) flushed(took time.Duration) {
 	if w.applied >= minWindow/2 {
 		measured := float64(w.applied) * float64(backlogTime) / float64(max(w.busy+took, 1))
@@ -52,7 +54,8 @@ func (w *window) flushed(took time.Duration) {
 	w.used, w.applied, w.busy = w.used-w.applied, 0, 0
 }
 
-// throttles reports whether an epoch has to wait for the disks; w.mu is held. Lack of disk space has its own limit, roomPatience.
+// throttles reports whether an epoch must wait for the disks. Lack of disk space has its own limit, diskFullTimeout.
+// The caller holds w.mu.
 func (w *worker) throttles(writes []checkpoint.DiskWrite) bool {
 	if w.direct {
 		return w.filling > fillBytes
@@ -77,7 +80,7 @@ func (w *worker) suspendWindow() {
 	w.less.Broadcast()
 }
 
-// expect lets writes share one fsync of the change record.
+// expect announces writes, so that they share one fsync of the write-intent bitmap.
 func expect(disks []file, writes []checkpoint.DiskWrite) {
 	for i := range writes {
 		if d := openDisk(disks, int(writes[i].Disk)); d != nil {

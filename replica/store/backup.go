@@ -23,18 +23,18 @@ import (
 const gateAttempts = 5
 
 var (
-	// ErrBackupRuns says that the disks are being copied already.
+	// ErrBackupRunning means that another backup of the disks is in progress.
 	ErrBackupRuns = errors.New("the guest's disks are being backed up already")
-	// ErrNotWhole says that a copy is being overwritten: its blocks are of different moments.
+	// ErrInconsistent means that a resync is overwriting this copy.
 	ErrNotWhole = errors.New("this host's copy of the guest's disks is synchronizing: back up the other one, or wait until the guest is protected")
 )
 
-// Target takes the copy of a disk.
+// Target receives the copy of a disk.
 type Target interface {
-	// Truncate comes first, and says how large the disk is.
+	// Truncate is called first, with the disk's size.
 	Truncate(size int64) error
 	cbt.Target
-	// Sync comes last: the copy is as it is to be.
+	// Sync is called last, when the copy is complete.
 	Sync() error
 }
 
@@ -50,12 +50,13 @@ type Suspectable interface {
 	MarkSuspect(what string) error
 }
 
-// Frozen keeps the disks as of a moment that it chooses, while they are written to.
+// Frozen keeps the disks readable as of a point in time that it chooses, while they are written to.
 type Frozen interface {
-	// Freeze returns when the moment has come. All writes before it have ended, or are repeated by whoever uses the copy.
+	// Freeze returns once the point in time is set. All earlier writes have completed, or are repeated by the user of
+	// the copy.
 	Freeze() error
 	ReadDisk(disk int, p []byte, offset int64) error
-	// Thaw says that nothing more is read. The targets are made durable after it.
+	// Thaw is called when nothing more will be read. The targets are made durable after it.
 	Thaw() error
 }
 
@@ -70,13 +71,13 @@ type BackupOptions struct {
 	Frozen Frozen
 	// Cloner clones the disks instead. Targets then get only some Data, which replaces what was cloned.
 	Cloner Cloner
-	// Progress is told how many of the bytes to read have been copied.
+	// Progress is called with the bytes copied, and the total to read.
 	Progress func(done, all int64)
 	// ReserveBytes is the disk space that overwritten blocks must leave free.
 	ReserveBytes uint64
 }
 
-// backup is one in progress.
+// backup is a backup in progress.
 type backup struct {
 	BackupOptions
 	s     *Store
@@ -98,8 +99,9 @@ type diskBackup struct {
 	view     *DiskView
 }
 
-// Backup copies the disks to targets while a guest or its primary writes to them. They get what a loss of power would have
-// left just before the first block is read. to has one for each disk; nil leaves one out. After an error they are of no use.
+// Backup copies the disks to targets while the guest or its primary writes to them. The copy is crash-consistent as of
+// just before the first block is read. to has one Target per disk, or nil to skip it. After an error the targets are
+// unusable.
 func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total Scanned, err error) {
 	disks := s.Disks()
 	if len(to) != len(disks) {
@@ -117,7 +119,7 @@ func (s *Store) Backup(ctx context.Context, to []Target, o BackupOptions) (total
 	if s.torn.Load() {
 		return total, ErrNotWhole
 	}
-	runtime.LockOSThread() // whose waits for a processor are counted
+	runtime.LockOSThread() // cpuyield measures this thread's run queue delay
 	defer runtime.UnlockOSThread()
 	b := &backup{BackupOptions: o, s: s, rest: cpuyield.New(&cpuyield.Thread{}, fencing.Boot)}
 	limits := ViewOptions{Memory: new(atomic.Int64), Reserve: func(uint64) uint64 { return o.ReserveBytes }}
@@ -203,7 +205,7 @@ func (s *Store) awaitApplied(ctx context.Context) error {
 	}()
 	select {
 	case <-applied:
-	case <-ctx.Done(): // the epochs may wait for room
+	case <-ctx.Done(): // the epochs may be waiting for disk space
 	}
 	return context.Cause(ctx)
 }
@@ -215,7 +217,8 @@ func (b *backup) setPointInTime() error {
 	return b.setPointInTimeWith(func(d *diskBackup) *cbt.Bitmap { return d.pass.Written() })
 }
 
-// setPointInTimeWith calls written for each disk while nobody writes. That returns the blocks written since just before this call.
+// setPointInTimeWith calls written for each disk while writes are blocked. written returns the blocks that were written
+// since just before this call.
 func (b *backup) setPointInTimeWith(written func(*diskBackup) *cbt.Bitmap) error {
 	if b.Frozen != nil {
 		if err := b.Frozen.Freeze(); err != nil {
@@ -288,7 +291,8 @@ func (d *diskBackup) Data(data []byte, offset int64) error {
 	return nil
 }
 
-// markSuspect ignores a corrupt block that was not read: the previous backup has its good content. A reflink has no pass, and shares every block.
+// markSuspect ignores a corrupt block that was not read: the previous backup has its good content. A reflink has no
+// pass, and shares every block.
 func (b *backup) markSuspect() error {
 	for _, d := range b.disks {
 		to, ok := d.Target.(Suspectable)
@@ -320,7 +324,7 @@ func (b *backup) finish() error {
 	return nil
 }
 
-// File is a Target: a new file, which gets the bytes of the disk as they are.
+// File is a Target that writes a raw image to a new file.
 type File struct{ *os.File }
 
 // holeBytes is the unit in which a File leaves holes.

@@ -14,13 +14,13 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// claim opens a block device for this process alone. As long as it is open, the host can neither mount it nor make it a part of an array or a
-// volume group, even if the guest's data look like one.
+// claim opens a block device exclusively. While it is open, the host can neither mount it nor add it to an array or a
+// volume group, even if the guest's data looks like one.
 func claim(ctx context.Context, d *blockdev.Device) (f *os.File, err error) {
 	err = patiently(ctx, func() (err error) {
 		f, err = os.OpenFile(d.Path, os.O_RDWR|unix.O_EXCL, 0)
 		if errors.Is(err, unix.EBUSY) {
-			return cmp.Or(d.Free(), err) // who is told here does not go away by himself
+			return cmp.Or(d.Free(), err) // a user that Free reports will not go away by itself
 		}
 		return err
 	}, unix.EBUSY)
@@ -30,11 +30,12 @@ func claim(ctx context.Context, d *blockdev.Device) (f *os.File, err error) {
 	return f, err
 }
 
-// page is the unit of the page cache. Where a device makes a part of one zero, the kernel drops from it what others write meanwhile.
+// page is the unit of the page cache. If a device zeroes part of a page, the kernel drops concurrent writes to the
+// rest.
 const page = 4096
 
-// zeroDevice makes a range of a block device zero, as blockfile.Zero does to one of a file. What can't be done without sending zeros is left
-// to the caller, who knows what is zero already.
+// zeroDevice zeroes a range of a block device, as blockfile.Zero does for a file. If that would need zeros to be
+// written, it is left to the caller, which knows what is zero already.
 func (d *Disk) zeroDevice(offset, n int64, unmap bool) error {
 	if !d.zeroes.Load() {
 		return fmt.Errorf("zero %d bytes at %d of %s: %w", n, offset, d.Name(), errors.ErrUnsupported)
@@ -46,7 +47,8 @@ func (d *Disk) zeroDevice(offset, n int64, unmap bool) error {
 	}
 	err := blockfile.Zero(d.file, from, to-from, unmap)
 	if errors.Is(err, errors.ErrUnsupported) {
-		// The kernel has found out only now, and has dropped what was not written back yet: the range may hold something older.
+		// The kernel has only now found that the device can't, and has dropped the dirty pages: the range may hold
+		// older data.
 		d.zeroes.Store(false)
 		_, err = blockfile.WriteZeros(d.file, from, to-from)
 	}

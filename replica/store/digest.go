@@ -14,21 +14,22 @@ import (
 // ChunkBytes is the unit in which disks are compared for a resync.
 const ChunkBytes = 64 << 10
 
-// minRun is how many chunks of a hole are worth a message that only counts them.
+// minRun is the number of chunks from which a hole gets a message that only counts them.
 const minRun = 64
 
-// Digests reads the disks and tells send what they hold, chunk by chunk, until send fails. Those that can only
-// be read are among them: they have to be the same on both hosts. Where the primary says what it has changed since a base
-// that this host's record has too, only what either has changed is read; nil: everything.
-// It may run beside the worker: a chunk that changes meanwhile has its old or its new digest, and
-// either is right, because the writes that follow in the stream are applied after.
+// Digests reads the disks and passes their chunks' digests to send, until that fails. Read-only disks are included,
+// because they must be equal on both hosts. remote lists the primary's changes since a base. If this host's bitmap has
+// the same base, only regions that either host has changed are read. Otherwise, or if remote is nil, everything is.
+//
+// It may run concurrently with the worker. A chunk that changes meanwhile has its old or its new digest, and either is
+// right, because the writes that follow in the stream are applied afterwards.
 func (s *Store) Digests(there *checkpoint.DiskChanges, send func(*checkpoint.DiskDigests) error) error {
 	disks := s.Disks()
-	sizes := sizesOf(disks) // what a disk gets while it is compared reads as zeros on both hosts
+	sizes := sizesOf(disks) // if a disk grows during the comparison, the new part reads as zeros on both hosts
 	return s.unlessHung(func() error { return s.digests(there, disks, sizes, send) })
 }
 
-// unlessHung waits for fn, but not for a disk that hangs.
+// unlessHung runs fn and waits for it, unless a disk hangs.
 func (s *Store) unlessHung(fn func() error) error { return s.unlessHungOr(nil, fn) }
 
 // unlessHungOr also stops waiting when closed is closed.
@@ -46,7 +47,7 @@ func (s *Store) unlessHungOr(closed <-chan struct{}, fn func() error) error {
 }
 
 func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []int64, send func(*checkpoint.DiskDigests) error) error {
-	// Before that, a range that is reported as a hole may hold data (blockfile.NextData).
+	// Before a flush, a range that is reported as a hole may hold data (blockfile.NextData).
 	if err := s.w.do(s.w.syncDisks); err != nil {
 		return err
 	}
@@ -115,8 +116,7 @@ func (s *Store) digests(there *checkpoint.DiskChanges, disks []*Disk, sizes []in
 	return nil
 }
 
-// since is what either host has changed since the base of the primary's answer; nil: the two records have no base in
-// common.
+// since returns what either host has changed since the base of remote, or nil if their bitmaps have no common base.
 func (s *Store) since(there *checkpoint.DiskChanges) *checkpoint.DiskChanges {
 	if there == nil || there.Base.IsZero() || len(there.Disks) != len(s.all()) {
 		return nil

@@ -15,18 +15,19 @@ import (
 const (
 	// directMinBytes is the size from which bypassing the page cache pays (BenchmarkDirectIO).
 	directMinBytes = 256 << 10
-	// A buffered write waits for all direct transfers in flight. So one that takes directMaxLatency turns them off for directBackoff.
+	// A buffered write waits for all direct transfers in flight. So one that takes directMaxLatency turns them off for
+	// directBackoff.
 	directMaxLatency = 100 * time.Millisecond
 	directBackoff    = 30 * time.Second
 )
 
-// directIO sends large concurrent transfers past the page cache, which costs a copy and makes writes take turns on the inode
-// lock. A lone transfer stays buffered: only readahead and writeback would keep the device busy.
+// directIO lets large concurrent transfers bypass the page cache, which costs a copy and serializes writes on the inode
+// lock. A single transfer stays buffered, because only readahead and writeback would keep the device busy.
 //
-// Only XFS is used this way. It invalidates the cached range before and after a direct write and excludes buffered writes
-// meanwhile, so buffered readers see the new data. An fsync of the other descriptor covers these writes too.
+// It is used only on XFS, which invalidates the cached range before and after a direct write and excludes buffered
+// writes meanwhile, so buffered readers see the new data. An fsync of the other descriptor covers these writes too.
 type directIO struct {
-	file   *os.File // nil: all I/O is buffered
+	file   *os.File // nil if all I/O is buffered
 	block  int64
 	large  atomic.Int32 // eligible transfers in flight
 	paused atomic.Bool
@@ -72,7 +73,7 @@ func (d *directIO) transfer(op func(*os.File, []byte, int64) (int, error), buffe
 		time.AfterFunc(directBackoff, func() { d.paused.Store(false) })
 	}
 	if err != nil {
-		// A failed direct write does not say how much has landed. If the device is at fault, the next fsync fails.
+		// A failed direct write does not report how much was written. If the device is at fault, the next fsync fails.
 		return op(buffered, p, offset)
 	}
 	return n, nil

@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// gateTime is how long writes wait at the gate at most.
+// gateTime is the longest time for which writes wait at the gate.
 const gateTime = 500 * time.Millisecond
 
-// errLate says that the gate had to be opened before all was done.
+// errLate means that gateTime expired, and the gate had to be reopened.
 var errLate = errors.New("a disk of the guest is not responding")
 
-// gate is passed by all writes to a guest's disks. Whoever copies the disks learns what was written meanwhile, and can have writes wait for a
-// moment. Its zero value is open.
+// gate is a barrier that all writes to a guest's disks pass. Code that copies the disks uses it to learn what was
+// written meanwhile, and to block writes briefly. Its zero value is open.
 type gate struct {
 	mu     sync.Mutex
 	open   *sync.Cond
 	inside int
 	closed bool
-	empty  chan struct{} // closed when the last one has left a closed gate
-	notes  []*note       // for a copy ahead
+	empty  chan struct{} // closed when the last write has left a closed gate
+	notes  []*note       // for preseeds
 
 	observers []*func(disk int, offset, n int64)
 }
@@ -41,7 +41,7 @@ func (g *gate) enter() {
 	g.inside++
 }
 
-// leave notes what was written since enter. Until then a copy of it may hold a part.
+// leave records the range that was written since enter. Until then a copy of that range may be torn.
 func (g *gate) leave(disk int, offset, n int64) {
 	if g == nil {
 		return
@@ -73,7 +73,7 @@ func (g *gate) observe(fn func(disk int, offset, n int64)) (stop func()) {
 	}
 }
 
-// hold calls fn while no write is under way. The next ones wait for it, until its context ends at the latest.
+// hold calls fn while no write is in progress. New writes wait until it returns, and its context bounds that time.
 func (g *gate) hold(ctx context.Context, fn func(context.Context) error) error {
 	g.mu.Lock()
 	if g.open == nil {

@@ -14,9 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// The generation of a linked disk file advances with every mark and base, when the disk is closed, and regularly while it is written to.
-// It is checked before each advance, at the same interval while the disk is idle, before a promotion and at the end of a backup.
-// A rollback of its storage therefore goes unnoticed only if it returns to the last interval.
+// The generation of a linked disk file advances with every mark and base, when the disk is closed, and regularly while
+// it is written to. It is checked before each advance, at the same interval while the disk is idle, before a promotion
+// and at the end of a backup. A rollback of its storage therefore goes unnoticed only if it returns to the last
+// interval.
 const (
 	// The interval is generationCostRatio times as long as the last advance took, within these limits.
 	minGenerationInterval, maxGenerationInterval = time.Second, 10 * time.Second
@@ -49,8 +50,8 @@ func (g *generation) advance() error {
 	return err
 }
 
-// failIfChanged fails the store and returns err if that says that a disk was changed under it. It ignores other errors
-// of a generation: they prove nothing about the disk, and must not prevent a failover.
+// failIfChanged fails the store and returns err if that is a volume.ErrChangedInUse. It ignores other errors of a
+// generation: they prove nothing about the disk, and must not prevent a failover.
 func (s *Store) failIfChanged(err error) error {
 	if !errors.Is(err, volume.ErrChangedInUse) {
 		return nil
@@ -67,8 +68,8 @@ func (s *Store) checkGenerations() (err error) {
 	return s.failIfChanged(err)
 }
 
-// openGenerations runs before anything uses the records about the disks. It returns the disks that don't show their recorded generation, and
-// marks these as replaced.
+// openGenerations runs before anything uses the records about the disks. It returns the disks that don't show their
+// recorded generation, and marks these as replaced.
 func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	var own []string // the guest's writable disks, without the firmware's
 	mixed := false
@@ -103,7 +104,8 @@ func (s *Store) openGenerations() (replaced []*Disk, err error) {
 	return replaced, nil
 }
 
-// replace durably withdraws what a disk's mark says about another file. mixed says that the guest's data is from different times.
+// replace durably invalidates a mark that describes another file. mixed is true if the guest's data is from different
+// points in time.
 func replace(d *Disk, m *diskstate.Mark, mixed bool) error {
 	if m.State == diskstate.None {
 		return nil
@@ -124,7 +126,8 @@ func dropTracking(replaced []*Disk) (err error) {
 	return err
 }
 
-// restamp accepts replaced files as this host's copy. It comes last in Open: until then, a crash leaves the mismatch to be found again.
+// restamp accepts replaced files as this host's copy. It comes last in Open: until then, a crash leaves the mismatch to
+// be found again.
 func restamp(replaced []*Disk) error {
 	for _, d := range replaced {
 		if err := d.generation.file.Reset(d.Name()); err != nil {
@@ -168,7 +171,7 @@ func (s *Store) watchGenerations() {
 // closeGenerations begins the generation that disks keep until they are opened again. After an error the last one stays valid.
 func (s *Store) closeGenerations() {
 	for _, d := range s.all() {
-		if d.generation.file == nil || d.file.Sync() != nil { // unlike Disk.Sync with the file's times
+		if d.generation.file == nil || d.file.Sync() != nil { // unlike Disk.Sync, this includes the file's times
 			continue
 		}
 		if info, err := d.file.Stat(); err == nil {

@@ -10,14 +10,14 @@ import (
 	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
-// Growable says whether the disks can become larger while the guest runs. Files can: what is new reads as zeros on both hosts. Behind the end of a
-// block device there is whatever somebody has left.
+// Growable reports whether the disks can grow while the guest runs. Files can, because the new part reads as zeros on
+// both hosts. The new part of a block device holds arbitrary data.
 func (s *Store) Growable() bool {
 	return !slices.ContainsFunc(s.all(), func(d *Disk) bool { return !d.ReadOnly && d.device != nil })
 }
 
-// Grow makes disks as large as sizes say, where they are smaller files, while a guest or its primary writes to them. It reports whether one has
-// grown.
+// Grow extends the disk files that are smaller than sizes, while the guest or its primary writes to them. It reports
+// whether any has grown.
 func (s *Store) Grow(sizes []uint64) (grown bool, err error) {
 	if disks := s.all(); slices.Equal(larger(disks, sizes), sizesOf(disks)) {
 		return false, nil
@@ -29,7 +29,7 @@ func (s *Store) Grow(sizes []uint64) (grown bool, err error) {
 	return err == nil, err
 }
 
-// openSize is the size with which a disk is opened: its file may not have grown yet.
+// openSize returns the size with which a disk is opened: its file may not have grown yet.
 func (c DiskConfig) openSize() int64 {
 	if info, err := os.Stat(c.Path); err == nil && !c.ReadOnly && info.Mode().IsRegular() && slices.Contains(c.Grown, uint64(info.Size())) {
 		return info.Size()
@@ -37,7 +37,8 @@ func (c DiskConfig) openSize() int64 {
 	return c.Size
 }
 
-// growOpened extends the disks that were resized while no process had them. Their checksums and the record are open by now.
+// growOpened extends the disks that were resized while no process had them open. Their checksums and the write-intent
+// bitmap must be open already.
 func (s *Store) growOpened(cfg Config) error {
 	disks := s.all()
 	to := sizesOf(disks)
@@ -55,14 +56,15 @@ func (s *Store) growOpened(cfg Config) error {
 	return err
 }
 
-// preallocate reserves the space of a disk with DiskConfig.Whole. If that fails, the disk is treated as any other.
+// preallocate reserves the space of a disk with DiskConfig.Preallocated. If that fails, the disk is treated like any
+// other.
 func (d *Disk) preallocate() {
 	if d.whole && !d.ReadOnly && d.device == nil && !d.allocated() {
 		_ = unix.Fallocate(int(d.file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, d.Size())
 	}
 }
 
-// larger are the sizes that disks have once they have grown.
+// grownSizes returns the disks' sizes after growing.
 func larger(disks []*Disk, sizes []uint64) []int64 {
 	to := sizesOf(disks)
 	for i, d := range disks {
@@ -90,13 +92,13 @@ func (s *Store) grow(disks []*Disk, to []int64) error {
 	if err := s.layRecord(disks, to); err != nil {
 		return err
 	}
-	for i, d := range disks { // now it may be written there
+	for i, d := range disks { // only now may the new part be written
 		d.size.Store(to[i])
 	}
 	return nil
 }
 
-// layRecord makes the record of changes one of these disks, with these sizes.
+// resizeRecord adapts the write-intent bitmap to these disks and sizes.
 func (s *Store) layRecord(disks []*Disk, sizes []int64) error {
 	s.gate.dropNotes()
 	if s.record == nil {

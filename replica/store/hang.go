@@ -12,19 +12,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// ErrHung says that a disk or the journal does not answer. Until it does, nobody can tell what is on it, and
-// neither can its file be closed.
+// ErrHung means that a disk or the journal does not respond. Until it does, its content is unknown and its file can't
+// be closed.
 var ErrHung = errors.New("the disk is not responding")
 
-// DefaultHangLimit is how long one operation on a disk may take. It is far above what a busy disk needs, and bounds how
-// long a host whose disk hangs counts as one that could take over.
+// DefaultHangLimit is the timeout of one disk operation. It is far above what a busy disk needs, and bounds how long a
+// host with a hung disk counts as able to take over.
 const DefaultHangLimit = 30 * time.Second
 
-// hangChecks is how often within the limit operations are looked at. Looks are counted instead of time, so that a
-// process that was frozen does not take that for a hanging disk.
+// hangChecks is how often operations are checked within the limit. Checks are counted instead of time, so that a
+// process that was frozen does not mistake that for a hung disk.
 const hangChecks = 10
 
-// Watch notices operations on disks that take long, or don't come back. Its zero value is ready.
+// Watch detects disk operations that are slow or hang. Its zero value is ready to use.
 type Watch struct {
 	// Intercept lets a test delay or fail reads, writes and flushes. It may be nil.
 	Intercept func(journal bool, kind degradation.Access) error
@@ -32,14 +32,14 @@ type Watch struct {
 	pace  durable.Pace
 	mu    sync.Mutex
 	last  uint64
-	looks map[uint64]int // how often each operation under way was looked at
+	looks map[uint64]int // how many checks each operation in progress has seen
 
 	storage degradation.Storage
 	shared  map[*Disk]Watched
 	began   time.Time
 }
 
-// Do runs an operation under the Watch's eyes.
+// Do runs and monitors an operation.
 func (w *Watch) Do(fn func() error) error {
 	w.mu.Lock()
 	w.last++
@@ -57,10 +57,10 @@ func (w *Watch) Do(fn func() error) error {
 	return w.pace.Do("", fn)
 }
 
-// Slow returns the longest operation of at least that long since it was asked last, or 0.
+// Slow returns the longest operation since the last call if it took at least bound, and otherwise 0.
 func (w *Watch) Slow(bound time.Duration) time.Duration { return w.pace.Slow(bound)[""] }
 
-// look reports that an operation has been under way for too many looks.
+// check reports whether an operation has been in progress for too many checks.
 func (w *Watch) look() (hung bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -71,8 +71,8 @@ func (w *Watch) look() (hung bool) {
 	return hung
 }
 
-// Run looks until stop is closed or tell says that it has heard enough. tell is called again and again while an operation
-// takes longer than limit.
+// Run checks the operations until stop is closed or report returns true. report is called repeatedly while an operation
+// exceeds limit.
 func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) (enough bool)) {
 	tick := time.NewTicker(limit / hangChecks)
 	defer tick.Stop()
@@ -88,7 +88,7 @@ func (w *Watch) Run(stop <-chan struct{}, limit time.Duration, tell func(error) 
 	}
 }
 
-// File is the disk with its operations under the Watch's eyes.
+// File returns a disk whose operations are monitored.
 func (w *Watch) File(d *Disk) Watched { return Watched{d, w, &degradation.File{}, d.backupDelay} }
 
 // Shared is File with one history for all callers, so that a flush by one is allowed the time for another's writes.
@@ -106,12 +106,12 @@ func (w *Watch) Shared(d *Disk) Watched {
 	return f
 }
 
-// Watched is a disk whose operations are watched.
+// Watched is a disk whose operations are monitored.
 type Watched struct {
 	file
 	w       *Watch
 	history *degradation.File
-	excused func() time.Duration // of a write
+	excused func() time.Duration // how long a write may wait for something other than the disk
 }
 
 // ReadAt implements io.ReaderAt.
@@ -126,22 +126,22 @@ func (f Watched) WriteAt(b []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Sync makes what was written durable.
+// Sync makes the writes durable.
 func (f Watched) Sync() error { return f.w.access(f.history, degradation.Flush, 0, 0, f.file.Sync) }
 
-// Zero makes a range zero; see blockfile.Zero.
+// Zero zeroes a range; see blockfile.Zero.
 func (f Watched) Zero(off, n int64, unmap bool) error {
 	return f.w.access(f.history, degradation.Write, n, f.excused(), func() error { return f.file.Zero(off, n, unmap) })
 }
 
-// NextData is the offset of the first byte from offset on that may not be zero.
+// NextData returns the first offset, at or after off, that may not be zero.
 func (f Watched) NextData(off int64) (at int64) {
 	at = off
 	_ = f.w.access(f.history, degradation.Read, 0, time.Second, func() error { at = f.file.NextData(off); return nil })
 	return at
 }
 
-// watchedJournal is the journal's file as the worker uses it.
+// watchedJournal is the journal's file with monitored operations.
 type watchedJournal struct {
 	journal.File
 	w       *Watch
@@ -162,7 +162,7 @@ var (
 	_ journal.File = watchedJournal{}
 )
 
-// hangs gives the worker up: a disk does not answer.
+// onHang abandons the worker, because a disk does not respond.
 func (w *worker) hangs(err error) (enough bool) {
 	w.fail(err)
 	close(w.hung)

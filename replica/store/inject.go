@@ -11,20 +11,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// faultBlock is the unit in which an unreadable range becomes good again by being written.
+// faultBlock is the unit in which a write makes an unreadable range readable again.
 const faultBlock = 4096
 
-// fault is a disk failure that an operator has ordered.
+// fault is a disk failure that an operator has injected.
 type fault struct {
 	ipc.DiskFault
-	over chan struct{} // closed when the fault has ended
+	over chan struct{}
 	end  sync.Once
 
 	mu   sync.Mutex
 	good map[int64]bool // blocks that have been written since the fault began
 }
 
-// Inject has the disk fail as ordered, and ends what was ordered before.
+// Inject starts a fault, and ends any earlier one.
 func (d *Disk) Inject(f ipc.DiskFault) error {
 	if err := f.Check(d.Size()); err != nil {
 		return fmt.Errorf("have disk %s fail: %w", d.Name(), err)
@@ -45,7 +45,7 @@ func (d *Disk) Inject(f ipc.DiskFault) error {
 
 func (f *fault) stop() { f.end.Do(func() { close(f.over) }) }
 
-// injected returns the error that an ordered fault causes for an operation; nil: the operation is carried out.
+// injected returns the error that an injected fault causes for an operation, or nil if the operation should proceed.
 func (d *Disk) injected(op string, off, n int64) error {
 	f := d.fault.Load()
 	if f == nil {
@@ -73,7 +73,7 @@ func (d *Disk) injected(op string, off, n int64) error {
 	return fmt.Errorf("%s %s: %w (injected by an operator)", op, d.Name(), errno)
 }
 
-// hits reports that a read meets a bad block. A write makes blocks good.
+// hits reports whether a read touches a bad block. A write makes its blocks good.
 func (f *fault) hits(write bool, off, n int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,25 +13,26 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// After a crash, a disk's checksums are valid only outside the regions in the record of changes. That record is void once a disk was
-// added or removed. So its file also lists the disks that it is for, and the remaining ones can still find their regions in it.
+// After a crash, a disk's checksums are valid only outside the regions in the write-intent bitmap. That bitmap becomes
+// invalid when a disk is added or removed. Its file therefore also lists the disks that it covers, so that the
+// remaining ones can still find their regions in it.
 
-// layoutAt is where the record of changes has the layout, in the sector of cbt.NoteExit.
+// layoutOffset is the position of the layout in the bitmap's file, in the sector of cbt.NoteExit.
 const layoutAt = 576
 
-// layout lists the disks of a record of changes.
+// layout lists the disks that a write-intent bitmap covers.
 type layout struct {
-	Identity [16]byte // of the record
+	Identity [16]byte // of the bitmap
 	Disks    [raftstate.MaxDisks + 1]laidDisk
 }
 
 type laidDisk struct {
 	Identity [8]byte
-	Size     int64 // 0: there is no such disk
+	Size     int64 // 0 if there is no such disk
 }
 
 func describeDisk(d *Disk, size int64) laidDisk {
-	id, _, _ := identity([]*Disk{d}, []int64{size}) // zero after an error, which the record's own identity reports
+	id, _, _ := identity([]*Disk{d}, []int64{size}) // zero after an error, which the bitmap's own identity reports
 	return laidDisk{[8]byte(id[:]), size}
 }
 
@@ -46,7 +47,8 @@ func (s *Store) setLayout(id [16]byte, disks []*Disk, sizes []int64) {
 	}
 }
 
-// saveLayout is best effort, and becomes durable with the record's next write. Without it the checksums are computed again.
+// saveLayout is best effort, and becomes durable with the bitmap's next write. Without it the checksums are computed
+// again.
 func (s *Store) saveLayout() {
 	if l := s.layout.Load(); l != nil {
 		b, _ := binary.Append(nil, binary.LittleEndian, l) // it has a fixed size
@@ -64,8 +66,8 @@ func (s *Store) readLayout() (l layout, ok bool) {
 	return l, err == nil
 }
 
-// recoverFromOtherLayout reads a record that was written for other disks than c, before it is opened and voided. It notes what the record
-// says of each disk that is still there.
+// recoverFromOtherLayout reads a bitmap that was written for other disks than those of c, before opening it invalidates
+// it. It saves the written regions of each disk that still exists.
 func (s *Store) recoverFromOtherLayout(c writeintent.Config) {
 	l, ok := s.readLayout()
 	if !ok || l.Identity == c.Identity {
@@ -94,14 +96,14 @@ func (s *Store) recoverFromOtherLayout(c writeintent.Config) {
 	}
 }
 
-// readOnlyRecord keeps an outdated layout from voiding a valid record.
+// readOnlyRecord keeps an outdated layout from invalidating a valid bitmap.
 type readOnlyRecord struct{ io.ReaderAt }
 
 func (readOnlyRecord) WriteAt([]byte, int64) (int, error) { return 0, errors.ErrUnsupported }
 func (readOnlyRecord) Truncate(int64) error               { return errors.ErrUnsupported }
 func (readOnlyRecord) Sync() error                        { return errors.ErrUnsupported }
 
-// recoveryOf returns what a record of changes says of the disk with an index.
+// recoveryOf returns the written regions of the disk with an index.
 func recoveryOf(since *checkpoint.DiskChanges, disk int) cbt.Recovery {
 	return cbt.Recovery{Base: since.Base, Written: func(yield func(offset, n int64) bool) {
 		region, end := int64(since.RegionBytes), int64(len(since.Disks[disk]))*64

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// Look reads a range of a disk as of what has been committed until now, and nothing later. It returns at once; wait has
-// the content. A range that can't be read is no failure of the store.
+// ReadCommitted reads a disk range as of the epochs committed so far, and nothing later. It does not block, and wait
+// returns the content. An unreadable range does not fail the store.
 func (s *Store) Look(disk int, offset int64, n int) (wait func() ([]byte, error)) {
 	if disks := s.all(); disk < 0 || disk >= len(disks) || offset < 0 || n < 0 || int64(n) > disks[disk].Size()-offset {
 		return func() ([]byte, error) {
@@ -50,9 +50,9 @@ func readRange(d io.ReaderAt, offset int64, data []byte) ([]byte, error) {
 	return nil, err
 }
 
-// Compare is the replica's part of the scrub. It compares ranges with the primary's sums as of what has been committed until
-// now, and like Look returns at once. wait verifies and repairs them, and returns what the primary is to send again: ranges
-// that differ and are known to be bad here, and unreadable ones.
+// Compare is the replica's part of the scrub. It compares ranges with the primary's checksums as of the epochs
+// committed so far, and does not block. wait verifies and repairs them, and returns what the primary should send again:
+// ranges that differ and are known to be bad here, and unreadable ones.
 func (s *Store) Compare(disk int, sums []checkpoint.BlockSum) (wait func() (differ, unreadable []checkpoint.BlockRange, err error)) {
 	var differ, unreadable []checkpoint.BlockRange
 	var found []cbt.Damage
@@ -81,7 +81,7 @@ func (s *Store) Compare(disk int, sums []checkpoint.BlockSum) (wait func() (diff
 
 var scrubBuffers = sync.Pool{New: func() any { return new([checkpoint.MaxBlockBytes]byte) }}
 
-// differences returns the parts of a range that are not what its sum says. A hole is not read.
+// differences returns the parts of a range that don't match its checksum. Holes are not read.
 func differences(d file, r checkpoint.BlockSum) (found []cbt.Damage, err error) {
 	buf := scrubBuffers.Get().(*[checkpoint.MaxBlockBytes]byte)
 	defer scrubBuffers.Put(buf)

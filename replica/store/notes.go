@@ -10,17 +10,16 @@ import (
 	"github.com/pollux-ha/pollux/replica/writeintent"
 )
 
-// A note is a second record of changes, for a third host to which the disks are copied ahead. The record on disk has one base, and that is the
-// replica's. A note has a base of its own, and promises:
+// A changeSet is a second write-intent bitmap, for a third host to which the disks are preseeded. The bitmap on disk
+// has only one base, which is the replica's. A changeSet has its own base, and guarantees that no write to this host's
+// disks outside its regions has completed since it began.
 //
-//	outside of the regions that it names, no write to this host's disks has ended since it was begun
-//
-// So whoever has copied the disks after that has what they hold now, outside of these regions. A note is kept in memory only, and is dropped when a
-// disk fails, grows, comes or goes. A base that nobody knows any more has all compared.
+// A copy made after that time is therefore current outside those regions. A changeSet exists only in memory, and is
+// dropped when a disk fails, grows, or is attached or detached. With an unknown base, everything is compared.
 type note struct {
 	base   checkpoint.BaseID
 	region int64      // bytes
-	disks  [][]uint64 // a bitmap of regions each
+	disks  [][]uint64 // one bitmap of regions per disk
 }
 
 func (n *note) mark(disk int, offset, bytes int64) {
@@ -33,7 +32,8 @@ func (n *note) mark(disk int, offset, bytes int64) {
 	}
 }
 
-// Note begins a note with a new base, for disks of the sizes that it returns. Of the earlier ones only that of keep goes on.
+// BeginChangeSet starts a change set with a new base, and returns the disk sizes that it covers. Of the earlier ones,
+// only that with the base keep continues.
 func (s *Store) Note(keep checkpoint.BaseID) (base checkpoint.BaseID, sizes []uint64) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -49,7 +49,7 @@ func (s *Store) Note(keep checkpoint.BaseID) (base checkpoint.BaseID, sizes []ui
 	return n.base, sizes
 }
 
-// DropNotes ends all notes.
+// DropChangeSets ends all change sets.
 func (s *Store) DropNotes() { s.gate.dropNotes() }
 
 func (g *gate) dropNotes() {
@@ -61,7 +61,7 @@ func (g *gate) dropNotes() {
 	g.notes = nil
 }
 
-// noted is what the note of a base names; nil: there is no such note.
+// changesSince returns the regions of the change set with a base, or nil if there is none.
 func (g *gate) noted(base checkpoint.BaseID) *checkpoint.DiskChanges {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -81,7 +81,7 @@ func (g *gate) noted(base checkpoint.BaseID) *checkpoint.DiskChanges {
 	return nil
 }
 
-// Noted is how many bytes the regions have that the note of a base names. False: there is no such note.
+// ChangedBytes returns the total size of the regions in the change set with a base. ok is false if there is none.
 func (s *Store) Noted(base checkpoint.BaseID) (bytes int64, ok bool) {
 	m := s.gate.noted(base)
 	if m == nil {
@@ -95,7 +95,7 @@ func (s *Store) Noted(base checkpoint.BaseID) (bytes int64, ok bool) {
 	return bytes, true
 }
 
-// Since tells what was written since a base: that of a note, or that of the record.
+// Since returns what was written since a base, which is that of a change set or of the write-intent bitmap.
 func (r *Record) Since(base checkpoint.BaseID) *checkpoint.DiskChanges {
 	if m := r.s.gate.noted(base); m != nil {
 		return m

@@ -31,7 +31,7 @@ func (s *Store) Connect(send func(checkpoint.Message), closed <-chan struct{}) {
 	s.peer.Store(&peer{send: send, closed: closed})
 }
 
-// Receive takes a BlockQuery or a BlockReply, and returns at once.
+// Receive handles a BlockQuery or a BlockReply. It does not block.
 func (s *Store) Receive(m checkpoint.Message) {
 	p := s.peer.Load()
 	if p == nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// A disk that is plugged into a running guest is attached first: it takes writes from then on. Nothing else knows of it before Count says that it is
-// the guest's, for the other host may never get its own.
+// A disk that is hot-plugged into a running guest is attached first, and accepts writes from then on. Nothing else sees
+// it until SetCount includes it, because the other host may never get its copy.
 
-// all are the open disks, those that are only attached included.
+// all returns the open disks, including those that are only attached.
 func (s *Store) all() []*Disk {
 	if list := s.open.Load(); list != nil {
 		return *list
@@ -22,24 +22,25 @@ func (s *Store) all() []*Disk {
 	return nil
 }
 
-// Disks are the guest's open disk files.
+// Disks returns the guest's open disks.
 func (s *Store) Disks() []*Disk {
 	all := s.all()
 	return all[:min(len(all), int(s.count.Load()))]
 }
 
-// Count says how many of the disks are the guest's. It returns at once.
+// SetCount sets how many of the open disks belong to the guest. It does not block.
 func (s *Store) Count(disks int) { s.count.Store(int32(disks)) }
 
-// Attach makes an empty file one more disk, and takes it over. It has the name by which its mark is found. Both copies of such a disk are equal
-// from the start, so it is worth what the others are worth, and gets their mark. A linked disk comes with the files of volume.OpenGeneration.
+// Attach adds an empty file as a disk, and takes ownership of it. The file's name must be the one by which its mark is
+// found. Both copies of such a disk are equal from the start, so it gets the mark of the other disks. A linked disk
+// comes with the files from volume.OpenGeneration.
 func (s *Store) Attach(f *os.File, size int64, plug uint32, generation ...*os.File) (*Disk, error) {
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	d := &Disk{file: f, changes: s.record, number: len(s.all()), gate: &s.gate}
 	d.size.Store(size)
 	ctx, cancel := context.WithCancel(context.Background())
-	cancel() // whoever has the lock is not about to end
+	cancel() // don't wait for the lock: its holder is not about to exit
 	err := s.watch.Do(func() (err error) {
 		if d.generation.file, err = volume.NewGeneration(generation); err != nil {
 			return err
@@ -80,7 +81,7 @@ func (s *Store) attach(d *Disk, plug uint32) error {
 	return nil
 }
 
-// Detach closes the last disk, with all that was committed. No machine has it any more. Its file and its mark stay.
+// Detach flushes and closes the last disk, which no machine may use any more. Its file and its mark remain.
 func (s *Store) Detach() error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -99,7 +100,8 @@ func (s *Store) Detach() error {
 	})
 }
 
-// onWorker runs fn after everything that was committed before. Its error is no failure of the store: the other disks are as they were.
+// onWorker runs fn after everything that was committed before. Its error does not fail the store, because the other
+// disks are unaffected.
 func (s *Store) onWorker(fn func() error) error {
 	result := make(chan error, 1)
 	if err := s.w.do(func() error { result <- s.watch.Do(fn); return nil }); err != nil {

@@ -75,7 +75,7 @@ func (p *DiskView) affected(offset, n int64, zero bool) iter.Seq[int64] {
 	}
 }
 
-// preserveAll comes before writes are applied.
+// preserveAll saves what the views need before writes are applied.
 func (w *worker) preserveAll(writes []checkpoint.DiskWrite) {
 	for i := range writes {
 		if d := openDisk(w.disks, int(writes[i].Disk)); d != nil {
@@ -132,7 +132,7 @@ func (p *DiskView) preserve(block, offset, n int64) (copied bool, err error) {
 	return copied, err
 }
 
-// save is scratch.put; p.mu is held.
+// save is scratch.put. The caller holds p.mu.
 func (p *DiskView) save(block int64, data []byte, at int64) error {
 	if err := p.ended(); err != nil {
 		return err

@@ -21,13 +21,13 @@ import (
 
 var errReserve = errors.New("the remaining disk space is reserved for guests")
 
-// previous keeps the last consistent state of all disks during a resync, in an undo log. The log is valid while every
-// inconsistent disk has its ID in the mark. It is given up only while a primary sends data, so never as the last good copy.
-// The worker owns it. Its zero value keeps nothing.
+// previous keeps the last consistent state of all disks during a resync, in an undo log. The log is valid while the
+// mark of every inconsistent disk has its ID. It is given up only while a primary sends data, so never when it is the
+// last good copy. The worker owns it. Its zero value keeps nothing.
 type previous struct {
 	s       *Store
 	log     *undolog.Log
-	enabled bool // new logs are begun
+	enabled bool // a resync starts a new log
 	lost    func(error)
 	indexes []int // of each disk in the log, until Open returns
 }

@@ -16,14 +16,15 @@ const cloneLag = 100 * time.Millisecond
 
 // Cloner makes the targets of a backup share blocks with the disks.
 type Cloner interface {
-	// Identify fails unless the Cloner's source for a disk is this file.
+	// Identify returns an error unless the Cloner's source for a disk is the file with this inode.
 	Identify(disk int, inode uint64) error
 	// Clone clones a short piece at the start of [offset, end), and returns where to continue. Writes may wait for it.
 	Clone(disk int, offset, end int64) (next int64, err error)
 }
 
-// reflinkBackup clones the disks while writes go on, and then again what was written meanwhile. The last round follows the
-// point in time: blocks that are overwritten before their turn are saved, and sent as data. So it ends at any write rate.
+// reflinkBackup clones the disks while writes continue, and then clones what was written meanwhile. The last round
+// follows the point in time: blocks that are overwritten before their turn are saved, and sent as data. It therefore
+// finishes at any write rate.
 type reflinkBackup struct {
 	*backup
 	promotion *time.Time   // Store.promoting at the start

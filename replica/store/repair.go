@@ -25,7 +25,7 @@ func (d *Disk) Damaged(offset, n int64, kinds ...cbt.Kind) bool {
 	return slices.ContainsFunc(d.Damage(), func(o cbt.Damage) bool { return o.Overlaps(offset, n) && slices.Contains(kinds, o.Kind) })
 }
 
-// Doubts reports whether a range has damage, or may have some that the list had no room for. It does no I/O.
+// MayBeDamaged reports whether a range has damage, or may have some that did not fit into the list. It does no I/O.
 func (s *Store) Doubts(disk int, offset, n int64) bool {
 	d := s.writable(disk)
 	return d != nil && (len(d.Damage()) == cbt.MaxDamage || d.Damaged(offset, n, cbt.Corrupt, cbt.Conflict, cbt.Unreadable, cbt.Lost))
@@ -60,7 +60,7 @@ func (s *Store) newPass(d *Disk, compare bool, found map[int64]verdict) *cbt.Pas
 	return pass
 }
 
-// Verify repairs the block at an offset if it has a checksum, and is unreadable or contradicts that.
+// Verify repairs the block at an offset if it has a checksum, and is unreadable or does not match it.
 func (s *Store) Verify(disk int, offset int64) {
 	d, block := s.writable(disk), offset/cbt.BlockBytes
 	if d == nil {
@@ -124,7 +124,8 @@ func (s *Store) repair(d *Disk, block int64, data []byte, want cbt.Sum) verdict 
 	return v
 }
 
-// restore is not a write for backups and forks, which must not preserve the damaged content.
+// restore writes a repaired block. Backups and forks don't see it as a write, because they must not preserve the
+// damaged content.
 func (d *Disk) restore(block int64, data []byte, sum cbt.Sum) error {
 	offset, n := block*cbt.BlockBytes, int64(len(data))
 	return d.tracker.Restore(block, sum, func() error {

@@ -24,7 +24,7 @@ const (
 // replacedBlocks archives what repairs overwrite, because another program's deliberate write looks like corruption too.
 // It is best effort: a repair matters more.
 type replacedBlocks struct {
-	file *os.File // nil: it could not be opened
+	file *os.File // nil if it could not be opened
 
 	mu   sync.Mutex
 	last string // a repair that fails is retried with the same data

@@ -9,27 +9,28 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// ErrNoRoom says that a replica takes no more epochs, because its disks can't grow. The primary goes on alone.
+// ErrNoSpace means that a replica accepts no more epochs, because its disks can't grow. The primary continues solo.
 var ErrNoRoom = errors.New("the guest's disk copy is out of disk space")
 
 const (
-	// roomEvery is how often a write that found no room is tried again.
+	// spaceRetryInterval is how often a write that found no space is retried.
 	roomEvery = 500 * time.Millisecond
-	// diskFullTimeout is how long a replica waits for room before it takes no more epochs. Until then the journal takes them, as long
-	// as it can; a takeover would have to wait for the disks.
+	// diskFullTimeout is how long a replica waits for space before it refuses epochs. Until then the journal absorbs
+	// them as long as it can, but a failover would have to wait for the disks.
 	diskFullTimeout = 5 * time.Second
-	// A replica that has run out of room accepts streams again roomAgainMin after there is room. That time doubles, up
-	// to roomAgainMax, each time that it runs out again within roomSteady, because filling it costs both hosts time.
+	// A replica that ran out of space accepts streams again minResumeDelay after space is available. The delay doubles,
+	// up to maxResumeDelay, each time it runs out again within resumeDelayReset, because a resync costs both hosts
+	// time.
 	roomAgainMin = time.Second
 	roomAgainMax = 10 * time.Minute
 	roomSteady   = 30 * time.Minute
 )
 
-// room is what a worker knows of the room on its disks. The worker's mutex guards it.
+// spaceState tracks a worker's lack of disk space. The worker's mutex guards it.
 type room struct {
-	short    error // a write waits because of it; nil: none does
+	short    error // the error that a write is waiting out; nil if none
 	since    time.Time
-	refusal  error // epochs are refused with it; nil: they are taken
+	refusal  error // the error with which epochs are refused; nil if they are accepted
 	pause    time.Duration
 	ended    time.Time // end of the last refusal
 	quit     chan struct{}
@@ -39,7 +40,8 @@ type room struct {
 // StopWaitingForSpace makes a write that finds no disk space fail the store. The write stays in the journal.
 func (s *Store) StopWaitingForSpace() { s.w.room.quitting.Do(func() { close(s.w.room.quit) }) }
 
-// Short says why the store takes no epochs, or why one that it has taken can't reach the disks; nil: nothing waits for room.
+// SpaceError returns why an accepted epoch can't reach the disks, or why epochs are refused. It returns nil if there is
+// enough space.
 func (s *Store) Short() error {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -49,14 +51,14 @@ func (s *Store) Short() error {
 	return s.w.room.refusal
 }
 
-// Refuses says why a primary should not call now; nil: it may.
+// Refuses returns why a primary should not connect now, or nil if it may.
 func (s *Store) Refuses() error {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	return s.w.room.refusal
 }
 
-// withRoom calls fn again and again while it fails for lack of room.
+// retryWhileFull calls fn until it no longer fails for lack of space.
 func (w *worker) withRoom(fn func() error) error {
 	for {
 		err := fn()
@@ -70,7 +72,7 @@ func (w *worker) withRoom(fn func() error) error {
 	}
 }
 
-// awaitRoom waits until the next try. It returns an error if there is none, because the store is being closed or has
+// awaitSpace waits until the next retry. It returns an error if there will be none, because the store is closing or has
 // failed.
 func (w *worker) awaitRoom(why error) error {
 	w.mu.Lock()
@@ -92,7 +94,7 @@ func (w *worker) awaitRoom(why error) error {
 	return w.collect()
 }
 
-// collect takes all that is in the queue, and makes durable what may be: whoever commits epochs never waits for room.
+// collect empties the queue and journals what it can, so that Commit never waits for disk space.
 func (w *worker) collect() error {
 	for {
 		select {
@@ -108,7 +110,7 @@ func (w *worker) collect() error {
 	}
 }
 
-// refuseWhereShort refuses further epochs if one that was taken waits for room.
+// refuseIfBlocked refuses further epochs if an accepted one is waiting for space.
 func (w *worker) refuseWhereShort() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -117,17 +119,17 @@ func (w *worker) refuseWhereShort() {
 	}
 }
 
-// refuse makes the store refuse epochs for a reason; nil ends that. w.mu is held.
+// refuse makes the store refuse epochs with an error, or accept them again if that is nil. The caller holds w.mu.
 func (w *worker) refuse(why error) {
 	w.room.refusal = why
-	w.hungry.Store(false) // whoever waits in Reserve returns
+	w.hungry.Store(false) // a waiting Reserve returns
 	w.less.Broadcast()
 	if w.j != nil {
 		w.j.Refuse(why)
 	}
 }
 
-// hasRoom notes that nothing waits for room any more.
+// spaceAvailable records that no write is waiting for space any more.
 func (w *worker) hasRoom() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 const (
 	// sectorBytes is the unit in which reads through the page cache fail.
 	sectorBytes = 4096
-	// maxUnreadable is how many ranges of a disk a resync may leave out. With more the whole disk may be offline, and its
-	// replica must not pass for current.
+	// maxUnreadable is how many ranges of a disk a resync may skip. With more, the whole disk may be offline, and its
+	// replica must not count as current.
 	maxUnreadable = 16
 )
 

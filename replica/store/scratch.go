@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// place says where the old content of a page is.
+// place is where the old content of a page is stored.
 type place uint8
 
 const (
@@ -41,7 +41,7 @@ type scratch struct {
 
 func (b savedBlock) offset() int64 { return int64(b.slot) * cbt.BlockBytes }
 
-// run returns where the byte at from is, and the end of what follows it there, up to limit.
+// run returns where the byte at from is stored, and the end of the bytes that follow it in the same place, up to limit.
 func (b savedBlock) run(from, limit int64) (where place, end int64) {
 	where, end = b.pages[from/page], from&^(page-1)
 	for end < limit && b.pages[end/page] == where {
@@ -107,7 +107,7 @@ func (s *scratch) allocate(bytes int64) (_ place, err error) {
 	return inFile, nil
 }
 
-// checkReserve fails if guests need the space that the file takes.
+// checkReserve returns an error if guests need the space that the file uses.
 func (s *scratch) checkReserve() error {
 	if s.files[inFile] == nil {
 		return nil

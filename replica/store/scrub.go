@@ -11,17 +11,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// recheckEvery is how often one damaged range of each disk is examined again. Reading a bad sector can stall a drive.
+// recheckInterval is how often one damaged range of each disk is examined again. Reading a bad sector can stall a
+// drive.
 const recheckEvery = 5 * time.Second
 
-// rechecks takes the damaged ranges in turn.
+// rechecks cycles through the damaged ranges.
 type rechecks struct {
 	sync.Mutex
 	last time.Time
 	turn int
 }
 
-// ScrubPosition returns where the scrub was last, in either role.
+// ScrubPosition returns the scrub's last position, in either role.
 func (s *Store) ScrubPosition() (disk int, offset int64) {
 	var newest cbt.Position
 	for i, d := range s.Disks() {
@@ -70,7 +71,7 @@ func (s *Store) maintain(resend func(disk int, offset, n int64)) {
 	r.last, r.turn = time.Now(), r.turn+1
 }
 
-// recheck retries a repair, reminds the other host of the damage, and reports whether that is over.
+// recheck retries a repair, reminds the other host of the damage, and reports whether the damage is gone.
 func (s *Store) recheck(d *Disk, damage cbt.Damage, resend func(disk int, offset, n int64)) (over bool) {
 	own := d.content(damage)
 	if damage.Kind == cbt.Lost {
@@ -90,8 +91,8 @@ func (s *Store) recheck(d *Disk, damage cbt.Damage, resend func(disk int, offset
 	return over
 }
 
-// scrubCompared scrubs the ranges that a replica has compared, and settles their differences. It returns those that the
-// primary is to overwrite.
+// scrubCompared scrubs the ranges that a replica has compared, and resolves their differences. It returns those that
+// the primary should overwrite.
 func (s *Store) scrubCompared(d *Disk, sums []checkpoint.BlockSum, differences []cbt.Damage) (overwrite []checkpoint.BlockRange) {
 	found := map[int64]verdict{}
 	for i := 0; i < len(sums); {
@@ -111,7 +112,7 @@ func (s *Store) scrubCompared(d *Disk, sums []checkpoint.BlockSum, differences [
 		case corrupt && v == noReply, d.Damaged(diff.Offset, diff.Bytes, cbt.Lost):
 			overwrite = append(overwrite, rangeOf(diff))
 		case corrupt, len(d.Damage()) == cbt.MaxDamage:
-		default: // look again: a repair may have come between, or the primary has mistaken unsynced data for a hole
+		default: // check again: a repair may have intervened, or the primary has mistaken unsynced data for a hole
 			own := d.content(diff)
 			if xxh3.Hash(own) != diff.Other && !resolved(diff, own, s.query(d, diff), false) {
 				s.report(d, diff)

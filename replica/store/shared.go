@@ -22,7 +22,8 @@ type sharedGuard struct {
 	credit  atomic.Int64 // bytes that may be written before the next check
 }
 
-// admit fails as a full file system does. If the kernel can't tell, the write goes ahead.
+// admit returns the error of a full file system if a write would exceed the limit. If the kernel can't tell, the write
+// proceeds.
 func (g *sharedGuard) admit(f *os.File, offset, n int64) error {
 	if !g.enabled || g.credit.Add(-n-cowExtent) >= 0 {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/undolog"
 )
 
-// The journal and the undo log name disks by index, and removing a disk lowers the indexes behind it. A host that was down meanwhile
-// still has logs with the old indexes. Open translates both by their terms, and empties them.
+// The journal and the undo log name disks by index, and removing a disk lowers the indexes behind it. A host that was
+// down meanwhile still has logs with the old indexes. Open translates both by their terms, and empties them.
 
 // indexAt returns the index in term t of a disk that has index now.
 func (d DiskConfig) indexAt(now int, t raftstate.Term) int {
@@ -43,7 +43,8 @@ func currentWrites(disks []DiskConfig, marks []diskstate.Mark, t raftstate.Term,
 	return kept
 }
 
-// logIndexes returns each disk's index in the undo log of a resync of term t. That of a disk that was added later is beyond the log.
+// logIndexes returns each disk's index in the undo log of a resync of term t. That of a disk that was added later is
+// beyond the log.
 func logIndexes(disks []DiskConfig, t raftstate.Term, logged int) (indexes []int) {
 	for i, d := range disks {
 		if t < d.Since {
@@ -86,7 +87,7 @@ func (s *Store) undoShifted() error {
 	}
 	for _, d := range s.all() {
 		if !d.ReadOnly && d.device == nil {
-			_ = os.Chtimes(d.Name(), time.Time{}, written) // it tells people how old the copy is
+			_ = os.Chtimes(d.Name(), time.Time{}, written) // it shows operators how old the copy is
 		}
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 // Stamps makes the disks durable, and returns the durable.Stamp of each. Nothing may write to them meanwhile.
 func (s *Store) Stamps(goOn func() error) ([]string, error) { return s.stamps(true, goOn) }
 
-// FixedStamps are those of the read-only disks, and empty for the others.
+// FixedStamps returns the stamps of the read-only disks, and "" for the others.
 func (s *Store) FixedStamps(goOn func() error) ([]string, error) { return s.stamps(false, goOn) }
 
 func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
@@ -29,7 +29,7 @@ func (s *Store) stamps(all bool, goOn func() error) ([]string, error) {
 
 func (d *Disk) stamp(goOn func() error) (string, error) {
 	if !d.ReadOnly {
-		if err := d.file.Sync(); err != nil { // unlike Disk.Sync with the file's times
+		if err := d.file.Sync(); err != nil { // unlike Disk.Sync, this includes the file's times
 			return "", err
 		}
 	}

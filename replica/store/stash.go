@@ -6,11 +6,12 @@ import (
 	"github.com/pollux-ha/pollux/replica/journal"
 )
 
-// Stash makes the writes of a run since epoch e durable while it is unknown whether another epoch will replace them. They go into
-// the journal only: Adopt or a replay after a crash applies them, and the next Reserve voids them.
+// Stash makes the writes of a lockstep run since epoch e durable while it is unknown whether another epoch will replace
+// them. They go into the journal only: Adopt or a replay after a crash applies them, and the next Reserve discards
+// them.
 //
-// It does nothing if there is a stash already, or a later epoch is reserved or committed. Of writes that exceed the journal it keeps
-// the first ones. It must not run concurrently with Adopt.
+// It does nothing if there is a stash already, or a later epoch is reserved or committed. If the writes exceed the
+// journal, it keeps the first ones. It must not run concurrently with Adopt.
 func (s *Store) Stash(writes []checkpoint.DiskWrite, t raftstate.Term, e raftstate.Epoch) error {
 	w := s.w
 	return w.do(func() error {
@@ -66,7 +67,7 @@ func (w *worker) takeStash() []job {
 	return jobs
 }
 
-// voidStash begins a reservation.
+// discardStash begins a reservation, and discards any stash.
 func (w *worker) voidStash() error {
 	w.mu.Lock()
 	w.reserved = true

@@ -25,29 +25,29 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// syncBytes is how much is written to the disks before they are made durable, in bytes. A promotion may have to wait
-// for that much.
+// syncBytes is how many bytes are written to the disks between two flushes. A promotion may have to wait for that much.
 const syncBytes = 8 << 20
 
-// zeroCost is what a range that becomes zero counts towards syncBytes.
+// zeroCost is what zeroing a range counts towards syncBytes.
 const zeroCost = 4096
 
-// queued bounds the epochs with disk writes that wait for the worker.
+// queueLength bounds the epochs with disk writes that wait for the worker.
 const queued = 1024
 
-// ErrClosed says that the store has been closed.
+// ErrClosed is returned after the store has been closed.
 var ErrClosed = errors.New("the disks are closed")
 
-// Config names a guest's disks.
+// Config describes a guest's disks.
 type Config struct {
 	Guest        string
 	Disks        []DiskConfig
-	Journal      string // path; not used where there are no writable disks
+	Journal      string // path; unused if no disk is writable
 	JournalBytes int64
-	HangLimit    time.Duration // how long one operation of the worker may take; 0: DefaultHangLimit
-	RegionBytes  int64         // the unit of the record of changes; 0: its own. It is a multiple of ChunkBytes
+	HangLimit    time.Duration // timeout of one operation of the worker; 0 means DefaultHangLimit
+	RegionBytes  int64         // granularity of the write-intent bitmap, a multiple of ChunkBytes; 0 means its default
 	TrustDevices bool          // see writeintent.Config
-	// ShiftsKnown says that DiskConfig.Shifted covers the removals of disks. Those before level 6 leave no trace.
+	// ShiftsKnown is true if DiskConfig.Shifted lists all removals of disks. Those before cluster level 6 left no
+	// trace.
 	ShiftsKnown bool
 	// WrapJournal lets a test intercept the operations on the journal's file. It may be nil.
 	WrapJournal func(journal.File) journal.File
@@ -55,27 +55,27 @@ type Config struct {
 	Intercept func(journal bool, kind degradation.Access) error
 	// CopyPrevious lets a test keep the disks' previous state on a file system without reflinks.
 	CopyPrevious bool
-	// OnPreviousLost is told why a resync has given up the disks' previous state. It may be nil.
+	// OnPreviousLost is called with the reason when a resync gives up the disks' previous state. It may be nil.
 	OnPreviousLost func(error)
-	// OnDamage is told of each range that was repaired, or newly listed as damaged. It may be nil.
+	// OnDamage is called for each range that was repaired, or newly listed as damaged. It may be nil.
 	OnDamage func(disk int, damage cbt.Damage, repaired bool)
 }
 
-// DiskConfig is one disk.
+// DiskConfig describes one disk.
 type DiskConfig struct {
 	Path     string
 	Size     int64
 	ReadOnly bool
-	// Whole has all its space allocated: a write to it can't wait for room.
+	// Preallocated reserves all of the disk's space, for a disk whose writes can't wait for free space.
 	Whole bool
-	// Grown are its earlier sizes. A file that still has one is extended.
+	// Grown lists the disk's earlier sizes. A file that still has one of them is extended.
 	Grown []uint64
 	// Since and Shifted are those of raftstate.DiskSpec.
 	Since   raftstate.Term
 	Shifted []raftstate.Term
 }
 
-// file is what the worker needs of a disk.
+// file is the part of a disk that the worker uses.
 type file interface {
 	io.ReaderAt
 	io.WriterAt
@@ -89,29 +89,29 @@ type file interface {
 type Store struct {
 	guest    string
 	open     atomic.Pointer[[]*Disk] // the worker replaces it
-	count    atomic.Int32            // so many of them are the guest's
-	changing sync.Mutex              // held while disks grow, come or go
+	count    atomic.Int32            // how many of the open disks belong to the guest
+	changing sync.Mutex              // held while a disk is grown, attached or detached
 	marks    []diskstate.Mark        // owned by the worker after Open
 	jfile    *journalFile
 
-	record  *writeintent.Record // nil: none
+	record  *writeintent.Record // the write-intent bitmap; nil if there is none
 	rfile   *os.File
 	layout  atomic.Pointer[layout]
-	own     atomic.Bool   // a machine of this host writes to the disks
-	torn    atomic.Bool   // the disks' blocks are of different moments
+	own     atomic.Bool   // a machine on this host writes to the disks
+	torn    atomic.Bool   // the disks' blocks are from different points in time
 	resyncs atomic.Uint64 // how many have begun
 	gate    gate
 	region  int64 // Config.RegionBytes
 
-	taken atomic.Bool           // a replica or a primary has the disks, or has had them: no copy ahead may write
+	taken atomic.Bool           // a replica or a primary has used the disks, so no preseed may write
 	ahead atomic.Pointer[Ahead] // the newest one
 
 	copying   atomic.Bool               // a backup is in progress
-	promoting atomic.Pointer[time.Time] // since when a failover waits for the disks
+	promoting atomic.Pointer[time.Time] // since when a failover has waited for the disks
 	term      atomic.Uint64             // of the last Commit
 
 	peer      atomic.Pointer[peer]
-	answering atomic.Int32 // queries of the peer
+	answering atomic.Int32 // the peer's queries in progress
 	rechecks  rechecks
 	replaced  replacedBlocks
 	onDamage  func(disk int, damage cbt.Damage, repaired bool)
@@ -123,7 +123,7 @@ type Store struct {
 	err     error
 }
 
-// Open opens and locks all disks and replays the journal. ctx bounds the wait for a predecessor.
+// Open opens and locks all disks and replays the journal. ctx bounds the wait for an earlier process to release them.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	s, err := openFiles(ctx, cfg)
 	if err != nil {
@@ -212,7 +212,7 @@ func openFiles(ctx context.Context, cfg Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// readMark returns a disk's mark, and whether it is what was written.
+// readMark returns a disk's mark. known is false if the mark is damaged.
 func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
 	if d.ReadOnly {
 		return m, true, nil
@@ -231,7 +231,7 @@ func (s *Store) readMark(d *Disk) (m diskstate.Mark, known bool, err error) {
 		return m, false, fmt.Errorf("%w. It is therefore unknown whether the copy is on %s, to which %s points: if it is, remove the mark", err, d.device.Node(), d.Name())
 	}
 	if d.Created && m.State != diskstate.None {
-		// The mark speaks of a file that is gone. What is there now is empty.
+		// The mark describes a file that no longer exists. The new one is empty.
 		m.State, m.Undo = diskstate.Inconsistent, 0
 		if err := diskstate.Write(d.Name(), m); err != nil {
 			return m, false, err
@@ -248,7 +248,7 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	}
 	s.jfile = &journalFile{File: f}
 	s.jfile.direct.open(f)
-	// Reserved space must not run out because the file system has.
+	// Allocate the journal now, so that reservations succeed on a full file system.
 	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil && err != unix.EOPNOTSUPP {
 		return nil, fmt.Errorf("allocate %d bytes for the disk journal %s (free up disk space, or set journal_bytes lower): %w", size, cfg.Journal, err)
 	}
@@ -258,7 +258,7 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	if err := durable.SyncDir(filepath.Dir(cfg.Journal)); err != nil {
 		return nil, err
 	}
-	// The journal is valid only for whole disks. For one that is being overwritten, or was replaced, it is ignored.
+	// The journal is valid only for consistent disks. It is ignored if one is being overwritten, or was replaced.
 	keep := func(e journal.Epoch) []checkpoint.DiskWrite {
 		if !sameFiles || diskstate.Worst(s.marks).State == diskstate.Inconsistent {
 			return nil
@@ -272,10 +272,10 @@ func (s *Store) openJournal(cfg Config, files []file, sameFiles bool) (*journal.
 	return recoverJournal(watchedJournal{file, &s.watch, &degradation.File{Journal: true}}, size, files, keep)
 }
 
-// recoverJournal brings the disks to the newest epoch that the journal holds, and empties it. keep selects the writes to apply.
+// recoverJournal replays the journal onto the disks and empties it. keep selects the writes to apply.
 func recoverJournal(f journal.File, size int64, disks []file, keep func(journal.Epoch) []checkpoint.DiskWrite) (*journal.Journal, error) {
 	j, err := journal.Open(f, size, func(e journal.Epoch) error {
-		// Each write fitted when it was journalled. One that does not now was for a disk that the guest has lost since.
+		// Each write fitted when it was journalled. One that no longer does was for a disk that has since been removed.
 		writes := slices.DeleteFunc(keep(e), func(w checkpoint.DiskWrite) bool { return !fits(disks, &w) })
 		expect(disks, writes)
 		_, err := applyWrites(disks, writes, func() error { return nil })
@@ -296,7 +296,7 @@ func fits(disks []file, w *checkpoint.DiskWrite) bool {
 	return int(w.Disk) < len(disks) && w.Offset >= 0 && w.Len() <= disks[w.Disk].Size()-w.Offset
 }
 
-// Sizes are the disks' sizes in bytes.
+// Sizes returns the disks' sizes in bytes.
 func (s *Store) Sizes() []uint64 {
 	disks := s.Disks()
 	out := make([]uint64, len(disks))
@@ -314,7 +314,7 @@ func sizesOf(disks []*Disk) []int64 {
 	return out
 }
 
-// Mark returns the mark that forbids most, for a start from the disks: no copy ahead makes the answer untrue.
+// Mark returns the most restrictive of the disks' marks, for a cold start. No preseed can change the disks afterwards.
 func (s *Store) Mark() (m diskstate.Mark, err error) {
 	s.taken.Store(true)
 	err = s.w.do(func() error { m = diskstate.Worst(s.writableMarks()); return nil })
@@ -331,7 +331,7 @@ func (s *Store) writableMarks() []diskstate.Mark {
 	return out
 }
 
-// setMarks changes the marks durably; it runs on the worker. change returns false to leave one as it is.
+// setMarks durably updates the marks. It runs on the worker. change returns false to leave a mark as it is.
 func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 	for i, d := range s.all() {
 		m := s.marks[i]
@@ -354,22 +354,22 @@ func (s *Store) setMarks(change func(*diskstate.Mark) bool) error {
 	return nil
 }
 
-// BeginResync makes the disks ready to be overwritten: when it returns, every disk is marked inconsistent and the old
-// journal is void, durably. Until the first epoch that is not Syncing, writes go to the disks without a journal.
+// BeginResync prepares the disks to be overwritten. When it returns, every disk is durably marked inconsistent and the
+// old journal is discarded. Until the first epoch that is not Syncing, writes go to the disks without a journal.
 func (s *Store) BeginResync(term raftstate.Term) error {
 	s.taken.Store(true)
 	s.w.setDirect(true)
 	return s.w.do(func() error { return s.overwrite(term) })
 }
 
-// overwrite gives up what the disks hold; it runs on the worker.
+// overwrite gives up the disks' content. It runs on the worker.
 func (s *Store) overwrite(term raftstate.Term) error {
 	s.resyncs.Add(1)
 	id, err := s.w.previous.begin()
 	if err != nil {
 		return err
 	}
-	// The marks come first: without the journal, which may hold a part of an epoch's writes, the disks are as of no epoch.
+	// The marks come first: the journal may hold part of an epoch's writes, so without it the disks match no epoch.
 	err = s.setMarks(func(m *diskstate.Mark) bool {
 		m.State, m.Since, m.Undo = diskstate.Inconsistent, term, id
 		return true
@@ -380,13 +380,14 @@ func (s *Store) overwrite(term raftstate.Term) error {
 	return s.w.discard()
 }
 
-// BeginJournal prepares for the writes of a peer that goes on from this host's own state, as after a
-// switchover: what this host wrote itself is made durable first.
+// BeginJournal prepares for the writes of a peer that continues from this host's state, as after a switchover. This
+// host's own writes are made durable first.
 func (s *Store) BeginJournal() error {
 	s.w.setDirect(false)
 	s.own.Store(false)
 	s.record.Abandon() // the peer that was to adopt the new base is the primary now
-	// This happens before any write of the peer's, without making the peer wait. No epoch counts as durable until then.
+	// The flush precedes all of the peer's writes, without making the peer wait. No epoch counts as durable until it is
+	// done.
 	s.w.mu.Lock()
 	s.w.pending++
 	s.w.mu.Unlock()
@@ -400,8 +401,8 @@ func (s *Store) BeginJournal() error {
 	return s.w.failure()
 }
 
-// settled runs on the worker when a synchronization has come to its end with epoch e of term t: the
-// disks are whole again, and not the current ones.
+// resyncDone runs on the worker when a resync of term t has finished. The disks are consistent again, but are not the
+// current copy.
 func (s *Store) settled(t raftstate.Term, _ raftstate.Epoch) error {
 	err := s.setMarks(func(m *diskstate.Mark) bool {
 		if m.State != diskstate.Inconsistent {
@@ -416,7 +417,7 @@ func (s *Store) settled(t raftstate.Term, _ raftstate.Epoch) error {
 	return s.w.previous.discard()
 }
 
-// MarkOutdated says that the guest's current disk copy is another host's, as of a term.
+// MarkOutdated records that another host has the guest's current disk copy as of a term.
 func (s *Store) MarkOutdated(term raftstate.Term) error {
 	return s.w.do(func() error {
 		return s.setMarks(func(m *diskstate.Mark) bool {
@@ -429,8 +430,8 @@ func (s *Store) MarkOutdated(term raftstate.Term) error {
 	})
 }
 
-// Hurry makes the disks durable as soon as the epochs under way are on them: Flush, which is about to come, then has less
-// to wait for. It returns at once.
+// PrepareFlush starts flushing the disks once the pending epochs are applied, so that an imminent Flush has less to
+// wait for. It does not block.
 func (s *Store) Hurry() {
 	s.promoting.Store(new(time.Now()))
 	select {
@@ -439,8 +440,8 @@ func (s *Store) Hurry() {
 	}
 }
 
-// Flush makes the journal durable, brings the disks up to it and empties it. When it returns the
-// machine may write to the disks. It returns an error if a disk was rolled back.
+// Flush applies the journal to the disks, makes them durable and empties the journal. When it returns, the machine may
+// write to the disks. It returns an error if a disk was rolled back.
 func (s *Store) Flush() error {
 	defer s.promoting.Store(nil)
 	s.w.setDirect(false)
@@ -454,8 +455,8 @@ func (s *Store) Flush() error {
 	})
 }
 
-// WriteMarker makes it durable that this host goes on from epoch as the guest's primary in term: its
-// copy is the current one. It comes after Flush and before any output.
+// WriteMarker durably records that this host continues from epoch as the guest's primary in term, so its copy is the
+// current one. It must follow Flush and precede any output.
 func (s *Store) WriteMarker(term raftstate.Term, epoch raftstate.Epoch) error {
 	return s.w.do(func() error {
 		return s.setMarks(func(m *diskstate.Mark) bool {
@@ -475,8 +476,9 @@ type Reservation struct {
 	writes []checkpoint.DiskWrite
 }
 
-// Reserve checks an epoch's writes and finds journal space for them, waiting for older epochs to reach
-// the disks if there is none or the backlog is too long. ErrNoRoom says that the disks have had no room for some time.
+// Reserve validates an epoch's writes and reserves journal space for them. If the journal is full or the backlog too
+// long, it waits for older epochs to reach the disks. It returns ErrNoSpace if the disks have been out of space for
+// some time.
 func (s *Store) Reserve(writes []checkpoint.DiskWrite, syncing bool) (Reservation, error) {
 	if err := s.check(writes); err != nil {
 		return Reservation{}, err
@@ -484,7 +486,7 @@ func (s *Store) Reserve(writes []checkpoint.DiskWrite, syncing bool) (Reservatio
 	return s.w.reserve(writes)
 }
 
-// check refuses writes that the guest can't have made.
+// check rejects writes that the guest can't have made.
 func (s *Store) check(writes []checkpoint.DiskWrite) error {
 	disks := s.all()
 	for i := range writes {
@@ -499,11 +501,11 @@ func (s *Store) check(writes []checkpoint.DiskWrite) error {
 	return nil
 }
 
-// Cancel gives a reservation back: the epoch is not committed.
+// Cancel releases the reservation of an epoch that is not committed.
 func (s *Store) Cancel(r Reservation) { s.w.cancel(r) }
 
-// Commit takes the writes of a committed epoch; they reach the disks in order. It blocks only where
-// a thousand epochs wait already.
+// Commit queues the writes of a committed epoch. They reach the disks in order. It blocks only if queueLength epochs
+// are already waiting.
 func (s *Store) Commit(r Reservation, t raftstate.Term, e raftstate.Epoch, syncing bool) {
 	if s.term.Swap(uint64(t)) < uint64(t) { // replication continues in a new term, so no failover is pending
 		s.promoting.Store(nil)
@@ -511,11 +513,11 @@ func (s *Store) Commit(r Reservation, t raftstate.Term, e raftstate.Epoch, synci
 	s.w.commit(r, t, e, syncing)
 }
 
-// Durable is the newest epoch of which it is known that its disk writes and all earlier ones survive
-// a crash of this host; 0: none, or a synchronization is under way.
+// Durable returns the newest epoch whose disk writes, and all earlier ones, are known to survive a crash of this host.
+// It returns 0 if there is none, or during a resync.
 func (s *Store) Durable() raftstate.Epoch { return raftstate.Epoch(s.w.durable.Load()) }
 
-// Lag is how long the oldest committed epoch that is not durable has been waiting; 0: there is none.
+// Lag returns how long the oldest committed epoch that is not yet durable has waited, or 0 if there is none.
 func (s *Store) Lag() time.Duration {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -525,20 +527,19 @@ func (s *Store) Lag() time.Duration {
 	return time.Since(s.w.unsynced[0])
 }
 
-// Slow returns the longest operation of at least that long on disks or journal since it was asked last, or 0. What the
-// guest itself does to its disks is not among them.
+// Slow returns the longest operation on the disks or the journal since the last call if it took at least bound, and
+// otherwise 0. The guest's own I/O is not included.
 func (s *Store) Slow(bound time.Duration) time.Duration { return s.watch.Slow(bound) }
 
-// Failed is closed when a disk or the journal could not be written; Err says why. Nothing is
-// committed any more.
+// Failed returns a channel that is closed when a disk or the journal has failed. Nothing is committed after that.
 func (s *Store) Failed() <-chan struct{} { return s.w.failed }
 
-// Err is why Failed is closed.
+// Err returns why the store has failed.
 func (s *Store) Err() error { return s.w.failure() }
 
-// Close lets what is queued reach the disks, makes them durable and gives the locks back. The machine has stopped
-// before. If a disk hangs, the locks stay until the process has ended, which it can only once the disk has answered.
-// Nobody else may write there before that.
+// Close applies the queued epochs, makes the disks durable and releases their locks. The machine must have stopped. If
+// a disk hangs, the locks stay until the process exits, which it can only do once the disk has responded. No other
+// process may write to the disk before that.
 func (s *Store) Close() error {
 	s.closing.Do(func() {
 		s.StopWaitingForSpace()

@@ -15,9 +15,9 @@ import (
 // Scanned is the result of a pass over the disks.
 type Scanned struct {
 	ReadBytes int64
-	// Mismatches counts blocks that contradict their checksum, and could not be repaired.
+	// Mismatches counts blocks that don't match their checksum, and could not be repaired.
 	Mismatches int64
-	// Untracked says why a disk has no changed block tracking.
+	// Untracked is why a disk has no changed block tracking.
 	Untracked error
 }
 
@@ -26,7 +26,7 @@ func (s *Scanned) add(p *cbt.Pass) {
 	s.Mismatches += p.Mismatches
 }
 
-// followMoves lets the record of changes recognize disks that were moved to another storage.
+// followMoves lets the write-intent bitmap recognize disks that were moved to another storage.
 func (s *Store) followMoves(record *os.File) {
 	moves := cbt.ReadMoves(record)
 	for _, d := range s.all() {
@@ -53,7 +53,7 @@ func (s *Store) openTracking() {
 // Track gives a disk that has just been attached its file from cbt.OpenFile.
 func (d *Disk) Track(f *os.File) { d.tracker.Open(f, cbt.Stamp{}, cbt.Recovery{}) }
 
-// saveTracking lets the tracking survive a crash while the record has this base.
+// saveTracking lets the tracking survive a crash while the write-intent bitmap has this base.
 func (s *Store) saveTracking(base checkpoint.BaseID) {
 	if !base.IsZero() {
 		s.saveLayout()
@@ -63,10 +63,10 @@ func (s *Store) saveTracking(base checkpoint.BaseID) {
 	}
 }
 
-// closeTracking saves the tracking of disks that nobody writes to any more.
+// closeTracking saves the tracking of disks that are no longer written to.
 func (s *Store) closeTracking() {
 	for _, d := range s.all() {
-		if d.tracker.Active() && d.file.Sync() == nil { // unlike Disk.Sync with the file's times
+		if d.tracker.Active() && d.file.Sync() == nil { // unlike Disk.Sync, this includes the file's times
 			d.tracker.Close(cbt.StampOf(d.file, d.written))
 		}
 	}

@@ -21,8 +21,8 @@ const (
 	badChecksum                // both copies and the other host's checksum agree
 )
 
-// judge decides about a block that does not match its checksum. If the damage was known before, a resync may have copied
-// it, and agreement proves nothing.
+// decideRepair decides what to do about a block that does not match its checksum. If the damage was known before, a
+// resync may have copied it, and agreement proves nothing.
 func judge(want cbt.Sum, own []byte, other *checkpoint.BlockReply, knownBefore bool) verdict {
 	switch {
 	case other == nil:
@@ -52,7 +52,8 @@ func sharedDamage(theirs cbt.Damage, own uint64, primary bool) (ours cbt.Damage,
 	return ours, !primary && theirs.Kind == cbt.Unreadable
 }
 
-// resolved reports whether damage is over. That of kind Corrupt ends by its checksum instead, and any by being overwritten.
+// resolved reports whether damage is gone. Damage of kind Corrupt ends by its checksum instead, and any kind ends by
+// being overwritten.
 func resolved(d cbt.Damage, own []byte, other *checkpoint.BlockReply, primary bool) bool {
 	if own == nil {
 		return false

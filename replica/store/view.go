@@ -25,7 +25,7 @@ type View struct {
 
 // ViewOptions are all required.
 type ViewOptions struct {
-	// Abort is told why the view can't be kept. It must cancel the view's context.
+	// Abort is called with the reason if the view can't be kept. It must cancel the view's context.
 	Abort context.CancelCauseFunc
 	// Memory is how many more bytes of old content may be kept in memory. The rest spills to files beside the disks.
 	Memory *atomic.Int64
@@ -39,7 +39,7 @@ type DiskView struct {
 	disk *Disk
 	size int64
 	// needed limits a backup's view to the blocks that it reads, once and in ascending order. It is constant from the
-	// point in time on. nil: anything may be read.
+	// point in time on. If it is nil, anything may be read.
 	needed *cbt.Bitmap
 	kept   atomic.Int64 // bytes saved so far
 
@@ -90,7 +90,7 @@ func (v *View) BeginNow() {
 	}
 }
 
-// KeptBytes is how much old content has been saved. It does not block.
+// KeptBytes returns how much old content has been saved. It does not block.
 func (v *View) KeptBytes() (n int64) {
 	for _, p := range v.Disks {
 		n += p.kept.Load()
@@ -116,7 +116,7 @@ func (p *DiskView) close() {
 	saved.close() // may take a while
 }
 
-// activeViews are those that have begun.
+// activeViews returns the views that have begun.
 func (d *Disk) activeViews() []*DiskView {
 	if all := d.views.Load(); all != nil {
 		return *all
@@ -130,7 +130,7 @@ func (d *Disk) changeViews(change func([]*DiskView) []*DiskView) {
 	d.views.Store(new(change(slices.Clone(d.activeViews()))))
 }
 
-// ended says why writes are no longer preserved; p.mu is held.
+// ended returns why writes are no longer preserved, or nil. The caller holds p.mu.
 func (p *DiskView) ended() error {
 	if err := context.Cause(p.view.ctx); err != nil || !p.closed {
 		return err
@@ -138,7 +138,7 @@ func (p *DiskView) ended() error {
 	return ErrClosed
 }
 
-// Size is that of the disk when the view was made, in bytes.
+// Size returns the disk's size in bytes when the view was created.
 func (p *DiskView) Size() int64 { return p.size }
 
 func (p *DiskView) length(block int64) int64 {
@@ -192,7 +192,8 @@ func (p *DiskView) nextOverwritten(from, end int64) int64 {
 	return end
 }
 
-// NextData is the first offset from this one on that may have had data. The result is void once the view has ended.
+// NextData returns the first offset, at or after offset, that may have had data. The result is invalid once the view
+// has ended.
 func (p *DiskView) NextData(offset int64) int64 {
 	if p.view.sync() != nil {
 		return offset

@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/replica/diskstate"
 )
 
-// access is Do for an operation whose latency counts for the storage's health. excused is time that it may spend waiting for something else.
+// access is Do for an operation whose latency counts for the storage's health. excused is time that it may spend
+// waiting for something else.
 func (w *Watch) access(f *degradation.File, kind degradation.Access, bytes int64, excused time.Duration, fn func() error) error {
 	w.mu.Lock()
 	o := w.storage.Begin(w.now(), f, kind, bytes, excused)
@@ -28,7 +29,7 @@ func (w *Watch) access(f *degradation.File, kind degradation.Access, bytes int64
 	})
 }
 
-// now is the time since its first call; w.mu is held.
+// now returns the time since its first call. The caller holds w.mu.
 func (w *Watch) now() time.Duration {
 	if w.began.IsZero() {
 		w.began = time.Now()
@@ -36,7 +37,7 @@ func (w *Watch) now() time.Duration {
 	return time.Since(w.began)
 }
 
-// backupDelay is how long a write may wait for a backup, which is not the disk's fault.
+// backupDelay returns how long a write may wait for a backup, which is not the disk's fault.
 func (d *Disk) backupDelay() time.Duration {
 	if !slices.ContainsFunc(d.activeViews(), func(p *DiskView) bool { return p.needed != nil }) {
 		return 0
@@ -56,7 +57,8 @@ func (s *Store) Sample(period, tolerance time.Duration) degradation.StorageSampl
 	return s.watch.Sample(period, tolerance)
 }
 
-// Probe queries each disk's file system through w, without any I/O on local storage. It reveals a hung file server under disks that nobody is using.
+// Probe queries each disk's file system through w, without any I/O on local storage. It reveals a hung file server
+// under idle disks.
 func (s *Store) Probe(w *Watch) {
 	for _, d := range s.Disks() {
 		_ = w.access(w.Shared(d).history, degradation.Read, 0, 0, func() error { d.NextData(max(0, d.Size()-1)); return nil })

@@ -5,7 +5,7 @@ import "github.com/pollux-ha/pollux/checkpoint"
 // resyncFlushBytes are written between two fsyncs. Each one stalls the resync.
 const resyncFlushBytes = 5 << 20
 
-// writeBack paces the bulk writes of a resync or a copy ahead, which would otherwise delay the host's other guests.
+// writeBack paces the bulk writes of a resync or a preseed, which would otherwise delay the host's other guests.
 func (w *worker) writeBack(writes []checkpoint.DiskWrite) error {
 	for i := range writes {
 		watched, _ := w.disks[writes[i].Disk].(Watched)

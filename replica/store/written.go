@@ -11,7 +11,7 @@ import (
 // A copy is dated by its files' modification times. Only the guest's writes may advance that date, or an operator
 // would accept a larger loss than stated.
 
-// backdated says that a modification time stands for an earlier one.
+// backdated maps a file's modification time to the earlier time of the guest's last write.
 type backdated struct{ modified, written time.Time }
 
 // lastWritten returns the time of the guest's last write to this copy.
@@ -64,7 +64,7 @@ func (s *Store) keepTimes() (reset func()) {
 	return func() {
 		for d, t := range before {
 			if info, err := d.file.Stat(); err == nil && !info.ModTime().Equal(t) {
-				_ = os.Chtimes(d.Name(), time.Time{}, t) // the time only informs people
+				_ = os.Chtimes(d.Name(), time.Time{}, t) // the time is only informational
 			}
 		}
 	}

@@ -7,18 +7,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// zeroStep is how much of a range is looked at, and written where it has to be, at a time, in bytes.
+// zeroStep is how many bytes of a range are read, and written if necessary, at a time.
 const zeroStep = 256 << 10
 
-// zero makes a range zero: the way the peer did, or keeping its space, or by writing where this host's storage
-// can do neither. Then only what is not zero yet is written, and pause is called after each step. It returns how many
-// bytes were written.
+// zero zeroes a range as the peer did, or else without deallocating it. If this host's storage can do neither, it
+// writes zeros over the parts that are not zero yet, and calls pause after each step. It returns the number of bytes
+// written.
 func zero(d file, w *checkpoint.DiskWrite, pause func() error) (int64, error) {
 	err := d.Zero(w.Offset, w.Zeros, w.Unmap)
 	if w.Unmap && errors.Is(err, errors.ErrUnsupported) {
 		err = d.Zero(w.Offset, w.Zeros, false)
 	}
-	if !w.Unmap && blockfile.NoRoom(err) { // a hole needs none
+	if !w.Unmap && blockfile.NoRoom(err) { // a hole needs no space
 		err = d.Zero(w.Offset, w.Zeros, true)
 	}
 	if !errors.Is(err, errors.ErrUnsupported) {
@@ -34,7 +34,7 @@ func zero(d file, w *checkpoint.DiskWrite, pause func() error) (int64, error) {
 		if buf == nil {
 			buf = make([]byte, zeroStep)
 		}
-		// What can't be read is not known to be zero: writing may even heal it.
+		// An unreadable range is not known to be zero, and writing may even repair it.
 		if k, err := d.ReadAt(buf[:n], at); int64(k) < n || err != nil || !blockfile.IsZero(buf[:n]) {
 			k, err := blockfile.WriteZeros(d, at, n)
 			written += k
