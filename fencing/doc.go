@@ -1,5 +1,5 @@
-// Package fencing detects silence on a stream, and times in which this process itself did not run. What it notices
-// makes somebody ask Raft; it decides nothing itself. No right to run a guest rests on one of these clocks.
+// Package fencing detects silence on a stream, and stalls of this process. A detection only triggers a proposal to
+// Raft: the package decides nothing, and no right to run a guest depends on its clocks.
 //
-// Time comes from CLOCK_BOOTTIME, which goes on while the host is suspended and does not depend on the wall clock.
+// Time comes from CLOCK_BOOTTIME, which keeps running while the host is suspended and is independent of the wall clock.
 package fencing

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// Flap counts the faults of hosts, or of parts of a host, and says when one of them fails too often to be trusted. It
-// has no clock of its own and is not safe for concurrent use.
+// Flap counts the faults of hosts, or of their parts, and detects when one fails too often to be trusted. It reads no
+// clock and is not safe for concurrent use.
 type Flap struct {
 	faults int
 	within time.Duration
-	seen   map[string][]time.Duration // by host, oldest first, at most faults of them
+	seen   map[string][]time.Duration // fault times by host, oldest first, up to the limit
 }
 
-// NewFlap makes a counter for so many faults within a time.
+// NewFlap returns a counter with a limit of that many faults within a duration.
 func NewFlap(faults int, within time.Duration) *Flap {
 	return &Flap{faults: faults, within: within, seen: map[string][]time.Duration{}}
 }
 
-// Fault notes a fault of a host, and says whether the limit is reached. If it is, the host's count begins anew.
+// Fault records a host's fault, and reports whether the limit is reached. If so, the host's count is reset.
 func (f *Flap) Fault(host string, now time.Duration) bool {
 	seen := slices.DeleteFunc(f.seen[host], func(t time.Duration) bool { return now-t > f.within })
 	seen = append(seen, now)
@@ -30,5 +30,5 @@ func (f *Flap) Fault(host string, now time.Duration) bool {
 	return true
 }
 
-// Forget begins a host's count anew.
+// Forget resets a host's count.
 func (f *Flap) Forget(host string) { delete(f.seen, host) }

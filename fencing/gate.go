@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// Gate lets output pass, until the process has not run for the detection time: another host may have taken the guest
-// over meanwhile. It notices that whichever thread runs first again, because each Pass looks at the clock. It stays
-// closed until a question that was asked after the gap has been answered.
+// Gate lets output pass until the process has been stalled for the detection time, because another host may have taken
+// over the guest meanwhile. It detects such a gap whichever thread runs first afterwards, because each Pass reads the
+// clock. It stays closed until a Raft query that was issued after the gap has been answered.
 //
-// The primary's engine checks the same under its own mutex, together with everything else that a release depends on
-// (package lockstep). A process's other roles are told of gaps by the gate.
+// The primary's engine makes the same check under its own mutex, together with everything else that a release depends
+// on (package lockstep). A process's other roles learn of gaps from the Gate.
 type Gate struct {
 	limit time.Duration
 	clock Clock
@@ -19,29 +19,29 @@ type Gate struct {
 
 	alive  atomic.Int64  // when the process was last seen running
 	gaps   atomic.Uint64 // number of gaps
-	opened atomic.Uint64 // number of gaps up to which everything is settled
+	opened atomic.Uint64 // number of gaps that Reopen has covered
 }
 
-// NewGate makes an open gate. onGap is called for each gap, on the goroutine that noticed it, and must
-// not block; it may be nil.
+// NewGate returns an open gate. onGap is called for each gap, on the goroutine that detected it, and must not block. It
+// may be nil.
 func NewGate(limit time.Duration, clock Clock, onGap func(gap time.Duration)) *Gate {
 	g := &Gate{limit: limit, clock: clock, onGap: onGap}
 	g.alive.Store(int64(clock()))
 	return g
 }
 
-// Pass says whether output may leave. It is cheap and safe from any goroutine.
+// Pass reports whether output may be released. It is cheap and safe for concurrent use.
 func (g *Gate) Pass() bool {
 	g.Beat()
 	return g.opened.Load() >= g.gaps.Load()
 }
 
-// Beat notes that the process runs, and notices where it did not.
+// Beat records that the process is running, and detects a gap since the last call.
 func (g *Gate) Beat() {
 	now := int64(g.clock())
 	last := g.alive.Load()
 	for now > last {
-		// Whoever moves the time forward has seen the gap. The gap is counted first, so that no thread sees the new
+		// The thread that advances the time has seen the gap. It counts the gap first, so that no thread sees the new
 		// time while the gate is still open.
 		gap := time.Duration(now - last)
 		if gap > g.limit {
@@ -57,11 +57,11 @@ func (g *Gate) Beat() {
 	}
 }
 
-// Gaps is how many gaps there were. Ask it before asking Raft.
+// Gaps returns the number of gaps so far. Call it before querying Raft.
 func (g *Gate) Gaps() uint64 { return g.gaps.Load() }
 
-// Settle opens the gate again: a question that was asked when there had been so many gaps was answered
-// in this process's favour. After a newer gap the gate stays closed.
+// Reopen opens the gate after Raft has confirmed this process. gaps is the result of Gaps from before the query. After
+// a newer gap the gate stays closed.
 func (g *Gate) Settle(gaps uint64) {
 	for {
 		old := g.opened.Load()
@@ -71,8 +71,7 @@ func (g *Gate) Settle(gaps uint64) {
 	}
 }
 
-// Watch beats until ctx ends, so that gaps are noticed while nothing wants to leave. process names this one
-// (NewTicker).
+// Watch calls Beat until ctx ends, so that gaps are also detected without output. process is as for NewTicker.
 func (g *Gate) Watch(ctx context.Context, interval time.Duration, process string) {
 	t := NewTicker(g.clock, interval, process)
 	defer t.Stop()

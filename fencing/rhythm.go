@@ -2,13 +2,14 @@ package fencing
 
 import "time"
 
-// LookEvery is how often a process looks whether it has stood still, and whether its peer is silent: mostly as often as it sends heartbeats,
-// because it wakes up for those anyway.
+// CheckInterval returns how often a process checks for its own stalls and for its peer's silence. That is usually the
+// heartbeat interval, because it wakes up for heartbeats anyway.
 func LookEvery(silence, heartbeat time.Duration) time.Duration {
 	return max(min(heartbeat, silence/3), time.Millisecond)
 }
 
-// Beats is d in whole heartbeats, if it is at least one: what a Ticker of that interval does falls together with them.
+// RoundToHeartbeats rounds d to whole heartbeats if it is at least one, so that a Ticker with that interval coincides
+// with them.
 func Beats(d, heartbeat time.Duration) time.Duration {
 	if d < heartbeat {
 		return d
@@ -16,9 +17,9 @@ func Beats(d, heartbeat time.Duration) time.Duration {
 	return d.Round(heartbeat)
 }
 
-// Ticker is a time.Ticker for what a process does many times a second, whether or not there is something to do. All tickers of a process
-// that have the same interval tick at the same moments, so it wakes up once for all of them, and not once for each. Each process has moments of
-// its own: otherwise all guests of a host would want its processors at the same time.
+// Ticker is a time.Ticker for frequent periodic work. All tickers of a process that have the same interval fire
+// together, so the process wakes up only once for them. Each process has its own phase. Otherwise all guests of a host
+// would compete for its CPUs at the same time.
 type Ticker struct {
 	C        <-chan time.Time
 	timer    *time.Timer
@@ -28,7 +29,8 @@ type Ticker struct {
 	due      time.Duration
 }
 
-// NewTicker returns a Ticker of a process, which has any name that is its own. After each tick Next has to be called, and Stop in the end.
+// NewTicker returns a Ticker. process is any name that is unique to this process. The caller must call Next after each
+// tick, and Stop at the end.
 func NewTicker(clock Clock, interval time.Duration, process string) *Ticker {
 	timer := time.NewTimer(time.Hour)
 	t := &Ticker{C: timer.C, timer: timer, clock: clock, interval: interval, process: process}
@@ -36,20 +38,20 @@ func NewTicker(clock Clock, interval time.Duration, process string) *Ticker {
 	return t
 }
 
-// Next has the Ticker tick once more.
+// Next schedules the next tick.
 func (t *Ticker) Next() {
 	now := t.clock()
 	t.due = now + untilTick(func() time.Duration { return now }, t.interval, t.process)
 	t.timer.Reset(t.due - now)
 }
 
-// Due is the time for which the tick was set.
+// Due returns the time for which the tick was scheduled.
 func (t *Ticker) Due() time.Duration { return t.due }
 
-// Stop ends it.
+// Stop stops the Ticker.
 func (t *Ticker) Stop() { t.timer.Stop() }
 
-// untilTick is how long it is until the next tick.
+// untilTick returns the time until the next tick.
 func untilTick(clock Clock, interval time.Duration, process string) time.Duration {
 	offset := uint32(2166136261) // FNV-1a
 	for _, b := range []byte(process) {

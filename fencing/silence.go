@@ -5,23 +5,22 @@ import (
 	"time"
 )
 
-// Silence notices that nothing has been heard for a while. It is told of every sign of life, and asked regularly. If it
-// was not asked for a while, this process did not run and has not read what has arrived meanwhile; then the peer gets
-// the full time again.
+// Silence is a failure detector. The caller reports every sign of life, and calls Check regularly. If Check was not
+// called for a while, this process was stalled and has not read what arrived meanwhile, so the peer gets the full
+// timeout again.
 type Silence struct {
 	mu      sync.Mutex
 	limit   time.Duration
 	armed   bool
 	heard   time.Duration // last sign of life, or when it was armed
-	asked   time.Duration // time of the last Check
+	asked   time.Duration
 	stretch time.Duration // added to limit until the first sign of life
 }
 
-// NewSilence makes a detector. It is not armed.
+// NewSilence returns a disarmed detector.
 func NewSilence() *Silence { return &Silence{} }
 
-// Arm starts the detector: it fires after limit without a sign of life. For the first one the peer has
-// limit+grace from now.
+// Arm starts the detector, which fires after limit without a sign of life. The peer has limit+grace for the first one.
 func (s *Silence) Arm(now, limit, grace time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,14 +28,14 @@ func (s *Silence) Arm(now, limit, grace time.Duration) {
 	s.armed, s.heard, s.asked, s.stretch = true, now, now, grace
 }
 
-// Disarm stops it.
+// Disarm stops the detector.
 func (s *Silence) Disarm() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.armed = false
 }
 
-// Heard notes a sign of life.
+// Reset records a sign of life.
 func (s *Silence) Heard(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,8 +43,8 @@ func (s *Silence) Heard(now time.Duration) {
 	s.stretch = 0
 }
 
-// Check reports that the peer has been silent for too long; it does so once, and disarms itself. It is
-// meant to be called several times within limit.
+// Check reports whether the peer has been silent for too long. It returns true once, and then disarms the detector.
+// Call it several times within limit.
 func (s *Silence) Check(now time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +64,8 @@ func (s *Silence) Check(now time.Duration) bool {
 	return true
 }
 
-// Left is how long it will be until Check reports silence, if nothing is heard until then; 0: it won't, or at any moment.
+// Remaining returns the time until Check reports silence, if no sign of life arrives. It returns 0 if the detector is
+// disarmed or already due.
 func (s *Silence) Left(now time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *Silence) Left(now time.Duration) time.Duration {
 	return max(0, s.heard+s.limit+s.stretch-now)
 }
 
-// Since is how long ago the last sign of life was.
+// Since returns the time since the last sign of life.
 func (s *Silence) Since(now time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

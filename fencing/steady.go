@@ -2,39 +2,40 @@ package fencing
 
 import "time"
 
-// Standing says how reliable something is that comes and goes.
+// Standing is the debounced state of something that can flap.
 type Standing string
 
 const (
-	Unknown  Standing = ""         // it has never been looked at
-	Lost     Standing = "lost"     // it has been away for the whole patience
-	Unsteady Standing = "unsteady" // it went away or came back a short while ago
-	Works    Standing = "works"    // it is there, and has been for long enough
+	Unknown  Standing = ""         // it has never been observed
+	Lost     Standing = "lost"     // it has been down for the whole loss timeout
+	Unsteady Standing = "unsteady" // it went down or came back recently
+	Works    Standing = "works"    // it is up, and has been for long enough
 )
 
-// steadyForgets, times the longest calm, is how long something has to stay until earlier losses are forgotten. With a
-// smaller factor, something that goes whenever it is trusted would start from the shortest calm each time.
+// resetFactor times the longest hold time is how long something must stay up until earlier losses are forgotten. With a
+// smaller factor, something that fails whenever it is trusted would restart from the shortest hold time each time.
 const steadyForgets = 24
 
-// Steady follows something that comes and goes, like the carrier of a cable. Both verdicts come late. What is away is
-// lost only after a while. What has come back works again only after it has stayed for a while, and that time doubles
-// with each loss. So a guest that moves from what is lost to what works does not move back and forth with a loose
-// contact. It has no clock of its own and is not safe for concurrent use.
+// Debouncer tracks something that can flap, such as a link's carrier. It counts as lost only after being down for a
+// while. It works again only after staying up for a hold time, which doubles with each loss. A guest that is moved from
+// what is lost to what works therefore does not bounce because of a loose contact. A Debouncer reads no clock and is
+// not safe for concurrent use.
 type Steady struct {
 	patience    time.Duration
-	least, most time.Duration // how long it has to stay
+	least, most time.Duration // bounds of hold
 
 	known, there bool
 	since        time.Duration // time of the last change
-	calm         time.Duration // how long it has to stay now
+	calm         time.Duration // how long it must now stay up
 }
 
-// NewSteady makes one: lost after patience, trusted again after a time between least and most.
+// NewDebouncer returns a Debouncer that reports a loss after lossTimeout, and recovery after a time between minHold and
+// maxHold.
 func NewSteady(patience, least, most time.Duration) *Steady {
 	return &Steady{patience: patience, least: least, most: most}
 }
 
-// Note takes what was seen. What is there at the first look works.
+// Observe records a sample. If the first one is up, the state is Works at once.
 func (s *Steady) Note(now time.Duration, there bool) {
 	if s.known && there == s.there {
 		return
@@ -48,7 +49,7 @@ func (s *Steady) Note(now time.Duration, there bool) {
 	s.known, s.there, s.since = true, there, now
 }
 
-// Standing is the verdict.
+// Standing returns the debounced state.
 func (s *Steady) Standing(now time.Duration) Standing {
 	age := now - s.since
 	switch {

@@ -16,7 +16,8 @@ const (
 	Surrender            // a switchover would wait for the hung storage
 )
 
-// Decide compares a primary's host with its replica's. restartDelay is the least time to wait if a failover reboots the guest.
+// Decide compares a primary's host with its replica's. restartDelay is the minimum wait if a failover would reboot the
+// guest.
 func Decide(primary Host, replica Report, restartDelay time.Duration) (action Action, reason string) {
 	healthy := max(replica.CPU, replica.Storage) < lowPercent && !replica.Stalled && !replica.Avoid
 	switch {

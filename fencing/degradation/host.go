@@ -27,7 +27,7 @@ type Host struct {
 	avoidUntil      time.Duration
 }
 
-// Sample is what a periodic timer finds.
+// Sample is one measurement by a periodic timer.
 type Sample struct {
 	Now, Period time.Duration
 	Delay       time.Duration // of the timer
@@ -38,7 +38,8 @@ type Sample struct {
 
 // Add takes a sample.
 func (h *Host) Add(s Sample) {
-	// The guest's own load delays timers a little, but uses CPU time. Stalls in firmware are charged as CPU time too, so long delays always count.
+	// The guest's own load delays timers a little, but uses CPU time. Stalls in firmware are charged as CPU time too,
+	// so long delays always count.
 	stalled := s.Delay > h.Silence/4 || s.Delay > starvedAfter && s.CPUTime < (s.Now-h.sampled)/4
 	if s.Delay+s.Period > h.Silence {
 		h.stalledUntil = s.Now + RecentFor
@@ -60,7 +61,8 @@ func (h *Host) Add(s Sample) {
 	}
 }
 
-// LastStall returns the latest stall that could have caused a failover, and how long ago it ended. A shorter one soon after does not replace it.
+// LastStall returns the latest stall that could have caused a failover, and how long ago it ended. A shorter one soon
+// after does not replace it.
 func (h Host) LastStall(now time.Duration) (stall, ago time.Duration) {
 	if gap := now - h.sampled; h.sampled != 0 && gap > h.Silence*3/4 && (gap > h.stall || now-h.stallEnd > RecentFor) {
 		return gap, 0
@@ -68,28 +70,28 @@ func (h Host) LastStall(now time.Duration) (stall, ago time.Duration) {
 	return h.stall, now - h.stallEnd
 }
 
-// Tolerance is how much a measured latency may owe to scheduling.
+// Tolerance returns how much of a measured latency may be due to scheduling.
 func (h Host) Tolerance() time.Duration { return h.Silence/100 + 4*h.jitter }
 
-// Hung is how long the storage has not responded.
+// Hung returns how long the storage has not responded.
 func (h Host) Hung() time.Duration { return h.storage.Hung }
 
-// SuspectsDisk reports that the replica should test its own storage, because the guest may have to move there.
+// SuspectsDisk reports whether the replica should test its own storage, because the guest may have to move there.
 func (h Host) SuspectsDisk() bool { return h.Disk.Percent() >= highPercent }
 
-// Impaired reports that a lost stream may be this host's own fault, or that it would run the guest badly.
+// Impaired reports whether a lost stream may be this host's own fault, or the host would run the guest badly.
 func (h Host) Impaired(now time.Duration) bool {
 	r := h.Report(now)
 	return r.Stalled || max(r.CPU, r.Storage) >= highPercent || h.storage.Late > h.Silence
 }
 
-// Report is what a replica tells its primary.
+// Report is the health summary that a replica sends to its primary.
 type Report struct {
 	CPU, Storage uint8 // percent of the time that they were late
 	Busy         uint8 // percent of the time spent working on the stream
 	Stalled      bool  // the process recently did not run for the silence timeout
-	Avoid        bool  // the host was recently slow for long
-	// DiskTest is how long a recent test write took; 0: there was none.
+	Avoid        bool  // the host was persistently slow recently
+	// DiskTest is how long a recent test write took, or 0 if there was none.
 	DiskTest time.Duration
 }
 
@@ -101,5 +103,6 @@ func (h Host) Report(now time.Duration) Report {
 	}
 }
 
-// StorageWorks reports that the replica has proved its storage. An idle replica would not notice by itself that it hangs.
+// StorageWorks reports whether the replica has verified its storage. An idle replica would not notice by itself that it
+// hangs.
 func (r Report) StorageWorks() bool { return r.DiskTest > 0 && r.DiskTest < HangLimit/2 }

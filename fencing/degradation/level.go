@@ -1,8 +1,8 @@
-// Package degradation finds the part that slows a guest down: a host's CPU or storage, or the replication link. It compares each with its own past,
-// and decides whether the guest would be better off on its replica.
+// Package degradation finds the part that slows a guest down: a host's CPU or storage, or the replication link. It
+// compares each with its own past, and decides whether the guest would be better off on its replica.
 //
-// It is pure. Callers supply the time, and sample each part several times a second. Tolerances scale with the silence timeout, which
-// operators raise on slow hardware.
+// It is pure. Callers supply the time, and sample each part several times a second. Tolerances scale with the silence
+// timeout, which operators raise on slow hardware.
 package degradation
 
 import (
@@ -16,7 +16,7 @@ const (
 	// A part is degraded once it has been late for highPercent of the time for alarmAfter, and until that falls below lowPercent.
 	highPercent, lowPercent = 50, 20
 	alarmAfter              = 3 * time.Second
-	// moveAfter is longer than the trace that a single stall leaves.
+	// moveAfter is longer than a single stall keeps a Level high.
 	moveAfter = 10 * time.Second
 )
 
@@ -40,10 +40,10 @@ func (l *Level) Add(period time.Duration, late bool) {
 	l.degraded = l.high >= alarmAfter || l.degraded && l.Percent() >= lowPercent
 }
 
-// Percent is the share, from 0 to 100.
+// Percent returns the share, from 0 to 100.
 func (l Level) Percent() uint8 { return uint8(100 * l.share) }
 
-// Degraded reports that the part deserves an alarm.
+// Degraded reports whether the part should raise an alarm.
 func (l Level) Degraded() bool { return l.degraded }
 
 func (l Level) persists() bool { return l.high >= moveAfter }
@@ -73,7 +73,7 @@ func (b *baseline) add(now, took time.Duration, late bool) {
 	b.updated = now
 }
 
-// limit is the longest normal latency. It is generous until the baseline is known.
+// limit returns the longest normal latency. It is generous until the baseline is known.
 func (b *baseline) limit() time.Duration {
 	if b.samples < warmUp {
 		return 100 * time.Millisecond

@@ -3,7 +3,8 @@ package degradation
 import "time"
 
 const (
-	// A round trip is late if it exceeds its limit by lateMargin, or at all lateStreak times in a row. Busy hosts delay only some, and briefly.
+	// A round trip is late if it exceeds its limit by lateMargin, or at all lateStreak times in a row. Busy hosts delay
+	// only some, and briefly.
 	lateMargin = 20 * time.Millisecond
 	lateStreak = 6
 	// unstableLosses streams, each lost within RecentFor of the one before, make a link unstable.
@@ -18,26 +19,26 @@ type Link struct {
 	RTT time.Duration
 
 	trips  baseline
-	sentAt time.Duration // of the outstanding probe; 0: there is none
+	sentAt time.Duration // of the outstanding probe; 0 if there is none
 	bytes  uint64        // written between that probe and the one before
 	streak int
-	late   bool // the latest probe was
+	late   bool // the latest probe was late
 
 	since      time.Duration // the start of the current throughput measurement
 	delivered  uint64        // since then
-	rate, peak float64       // bytes a second
+	rate, peak float64       // bytes per second
 
 	losses int
 	lostAt time.Duration
 }
 
-// Waiting reports that a probe is outstanding.
+// Waiting reports whether a probe is outstanding.
 func (l *Link) Waiting() bool { return l.sentAt != 0 }
 
-// Sent notes a probe that follows so many bytes.
+// Sent records a probe, and the bytes that were written since the previous one.
 func (l *Link) Sent(now time.Duration, bytes uint64) { l.sentAt, l.bytes = now, bytes }
 
-// Connected notes a new stream. If the replica has restarted, the link was not to blame for the last one.
+// Connected records a new stream. If the replica has restarted, the link did not cause the loss of the last one.
 func (l *Link) Connected(now time.Duration, restarted bool) {
 	l.sentAt, l.since, l.delivered = 0, now, 0
 	if restarted {
@@ -45,7 +46,7 @@ func (l *Link) Connected(now time.Duration, restarted bool) {
 	}
 }
 
-// Echoed notes the reply to the outstanding probe.
+// Echoed records the reply to the outstanding probe.
 func (l *Link) Echoed(now time.Duration, primary Host) {
 	l.RTT, l.sentAt = now-l.sentAt, 0
 	if l.streak++; l.RTT <= l.limit(primary) {
@@ -61,18 +62,18 @@ func (l *Link) Echoed(now time.Duration, primary Host) {
 
 func (l *Link) limit(primary Host) time.Duration { return l.trips.limit() + 2*primary.Tolerance() }
 
-// Sample is called once per period. inUse says that output waits for the link.
+// Sample is called once per period. inUse is true if output waits for the link.
 func (l *Link) Sample(now, period time.Duration, inUse bool, primary Host, replica Report) {
 	late := l.late || l.Waiting() && now-l.sentAt > l.limit(primary)+lateMargin
 	waits := inUse && primary.CPU.Percent() < lowPercent
-	// Near its best throughput the link is merely full.
+	// Near its peak throughput the link is merely saturated.
 	late = late && waits && l.rate < l.peak/slowFactor
-	// After an evacuation the replica has stuttered for the link's whole history.
+	// After an evacuation the replica has stalled throughout the link's history.
 	l.Delayed.Add(period, late || waits && replica.CPU >= highPercent)
 	l.Slow.Add(period, late && max(replica.CPU, replica.Busy) < lowPercent)
 }
 
-// Lost notes that an established stream has failed.
+// Lost records that an established stream has failed.
 func (l *Link) Lost(now time.Duration) {
 	if now-l.lostAt > RecentFor {
 		l.losses = 0
@@ -80,11 +81,12 @@ func (l *Link) Lost(now time.Duration) {
 	l.losses, l.lostAt = l.losses+1, now
 }
 
-// Degraded reports that the link is slow, or fails repeatedly while both hosts run.
+// Degraded reports whether the link is slow, or fails repeatedly while both hosts run.
 func (l *Link) Degraded(now time.Duration, primary Host, replica Report) bool {
 	unstable := l.losses >= unstableLosses && now-l.lostAt <= RecentFor
 	return l.Slow.Degraded() || unstable && !primary.Impaired(now) && !replica.Stalled && max(replica.CPU, replica.Storage) < lowPercent
 }
 
-// Forgive forgets the recent delays of a link that is being left, so that it is judged afresh when it is used again.
+// ResetDelays forgets the recent delays of a link that is being abandoned, so that it is evaluated afresh when it is
+// used again.
 func (l *Link) Forgive() { l.Delayed, l.Slow, l.late, l.streak = Level{}, Level{}, false, 0 }

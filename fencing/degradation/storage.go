@@ -46,14 +46,16 @@ type Operation struct {
 	typical          bool // a small flush, which counts for the baseline
 }
 
-// Storage tracks the operations on a guest's files. Each is allowed the file's usual flush latency plus time for its size, so that load is no fault.
+// Storage tracks the operations on a guest's files. Each is allowed the file's usual flush latency plus time for its
+// size, so that load is no fault.
 type Storage struct {
 	open      []*Operation  // oldest first
 	progress  time.Duration // when one last completed
 	tolerance time.Duration
 }
 
-// Begin notes the start of an operation. excused is time that it may spend waiting for something other than the storage.
+// Begin records the start of an operation. excused is time that it may spend waiting for something other than the
+// storage.
 func (s *Storage) Begin(now time.Duration, f *File, kind Access, bytes int64, excused time.Duration) *Operation {
 	transfer := time.Duration(min(float64(bytes)/(1<<20)*float64(timePerMiB), float64(maxAllowance)))
 	o := &Operation{file: f, began: now, allowance: f.flushes.limit() + excused}
@@ -73,7 +75,7 @@ func (s *Storage) Begin(now time.Duration, f *File, kind Access, bytes int64, ex
 	return o
 }
 
-// End notes its completion.
+// End records an operation's completion.
 func (s *Storage) End(now time.Duration, o *Operation) {
 	i := slices.Index(s.open, o)
 	s.open, s.progress = slices.Delete(s.open, i, i+1), now
@@ -82,7 +84,7 @@ func (s *Storage) End(now time.Duration, o *Operation) {
 	}
 }
 
-// StorageSample is the state of a Storage at one moment.
+// StorageSample is the state of a Storage at one point in time.
 type StorageSample struct {
 	Late    time.Duration // how long the oldest operation has taken, if the storage is late; otherwise 0
 	Hung    time.Duration // the same without stalls of this process and the time allowed for bulk operations

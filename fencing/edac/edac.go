@@ -1,8 +1,7 @@
-// Package edac reads what the kernel has counted of errors in this host's memory modules: those that the hardware has
-// corrected, and those that it could not.
+// Package edac reads the kernel's counts of corrected and uncorrected errors in this host's memory modules.
 //
-// The counters are those of Documentation/admin-guide/RAS, in /sys/devices/system/edac/mc. They say the same as the
-// events that rasdaemon records, without its database, and need neither it nor a mounted tracefs.
+// The counters are those of Documentation/admin-guide/RAS, in /sys/devices/system/edac/mc. They carry the same
+// information as the events that rasdaemon records, and need neither its database nor a mounted tracefs.
 package edac
 
 import (
@@ -20,14 +19,14 @@ import (
 // Path is where the memory controllers are, below the root of sysfs.
 const Path = "devices/system/edac/mc"
 
-// Errors are those of a memory module, since its driver was loaded or its counters were reset.
+// Errors counts a memory module's errors since its driver was loaded or its counters were reset.
 type Errors struct {
-	Module      string // the label that the board's maker or the operator gave it; else its place
+	Module      string // the label from the board vendor or the operator, or else the module's location
 	Corrected   uint64
 	Uncorrected uint64
 }
 
-// Read reads all counters, below the root of a sysfs. If it returns neither controllers nor an error, the kernel has no
+// Read reads all counters below the root of a sysfs. If it returns neither counters nor an error, the kernel has no
 // driver for this host's memory controllers.
 func Read(sys string) ([]Errors, error) {
 	controllers, err := filepath.Glob(filepath.Join(sys, Path, "mc[0-9]*"))
@@ -98,7 +97,7 @@ func readCount(path string) (uint64, error) {
 	return n, nil
 }
 
-// labelMax bounds a label, in bytes: it goes into events and reasons.
+// labelMax bounds a label in bytes, because it appears in events and reasons.
 const labelMax = 64
 
 func readText(path string) string {
@@ -110,9 +109,8 @@ func readText(path string) string {
 	return strings.ToValidUTF8(s[:min(len(s), labelMax)], "")
 }
 
-// Since returns the errors since an earlier look, by module, without the modules that have none. A counter that is
-// lower than before has started anew. A module that was not there before has no new errors, because their age is not
-// known.
+// Since returns the new errors between two samples, for the modules that have any. A counter that has decreased was
+// reset. A module that is missing from the earlier sample has no new errors, because their age is unknown.
 func Since(before, now []Errors) []Errors {
 	var fresh []Errors
 	for _, n := range now {

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// Device is one machine's power, as an agent sees it.
+// Device is one power switch of a host, controlled by an agent.
 type Device struct {
 	// Path is the agent's absolute path, "/usr/sbin/fence_ipmilan".
 	Path string
-	// Parameters and Secrets are given to the agent alike; they differ only for people.
+	// Parameters and Secrets are passed to the agent alike. They differ only in who may see them.
 	Parameters, Secrets map[string]string
 	// Timeout bounds one run of the agent.
 	Timeout time.Duration
-	// Retries is how often an order that did not lead to the wanted state is given again.
+	// Retries is how often a command that did not lead to the desired state is repeated.
 	Retries int
-	// Poll is how long to wait between two questions for the state after an order.
+	// Poll is the time between two status queries after a command.
 	Poll time.Duration
 }
 
@@ -30,7 +30,7 @@ const (
 	DefaultPoll    = time.Second
 )
 
-// Action is what an agent is asked for.
+// Action is what an agent is asked to do.
 type Action string
 
 const (
@@ -42,7 +42,7 @@ const (
 	Metadata Action = "metadata" // what the agent can do, as XML
 )
 
-// Power is a machine's state.
+// Power is a host's power state.
 type Power string
 
 const (
@@ -51,15 +51,15 @@ const (
 )
 
 var (
-	// ErrTimeout says that an agent did not end in time. Nobody knows what it has done.
+	// ErrTimeout means that an agent did not finish in time. Its effect is unknown.
 	ErrTimeout = errors.New("the fence agent timed out")
-	// ErrAgent says that an agent has failed, or could not be run.
+	// ErrAgent means that an agent has failed, or could not be run.
 	ErrAgent = errors.New("fence agent")
-	// ErrNotVerified says that the order was given and the state is not what was ordered.
+	// ErrNotVerified means that the command was issued, and the desired state was not confirmed.
 	ErrNotVerified = errors.New("the power state was not confirmed")
 )
 
-// Check reports everything that keeps a device from being used.
+// Check returns all errors in a device's configuration.
 func (d Device) Check() error {
 	var errs []error
 	if !strings.HasPrefix(d.Path, "/") {
@@ -91,7 +91,7 @@ func (d Device) Check() error {
 	return errors.Join(errs...)
 }
 
-// input is what the agent reads.
+// input returns the agent's standard input.
 func (d Device) input(a Action) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "action=%s\n", a)
@@ -103,7 +103,8 @@ func (d Device) input(a Action) string {
 	return b.String()
 }
 
-// quoted keeps a value whole: agents take white space off both ends of a line, and then one pair of quotes off the value.
+// quoted protects a value: agents trim white space from both ends of a line, and then remove one pair of quotes from
+// the value.
 func quoted(v string) string {
 	if v != strings.TrimSpace(v) || len(v) > 1 && v[0] == '"' && v[len(v)-1] == '"' {
 		return `"` + v + `"`

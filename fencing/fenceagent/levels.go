@@ -10,14 +10,14 @@ import (
 	"sync"
 )
 
-// Bank is a group of devices that power one machine together, such as those of two power supplies. The machine is off
-// only while all of them are.
+// Bank is a group of devices that power one host together, such as those of two power supplies. The host is off only
+// while all of them are.
 type Bank []Device
 
-// Levels are ways to switch a machine's power, in the order in which they are tried. If one fails, the next is tried.
+// Levels are alternative ways to switch a host's power. If one fails, the next is tried.
 type Levels []Bank
 
-// Check reports everything that keeps the devices from being used.
+// Check returns all errors in the devices' configuration.
 func (l Levels) Check() error {
 	var errs []error
 	for i, b := range l {
@@ -35,7 +35,7 @@ func (l Levels) Check() error {
 	return errors.Join(errs...)
 }
 
-// Name is for people and for the event log: the agents' paths.
+// Name lists the agents' paths, for messages and the event log.
 func (l Levels) Name() string {
 	var levels []string
 	for _, b := range l {
@@ -48,19 +48,18 @@ func (l Levels) Name() string {
 	return strings.Join(levels, ", then ")
 }
 
-// elsewhere are agents that cut a machine off from a network or a disk, or only check something. The machine keeps
-// running.
+// nonPowerAgents cut a host off from a network or a disk, or only check something. The host keeps running.
 var elsewhere = []string{
 	"fence_ack_manual", "fence_aws_vpc", "fence_aws_vpc_net", "fence_brocade", "fence_cisco_mds", "fence_compute", "fence_crosslink", "fence_evacuate", "fence_heuristics_ping",
 	"fence_ifmib", "fence_mpath", "fence_sanbox2", "fence_scsi",
 }
 
-// CutPower says whether all of the devices switch power: only then is a machine off when they say so.
+// CutPower reports whether all devices switch power. Only then does their "off" mean that the host is off.
 func (l Levels) CutPower() bool {
 	return !slices.ContainsFunc(slices.Concat(l...), func(d Device) bool { return slices.Contains(elsewhere, filepath.Base(d.Path)) })
 }
 
-// Cut switches the machine off, and returns nil only once all devices of a level have said at the same time that it is.
+// PowerOff switches the host off. It returns nil only once all devices of a level have reported off at the same time.
 func (l Levels) Cut(ctx context.Context) error {
 	return l.first(ctx, func(b Bank) (bool, error) {
 		err := b.cut(ctx)
@@ -68,7 +67,7 @@ func (l Levels) Cut(ctx context.Context) error {
 	})
 }
 
-// Cycle switches the machine off and on again. off says that it was confirmed to be off in between.
+// Cycle switches the host off and on again. off is true if it was confirmed to be off in between.
 func (l Levels) Cycle(ctx context.Context) (off bool, err error) {
 	err = l.first(ctx, func(b Bank) (bool, error) {
 		if err := b.cut(ctx); err != nil {
@@ -80,7 +79,7 @@ func (l Levels) Cycle(ctx context.Context) (off bool, err error) {
 	return off, err
 }
 
-// Status asks for the machine's power.
+// Status queries the host's power state.
 func (l Levels) Status(ctx context.Context) (power Power, err error) {
 	err = l.first(ctx, func(b Bank) (bool, error) {
 		var err error
@@ -90,7 +89,7 @@ func (l Levels) Status(ctx context.Context) (power Power, err error) {
 	return power, err
 }
 
-// first tries one level after the other until one is done.
+// first tries the levels in turn until one is done.
 func (l Levels) first(ctx context.Context, try func(Bank) (done bool, err error)) error {
 	var errs []error
 	for _, b := range l {
@@ -106,8 +105,8 @@ func (l Levels) first(ctx context.Context, try func(Bank) (done bool, err error)
 	return errors.Join(errs...)
 }
 
-// cut has all devices switch off side by side. One may have been switched on again while another was still at it, so all are asked
-// once more at the end.
+// powerOff switches all devices off concurrently. One may have been switched on again before another finished, so all
+// are queried once more at the end.
 func (b Bank) cut(ctx context.Context) error {
 	if err := b.each(func(d Device) error { return d.Cut(ctx) }); err != nil || len(b) == 1 {
 		return err
@@ -139,7 +138,7 @@ func (b Bank) status(ctx context.Context) (Power, error) {
 	return power, nil
 }
 
-// each does the same with all devices at once.
+// each calls do for all devices concurrently.
 func (b Bank) each(do func(Device) error) error {
 	errs := make([]error, len(b))
 	var wg sync.WaitGroup

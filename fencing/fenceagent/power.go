@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Cut switches the machine off, and returns nil only once the agent has confirmed that it is. A failed order does not
-// matter if the machine turns out to be off.
+// PowerOff switches the host off, and returns nil only once the agent has confirmed that. A failed command does not
+// matter if the host turns out to be off.
 func (d Device) Cut(ctx context.Context) error { return d.bring(ctx, Off, PowerOff) }
 
-// Raise switches the machine on, and returns nil once the agent has confirmed it.
+// PowerOn switches the host on, and returns nil once the agent has confirmed that.
 func (d Device) Raise(ctx context.Context) error { return d.bring(ctx, On, PowerOn) }
 
-// Cycle switches the machine off and on again. off says that it was confirmed to be off in between, which is what
-// counts; err is then why it is not on again. An agent's own "reboot" is not used: afterwards nobody could tell a
-// machine that was off from one that never was.
+// Cycle switches the host off and on again. off is true if it was confirmed to be off in between, which is what counts.
+// err is then why it is not on again. The agent's own "reboot" is not used, because afterwards a host that was off
+// can't be told from one that never was.
 func (d Device) Cycle(ctx context.Context) (off bool, err error) {
 	if err := d.Cut(ctx); err != nil {
 		return false, err
@@ -24,7 +24,7 @@ func (d Device) Cycle(ctx context.Context) (off bool, err error) {
 	return true, d.Raise(ctx)
 }
 
-// bring gives an order until the state is the wanted one, at most 1+Retries times.
+// switchTo issues a command until the host has the desired state, at most 1+Retries times.
 func (d Device) bring(ctx context.Context, a Action, want Power) error {
 	var errs []error
 	for try := 0; try <= d.Retries; try++ {
@@ -38,8 +38,8 @@ func (d Device) bring(ctx context.Context, a Action, want Power) error {
 		if ctx.Err() != nil {
 			break
 		}
-		// After an accepted order the machine may need some seconds to switch off. After a refused one there is nothing
-		// to wait for.
+		// After an accepted command the host may need a few seconds to switch. After a refused one there is nothing to
+		// wait for.
 		is, asked := d.becomes(ctx, want, err == nil)
 		if is {
 			return nil
@@ -55,8 +55,8 @@ func (d Device) bring(ctx context.Context, a Action, want Power) error {
 	return fmt.Errorf("%w to be %s: %w", ErrNotVerified, want, errors.Join(errs...))
 }
 
-// becomes asks for the state: once, or, with patience, until it is the wanted one, for as long as one run of the
-// agent may take.
+// awaitState queries the state once or, if poll is true, until it is the desired one. The timeout is that of one agent
+// run.
 func (d Device) becomes(ctx context.Context, want Power, patience bool) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()

@@ -11,22 +11,22 @@ import (
 	"unicode/utf8"
 )
 
-// Agents repeat their input in error messages, often in another form: as a part of a URL, of a request in JSON or XML,
-// of a command for a shell, or of an authorization in base64, wrapped at the end of a line. So an agent's words are
-// unwrapped, layer by layer, and what the agent was told is looked for in each layer.
+// Agents repeat their input in error messages, often encoded: as part of a URL, a JSON or XML request, a shell command
+// or a base64 authorization, and perhaps wrapped across lines. Their output is therefore decoded layer by layer, and
+// each layer is searched for the input.
 
 const (
 	struckOut = "[...]"
 	// shortValue is the length, in bytes, below which a value occurs in ordinary words by chance. It is masked only
 	// where it stands alone: masking it inside words would make the text unreadable, and would show what the value is.
 	shortValue = 4
-	// minParameter is the length from which on the value of a parameter that is no secret is masked, too.
+	// minParameter is the length from which the value of a non-secret parameter is masked too.
 	minParameter = 3
-	// pieceBytes is the length of the pieces in which a longer value is looked for, a private key say.
+	// pieceBytes is the length of the pieces in which a longer value, such as a private key, is searched for.
 	pieceBytes = 256
-	// looksAt bounds the text that is searched, in bytes. It is much more than is ever repeated.
+	// maxSearchBytes bounds the text that is searched. It is much more than an error ever quotes.
 	looksAt = 16 << 10
-	// layersMax is how many encodings around each other are unwrapped.
+	// maxLayers is how many nested encodings are decoded.
 	layersMax = 3
 )
 
@@ -36,7 +36,7 @@ func (d Device) redact(text string) string {
 	s := search{struck: make([]bool, len(text)), seen: map[string]bool{}}
 	for _, secret := range d.Secrets {
 		s.needles = append(s.needles, needles(secret)...)
-		if len(secret) < shortValue { // too short to have a form of its own in HTTP's basic authorization
+		if len(secret) < shortValue { // too short to have a recognizable form by itself in HTTP basic authorization
 			for _, login := range d.Parameters {
 				s.needles = append(s.needles, in64(login+":"+secret)...)
 			}
@@ -64,16 +64,16 @@ func (d Device) redact(text string) string {
 	return out.String()
 }
 
-// needle is a form of a value that is looked for.
+// needle is one encoding of a value that is searched for.
 type needle struct {
 	text []byte
-	// alone requires that no letter or digit is beside it. base64 is matched with its exact case, and the whole word
-	// around it is masked.
+	// alone requires that no letter or digit is adjacent. base64 is matched case-sensitively, and the whole word around
+	// it is masked.
 	alone, base64 bool
 }
 
 func needles(value string) (all []needle) {
-	value = strings.TrimSpace(value) // which agents do, too
+	value = strings.TrimSpace(value) // as agents do
 	if value == "" {
 		return nil
 	}
@@ -87,7 +87,7 @@ func needles(value string) (all []needle) {
 	return append(all, in64(value)...)
 }
 
-// in64 are the characters of a value's base64 that depend on nothing else, for each place that it can have in a group of three bytes.
+// base64Needles returns the base64 characters that depend only on a value, for each of its three possible alignments.
 func in64(value string) (all []needle) {
 	for _, b := range [][]byte{[]byte(value), wide(value)} {
 		for before := range 3 {
@@ -106,7 +106,7 @@ func in64(value string) (all []needle) {
 	return all
 }
 
-// wide is a text as Windows has it.
+// utf16LE encodes a string as Windows does.
 func wide(s string) (b []byte) {
 	for _, u := range utf16.Encode([]rune(s)) {
 		b = append(b, byte(u), byte(u>>8))
@@ -114,7 +114,7 @@ func wide(s string) (b []byte) {
 	return b
 }
 
-// latin1 is a text as it was before UTF-8, if it has a form there.
+// latin1 encodes a string as ISO 8859-1. It returns s if that is impossible.
 func latin1(s string) string {
 	var b []byte
 	for _, r := range s {
@@ -126,7 +126,7 @@ func latin1(s string) string {
 	return string(b)
 }
 
-// lower leaves what is not ASCII as it is, and so the length.
+// lower lowercases only ASCII, which preserves the length.
 func lower(b []byte) []byte {
 	b = slices.Clone(b)
 	for i, c := range b {
@@ -137,13 +137,13 @@ func lower(b []byte) []byte {
 	return b
 }
 
-// layer is a text that was unwrapped, with the place that each of its bytes has in the agent's words.
+// layer is a decoded text, with the range of the agent's output that each byte came from.
 type layer struct {
 	text     []byte
 	from, to []int
 }
 
-// search goes through all layers, and marks in the agent's words what is to be struck out.
+// search scans all layers, and marks what must be masked in the agent's output.
 type search struct {
 	needles []needle
 	struck  []bool
@@ -169,7 +169,7 @@ func (s *search) look(l layer, depth int) {
 			at += i
 			s.strike(l, n, at, at+len(n.text))
 		}
-		// What the end of the words cuts off.
+		// A value that the end of the output truncates.
 		for size := min(len(n.text)-1, len(text)); size >= shortValue; size-- {
 			if bytes.HasSuffix(text, n.text[:size]) {
 				s.strike(l, n, len(text)-size, len(text))
@@ -191,7 +191,7 @@ func (s *search) strike(l layer, n needle, from, to int) {
 	if n.alone && !standsAlone(l.text, from, to) {
 		return
 	}
-	if n.base64 { // its neighbours have some of its bits
+	if n.base64 { // adjacent characters carry some of its bits
 		for from > 0 && of64(l.text[from-1]) {
 			from--
 		}
@@ -210,14 +210,15 @@ func alphanumeric(c byte) bool {
 	return c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z' || c >= utf8.RuneSelf
 }
 
-// standsAlone says that no word goes on before or after a value. A letter after a hyphen is an option, and none: -psecret.
+// standsAlone reports whether a value is not part of a longer word. A single letter after a hyphen is an option, not a
+// word: -psecret.
 func standsAlone(text []byte, from, to int) bool {
 	option := from > 1 && text[from-2] == '-' && (from == 2 || !alphanumeric(text[from-3]))
 	return (from == 0 || !alphanumeric(text[from-1]) || option) && (to == len(text) || !alphanumeric(text[to]))
 }
 
-// wrapping reads what stands at the beginning of a text, if it is one of its signs: what it means, and how many bytes it takes. 0: it is none.
-// before is the byte in front of it, or 0.
+// decoder decodes an escape at the start of a text, and returns its meaning and length. taken is 0 if there is none.
+// before is the preceding byte, or 0.
 type wrapping func(text []byte, before byte) (means []byte, taken int)
 
 func (l layer) unwrap(w wrapping) (inner layer) {
@@ -239,7 +240,7 @@ func (l layer) unwrap(w wrapping) (inner layer) {
 
 var wrappings = []wrapping{
 	percent,
-	func(t []byte, before byte) ([]byte, int) { // as in a form's data
+	func(t []byte, before byte) ([]byte, int) { // form encoding
 		if t[0] == '+' {
 			return []byte{' '}, 1
 		}
@@ -258,7 +259,7 @@ var wrappings = []wrapping{
 
 func percent(t []byte, _ byte) ([]byte, int) { return hexByte(t, "%") }
 
-// hexByte reads a byte that is written as two hexadecimal digits after a sign.
+// hexByte decodes a prefix followed by two hexadecimal digits.
 func hexByte(t []byte, sign string) ([]byte, int) {
 	digits, ok := bytes.CutPrefix(t, []byte(sign))
 	if !ok || len(digits) < 2 {
@@ -271,7 +272,7 @@ func hexByte(t []byte, sign string) ([]byte, int) {
 	return []byte{byte(v)}, len(sign) + 2
 }
 
-// number reads a character that is written as so many digits.
+// number decodes a character that is written as a fixed number of digits.
 func number(t []byte, digits, base int) (rune, bool) {
 	if len(t) < digits {
 		return 0, false
@@ -280,7 +281,7 @@ func number(t []byte, digits, base int) (rune, bool) {
 	return rune(v), err == nil
 }
 
-// backslash is what JSON, C and shells have.
+// backslash decodes the escapes of JSON, C and shells.
 func backslash(t []byte, _ byte) ([]byte, int) {
 	if t[0] != '\\' || len(t) < 2 {
 		return nil, 0
@@ -314,7 +315,7 @@ func backslash(t []byte, _ byte) ([]byte, int) {
 	return nil, 0
 }
 
-// entity is what XML and HTML have.
+// entity decodes the entities of XML and HTML.
 func entity(t []byte, _ byte) ([]byte, int) {
 	if t[0] != '&' {
 		return nil, 0
@@ -339,7 +340,7 @@ func entity(t []byte, _ byte) ([]byte, int) {
 	return utf8.AppendRune(nil, r), end + 1
 }
 
-// hexList is a list or a dump of bytes: 73 65, 73:65, 0x73, 0x65.
+// hexList decodes a list or a dump of bytes: 73 65, 73:65, 0x73, 0x65.
 func hexList(t []byte, before byte) ([]byte, int) {
 	if alphanumeric(before) {
 		return nil, 0
@@ -354,7 +355,7 @@ func hexList(t []byte, before byte) ([]byte, int) {
 	return means, taken + len(t[taken:]) - len(bytes.TrimLeft(t[taken:], " ,:-"))
 }
 
-// quotes are those that stand for themselves within quotes: in a shell, in SQL, YAML and CSV.
+// quotes decodes escaped quotes within quotes, as in a shell, SQL, YAML and CSV.
 func quotes(t []byte, _ byte) ([]byte, int) {
 	for _, q := range []string{`'\''`, `'"'"'`, `"'"'"`, `''`, `""`} {
 		if bytes.HasPrefix(t, []byte(q)) {
@@ -364,8 +365,8 @@ func quotes(t []byte, _ byte) ([]byte, int) {
 	return nil, 0
 }
 
-// lineEnd reads where a text was wrapped, with what the next line is indented by. before and after are signs that the text goes on, and means is
-// what there was at that place.
+// lineEnd decodes a line break in wrapped text, with the next line's indentation. before and after are continuation
+// marks, and decoded is what the break replaced.
 func lineEnd(before, means, after string) wrapping {
 	return func(t []byte, _ byte) ([]byte, int) {
 		rest, ok := bytes.CutPrefix(t, []byte(before))

@@ -17,23 +17,23 @@ import (
 )
 
 const (
-	// outputMax bounds what is kept of an agent's words, in bytes; metadata is the longest, some tens of KiB.
+	// outputMax bounds the agent's output that is kept, in bytes. Metadata is the longest, at tens of KiB.
 	outputMax = 256 << 10
-	wordsMax  = 300 // bytes of an agent's words in an error
-	// drain is how long pipes may stay open that an agent's children have inherited.
+	wordsMax  = 300 // of the agent's output in an error
+	// drain is how long pipes that an agent's children have inherited may stay open.
 	drain = time.Second
-	// exitOff is the exit code of the action "status" for a machine that is off.
+	// exitOff is the exit code of the action "status" for a host that is off.
 	exitOff = 2
 )
 
-// answer is the result of one run.
+// result is the outcome of one run.
 type answer struct {
 	code           int
-	stdout, stderr string // as the agent wrote them
+	stdout, stderr string // not redacted
 }
 
-// run runs the agent once. An error means that it could not be run or did not end in time; how it ended is the
-// answer's code.
+// run runs the agent once. An error means that it could not be run or timed out. Otherwise the result has its exit
+// code.
 func (d Device) run(ctx context.Context, a Action) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
@@ -42,7 +42,7 @@ func (d Device) run(ctx context.Context, a Action) (answer, error) {
 	var stdout, stderr limited
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
-	// A group of its own: an agent's helpers (ipmitool, ssh) end with it.
+	// Use a process group, so that the agent's helpers (ipmitool, ssh) are killed with it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = drain
@@ -51,9 +51,9 @@ func (d Device) run(ctx context.Context, a Action) (answer, error) {
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		// This holds even if the agent has ended with a good code meanwhile.
+		// This holds even if the agent has exited successfully meanwhile.
 		return out, fmt.Errorf("%w: %s %s, %v: %w", ErrTimeout, d.name(), a, d.Timeout, context.Cause(ctx))
-	case err == nil, errors.As(err, &exit), errors.Is(err, exec.ErrWaitDelay): // the last: a helper goes on, the agent has ended well
+	case err == nil, errors.As(err, &exit), errors.Is(err, exec.ErrWaitDelay): // ErrWaitDelay: the agent has succeeded, and a helper is still running
 		return out, nil
 	}
 	return out, fmt.Errorf("%w: %s %s: %w: install it (Debian: fence-agents), or correct its path", ErrAgent, d.name(), a, err)
@@ -61,7 +61,7 @@ func (d Device) run(ctx context.Context, a Action) (answer, error) {
 
 func (d Device) name() string { return filepath.Base(d.Path) }
 
-// failed puts what an agent has said into an error.
+// failed returns an error that quotes the agent's redacted output.
 func (d Device) failed(a Action, r answer, what string) error {
 	words := textfmt.Short(strings.Join(strings.Fields(d.redact(r.stderr+"\n"+r.stdout)), " "), wordsMax)
 	if words == "" {
@@ -91,10 +91,10 @@ func (d Device) Metadata(ctx context.Context) (string, error) {
 	return r.stdout, err
 }
 
-// saysState finds the state that an agent has put into words: "Status: OFF".
+// statePattern finds the state in an agent's output, such as "Status: OFF".
 var saysState = regexp.MustCompile(`(?i)\b(on|off)\b`)
 
-// Status asks for the machine's power. What an agent says and its exit code must agree.
+// Status queries the host's power state. The agent's output and exit code must agree.
 func (d Device) Status(ctx context.Context) (Power, error) {
 	r, err := d.run(ctx, Status)
 	if err != nil {

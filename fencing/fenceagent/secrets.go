@@ -13,8 +13,8 @@ import (
 
 const secretsMax = 64 << 10 // bytes
 
-// ReadSecrets reads the parameters that only the daemon may see: lines "key=value". Empty lines and those that begin
-// with # are ignored. The file must belong to the daemon's user, and nobody else may read or change it.
+// ReadSecrets reads the parameters that only the daemon may see, as lines "key=value". Empty lines and those that start
+// with # are ignored. The file must belong to root or the daemon's user, and be inaccessible to others.
 func ReadSecrets(path string) (map[string]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -42,7 +42,7 @@ func ReadSecrets(path string) (map[string]string, error) {
 		k, v, ok := strings.Cut(line, "=")
 		k = strings.TrimSpace(k)
 		if _, twice := secrets[k]; !ok || twice {
-			return nil, fmt.Errorf("%s, line %d: give key=value, each key once", path, i+1) // without the line's words
+			return nil, fmt.Errorf("%s, line %d: give key=value, each key once", path, i+1) // don't quote the line
 		}
 		secrets[k] = v
 	}

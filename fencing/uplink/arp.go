@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The fields of an ARP packet for IPv4 over Ethernet (RFC 826), by their places.
+// Constants and field offsets of an ARP packet for IPv4 over Ethernet (RFC 826).
 const (
 	arpRequest = 1
 	arpReply   = 2
@@ -29,7 +29,7 @@ const (
 	arpFixedBytes = arpOperation
 )
 
-// arpAsks makes an ARP request for an address.
+// newARPRequest builds an ARP request for an address.
 func arpAsks(mac net.HardwareAddr, from, whose netip.Addr) []byte {
 	b := make([]byte, arpBytes)
 	copy(b, arpEthernet+arpIPv4+arpSizes)
@@ -40,22 +40,22 @@ func arpAsks(mac net.HardwareAddr, from, whose netip.Addr) []byte {
 	return b
 }
 
-// arpAnswers says whether a packet is an ARP reply from the address whose.
+// isARPReply reports whether a packet is an ARP reply from target.
 func arpAnswers(b []byte, whose netip.Addr) bool {
 	return len(b) >= arpBytes && string(b[:arpFixedBytes]) == arpEthernet+arpIPv4+arpSizes &&
 		binary.BigEndian.Uint16(b[arpOperation:]) == arpReply && bytes.Equal(b[arpSenderIP:arpSenderIP+4], whose.AsSlice())
 }
 
-// Ask sends ARP requests for an IPv4 address to a bridge, and says whether anybody has answered within a time. The
-// host needs no address of its own there. If it has one, it is the sender's address: a request without one looks like
-// an address probe, and a machine that is just taking the address would see a conflict in it.
+// Ask sends ARP requests for an IPv4 address on a bridge, and reports whether a reply arrived in time. The host needs
+// no address there. If it has one, that is the sender address: a request without one looks like an address probe, which
+// a machine that is just claiming the address would treat as a conflict.
 func Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (bool, error) {
 	mac, err := ask(bridge, whose, within, nil)
 	return mac != nil, err
 }
 
-// ask returns the MAC address of the machine that has answered, or nil. The request goes out by send, or as a broadcast
-// from the bridge itself. The reply goes to the bridge.
+// ask returns the MAC address that replied, or nil. The request is sent by send or, if that is nil, broadcast from the
+// bridge. The reply goes to the bridge.
 func ask(bridge netlink.Link, whose netip.Addr, within time.Duration, send func(question []byte) error) (net.HardwareAddr, error) {
 	a := bridge.Attrs()
 	if len(a.HardwareAddr) != 6 || !whose.Is4() {
@@ -68,7 +68,7 @@ func ask(bridge netlink.Link, whose netip.Addr, within time.Duration, send func(
 	return mac, nil
 }
 
-// ownAddress is the host's own address in the network of the address whose; 0.0.0.0 if it has none.
+// ownAddress returns the host's address in target's subnet, or 0.0.0.0 if it has none.
 func ownAddress(bridge netlink.Link, whose netip.Addr) netip.Addr {
 	all, err := netlink.AddrList(bridge, netlink.FAMILY_V4)
 	if err != nil {
@@ -97,13 +97,12 @@ func exchange(index int, question []byte, whose netip.Addr, within time.Duration
 		everybody := unix.SockaddrLinklayer{Protocol: protocol, Ifindex: index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 		send = func(question []byte) error { return unix.Sendto(fd, question, 0, &everybody) }
 	}
-	// One frame may be lost: a card that has just got its carrier drops what it is given for a moment. So the question is
-	// asked three times, or each second if there is more time.
+	// A frame may be lost, because a NIC that has just got its carrier briefly drops frames. So the request is sent
+	// three times, or once per second if there is more time.
 	again, deadline := min(within/3, time.Second), time.Now().Add(within)
 	var next time.Time
 	b := make([]byte, 64)
-	// Packets that have arrived are read even after the time is over: the host may have stood still, and the reply may
-	// be there.
+	// Read pending packets even after the deadline: the host may have stalled while the reply arrived.
 	for late := 0; late < 100; {
 		now := time.Now()
 		left := deadline.Sub(now)

@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handed names, for each kind of frames, the setting that passes bridged frames to the packet filter for routed
-// packets. All of them are on once the kernel's module br_netfilter is loaded, as container engines do.
+// netfilterSysctls names, for each kind of frame, the setting that passes bridged frames to the filter for routed
+// packets. All are enabled once the module br_netfilter is loaded, as container engines do.
 var handed = map[Traffic]string{
 	ARP: "bridge-nf-call-arptables", IPv4: "bridge-nf-call-iptables", IPv6: "bridge-nf-call-ip6tables",
 }
 
-// chain is a chain of nf_tables that sees frames which cross a bridge. Chains of iptables and ebtables are in nf_tables
-// too, except those of their legacy versions.
+// chain is an nf_tables chain that sees bridged frames. Chains of iptables and ebtables are in nf_tables too, except in
+// their legacy versions.
 type chain struct {
 	family      uint8
 	table, name string
@@ -43,14 +43,14 @@ func (c chain) sees(kind Traffic) bool {
 	return false
 }
 
-// Filter says what on this host drops bridged frames of a kind, and what to do about it.
+// Filter explains what on this host drops bridged frames of a kind, and what to do about it.
 func Filter(bridge string, kind Traffic) string {
 	setting, err := os.ReadFile("/proc/sys/net/bridge/" + handed[kind])
 	chains, _ := forwardChains() // without the chains the answer is less specific
 	return blame(bridge, kind, err == nil && strings.TrimSpace(string(setting)) != "0", chains)
 }
 
-// blame names the likeliest cause. A chain whose policy drops frames is likelier than a rule in another chain.
+// explainDrop names the likeliest cause. A chain whose policy drops frames is likelier than a rule in another chain.
 func blame(bridge string, kind Traffic, handsOver bool, chains []chain) string {
 	find := func(drops bool, sees func(chain) bool) string {
 		found := slices.DeleteFunc(slices.Clone(chains), func(c chain) bool { return c.drops != drops || !sees(c) })
@@ -102,7 +102,7 @@ func forwardChains() ([]chain, error) {
 		hook, err := attributes(attrs[unix.NFTA_CHAIN_HOOK])
 		number := hook[unix.NFTA_HOOK_HOOKNUM]
 		if err != nil || len(number) != 4 {
-			continue // it is no base chain, and sees only what others pass on
+			continue // not a base chain
 		}
 		const forward, drop = 2, 0 // NF_INET_FORWARD, which is the same for bridges and ARP; NF_DROP
 		c := chain{family: answer[0], table: nl.BytesToString(attrs[unix.NFTA_CHAIN_TABLE]), name: nl.BytesToString(attrs[unix.NFTA_CHAIN_NAME])}

@@ -11,9 +11,10 @@ import (
 // Lane is an uplink, by its interface index, and a VLAN tag on its wire. Tag 0 means untagged.
 type Lane struct{ Port, Tag int }
 
-// Path says how the frames of one guest network leave and enter the host.
+// Path describes how the frames of one guest network leave and enter the host.
 type Path struct {
-	// MAC is the address of an uplink. Switches learn no address per VLAN or restart, and the bridge passes frames for it to no guest.
+	// MAC is the address of an uplink. With it, switches learn no new address per VLAN or restart, and the bridge
+	// passes replies to no guest.
 	MAC     net.HardwareAddr
 	Out, In []Lane
 }

@@ -1,5 +1,5 @@
-// Package uplink checks whether a bridge leads out of the host: whether its cables have a carrier, and whether an
-// address behind it answers. It reports the present state; fencing.Steady turns that into a verdict.
+// Package uplink checks whether a bridge is connected to the outside: whether its uplinks have a carrier, and whether
+// an address behind it answers. It reports the present state, which fencing.Debouncer smooths.
 package uplink
 
 import (
@@ -12,17 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bridge is a bridge and the ports by which its frames leave the host.
+// Bridge is a bridge and its uplinks.
 type Bridge struct {
-	Link  netlink.Link // nil: there is none of that name
+	Link  netlink.Link // nil if there is no bridge of that name
 	Ports []Port
 }
 
-// Port is a way out.
+// Port is an uplink.
 type Port struct {
 	Name  string
 	Index int
-	Up    bool // it is switched on and has a carrier
+	Up    bool // it is up and has a carrier
 }
 
 // Links lists this host's interfaces, for Find.
@@ -36,12 +36,11 @@ func Links() ([]netlink.Link, error) {
 	return nil, errors.New("the list of interfaces keeps changing")
 }
 
-// VisitorPrefix is the prefix of virtual cables that lead to clients of this program's own. They come and go, and never
-// lead out of the host.
+// ClientPrefix is the name prefix of veths that lead to Pollux's own clients. They are temporary, and never uplinks.
 const VisitorPrefix = "pxv"
 
-// Find looks for a bridge. Taps are no way out, they lead to guests. Nor are virtual cables, which lead to
-// containers, unless there is nothing else: then this host is one.
+// Find finds a bridge and its uplinks. Taps are not uplinks, because they lead to guests. Nor are veths, which lead to
+// containers, unless there is nothing else: then this host is itself a container.
 func Find(links []netlink.Link, name string) Bridge {
 	var b Bridge
 	i := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Name == name })
@@ -76,10 +75,10 @@ func up(l netlink.Link) bool {
 	return l.Attrs().RawFlags&both == both
 }
 
-// NoCable is what Cut returns for a bridge without cables: one that is only for guests, or one that has lost its card.
+// NoUplink is what DownReason returns for a bridge that is only for guests, or that has lost its NIC.
 const NoCable = "the bridge has no uplink"
 
-// Cut says why nothing can leave by the bridge; "" if something can, as far as cables tell.
+// DownReason returns why no frame can leave through the bridge, or "" if the link states allow it.
 func (b Bridge) Cut() string {
 	switch {
 	case b.Link == nil:
@@ -98,7 +97,7 @@ func (b Bridge) Cut() string {
 	return fmt.Sprintf("no carrier on %s", strings.Join(names, ", "))
 }
 
-// Waits says that the spanning tree protocol blocks all of the bridge's cables; "": it does not.
+// STPReason returns a reason if the spanning tree protocol blocks all of the bridge's uplinks, and otherwise "".
 func (b Bridge) Waits(states map[int]State) string {
 	why := ""
 	for _, p := range b.Ports {
@@ -115,7 +114,7 @@ func (b Bridge) Waits(states map[int]State) string {
 	return why
 }
 
-// Routed says whether the host's default route uses a bridge.
+// Routed reports whether the host's default route uses a bridge.
 func Routed(bridge netlink.Link) bool {
 	routes, err := netlink.RouteList(bridge, netlink.FAMILY_ALL)
 	return err == nil && slices.ContainsFunc(routes, func(r netlink.Route) bool {

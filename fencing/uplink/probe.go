@@ -17,24 +17,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ProbePrefix is the prefix of this program's own ports on bridges.
+// ProbePrefix is the name prefix of Pollux's probe ports.
 const ProbePrefix = "pxp"
 
-// Probe is a port of a bridge that leads only to this program. Its frames take the same way as guests' frames, through
-// the same filters. No other frames reach it. The port disappears when it is closed or the program ends.
+// Probe is a bridge port that leads only to this process. Its frames take the same path as guests' frames, through the
+// same filters. No other frames reach it. The port disappears when it is closed or the process exits.
 type Probe struct {
 	link netlink.Link
 	tap  *os.File
 	// near and far are the MAC addresses between which the probe sends frames to itself.
 	near, far net.HardwareAddr
-	vlans     bool // the bridge tells VLANs apart
-	vlan      int  // with which the probe tags its frames; 0: none
+	vlans     bool // the bridge filters VLANs
+	vlan      int  // the tag of the probe's frames; 0 if untagged
 
-	mu    sync.Mutex                      // one conversation at a time
+	mu    sync.Mutex                      // one exchange at a time
 	known map[netip.Addr]net.HardwareAddr // MAC addresses of machines that have answered
 }
 
-// OpenProbe puts a port on a bridge. The bridge keeps its address and its MTU.
+// OpenProbe adds a probe port to a bridge. The bridge keeps its address and its MTU.
 func OpenProbe(bridge netlink.Link) (*Probe, error) { return OpenVLANProbe(bridge, 0) }
 
 // OpenVLANProbe is OpenProbe for one VLAN of the bridge; 0 means untagged.
@@ -56,7 +56,7 @@ func OpenVLANProbe(bridge netlink.Link, vlan int) (*Probe, error) {
 	for _, mac := range []*net.HardwareAddr{&own, &p.near, &p.far} {
 		*mac = make(net.HardwareAddr, 6)
 		rand.Read(*mac)
-		(*mac)[0] = 0xfe // a bridge without an address of its own takes the least of its ports'
+		(*mac)[0] = 0xfe // a bridge without a fixed address takes the lowest of its ports'
 	}
 	if err := p.join(bridge, own); err != nil {
 		return nil, errors.Join(fmt.Errorf("put the port %s on %s: %w", tap.Name, on.Name, err), p.Close())
@@ -78,7 +78,7 @@ func (p *Probe) join(bridge netlink.Link, own net.HardwareAddr) error {
 	if err := netlink.LinkSetMaster(p.link, bridge); err != nil {
 		return err
 	}
-	// It gets what is meant for it, also from itself, and nothing that is for everybody.
+	// The port receives frames addressed to it, even its own, but no flooded ones.
 	request := nl.NewNetlinkRequest(unix.RTM_SETLINK, unix.NLM_F_ACK)
 	about := nl.NewIfInfomsg(unix.AF_BRIDGE)
 	about.Index = int32(p.link.Attrs().Index)
@@ -97,7 +97,7 @@ func (p *Probe) join(bridge netlink.Link, own net.HardwareAddr) error {
 			return err
 		}
 	} else if FiltersVLANs(bridge) {
-		// It needs some VLAN, and is the only one that its frames reach.
+		// The port needs some VLAN. Any will do, because its frames only return to itself.
 		p.vlans = true
 		if err := netlink.BridgeVlanAdd(p.link, 1, true, true, false, true); err != nil {
 			return err
@@ -111,7 +111,7 @@ func (p *Probe) join(bridge netlink.Link, own net.HardwareAddr) error {
 	return netlink.LinkSetUp(p.link)
 }
 
-// Index is the index of the port's interface.
+// Index returns the port's interface index.
 func (p *Probe) Index() int { return p.link.Attrs().Index }
 
 // FitMTU gives the port the MTU of the others, because a bridge takes the smallest MTU of its ports as its own.
@@ -129,8 +129,8 @@ func (p *Probe) FitMTU(mtu int) error {
 // Close removes the port.
 func (p *Probe) Close() error { return p.tap.Close() }
 
-// Ask asks for an address as the function Ask does, but by the way of a guest's frames: the question comes from this port, and
-// goes to the machine that has answered the host. alone says that this one answers the host and nobody else.
+// Ask is like the function Ask, but uses the path of a guest's frames: the request comes from this port, and goes to
+// the machine that has answered the host. hostOnly is true if that machine answers the host, but not this port.
 func (p *Probe) Ask(bridge netlink.Link, whose netip.Addr, within time.Duration) (answered, alone bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,7 +156,7 @@ func (p *Probe) Ask(bridge netlink.Link, whose netip.Addr, within time.Duration)
 		case mac == nil:
 			delete(p.known, whose)
 			return false, false, err
-		case p.vlans: // the guests' may be others than the host's
+		case p.vlans: // the guests' VLANs may differ from the host's
 			return true, false, nil
 		case bytes.Equal(mac, before):
 			return false, true, nil
@@ -166,7 +166,7 @@ func (p *Probe) Ask(bridge netlink.Link, whose netip.Addr, within time.Duration)
 	return false, true, nil
 }
 
-// Traffic is a kind of frames for which hosts have a filter of its own.
+// Traffic is a kind of frame that hosts filter separately.
 type Traffic string
 
 const (
@@ -175,12 +175,12 @@ const (
 	IPv6 Traffic = "IPv6"
 )
 
-// Dropped sends a frame of each kind over the bridge and back. It returns the kinds whose frame has not arrived within
-// a time, in the order ARP, IPv4, IPv6. from and to are two IPv4 addresses, as Strangers finds them.
+// Dropped sends a frame of each kind across the bridge and back. It returns the kinds that did not arrive in time, in
+// the order ARP, IPv4, IPv6. from and to are IPv4 addresses from SampleAddresses.
 func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	mark := make([]byte, 8) // tells these frames from earlier ones
+	mark := make([]byte, 8) // distinguishes these frames from earlier ones
 	rand.Read(mark)
 	away := []Traffic{ARP, IPv4, IPv6}
 	for _, kind := range away {
@@ -189,9 +189,9 @@ func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, e
 		}
 	}
 	b := make([]byte, 2048)
-	// The time is cut into parts that are counted only while this runs, so that a host that has stood still is not
-	// taken for one that drops frames.
-	const parts, most = 10, 1000 // frames; no stranger knows its address, so that they are few
+	// The timeout is split into parts that count only while this code runs, so that a stalled host is not mistaken for
+	// one that drops frames.
+	const parts, most = 10, 1000 // few other frames arrive, because the port's address is secret
 	for part, frames := 0, 0; len(away) > 0 && frames < most; frames++ {
 		if err := p.tap.SetReadDeadline(time.Now().Add(within / parts)); err != nil {
 			return nil, err
@@ -217,9 +217,9 @@ func (p *Probe) Dropped(from, to netip.Addr, within time.Duration) ([]Traffic, e
 	return away, nil
 }
 
-// Strangers returns two addresses that machines behind a bridge could have, so that filters treat them alike. They are
-// in the host's own network on that bridge, else in the network of a machine that is known to be there, else in the one
-// that is reserved for examples (RFC 5737).
+// SampleAddresses returns two addresses that machines behind a bridge could have, so that filters treat them alike.
+// They are in the host's subnet on that bridge, or else in that of the known machine, or else in the documentation
+// range (RFC 5737).
 func Strangers(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
 	network := netip.MustParsePrefix("192.0.2.0/24")
 	if known.Is4() {
@@ -229,7 +229,7 @@ func Strangers(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
 	if err == nil && len(own) > 0 {
 		if a, ok := netip.AddrFromSlice(own[0].IP.To4()); ok {
 			ones, _ := own[0].Mask.Size()
-			if known = a; ones <= 29 { // a smaller one has no room for two more
+			if known = a; ones <= 29 { // a smaller subnet has no space for two more
 				network = netip.PrefixFrom(a, ones)
 			}
 		}
@@ -246,7 +246,7 @@ func Strangers(bridge netlink.Link, known netip.Addr) (from, to netip.Addr) {
 
 var etherType = map[Traffic]uint16{ARP: unix.ETH_P_ARP, IPv4: unix.ETH_P_IP, IPv6: unix.ETH_P_IPV6}
 
-// frame makes a frame that ends with the mark: a question for an address, or a datagram to the discard port.
+// frame builds a frame that ends with nonce: an ARP request, or a datagram to the discard port.
 func frame(kind Traffic, near, far net.HardwareAddr, from, to netip.Addr, mark []byte) []byte {
 	const discard = 9
 	b := append(append(bytes.Clone(far), near...), 0, 0)
@@ -259,9 +259,9 @@ func frame(kind Traffic, near, far net.HardwareAddr, from, to netip.Addr, mark [
 	switch kind {
 	case ARP:
 		return append(append(b, arpAsks(near, from, to)...), mark...)
-	case IPv4: // without a checksum of UDP, which IPv4 permits
+	case IPv4: // without a UDP checksum, which IPv4 permits
 		head := make([]byte, 20)
-		head[0], head[8], head[9] = 0x45, 1, unix.IPPROTO_UDP // lives for one hop
+		head[0], head[8], head[9] = 0x45, 1, unix.IPPROTO_UDP // TTL 1
 		binary.BigEndian.PutUint16(head[2:], uint16(len(head)+len(udp)))
 		copy(head[12:], from.AsSlice())
 		copy(head[16:], to.AsSlice())
@@ -279,12 +279,12 @@ func frame(kind Traffic, near, far net.HardwareAddr, from, to netip.Addr, mark [
 	}
 }
 
-// linkLocal is the address that a machine gives itself in IPv6 (RFC 4291, appendix A).
+// linkLocal returns the IPv6 link-local address for a MAC address (RFC 4291, appendix A).
 func linkLocal(mac net.HardwareAddr) []byte {
 	return []byte{0xfe, 0x80, 0, 0, 0, 0, 0, 0, mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]}
 }
 
-// checksum is that of the Internet protocols (RFC 1071) over an even number of bytes.
+// checksum returns the Internet checksum (RFC 1071) of an even number of bytes.
 func checksum(b []byte) uint16 {
 	var sum uint32
 	for i := 0; i < len(b); i += 2 {

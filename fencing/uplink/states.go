@@ -10,18 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// State is how far a port takes part in its bridge: the kernel's BR_STATE_* (include/uapi/linux/if_bridge.h).
+// State is a bridge port's state: the kernel's BR_STATE_* (include/uapi/linux/if_bridge.h).
 type State uint8
 
 const (
-	Disabled   State = iota // the port or its bridge is switched off, or nobody has the tap open
+	Disabled   State = iota // the port or its bridge is down, or no process has the tap open
 	Listening               // spanning tree, first half of the wait
 	Learning                // spanning tree, second half
 	Forwarding              // frames pass
-	Blocking                // spanning tree has found another way to the same network
+	Blocking                // spanning tree has found another path to the same network
 )
 
-// States are those of all ports of bridges, by the index of the interface.
+// States returns the states of all bridge ports, by interface index.
 func States() (map[int]State, error) {
 	states := map[int]State{}
 	err := dump(unix.AF_BRIDGE, 0, func(index int, attrs map[uint16][]byte) error {
@@ -37,7 +37,7 @@ func States() (map[int]State, error) {
 	return states, nil
 }
 
-// SpanningTree says how long a bridge keeps a new port silent; 0: its spanning tree protocol is switched off.
+// SpanningTree returns how long a bridge keeps a new port from forwarding, or 0 if its spanning tree protocol is off.
 func SpanningTree(bridge netlink.Link) (silent time.Duration, err error) {
 	err = dump(unix.AF_UNSPEC, bridge.Attrs().Index, func(_ int, attrs map[uint16][]byte) error {
 		info, err := attributes(attrs[unix.IFLA_LINKINFO])
@@ -47,7 +47,7 @@ func SpanningTree(bridge netlink.Link) (silent time.Duration, err error) {
 		data, err := attributes(info[nl.IFLA_INFO_DATA])
 		stp, delay := data[nl.IFLA_BR_STP_STATE], data[nl.IFLA_BR_FORWARD_DELAY]
 		if err == nil && len(stp) == 4 && len(delay) == 4 && nl.NativeEndian().Uint32(stp) != 0 {
-			const tick = 10 * time.Millisecond // of clock_t, whatever the kernel's own clock does
+			const tick = 10 * time.Millisecond // of clock_t, regardless of the kernel's HZ
 			silent = 2 * time.Duration(nl.NativeEndian().Uint32(delay)) * tick
 		}
 		return err

@@ -23,7 +23,8 @@ func FiltersVLANs(bridge netlink.Link) bool {
 	return ok && b.VlanFiltering != nil && *b.VlanFiltering
 }
 
-// SetPortVLAN makes a port of a filtering bridge a tagged member of one VLAN and no other. With 0 it gets the membership of a new port.
+// SetPortVLAN makes a port of a filtering bridge a tagged member of one VLAN and no other. With 0 it gets the
+// membership of a new port.
 func SetPortVLAN(port, bridge netlink.Link, vlan int) error {
 	if !FiltersVLANs(bridge) {
 		return nil
@@ -49,7 +50,8 @@ func SetPortVLAN(port, bridge netlink.Link, vlan int) error {
 	return netlink.BridgeVlanAdd(port, id, native, native, false, true)
 }
 
-// VLANDevice returns the VLAN ID of a bridge whose uplinks are all VLAN interfaces, which tag its frames already. Otherwise it returns 0.
+// VLANDevice returns the VLAN ID of a bridge whose uplinks are all VLAN interfaces, which tag its frames already.
+// Otherwise it returns 0.
 func (b Bridge) VLANDevice(links []netlink.Link) (id int) {
 	for _, p := range b.Ports {
 		i := slices.IndexFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == p.Index })
@@ -62,7 +64,7 @@ func (b Bridge) VLANDevice(links []netlink.Link) (id int) {
 	return id
 }
 
-// BlocksVLAN says why the host's setup keeps a VLAN from passing through the bridge's uplinks, or returns "". members is
+// BlocksVLAN returns why the host's setup keeps a VLAN from passing through the bridge's uplinks, or "". members is
 // netlink.BridgeVlanList, and is needed only for a bridge that filters VLANs.
 func (b Bridge) BlocksVLAN(links []netlink.Link, members map[int32][]*nl.BridgeVlanInfo, vlan int) (why string) {
 	for _, p := range b.Ports {
@@ -103,7 +105,8 @@ func (p *Probe) untagged(frame []byte) []byte {
 	return slices.Delete(frame, 12, 16)
 }
 
-// askInVLAN sends ARP requests from the probe's own port, since the host has no interface in the VLAN. p.mu is held.
+// askInVLAN sends ARP requests from the probe's own port, since the host has no interface in the VLAN. The caller holds
+// p.mu.
 func (p *Probe) askInVLAN(whose netip.Addr, within time.Duration) (bool, error) {
 	request := p.tagged(slices.Concat(bytes.Repeat([]byte{0xff}, 6), p.far, []byte{0x08, 0x06}, arpAsks(p.far, netip.IPv4Unspecified(), whose)))
 	b := make([]byte, 2048)

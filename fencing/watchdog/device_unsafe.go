@@ -51,17 +51,17 @@ func (d device) SetTimeout(seconds int) (int, error) {
 	n := int32(seconds)
 	_, _, e := unix.Syscall(unix.SYS_IOCTL, d.Fd(), unix.WDIOC_SETTIMEOUT, uintptr(unsafe.Pointer(&n)))
 	if e == 0 {
-		return int(n), nil // the driver writes back what it has made of it
+		return int(n), nil // the driver writes back the timeout that it chose
 	}
-	// Many drivers refuse a time that is longer than what their hardware can wait, and keep their own.
+	// Many drivers refuse a timeout that exceeds their hardware's limit, and keep their own.
 	if _, _, own := unix.Syscall(unix.SYS_IOCTL, d.Fd(), unix.WDIOC_GETTIMEOUT, uintptr(unsafe.Pointer(&n))); own != 0 {
 		return 0, fmt.Errorf("WDIOC_SETTIMEOUT: %w", e)
 	}
 	return int(n), nil
 }
 
-// Stop: watchdog_stop in drivers/watchdog/watchdog_dev.c answers EBUSY where nowayout is set. A driver that does not know the call
-// is disarmed by the magic close.
+// Stop disarms the device. watchdog_stop in drivers/watchdog/watchdog_dev.c returns EBUSY if nowayout is set. A driver
+// that does not support the call is disarmed by the magic close.
 func (d device) Stop() error {
 	option := int32(disableCard)
 	_, _, e := unix.Syscall(unix.SYS_IOCTL, d.Fd(), unix.WDIOC_SETOPTIONS, uintptr(unsafe.Pointer(&option)))

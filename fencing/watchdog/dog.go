@@ -11,23 +11,23 @@ import (
 // File is an open watchdog device.
 type File interface {
 	io.WriteCloser
-	// Info is what the driver says of itself.
+	// Info returns the driver's description of itself.
 	Info() (Info, error)
-	// SetTimeout asks for a timeout, and returns the one that the driver has chosen. In seconds.
+	// SetTimeout requests a timeout in seconds, and returns the one that the driver has chosen.
 	SetTimeout(seconds int) (int, error)
-	// Stop disarms the watchdog. ErrStays: its driver does not allow that.
+	// Stop disarms the watchdog. It returns ErrNoWayOut if the driver does not allow that.
 	Stop() error
 }
 
-// ErrStays says that a watchdog can't be disarmed: its driver was loaded with nowayout.
+// ErrNoWayOut means that a watchdog can't be disarmed, because its driver was loaded with nowayout.
 var ErrStays = errors.New("the watchdog's driver does not let it be disarmed (nowayout)")
 
-// Info is a driver.
+// Info describes a driver.
 type Info struct {
 	Identity string // "Software Watchdog"
-	// MagicClose: it can be disarmed.
+	// MagicClose is true if the watchdog can be disarmed.
 	MagicClose bool
-	// Timeout: its timeout can be set.
+	// Timeout is true if its timeout can be set.
 	Timeout bool
 }
 
@@ -36,7 +36,7 @@ const (
 	reopenAfter     = 30 * time.Second
 )
 
-// Dog is the watchdog of this host. It may be nil: then there is none.
+// Watchdog is this host's watchdog. A nil Watchdog does nothing.
 type Dog struct {
 	open    func() (File, error)
 	timeout time.Duration
@@ -45,30 +45,30 @@ type Dog struct {
 
 	mu     sync.Mutex
 	closed bool
-	file   File // nil: not armed
+	file   File // nil if not armed
 	stays  bool // it can't be disarmed, and that was reported
 	info   Info
 	every  time.Duration // shortest time between two feeds
 	fed    time.Duration
-	failed time.Duration // when arming it has failed; err says why
+	failed time.Duration // when arming last failed, with err
 	err    error
 	rota   map[string]*watch
 }
 
-// watch is the state of one decision loop on the rota.
+// loopState is the state of one registered supervisor loop.
 type watch struct {
 	turned, alive bool // since the last feed
 	word          any  // the last sign of life
 }
 
-// New makes a watchdog that is not armed. open opens the device; tell is called with everything that people should
-// know, and must not block.
+// New returns a disarmed Watchdog. open opens the device. report is called with everything that operators should know,
+// and must not block.
 func New(open func() (File, error), timeout time.Duration, clock func() time.Duration, tell func(what string, err error)) *Dog {
 	return &Dog{open: open, timeout: timeout, clock: clock, tell: tell, rota: map[string]*watch{}}
 }
 
-// Turn is called by the decision loop of each guest, every time it has gone round. duty says that the guest needs
-// the watchdog; word is the newest sign of life from its data plane, any value that differs from the one before.
+// Turn is called by each guest's supervisor loop on every iteration. needed is true if the guest needs the watchdog.
+// heartbeat is any value that changes with each sign of life from its data plane.
 func (d *Dog) Turn(guest string, duty bool, word any) {
 	if d == nil {
 		return
@@ -99,7 +99,7 @@ func (d *Dog) Turn(guest string, duty bool, word any) {
 	}
 }
 
-// arm opens the device; mu is held.
+// arm opens the device. The caller holds mu.
 func (d *Dog) arm() bool {
 	now := d.clock()
 	if d.file != nil {
@@ -113,7 +113,7 @@ func (d *Dog) arm() bool {
 		d.fail(now, fmt.Errorf("open the watchdog device: %w", err))
 		return false
 	}
-	// From here on it runs.
+	// The watchdog is running now.
 	d.file, d.fed, d.err, d.every = f, now, nil, d.timeout/feedsPerTimeout
 	if d.info, err = f.Info(); err != nil {
 		d.info = Info{Identity: "unknown"}
@@ -142,7 +142,7 @@ func (d *Dog) fail(now time.Duration, err error) {
 	d.err = err
 }
 
-// feed writes to the device if all loops have turned; mu is held.
+// feed writes to the device if all loops have completed an iteration. The caller holds mu.
 func (d *Dog) feed() {
 	now := d.clock()
 	if now-d.fed < d.every {
@@ -159,7 +159,7 @@ func (d *Dog) feed() {
 		return
 	}
 	if _, err := d.file.Write([]byte{'\n'}); err != nil {
-		d.tell("feed the watchdog", err) // it is tried again at the next turn; if it keeps failing, the host is reset
+		d.tell("feed the watchdog", err) // retried at the next turn; if it keeps failing, the host is reset
 		return
 	}
 	d.fed = now
@@ -168,8 +168,8 @@ func (d *Dog) feed() {
 	}
 }
 
-// Idle is called every second or so. While no guest needs the watchdog, and its driver does not let it be disarmed, it is fed from
-// here: the host has no guest to lose, and no reason to be reset.
+// Idle is called about once per second. It feeds a watchdog that no guest needs and that can't be disarmed: the host
+// has no guest to lose, and no reason to be reset.
 func (d *Dog) Idle() {
 	if d == nil {
 		return
@@ -199,9 +199,9 @@ func (d *Dog) Resume() {
 	}
 }
 
-// disarm stops the watchdog, and closes it unless it stays armed; mu is held.
+// disarm stops the watchdog, and closes it unless it stays armed. The caller holds mu.
 func (d *Dog) disarm() {
-	if d.file == nil || d.stays && !d.closed { // the kernel's log gets a line each time that it refuses
+	if d.file == nil || d.stays && !d.closed { // the kernel logs a line for each refusal
 		return
 	}
 	stays := errors.Is(d.file.Stop(), ErrStays)
@@ -225,7 +225,7 @@ func (d *Dog) disarm() {
 	}
 }
 
-// Close disarms it for good.
+// Close disarms the watchdog permanently.
 func (d *Dog) Close() {
 	if d == nil {
 		return
@@ -236,14 +236,14 @@ func (d *Dog) Close() {
 	d.disarm()
 }
 
-// State is a watchdog's, for people.
+// State is a watchdog's status.
 type State struct {
 	Armed    bool
 	Identity string
-	Err      error // why it is not armed though it should be
+	Err      error // why it is not armed although it should be
 }
 
-// State tells how it is.
+// State returns the current status.
 func (d *Dog) State() State {
 	if d == nil {
 		return State{}

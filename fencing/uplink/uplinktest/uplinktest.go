@@ -1,4 +1,4 @@
-// Package uplinktest gives tests hosts with bridges and cables, in network namespaces of their own.
+// Package uplinktest gives tests bridges and veth pairs in private network namespaces.
 package uplinktest
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Namespace puts the test's thread into an empty network namespace. Other threads stay where they were: what a test does on
-// goroutines of its own takes Alone.
+// Namespace moves the test's thread into an empty network namespace. Other threads stay where they are, so a test that
+// starts goroutines needs Alone.
 func Namespace(t *testing.T) {
 	t.Helper()
 	need(t)
@@ -38,8 +38,8 @@ func need(t *testing.T) {
 	}
 }
 
-// Alone runs the test once more, in a process with a network of its own, and says whether this is that process. limit is how long
-// it may take.
+// Alone runs the test again in a process with its own network namespace, and reports whether this is that process.
+// limit is its timeout.
 func Alone(t *testing.T, limit time.Duration) bool {
 	t.Helper()
 	const mark = "POLLUX_TEST_ALONE"
@@ -60,7 +60,7 @@ func Alone(t *testing.T, limit time.Duration) bool {
 	return false
 }
 
-// Must ends the test for an error.
+// Must fails the test if err is not nil.
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -76,7 +76,7 @@ func Find(t *testing.T, name string) netlink.Link {
 	return l
 }
 
-// Bridge makes a bridge and switches it on.
+// Bridge creates a bridge and brings it up.
 func Bridge(t *testing.T, name string) netlink.Link {
 	t.Helper()
 	if err := netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}}); err != nil {
@@ -86,7 +86,7 @@ func Bridge(t *testing.T, name string) netlink.Link {
 	return Find(t, name)
 }
 
-// Cable puts a card with this address on a bridge. Its cable leads to another card in the same namespace.
+// Cable adds one end of a veth pair, with the given MAC address, to a bridge. The far end stays in the same namespace.
 func Cable(t *testing.T, bridge, card, far, mac string) {
 	t.Helper()
 	address, err := net.ParseMAC(mac)
@@ -97,7 +97,7 @@ func Cable(t *testing.T, bridge, card, far, mac string) {
 	Must(t, netlink.LinkSetUp(Find(t, far)))
 }
 
-// Tell runs a command of the system's, and skips the test where there is none.
+// Run runs a system command, and skips the test if it is not installed.
 func Tell(t *testing.T, argv ...string) {
 	t.Helper()
 	if _, err := exec.LookPath(argv[0]); err != nil {
