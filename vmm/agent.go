@@ -2,11 +2,11 @@ package vmm
 
 import "errors"
 
-// ErrNoAgent says that no agent in the guest listens.
+// ErrNoAgent means that no guest agent has the agent port open.
 var ErrNoAgent = errors.New("no agent runs in the guest: install and start qemu-guest-agent there")
 
-// AgentInput gives the guest's agent what it is sent and says how many bytes were taken; a busy agent
-// takes the rest later. What it says comes out of Config.Output. ErrNoAgent: nobody listens.
+// AgentInput sends p to the guest agent and returns the number of bytes accepted; the caller retries the rest later.
+// The agent's replies go to Config.Output. It returns ErrNoAgent if no agent has the port open.
 func (m *Machine) AgentInput(p []byte) (int, error) {
 	m.Lock()
 	defer m.Unlock()

@@ -5,21 +5,21 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// bitmapLog is KVM's record in bitmaps, which it hands out whole. A page is watched from when its bit is cleared until it is
-// written.
+// bitmapLog is a guestLog based on KVM's dirty bitmaps, which can only be read a whole slot at a time. A page is
+// watched from when its bit is cleared until it is written.
 type bitmapLog struct {
 	d     *dirtyLog
 	vm    bitmapVM
 	slots []memorySlot
 
-	log    []uint64 // as of the last harvest, one bit a page
+	log    []uint64 // as of the last harvest, one bit per page
 	always hotPages
 
 	estimate []uint64 // as of the last peek
 	peeked   *memory.PageSet
 }
 
-// bitmapVM is what it needs of kvm.VM.
+// bitmapVM is the part of kvm.VM that bitmapLog uses.
 type bitmapVM interface {
 	slotMapper
 	LogFrom(kvm.FirstLog) error
@@ -69,14 +69,14 @@ func (l *bitmapLog) switchTo(on bool) error {
 
 func (l *bitmapLog) restart() error {
 	l.always.forget()
-	return nil // watch clears what is in the bitmaps
+	return nil // watch clears the bitmaps
 }
 
-// watchWords are cleared by one call to KVM, which keeps the guest from having pages mapped meanwhile: some 50 to 250
-// microseconds, by the kernel's own figure and by ours.
+// watchWords is the number of bitmap words cleared per ioctl. KVM can't map pages for the guest during the call, which
+// takes about 50 to 250 microseconds by the kernel's figure and by our measurements.
 const watchWords = 64
 
-// everyPage has KVM clear all that it is asked for.
+// allOnes is a bitmap that makes KVM clear every page in the range.
 var everyPage = func() (words [watchWords]uint64) {
 	for i := range words {
 		words[i] = ^uint64(0)
@@ -98,14 +98,14 @@ func (l *bitmapLog) watch(from, to int) error {
 
 func (l *bitmapLog) unwrite(from, to int) error { return l.watch(from, to) }
 
-// clear clears what is set in bitmap from the words [from, to) of a slot, and has KVM watch these pages.
+// clear clears the bits set in bitmap from the words [from, to) of a slot, so that KVM watches those pages again.
 func (l *bitmapLog) clear(slot, from, to int, bitmap []uint64) error {
 	s := l.slots[slot]
 	at := from*64 - s.first
 	return l.vm.ClearDirtyLog(uint32(slot), uint64(at), uint32(min((to-from)*64, s.pages-at)), bitmap[:to-from])
 }
 
-// read fills a bitmap with KVM's log of the slots that have any of the words [from, to), and adds those to set.
+// read fetches into bitmap KVM's log of each slot that overlaps the words [from, to), and adds those words to set.
 func (l *bitmapLog) read(bitmap []uint64, from, to int, set *memory.PageSet) error {
 	for n, s := range l.slots {
 		first, last := s.words()
@@ -121,7 +121,7 @@ func (l *bitmapLog) read(bitmap []uint64, from, to int, set *memory.PageSet) err
 	return nil
 }
 
-// addWords adds words to a set, from its word first on. Nearly all are zero, so it passes over eight at a time.
+// addWords adds words to set, starting at word index first. Nearly all are zero, so it tests eight at a time.
 func addWords(set *memory.PageSet, first int, words []uint64) {
 	for len(words) > 0 {
 		w := words[:min(8, len(words))]
@@ -143,11 +143,11 @@ func (l *bitmapLog) peek(from, to int) (*memory.PageSet, error) {
 	return l.peeked, l.read(l.estimate, from, to, l.peeked)
 }
 
-// clearGap is the number of clean words (64 pages each) that one call to KVM may skip over; looking
-// at them costs KVM less than another call.
+// clearGap is the longest run of clean words (64 pages each) that one ioctl may span. Scanning them costs KVM less than
+// another ioctl.
 const clearGap = 1024
 
-// taken has KVM watch the pages again that the guest has written, but for those that it writes all the time.
+// rearm makes KVM watch the pages that the guest has written again, except for hot pages.
 func (l *bitmapLog) taken(found []dirtyWord, _ bool) error {
 	l.always.next()
 	for _, w := range found {
@@ -155,7 +155,7 @@ func (l *bitmapLog) taken(found []dirtyWord, _ bool) error {
 			l.log[w.word] = l.always.watch(w.word, w.guest, w.zero)
 		}
 	}
-	slot, from, to := 0, 0, 0 // words of one call
+	slot, from, to := 0, 0, 0 // word range of the next ioctl
 	flush := func() error {
 		if from == to {
 			return nil

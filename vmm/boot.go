@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Boot loads the kernel and puts the first vCPU at its entry. The others wait for their start-up
-// message. The memory must be all zero; any earlier state is forgotten.
+// Boot loads the kernel and points the first vCPU at its entry. The other vCPUs wait for a SIPI. Guest memory must be
+// all zero. Any earlier state is discarded.
 func (m *Machine) Boot() error {
 	m.Lock()
 	defer m.Unlock()
@@ -23,7 +23,7 @@ func (m *Machine) Boot() error {
 		}
 	}
 	if m.cfg.Firmware != nil {
-		// A reset keeps the firmware that is there, as it does on any machine.
+		// Only a cold boot does this: as on real hardware, a reset keeps the installed firmware.
 		if err := m.prepareFirmware(); err != nil {
 			return fmt.Errorf("boot: %w", err)
 		}
@@ -35,9 +35,9 @@ func (m *Machine) Boot() error {
 	return nil
 }
 
-// load puts what the guest begins with into memory that is all zero, and the first vCPU, which is in its
-// power-on state as are the others, at its entry. It serves the first boot and every reset: what it takes must
-// not have changed since the machine was made. The device lock is held.
+// load writes the boot image into guest memory and points the first vCPU at its entry. Memory must be all zero and all
+// vCPUs in their power-on state. It is used for the first boot and for every reset, so its inputs must not have changed
+// since the machine was created. The caller holds the device lock.
 func (m *Machine) load() error {
 	m.plugs.powerOn()
 	if m.cfg.Firmware != nil {
@@ -58,10 +58,9 @@ func (m *Machine) load() error {
 	return m.vcpus[0].enter(e)
 }
 
-// setMemoryTypes switches the memory type range registers of all vCPUs on, as a firmware does before it starts a
-// kernel: memory is cached, but for the addresses of devices below 4 GiB. Where they are off, Linux does without PAT as
-// well. A guest with firmware gets them as they are at power-on: OVMF relies on that, sets them itself and copies
-// them to the other processors.
+// setMemoryTypes enables the MTRRs of all vCPUs, as firmware does before it starts a kernel: memory is write-back,
+// except for the device range below 4 GiB. With MTRRs disabled, Linux also disables PAT. A guest with firmware gets the
+// power-on values instead: OVMF relies on that, programs them itself and copies them to the other CPUs.
 func (m *Machine) setMemoryTypes() error {
 	if !m.model.Features.Has("mtrr") {
 		return nil
@@ -82,7 +81,7 @@ func (m *Machine) setMemoryTypes() error {
 	return nil
 }
 
-// enter sets the registers of a vCPU that is to run.
+// enter loads the vCPU's registers from e.
 func (v *vcpu) enter(e boot.Entry) error {
 	var s kvm.Sregs
 	if err := v.kvm.Sregs(&s); err != nil {

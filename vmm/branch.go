@@ -10,21 +10,23 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Branch is who hears of a machine that runs in a branch: on a private view of its memory (memory.RAM.Branch), and apart from the world. Its network
-// cards have what Feed gives them, and leave their taps alone. Of the functions of Config only OnMemoryFault is told anything. Keeping its disks apart is up to their files.
+// Branch holds the callbacks of a machine that runs in a branch: on a private view of its memory (memory.RAM.Branch),
+// and isolated from the outside. Its NICs receive only what Feed gives them and don't use their taps. Of the callbacks
+// in Config, only OnMemoryFault is called. The disks' files must provide their own isolation.
 type Branch struct {
-	// Transmit takes a frame that the guest sends, with the device lock held. All other output is dropped.
+	// Transmit receives each frame that the guest sends, with the device lock held. All other output is dropped.
 	Transmit func(nic int, frame []byte)
-	// Stuck says that the guest does not go on, or not for long: it has asked for a reset, say, or a request to a disk has failed and stays in flight.
-	// Its state is as good as any. Neither function may wait.
+	// Stuck is called when the guest has stopped making progress or soon will, for example because it has requested a
+	// reset, or a failed disk request is held in flight. Its state is still valid. Neither function may block.
 	Stuck func(why string)
-	// Failed says that this host has spoiled the guest's state.
+	// Failed is called when a fault of this host has corrupted the guest's state.
 	Failed func(error)
-	// Cancelled is polled while the branch begins, which takes long for much memory. True makes that fail with ErrStopped. It may be nil.
+	// Cancelled is polled while the branch is set up, which is slow for a large guest. If it returns true,
+	// Machine.Branch fails with ErrStopped. It may be nil.
 	Cancelled func() bool
 }
 
-// branch is a Branch with what the machine keeps for it. It is the machine's Output meanwhile.
+// branch is the state of an active branch. It replaces the machine's Output for the duration.
 type branch struct {
 	discard
 	to      Branch
@@ -41,14 +43,14 @@ func (b *branch) fail(err error) {
 	}
 }
 
-// Halted is how a machine has stopped in a branch.
+// Halted is the state in which a machine stopped in a branch.
 type Halted struct {
 	State  []byte  // for LoadState
-	Unread []Frame // that were fed, and for which the guest had no room yet
+	Unread []Frame // frames from Feed for which the guest had no receive buffers yet
 	err    error
 }
 
-// Frame is one for a network card, with its header.
+// Frame is a frame for a NIC, including its header.
 type Frame struct {
 	NIC  int
 	Data []byte
@@ -56,14 +58,15 @@ type Frame struct {
 
 var errNoBranch = errors.New("the machine is in no branch")
 
-// Branch begins a branch of a machine that does not run, and whose RAM has been parted. From then on it runs by Rewind, LoadState and Start, as often as
-// one likes. Branch, Rewind, Halt, Merge and Unbranch are called one at a time.
+// Branch starts a branch. The machine must be stopped, and memory.RAM.SplitImage must have been called. After that,
+// Rewind, LoadState and Start run it, any number of times. Branch, Rewind, Halt, Merge and Unbranch must not be called
+// concurrently.
 func (m *Machine) Branch(to Branch) error {
 	b := &branch{to: to, written: memory.NewPageSet(m.ram.Pages()), halted: make(chan Halted, 1)}
 	if err := m.enter(b); err != nil {
 		return fmt.Errorf("begin a branch: %w", err)
 	}
-	err := m.unmapAhead(to.Cancelled) // without the device lock: it takes a while for much memory
+	err := m.unmapAhead(to.Cancelled) // without the device lock: slow for a large guest
 	if err == nil {
 		err = m.ram.Branch()
 	}
@@ -79,7 +82,7 @@ func (m *Machine) Branch(to Branch) error {
 	return nil
 }
 
-// enter tells the devices of a branch, or of its end.
+// enter switches the devices into branch b, or out of the branch if b is nil.
 func (m *Machine) enter(b *branch) error {
 	m.Lock()
 	defer m.Unlock()
@@ -97,8 +100,8 @@ func (m *Machine) enter(b *branch) error {
 	return nil
 }
 
-// Rewind makes the memory of a machine that has stopped in a branch what the image holds. changed are the pages of the image that have changed since the
-// last Rewind.
+// Rewind resets the memory of a machine that is stopped in a branch to the image. changed holds the pages of the image
+// that have changed since the last Rewind.
 func (m *Machine) Rewind(changed *memory.PageSet) error {
 	m.Lock()
 	defer m.Unlock()
@@ -121,8 +124,9 @@ func (m *Machine) Rewind(changed *memory.PageSet) error {
 	return nil
 }
 
-// flushTLB has a vCPU forget the translations of page tables that were changed behind its back. KVM has no call for that, but flushes when it gives a vCPU
-// another root, as it does for another CR3 (kvm_mmu_reset_context, kvm_mmu_load). The loaded state may have the old CR3.
+// flushTLB drops a vCPU's cached translations after its page tables were changed externally. KVM has no ioctl for this,
+// but flushes when it loads a new root, as it does when CR3 changes (kvm_mmu_reset_context, kvm_mmu_load). Loading the
+// state is not enough, because it may have the old CR3.
 func (v *vcpu) flushTLB() error {
 	var s kvm.Sregs
 	if err := v.kvm.Sregs(&s); err != nil {
@@ -133,7 +137,7 @@ func (v *vcpu) flushTLB() error {
 	return v.kvm.SetSregs(&s)
 }
 
-// harvestBranch finds what was written in the branch since the last Rewind. The device lock is held.
+// harvestBranch collects the pages written in the branch since the last Rewind. The caller holds the device lock.
 func (m *Machine) harvestBranch() (*branch, error) {
 	b := m.branch.Load()
 	if b == nil {
@@ -152,7 +156,7 @@ func (m *Machine) harvestBranch() (*branch, error) {
 	return b, nil
 }
 
-// Feed gives a frame to a guest that runs in a branch. It gets it as soon as it has room.
+// Feed queues a frame for a guest that runs in a branch. It is delivered as soon as the guest has receive buffers.
 func (m *Machine) Feed(nic int, frame []byte) {
 	m.Lock()
 	defer m.Unlock()
@@ -161,7 +165,7 @@ func (m *Machine) Feed(nic int, frame []byte) {
 	}
 }
 
-// Halt is Stop for a machine that runs in a branch, and keeps its state. Nobody else may stop it meanwhile.
+// Halt stops a machine that runs in a branch and returns its state. Stop must not be called concurrently.
 func (m *Machine) Halt() (Halted, error) {
 	b := m.branch.Load()
 	if b == nil || !m.Runs() {
@@ -179,7 +183,7 @@ func (m *Machine) Halt() (Halted, error) {
 	return h, nil
 }
 
-// onPause is OnPause in a branch, where only Halt asks for one.
+// onPause replaces Config.OnPause in a branch, where only Halt requests a pause.
 func (b *branch) onPause(p *Pause) bool {
 	var h Halted
 	h.State, h.err = p.State()
@@ -195,7 +199,7 @@ func (b *branch) onPause(p *Pause) bool {
 	return false
 }
 
-// Merge makes the image what the memory of a halted machine holds.
+// Merge writes the memory of a halted machine back to the image.
 func (m *Machine) Merge() error {
 	m.Lock()
 	defer m.Unlock()
@@ -209,7 +213,8 @@ func (m *Machine) Merge() error {
 	return nil
 }
 
-// Unbranch ends the branch of a machine that has stopped. Its memory is the image again. After an error the machine must not run.
+// Unbranch ends the branch of a stopped machine, whose memory is then the image again. After an error the machine must
+// not run.
 func (m *Machine) Unbranch() error {
 	if m.branch.Load() == nil {
 		return errNoBranch
@@ -222,7 +227,7 @@ func (m *Machine) Unbranch() error {
 	return nil
 }
 
-// onPause is who runs in a pause; nil: nobody.
+// onPause returns the current pause callback, or nil if there is none.
 func (m *Machine) onPause() func(*Pause) bool {
 	if b := m.branch.Load(); b != nil {
 		return b.onPause
@@ -230,7 +235,7 @@ func (m *Machine) onPause() func(*Pause) bool {
 	return m.cfg.OnPause
 }
 
-// tellPower passes a power event on.
+// notifyPower reports a power event to the branch or to Config.OnPower.
 func (m *Machine) tellPower(e platform.PowerEvent) {
 	if b := m.branch.Load(); b != nil {
 		b.to.Stuck("the guest is paused after this: " + e.String())
@@ -239,7 +244,7 @@ func (m *Machine) tellPower(e platform.PowerEvent) {
 	}
 }
 
-// diskFailed passes an error of a disk on, and says whether to keep it from the guest.
+// diskFailed reports a disk error, and returns whether to withhold it from the guest.
 func (m *Machine) diskFailed(e DiskError) (hold bool) {
 	if b := m.branch.Load(); b != nil {
 		b.to.Stuck(e.Error())

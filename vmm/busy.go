@@ -9,11 +9,12 @@ import (
 	"go.uber.org/zap"
 )
 
-// BusySlice is the CPU time of a vCPU between two calls of the function of NotifyBusy. The kernel checks CPU timers at its ticks, and
-// so rounds this up to a tick.
+// BusySlice is the CPU time that a vCPU uses between two calls of the NotifyBusy callback. The kernel checks CPU timers
+// only on ticks, so it is rounded up to a tick.
 const BusySlice = 4 * time.Millisecond
 
-// busyWatch has the kernel interrupt a vCPU that has used up BusySlice. That needs no other thread, and costs nothing while it is halted.
+// busyWatch makes the kernel interrupt a vCPU that has used up BusySlice. This needs no other thread, and costs nothing
+// while the vCPU is halted.
 type busyWatch struct {
 	notify atomic.Pointer[func()]
 
@@ -21,8 +22,9 @@ type busyWatch struct {
 	timers []cpuTimer
 }
 
-// NotifyBusy has each vCPU leave the guest and call fn whenever it has run for BusySlice, and sometimes earlier. No lock is held, and fn
-// must not wait for a pause. It replaces an earlier fn, and nil cancels; a call that has begun goes on. The caller may hold any lock.
+// NotifyBusy makes each vCPU exit the guest and call fn whenever it has run for BusySlice, and sometimes earlier. fn
+// runs with no lock held and must not wait for a pause. It replaces any earlier fn, and nil cancels; a call in progress
+// is not interrupted. The caller may hold any lock.
 func (m *Machine) NotifyBusy(fn func()) {
 	w := &m.busyWatch
 	w.mu.Lock()
@@ -37,7 +39,7 @@ func (m *Machine) NotifyBusy(fn func()) {
 	}
 }
 
-// add gives the calling vCPU thread its timer, until remove is called.
+// add creates a timer for the calling vCPU thread. remove deletes it.
 func (w *busyWatch) add(log *zap.Logger) (remove func()) {
 	t, err := newCPUTimer()
 	if err != nil {

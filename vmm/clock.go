@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// guestClock is the time at which a loaded machine goes on. Loading state does not start it: it is
-// set by Start, from which moment the guest's clocks run again.
+// guestClock holds the times at which a loaded machine resumes. LoadState only stores them: Start sets the guest's
+// clocks, which run from then on.
 type guestClock struct {
 	loaded   bool
 	advance  time.Duration
@@ -19,17 +19,17 @@ type guestClock struct {
 	vcpus    []vcpuClock
 }
 
-// vcpuClock is what a vCPU's state says of time.
+// vcpuClock is the time-related part of a vCPU's state.
 type vcpuClock struct {
 	tsc       uint64
-	adjust    uint64 // what the guest has added to it, as its TSC_ADJUST says
-	deadline  uint64 // of the LAPIC's timer, in TSC units; 0: none
-	deadlines bool   // the timer has such
+	adjust    uint64 // the guest's TSC_ADJUST
+	deadline  uint64 // of the LAPIC timer, in TSC units; 0: none
+	deadlines bool   // the state includes the TSC deadline MSR
 	page      uint64 // guest-physical address of its pvclock; 0: the guest uses none
-	reference uint64 // the same of its referencePage
+	reference uint64 // likewise for its referencePage
 }
 
-// takeClock moves what belongs to time from a vCPU's state to where it waits for Start.
+// takeClock moves the time-related MSRs from s to c, where they are kept until Start.
 func (s *vcpuState) takeClock(c *vcpuClock) error {
 	var t vcpuClock
 	var ok bool
@@ -40,7 +40,7 @@ func (s *vcpuState) takeClock(c *vcpuClock) error {
 	for _, e := range s.msrs.Entries[:s.msrs.N] {
 		switch {
 		case e.Index == msrTSCAdjust:
-			t.adjust = e.Value // KVM takes it as it is: the counter does not move by it
+			t.adjust = e.Value // KVM only stores it, without moving the TSC
 		case e.Index == cpu.MSRSystemTime && e.Value&1 != 0: // enabled
 			t.page = e.Value &^ 1
 		case e.Index == cpu.MSRHyperVReferenceTSC && e.Value&1 != 0:
@@ -51,15 +51,15 @@ func (s *vcpuState) takeClock(c *vcpuClock) error {
 	return nil
 }
 
-// AdvanceClock says, before Start, how much later than the loaded checkpoint it is: the guest's TSC
-// and kvmclock go on from there. Time never goes backwards: a negative d counts as 0.
+// AdvanceClock sets the time that has passed since the loaded checkpoint; call it before Start. The guest's TSC and
+// kvmclock resume that much later. Time never goes backwards: a negative d counts as 0.
 func (m *Machine) AdvanceClock(d time.Duration) {
 	m.Lock()
 	defer m.Unlock()
 	m.clock.advance = max(d, 0)
 }
 
-// advanceDevices moves the clocks of the devices on. The device lock is held.
+// advanceDevices advances the devices' clocks by d. The caller holds the device lock.
 func (m *Machine) advanceDevices(d time.Duration) {
 	for _, part := range m.devices.all {
 		if a, ok := part.(interface{ Advance(time.Duration) }); ok {
@@ -68,7 +68,7 @@ func (m *Machine) advanceDevices(d time.Duration) {
 	}
 }
 
-// setClock brings the loaded times, moved on, into KVM.
+// setClock writes the loaded times, plus the advance, to KVM.
 func (m *Machine) setClock() error {
 	c := &m.clock
 	if !c.loaded {
@@ -83,13 +83,13 @@ func (m *Machine) setClock() error {
 	if err := setTSC(m.vcpus, tsc); err != nil {
 		return err
 	}
-	// Read later than the counters, so never behind what the guest has made of them. KVM is not told of the
-	// wall time: hosts' wall clocks differ, and step.
+	// kvmclock was read after the TSCs, so it is never behind the time that the guest derived from them. The wall time
+	// is not passed to KVM, because hosts' wall clocks differ and can step.
 	if err := m.vm.SetClock(kvmclock); err != nil {
 		return err
 	}
 	for i, v := range m.vcpus {
-		if t := c.vcpus[i]; t.deadlines { // 0, too: the machine may have one of what it ran before
+		if t := c.vcpus[i]; t.deadlines { // even if 0: an earlier run may have left a deadline
 			if err := setMSR(v.kvm, msrTSCDeadline, t.deadline); err != nil {
 				return err
 			}
@@ -100,12 +100,12 @@ func (m *Machine) setClock() error {
 	return nil
 }
 
-// shownClock is the latest kvmclock that the loaded guest can have seen, as such or as Hyper-V's reference time: any vCPU may read any
-// one's page.
+// observedClock returns the latest kvmclock value that the loaded guest can have read, directly or as Hyper-V reference
+// time. Any vCPU may read any other's page.
 func (m *Machine) shownClock(latest uint64) time.Duration {
 	shown := m.clock.kvmclock
 	for _, v := range m.clock.vcpus {
-		var seen uint64 // a damaged page tells nothing
+		var seen uint64 // stays 0 if the page is damaged
 		if b := new([pvclockBytes]byte); v.page != 0 && m.ram.Access(v.page, b[:], false) == nil {
 			seen = parsePVClock(b).at(latest + v.adjust)
 		}
@@ -117,17 +117,17 @@ func (m *Machine) shownClock(latest uint64) time.Duration {
 	return shown
 }
 
-// startTSC has the vCPUs' time stamp counters begin with a small number, as on any machine. KVM has started them at 0, but at the host's rate: once
-// they are scaled they are off by a part of what the host's has counted, and a slower one is "negative".
+// startTSC starts the vCPUs' TSCs near zero, as on real hardware. KVM started them at 0, but at the host's rate: once
+// scaled they are off by a fraction of the host's TSC value, and a slower TSC is "negative".
 func (m *Machine) startTSC() error {
 	tsc := make([]uint64, len(m.vcpus))
 	for i := range tsc {
-		tsc[i] = 1 // KVM takes 0 for the wish to be in step with the others
+		tsc[i] = 1 // KVM treats 0 as a request to synchronize with the other vCPUs
 	}
 	return setTSC(m.vcpus, tsc)
 }
 
-// setTSC makes the vCPUs' time stamp counters go on from the given values, all as of now.
+// setTSC sets the vCPUs' TSCs to the given values, all relative to the same instant.
 func setTSC(vcpus []*vcpu, tsc []uint64) error {
 	first := vcpus[0].kvm
 	if first.HasTSCOffset() {
@@ -148,9 +148,9 @@ func setTSC(vcpus []*vcpu, tsc []uint64) error {
 	}
 	for i, v := range vcpus {
 		if i == 0 || tsc[i] != tsc[i-1] {
-			// KVM takes a value near the one that it expects for an attempt to keep the vCPUs in
-			// step and goes on with its own (kvm_synchronize_tsc). A far one first breaks that;
-			// those that follow with the same value are in step with this one just so.
+			// KVM treats a value near the expected one as an attempt to synchronize the vCPUs, and keeps its own
+			// (kvm_synchronize_tsc). Writing a distant value first defeats that. The same heuristic then synchronizes
+			// the following vCPUs that get the same value.
 			if err := setMSR(v.kvm, msrTSC, tsc[i]+1<<50); err != nil {
 				return err
 			}
@@ -162,8 +162,8 @@ func setTSC(vcpus []*vcpu, tsc []uint64) error {
 	return nil
 }
 
-// unadjustTSC takes back what the guest has added to the vCPUs' counters, each by its own amount: they are
-// in step again. A "negative" counter begins anew. Begun before level 3: guests with a slower counter than their host's may have such.
+// unadjustTSC subtracts each vCPU's TSC_ADJUST, so that the TSCs are synchronized again. A "negative" TSC is restarted.
+// Begun before level 3: a guest whose TSC is slower than its host's may have one.
 func (m *Machine) unadjustTSC(adjust []uint64) error {
 	now, err := getMSR(m.vcpus[0].kvm, msrTSC)
 	if err != nil {
@@ -193,7 +193,7 @@ func setMSR(c *kvm.VCPU, index uint32, value uint64) error {
 	return err
 }
 
-// getMSR reads an MSR; one that the vCPU does not have is 0.
+// getMSR reads an MSR. It returns 0 if the vCPU doesn't have it.
 func getMSR(c *kvm.VCPU, index uint32) (uint64, error) {
 	one := kvm.MSRs{N: 1}
 	one.Entries[0].Index = index

@@ -11,13 +11,13 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Differ records how dirty pages differ from copies that it has, so that a capture need not copy them.
+// Differ records how dirty pages differ from its cached copies, so that a capture need not copy them.
 type Differ interface {
-	// Begin announces the number of chunks. Their pages ascend from one to the next.
+	// Begin is called first, with the number of chunks. Page indexes ascend from one chunk to the next.
 	Begin(chunks int)
 	// Diff handles up to 64 pages of ram, and returns a bit for each one that must be copied. Chunks may be handled concurrently.
 	Diff(chunk int, ram []byte, pages []uint32) (copies uint64)
-	// Changed is the number of pages for which it has recorded a difference.
+	// Changed returns the number of pages for which a difference was recorded.
 	Changed() int
 }
 
@@ -30,7 +30,8 @@ func chunkOf(pages []uint32, i int) []uint32 {
 	return pages[i*chunkPages : min((i+1)*chunkPages, len(pages))]
 }
 
-// Collect passes the pages of c.Dirty to c.Differ, and copies the rest, on the calling thread. It is for models of a machine.
+// Collect passes the pages of c.Dirty to c.Differ and copies the rest, on the calling thread. It is for simulated
+// machines.
 func (c *Capture) Collect(ram []byte) {
 	_ = c.collect(func(c *Capture, chunks int, work chunkWork) error { // it never fails
 		for i := range chunks {
@@ -43,7 +44,7 @@ func (c *Capture) Collect(ram []byte) {
 // chunkWork is diffChunk or copyChunk. Closures would allocate in the pause.
 type chunkWork func(c *Capture, ram []byte, chunk int)
 
-// collect is Collect with a function that runs the work for each chunk.
+// collect implements Collect. run calls work for each chunk.
 func (c *Capture) collect(run func(c *Capture, chunks int, work chunkWork) error) error {
 	if c.Differ == nil {
 		c.Pages = append(c.Pages[:0], c.Dirty...)
@@ -71,7 +72,7 @@ func (c *Capture) diffChunk(ram []byte, i int) {
 	c.copies[i] = c.Differ.Diff(i, ram, chunkOf(c.Dirty, i))
 }
 
-// copyChunk copies adjacent pages at once.
+// copyChunk copies the pages of chunk i, with one copy per run of adjacent pages.
 func (c *Capture) copyChunk(ram []byte, i int) {
 	to, pages := c.Data[i*chunkPages*memory.PageSize:], chunkOf(c.Pages, i)
 	for len(pages) > 0 {
@@ -90,10 +91,10 @@ type pageJob struct {
 	work    chunkWork
 	next    atomic.Int64
 	fault   atomic.Int64 // 1 + the offset of a damaged page; 0: none
-	helpers int          // that are working on it; guarded by the gate
+	helpers int          // threads working on it; guarded by the gate
 }
 
-// minSharedChunks take longer than waking a thread.
+// minSharedChunks is the number of chunks that take longer than waking a thread.
 const minSharedChunks = 4
 
 // minPageWorkers is the number of threads that share the work for a guest with fewer vCPUs, if the host has more CPUs than that.
@@ -101,7 +102,7 @@ const minPageWorkers = 4
 
 func (j *pageJob) pending() bool { return j != nil && j.next.Load() < j.chunks }
 
-// run takes chunks until none is left, or a page is damaged.
+// run processes chunks until none is left or a page is damaged.
 func (j *pageJob) run(ram []byte) {
 	fault := memfault.Catch(func() {
 		for i := j.next.Add(1); i <= j.chunks; i = j.next.Add(1) {
@@ -113,7 +114,8 @@ func (j *pageJob) run(ram []byte) {
 	}
 }
 
-// shareWork runs work for each chunk, with the help of the other vCPUs' threads and spare CPUs if that pays. It is called in a pause.
+// shareWork runs work for each chunk, using the other vCPU threads and spare CPUs if that is worthwhile. It is called
+// in a pause.
 func (m *Machine) shareWork(c *Capture, chunks int, work chunkWork) error {
 	g, job := &m.gate, &m.pause.job
 	*job = pageJob{chunks: int64(chunks), capture: c, work: work}
@@ -141,7 +143,7 @@ func (m *Machine) shareWork(c *Capture, chunks int, work chunkWork) error {
 	return nil
 }
 
-// help works on the gate's job. The gate's mutex is held, but not meanwhile.
+// help works on the gate's job. The caller holds the gate's mutex, which is released during the work.
 func (m *Machine) help() {
 	g, job := &m.gate, m.gate.job
 	job.helpers++
@@ -153,7 +155,7 @@ func (m *Machine) help() {
 	}
 }
 
-// helpIfPending is help for a goroutine. The pause does not wait for one that starts late.
+// helpIfPending is help for a helper goroutine. The pause does not wait for one that starts late.
 func (m *Machine) helpIfPending() {
 	m.gate.Lock()
 	defer m.gate.Unlock()

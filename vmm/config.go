@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm"
 )
 
-// Config says what machine to build. Both hosts of a pair build theirs from the same one.
+// Config describes a machine. The primary and the replica build theirs from the same Config.
 type Config struct {
 	MemoryBytes uint64
 	CPUs        int
@@ -31,75 +31,79 @@ type Config struct {
 
 	// Firmware boots the machine from its own disks instead of a kernel.
 	Firmware *FirmwareConfig
-	// BootDisk is the one of Disks that Firmware tries first; nil: the first, unless UEFI variables say otherwise.
+	// BootDisk is the index in Disks that Firmware tries first. If nil, that is the first disk, unless UEFI variables
+	// override it.
 	BootDisk *int
-	// Screen gives the machine a screen, a keyboard and a mouse. Without Firmware nobody finds them.
+	// Screen adds a screen, a keyboard and a mouse. The guest can discover them only with Firmware.
 	Screen bool
 
-	// Identity is what the machine says of itself: its UUID, serial number and manufacturer.
+	// Identity is the machine's SMBIOS UUID, serial number and manufacturer.
 	Identity smbios.Identity
 
 	Disks []DiskConfig
 	Nets  []NetConfig
-	// FirstSlot is the first PCI slot for hot plug, behind those of all devices that have no Slot; 0: there is none. Disks and Nets with
-	// a Slot come behind those without.
+	// FirstSlot is the first hot-plug PCI slot, after those of all devices that have no Slot; 0 disables hot plug. In
+	// Disks and Nets, entries with a Slot come after those without.
 	FirstSlot int
-	// Drive is a drive for read-only media, behind all disks; nil: the guest has none.
+	// Drive is a drive for read-only media, placed after all disks; nil if the guest has none.
 	Drive *DriveConfig
 
 	// Generation is the VM generation ID that a booting guest sees. A restored one keeps its own.
 	Generation legacy.GenerationID
 
-	// ClockOffset is what the hardware clock of a booting guest shows beyond the host's UTC. A restored one keeps its own.
+	// ClockOffset is the offset of a booting guest's RTC from the host's UTC. A restored guest keeps its own.
 	ClockOffset time.Duration
-	// OnClockSet is told, with the device lock held, what the clock shows beyond the host's UTC since the guest has set it. May be nil.
+	// OnClockSet is called with the new offset from the host's UTC when the guest sets its RTC. The device lock is
+	// held. May be nil.
 	OnClockSet func(offset time.Duration)
 
-	ConsoleIn io.Reader       // what is typed on the guest's console; may be nil
-	Output    platform.Output // where all that leaves the guest goes; nil drops it
+	ConsoleIn io.Reader       // input for the guest's console; may be nil
+	Output    platform.Output // receives all of the guest's output; nil drops it
 
-	// OnPause runs in every pause that RequestPause asked for, on the thread of the vCPU that
-	// stopped last, with the device lock held. True lets the guest go on at once, false makes it
-	// stay until Resume or Stop. Nil lets it go on.
+	// OnPause is called in every pause requested by RequestPause, on the thread of the vCPU that stopped last, with the
+	// device lock held. If it returns true, the guest continues at once. If it returns false, the guest is kept paused
+	// until Resume or Stop. If OnPause is nil, the guest continues.
 	OnPause func(*Pause) bool
-	// OnPower is told, on a goroutine of its own, that the guest asked for power-off or a reset,
-	// or died. The vCPUs stay stopped from then on. May be nil.
+	// OnPower is called in a new goroutine when the guest requests power-off or a reset, or crashes. The vCPUs stay
+	// stopped from then on. May be nil.
 	OnPower func(platform.PowerEvent)
-	// OnCrashLoaded is told, once for each boot, that the guest's kernel has crashed and handles that itself.
+	// OnCrashLoaded is called, at most once per boot, when the guest's kernel has crashed and handles the crash itself.
 	// The device lock is held. May be nil.
 	OnCrashLoaded func()
-	// OnFault is told, on a goroutine of its own, that this host can't run the guest any more. The vCPUs stay
-	// stopped from then on, and the guest's state is as it was. Nil: such a fault is a crash of the guest.
+	// OnFault is called in a new goroutine when this host can no longer run the guest. The vCPUs stay stopped from then
+	// on, and the guest's state is unchanged. If it is nil, such a fault counts as a guest crash.
 	OnFault func(error)
-	// OnMemoryFault is told, on a goroutine of its own, of a page of guest RAM that can't be read.
-	// The vCPU that met it waits, still taking part in pauses, until Heal or Stop; a device that met it
-	// waits with the device lock held, until Heal, GiveUpDamage or Stop. StillDamaged lets both go on where the page
-	// can be read again. Nil: such a fault is a crash of the guest.
+	// OnMemoryFault is called in a new goroutine when a page of guest RAM can't be read. A vCPU that hit the page waits
+	// until Heal or Stop, but still takes part in pauses. A device that hit it waits with the device lock held, until
+	// Heal, GiveUpDamage or Stop. StillDamaged releases both if the page is readable again. If OnMemoryFault is nil,
+	// such a fault counts as a guest crash.
 	OnMemoryFault func(MemoryFault)
-	// OnDiskError is told of each access to a disk's file that failed, on a goroutine of the disk's. True
-	// keeps it from the guest: the request stays in flight, and whoever goes on from this machine's state
-	// issues it again. May be nil.
+	// OnDiskError is called for each failed access to a disk's file, on one of the disk's goroutines. Returning true
+	// withholds the error from the guest: the request stays in flight, and a machine that resumes from this state
+	// reissues it. May be nil.
 	OnDiskError func(DiskError) (hold bool)
 
 	Log *zap.Logger // nil logs nothing
 
-	// PinCPUs ties each vCPU's thread to a host CPU of its own, where there are enough.
+	// PinCPUs pins each vCPU thread to its own host CPU, if there are enough.
 	PinCPUs bool
 
-	// DirtyRings has KVM record written pages as it does for guests of more than 16 GiB, where it can.
+	// DirtyRings selects KVM's dirty rings, if available, whatever the guest's size. By default only guests with more
+	// than 16 GiB use them.
 	DirtyRings bool
 
-	// HugePages asks the host for memory in pages of 2 MiB. Where there is none the machine does without.
+	// HugePages asks the host for 2 MiB pages. If there are none, the machine uses small pages.
 	HugePages bool
-	// HotPages limits the frequently written pages that are not write-protected, and count as dirty in each capture; 0: the default.
+	// HotPages limits the frequently written pages that are not write-protected, and count as dirty in each capture; 0:
+	// the default.
 	HotPages int
 
-	// CPU is the processor that the guest sees, so that it can run on both hosts of an unequal pair. A
-	// host that can't run it fails New with ErrCPU. Nil shows the guest all that this host has.
+	// CPU is the guest's CPU model, which lets it run on two hosts with different CPUs. New fails with ErrCPU if this
+	// host can't run it. If nil, the guest gets all of this host's features.
 	CPU *cpu.Model
 }
 
-// fixedDisks is how many disks have no slot for hot plug.
+// fixedDisks returns the number of disks that are not in a hot-plug slot.
 func (c Config) fixedDisks() int {
 	if i := slices.IndexFunc(c.Disks, func(d DiskConfig) bool { return d.Slot != 0 }); i >= 0 {
 		return i
@@ -107,9 +111,8 @@ func (c Config) fixedDisks() int {
 	return len(c.Disks)
 }
 
-// BlockFile is what a disk is kept in. Several goroutines use it at a time, but never for ranges that
-// overlap unless both read. One that is a diskio.Zeroer can give space back, one that is diskio.Sparse
-// knows its holes.
+// BlockFile is the storage that backs a disk. It is used by several goroutines at once, but their ranges overlap only
+// if both read. It may implement diskio.Zeroer to deallocate space, and diskio.Sparse to report holes.
 type BlockFile interface {
 	io.ReaderAt
 	io.WriterAt
@@ -127,67 +130,69 @@ type DiskConfig struct {
 	Queues     int    // request queues; 0: one for each vCPU, at most 4
 	// LogicalBlock and PhysicalBlock are powers of two, in bytes; 0: 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
-	// IDOffset is that of diskio.Config.
+	// IDOffset is passed to diskio.Config.
 	IDOffset int
 }
 
 // DriveConfig is the guest's drive: a virtio disk, or with SATA two CD drives on an AHCI controller.
 type DriveConfig struct {
 	SATA  bool
-	Media [SATADrives]*Medium // that are in them at first; nil: none. Machine.SetMedium changes them
+	Media [SATADrives]*Medium // initial media; nil: empty. Machine.SetMedium changes them
 }
 
 // FirmwareConfig is a machine's firmware.
 type FirmwareConfig struct {
-	// BIOS says that it is SeaBIOS, of firmware.ReadBIOS, and not UEFI. It has neither SecureBoot nor TPM.
+	// BIOS selects SeaBIOS (see firmware.ReadBIOS) instead of UEFI. It supports neither SecureBoot nor TPM.
 	BIOS bool
-	// File holds the flash memory, platform.FlashSize bytes: the variables and the code that the guest was
-	// booted with. It is the disk after those of Config.Disks that have no Slot, and mirrored as they are.
+	// File holds the flash memory, platform.FlashSize bytes: the variables and the code that the guest was booted with.
+	// It is numbered as the disk after those of Config.Disks that have no Slot, and is replicated like them.
 	File BlockFile
-	// Image is the firmware as the host has it, for Boot: new code for each cold boot, variables for the
-	// first. Nil boots what File holds.
+	// Image is the host's firmware. Boot takes the code from it on each cold boot, and the variables on the first. If
+	// nil, Boot uses what File holds.
 	Image *firmware.Image
-	// SecureBoot has Boot enrol Microsoft's keys, unless there are keys, and switch Secure Boot on.
+	// SecureBoot makes Boot enroll Microsoft's keys, unless keys are already enrolled, and enable Secure Boot.
 	SecureBoot bool
-	// TPM is nil for a machine without one. File has tpm.StateBytes more for it.
+	// TPM is nil if the machine has none. Otherwise File has tpm.StateBytes extra bytes for it.
 	TPM *TPMConfig
 }
 
 // TPMConfig is a machine's TPM.
 type TPMConfig struct {
 	Engine tpm.Engine
-	// FollowFirmware has Boot take new firmware code although the TPM has measured the old one.
+	// FollowFirmware makes Boot install new firmware code even though the TPM has measured the old code.
 	FollowFirmware bool
-	// OnFailure is told, on a goroutine of the TPM's, why the guest is answered that its TPM has failed. May be nil.
+	// OnFailure is called with the cause, on one of the TPM's goroutines, when the guest gets a TPM failure response.
+	// May be nil.
 	OnFailure func(error)
 }
 
 // NetConfig is one network interface of the guest.
 type NetConfig struct {
-	Tap   netio.Tap // tap.Open makes one; the NIC has as many queue pairs as it has queues
+	Tap   netio.Tap // from tap.Open; the NIC gets one queue pair per tap queue
 	MAC   net.HardwareAddr
 	Slot  int  // for hot plug; 0: none
-	MTU   int  // what the guest is told; 0: nothing, which means 1,500
-	USO   bool // segmentation offload for UDP, for which the tap has been opened
+	MTU   int  // advertised to the guest; 0: not advertised, which means 1,500
+	USO   bool // UDP segmentation offload; the tap must have been opened for it
 	E1000 bool // else it is a virtio NIC
-	// SlotNumber is what ACPI calls the slot of a NIC without a Slot in a machine with Firmware; 0: nothing.
+	// SlotNumber is the ACPI slot number of a NIC without a Slot in a machine with Firmware; 0 if none.
 	SlotNumber uint32
-	// SwitchControl lets frames pass that switches act upon, spanning tree's for example.
+	// SwitchControl allows switch control frames, such as spanning tree's, to pass.
 	SwitchControl bool
-	VLAN          uint16 // of which the NIC is an access port, or netio.UntaggedOnly; 0: frames pass unchanged
+	// VLAN is the VLAN of which the NIC is an access port, or netio.UntaggedOnly. With 0, frames pass unchanged.
+	VLAN uint16
 }
 
 // MemoryFault is a page of guest RAM that the hardware can't read any more.
 type MemoryFault struct {
 	Page int    // its page index
 	GPA  uint64 // guest-physical address of the access, as precisely as it is known
-	VCPU int    // the vCPU that met it and waits for Heal; -1: the VMM itself met it
-	// Optional faults were found by the kernel's scrubbing: nobody has used the data yet.
+	VCPU int    // the vCPU that hit it and waits for Heal; -1 if the VMM hit it
+	// Optional is true if memory scrubbing found the fault, before anything has consumed the data.
 	Optional bool
 	Since    time.Time // when the page was found damaged
 }
 
-// Errors that callers tell apart.
+// Errors that callers can test for.
 var (
 	ErrStopped     = errors.New("the machine has stopped")
 	ErrRunning     = errors.New("the machine is running")

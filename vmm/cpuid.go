@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// HostCPU asks what processor this machine and its kernel can give to guests. It makes a machine for the
-// purpose, without memory, and takes about 10 ms.
+// HostCPU returns the CPU features that this host and its kernel can offer to guests. It creates a temporary VM without
+// memory, and takes about 10 ms.
 func HostCPU() (cpu.Host, error) {
 	sys, err := kvm.Open()
 	if err != nil {
@@ -30,7 +30,7 @@ func HostCPU() (cpu.Host, error) {
 		return cpu.Host{}, err
 	}
 	defer vm.Close()
-	if err := vm.CreateIRQChip(); err != nil { // the LAPIC's registers need one
+	if err := vm.CreateIRQChip(); err != nil { // needed for the LAPIC's MSRs
 		return cpu.Host{}, err
 	}
 	c, err := vm.CreateVCPU(0)
@@ -41,7 +41,7 @@ func HostCPU() (cpu.Host, error) {
 	return probeCPU(sys, c)
 }
 
-// probeCPU asks by way of a vCPU that is new. It leaves the host's own CPUID in it.
+// probeCPU implements HostCPU using the new vCPU c. It leaves the host's CPUID set in c.
 func probeCPU(sys *kvm.System, c *kvm.VCPU) (cpu.Host, error) {
 	supported, err := sys.SupportedCPUID()
 	if err != nil {
@@ -72,7 +72,7 @@ func probeCPU(sys *kvm.System, c *kvm.VCPU) (cpu.Host, error) {
 	if err != nil {
 		return cpu.Host{}, err
 	}
-	// Which registers there are can depend on what the vCPU shows.
+	// Which MSRs exist can depend on the vCPU's CPUID.
 	if err := c.SetCPUID(entries(first.Leaves(0, 1))); err != nil {
 		return cpu.Host{}, err
 	}
@@ -82,7 +82,7 @@ func probeCPU(sys *kvm.System, c *kvm.VCPU) (cpu.Host, error) {
 	return cpu.FromLeaves(given, f)
 }
 
-// leaves is what KVM answers as data.
+// leaves converts KVM's CPUID entries to cpu.Leaf values.
 func leaves(answer []kvm.CPUIDEntry) []cpu.Leaf {
 	out := make([]cpu.Leaf, len(answer))
 	for i, e := range answer {
@@ -93,7 +93,7 @@ func leaves(answer []kvm.CPUIDEntry) []cpu.Leaf {
 	return out
 }
 
-// entries is what KVM wants to have of leaves.
+// entries is the inverse of leaves.
 func entries(leaves []cpu.Leaf) []kvm.CPUIDEntry {
 	out := make([]kvm.CPUIDEntry, len(leaves))
 	for i, l := range leaves {
@@ -105,8 +105,8 @@ func entries(leaves []cpu.Leaf) []kvm.CPUIDEntry {
 	return out
 }
 
-// probeMSRs finds those registers of a checkpoint that this host's KVM has: it gives a value and takes it
-// back. list is a digest of all that KVM lists.
+// probeMSRs returns the checkpointed MSRs that this host's KVM can both read and write back. list is a digest of all
+// MSRs that KVM lists.
 func probeMSRs(sys *kvm.System, c *kvm.VCPU) (usable cpu.MSRSet, list uint32, err error) {
 	listed, err := sys.MSRIndexes()
 	if err != nil {
@@ -126,7 +126,7 @@ func probeMSRs(sys *kvm.System, c *kvm.VCPU) (usable cpu.MSRSet, list uint32, er
 	return usable, h.Sum32(), nil
 }
 
-// takesBack says whether KVM gives a register's value and takes it back.
+// msrRoundTrips reports whether KVM can read an MSR and accepts the value when it is written back.
 func takesBack(c *kvm.VCPU, index uint32) bool {
 	one := kvm.MSRs{N: 1}
 	one.Entries[0].Index = index
@@ -134,14 +134,14 @@ func takesBack(c *kvm.VCPU, index uint32) bool {
 		return false
 	}
 	if index == cpu.MSRTSC || index == cpu.MSRTSCDeadline {
-		return true // to set these has effects, and nobody has a KVM where they can't be
+		return true // writing these has side effects, and every KVM supports it
 	}
 	n, err := c.SetMSRs(&one)
 	return err == nil && n == 1
 }
 
-// settleMSRs looks once more, at a vCPU that shows the guest's CPU, whether all that a checkpoint is to
-// hold can be read and set. What the guest can't do without is an error now, and not at a takeover.
+// verifyMSRs checks again, on a vCPU with the guest's CPU model, that every checkpointed MSR can be read and written,
+// and drops those that can't. If the guest needs one of them, that is an error now rather than at a failover.
 func (m *Machine) settleMSRs(c *kvm.VCPU) error {
 	var lost []string
 	m.msrs = slices.DeleteFunc(m.msrs, func(index uint32) bool {
@@ -159,7 +159,7 @@ func (m *Machine) settleMSRs(c *kvm.VCPU) error {
 	return nil
 }
 
-// cpuInfo is what the kernel tells people of the first processor, by its own names.
+// cpuInfo returns the fields of the first CPU in /proc/cpuinfo.
 func cpuInfo() map[string]string {
 	info := map[string]string{}
 	b, err := os.ReadFile("/proc/cpuinfo")
@@ -182,8 +182,8 @@ func kernelRelease() string {
 	return unix.ByteSliceToString(u.Release[:])
 }
 
-// chooseCPU decides, with the help of the first vCPU, what processor the guest sees: the configured one,
-// if this host can run it, or all that the host has.
+// chooseCPU selects the guest's CPU model, probing with the first vCPU: the configured model if this host can run it
+// or, if none is configured, all of the host's features.
 func (m *Machine) chooseCPU(sys *kvm.System, c *kvm.VCPU) error {
 	host, err := probeCPU(sys, c)
 	if err != nil {
@@ -222,9 +222,9 @@ func (m *Machine) chooseCPU(sys *kvm.System, c *kvm.VCPU) error {
 	return nil
 }
 
-// hideCounters takes the performance counters from the guest: no checkpoint carries them. CPUID alone hides
-// Intel's; AMD's first four are there without a word of it. A guest reads them as 0, and what it writes is dropped.
-// Linux before 5.10 has no way to do it; that is no reason not to run the guest.
+// hideCounters hides the performance counters from the guest, because checkpoints don't include them. CPUID is enough
+// to hide Intel's, but AMD's first four exist without a CPUID flag. The guest reads them as 0, and writes are dropped.
+// Linux before 5.10 can't do this, which is no reason not to run the guest.
 func (m *Machine) hideCounters() {
 	if m.vm.DisablePMU() {
 		return
@@ -234,7 +234,7 @@ func (m *Machine) hideCounters() {
 	}
 }
 
-// shape makes a new vCPU the processor that was chosen.
+// applyCPUModel configures a new vCPU as the chosen CPU model.
 func (v *vcpu) shape() error {
 	m := v.m
 	if m.scaledTSC {
@@ -273,5 +273,5 @@ func (v *vcpu) shape() error {
 	return nil
 }
 
-// CPU is the processor that the guest sees.
+// CPU returns the guest's CPU model.
 func (m *Machine) CPU() cpu.Model { return m.model }

@@ -21,7 +21,7 @@ type Diagnostics []DiagnosticSection
 type DiagnosticSection struct {
 	Name      string
 	Lines     []string
-	GuestData bool // it may hold some
+	GuestData bool // the section may contain guest data
 }
 
 // WithoutGuestData returns the sections that may be logged and shared.
@@ -37,10 +37,11 @@ func (d Diagnostics) String() string {
 	return b.String()
 }
 
-const sampleInterval = 23 * time.Millisecond // no multiple of a guest's usual timer periods
+const sampleInterval = 23 * time.Millisecond // not a multiple of the usual guest timer periods
 
-// Diagnose samples the vCPUs and describes the devices, in any state of the machine. It waits up to timeout for the vCPUs and as long again
-// for the device lock, and reports what has not responded. It pauses nothing, and reads neither guest memory nor disks.
+// Diagnose samples the vCPUs and describes the devices, in any state of the machine. It waits up to timeout for the
+// vCPUs and as long again for the device lock, and reports what has not responded. It pauses nothing, and reads neither
+// guest memory nor disks.
 func (m *Machine) Diagnose(ctx context.Context, samples int, timeout time.Duration) Diagnostics {
 	m.diagnosing.RLock()
 	defer m.diagnosing.RUnlock()
@@ -65,7 +66,7 @@ func (m *Machine) Diagnose(ctx context.Context, samples int, timeout time.Durati
 	return d
 }
 
-// poll waits for a condition. Locks are polled too, so that no goroutine stays behind at one that hangs.
+// poll waits until done returns true. Locks are polled too, so that a hung lock leaks no goroutine.
 func (m *Machine) poll(ctx context.Context, done func() bool) bool {
 	for !done() {
 		if !m.sleep(ctx, time.Millisecond) {

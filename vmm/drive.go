@@ -19,7 +19,8 @@ import (
 // Medium is an image for the guest's drive.
 type Medium = diskio.Medium
 
-// OpenMedium makes a medium of a file with the image of a CD or DVD, or of a device that holds one. The file stays open as long as the medium is in use.
+// OpenMedium returns a medium backed by f, a CD or DVD image or a device that holds one. f must stay open while the
+// medium is in use.
 func OpenMedium(f *os.File) (*Medium, error) {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -38,16 +39,17 @@ const driveSerial = "cdrom"
 // SATADrives is how many drives a machine with DriveConfig.SATA has.
 const SATADrives = ahci.Drives
 
-// drives is the device that has the guest's drives.
+// drives is the device that provides the guest's drives.
 type drives interface {
 	Slot() int
 	Drain()
 	SetMedium(drive int, m *Medium) error
 }
 
-// addDrive makes the guest's drives. They are the last device, so that firmware tries the guest's own disks first. The device lock is held.
+// addDrive creates the guest's drives. They are the last device, so that firmware tries the guest's own disks first.
+// The caller holds the device lock.
 func (m *Machine) addDrive(host *pci.Host) error {
-	w := &diskWatch{log: m.log.With(zap.Bool("drive", true))} // the guest can do without a medium: a host is not given up for it
+	w := &diskWatch{log: m.log.With(zap.Bool("drive", true))} // only logged: a bad medium is no reason to leave the host
 	c, failed := m.cfg.Drive, func(e DiskError) { w.failed(e) }
 	var d drives
 	var err error
@@ -63,8 +65,9 @@ func (m *Machine) addDrive(host *pci.Host) error {
 	return nil
 }
 
-// bootOrder is the slots in which firmware looks for a system: the disks, and then the drives. By itself it would begin with what is removable, and
-// start an installer again at each boot. Slots for hot plug are named whatever is in them, so that both hosts say the same.
+// bootOrder returns the PCI slots that firmware tries to boot from: the disks, then the drives. By default it would try
+// removable media first, and start an installer again on every boot. Hot-plug slots are listed whatever they hold, so
+// that the list is the same on both hosts.
 func (m *Machine) bootOrder() (slots []int) {
 	for _, d := range m.devices.disks.all()[:m.cfg.fixedDisks()] {
 		slots = append(slots, d.Slot())
@@ -83,8 +86,8 @@ func (m *Machine) bootOrder() (slots []int) {
 	return append(slots, m.devices.drives.Slot())
 }
 
-// SetMedium changes what is in one of the guest's drives; nil: nothing. It may be called at any time from any goroutine, and a guest that runs
-// hears of it. The file of the medium before can be closed after it.
+// SetMedium changes the medium in a drive, or ejects it if medium is nil, and notifies a running guest. It may be
+// called at any time from any goroutine. The previous medium's file may be closed once it returns.
 func (m *Machine) SetMedium(drive int, medium *Medium) error {
 	m.Lock()
 	defer m.Unlock()

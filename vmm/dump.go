@@ -13,10 +13,10 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// ErrNotHeld says that a guest runs: only one that stands still after its death can be dumped.
+// ErrNotHeld means that the guest is running. Only a guest that is stopped by a power event can be dumped.
 var ErrNotHeld = errors.New("the guest runs")
 
-// dumpPiece is how much of a dump is written at once, in pages.
+// dumpChunkPages is the number of pages written at a time.
 const dumpPiece = 256
 
 // DumpFile receives a dump at ascending offsets.
@@ -26,11 +26,10 @@ type DumpFile interface {
 	Sync() error
 }
 
-// Dump writes the memory and the vCPUs' registers of a guest that stands still after a power event as an
-// ELF core file, as crash and gdb read it: a PT_LOAD with its guest-physical address for each stretch of RAM,
-// and for each vCPU an NT_PRSTATUS note and one of the kind that QEMU writes, which has the control registers.
-// Memory that the host does not keep is left out of the file as a hole. A reset waits for the dump; ErrStopped
-// says that the machine was stopped meanwhile.
+// Dump writes the memory and vCPU registers of a guest that is stopped by a power event as an ELF core file for crash
+// and gdb. Each RAM region gets a PT_LOAD with its guest-physical address. Each vCPU gets an NT_PRSTATUS note and a
+// QEMU-style note, which has the control registers. Unpopulated memory becomes a hole in the file. A reset waits for
+// the dump. Dump returns ErrStopped if the machine is stopped before it finishes.
 func (m *Machine) Dump(f DumpFile) error {
 	m.resets.Lock()
 	defer m.resets.Unlock()
@@ -59,11 +58,11 @@ func (m *Machine) Dump(f DumpFile) error {
 		return err
 	}
 	for page := 0; page < m.ram.Pages(); {
-		// A file without holes writes zeros, which must not hold up the machine.
+		// A file that can't have holes writes zeros here, so this runs outside exclusive.
 		if err := f.Truncate(int64(offsets[0]) + int64(page)*memory.PageSize); err != nil {
 			return err
 		}
-		// Nobody frees or overwrites the memory in between.
+		// exclusive keeps the memory from being freed or overwritten during the write.
 		err := m.exclusive(run, func() (err error) {
 			page, err = m.dumpPages(f, page, offsets)
 			return err
@@ -79,7 +78,7 @@ func (m *Machine) Dump(f DumpFile) error {
 	return f.Sync()
 }
 
-// dumpPages writes the next few pages from an index on and returns where to go on.
+// dumpPages writes the next chunk of pages at or after from, and returns the index to continue with.
 func (m *Machine) dumpPages(f DumpFile, from int, offsets []uint64) (next int, err error) {
 	if memfault.Catch(func() { next, err = m.writePages(f, from, offsets) }).In(m.ram.Bytes()) {
 		return from, fmt.Errorf("dump the pages from %d on: %w", from, ErrMemoryFault)
@@ -109,7 +108,7 @@ func (m *Machine) writePages(f DumpFile, from int, offsets []uint64) (next int, 
 	return m.ram.Pages(), nil
 }
 
-// dumpHeader is the beginning of the file, up to the first stretch of RAM, and where the stretches lie.
+// dumpHeader returns the part of the file before the first RAM region, and the file offset of each region.
 func dumpHeader(regions []memory.Region, notes []byte) (head []byte, offsets []uint64) {
 	const headerSize, programSize = 64, 56
 	programs := 1 + len(regions)
@@ -128,7 +127,7 @@ func dumpHeader(regions []memory.Region, notes []byte) (head []byte, offsets []u
 		at += r.Size
 	}
 	var b bytes.Buffer
-	_ = binary.Write(&b, binary.LittleEndian, h) // into memory: it can't fail
+	_ = binary.Write(&b, binary.LittleEndian, h) // writing to a buffer can't fail
 	_ = binary.Write(&b, binary.LittleEndian, list)
 	b.Write(notes)
 	return b.Bytes(), offsets
@@ -160,19 +159,19 @@ func appendNote(b []byte, name string, kind uint32, desc []byte) []byte {
 	b = le.AppendUint32(b, uint32(len(desc)))
 	b = le.AppendUint32(b, kind)
 	b = append(b, name...)
-	b = append(b, make([]byte, 4-len(name)%4)...) // its NUL, and up to four bytes
-	return append(b, desc...)                     // a multiple of four
+	b = append(b, make([]byte, 4-len(name)%4)...) // NUL terminator and padding to four bytes
+	return append(b, desc...)                     // its length is a multiple of four
 }
 
-// prstatus is struct elf_prstatus of x86-64: 112 bytes about a process, with its ID, then the registers in
-// the order of struct user_regs_struct, then whether there are FPU registers.
+// prstatus encodes the x86-64 struct elf_prstatus: 112 bytes of process information including the PID, the registers in
+// the order of struct user_regs_struct, and the flag for valid FPU registers.
 func prstatus(id int, r *kvm.Regs, s *kvm.Sregs) []byte {
 	le := binary.LittleEndian
 	b := make([]byte, 112)
 	le.PutUint32(b[32:], uint32(id+1))
 	for _, v := range []uint64{
 		r.R15, r.R14, r.R13, r.R12, r.RBP, r.RBX, r.R11, r.R10, r.R9, r.R8, r.RAX, r.RCX, r.RDX, r.RSI, r.RDI,
-		^uint64(0), // orig_rax: in no system call
+		^uint64(0), // orig_rax: not in a system call
 		r.RIP, uint64(s.CS.Selector), r.RFLAGS, r.RSP, uint64(s.SS.Selector), s.FS.Base, s.GS.Base,
 		uint64(s.DS.Selector), uint64(s.ES.Selector), uint64(s.FS.Selector), uint64(s.GS.Selector),
 	} {
@@ -181,8 +180,8 @@ func prstatus(id int, r *kvm.Regs, s *kvm.Sregs) []byte {
 	return append(b, make([]byte, 8)...)
 }
 
-// qemuState is version 1 of the note by which crash finds a kernel that was moved at its start: general
-// registers, segments with their descriptors' flags, control registers, the kernel's GS base.
+// qemuState encodes version 1 of QEMU's note, which crash uses to find a relocated kernel: general registers, segments
+// with their descriptor flags, control registers and the kernel GS base.
 func qemuState(r *kvm.Regs, s *kvm.Sregs, kernelGS uint64) []byte {
 	const size = 440
 	le := binary.LittleEndian
@@ -211,7 +210,7 @@ func qemuState(r *kvm.Regs, s *kvm.Sregs, kernelGS uint64) []byte {
 	return b
 }
 
-// descriptorFlags are a segment's attributes as they lie in the upper half of its descriptor.
+// descriptorFlags returns a segment's attributes as laid out in the upper half of its descriptor.
 func descriptorFlags(g *kvm.Segment) uint32 {
 	return uint32(g.Type)<<8 | uint32(g.S)<<12 | uint32(g.DPL)<<13 | uint32(g.Present)<<15 |
 		uint32(g.AVL)<<20 | uint32(g.L)<<21 | uint32(g.DB)<<22 | uint32(g.G)<<23

@@ -13,43 +13,43 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// vcpuFault is a memory fault that a vCPU waits with.
+// vcpuFault is a memory fault that a vCPU is blocked on.
 type vcpuFault struct {
 	page int
-	// access is set where KVM has handed us the access as if RAM were a device: it is carried out
-	// on the healed page, and until then the vCPU's state can't be saved.
+	// access is true if KVM passed the access to user space as MMIO. It is completed on the repaired page, and until
+	// then the vCPU's state can't be saved.
 	access bool
 }
 
-// damage is what a Machine knows of pages that can't be read.
+// damage tracks a Machine's unreadable pages.
 type damage struct {
 	sync.Mutex
 	pages  map[int]*damagedPage
-	gaveUp bool // nothing is mended any more, until the next Start
+	gaveUp bool // no more repairs until the next Start
 }
 
-// damagedPage is one that waits for Heal.
+// damagedPage is a page that is waiting for Heal.
 type damagedPage struct {
 	since time.Time
-	met   bool // somebody waits for it
+	met   bool // a vCPU or device is waiting for it
 	done  chan struct{}
 }
 
-// errGaveUp says that nobody will mend a damaged page.
+// errGaveUp means that a damaged page will not be repaired.
 var errGaveUp = errors.New("it will not be repaired")
 
-// inRAM says whether a guest-physical address is backed by RAM.
+// inRAM reports whether a guest-physical address is backed by RAM.
 func (m *Machine) inRAM(gpa uint64) bool { return m.ram.Contains(gpa, 1) }
 
-// drainKicks takes the kicks that ended KVM_RUN off this thread.
+// drainKicks consumes this thread's pending kick signals, which ended KVM_RUN.
 func (v *vcpu) drainKicks() {
 	var info siginfo
 	for takeSignal(&kicks, &info) {
 	}
 }
 
-// metDamage deals with a memory error that the kernel told this vCPU's thread of in KVM_RUN. busy says that the vCPU has an
-// access under way, to a device: it comes back to the page later.
+// handleBusError handles a memory error that the kernel signaled to this vCPU's thread during KVM_RUN. busy is true if
+// the vCPU has a device access in progress; it will hit the page again later.
 func (v *vcpu) metDamage(e kvm.BusError, busy bool) {
 	off, ok := offsetIn(v.m.ram.Bytes(), e.Addr)
 	switch {
@@ -62,7 +62,7 @@ func (v *vcpu) metDamage(e kvm.BusError, busy bool) {
 	}
 }
 
-// gpaOf translates an offset in the RAM file.
+// gpaOf converts an offset in the RAM file to a guest-physical address.
 func (m *Machine) gpaOf(off int) uint64 {
 	for _, r := range m.ram.Regions() {
 		if o := uint64(off); o >= r.Offset && o-r.Offset < r.Size {
@@ -81,7 +81,7 @@ func (m *Machine) pageOf(gpa uint64) int {
 	return -1
 }
 
-// faultAt makes the vCPU wait for Heal, unless the page has been healed in between.
+// faultAt makes the vCPU wait for Heal, unless the page has been repaired in the meantime.
 func (v *vcpu) faultAt(gpa uint64, access bool) {
 	f := &vcpuFault{page: v.m.pageOf(gpa), access: access}
 	for {
@@ -90,7 +90,7 @@ func (v *vcpu) faultAt(gpa uint64, access bool) {
 				return
 			}
 			if !v.falseAlarm(f.page) {
-				v.fault.Store(f) // with an access half done there is no state to save
+				v.fault.Store(f) // the state can't be saved with an access half done
 				v.m.hostFault(fmt.Errorf("KVM can't use page %d of guest memory, which can be read", f.page))
 				return
 			}
@@ -107,7 +107,8 @@ func (v *vcpu) faultAt(gpa uint64, access bool) {
 		if v.m.reportFault(MemoryFault{Page: f.page, GPA: gpa, VCPU: v.id}) != nil {
 			return
 		}
-		// It was healed a moment ago. Who did that may have seen this vCPU wait, and done what there was to do.
+		// The page has just been repaired. The repairing thread may have seen the fault and already completed the
+		// access.
 		g := &v.m.gate
 		g.Lock()
 		waits := v.fault.CompareAndSwap(f, nil)
@@ -118,11 +119,11 @@ func (v *vcpu) faultAt(gpa uint64, access bool) {
 	}
 }
 
-// maxInstruction is the length of the longest instruction.
+// maxInstruction is the maximum length of an x86 instruction, in bytes.
 const maxInstruction = 15
 
-// fetchFault says whether KVM could not go on with an instruction because it lies in a damaged page, and makes
-// the vCPU wait for that page then.
+// fetchFault reports whether KVM failed to emulate an instruction because it lies in a damaged page, and if so makes
+// the vCPU wait for that page.
 func (v *vcpu) fetchFault() bool {
 	var r kvm.Regs
 	var s kvm.Sregs
@@ -147,15 +148,15 @@ func (v *vcpu) fetchFault() bool {
 	return false
 }
 
-// A vCPU tries again at a page that can be read after all: maxFalseAlarms times, each less than alarmWindow after the
-// last.
+// A vCPU retries a page that turns out to be readable up to maxFalseAlarms times in a row, each less than alarmWindow
+// after the last.
 const (
 	maxFalseAlarms = 16
 	alarmWindow    = time.Second
 )
 
-// falseAlarm counts that the page at which the vCPU has failed can be read: it was healed in between, for another
-// vCPU perhaps. False: that has happened too often for such a reason.
+// falseAlarm counts a fault on a page that turns out to be readable: it was repaired in the meantime, perhaps for
+// another vCPU. It returns false if this has happened too often for that to be the cause.
 func (v *vcpu) falseAlarm(page int) bool {
 	now := time.Now()
 	if page != v.alarmed || now.Sub(v.alarmedAt) > alarmWindow {
@@ -166,8 +167,8 @@ func (v *vcpu) falseAlarm(page int) bool {
 	return v.falseAlarms <= maxFalseAlarms
 }
 
-// reportFault tells of a damaged page, once, and once more when it was optional and then somebody needs it. Nil: it
-// is damaged no more.
+// reportFault reports a damaged page once, and a second time if the first fault was optional and the page is now
+// needed. It returns nil if the page is no longer damaged.
 func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 	damaged, fresh := m.ram.NoteDamage(f.Page)
 	if !damaged {
@@ -180,7 +181,7 @@ func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 	d.Lock()
 	defer d.Unlock()
 	p := d.pages[f.Page]
-	if fresh && p != nil { // it was replaced meanwhile, by whoever fills the memory of a replica
+	if fresh && p != nil { // replaced in the meantime, while a replica's memory was being loaded
 		close(p.done)
 		delete(d.pages, f.Page)
 		p = nil
@@ -205,8 +206,8 @@ func (m *Machine) reportFault(f MemoryFault) *damagedPage {
 	return p
 }
 
-// mendForDevice is how a device gets a page that it has found damaged: its thread waits, with the device lock
-// held.
+// repairForDevice blocks a device's thread, with the device lock held, until a damaged page that it has hit is
+// repaired.
 func (m *Machine) mendForDevice(page int) error {
 	if m.cfg.OnMemoryFault == nil {
 		m.log.Error("a page of guest memory that a device needs can't be read", zap.Int("page", page))
@@ -232,21 +233,21 @@ func (m *Machine) mendForDevice(page int) error {
 	return nil
 }
 
-// FoundDamaged says that a page can't be read, and that the guest has not asked for it.
+// FoundDamaged reports an unreadable page that the guest has not accessed.
 func (m *Machine) FoundDamaged(page int) {
 	m.reportFault(MemoryFault{Page: page, GPA: m.gpaOf(page * memory.PageSize), VCPU: -1, Optional: true})
 }
 
-// Injection says what a page that is to be damaged must be.
+// Injection holds the options of InjectDamage.
 type Injection struct {
-	Clean bool // not written since the last capture
-	Dirty bool // it counts as written since then
-	// Quiet leaves it to the guest to find out. Otherwise the page is reported before anybody touches it, as the
-	// kernel does with what its scrubbing finds.
+	Clean bool // fail if the page was written since the last capture
+	Dirty bool // mark the page dirty
+	// Quiet leaves the page undetected until the guest accesses it. Otherwise it is reported at once, as the kernel
+	// does with errors found by scrubbing.
 	Quiet bool
 }
 
-// ErrPageDirty says that a page has been written since the last capture.
+// ErrPageDirty means that a page has been written since the last capture.
 var ErrPageDirty = errors.New("the page has been written since the last checkpoint")
 
 // InjectDamage makes a page behave as if its memory were damaged.
@@ -265,7 +266,7 @@ func (m *Machine) injectDamage(page int, how Injection) error {
 		// Poison unmaps the page first. If a vCPU read it just then, KVM could map it writable and log it as dirty.
 		defer m.holdVCPUs()()
 	}
-	m.Lock() // no checkpoint comes between
+	m.Lock() // excludes checkpoints
 	defer m.Unlock()
 	if how.Clean {
 		if dirty, err := m.PageDirty(page); err != nil {
@@ -282,8 +283,8 @@ func (m *Machine) injectDamage(page int, how Injection) error {
 	return m.ram.Poison(page)
 }
 
-// GiveUpDamage says that no damaged page is going to be mended. Devices that wait for one fail; vCPUs wait until
-// Stop. Whoever calls it has seen to it that nothing leaves the guest any more.
+// GiveUpDamage abandons the repair of damaged pages. Devices that are waiting for one fail, and vCPUs wait until Stop.
+// The caller must already have blocked all of the guest's output.
 func (m *Machine) GiveUpDamage() {
 	d := &m.damage
 	d.Lock()
@@ -298,14 +299,14 @@ func (m *Machine) GiveUpDamage() {
 	d.pages = nil
 }
 
-// forgetDamage begins a new run, on other contents.
+// forgetDamage undoes GiveUpDamage for a new run, which has different memory contents.
 func (m *Machine) forgetDamage() {
 	m.damage.Lock()
 	defer m.damage.Unlock()
 	m.damage.gaveUp = false
 }
 
-// undamaged takes a page that can be read again off the list.
+// clearDamage removes a page that is readable again from the damaged set.
 func (m *Machine) undamaged(page int) {
 	d := &m.damage
 	d.Lock()
@@ -316,7 +317,7 @@ func (m *Machine) undamaged(page int) {
 	}
 }
 
-// awaitHeal parks the thread until its page has been healed or it is called to the gate.
+// awaitHeal parks the thread until its page is repaired or it is called to the gate.
 func (v *vcpu) awaitHeal() {
 	g := &v.m.gate
 	g.Lock()
@@ -326,9 +327,9 @@ func (v *vcpu) awaitHeal() {
 	g.Unlock()
 }
 
-// Heal puts a fresh page with data in the place of a damaged one, and whoever waits for it goes on. It may be
-// called at any time. The page does not count as written: data is what the twin already has. A page that has
-// been discarded since it was found damaged stays as it is.
+// Heal replaces a damaged page with a fresh one that holds data, and wakes the threads waiting for it. It may be called
+// at any time. The page is not marked dirty, because the replica already has data. A page that was discarded after it
+// was found damaged is left unchanged.
 func (m *Machine) Heal(page int, data []byte) error {
 	if err := m.ram.Mend(page, data); err != nil {
 		return fmt.Errorf("repair a page of guest memory: %w", err)
@@ -337,7 +338,7 @@ func (m *Machine) Heal(page int, data []byte) error {
 	return nil
 }
 
-// StillDamaged says whether a page that was reported can't be read yet. Where it can, whoever waits for it goes on.
+// StillDamaged reports whether a reported page is still unreadable. If not, it wakes the threads waiting for the page.
 func (m *Machine) StillDamaged(page int) bool {
 	if damaged, _ := m.ram.NoteDamage(page); damaged {
 		return true
@@ -346,7 +347,7 @@ func (m *Machine) StillDamaged(page int) bool {
 	return false
 }
 
-// healed lets go on whoever waits for a page that can be read again.
+// healed wakes the threads waiting for a page that is readable again.
 func (m *Machine) healed(page int) {
 	m.undamaged(page)
 	var again []MemoryFault
@@ -372,15 +373,15 @@ func (m *Machine) healed(page int) {
 	}
 }
 
-// accessRAM carries out an access to RAM that KVM took for one to a device; false: the page is damaged again.
-// The vCPU's thread waits meanwhile.
+// accessRAM performs a RAM access that KVM reported as MMIO, while the vCPU's thread waits. It returns false if the
+// page is damaged again.
 func (v *vcpu) accessRAM() bool {
 	a := v.kvm.MMIO()
 	err := v.m.ram.Access(a.Addr, a.Data, a.Write)
 	if errors.Is(err, memory.ErrDamaged) {
 		return false
 	}
-	if err != nil { // it ends beyond the RAM: a device's part, and nobody is there
+	if err != nil { // it extends past RAM, where there is no device
 		for i := range a.Data {
 			a.Data[i] = 0xff
 		}
@@ -389,7 +390,7 @@ func (v *vcpu) accessRAM() bool {
 	return true
 }
 
-// PageDirty says whether a page has been written since the last capture. It may be asked while the guest runs.
+// PageDirty reports whether a page has been written since the last capture. It may be called while the guest runs.
 func (m *Machine) PageDirty(page int) (bool, error) {
 	if page < 0 || page >= m.ram.Pages() {
 		return false, fmt.Errorf("page %d of %d: %w", page, m.ram.Pages(), memory.ErrRange)

@@ -8,8 +8,9 @@ import (
 
 func (m *Machine) hasBIOS() bool { return m.cfg.Firmware != nil && m.cfg.Firmware.BIOS }
 
-// addBIOSConsole returns the file that gives a BIOS its console: the screen, or else the serial port. With both, boot loaders that write to
-// the serial port themselves would appear there twice. The device lock is held.
+// addBIOSConsole returns the file that gives a BIOS its console: the screen, or else the serial port. With both, the
+// output of boot loaders that write to the serial port themselves would appear there twice. The caller holds the device
+// lock.
 func (m *Machine) addBIOSConsole() (_ firmware.File, err error) {
 	if !m.cfg.Screen {
 		return firmware.SerialConsole(), nil
@@ -22,14 +23,14 @@ func (m *Machine) addBIOSConsole() (_ firmware.File, err error) {
 	return d.flash.VGABIOS(), nil
 }
 
-// addFirmware makes what firmware needs of the machine. The device lock is held.
+// addFirmware creates the devices that firmware needs. The caller holds the device lock.
 func (m *Machine) addFirmware(host *pci.Host) error {
 	d := &m.devices
 	disk := m.cfg.fixedDisks()
 	w := &diskWatch{log: m.log, tell: m.diskFailed}
 	flash, err := firmware.NewFlash(m, firmware.FlashConfig{
 		File: m.cfg.Firmware.File, Disk: disk,
-		// Whoever hears of it may wait; the vCPU does not, for there is nothing that could be held.
+		// The callback may block. The vCPU does not wait for it, because there is no request to hold.
 		Failed: func(op string, offset, bytes int64, err error) {
 			go w.failed(DiskError{Disk: disk, Op: op, Offset: offset, Bytes: bytes, Err: err})
 		},

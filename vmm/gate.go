@@ -11,36 +11,40 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// gate is where the vCPU threads meet when they are to be out of the guest. For a pause each saves, as it comes, what only its own
-// vCPU changes. Once all have, one saves the timer and the interrupt controllers, and then the rest of the vCPUs is saved, which
-// holds every interrupt that one of them sent to another: by each thread, or by one for all, so that no other has to wake up
-// (Machine.eachItsOwn). The last one runs OnPause; all leave, unless something holds them. Its mutex is taken after the
-// device lock, never before.
+// gate is the barrier at which the vCPU threads wait while they must stay out of the guest. A pause has these steps:
+//
+//  1. Each thread, on arrival, saves the state that only its own vCPU changes.
+//  2. Once all have done so, one thread saves the PIT and the interrupt controllers.
+//  3. The rest of each vCPU is saved, which now includes every IPI. Either each thread
+//     saves its own, or one saves all so that the others need not wake up (Machine.parallelSave).
+//  4. The last thread runs OnPause. All then leave, unless something holds them.
+//
+// Its mutex is taken after the device lock, never before.
 type gate struct {
 	monitor
 	arrived  int
-	releases uint64 // how often all have left
+	releases uint64 // how often all vCPUs have been released
 
-	requested bool      // a pause is asked for
-	since     time.Time // of the request
+	requested bool      // a pause has been requested
+	since     time.Time // when it was requested
 	out       time.Time // when the last vCPU arrived
-	saving    int       // threads that are saving state for it
-	own       int       // vCPUs of which the first part is saved
-	common    bool      // a thread sees to the timer and the interrupt controllers, or has
-	ready     bool      // these are saved
-	saved     int       // vCPUs of which all is saved
-	round     uint64    // of pauses, from 1 on
-	pausing   bool      // OnPause runs
-	pauser    int       // on this thread
-	job       *pageJob  // with which it wants help; nil: none
+	saving    int       // threads that are saving state for the pause
+	own       int       // vCPUs that have finished saveOwn
+	common    bool      // a thread has begun to save the PIT and the interrupt controllers
+	ready     bool      // and has finished
+	saved     int       // vCPUs that are completely saved
+	round     uint64    // identifies the pause; see nextRound
+	pausing   bool      // OnPause is running
+	pauser    int       // ID of the thread that runs it
+	job       *pageJob  // work that it wants help with; nil if none
 
-	busy    bool   // whoever holds the machine exclusively is at work
-	claimed bool   // somebody waits for that
+	busy    bool   // exclusive is running its function
+	claimed bool   // exclusive is waiting to do so
 	runs    uint64 // how often Start was called
 
-	started bool // by Start, until Stop
-	staying bool // by an OnPause that said so, until Resume
-	overdue int  // disks that keep a request of the guest waiting for too long
+	started bool // from Start until Stop
+	staying bool // OnPause returned false; until Resume
+	overdue int  // disks with a guest request that has timed out
 	holds   int  // callers of holdVCPUs
 	closing bool
 	power   platform.PowerEvent
@@ -48,23 +52,24 @@ type gate struct {
 	broken  bool // OnFault has been called
 }
 
-// held says whether the vCPUs have to wait.
+// held reports whether the vCPUs must keep waiting.
 func (g *gate) held() bool {
 	return !g.started || g.staying || g.overdue > 0 || g.holds > 0 || g.power != 0 || g.broken
 }
 
-// reserved says that no pause may begin.
+// reserved reports whether exclusive prevents a pause from starting.
 func (g *gate) reserved() bool { return g.busy || g.claimed && !g.staying }
 
-// nextRound forgets what was saved.
+// nextRound invalidates the state saved so far.
 func (g *gate) nextRound() {
 	g.round++
 	g.own, g.common, g.ready, g.saved = 0, false, false, 0
 }
 
-// exclusive runs fn while no vCPU runs, none saves its state and no pause is under way or begins. The vCPUs
-// have been called out, and something holds them. It waits for the end of a stay. run is the gate's runs of the
-// guest that is meant: once that one has been stopped fn is not called any more.
+// exclusive runs fn while no vCPU runs or saves its state, and no pause is in progress or can start. The caller must
+// have summoned the vCPUs, and something must hold them. If the guest is kept paused, exclusive waits until it is
+// resumed. run is the value of gate.runs for the intended run: if that run has been stopped, exclusive returns
+// ErrStopped without calling fn.
 func (m *Machine) exclusive(run uint64, fn func() error) error {
 	g := &m.gate
 	g.Lock()
@@ -81,7 +86,7 @@ func (m *Machine) exclusive(run uint64, fn func() error) error {
 		g.claimed = true
 		g.wait(false)
 	}
-	// What was saved for a pause that has not come yet is saved again.
+	// State that was already saved for a pending pause must be saved again.
 	g.busy, g.claimed = true, false
 	g.nextRound()
 	g.Unlock()
@@ -93,10 +98,10 @@ func (m *Machine) exclusive(run uint64, fn func() error) error {
 	return err
 }
 
-// RequestPause asks for a pause and returns at once. All vCPUs leave the guest; the last one to do
-// so calls OnPause. Requests that come before that are one. While the vCPUs are held anyway, by a
-// stay or after a power event, a request makes another pause with no run of the guest between.
-// Before Start it waits for Start; Stop forgets it.
+// RequestPause requests a pause and returns at once. All vCPUs leave the guest, and the last one calls OnPause.
+// Requests made before that are coalesced. If the vCPUs are already held, because they are kept paused or after a power
+// event, a request causes another pause without the guest running in between. A request made before Start takes effect
+// after it; Stop cancels a request.
 func (m *Machine) RequestPause() {
 	g := &m.gate
 	g.Lock()
@@ -107,8 +112,8 @@ func (m *Machine) RequestPause() {
 	g.Unlock()
 }
 
-// RequestPauseInTurn is RequestPause for tests of the machine. It calls the vCPUs out one after the other. When one is out it calls
-// between, while those that are left run on, as they do where a host's processors have other work. It returns when all have been called.
+// RequestStaggeredPause is a RequestPause for tests. It kicks the vCPUs one at a time, and calls between once each is
+// out while the remaining ones keep running, as happens on a busy host. It returns when all have been kicked.
 func (m *Machine) RequestPauseInTurn(between func()) {
 	g := &m.gate
 	g.Lock()
@@ -121,7 +126,7 @@ func (m *Machine) RequestPauseInTurn(between func()) {
 	m.attention.Store(true)
 	g.broadcast()
 	for i, v := range m.vcpus {
-		if g.releases != release { // they have come by themselves, and left
+		if g.releases != release { // the others came by themselves, and the pause is over
 			return
 		}
 		v.kick()
@@ -139,13 +144,13 @@ func (m *Machine) RequestPauseInTurn(between func()) {
 	}
 }
 
-// A vCPU that does not come is not waited for, but by who asked for the pause.
+// RequestStaggeredPause waits only this long for each vCPU. The pause itself still waits for all.
 const (
 	inTurnTime = time.Second
 	inTurnLook = 50 * time.Microsecond
 )
 
-// Resume ends a stay that an OnPause began by returning false: the devices and the vCPUs go on.
+// Resume restarts the devices and vCPUs after OnPause has returned false.
 func (m *Machine) Resume() {
 	m.Lock()
 	defer m.Unlock()
@@ -163,8 +168,8 @@ func (m *Machine) Resume() {
 	g.Unlock()
 }
 
-// diskOverdue keeps the vCPUs out of the guest while one of its disks has a request that waits for too long. Unlike in a stay the
-// devices go on, and pauses are possible. The device lock is held.
+// diskOverdue keeps the vCPUs out of the guest while one of its disks has a request that has timed out. Unlike when the
+// guest is kept paused, the devices keep running. Pauses are still possible. The caller holds the device lock.
 func (m *Machine) diskOverdue(waits bool) {
 	g := &m.gate
 	g.Lock()
@@ -190,7 +195,8 @@ func (m *Machine) diskOverdue(waits bool) {
 	g.broadcast()
 }
 
-// holdVCPUs returns when no vCPU is in the guest, and keeps them out until release is called. Devices and pauses go on.
+// holdVCPUs returns when no vCPU is in the guest, and keeps them out until release is called. Devices and pauses are
+// not affected.
 func (m *Machine) holdVCPUs() (release func()) {
 	g := &m.gate
 	g.Lock()
@@ -210,7 +216,7 @@ func (m *Machine) holdVCPUs() (release func()) {
 	}
 }
 
-// callOut makes every vCPU thread come to the gate. The gate's mutex is held.
+// summonVCPUs makes every vCPU thread come to the gate. The caller holds the gate's mutex.
 func (m *Machine) callOut() {
 	m.attention.Store(true)
 	for _, v := range m.vcpus {
@@ -219,8 +225,8 @@ func (m *Machine) callOut() {
 	m.gate.broadcast()
 }
 
-// attend takes a vCPU's thread through the gate. It returns when the vCPU may run, or false when
-// the thread is to end.
+// passGate takes a vCPU's thread through the gate. It returns true when the vCPU may run, or false if the thread must
+// exit.
 func (m *Machine) attend(v *vcpu) bool {
 	v.complete()
 	g := &m.gate
@@ -229,7 +235,7 @@ func (m *Machine) attend(v *vcpu) bool {
 	release := g.releases
 	if g.arrived++; g.arrived == len(m.vcpus) {
 		g.out = time.Now()
-		if m.eachItsOwn || g.claimed || g.holds > 0 || !g.started { // somebody waits for that
+		if m.eachItsOwn || g.claimed || g.holds > 0 || !g.started { // another thread waits for this
 			g.broadcast()
 		}
 	}
@@ -241,7 +247,7 @@ func (m *Machine) attend(v *vcpu) bool {
 			return true
 		case g.closing:
 			return false
-		case v.wantSample.Load() && g.started && g.saving == 0 && !g.busy: // nobody reads or loads the vCPU's state
+		case v.wantSample.Load() && g.started && g.saving == 0 && !g.busy: // no thread is saving or loading the vCPU's state
 			v.takeSample()
 		case g.job.pending():
 			m.help()
@@ -252,7 +258,7 @@ func (m *Machine) attend(v *vcpu) bool {
 			}
 		case g.arrived < len(m.vcpus), g.pausing, g.reserved():
 			g.wait(m.spin && g.requested && !g.reserved())
-		case saves && (g.own < len(m.vcpus) || g.common && !g.ready): // others are at it, and the last one goes on
+		case saves && (g.own < len(m.vcpus) || g.common && !g.ready): // others are saving, and the last one continues
 			g.wait(m.spin)
 		case saves && !g.ready:
 			m.saveCommon()
@@ -278,8 +284,8 @@ func (m *Machine) attend(v *vcpu) bool {
 	}
 }
 
-// saveCommon saves the timer and the interrupt controllers, and the rest of all vCPUs where their threads would have to wake up for it.
-// The gate's mutex is held, but not meanwhile.
+// saveCommon saves the PIT and the interrupt controllers and, unless parallelSave is set, the rest of every vCPU. The
+// caller holds the gate's mutex, which is released during the work.
 func (m *Machine) saveCommon() {
 	g := &m.gate
 	g.common = true
@@ -306,15 +312,16 @@ func (m *Machine) saveCommon() {
 	m.pauseOnceSaved()
 }
 
-// pauseOnceSaved runs a pause on this thread if all state has been saved for it, and the machine was not stopped meanwhile.
+// pauseOnceSaved runs the pause on this thread if all state has been saved and the machine has not been stopped.
 func (m *Machine) pauseOnceSaved() {
 	if g := &m.gate; g.saved == len(m.vcpus) && g.started {
 		m.pauseHere()
 	}
 }
 
-// saveInRound runs save for the pause that is asked for, without the gate's mutex, which is held. ok says that the machine
-// was not stopped meanwhile; round is the number that marks what was saved.
+// saveInRound runs save for the requested pause. The caller holds the gate's mutex, which is released during save. ok
+// is false if the round ended in the meantime, as it does when the machine is stopped. round is the number with which
+// to tag the saved state.
 func (m *Machine) saveInRound(save func()) (round uint64, ok bool) {
 	g := &m.gate
 	round = g.round
@@ -326,17 +333,17 @@ func (m *Machine) saveInRound(save func()) (round uint64, ok bool) {
 	g.Lock()
 	g.saving--
 	ok = round == g.round
-	if g.claimed || !g.started || !ok { // somebody waits for that
+	if g.claimed || !g.started || !ok { // another thread waits for this
 		g.broadcast()
 	}
 	return round + 1, ok
 }
 
-// pauseHere runs a pause on this thread. The gate's mutex is held, but not meanwhile.
+// runPause runs a pause on this thread. The caller holds the gate's mutex, which is released during the pause.
 func (m *Machine) pauseHere() {
 	g := &m.gate
 	g.requested, g.pausing, g.pauser = false, true, unix.Gettid()
-	if g.out.Before(g.since) { // they were here already
+	if g.out.Before(g.since) { // the vCPUs were already at the gate
 		g.out = g.since
 	}
 	m.pause.timings = CaptureTimings{Stop: g.out.Sub(g.since), State: time.Since(g.out)}
@@ -368,14 +375,14 @@ func (m *Machine) pauseHere() {
 	g.broadcast()
 }
 
-// activateOrCrash lets the devices go on. The device lock is held.
+// activateOrCrash resumes the devices, and treats a failure as a host fault. The caller holds the device lock.
 func (m *Machine) activateOrCrash() {
 	if err := m.activate(); err != nil {
 		m.hostFault(fmt.Errorf("a device does not continue: %w", err))
 	}
 }
 
-// hostFault stops the guest for good: it is this host that can't go on with it.
+// hostFault stops the guest permanently because this host can no longer run it.
 func (m *Machine) hostFault(err error) {
 	m.log.Error("this host can't run the guest any more", zap.Error(err))
 	b := m.branch.Load()

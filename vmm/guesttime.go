@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// This file computes at which time a guest goes on. It asks nobody.
+// This file has the pure functions that compute the time at which a guest resumes.
 
-// cycles is how far a time stamp counter of so many kHz gets in d, modulo 2^64 as the counter is.
+// cycles returns how far a TSC running at khz advances in d, modulo 2^64 like the TSC itself.
 func cycles(d time.Duration, khz int) uint64 {
 	hi, lo := bits.Mul64(uint64(d), uint64(khz))
 	n, _ := bits.Div64(hi%1_000_000, lo, 1_000_000) // ns * kHz / 10^6
 	return n
 }
 
-// latestTSC is the counter that no vCPU has been beyond. Without what the guest has added to them the vCPUs' counters are in step; they were
-// read one after the other.
+// latestTSC returns the highest TSC of any vCPU, excluding TSC_ADJUST. Without the adjustments the TSCs are
+// synchronized, but they were read one after the other.
 func latestTSC(vcpus []vcpuClock) uint64 {
 	latest := vcpus[0].tsc - vcpus[0].adjust
 	for _, v := range vcpus[1:] {
@@ -27,12 +27,12 @@ func latestTSC(vcpus []vcpuClock) uint64 {
 	return latest
 }
 
-// pvclock is what KVM writes into a guest's memory, by which the guest computes kvmclock from its time stamp counter
-// (struct pvclock_vcpu_time_info, Documentation/virt/kvm/x86/msr.rst).
+// pvclock is the structure that KVM writes to guest memory, from which the guest computes kvmclock from its TSC (struct
+// pvclock_vcpu_time_info, Documentation/virt/kvm/x86/msr.rst).
 type pvclock struct {
-	tsc    uint64 // the counter
-	system uint64 // and what kvmclock was then, in ns
-	mul    uint32 // ns for each cycle, after the shift, in units of 2^-32
+	tsc    uint64 // a TSC value
+	system uint64 // kvmclock at that TSC value, in ns
+	mul    uint32 // ns per cycle, after the shift, in units of 2^-32
 	shift  int8
 }
 
@@ -43,7 +43,7 @@ func parsePVClock(b *[pvclockBytes]byte) pvclock {
 	return pvclock{tsc: le.Uint64(b[8:]), system: le.Uint64(b[16:]), mul: le.Uint32(b[24:]), shift: int8(b[28])}
 }
 
-// at is the time that the guest reads when its counter is at tsc.
+// at returns the time that the guest reads when its TSC is tsc.
 func (p pvclock) at(tsc uint64) uint64 {
 	delta := tsc - p.tsc
 	if int64(delta) < 0 {
@@ -58,13 +58,14 @@ func (p pvclock) at(tsc uint64) uint64 {
 	return p.system + (hi<<32 | lo>>32)
 }
 
-// pvclockApart is by how much a guest's kvmclock may be ahead of KVM's for other reasons than a scaled counter: a host whose own clock does
-// not come from its time stamp counter brings both together every few minutes only.
+// maxPVClockSkew is how far a guest's kvmclock may be ahead of KVM's for reasons other than TSC scaling. A host whose
+// clock source is not the TSC synchronizes the two only every few minutes.
 const pvclockApart = 100 * time.Millisecond
 
-// shownClock is the kvmclock that the guest has seen, if KVM's own was at clock. Where the guest's counter is scaled KVM rounds its rate
-// down to whole kHz before it computes mul. The guest's clock is faster than KVM's then, by some 40 ms a day at 2 GHz, and would go back if
-// it went on from KVM's. What is further ahead was not written by KVM, but by a guest that uses the memory for something else.
+// observedClock returns the kvmclock value that the guest has seen, given KVM's value clock and the value seen computed
+// from guest memory. With TSC scaling, KVM rounds the rate down to whole kHz before it computes mul. The guest's clock
+// then runs faster than KVM's, by about 40 ms a day at 2 GHz, and would go backwards if it resumed from KVM's. A value
+// that is further ahead is ignored: it was written not by KVM but by a guest that has reused the memory.
 func shownClock(clock time.Duration, khz int, seen uint64) time.Duration {
 	ahead := time.Duration(seen) - clock
 	if most := 2*(clock/time.Duration(khz)) + pvclockApart; ahead <= 0 || ahead > most {

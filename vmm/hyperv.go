@@ -7,11 +7,12 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// hyperVPages are the registers of Hyper-V's interface that make KVM write into guest memory when they are set. They wait for Start: until
-// then the memory may be a replica's, which has to stay as its primary has it, and nobody would note the writes.
+// hyperVPages holds the Hyper-V MSRs that make KVM write to guest memory when they are set. Setting them is deferred
+// until Start: before that the memory may be a replica's, which must stay identical to the primary's, and the writes
+// would not be logged.
 type hyperVPages struct{ guestID, hypercall, assist uint64 }
 
-// takeHyperVPages moves them out of a vCPU's state.
+// takeHyperVPages removes those MSRs from s and returns them.
 func (s *vcpuState) takeHyperVPages() (p hyperVPages) {
 	p.guestID, _ = s.take(cpu.MSRHyperVGuestID)
 	p.hypercall, _ = s.take(cpu.MSRHyperVHypercall)
@@ -19,7 +20,7 @@ func (s *vcpuState) takeHyperVPages() (p hyperVPages) {
 	return p
 }
 
-// setHyperVPages gives them to KVM. No vCPU runs.
+// setHyperVPages writes those MSRs to KVM. No vCPU may be running.
 func (v *vcpu) setHyperVPages(p hyperVPages) error {
 	if !v.m.model.HyperV {
 		return nil
@@ -28,7 +29,7 @@ func (v *vcpu) setHyperVPages(p hyperVPages) error {
 		index uint32
 		value uint64
 	}{
-		{cpu.MSRHyperVGuestID, 1}, // KVM ignores the next one while this is 0
+		{cpu.MSRHyperVGuestID, 1}, // KVM ignores the next MSR while this is 0
 		{cpu.MSRHyperVHypercall, p.hypercall},
 		{cpu.MSRHyperVGuestID, p.guestID},
 		{cpu.MSRHyperVAssistPage, p.assist},
@@ -40,11 +41,11 @@ func (v *vcpu) setHyperVPages(p hyperVPages) error {
 	return nil
 }
 
-// referencePage is what KVM writes into a guest's memory, by which the guest computes Hyper-V's reference time from its time stamp counter
-// (HV_REFERENCE_TSC_PAGE). KVM derives it from kvmclock.
+// referencePage is the structure that KVM writes to guest memory, from which the guest computes Hyper-V reference time
+// from its TSC (HV_REFERENCE_TSC_PAGE). KVM derives it from kvmclock.
 type referencePage struct {
-	sequence uint32 // 0: it says nothing, and the guest asks KVM for the time
-	scale    uint64 // units of 100 ns for each cycle, times 2^64
+	sequence uint32 // 0: the page is invalid, and the guest asks KVM for the time
+	scale    uint64 // units of 100 ns per cycle, times 2^64
 	offset   uint64
 }
 
@@ -55,7 +56,7 @@ func parseReferencePage(b *[referencePageBytes]byte) referencePage {
 	return referencePage{sequence: le.Uint32(b[:]), scale: le.Uint64(b[8:]), offset: le.Uint64(b[16:])}
 }
 
-// at is the time that the guest reads when its counter is at tsc, in ns; 0: it reads none here.
+// at returns the time in ns that the guest reads when its TSC is tsc, or 0 if the page is invalid.
 func (p referencePage) at(tsc uint64) uint64 {
 	if p.sequence == 0 {
 		return 0

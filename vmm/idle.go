@@ -18,7 +18,7 @@ const (
 	idleConfirm = 50 * time.Microsecond
 )
 
-// idleWatch polls on the I/O thread, and only while somebody waits for the result.
+// idleWatch polls on the I/O thread, and only while a NotifyIdle callback is pending.
 type idleWatch struct {
 	m *Machine
 
@@ -67,9 +67,9 @@ func (w *idleWatch) close() error {
 	return err
 }
 
-// NotifyIdle calls fn once, with the device lock held, when all vCPUs are halted and no disk request is in flight. It replaces an earlier
-// fn, and nil cancels. The caller may hold any lock. It is only a hint: fn is never called for a guest that polls, or if KVM lacks the
-// statistic "blocking".
+// NotifyIdle calls fn once, with the device lock held, when all vCPUs are halted and no disk request is in flight. It
+// replaces an earlier fn, and nil cancels. The caller may hold any lock. It is only a hint: fn is never called for a
+// guest that polls, or if KVM lacks the statistic "blocking".
 func (m *Machine) NotifyIdle(fn func()) {
 	w := &m.idleWatch
 	w.mu.Lock()
@@ -85,7 +85,7 @@ func (w *idleWatch) arm(after time.Duration) {
 	_ = unix.TimerfdSettime(w.timer, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(after))}, nil) // the arguments are valid
 }
 
-// poll returns the function to call, if any. The device lock is held.
+// poll returns the function to call, if any. The caller holds the device lock.
 func (w *idleWatch) poll() (notify func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// pendingVectors are those of interrupts that some LAPIC has to deliver, or whose end it has to tell the IOAPIC.
+// pendingVectors is the set of vectors that some LAPIC still has to deliver (IRR) or acknowledge to the IOAPIC with an
+// EOI (ISR).
 type pendingVectors [256 / 32]uint32
 
 // Registers of the LAPIC, each with 32 bits in 16 bytes (Intel SDM volume 3, 11.8.4).
@@ -30,13 +31,14 @@ func (v *pendingVectors) add(l *kvm.LAPIC) {
 // An entry of the IOAPIC's redirection table (struct kvm_ioapic_state in struct kvm_irqchip).
 const (
 	ioapicTable     = 8 + 24
-	ioapicRemoteIRR = 1 << 14 // a level-triggered interrupt has been accepted, and not ended
+	ioapicRemoteIRR = 1 << 14 // a level-triggered interrupt was accepted and awaits its EOI
 	ioapicLevel     = 1 << 15
 )
 
-// settle has the IOAPIC wait for the end of no interrupt that nobody has. Before level 2: a host may capture the LAPICs before
-// it, and send such a state: of a line that went up between (the power button's) the IOAPIC knows and no LAPIC. No end
-// would ever come, and the input would be dead. Its line is up still, so that the interrupt is delivered anew.
+// clearStaleRemoteIRR stops the IOAPIC from waiting for the EOI of an interrupt that no LAPIC has. Before level 2: a
+// host may capture the LAPICs before the IOAPIC. If a line (the power button's) rises in between, the IOAPIC has the
+// interrupt and no LAPIC does, so no EOI would ever come and the input would be dead. The line is still high, so the
+// interrupt is delivered again.
 func (v *pendingVectors) settle(chip *kvm.IRQChip) {
 	le := binary.LittleEndian
 	for i := range kvm.IOAPICInputs {
@@ -48,9 +50,10 @@ func (v *pendingVectors) settle(chip *kvm.IRQChip) {
 	}
 }
 
-// wakeWaiters has each vCPU's next HLT return, once. A vCPU that is about to sleep until another lets go of a lock may have been
-// woken just before the capture (KVM_HC_KICK_CPU), and no state of KVM's tells of that: it would sleep for ever. Guests
-// that know the call look at the lock again, and it is a delivery mode of interrupts, which no guest can use itself.
+// wakeWaiters makes each vCPU's next HLT return, once. A vCPU that is about to halt on a paravirtual spinlock may have
+// been kicked just before the capture (KVM_HC_KICK_CPU). KVM's saved state doesn't include that, so the vCPU would
+// sleep forever. A spurious kick is safe, because guests that use the hypercall check the lock again. It is sent with
+// an interrupt delivery mode that no guest can use itself.
 func (m *Machine) wakeWaiters() {
 	const remoteRead = 3 << 8
 	if len(m.vcpus) == 1 || !m.model.Features.Has("kvm_pv_unhalt") {
@@ -58,7 +61,7 @@ func (m *Machine) wakeWaiters() {
 	}
 	for _, v := range m.vcpus {
 		if mp, err := v.kvm.MPState(); err != nil || mp != kvm.MPRunnable {
-			continue // it sleeps, and KVM knows whether it was woken; or it has not been started, and could not take it
+			continue // halted, so KVM knows whether it was kicked; or not started, so it can't be kicked
 		}
 		if err := m.vm.SignalMSI(platform.LAPICBase|uint64(v.id)<<12, remoteRead); err != nil {
 			m.log.Debug("wake a vCPU that may wait for a lock", zap.Int("vcpu", v.id), zap.Error(err))

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ioLoop is the thread that waits for the guest's notifications and for taps. Everything in it is
-// guarded by the device lock. It goes on while the devices are suspended: a notification means nothing
-// to them then, and their activation looks at every queue.
+// ioLoop is the thread that waits for guest notifications and taps. The device lock guards all its fields. It keeps
+// running while the devices are suspended: they ignore notifications then, and check every queue when they are
+// activated.
 type ioLoop struct {
 	lock       sync.Locker
 	epoll      int
@@ -25,7 +25,7 @@ type ioLoop struct {
 	times      threadTimes
 }
 
-// registration is a file that the loop waits for.
+// registration is a file descriptor that the loop waits on.
 type registration struct {
 	loop   *ioLoop
 	token  int32
@@ -53,7 +53,7 @@ func newIOLoop(lock sync.Locker) (*ioLoop, error) {
 
 func (l *ioLoop) add(fd int, fn func()) (*registration, error) {
 	l.last++
-	for l.registered[l.last] != nil { // they wrap around, in a guest that lives for days
+	for l.registered[l.last] != nil { // tokens wrap around in a guest that runs for days
 		l.last++
 	}
 	r := &registration{loop: l, token: l.last, fd: fd, fn: fn}
@@ -65,8 +65,8 @@ func (l *ioLoop) add(fd int, fn func()) (*registration, error) {
 	return r, nil
 }
 
-// Close implements platform.Registration. Callbacks run under the device lock, which the caller
-// holds, so none of this one can be running.
+// Close implements platform.Registration. Callbacks run under the device lock, which the caller holds, so r's callback
+// can't be running.
 func (r *registration) Close() error {
 	if r.closed {
 		return nil
@@ -92,7 +92,7 @@ func (l *ioLoop) start(log *zap.Logger) {
 
 func (l *ioLoop) run(log *zap.Logger, ready chan<- struct{}) {
 	defer close(l.done)
-	runtime.LockOSThread() // for good: the thread ends with this, and what it asks the scheduler for is not for others
+	runtime.LockOSThread() // never unlocked: other goroutines must not inherit its scheduler settings
 	l.times.open()
 	nameThread(IOThreadName)
 	askForShortTurns()
@@ -104,7 +104,7 @@ func (l *ioLoop) run(log *zap.Logger, ready chan<- struct{}) {
 			log.Error("the I/O thread can't wait any more", zap.Error(err))
 			return
 		}
-		// The lock is given back between two callbacks, so that a pause waits for one at most.
+		// The lock is released between callbacks, so that a pause waits for at most one.
 		for i := range max(n, 0) {
 			if !l.serve(events[i].Fd) {
 				return
@@ -126,14 +126,14 @@ func (l *ioLoop) serve(token int32) bool {
 	if r.notify {
 		var count [8]byte
 		if _, err := unix.Read(r.fd, count[:]); err != nil {
-			return true // served already
+			return true // already handled
 		}
 	}
 	r.fn()
 	return true
 }
 
-// stop ends the thread and waits for it. The device lock is not held.
+// stop ends the thread and waits for it. The caller must not hold the device lock.
 func (l *ioLoop) stop() {
 	if !l.running {
 		return
@@ -141,7 +141,7 @@ func (l *ioLoop) stop() {
 	l.lock.Lock()
 	l.closing = true
 	l.lock.Unlock()
-	_, _ = unix.Write(l.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // it can only be full, which wakes too
+	_, _ = unix.Write(l.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // fails only if the counter is full, which also wakes the thread
 	<-l.done
 }
 

@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// aheadLook and aheadMap bound what MapAhead does at once, in pages: whoever wants to start the machine waits for it.
+	// prefaultScanPages and prefaultMapPages bound the work of one Prefault call, which blocks Start.
 	aheadLook = 64 << 20 / memory.PageSize
 	aheadMap  = 1024
 )
 
-// MapAhead has KVM map some of the memory that the host keeps for the guest, from a page on, and returns where to go on;
-// RAM().Pages(): that was all. Otherwise KVM maps each page when the guest first uses it, and maps it writable though it is only
-// read: after a switchover all that the guest reads would travel back as if it had been written. The record of written pages is
-// switched on in any case, which takes a moment for each GiB, and stays empty.
+// Prefault makes KVM map some of the guest's resident memory, starting at page from. It returns the page to continue
+// with, or RAM().Pages() when done. Otherwise KVM maps each page on first use, and maps it writable even for a read:
+// after a switchover, every page that the guest reads would be sent back as dirty. Prefault always enables dirty
+// logging, which takes some time per GiB, and leaves the log empty.
 //
-// It is for a machine that does not run, and may be repeated: what has been mapped costs next to nothing.
-// errors.ErrUnsupported: this host's KVM can't (KVM_CAP_PRE_FAULT_MEMORY; Linux 6.12 has it).
+// The machine must be stopped. Repeating a call is cheap for pages that are already mapped. It returns
+// errors.ErrUnsupported if KVM lacks KVM_CAP_PRE_FAULT_MEMORY (Linux 6.12 has it).
 func (m *Machine) MapAhead(from int) (next int, err error) {
 	m.Lock()
 	defer m.Unlock()
-	if m.branch.Load() != nil { // whose end takes all mappings with it
+	if m.branch.Load() != nil { // ending the branch drops all mappings
 		return m.ram.Pages(), nil
 	}
 	if err := m.mustBeIdle(); err != nil {
@@ -48,7 +48,7 @@ func (m *Machine) MapAhead(from int) (next int, err error) {
 	for start < end && m.ahead.Has(start) {
 		start++
 	}
-	end = min(end, start+min(aheadMap, ringEntries/4)) // KVM lists them all as written, and does not look for room
+	end = min(end, start+min(aheadMap, ringEntries/4)) // KVM logs them all as dirty, without checking for ring space
 	for _, s := range m.slots {
 		if start >= s.first && start < s.first+s.pages {
 			end = min(end, s.first+s.pages)
@@ -57,7 +57,7 @@ func (m *Machine) MapAhead(from int) (next int, err error) {
 	if start == end {
 		return end, nil
 	}
-	if err := m.dirty.unwrite(0, 0); err != nil { // so that there is room
+	if err := m.dirty.unwrite(0, 0); err != nil { // empties the dirty rings
 		return start, err
 	}
 	err = m.vcpus[0].kvm.PreFault(m.gpaOf(start*memory.PageSize), uint64(end-start)*memory.PageSize)
@@ -73,7 +73,7 @@ func (m *Machine) MapAhead(from int) (next int, err error) {
 	return end, nil
 }
 
-// MappedAhead reports whether MapAhead has had a page mapped.
+// Prefaulted reports whether Prefault has mapped a page.
 func (m *Machine) MappedAhead(page int) bool {
 	m.Lock()
 	defer m.Unlock()

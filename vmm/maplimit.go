@@ -13,20 +13,21 @@ import (
 )
 
 const (
-	// The limit for a branch's mapped pages: at least and at most.
+	// Bounds of the limit on a branch's mapped pages.
 	mappedMin = 32 << 20 / memory.PageSize
 	mappedMax = 1 << 30 / memory.PageSize
 	// zapTarget is how long KVM should take to drop them.
 	zapTarget = 10 * time.Millisecond
-	// mappedPoll is how often they are counted.
+	// mappedPollInterval is how often they are counted.
 	mappedPoll = 20 * time.Millisecond
 )
 
-// mappedFirst is the limit until KVM has been timed.
+// initialMappedLimit is the limit until KVM has been timed.
 var mappedFirst = 128 << 20 / memory.PageSize
 
-// mappingLimiter keeps the failover time of a branch independent of its memory size. When a branch ends, KVM drops each page that it
-// has mapped, and the guest can't run before that. So they are dropped earlier, whenever there are too many.
+// mappingLimiter keeps the failover time of a branch independent of its memory size. When a branch ends, KVM drops each
+// page that it has mapped, and the guest can't run before that. So they are dropped earlier, whenever there are too
+// many.
 type mappingLimiter struct {
 	mapped *kvm.Counter // nil: the guest is small, or KVM doesn't count its pages (before Linux 5.15)
 	cancel context.CancelFunc
@@ -35,7 +36,7 @@ type mappingLimiter struct {
 
 func (l *mappingLimiter) open(m *Machine) {
 	if m.ram.Pages() > 2*mappedFirst {
-		l.mapped, _ = m.vm.Counter("pages_4k") // with dirty logging there are no larger ones
+		l.mapped, _ = m.vm.Counter("pages_4k") // dirty logging rules out larger pages
 	}
 }
 
@@ -64,7 +65,8 @@ func (l *mappingLimiter) start(m *Machine) {
 	})
 }
 
-// mappedLimit is the next limit after dropping some pages took some time. Scattered pages cost more: each has a page table.
+// mappedLimit returns the next limit, given how long it took to drop pages. Scattered pages cost more, because each has
+// its own page table.
 func mappedLimit(pages uint64, took time.Duration) uint64 {
 	return min(max(pages*uint64(zapTarget)/uint64(max(took, 1)), mappedMin), mappedMax)
 }
@@ -83,18 +85,18 @@ func (l *mappingLimiter) close() error {
 	return l.mapped.Close()
 }
 
-// zapMappings has KVM free its page tables for a large guest. A failure only costs time later.
+// zapMappings makes KVM free its page tables for a large guest. A failure only costs time later.
 func (m *Machine) zapMappings() {
 	if m.limiter.mapped == nil {
 		return
 	}
-	slot := uint32(len(m.slots) + 1) // behind the flash memory's
+	slot := uint32(len(m.slots) + 1) // after the flash memory's slot
 	if err := m.vm.ZapMappings(slot, platform.ScratchPage, m.ram.Page(0)); err != nil {
 		m.log.Warn("free KVM's page tables", zap.Error(err))
 	}
 }
 
-// unmapAhead undoes MapAhead before a branch, in steps between which a takeover can cancel it.
+// unmapPrefaulted undoes Prefault before a branch. It works in steps, so that a failover can cancel it.
 func (m *Machine) unmapAhead(cancelled func() bool) error {
 	stop := func() bool { return cancelled != nil && cancelled() }
 	if err := m.ram.UnmapAll(stop); err != nil {

@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// monitor is a mutex with one condition, for threads that are tied to their goroutine. Waiting
-// parks the thread itself, in a futex: waking it takes half as long as handing a goroutine over
-// from another thread.
+// monitor is a mutex with a condition variable, for goroutines that are locked to their threads. Waiting parks the
+// thread itself on a futex, and waking it takes half as long as a goroutine handoff from another thread.
 type monitor struct {
 	sync.Mutex
 	word    atomic.Uint32 // changes with every broadcast
@@ -26,8 +25,8 @@ const (
 	spinRounds = 4000
 )
 
-// wait lets go of the mutex until the next broadcast; the caller checks its condition again. spin
-// says that the broadcast is near and there are processors to spare.
+// wait releases the mutex until the next broadcast; the caller then rechecks its condition. Set spin if the broadcast
+// is imminent and there are spare CPUs.
 func (m *monitor) wait(spin bool) {
 	w := m.word.Load()
 	m.waiters++
@@ -37,14 +36,14 @@ func (m *monitor) wait(spin bool) {
 		}
 	}
 	for m.word.Load() == w {
-		// EAGAIN (the word has changed) and EINTR are seen in the loop's condition.
+		// The loop's condition handles EAGAIN (the word has changed) and EINTR.
 		_, _, _ = unix.Syscall6(unix.SYS_FUTEX, uintptr(unsafe.Pointer(&m.word)), futexWait, uintptr(w), 0, 0, 0)
 	}
 	m.Lock()
 	m.waiters--
 }
 
-// broadcast wakes all that wait. The mutex is held.
+// broadcast wakes all waiters. The caller holds the mutex.
 func (m *monitor) broadcast() {
 	m.word.Add(1)
 	if m.waiters > 0 {

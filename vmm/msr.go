@@ -2,8 +2,8 @@ package vmm
 
 import "github.com/pollux-ha/pollux/vmm/cpu"
 
-// MSRs with a treatment of their own (Intel SDM volume 4; AMD APM volume 2, appendix A). Which others are
-// a part of a guest's state says package cpu.
+// MSRs that need special handling (Intel SDM volume 4; AMD APM volume 2, appendix A). Package cpu lists the other MSRs
+// in a guest's state.
 const (
 	msrTSC         = cpu.MSRTSC
 	msrTSCAdjust   = cpu.MSRTSCAdjust

@@ -34,7 +34,7 @@ type netDevice interface {
 	Traffic() (received, sent uint64)
 }
 
-// newNet makes the next network card. The device lock is held.
+// newNet creates the next NIC. The caller holds the device lock.
 func (m *Machine) newNet(host *pci.Host, c NetConfig) (n netDevice, err error) {
 	d := &m.devices
 	i := len(d.nets.all())
@@ -53,7 +53,7 @@ func (m *Machine) newNet(host *pci.Host, c NetConfig) (n netDevice, err error) {
 	return n, nil
 }
 
-// slotNumbers are the ACPI slot numbers of the NICs that have the first PCI slots.
+// slotNumbers returns the ACPI slot numbers of the NICs without a hot-plug slot, which occupy the first PCI slots.
 func (c Config) slotNumbers() (numbers []uint32) {
 	for _, n := range c.Nets {
 		if n.Slot == 0 {

@@ -11,8 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// machinePart is what belongs to the machine as a whole: kvmclock, the TSC's rate, what CPU the
-// guest sees, and whether it has asked for power-off.
+// machinePart is the machine-wide state: kvmclock, the TSC rate, the CPU model's digest and the pending power event.
 type machinePart struct{ m *Machine }
 
 func (p machinePart) StateID() string      { return "machine" }
@@ -59,9 +58,9 @@ func (p machinePart) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// saveSources reads the state of the timer and then of the interrupt controllers, before any vCPU's. They go on beside a pause,
-// so what can raise an interrupt is read before what receives it: an interrupt that passes meanwhile may be saved twice, and
-// is never lost.
+// saveSources reads the state of the PIT and then of the interrupt controllers, before that of the LAPICs. They keep
+// running during a pause, so each interrupt source is read before its receiver: an interrupt that passes in between may
+// be saved twice, but is never lost.
 func (m *Machine) saveSources() {
 	m.pit.err = m.vm.PITState(&m.pit.s)
 	m.irqchip.err = nil
@@ -74,7 +73,7 @@ func (m *Machine) saveSources() {
 type pitPart struct {
 	m   *Machine
 	s   kvm.PIT
-	err error // of saveSources
+	err error // from saveSources
 }
 
 func (p *pitPart) StateID() string      { return "pit" }
@@ -101,7 +100,7 @@ func (p *pitPart) RestoreState(_ uint16, b []byte) error {
 type irqchipPart struct {
 	m   *Machine
 	s   [kvm.IRQChips]kvm.IRQChip
-	err error // of saveSources
+	err error // from saveSources
 }
 
 func (p *irqchipPart) StateID() string      { return "irqchip" }

@@ -13,25 +13,25 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// The Machine is its devices' platform. Unless said otherwise the device lock is held.
+// Machine is the platform of its devices. Unless noted otherwise, callers of these methods hold the device lock.
 var _ platform.Platform = (*Machine)(nil)
 
 // Lock takes the device lock.
 func (m *Machine) Lock() { m.lock.Lock() }
 
-// Unlock gives it back.
+// Unlock releases the device lock.
 func (m *Machine) Unlock() { m.lock.Unlock() }
 
-// RAM is the guest's memory. Asking for it needs no lock.
+// RAM returns the guest's memory. It needs no lock.
 func (m *Machine) RAM() *memory.RAM { return m.ram }
 
-// Ports is the space of I/O ports.
+// Ports returns the I/O port address space.
 func (m *Machine) Ports() *bus.Space { return &m.ports }
 
-// MMIO is guest-physical memory that is not RAM.
+// MMIO returns the guest-physical address space outside RAM.
 func (m *Machine) MMIO() *bus.Space { return &m.mmio }
 
-// Output is where all that leaves the guest goes.
+// Output returns the destination of all guest output.
 func (m *Machine) Output() platform.Output {
 	if b := m.branch.Load(); b != nil {
 		return b
@@ -39,7 +39,7 @@ func (m *Machine) Output() platform.Output {
 	return m.cfg.Output
 }
 
-// Notify implements platform.Platform by an ioeventfd.
+// Notify implements platform.Platform with an ioeventfd.
 func (m *Machine) Notify(addr uint64, fn func()) (platform.Registration, error) {
 	fd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
@@ -65,8 +65,8 @@ func (m *Machine) Poll(fd int, fn func()) (platform.Registration, error) { retur
 // NewMSI implements platform.Platform.
 func (m *Machine) NewMSI() (platform.MSI, error) { return &msi{m: m}, nil }
 
-// msi is sent by a call into KVM that returns when the interrupt is in the LAPIC. An irqfd costs the
-// same, but may leave the delivery to a work queue, behind the back of a checkpoint.
+// msi is delivered by an ioctl that returns once the interrupt is in the LAPIC. An irqfd costs the same, but may defer
+// delivery to a work queue, where a checkpoint would miss it.
 type msi struct {
 	m      *Machine
 	routed bool
@@ -83,8 +83,7 @@ func (i *msi) Trigger() {
 	if !i.routed {
 		return
 	}
-	// A guest can write any address into its table; one that is not a LAPIC's goes nowhere, as it
-	// would on a bus.
+	// A guest can program any address. A message that is not addressed to a LAPIC is dropped, as on a real bus.
 	if err := i.m.vm.SignalMSI(i.addr, i.data); err != nil {
 		i.m.log.Debug("an MSI went nowhere", zap.Error(err))
 	}
@@ -102,7 +101,7 @@ func (m *Machine) SetIRQ(gsi int, level bool) {
 	}
 }
 
-// PowerEvent implements platform.Platform. The first event counts.
+// PowerEvent implements platform.Platform. Only the first event takes effect.
 func (m *Machine) PowerEvent(e platform.PowerEvent) {
 	g := &m.gate
 	g.Lock()
@@ -113,7 +112,7 @@ func (m *Machine) PowerEvent(e platform.PowerEvent) {
 	}
 }
 
-// discard is the output of a machine without one.
+// discard is an Output that drops everything.
 type discard struct{}
 
 func (discard) Transmit(int, []byte)                {}
@@ -122,8 +121,8 @@ func (discard) Agent([]byte)                        {}
 func (discard) DiskWritten(int, int64, []byte) bool { return false }
 func (discard) DiskZeroed(int, int64, int64, bool)  {}
 
-// kickAll runs what the guest's notifications run. Those that were on their way when a checkpoint
-// was taken are not part of it, and one too many does no harm.
+// kickAll runs the handler of every guest notification. Notifications in flight during a checkpoint are not part of it,
+// and a spurious one is harmless.
 func (m *Machine) kickAll() {
 	var all []*registration
 	for _, r := range m.io.registered {

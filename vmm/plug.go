@@ -14,22 +14,24 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Hot plug has two halves. That a machine has a device is the host's matter: AddDisk, AddNet and Remove. That the guest sees it is part of the
-// machine's state, and so of a checkpoint. Want says what it should see, and a machine that runs brings its state to that.
+// Hot plug has two halves. The host decides whether the machine has a device, with AddDisk, AddNet and Remove. Whether
+// the device is visible to the guest is part of the machine's state, and so of a checkpoint. SetDesired sets the
+// desired visibility, and a running machine reconciles its state with it.
 
-// DesiredState is what should become of the device in a slot.
+// DesiredState is the desired visibility of the device in a slot.
 type DesiredState int
 
 const (
-	AsItIs  DesiredState = iota // the guest sees it if its state says so
-	Plugged                     // the guest sees it. If it ejects the device it finds it again
-	Ejected                     // the guest is asked to let go of it. A reset ends its hold
+	AsItIs  DesiredState = iota // visible if the machine's state has it visible
+	Plugged                     // visible, and reinserted if the guest ejects it
+	Ejected                     // the guest is asked to release it; a reset removes it
 )
 
-// askAgain is the pause before a guest is asked again for a device. Windows says no while the device is in use, and does not come back to it.
+// ejectRetryInterval is the delay before an eject request is repeated. Windows refuses while the device is in use, and
+// does not retry by itself.
 const askAgain = 30 * time.Second
 
-// pluggable is a device model that can be in a slot for hot plug.
+// pluggable is a device model that can occupy a hot-plug slot.
 type pluggable interface {
 	platform.Stateful
 	platform.Resetter
@@ -38,23 +40,23 @@ type pluggable interface {
 	io.Closer
 }
 
-// plugs are a machine's slots for hot plug. The device lock guards them.
+// plugs holds a machine's hot-plug slots. It is guarded by the device lock.
 type plugs struct {
 	m       *Machine
 	host    *pci.Host
 	devices [platform.LastSlot + 1]pluggable
 	desired [platform.LastSlot + 1]DesiredState
-	asked   [platform.LastSlot + 1]time.Time // when the guest was asked last for a device that is wished away
-	booted  bool                             // the guest has got its ACPI tables from this machine
+	asked   [platform.LastSlot + 1]time.Time // time of the last eject request
+	booted  bool                             // the guest got its ACPI tables from this machine
 
-	published atomic.Uint32 // shown, for readers without the lock
+	published atomic.Uint32 // copy of visible, for readers without the lock
 
-	// The state.
-	shown   uint32 // slots whose devices the guest sees
+	// Checkpointed state.
+	shown   uint32 // bitmask of slots whose devices the guest sees
 	notices pci.Notices
 }
 
-// addPlugs makes the slots, and the devices that are in them from the start. The device lock is held.
+// addPlugs creates the hot-plug slots and their initial devices. The caller holds the device lock.
 func (m *Machine) addPlugs() error {
 	p := &m.plugs
 	p.m, p.notices.Eject = m, p.ejected
@@ -76,14 +78,14 @@ func (m *Machine) addPlugs() error {
 	return m.ports.Map(platform.SlotsPort, platform.SlotsSize, &p.notices)
 }
 
-// AddDisk gives the machine one more disk, which the guest does not see before Want says so.
+// AddDisk adds a disk to the machine. It is invisible to the guest until SetDesired plugs it in.
 func (m *Machine) AddDisk(c DiskConfig) error {
 	m.Lock()
 	defer m.Unlock()
 	return m.addDisk(c)
 }
 
-// AddNet is AddDisk for a network card.
+// AddNet is AddDisk for a NIC.
 func (m *Machine) AddNet(c NetConfig) error {
 	m.Lock()
 	defer m.Unlock()
@@ -119,7 +121,8 @@ func (p *plugs) free(slot int) error {
 	return nil
 }
 
-// add takes a device that was made for a slot. It is active whenever the others are, seen or not: a disk's worker also serves replication.
+// add registers a slot's new device. Visible or not, it is active whenever the other devices are, because a disk's
+// worker also serves replication.
 func (p *plugs) add(slot int, device pluggable) error {
 	d := &p.m.devices
 	p.devices[slot], p.desired[slot], d.all = device, AsItIs, append(d.all, device)
@@ -129,8 +132,8 @@ func (p *plugs) add(slot int, device pluggable) error {
 	return device.Activate()
 }
 
-// Remove takes the last disk or the last network card out of its slot. The caller closes its file or tap afterwards. A guest that still sees the
-// device loses it without a warning.
+// Remove removes the last disk or the last NIC from its slot. The caller then closes its file or tap. If the device is
+// still visible, the guest sees a surprise removal.
 func (m *Machine) Remove(slot int) error {
 	m.Lock()
 	p, d := &m.plugs, &m.devices
@@ -143,7 +146,7 @@ func (m *Machine) Remove(slot int) error {
 	}
 	if p.shows(slot) {
 		p.show(slot, false)
-		p.tell(&p.notices.Inserted, slot) // it looks, and finds nothing
+		p.tell(&p.notices.Inserted, slot) // the guest rescans the slot and finds it empty
 	}
 	device.Suspend()
 	p.host.Remove(slot)
@@ -157,8 +160,8 @@ func (m *Machine) Remove(slot int) error {
 	return device.Close()
 }
 
-// Want says what should become of the device in a slot, and reports whether the guest sees it. It has to be repeated while the guest is to let go
-// of one: a system that is booting forgets that it was asked.
+// SetDesired sets the desired state of the device in a slot, and reports whether the guest sees the device. It must be
+// called repeatedly while an eject is pending, because a booting guest forgets the request.
 func (m *Machine) Want(slot int, w DesiredState) (seen bool) {
 	m.Lock()
 	defer m.Unlock()
@@ -173,8 +176,9 @@ func (m *Machine) Want(slot int, w DesiredState) (seen bool) {
 	return p.shows(slot)
 }
 
-// Pluggable says whether the guest's ACPI tables have the slots for hot plug. Those of one that an earlier version has booted have not. The state does not
-// say who has booted it, but an operating system enables just those events for which its tables have a handler.
+// Pluggable reports whether the guest's ACPI tables include the hot-plug slots. Those of a guest booted by an earlier
+// version don't. The state does not record which version booted it, but an operating system enables only the GPEs for
+// which its tables have a handler.
 func (m *Machine) Pluggable() bool {
 	m.Lock()
 	defer m.Unlock()
@@ -182,14 +186,15 @@ func (m *Machine) Pluggable() bool {
 	return m.cfg.FirstSlot != 0 && (p.booted || p.shown != 0 || m.devices.acpi.Listens(platform.GPESlots))
 }
 
-// Runs says that the machine was started, and not stopped since.
+// Running reports whether the machine has been started and not stopped since.
 func (m *Machine) Runs() bool {
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	return m.gate.started
 }
 
-// Shown are the slots whose devices the guest sees in a captured state, a bit for each. It is quick, and does not check the state.
+// VisibleSlots returns the bitmask of slots whose devices the guest sees in a captured state. It is fast, and does not
+// validate the state.
 func Shown(state []byte) (slots uint32) {
 	if b := platform.Section(state, (*plugs)(nil).StateID()); len(b) >= 4 {
 		return binary.LittleEndian.Uint32(b)
@@ -197,7 +202,8 @@ func Shown(state []byte) (slots uint32) {
 	return 0
 }
 
-// SlotState is a state from which Shown reads the current slots, and which has nothing else. It needs no pause and takes no lock.
+// SlotState returns a minimal state that holds only the current slots, for VisibleSlots. It needs no pause and takes no
+// lock.
 func (m *Machine) SlotState() []byte {
 	shown := m.plugs.published.Load()
 	if shown == 0 {
@@ -222,7 +228,7 @@ func (p *plugs) at(slot int) pluggable {
 
 func (p *plugs) shows(slot int) bool { return p.shown&(1<<slot) != 0 }
 
-// show puts a device on the bus or takes it off. One that is off is as at power-on.
+// setVisible attaches a device to the bus or detaches it. A detached device is reset.
 func (p *plugs) show(slot int, on bool) {
 	p.shown &^= 1 << slot
 	if on {
@@ -241,7 +247,8 @@ func (p *plugs) tell(register *uint32, slot int) {
 	p.m.devices.acpi.RaiseGPE(platform.GPESlots)
 }
 
-// follow does what is wished. The state of a machine that stands still stays that of its last checkpoint, and a branch gets its devices from there.
+// reconcile moves each slot towards its desired state. It does nothing while the machine is suspended, whose state must
+// remain that of its last checkpoint, or in a branch, which gets its devices from checkpoints.
 func (p *plugs) follow() {
 	if p.m.devices.suspended || p.m.branch.Load() != nil {
 		return
@@ -261,7 +268,7 @@ func (p *plugs) follow() {
 	}
 }
 
-// ejected takes the guest's word that it has let go of a slot's device.
+// ejected handles the guest's notification that it has released a slot's device.
 func (p *plugs) ejected(slot int) {
 	if p.at(slot) != nil && p.shows(slot) {
 		p.show(slot, false)
@@ -269,7 +276,7 @@ func (p *plugs) ejected(slot int) {
 	}
 }
 
-// powerOn has a guest that boots find the devices that it is to have.
+// powerOn applies the desired states directly, for a guest that is about to boot.
 func (p *plugs) powerOn() {
 	for slot, device := range p.devices {
 		if device != nil && p.desired[slot] != AsItIs {
@@ -279,14 +286,15 @@ func (p *plugs) powerOn() {
 	p.booted, p.notices.Inserted, p.notices.Asked = true, 0, 0
 }
 
-// idle says that there is nothing to save. Such a machine's state has no section for the slots, so a program that knows none can load it.
+// idle reports whether there is nothing to save. The state then has no section for the slots, so a version without hot
+// plug can load it.
 func (p *plugs) idle() bool { return p.shown|p.notices.Inserted|p.notices.Asked == 0 }
 
 func (p *plugs) StateID() string      { return "pci-slots" }
 func (p *plugs) StateVersion() uint16 { return 1 }
 
-// SaveState appends the slots that are shown u32, the notices Inserted u32 and Asked u32, and for each shown slot the length u32 and the state of
-// a machine whose only part is that device.
+// SaveState appends the visible slots u32, the notices Inserted u32 and Asked u32, and for each visible slot a length
+// u32 and a machine state whose only part is that device.
 func (p *plugs) SaveState(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(le.AppendUint32(le.AppendUint32(b, p.shown), p.notices.Inserted), p.notices.Asked)
@@ -300,8 +308,8 @@ func (p *plugs) SaveState(b []byte) []byte {
 	return b
 }
 
-// RestoreState takes a state with a device that this machine has not got as if that had been pulled out: a guest is better off without a device
-// than not running.
+// RestoreState treats a device that is in the state but not in this machine as surprise-removed: it is better for the
+// guest to lose a device than not to run.
 func (p *plugs) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	shown, inserted, asked := r.U32(), r.U32(), r.U32()
@@ -330,7 +338,7 @@ func (p *plugs) RestoreState(_ uint16, b []byte) error {
 	return err
 }
 
-// restore loads a machine's state, with or without the section of the slots.
+// restore loads a machine's state, with or without the hot-plug section.
 func (m *Machine) restore(state []byte) error {
 	p, parts := &m.plugs, m.restoreOrder
 	for slot, device := range p.devices {

@@ -17,12 +17,12 @@ import (
 	"github.com/pollux-ha/pollux/vmm/kvm"
 )
 
-// cpuid is the instruction.
+// cpuid executes the CPUID instruction.
 func cpuid(function, index uint32) (eax, ebx, ecx, edx uint32)
 
-// Profile collects what this host's processor and KVM answer, in the form that can be sent and becomes a test
-// (package profile). It makes a machine for the purpose, without memory. Where KVM can't be asked, the profile holds the processor alone and the
-// error says why.
+// Profile collects what this host's CPU and KVM report, in a form that users can submit and that becomes a test case
+// (package profile). It creates a temporary VM without memory. If KVM can't be queried, it returns a profile of the CPU
+// alone, and the error.
 func Profile() (*profile.Profile, error) {
 	defer stay()()
 	p := &profile.Profile{Processor: profile.Processor{CPUID: profile.CPUID(cpuid)}}
@@ -36,7 +36,8 @@ func Profile() (*profile.Profile, error) {
 	return p, nil
 }
 
-// stay keeps the caller on one processor until what it returns is called: a host may have cores of two kinds, and a profile is that of one.
+// pinToFirstCPU pins the caller to one CPU until done is called. A host may have two kinds of cores, and a profile must
+// describe one.
 func stay() (done func()) {
 	runtime.LockOSThread()
 	var all, one unix.CPUSet
@@ -48,14 +49,14 @@ func stay() (done func()) {
 		first++
 	}
 	one.Set(first)
-	_ = unix.SchedSetaffinity(0, &one) // without it the profile may be a mixture, on hosts of that kind alone
+	_ = unix.SchedSetaffinity(0, &one) // on failure, a hybrid CPU may yield a mixed profile
 	return func() {
 		_ = unix.SchedSetaffinity(0, &all)
 		runtime.UnlockOSThread()
 	}
 }
 
-// ownRegisters reads the processor's own registers. That takes root and the kernel's module msr; a profile does without them.
+// hostMSRs reads the host CPU's MSRs. That needs root and the msr kernel module; without them it returns nil.
 func ownRegisters() (list []profile.Value) {
 	f, err := os.Open("/dev/cpu/0/msr")
 	if err != nil {
@@ -93,7 +94,7 @@ func profileKVM(p *profile.Profile) error {
 
 	k := &p.KVM
 	k.Kernel, k.Parameters = kernelRelease(), moduleParameters()
-	for n := range 512 { // more than there are
+	for n := range 512 { // more than KVM defines
 		if v := vm.Extension(kvm.Cap(n)); v != 0 {
 			k.Capabilities = append(k.Capabilities, profile.Capability{Number: n, Value: v})
 		}
@@ -117,7 +118,7 @@ func profileKVM(p *profile.Profile) error {
 			}
 		}
 	}
-	// Which registers a vCPU has can depend on what processor it shows.
+	// Which MSRs a vCPU has can depend on its CPUID.
 	host, err := cpu.FromLeaves(k.CPUID, cpu.Facts{TSCKHz: p.TSCKHz})
 	if err != nil {
 		return err
@@ -129,7 +130,7 @@ func profileKVM(p *profile.Profile) error {
 	return err
 }
 
-// profileMSRs asks for the registers that KVM lists and for those that a checkpoint carries.
+// profileMSRs probes the MSRs that KVM lists and those that a checkpoint includes.
 func profileMSRs(sys *kvm.System, c *kvm.VCPU) ([]profile.MSR, error) {
 	listed, err := sys.MSRIndexes()
 	if err != nil {
@@ -152,14 +153,14 @@ func profileMSRs(sys *kvm.System, c *kvm.VCPU) ([]profile.MSR, error) {
 		r.Given = err == nil && n == 1
 		r.Taken = r.Given && takesBack(c, r.Index)
 		if _, carried := cpu.FindMSR(r.Index); carried && r.Given && r.Index != cpu.MSRTSC {
-			r.Value = one.Entries[0].Value // the others' are clocks, or nobody's business
+			r.Value = one.Entries[0].Value // the other values are clocks, or private
 		}
 	}
 	slices.SortFunc(all, func(a, b profile.MSR) int { return cmp.Compare(a.Index, b.Index) })
 	return slices.CompactFunc(all, func(a, b profile.MSR) bool { return a.Index == b.Index }), nil
 }
 
-// moduleParameters are those of KVM's modules that this user may read.
+// moduleParameters returns the parameters of the KVM modules that this user may read.
 func moduleParameters() []profile.Parameter {
 	var list []profile.Parameter
 	for _, module := range []string{"kvm", "kvm_intel", "kvm_amd"} {

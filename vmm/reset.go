@@ -9,17 +9,17 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// resetStep is how many pages of guest memory a reset clears at once, without a pause between: some
-// milliseconds, and 64 MiB for the next checkpoint to tell of.
+// resetStep is the number of pages that a reset clears without allowing a pause. It takes a few milliseconds, and adds
+// 64 MiB of zero pages to the next checkpoint.
 const resetStep = 16384
 
-// powerOnState is what KVM's own devices are when a machine is made. The vCPUs keep theirs.
+// powerOnState is the initial state of KVM's in-kernel devices. Each vCPU stores its own.
 type powerOnState struct {
 	pit   kvm.PIT
 	chips [kvm.IRQChips]kvm.IRQChip
 }
 
-// keepPowerOn notes the power-on state. Nothing has run yet, and no thread is there.
+// savePowerOn records the power-on state. Nothing has run yet, and the threads have not been started.
 func (m *Machine) keepPowerOn() error {
 	if err := m.vm.PITState(&m.powerOn.pit); err != nil {
 		return err
@@ -67,24 +67,24 @@ func (v *vcpu) keepPowerOn() (err error) {
 		return fmt.Errorf("vCPU %d: KVM does not read MSR %#x", v.id, s.msrs.Entries[n].Index)
 	}
 	s.takeHyperVPages()                // all zero
-	return s.takeClock(new(vcpuClock)) // time goes on
+	return s.takeClock(new(vcpuClock)) // a reset does not reset the clocks
 }
 
-// ErrPoweredOff says that a guest has switched itself off: there is nothing to be reset.
+// ErrPoweredOff means that the guest has powered itself off, so there is nothing to reset.
 var ErrPoweredOff = errors.New("the guest has switched itself off")
 
-// Reset brings the machine back to its power-on state, whatever its guest is doing, and has it boot anew
-// from what the machine was made with: what the guest has loaded or written before is gone, but for its
-// disks. It returns when the guest runs again. The host's part of the machine stays as it is.
+// Reset returns the machine to its power-on state, whatever the guest is doing, and reboots it from the machine's
+// Config. Everything that the guest has loaded or written is lost, except for its disks. Reset returns when the guest
+// runs again. The host side of the machine is unchanged.
 //
-// Seen from outside it is one more thing that happens in the running epoch: what the guest wrote to its
-// disks and said before is not touched, its requests in flight are dropped as by a power cut, memory
-// counts as written, everything else is state. It may take a while. Pauses are possible in between, and
-// between, if it is not nil, is called where one is welcome: memory that is given back adds up otherwise.
-// A capture that is taken meanwhile says that the guest has asked for a reset: whoever restores it begins
-// the reset anew.
+// For replication, a reset is just another event in the current epoch: earlier disk writes and output are unaffected,
+// in-flight requests are dropped as in a power cut, memory becomes dirty, and everything else is machine state. A reset
+// can be slow, and allows pauses between its steps. between, if not nil, is called where a pause is advisable, because
+// discarded pages otherwise accumulate. A capture taken during a reset has a pending reset event, so a machine restored
+// from it starts the reset again.
 //
-// A reset waits for the end of a stay. ErrStopped: the machine was stopped, the reset is not complete.
+// If the guest is kept paused, Reset waits until it is resumed. It returns ErrStopped if the machine is stopped before
+// the reset is complete.
 func (m *Machine) Reset(between func()) error {
 	m.resets.Lock()
 	defer m.resets.Unlock()
@@ -128,7 +128,7 @@ func (m *Machine) Reset(between func()) error {
 	return nil
 }
 
-// resetDevices ends what the devices have under way and brings them to their power-on state.
+// resetDevices ends the devices' in-flight work and resets them.
 func (m *Machine) resetDevices() error {
 	m.Lock()
 	m.copies = make([]func(), 0)
@@ -141,7 +141,7 @@ func (m *Machine) resetDevices() error {
 	return nil
 }
 
-// powerOnDevices brings all devices to their power-on state. The device lock is held.
+// powerOnDevices resets all devices to their power-on state. The caller holds the device lock.
 func (m *Machine) powerOnDevices() {
 	for _, d := range m.devices.all {
 		if r, ok := d.(platform.Resetter); ok {
@@ -150,11 +150,11 @@ func (m *Machine) powerOnDevices() {
 	}
 }
 
-// bootAgain brings the vCPUs and KVM's devices to their power-on state, loads the guest and lets it run.
+// reboot resets the vCPUs and KVM's in-kernel devices, loads the guest and lets it run.
 func (m *Machine) bootAgain() error {
 	m.Lock()
 	defer m.Unlock()
-	// The end of a stay may have set the devices going.
+	// A Resume may have reactivated the devices.
 	if err := m.powerOnAll(); err != nil {
 		return err
 	}
@@ -175,7 +175,8 @@ func (m *Machine) bootAgain() error {
 	return nil
 }
 
-// powerOnAll brings the device models, the vCPUs and KVM's devices to their power-on state. The device lock is held.
+// powerOnAll resets the device models, the vCPUs and KVM's in-kernel devices to their power-on state. The caller holds
+// the device lock.
 func (m *Machine) powerOnAll() error {
 	m.suspend()
 	m.powerOnDevices()
@@ -195,8 +196,8 @@ func (m *Machine) powerOnAll() error {
 	return m.vm.SetPITState(&m.powerOn.pit)
 }
 
-// forgetState makes a stopped machine that has run, or was loaded, like a new one. Its disks may have changed since, so nothing of the old
-// state is written to them. The device lock is held.
+// forgetState returns a stopped machine that has run or was loaded to its initial state. Its disks may have changed
+// since, so none of the old state is written to them. The caller holds the device lock.
 func (m *Machine) forgetState() error {
 	if f := m.devices.flash; f != nil {
 		f.Forget()
@@ -208,13 +209,12 @@ func (m *Machine) forgetState() error {
 	return m.powerOnAll()
 }
 
-// resetVCPUs brings the vCPUs to their power-on state. Their time stamp counters go on, without what the
-// guest has added to them.
+// resetVCPUs resets the vCPUs to their power-on state. Their TSCs keep running, minus the guest's adjustments.
 func (m *Machine) resetVCPUs() error {
 	adjust := make([]uint64, len(m.vcpus))
 	for i, v := range m.vcpus {
 		v.abandonAccess()
-		// Asking lets it take a start-up message that is on its way, which would wait for the new guest.
+		// Reading the MP state consumes a pending SIPI, which would otherwise reach the rebooted guest.
 		if _, err := v.kvm.MPState(); err != nil {
 			return err
 		}
@@ -235,16 +235,16 @@ func (m *Machine) resetVCPUs() error {
 	return m.unadjustTSC(adjust)
 }
 
-// abandonAccess ends an access to a damaged page that KVM waits for: it would be completed into the
-// registers of the new guest. The vCPU's thread is at the gate.
+// abandonAccess completes, with dummy data, an access to a damaged page that KVM is waiting for. Otherwise its result
+// would land in the rebooted guest's registers. The vCPU's thread is at the gate.
 func (v *vcpu) abandonAccess() {
 	f := v.fault.Load()
 	if f == nil || !f.access {
 		return
 	}
-	runtime.LockOSThread() // KVM_RUN sets this thread's signal mask meanwhile
+	runtime.LockOSThread() // KVM_RUN temporarily changes this thread's signal mask
 	defer runtime.UnlockOSThread()
-	const pieces = 16 // more than an instruction accesses
+	const pieces = 16 // more accesses than one instruction makes
 	for range pieces {
 		a := v.kvm.MMIO()
 		if !a.Write {

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// ringLog is KVM's record as lists, one for each vCPU, of the pages that it has written since KVM began to watch them. It costs
-// what was written, however much memory there is.
+// ringLog is a guestLog based on KVM's dirty rings. Each vCPU has one, which lists the watched pages that it has
+// written. The cost is proportional to the pages written, not to the size of memory.
 type ringLog struct {
 	d     *dirtyLog
 	vm    ringVM
@@ -16,15 +16,15 @@ type ringLog struct {
 	rings []dirtyRing
 	slots []memorySlot
 
-	logged []bool // slots with a record; guarded by the dirtyLog's watching
-	open   int    // pages that KVM is to watch again, and does not yet
-	back   []int  // these, and those that it has begun to watch in the same go
+	logged []bool // slots with logging enabled; guarded by dirtyLog.watchMu
+	open   int    // released pages that KVM does not yet watch again
+	back   []int  // those pages, and the rest of the same batch
 	always hotPages
 	cooled int             // calls of unmap in the last pause
-	kept   *memory.PageSet // the hot ones, and others that may not be watched: no list has them
+	kept   *memory.PageSet // hot pages and others that may be unwatched; no ring reports them
 }
 
-// ringVM is what it needs of kvm.VM.
+// ringVM is the part of kvm.VM that ringLog uses.
 type ringVM interface {
 	slotMapper
 	ResetDirtyRings() (int, error)
@@ -40,7 +40,7 @@ func newRingLog(d *dirtyLog, vm ringVM, unmap func(page, pages int) error, slots
 	l := &ringLog{d: d, vm: vm, unmap: unmap, rings: rings, slots: slots, logged: make([]bool, len(slots)), kept: memory.NewPageSet(d.ram.Pages())}
 	l.always.init(l.kept.Words(), true)
 	if d.ram.MayBeHuge() {
-		l.always.most = 0 // to drop the mapping of one would drop those of 511 others
+		l.always.most = 0 // unmapping one page would unmap 511 others
 	}
 	return l
 }
@@ -79,12 +79,12 @@ func (l *ringLog) end() error {
 }
 
 func (l *ringLog) restart() error {
-	l.always.forget() // the next capture of a page that was hot cools it
+	l.always.forget() // the next capture of a formerly hot page cools it
 	l.collect()
 	return l.release(nil)
 }
 
-// watch needs no more than a record of the slots: KVM watches all their pages when it begins.
+// watch only has to enable logging for the slots: KVM then watches all their pages.
 func (l *ringLog) watch(from, to int) error {
 	for i, s := range l.slots {
 		first, last := s.words()
@@ -99,10 +99,10 @@ func (l *ringLog) watch(from, to int) error {
 	return nil
 }
 
-// page is the index of a page that a list names.
+// page returns the page index for a ring entry.
 func (l *ringLog) page(slot uint32, page uint64) int { return l.slots[slot].first + int(page) }
 
-// collect adds to the dirtyLog's set what is new in the lists. These pages are not watched until release.
+// collect adds new ring entries to dirtyLog.guest. These pages are not watched until release.
 func (l *ringLog) collect() {
 	for _, r := range l.rings {
 		r.Collect(func(slot uint32, page uint64) {
@@ -112,12 +112,12 @@ func (l *ringLog) collect() {
 	}
 }
 
-// resetTries bounds how often something may keep KVM from beginning.
+// resetTries bounds the attempts at KVM_RESET_DIRTY_RINGS, which can be interrupted before it makes progress.
 const resetTries = 1000
 
 var errRing = errors.New("KVM does not watch pages again that were written")
 
-// release has KVM watch the pages again that were collected, but for those to keep.
+// release makes KVM watch the collected pages again, except for those in keep.
 func (l *ringLog) release(keep *memory.PageSet) error {
 	if l.open == 0 {
 		l.back = l.back[:0]
@@ -141,7 +141,8 @@ func (l *ringLog) release(keep *memory.PageSet) error {
 			return errRing
 		}
 		if l.open -= n; l.open > 0 {
-			// KVM was interrupted, and may have left out any of them. They count as written until the next capture cools them.
+			// KVM was interrupted and may have skipped any of them. They count as dirty until the next capture cools
+			// them.
 			for _, p := range l.back {
 				l.kept.Add(p/64, 1<<(p%64))
 			}
@@ -158,11 +159,10 @@ func (l *ringLog) harvest(words int) error {
 	return nil
 }
 
-// coolMost bounds how often a pause has the host forget where pages are. Each time takes some microseconds, as does the page's next
-// use.
+// maxCoolsPerPause bounds the unmap calls in one pause. Each takes a few microseconds, as does the page's next access.
 const coolMost = 32
 
-// taken has KVM watch the pages again that the guest has written, but for those that it writes all the time.
+// rearm makes KVM watch the pages that the guest has written again, except for hot pages.
 func (l *ringLog) taken(found []dirtyWord, waits bool) error {
 	l.always.next()
 	l.cooled = 0
@@ -171,7 +171,7 @@ func (l *ringLog) taken(found []dirtyWord, waits bool) error {
 			continue
 		}
 		watch := l.always.watch(w.word, w.guest, w.zero)
-		if !waits || l.cooled < coolMost { // the others stay hot until it is their turn
+		if !waits || l.cooled < coolMost { // the others stay hot until their turn
 			if err := l.cool(w.word, l.kept.Word(w.word)&watch); err != nil {
 				return err
 			}
@@ -181,8 +181,8 @@ func (l *ringLog) taken(found []dirtyWord, waits bool) error {
 	return l.release(l.kept)
 }
 
-// cool has KVM watch hot pages of a word again. They are in no list; so it is made to forget where they are, and notices when the
-// guest uses them next. To read one is enough for that, once.
+// cool makes KVM watch hot pages of a word again. They are in no ring, so they are unmapped instead, and KVM logs the
+// guest's next access. That one time, even a read marks the page dirty.
 func (l *ringLog) cool(word int, pages uint64) error {
 	for left := pages; left != 0; l.cooled++ {
 		first := bits.TrailingZeros64(left)
@@ -208,7 +208,7 @@ func (l *ringLog) peek(_, to int) (*memory.PageSet, error) {
 	return l.d.guest, l.harvest(to)
 }
 
-// makeRoom empties the lists, for a vCPU whose own is full and that can't go on before. Others may be running.
+// drainRings empties the rings, for a vCPU that can't continue because its ring is full. Other vCPUs may be running.
 func (l *ringLog) makeRoom() error {
 	l.d.Lock()
 	defer l.d.Unlock()

@@ -5,7 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// row are devices of one kind, by their numbers. It changes with the device lock held, and may be read without.
+// deviceList holds the devices of one kind, indexed by number. It is modified under the device lock, and may be read
+// without it.
 type row[T comparable] struct{ list atomic.Pointer[[]T] }
 
 func (r *row[T]) all() []T {
@@ -15,7 +16,7 @@ func (r *row[T]) all() []T {
 	return nil
 }
 
-// at is the device of a number, if there is one.
+// at returns device n, if it exists.
 func (r *row[T]) at(n int) (device T, ok bool) {
 	if all := r.all(); n >= 0 && n < len(all) {
 		return all[n], true
@@ -28,7 +29,7 @@ func (r *row[T]) add(device T) {
 	r.list.Store(&list)
 }
 
-// dropLast takes a device away if it is the last one.
+// dropLast removes device if it is the last one, and reports whether it was.
 func (r *row[T]) dropLast(device T) bool {
 	list := r.all()
 	if len(list) == 0 || list[len(list)-1] != device {

@@ -16,7 +16,7 @@ type exitCounts struct {
 	last       atomic.Uint64 // a busAccess
 }
 
-// registerSample is a vCPU's registers at one moment.
+// registerSample is a snapshot of a vCPU's registers.
 type registerSample struct {
 	regs  kvm.Regs
 	sregs kvm.Sregs

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// A Machine of Config.Screen is what a monitor needs. These methods may be called from any goroutine until it is closed.
+// A Machine with Config.Screen implements display.Machine. These methods may be called from any goroutine until the
+// machine is closed.
 var _ display.Machine = (*Machine)(nil)
 
 var errNoScreen = errors.New("the guest has no screen")
@@ -39,7 +40,8 @@ func (m *Machine) ReadScreen(f *display.Frame) error {
 	return readFrame(m.ram, mode, f)
 }
 
-// readFrame copies a picture out of memory, without the device lock: no checkpoint waits for it. One that lies outside of RAM shows nothing.
+// readFrame copies the framebuffer out of guest memory. It runs without the device lock, so that no checkpoint waits
+// for it. A framebuffer outside RAM yields an empty frame.
 func readFrame(ram *memory.RAM, mode firmware.Mode, f *display.Frame) error {
 	row := 4 * mode.Width
 	size := uint64((mode.Height-1)*mode.Stride + row)

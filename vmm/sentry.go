@@ -13,11 +13,11 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// sentry is the thread that hears of damaged memory before anybody touches it: what the hardware's scrubbing finds, the
-// kernel tells with a SIGBUS of the code BUS_MCEERR_AO, where it is built with CONFIG_MEMORY_FAILURE. Nothing but this
-// thread gets such a signal, and here it is blocked and waited for, so that no handler of Go's ever sees it, which would
-// end the process: the kernel (find_early_kill_thread in mm/memory-failure.c) takes the one thread that wants to hear early,
-// and sends the signal to that thread, not to the process. It must not touch a guest's memory itself.
+// sentry is the thread that receives memory errors before the page is accessed. A kernel built with
+// CONFIG_MEMORY_FAILURE reports errors found by hardware scrubbing with a SIGBUS of code BUS_MCEERR_AO. It sends the
+// signal to the one thread with the early-kill policy, not to the process (find_early_kill_thread in
+// mm/memory-failure.c). The sentry blocks the signal and waits for it, so that Go's handler, which would end the
+// process, never sees it. The sentry must not access guest memory itself.
 type sentry struct {
 	tell    func(addr uint64)
 	tid     int
@@ -25,11 +25,12 @@ type sentry struct {
 	ended   chan struct{}
 }
 
-// hearLate has all threads of the process, and those that they start, hear of damage no sooner than they touch it, whatever
-// vm.memory_failure_early_kill says. It stops the world, and can't while a vCPU is in its guest: before the first one.
+// setLateKillPolicy makes all threads of the process, and those that they start, get SIGBUS only when they access a
+// damaged page, regardless of vm.memory_failure_early_kill. It stops the world, which is impossible while a vCPU is in
+// the guest, so it must run before the first vCPU does.
 var hearLate = sync.OnceValue(func() error {
 	_, _, e := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_MCE_KILL, unix.PR_MCE_KILL_SET, unix.PR_MCE_KILL_LATE)
-	if e != 0 && e != syscall.ENOTSUP { // a program with cgo, as the race detector makes it: there the sysctl has its way
+	if e != 0 && e != syscall.ENOTSUP { // ENOTSUP with cgo, as in race builds: the sysctl then applies
 		return fmt.Errorf("have threads hear of damaged memory late: %w", e)
 	}
 	return nil
@@ -49,8 +50,8 @@ func startSentry(tell func(addr uint64)) (*sentry, error) {
 }
 
 func (s *sentry) run(ready chan<- error) {
-	// Never unlocked: the thread ends with this function. No thread is started from one that is locked, so none inherits
-	// its policy.
+	// Never unlocked: the thread ends with this function. The runtime starts no thread from a locked one, so none
+	// inherits its policy.
 	runtime.LockOSThread()
 	defer close(s.ended)
 	s.tid = unix.Gettid()
@@ -71,10 +72,10 @@ func (s *sentry) run(ready chan<- error) {
 			s.tell(info.addr)
 		}
 	}
-	_ = hear(unix.PR_MCE_KILL_LATE) // what was sent until now ends with the thread; whoever touches the page finds it
+	_ = hear(unix.PR_MCE_KILL_LATE) // pending signals are lost; the next access detects the damage
 }
 
-// hear sets the calling thread's policy.
+// setKillPolicy sets the calling thread's PR_MCE_KILL policy.
 func hear(when uintptr) error {
 	return unix.Prctl(unix.PR_MCE_KILL, unix.PR_MCE_KILL_SET, when, 0, 0)
 }
@@ -82,7 +83,8 @@ func hear(when uintptr) error {
 // close ends the thread.
 func (s *sentry) close() error {
 	s.closing.Store(true)
-	// The signal is blocked there, so it waits until the thread looks. ESRCH: the thread has looked already, and is gone.
+	// The thread blocks the signal, so it stays pending until the thread waits for it. ESRCH means that the thread has
+	// already exited.
 	if err := unix.Tgkill(unix.Getpid(), s.tid, kickSignal); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("end the thread that hears of damaged memory: %w", err)
 	}
@@ -90,7 +92,7 @@ func (s *sentry) close() error {
 	return nil
 }
 
-// heardOfDamage takes what the sentry has heard.
+// handleEarlyMCE handles a memory error that the sentry has received.
 func (m *Machine) heardOfDamage(addr uint64) {
 	off, ok := offsetIn(m.ram.Bytes(), addr)
 	if !ok {
@@ -100,7 +102,7 @@ func (m *Machine) heardOfDamage(addr uint64) {
 		m.hostFault(fmt.Errorf("memory of the process that holds the guest is damaged, at %#x", addr))
 		return
 	}
-	// On another thread, as this looks whether a page that was mended before can be read.
+	// Use another thread, because FoundDamaged may read a previously repaired page.
 	told := make(chan struct{})
 	go func() {
 		defer close(told)

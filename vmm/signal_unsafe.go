@@ -8,12 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kickSignal gets a vCPU's thread out of the guest. It is blocked on those threads, so no handler
-// ever runs for it.
+// kickSignal forces a vCPU thread out of the guest. It is blocked on those threads, so no handler ever runs for it.
 const kickSignal = unix.SIGUSR2
 
-// busAO is the code of a SIGBUS (include/uapi/asm-generic/siginfo.h, BUS_MCEERR_AO) that tells of damage which nobody has
-// asked for yet: action optional.
+// busAO is BUS_MCEERR_AO (include/uapi/asm-generic/siginfo.h), "action optional": the SIGBUS code for a memory error
+// that has not been consumed yet.
 const busAO = 5
 
 func sigset(signals ...unix.Signal) (s unix.Sigset_t) {
@@ -28,9 +27,9 @@ var (
 	vcpuSignals = sigset(unix.SIGBUS, kickSignal)
 )
 
-// blockKicks keeps kicks pending on this thread, which belongs to its goroutine for good, and returns the mask for KVM_RUN:
-// all but the two signals of a vCPU, which also keeps Go's preemption signals from ending it. SIGBUS stays free at any time
-// (see the package kvm).
+// blockKicks blocks kickSignal on this thread, which must be locked to its goroutine permanently. It returns the signal
+// mask for KVM_RUN: everything except vcpuSignals, which also keeps Go's preemption signal from interrupting the guest.
+// SIGBUS is never blocked (see package kvm).
 func blockKicks() (runMask uint64, err error) {
 	if err := unix.PthreadSigmask(unix.SIG_BLOCK, &kicks, nil); err != nil {
 		return 0, fmt.Errorf("block signals on a vCPU's thread: %w", err)
@@ -46,12 +45,12 @@ type siginfo struct {
 	_                  [104]byte
 }
 
-// takeSignal takes one pending signal of set off this thread, if there is one.
+// takeSignal consumes one of this thread's pending signals in set, and reports whether there was one.
 func takeSignal(set *unix.Sigset_t, info *siginfo) bool {
 	return waitSignal(set, info, new(unix.Timespec))
 }
 
-// awaitSignal waits for a signal of set, which this thread blocks, and takes it off.
+// awaitSignal waits for a signal in set, which this thread must have blocked, and consumes it.
 func awaitSignal(set *unix.Sigset_t, info *siginfo) bool { return waitSignal(set, info, nil) }
 
 func waitSignal(set *unix.Sigset_t, info *siginfo, limit *unix.Timespec) bool {
@@ -93,7 +92,7 @@ func (t cpuTimer) set(interval time.Duration) {
 
 func (t cpuTimer) close() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(t), 0, 0) }
 
-// offsetIn says where in b the address lies.
+// offsetIn returns the offset of addr in b, and whether addr is within b.
 func offsetIn(b []byte, addr uint64) (int, bool) {
 	base := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(b))))
 	if addr < base || addr-base >= uint64(len(b)) {
@@ -102,7 +101,7 @@ func offsetIn(b []byte, addr uint64) (int, bool) {
 	return int(addr - base), true
 }
 
-// bytesOf is the memory of a structure that is carried as the kernel lays it out.
+// bytesOf returns the raw bytes of v, for structures that are saved in the kernel's layout.
 func bytesOf[T any](v *T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(v)), unsafe.Sizeof(*v))
 }

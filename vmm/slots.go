@@ -7,21 +7,22 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// memorySlot is a part of the RAM as KVM knows it. A large guest's has many: to switch the record of written pages of one on or
-// off, or to read it, keeps a pause waiting that comes just then.
+// memorySlot is a KVM memory slot. A large guest has many, because enabling, disabling or reading one slot's dirty log
+// delays a concurrent pause.
 type memorySlot struct {
 	gpa          uint64
 	first, pages int // page indexes; first is a multiple of 64
 }
 
 const (
-	slotBytes = 1 << 30 // at least
-	// fewSlots is what every KVM has, without some for firmware and whatever comes. Since Linux 5.12 there are 32,764.
+	slotBytes = 1 << 30 // minimum size
+	// fewSlots is the number of slots that every KVM supports, minus a reserve for firmware and future use. Since Linux
+	// 5.12 there are 32,764.
 	fewSlots  = 480
 	manySlots = 4096
 )
 
-// memorySlots divides the RAM into fewer than most parts.
+// memorySlots divides the RAM into fewer than limit slots.
 func memorySlots(ram *memory.RAM, most int) (slots []memorySlot) {
 	step := uint64(slotBytes)
 	for ram.Size()/step+2 > uint64(most) {
@@ -37,7 +38,7 @@ func memorySlots(ram *memory.RAM, most int) (slots []memorySlot) {
 	return slots
 }
 
-// mostSlots is how many this host's KVM is given.
+// maxSlots returns how many memory slots to use at most on this host.
 func (m *Machine) mostSlots() int {
 	if m.vm.Extension(kvm.CapNrMemslots) > 2*manySlots {
 		return manySlots
@@ -45,28 +46,28 @@ func (m *Machine) mostSlots() int {
 	return fewSlots
 }
 
-// words are those of a bitmap that are the slot's.
+// words returns the slot's range of bitmap words.
 func (s memorySlot) words() (from, to int) { return s.first / 64, (s.first + s.pages + 63) / 64 }
 
-// slotMapper is what setSlot needs of kvm.VM.
+// slotMapper is the part of kvm.VM that setSlot uses.
 type slotMapper interface {
 	SetMemory(slot uint32, gpa uint64, mem []byte, logDirty bool) error
 }
 
-// setSlot gives a slot to KVM, or switches its record of written pages.
+// setSlot registers a slot with KVM, or switches its dirty logging.
 func setSlot(vm slotMapper, ram *memory.RAM, number int, s memorySlot, logDirty bool) error {
 	mem := ram.Bytes()[s.first*memory.PageSize : (s.first+s.pages)*memory.PageSize]
 	return vm.SetMemory(uint32(number), s.gpa, mem, logDirty)
 }
 
-// ringFrom is the size of a guest, in bytes, from which on KVM lists the pages that it writes. Bitmaps are read whole in each pause:
-// some microseconds for every GiB. With lists it is dearer to watch a page again that the guest has written all the time (hotPages).
+// ringMinBytes is the smallest guest that uses dirty rings by default. Bitmaps are read whole in every pause, at a few
+// microseconds per GiB. With rings, watching a hot page again is more expensive (see hotPages).
 var ringFrom uint64 = 16<<30 + 1
 
-// ringEntries is how many pages a vCPU may write before somebody has to look at its list.
+// ringEntries is the number of pages that a vCPU may dirty before its ring must be collected.
 var ringEntries = 1 << 14
 
-// chooseLog decides how KVM records written pages. It comes before the vCPUs.
+// chooseLog selects dirty rings or bitmaps. It must be called before the vCPUs are created.
 func (m *Machine) chooseLog() error {
 	first := kvm.AllWritten
 	if m.cfg.DirtyRings || m.ram.Size() >= ringFrom {
@@ -80,7 +81,7 @@ func (m *Machine) chooseLog() error {
 	return m.vm.LogFrom(first)
 }
 
-// guestLog is what chooseLog has decided. The vCPUs are there.
+// guestLog returns the log that chooseLog selected. The vCPUs must exist.
 func (m *Machine) guestLog(d *dirtyLog) guestLog {
 	var rings []dirtyRing
 	for _, v := range m.vcpus {
@@ -94,7 +95,7 @@ func (m *Machine) guestLog(d *dirtyLog) guestLog {
 	return newRingLog(d, m.vm, m.ram.Unmap, m.slots, rings)
 }
 
-// dirtyRingFull lets a vCPU go on whose list of written pages is full.
+// dirtyRingFull drains the rings, so that a vCPU whose ring is full can continue.
 func (m *Machine) dirtyRingFull() error {
 	l, ok := m.dirty.kvm.(*ringLog)
 	if !ok {

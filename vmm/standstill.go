@@ -2,14 +2,14 @@ package vmm
 
 import "time"
 
-// lockupLook is less than the time after which any guest takes a processor for stuck.
+// lockupThreshold is shorter than any guest's lockup detection timeout.
 const lockupLook = time.Second
 
-// standstill tells the guest that it has stood still for a while, as it does while its cluster has no majority. Linux would report soft lockups
-// otherwise, and panic where it was told to. It is suspended and activated with the devices.
+// pauseNotifier notifies the guest through kvmclock after a long pause, such as while its cluster has no quorum. Linux
+// would otherwise report soft lockups, and panic if so configured. It is suspended and activated with the devices.
 type standstill struct {
 	m     *Machine
-	since time.Time // zero: it runs
+	since time.Time // zero while the guest runs
 }
 
 // Suspend implements platform.Suspender.

@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// State is that of vCPUs and devices, as a Capture has it. It leaves the record of written pages alone.
+// State returns the state of the vCPUs and devices, in the format of Capture.State. It does not affect the dirty log.
 func (p *Pause) State() ([]byte, error) {
 	if err := p.saved(); err != nil {
 		return nil, err
@@ -14,7 +14,7 @@ func (p *Pause) State() ([]byte, error) {
 	return p.m.appendState(nil)
 }
 
-// saved says why the state of this pause can't be had.
+// checkSaved returns an error if the pause is over or a vCPU's state could not be saved.
 func (p *Pause) saved() error {
 	if !p.valid.Load() {
 		return errNoPause

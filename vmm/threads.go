@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ThreadName is what the thread of a vCPU is called, for whoever looks where a guest's time goes.
+// ThreadName returns the OS name of a vCPU's thread, for profiling.
 func ThreadName(vcpu int) string { return fmt.Sprintf("vcpu %d", vcpu) }
 
-// IOThreadName is what the thread is called that moves a guest's packets.
+// IOThreadName is the OS name of the thread that moves a guest's packets.
 const IOThreadName = "guest I/O"
 
-// nameThread names the calling thread; where there is no /proc it has no name.
+// nameThread names the calling thread. It does nothing without /proc.
 func nameThread(name string) { _ = os.WriteFile("/proc/thread-self/comm", []byte(name), 0) }
 
-// shortTurn is the least that the scheduler takes.
+// shortTimeSlice is the shortest time slice that the scheduler accepts.
 const shortTurn = 100 * time.Microsecond
 
-// askForShortTurns has the scheduler run the calling thread soon after it wakes, for a short time each, where others are busy as well. It
-// gets no more of a processor than they do. From Linux 6.12 on; older ones don't mind.
+// requestShortTimeSlices asks the scheduler to run the calling thread soon after it wakes, in short slices, on a busy
+// host. The thread's share of CPU time does not grow. Kernels before Linux 6.12 ignore the request.
 func askForShortTurns() {
 	attr, err := unix.SchedGetAttr(0, 0)
 	if err != nil || attr.Policy != unix.SCHED_NORMAL {
@@ -34,16 +34,16 @@ func askForShortTurns() {
 	_ = unix.SchedSetAttr(0, attr, 0)
 }
 
-// threadTimes is what the kernel says of a thread's time. It is opened on that thread, and before the process is shut in.
+// threadTimes reads a thread's schedstat file. It must be opened on that thread, before the process confines itself.
 type threadTimes struct{ file *os.File }
 
 func (t *threadTimes) open() {
-	t.file, _ = os.Open("/proc/thread-self/schedstat") // a kernel without CONFIG_SCHED_INFO has none
+	t.file, _ = os.Open("/proc/thread-self/schedstat") // absent without CONFIG_SCHED_INFO
 }
 
 func (t *threadTimes) close() { t.file.Close() }
 
-// read returns what ParseThreadTimes does; 0 where nobody knows.
+// read returns the results of ParseThreadTimes, or zeros if they are unavailable.
 func (t *threadTimes) read() (on, waited time.Duration) {
 	var b [64]byte
 	n, _ := t.file.ReadAt(b[:], 0)
@@ -56,10 +56,10 @@ func (t *threadTimes) waited() time.Duration {
 	return waited
 }
 
-// ParseThreadTimes reads what the kernel has in a thread's schedstat: how long it has been on a processor, and how long it was ready and had to
-// wait for one.
+// ParseThreadTimes parses a thread's schedstat: how long it has run on a CPU, and how long it has waited on a run
+// queue.
 func ParseThreadTimes(schedstat []byte) (on, waited time.Duration, err error) {
-	// Nanoseconds of each, and then how often it ran (Documentation/scheduler/sched-stats.rst).
+	// Both are in nanoseconds, followed by the number of time slices (Documentation/scheduler/sched-stats.rst).
 	first, rest, _ := bytes.Cut(schedstat, []byte(" "))
 	second, _, _ := bytes.Cut(rest, []byte(" "))
 	a, errOn := strconv.ParseInt(string(first), 10, 64)
@@ -70,8 +70,8 @@ func ParseThreadTimes(schedstat []byte) (on, waited time.Duration, err error) {
 	return time.Duration(a), time.Duration(b), nil
 }
 
-// Waited is how long the threads that the guest depends on, those of its vCPUs and the one that moves its packets, have been ready to run
-// while others had the host's processors. It never decreases, and costs a microsecond for each thread.
+// Waited returns the total time that the vCPU threads and the I/O thread have been runnable but waiting for a host CPU.
+// It never decreases, and takes about a microsecond per thread.
 func (m *Machine) Waited() (total time.Duration) {
 	for _, v := range m.vcpus {
 		total += v.times.waited()
@@ -79,7 +79,7 @@ func (m *Machine) Waited() (total time.Duration) {
 	return total + m.io.times.waited()
 }
 
-// Ran is for how long the vCPUs have been on the host's processors, all together.
+// CPUTime returns the total time that the vCPUs have run on host CPUs.
 func (m *Machine) Ran() (total time.Duration) {
 	for _, v := range m.vcpus {
 		on, _ := v.times.read()

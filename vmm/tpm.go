@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tpm"
 )
 
-// addTPM makes the TPM. Its state lies behind the flash memory, in the same disk: whatever copies, saves or restores the one does so with
-// the other. The device lock is held.
+// addTPM creates the TPM. Its state follows the flash memory in the same disk, so that the two are always copied, saved
+// and restored together. The caller holds the device lock.
 func (m *Machine) addTPM(disk int, w *diskWatch) error {
 	f := m.cfg.Firmware
 	t, err := tpm.New(m, tpm.Config{
@@ -25,7 +25,7 @@ func (m *Machine) addTPM(disk int, w *diskWatch) error {
 	return nil
 }
 
-// prepareFirmware makes flash memory and TPM ready for a cold boot. The device lock is held.
+// prepareFirmware prepares the flash memory and the TPM for a cold boot. The caller holds the device lock.
 func (m *Machine) prepareFirmware() error {
 	f := m.cfg.Firmware
 	if f.BIOS {
@@ -37,13 +37,15 @@ func (m *Machine) prepareFirmware() error {
 		if err != nil {
 			return err
 		}
-		// The firmware measures its own code into the TPM. What the guest has sealed to that would be locked away by another host's package.
+		// The firmware measures its own code into the TPM. Installing another host's firmware package would make
+		// secrets sealed to that measurement inaccessible.
 		s.KeepCode = used && !f.TPM.FollowFirmware
 	}
 	return m.devices.flash.Prepare(f.Image, s)
 }
 
-// copyFirmware is copyDisk for the disk of flash memory and TPM. The device lock is held.
+// copyFirmware is copyDisk for the disk that holds the flash memory and the TPM state. The caller holds the device
+// lock.
 func (m *Machine) copyFirmware(offset, n int64) error {
 	t := m.devices.tpm
 	if t == nil || offset+n <= platform.FlashSize {

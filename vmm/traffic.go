@@ -1,9 +1,10 @@
 package vmm
 
-// Traffic is how many bytes a guest has moved through its disks and network cards.
+// Traffic counts the bytes that a guest has moved through its disks and NICs.
 type Traffic struct{ DiskRead, DiskWritten, NetReceived, NetSent uint64 }
 
-// Traffic adds up the devices that the machine has now. It is no part of the machine's state, and takes no lock.
+// Traffic returns the sums over the machine's current devices. They are not part of the machine's state. It takes no
+// lock.
 func (m *Machine) Traffic() (t Traffic) {
 	for _, d := range m.devices.disks.all() {
 		read, written := d.Traffic()

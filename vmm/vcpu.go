@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// vcpu is a virtual CPU and its thread. What is not atomic belongs to the thread while the machine
-// runs, and to whoever loads state while it does not.
+// vcpu is a virtual CPU and its thread. Non-atomic fields belong to the thread while the machine runs, and to the
+// goroutine that loads state while it is stopped.
 type vcpu struct {
 	m       *Machine
 	kvm     *kvm.VCPU
@@ -29,32 +29,32 @@ type vcpu struct {
 	wantSample atomic.Bool
 	sample     atomic.Pointer[registerSample] // the newest
 
-	halfDone bool // KVM_RUN has to be entered once more to complete the last access
-	synced   bool // the shared registers are those of the vCPU
+	halfDone bool // KVM_RUN must be entered again to complete the last access
+	synced   bool // the synced registers in kvm_run are current
 	asleep   sleep
 	fault    atomic.Pointer[vcpuFault]
 
-	alarmed     int // page at which it has failed last though that could be read
+	alarmed     int // page of the last fault that turned out to be readable
 	alarmedAt   time.Time
-	falseAlarms int // how often in a row
+	falseAlarms int // consecutive such faults
 
-	ownRound   uint64 // of the gate, in which saveOwn was called last
-	savedRound uint64 // the same of saveRest
+	ownRound   uint64 // gate round of the last saveOwn
+	savedRound uint64 // gate round of the last saveRest
 	state      vcpuState
-	deadline   kvm.MSRs // room for settleTimer
+	deadline   kvm.MSRs // scratch buffer for reconcileTimer
 	powerOn    vcpuState
-	hyperV     hyperVPages // of the loaded state
+	hyperV     hyperVPages // from the loaded state
 	saveErr    error
 }
 
-// sleep says whether a vCPU has done anything since its state was saved.
+// haltTracker detects whether a vCPU has run since its state was saved.
 type sleep struct {
-	exits *kvm.Counter // how often it has left the guest; nil: nobody can tell
-	last  uint64       // as of the last state
-	began bool         // it was not running then, and its registers are as they were
+	exits *kvm.Counter // count of VM exits; nil if unavailable
+	last  uint64       // its value at the last save
+	began bool         // it was not running then, and its registers have not been set since
 }
 
-// still reports that the vCPU has executed nothing since.
+// stillHalted reports whether the vCPU has executed nothing since the last save.
 func (s *sleep) still() bool {
 	if s.exits == nil {
 		return false
@@ -65,20 +65,20 @@ func (s *sleep) still() bool {
 	return same
 }
 
-// changed says that the vCPU's registers have been set.
+// changed records that the vCPU's registers have been set.
 func (v *vcpu) changed() { v.synced, v.asleep.began = false, false }
 
-// kick gets the vCPU out of the guest, or keeps it from entering. Any thread may call it.
+// kick forces the vCPU out of the guest, or keeps it from entering. Any thread may call it.
 func (v *vcpu) kick() {
 	v.kvm.SetImmediateExit(true)
 	if v.inGuest.Load() {
-		// It fails only where the thread is gone, and then it is out.
+		// This fails only if the thread has exited, and so is not in the guest.
 		_ = unix.Tgkill(v.m.pid, v.tid, kickSignal)
 	}
 }
 
-// thread runs the vCPU until the machine is closed. It never unlocks its OS thread, whose signal
-// mask is of no use to other goroutines: the thread ends with it.
+// thread runs the vCPU until the machine is closed. It never unlocks its OS thread, whose signal mask is unsuitable for
+// other goroutines, so the thread exits with it.
 func (v *vcpu) thread(ready chan<- error) {
 	runtime.LockOSThread()
 	err := v.setUp()
@@ -109,7 +109,7 @@ func (v *vcpu) thread(ready chan<- error) {
 		err := v.kvm.Run()
 		v.inGuest.Store(false)
 		if err != nil {
-			v.kvm.SetImmediateExit(false) // whoever kicks has set its flag first, and the loop checks those next
+			v.kvm.SetImmediateExit(false) // a kicker sets its flag first, and the loop checks the flags next
 		}
 		v.exited(err)
 		if errors.Is(err, unix.EINTR) && !m.attention.Load() {
@@ -133,8 +133,8 @@ func (v *vcpu) setUp() error {
 	return v.kvm.SetSignalMask(mask)
 }
 
-// pin ties the thread to the processor of its number among those that the process may use. One is
-// left to everything else; where there are too few nothing is tied.
+// pin pins the thread to the CPU with index id+1 in the process's affinity mask, which leaves the first CPU for
+// everything else. It does nothing if there are too few CPUs.
 func (v *vcpu) pin() {
 	var all, one unix.CPUSet
 	if unix.SchedGetaffinity(0, &all) != nil || all.Count() <= len(v.m.vcpus) {
@@ -153,8 +153,8 @@ func (v *vcpu) pin() {
 	}
 }
 
-// complete finishes an access that was half done when the vCPU left the guest: KVM takes its
-// result, and moves on past the instruction, when KVM_RUN is entered again.
+// complete finishes an access that was half done when the vCPU exited. KVM consumes the result and advances past the
+// instruction only when KVM_RUN is entered again.
 func (v *vcpu) complete() {
 	for v.halfDone {
 		v.resync()
@@ -167,7 +167,7 @@ func (v *vcpu) resync() {
 	v.exited(v.kvm.Run())
 }
 
-// exited deals with a return from KVM_RUN.
+// exited handles a return from KVM_RUN.
 func (v *vcpu) exited(err error) {
 	v.halfDone, v.synced = false, true
 	damage, damaged := v.kvm.BusError()
@@ -176,7 +176,7 @@ func (v *vcpu) exited(err error) {
 		v.dispatch()
 	case errors.Is(err, unix.EINTR):
 		v.drainKicks()
-	case errors.Is(err, unix.EAGAIN): // it has got its start-up message
+	case errors.Is(err, unix.EAGAIN): // the vCPU has received its SIPI
 	case (errors.Is(err, unix.EFAULT) || errors.Is(err, unix.EHWPOISON)) && v.kvm.Exit() == kvm.ExitMemoryFault:
 		v.faultAt(v.kvm.Detail()[1], false)
 	default:
@@ -212,7 +212,7 @@ func (v *vcpu) dispatch() {
 	case kvm.ExitMMIO:
 		a := v.kvm.MMIO()
 		if m.inRAM(a.Addr) {
-			// KVM takes a page of RAM that it can't read for a device's.
+			// KVM treats an unreadable page of RAM as MMIO.
 			v.faultAt(a.Addr, true)
 			return
 		}
@@ -231,7 +231,7 @@ func (v *vcpu) dispatch() {
 		}
 		m.Unlock()
 		v.halfDone = true
-	case kvm.ExitReadMSR, kvm.ExitWriteMSR: // of a performance counter
+	case kvm.ExitReadMSR, kvm.ExitWriteMSR: // a trapped performance counter
 		v.kvm.FinishMSR(0)
 		v.halfDone = true
 	case kvm.ExitHyperV:

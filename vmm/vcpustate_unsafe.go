@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// vcpuState is all that a vCPU is. It is saved into memory that is there already, in two parts: vcpu.saveOwn and saveRest.
+// vcpuState is the complete state of a vCPU. It is saved into preallocated memory, in two steps: vcpu.saveOwn and
+// vcpu.saveRest.
 type vcpuState struct {
 	regs   kvm.Regs
 	wide   bool // sregs2 instead of sregs
@@ -19,7 +20,7 @@ type vcpuState struct {
 	sregs2 kvm.Sregs2
 	events kvm.Events
 	debug  kvm.DebugRegs
-	xcrs   kvm.XCRs // all zero where the guest has no XSAVE
+	xcrs   kvm.XCRs // all zero if the guest has no XSAVE
 	lapic  kvm.LAPIC
 	mp     uint32
 	msrs   kvm.MSRs
@@ -34,7 +35,8 @@ const (
 	eferLMA = 1 << 10
 )
 
-// saveOwn reads what nothing but the vCPU itself changes, on its own thread. Others may still be in the guest.
+// saveOwn reads the state that only the vCPU itself changes. It runs on the vCPU's thread, while other vCPUs may still
+// be in the guest.
 func (v *vcpu) saveOwn() {
 	v.complete()
 	if v.saveErr = v.stuck(); v.saveErr == nil {
@@ -42,7 +44,8 @@ func (v *vcpu) saveOwn() {
 	}
 }
 
-// saveRest reads what others change, too: its interrupts, and whether it runs. All vCPUs are out of the guest, and any thread may do it.
+// saveRest reads the state that other vCPUs can change: pending interrupts and the MP state. All vCPUs must be out of
+// the guest. Any thread may call it.
 func (v *vcpu) saveRest() {
 	if v.saveErr == nil {
 		v.saveErr = v.stuck()
@@ -52,12 +55,12 @@ func (v *vcpu) saveRest() {
 	}
 }
 
-// stuck is an error while the vCPU is in the middle of an access to a damaged page.
+// stuck returns an error if the vCPU is in the middle of an access to a damaged page.
 func (v *vcpu) stuck() error {
 	if f := v.fault.Load(); f != nil && f.access {
 		return fmt.Errorf("vCPU %d waits at a damaged page %d: %w", v.id, f.page, ErrMemoryFault)
 	}
-	if v.halfDone { // the page has just been healed
+	if v.halfDone { // the page has just been repaired
 		return fmt.Errorf("vCPU %d has not gone on from a damaged page: %w", v.id, ErrMemoryFault)
 	}
 	return nil
@@ -72,10 +75,10 @@ func (s *vcpuState) readOwn(v *vcpu) error {
 	}
 	r, sr, ev := v.kvm.Synced()
 	s.regs, s.sregs, s.events = *r, *sr, *ev
-	s.sregs.InterruptBitmap = [4]uint64{} // KVM only ever adds to it there; the events have what is true
+	s.sregs.InterruptBitmap = [4]uint64{} // KVM never clears bits in the synced copy; events is authoritative
 	if s.events[0] != 0 {
-		// An exception is about to be delivered. If that is a page fault KVM puts its address into CR2 when it is asked for events,
-		// which was after it had given the special registers.
+		// An exception is about to be delivered. For a page fault, KVM sets CR2 when the events are read, which was
+		// after it synced the special registers.
 		if err := v.kvm.Sregs(&s.sregs); err != nil {
 			return err
 		}
@@ -86,7 +89,7 @@ func (s *vcpuState) readOwn(v *vcpu) error {
 	return s.readOthers(v)
 }
 
-// readAgain is readOwn for any thread.
+// readByIoctl is readOwn without the synced registers. Any thread may call it.
 func (s *vcpuState) readAgain(v *vcpu) error {
 	if err := v.kvm.Regs(&s.regs); err != nil {
 		return err
@@ -100,10 +103,10 @@ func (s *vcpuState) readAgain(v *vcpu) error {
 	return s.readOthers(v)
 }
 
-// readOthers reads the vCPU's own registers but for those that KVM_RUN hands out.
+// readOthers reads those of the vCPU's own registers that KVM_RUN does not sync.
 func (s *vcpuState) readOthers(v *vcpu) error {
 	c, m := v.kvm, v.m
-	// The page directory pointers are latched in PAE paging alone.
+	// The PDPTEs are latched only with PAE paging.
 	s.wide = m.sregs2 && s.sregs.CR0&cr0PG != 0 && s.sregs.CR4&cr4PAE != 0 && s.sregs.EFER&eferLMA == 0
 	if s.wide {
 		if err := c.Sregs2(&s.sregs2); err != nil {
@@ -132,7 +135,7 @@ func (s *vcpuState) readOthers(v *vcpu) error {
 
 func (s *vcpuState) readRest(v *vcpu) error {
 	c := v.kvm
-	// Asking lets the vCPU take an INIT that another one has sent, which changes its registers.
+	// Reading the MP state makes the vCPU process a pending INIT, which changes its registers.
 	mp, err := c.MPState()
 	if err != nil {
 		return err
@@ -143,7 +146,7 @@ func (s *vcpuState) readRest(v *vcpu) error {
 	case woken:
 		err = s.readAgain(v)
 	case len(v.m.vcpus) > 1:
-		err = c.Events(&s.events) // another one may have sent an NMI
+		err = c.Events(&s.events) // another vCPU may have sent an NMI
 	}
 	if err != nil {
 		return err
@@ -166,8 +169,9 @@ func (s *vcpuState) readRest(v *vcpu) error {
 	return nil
 }
 
-// settleTimer has an interrupt of the LAPIC's timer in the LAPIC or still to come, never both. On Intel KVM may deliver it, and clear its
-// deadline, whenever it is asked about a vCPU that stands still (start_hv_timer); the deadline was read before.
+// reconcileTimer ensures that a LAPIC timer interrupt is saved either as pending in the LAPIC or as a future deadline,
+// never both. On Intel, any ioctl on a stopped vCPU may deliver the interrupt and clear the deadline (start_hv_timer),
+// and the deadline was read earlier.
 func (s *vcpuState) settleTimer(v *vcpu) error {
 	for i := range s.msrs.Entries[:s.msrs.N] {
 		e := &s.msrs.Entries[i]
@@ -186,8 +190,8 @@ func (s *vcpuState) settleTimer(v *vcpu) error {
 	return nil
 }
 
-// wasReset says whether another vCPU may have sent an INIT since readOwn: it switches the LAPIC off, and leaves the vCPU at one of two
-// addresses.
+// wasReset reports whether another vCPU may have sent an INIT since readOwn. An INIT disables the LAPIC and leaves RIP
+// at one of two addresses.
 func (s *vcpuState) wasReset(v *vcpu) (bool, error) {
 	if len(v.m.vcpus) == 1 || s.mp == kvm.MPUninitialized || binary.LittleEndian.Uint32(s.lapic[lapicSVR:])&lapicEnabled != 0 {
 		return false, nil
@@ -198,7 +202,7 @@ func (s *vcpuState) wasReset(v *vcpu) (bool, error) {
 
 const (
 	afterINIT = 0xfff0 // Intel SDM volume 3, table 10-1
-	afterSIPI = 0      // in the segment that the start-up message names
+	afterSIPI = 0      // relative to the segment given by the SIPI
 )
 
 // StateID implements platform.Stateful.
@@ -242,7 +246,7 @@ func (s *vcpuState) append(b []byte) []byte {
 	return codec.AppendBytes(b, s.xsave[:n])
 }
 
-// zeros are skipped at once at the end of an XSAVE area, most of which is unused.
+// zeros is used to skip the end of an XSAVE area in blocks. Most of the area is unused.
 var zeros [256]byte
 
 // decode reads what append wrote. xsave is the size of this host's XSAVE area.
@@ -304,8 +308,8 @@ func (s *vcpuState) take(index uint32) (value uint64, ok bool) {
 	return value, ok
 }
 
-// RestoreState implements platform.Stateful. The time stamp counter and the timer that hangs on it
-// are kept for Start: they go on from there.
+// RestoreState implements platform.Stateful. The TSC and the TSC deadline are kept for Start, which is when they
+// resume.
 func (v *vcpu) RestoreState(_ uint16, b []byte) error {
 	var s vcpuState
 	if err := s.decode(b, len(v.state.xsave)); err != nil {
@@ -318,8 +322,8 @@ func (v *vcpu) RestoreState(_ uint16, b []byte) error {
 		return err
 	}
 	v.hyperV = s.takeHyperVPages()
-	// KVM on Intel keeps the end of the LAPIC's timer as a value of the counter. Set with the counter that this machine has had so far, it could
-	// come minutes late.
+	// On Intel, KVM stores the LAPIC timer's expiry as a TSC value. If that were computed from this machine's previous
+	// TSC, the timer could fire minutes late.
 	if err := setTSC([]*vcpu{v}, []uint64{clock.tsc}); err != nil {
 		return err
 	}
@@ -333,8 +337,8 @@ func (v *vcpu) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// write gives the state to KVM: the LAPIC's base address before the LAPIC, its timer's mode before
-// its deadline, pending events last.
+// write loads the state into KVM. The order matters: the LAPIC's base address before the LAPIC, the timer's mode before
+// its deadline, and pending events last.
 func (s *vcpuState) write(v *vcpu) error {
 	c := v.kvm
 	switch {
@@ -342,7 +346,7 @@ func (s *vcpuState) write(v *vcpu) error {
 		if err := c.SetSregs2(&s.sregs2); err != nil {
 			return err
 		}
-	case s.wide: // without the page directory pointers: KVM reads them from memory
+	case s.wide: // without the PDPTEs, which KVM then reads from memory
 		copy(bytesOf(&s.sregs)[:unsafe.Offsetof(s.sregs.InterruptBitmap)], bytesOf(&s.sregs2))
 		fallthrough
 	default:
@@ -376,8 +380,8 @@ func (s *vcpuState) write(v *vcpu) error {
 	return c.SetMPState(s.mp)
 }
 
-// writeMSRs sets all MSRs. One that this host does not have is of no consequence while it has the value
-// of a guest that has never touched it.
+// writeMSRs sets all MSRs. An MSR that this host lacks is skipped if its value is 0 or the default, as in a guest that
+// has never used it.
 func (s *vcpuState) writeMSRs(c *kvm.VCPU) error {
 	rest := &kvm.MSRs{}
 	todo := s.msrs.Entries[:s.msrs.N]

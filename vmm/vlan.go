@@ -15,7 +15,7 @@ type NICState struct {
 	Addresses []netip.Addr
 }
 
-// NICs may be called at any time from any goroutine.
+// NICs returns the state of each NIC. It may be called at any time from any goroutine.
 func (m *Machine) NICs() (all []NICState) {
 	for _, n := range m.devices.nets.all() {
 		all = append(all, NICState{n.VLAN(), n.Addresses()})

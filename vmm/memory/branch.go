@@ -7,27 +7,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A branch lets a guest run on the RAM file without changing it. The guest's view becomes a private mapping, so the kernel copies each page that is
-// written. The file is the Image: it may be brought to a later state meanwhile, and Rewind then brings the guest's view there too.
+// A branch lets a guest run on the RAM file without changing it. The guest's view becomes a private mapping, so the
+// kernel copies each page that is written. The file is the Image. It may be advanced to a later state in the meantime,
+// and Rewind then brings the guest's view to that state too.
 
-// branch is what a RAM knows while the guest's view is a private one.
+// branch is the state of a RAM while the guest's view is a private mapping.
 type branch struct {
-	copies *PageSet    // pages of which the guest's view has a copy of its own
-	count  int         // of them
-	healed map[int]int // files of pages that were replaced meanwhile, by page. The guest's view gets them when the branch ends
+	copies *PageSet    // pages that have a private copy in the guest's view
+	count  int         // number of those pages
+	healed map[int]int // memfds of replaced pages, by page; mapped into the guest's view when the branch ends
 }
 
-// copiesMax is how many pages a branch keeps copies of beyond those that were written since the last Rewind: 64 MiB. To fill a copy anew costs a tenth
-// of what it costs the guest to get one.
+// maxCopies is the number of private copies that a branch keeps beyond the pages written since the last Rewind: 64 MiB.
+// Refreshing a copy costs a tenth of the guest's copy-on-write fault.
 const copiesMax = 16 << 10
 
-// ErrWorn refuses a branch. A page that was replaced is not in the RAM file, of which the branch is a view.
+// ErrPriorDamage means that a branch is impossible because a page is damaged or was replaced. A branch is a view of the
+// RAM file, which does not contain replaced pages.
 var ErrWorn = errors.New("this host's memory has had an error under the guest")
 
-// Image is the RAM file, whatever the guest sees. Without a branch the two are the same.
+// Image is the content of the RAM file. It differs from the guest's view only in a branch.
 type Image struct{ r *RAM }
 
-// Image returns the RAM's.
+// Image returns r's Image.
 func (r *RAM) Image() Image { return Image{r} }
 
 // Pages is RAM.Pages.
@@ -44,7 +46,8 @@ func (i Image) Replace(index int, data []byte) error { return i.r.Replace(index,
 // DiscardPages is RAM.DiscardPages.
 func (i Image) DiscardPages(first, n int) error { return i.r.DiscardPages(first, n) }
 
-// Prefault maps pages that are about to be written. If that fails, as for a damaged page or before Linux 5.14, the writes fault as usual.
+// Prefault maps pages that are about to be written. If that fails, as for a damaged page or before Linux 5.14, the
+// writes fault as usual.
 func (i Image) Prefault(first, n int) {
 	_ = unix.Madvise((*i.r.image.Load())[first*PageSize:(first+n)*PageSize], unix.MADV_POPULATE_WRITE)
 }
@@ -54,10 +57,11 @@ func (i Image) Populated(from, most int) (start, end int, err error) {
 	return i.r.Populated(from, most)
 }
 
-// parted reports that the Image has a mapping of its own.
+// isSplit reports whether the Image has its own mapping.
 func (r *RAM) parted() bool { return &(*r.image.Load())[0] != &r.mem[0] }
 
-// Part gives the Image a mapping of its own, for good. It comes before the first Branch, and nobody may be using a page of the Image meanwhile.
+// SplitImage permanently gives the Image its own mapping. It must be called before the first Branch, while no page of
+// the Image is in use.
 func (r *RAM) Part() error {
 	r.healing.Lock()
 	defer r.healing.Unlock()
@@ -76,10 +80,11 @@ func (r *RAM) Part() error {
 	return nil
 }
 
-// ImageBytes is Bytes of the Image.
+// ImageBytes is like Bytes, but for the Image.
 func (r *RAM) ImageBytes() []byte { return *r.image.Load() }
 
-// Branch begins a branch. The guest does not run. Branch, Rewind, Merge and Unbranch are called one at a time.
+// Branch starts a branch. The guest must be stopped. Branch, Rewind, Merge and Unbranch must not be called
+// concurrently.
 func (r *RAM) Branch() error {
 	if !r.parted() {
 		return errors.New("guest memory has one mapping only")
@@ -101,8 +106,8 @@ func (r *RAM) Branch() error {
 	return nil
 }
 
-// Rewind makes the guest's view of a branch what the Image holds. written are the pages that were written in the branch since the last Rewind, and
-// changed those that were in the Image. The guest does not run.
+// Rewind resets the guest's view in a branch to the Image. written and changed are the pages written since the last
+// Rewind in the branch and in the Image, respectively. The guest must be stopped.
 func (r *RAM) Rewind(written, changed *PageSet) error {
 	b := r.branch
 	r.healing.Lock()
@@ -117,7 +122,8 @@ func (r *RAM) Rewind(written, changed *PageSet) error {
 			b.count++
 		}
 	}
-	// A page may have been copied without being written, when KVM has asked for it ahead. So it is dropped even where no copy is known.
+	// A page may have been copied without being written, if KVM prefetched it. So a changed page is unmapped even if no
+	// copy is known.
 	stale := runs{do: r.Unmap}
 	if b.count > copiesMax {
 		for p := range b.copies.Pages() {
@@ -141,7 +147,7 @@ func (r *RAM) Rewind(written, changed *PageSet) error {
 	return stale.end()
 }
 
-// runs joins pages that follow one another.
+// runCoalescer merges consecutive pages into runs, and calls do for each run.
 type runs struct {
 	do       func(page, pages int) error
 	first, n int
@@ -150,7 +156,7 @@ type runs struct {
 
 func (s *runs) add(page int) {
 	if s.n > 0 && page != s.first+s.n {
-		_ = s.end() // it is kept
+		_ = s.end() // the error is kept in s.err
 	}
 	if s.n == 0 {
 		s.first = page
@@ -158,7 +164,7 @@ func (s *runs) add(page int) {
 	s.n++
 }
 
-// end does the last run, and returns the first error.
+// end flushes the last run, and returns the first error.
 func (s *runs) end() error {
 	if s.n > 0 && s.err == nil {
 		s.err = s.do(s.first, s.n)
@@ -167,8 +173,8 @@ func (s *runs) end() error {
 	return s.err
 }
 
-// Merge makes the Image what the guest sees in a branch. written are as for Rewind. The guest does not run, and the Image has not changed since the last
-// Rewind. After an error the Image is of no use.
+// Merge copies the guest's view in a branch to the Image. written is as for Rewind. The guest must be stopped, and the
+// Image unchanged since the last Rewind. After an error the Image is unusable.
 func (r *RAM) Merge(written *PageSet) error {
 	for p := range written.Pages() {
 		if !copyPage(r.Image().Page(p), r.Page(p)) {
@@ -178,7 +184,8 @@ func (r *RAM) Merge(written *PageSet) error {
 	return nil
 }
 
-// Unbranch ends a branch: the guest's view is the Image again. The guest does not run. After an error it must never run again.
+// Unbranch ends a branch, so that the guest's view is the Image again. The guest must be stopped, and after an error it
+// must never run again.
 func (r *RAM) Unbranch() error {
 	release, err := r.emptyView()
 	defer release()

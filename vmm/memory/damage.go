@@ -8,25 +8,25 @@ import (
 	"github.com/pollux-ha/pollux/internal/memfault"
 )
 
-// ErrDamaged says that a page can't be read any more, and that nobody has mended it.
+// ErrDamaged means that a page is unreadable and has not been repaired.
 var ErrDamaged = errors.New("guest memory is damaged")
 
-// Contains reports that the n bytes at gpa lie in one region of RAM. It does not access them.
+// Contains reports whether the n bytes at gpa lie in one region of RAM. It does not access them.
 func (r *RAM) Contains(gpa, n uint64) bool {
 	_, err := r.offset(gpa, n)
 	return err == nil
 }
 
-// OnDamage sets the function that mends a page which an access has found damaged. fn returns once the page holds its
-// old content again, or with an error if it never will. The access then goes on, or fails with ErrDamaged. A fault on an
-// unknown page ends the process, because a checkpoint could hold what was half copied. Without fn every fault is ErrDamaged. It is set before
-// a guest uses the RAM.
+// OnDamage sets the function that repairs a page that an access has found damaged. fn returns once the page holds its
+// old content again, or with an error if it never will. The access then continues, or fails with ErrDamaged. A fault on
+// an unknown page ends the process, because a checkpoint could include half-copied data. Without fn, every fault is
+// ErrDamaged. OnDamage must be called before a guest uses the RAM.
 func (r *RAM) OnDamage(fn func(page int) error) { r.mend = fn }
 
-// NoteDamage takes note of a page that can't be read, until Mend, Replace or a discard puts another in its place, and
-// reports whether that is new. A page that was replaced and can be read is not noted: the report is older than the
-// replacement, and mending the page again would undo later writes. For other pages the report is believed even if they
-// can be read, because some older kernels put zeros in the place of a damaged page.
+// NoteDamage records a page as damaged until Repair, Replace or a discard replaces it. fresh is true if it was not
+// already recorded. A page that was replaced and is readable is not recorded: the report predates the replacement, and
+// repairing the page again would undo later writes. For other pages the report is trusted even if they are readable,
+// because some older kernels replace a damaged page with zeros.
 func (r *RAM) NoteDamage(page int) (damaged, fresh bool) {
 	r.healing.Lock()
 	defer r.healing.Unlock()
@@ -46,15 +46,15 @@ func (r *RAM) NoteDamage(page int) (damaged, fresh bool) {
 // Readable reports whether a page can be read, by reading a byte of it.
 func (r *RAM) Readable(page int) bool { return !guardedLoad(&r.mem[page*PageSize]).In(r.mem) }
 
-// WasDamaged says that a page is noted as damaged, or has been replaced at some time.
+// WasDamaged reports whether a page is recorded as damaged or has ever been replaced.
 func (r *RAM) WasDamaged(page int) bool {
 	r.healing.Lock()
 	defer r.healing.Unlock()
 	return r.damaged[page] || r.healed[page]
 }
 
-// Mend is Replace for a page that was noted as damaged. If the page has been discarded since, data is too old and
-// nothing happens.
+// Repair is Replace for a page that is recorded as damaged. If the page has been discarded since, data is stale and
+// Repair does nothing.
 func (r *RAM) Mend(page int, data []byte) error {
 	r.healing.Lock()
 	defer r.healing.Unlock()
@@ -64,7 +64,7 @@ func (r *RAM) Mend(page int, data []byte) error {
 	return r.replace(page, data)
 }
 
-// MarkDirty makes a page count as written.
+// MarkDirty marks a page dirty.
 func (r *RAM) MarkDirty(page int) error {
 	if page < 0 || page >= r.Pages() {
 		return fmt.Errorf("page %d of %d: %w", page, r.Pages(), ErrRange)
@@ -73,10 +73,11 @@ func (r *RAM) MarkDirty(page int) error {
 	return nil
 }
 
-// IsDirty says whether the VMM has written a page since the last HarvestDirty.
+// IsDirty reports whether the VMM has written a page since the last HarvestDirty.
 func (r *RAM) IsDirty(page int) bool { return r.dirty.has(page) }
 
-// Try copies a page of the Image into p, or says with ErrDamaged that it can't be read. It mends nothing.
+// TryReadPage copies a page of the Image into p. It returns ErrDamaged if the page is unreadable, without attempting a
+// repair.
 func (r *RAM) Try(page int, p []byte) error {
 	if src := r.Image().Page(page); guardedCopy(p, src).In(src) {
 		return fmt.Errorf("page %d: %w", page, ErrDamaged)
@@ -84,7 +85,7 @@ func (r *RAM) Try(page int, p []byte) error {
 	return nil
 }
 
-// Access is Read or Write for whoever can't wait for a page to be mended.
+// Access is Read or Write for callers that can't wait for a repair.
 func (r *RAM) Access(gpa uint64, p []byte, write bool) error {
 	off, err := r.offset(gpa, uint64(len(p)))
 	if err != nil {
@@ -108,7 +109,7 @@ func (r *RAM) failed(fault memfault.Address) error {
 	return fmt.Errorf("page %d: %w", r.faultPage(fault), ErrDamaged)
 }
 
-// copyMending copies between guest memory and other memory, and has damaged pages mended on its way.
+// copyWithRepair copies between guest memory and other memory, waiting for the repair of any damaged page that it hits.
 func (r *RAM) copyMending(dst, src []byte) error {
 	for {
 		fault := guardedCopy(dst, src)
@@ -121,7 +122,7 @@ func (r *RAM) copyMending(dst, src []byte) error {
 	}
 }
 
-// probe makes sure that the n bytes at an offset can be read at this moment.
+// probe ensures that the n bytes at off are currently readable.
 func (r *RAM) probe(off, n uint64) error {
 	if n == 0 {
 		return nil
@@ -139,7 +140,7 @@ func (r *RAM) probe(off, n uint64) error {
 	return nil
 }
 
-// mended has the page at a faulting address mended.
+// repairFault waits for the repair of the page at a faulting address.
 func (r *RAM) mended(fault memfault.Address) error {
 	if r.mend == nil {
 		return ErrDamaged
@@ -151,7 +152,7 @@ func (r *RAM) mended(fault memfault.Address) error {
 	return nil
 }
 
-// faultPage is the page at an address. It panics if that is not in the guest's RAM.
+// faultPage returns the page index of a faulting address. It panics if the address is not in guest RAM.
 func (r *RAM) faultPage(fault memfault.Address) int { return fault.Offset(r.mem) / PageSize }
 
 // guardedCopy copies, and returns the address at which the copy faulted.

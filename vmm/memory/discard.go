@@ -10,9 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// Discard gives whole pages of guest memory back to the host: they are zero from now on, and count as written. Such a
-// page takes no memory on the host, and next to nothing in a capture. A page that was healed keeps its memory. In a branch nothing happens: a
-// guest that gives pages away may not count on their content.
+// Discard returns whole pages of guest memory to the host. They become zero and dirty. Such a page uses no host memory,
+// and almost no space in a capture. A repaired page keeps its memory. In a branch Discard does nothing, which is safe
+// because a guest may not rely on the content of pages that it gives up.
 func (r *RAM) Discard(gpa, n uint64) error {
 	off, err := r.offset(gpa, n)
 	if err != nil {
@@ -30,7 +30,7 @@ func (r *RAM) Discard(gpa, n uint64) error {
 	return r.discard(off, n)
 }
 
-// discard makes the pages in [off, off+n) of the RAM file zero.
+// discard zeroes the pages in [off, off+n) of the RAM file.
 func (r *RAM) discard(off, n uint64) error {
 	if n == 0 {
 		return nil
@@ -44,9 +44,9 @@ func (r *RAM) discard(off, n uint64) error {
 		return fmt.Errorf("return %d bytes of guest memory to the host: %w", n, err)
 	}
 	if r.branch != nil {
-		return nil // the Image has changed, and not what the guest sees
+		return nil // the Image has changed, but the guest's view has not
 	}
-	// As with any other write: marked once the zeros are there.
+	// As with any write, mark the pages only after they have changed.
 	for p := off / PageSize; p < (off+n)/PageSize; p++ {
 		r.zeroed[p/64].Or(1 << (p % 64))
 		r.dirty.add(int(p))
@@ -54,8 +54,8 @@ func (r *RAM) discard(off, n uint64) error {
 	return nil
 }
 
-// clearHealed writes zeros into the pages of the range that do not lie in the RAM file, and puts zero pages in
-// the place of damaged ones. r.healing is held.
+// clearReplaced zeroes the replaced pages in the range, which are not in the RAM file, and replaces damaged pages with
+// zero pages. The caller holds r.repairMu.
 func (r *RAM) clearHealed(off, n uint64) error {
 	if len(r.damaged)+len(r.healed) == 0 {
 		return nil
@@ -81,9 +81,8 @@ func (r *RAM) clearHealed(off, n uint64) error {
 	return nil
 }
 
-// Clear makes up to pages pages of guest memory zero, beginning with index from. It returns the index to go on with,
-// which is Pages() at the end of memory. Pages for which the host keeps no memory are zero already, and are not
-// discarded.
+// Clear zeroes up to pages pages, starting at index from. It returns the index to continue with, which is Pages() at
+// the end of memory. Unpopulated pages are already zero, and are not discarded.
 func (r *RAM) Clear(from, pages int) (next int, err error) {
 	last := min(from+pages, r.Pages())
 	for next = from; next < last; {
@@ -100,10 +99,10 @@ func (r *RAM) Clear(from, pages int) (next int, err error) {
 	return next, nil
 }
 
-// Populated looks at up to most pages, beginning with index from, and returns the first run of pages for which the host
-// keeps memory, as two page indexes. If there is none, both are the end of those pages. The pages before the run are
-// zero: they have been read, which fills no hole. The run may go on behind its end. Populated must not run beside
-// Clear.
+// Populated scans up to maxPages pages, starting at index from, and returns the first run [start, end) that is backed
+// by host memory. If there is none, both results are the end of the scanned range. The pages before the run are
+// verified to be zero by reading them, which does not populate holes. The run may continue past end. Populated must not
+// run concurrently with Clear.
 func (r *RAM) Populated(from, most int) (start, end int, err error) {
 	start, end, err = r.inFile(from, min(from+most, r.Pages()))
 	if err != nil {
@@ -119,7 +118,7 @@ func (r *RAM) Populated(from, most int) (start, end int, err error) {
 	return start, end, nil
 }
 
-// inFile is Populated for the RAM file alone, of the pages [from, last).
+// inFile is Populated for the pages [from, last), ignoring replaced pages.
 func (r *RAM) inFile(from, last int) (start, end int, err error) {
 	start, err = r.nextData(from, last)
 	if err != nil {
@@ -131,8 +130,7 @@ func (r *RAM) inFile(from, last int) (start, end int, err error) {
 	return r.kept(start, last)
 }
 
-// Kept is a cheaper Populated that need not be exact. It reads no pages, and may miss a page that the kernel is
-// migrating.
+// Resident is a cheaper, inexact Populated. It reads no pages, and may miss a page that the kernel is migrating.
 func (r *RAM) Kept(from, most int) (start, end int, err error) {
 	last := min(from+most, r.Pages())
 	if start, err = r.nextData(from, last); err != nil {
@@ -141,7 +139,7 @@ func (r *RAM) Kept(from, most int) (start, end int, err error) {
 	return r.kept(start, last)
 }
 
-// nextData is where the next data of the RAM file begin according to lseek(2), or last.
+// nextData returns the next page of the RAM file that has data according to lseek(2), or last.
 func (r *RAM) nextData(from, last int) (int, error) {
 	if from >= last {
 		return last, nil
@@ -156,13 +154,14 @@ func (r *RAM) nextData(from, last int) (int, error) {
 	return min(int(data/PageSize), last), nil
 }
 
-// kept is the run of pages that begins with start, which is in the RAM file if it lies before last.
+// residentRun returns the run of resident pages that begins at start. If start is before last, that page must have data
+// in the RAM file.
 func (r *RAM) kept(start, last int) (_, end int, err error) {
 	if start == last {
 		return last, last, nil
 	}
-	// Most runs are short. SEEK_HOLE would go through all that follows, to the end of the guest's memory mostly, and so does mincore with
-	// what it is asked about: so it is asked about little first.
+	// Most runs are short. SEEK_HOLE would scan everything that follows, often to the end of guest memory, and mincore
+	// scans the whole range that it is given. So start with a small range.
 	end = start + 1
 	for n := keptFirst; end < last; n *= 2 {
 		resident := make([]byte, min(n, last-end))
@@ -179,20 +178,20 @@ func (r *RAM) kept(start, last int) (_, end int, err error) {
 	return start, end, nil
 }
 
-// keptFirst is about how many pages the kernel is asked at first whether it keeps them, and each further time about twice as many.
+// initialMincorePages is the size of the first mincore query. Each further query is twice as large.
 const keptFirst = 64
 
-// readHole is how much of a hole is read at once: it stays in the processor's cache.
+// holeReadBytes is how much of a hole is read at a time. It fits in the CPU cache.
 const readHole = 256 << 10
 
 var holes = sync.Pool{New: func() any { return new([readHole]byte) }}
 
-// firstUsed is the first of the pages [from, to) that is not zero, or can't be read; to: none. The file system reports
-// them as a hole.
+// firstUsed returns the first page in [from, to) that is nonzero or unreadable, or to if there is none. The file system
+// has reported the range as a hole.
 //
-// lseek can report a hole where there is data, while the kernel is migrating that page (compaction, NUMA balancing):
-// the page's new place is in the file already, but not up to date (mapping_seek_hole_data in mm/filemap.c). Reading
-// waits until the migration is over.
+// lseek can report a hole where there is data while the kernel is migrating that page (compaction, NUMA balancing): the
+// new page is already in the file, but not up to date (mapping_seek_hole_data in mm/filemap.c). A read waits until the
+// migration is over.
 func (r *RAM) firstUsed(from, to int) int {
 	buf := holes.Get().(*[readHole]byte)
 	defer holes.Put(buf)
@@ -200,7 +199,7 @@ func (r *RAM) firstUsed(from, to int) int {
 		b := buf[:min(readHole, (to-from)*PageSize)]
 		n, err := unix.Pread(r.fd, b, int64(from)*PageSize)
 		if err != nil || n < len(b) {
-			b = b[:PageSize] // the page may be damaged: whoever reads it finds out
+			b = b[:PageSize] // a page may be damaged; the caller's read will detect that
 			if n, err = unix.Pread(r.fd, b, int64(from)*PageSize); err != nil || n < len(b) {
 				return from
 			}
@@ -217,7 +216,7 @@ func (r *RAM) firstUsed(from, to int) int {
 	return to
 }
 
-// UsedPages is about how many pages are not holes.
+// UsedPages returns the approximate number of pages that are not holes.
 func (r *RAM) UsedPages() int {
 	var st unix.Stat_t
 	if err := unix.Fstat(r.fd, &st); err != nil {

@@ -8,12 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sharedHugePages says whether the kernel has huge pages for shared memory (Documentation/admin-guide/mm/transhuge.rst).
+// sharedHugePages is the sysfs setting for huge pages in shared memory (Documentation/admin-guide/mm/transhuge.rst).
 const sharedHugePages = "/sys/kernel/mm/transparent_hugepage/shmem_enabled"
 
 var chosen = regexp.MustCompile(`\[(\w+)\]`)
 
-// hugePagesFor is the chosen setting; "never" if the kernel has no such setting.
+// hugePageSetting returns the selected value of sharedHugePages, or "never" if the kernel has no such setting.
 func hugePagesFor() string {
 	have, err := os.ReadFile(sharedHugePages)
 	if found := chosen.FindSubmatch(have); err == nil && found != nil {
@@ -22,8 +22,8 @@ func hugePagesFor() string {
 	return "never"
 }
 
-// UseHugePages asks the kernel for pages of 2 MiB from now on, as far as it has them. Other code need not know: if a
-// part of such a page is given back or replaced, the kernel splits it.
+// UseHugePages asks the kernel to use 2 MiB pages from now on, where available. This is transparent to other code: the
+// kernel splits a huge page if a part of it is discarded or replaced.
 func (r *RAM) UseHugePages() error {
 	if have := hugePagesFor(); have == "never" || have == "deny" {
 		return fmt.Errorf("this host has no huge pages for guests: write \"advise\" to %s, before a guest's process starts", sharedHugePages)
@@ -35,14 +35,14 @@ func (r *RAM) UseHugePages() error {
 	return nil
 }
 
-// adviseHuge asks for a new mapping what UseHugePages has asked for the first.
+// adviseHuge applies an earlier UseHugePages to a new mapping.
 func (r *RAM) adviseHuge(view []byte) {
 	if r.asked {
-		_ = unix.Madvise(view, unix.MADV_HUGEPAGE) // it has worked before, and small pages will do
+		_ = unix.Madvise(view, unix.MADV_HUGEPAGE) // it worked before, and small pages are acceptable
 	}
 }
 
-// MayBeHuge reports that the kernel may use huge pages for this memory, whether it was asked to or not.
+// MayBeHuge reports whether the kernel may use huge pages for this memory, on request or by default.
 func (r *RAM) MayBeHuge() bool {
 	switch hugePagesFor() {
 	case "always", "within_size", "force":

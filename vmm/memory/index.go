@@ -2,8 +2,8 @@ package memory
 
 import "math/bits"
 
-// Holes returns, of the pages of a bitmap's word, those for which the host keeps no memory. They are zero, and the call
-// does not fill them.
+// Holes returns the subset of pages, the bits of one bitmap word, that is not backed by host memory. Those pages are
+// zero, and the call does not populate them.
 func (r *RAM) Holes(word int, pages uint64) (holes uint64) {
 	for from := word * 64; pages != 0 && from < (word+1)*64; {
 		from = word*64 + bits.TrailingZeros64(pages)

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mincore sets the lowest bit of a page's byte where the page is in memory (mincore(2)). A page that was never used, or
-// is in swap, is not.
+// mincore sets the lowest bit of each page's byte if the page is resident (mincore(2)). Unused and swapped-out pages
+// are not.
 func mincore(mem, pages []byte) error {
 	_, _, e := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(unsafe.SliceData(mem))), uintptr(len(mem)), uintptr(unsafe.Pointer(unsafe.SliceData(pages))))
 	if e != 0 {

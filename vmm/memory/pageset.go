@@ -6,11 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// PageSet is a set of pages, by page index: a bitmap, and above it two more that say which words of the one below are
-// not empty. So the cost of going through a set depends on its content, not on the size of the memory.
+// PageSet is a set of page indexes. It is a three-level bitmap in which each upper level marks the nonempty words of
+// the level below, so the cost of iterating depends on the content, not on the size of memory.
 type PageSet struct{ levels [3][]uint64 }
 
-// NewPageSet makes an empty set for a RAM of so many pages. Its memory has been touched, so that filling it costs no page faults.
+// NewPageSet returns an empty set for a RAM of the given number of pages. Its memory is prefaulted, so that adding to
+// it causes no page faults.
 func NewPageSet(pages int) *PageSet {
 	s := &PageSet{}
 	for l, n := 0, (pages+63)/64; l < len(s.levels); l, n = l+1, (n+63)/64 {
@@ -22,7 +23,7 @@ func NewPageSet(pages int) *PageSet {
 	return s
 }
 
-// Words is how many words of 64 pages the set has, empty ones included.
+// Words returns the number of 64-page words in the set, including empty ones.
 func (s *PageSet) Words() int { return len(s.levels[0]) }
 
 // Word returns the pages 64*i to 64*i+63 as bits.
@@ -31,7 +32,7 @@ func (s *PageSet) Word(i int) uint64 { return s.levels[0][i] }
 // Has reports whether a page is in the set.
 func (s *PageSet) Has(page int) bool { return s.levels[0][page/64]&(1<<(page%64)) != 0 }
 
-// Add adds pages of a word.
+// Add adds the given pages of word i.
 func (s *PageSet) Add(i int, pages uint64) {
 	if pages == 0 {
 		return
@@ -43,7 +44,7 @@ func (s *PageSet) Add(i int, pages uint64) {
 	s.levels[0][i] |= pages
 }
 
-// Remove takes pages of a word out.
+// Remove removes the given pages of word i.
 func (s *PageSet) Remove(i int, pages uint64) {
 	if s.levels[0][i]&pages == 0 {
 		return
@@ -63,13 +64,13 @@ func (s *PageSet) Clear(from, to int) {
 	}
 }
 
-// Next is the first word from i on that holds anything; Words(): none.
+// Next returns the first nonempty word at or after i, or Words() if there is none.
 func (s *PageSet) Next(i int) int {
 	if i >= len(s.levels[0]) || s.levels[0][i] != 0 {
 		return min(i, len(s.levels[0]))
 	}
 	for l := 1; l < len(s.levels); l++ {
-		// Look at the rest of this word one level up. If that is empty, go up another level.
+		// Check the rest of this word one level up. If that is empty, go up another level.
 		at := i / 64
 		if w := s.levels[l][at] >> (i % 64) >> 1; w != 0 {
 			return s.down(l, i+1+bits.TrailingZeros64(w))
@@ -84,7 +85,7 @@ func (s *PageSet) Next(i int) int {
 	return len(s.levels[0])
 }
 
-// down is the first word with content below word i of the level under l.
+// down descends from word i of level l-1 to the first nonempty word of level 0.
 func (s *PageSet) down(l, i int) int {
 	for l--; l > 0; l-- {
 		i = i*64 + bits.TrailingZeros64(s.levels[l][i])
@@ -92,7 +93,7 @@ func (s *PageSet) down(l, i int) int {
 	return i
 }
 
-// Pages goes through the set in ascending order.
+// Pages iterates over the set in ascending order.
 func (s *PageSet) Pages() iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for i := s.Next(0); i < s.Words(); i = s.Next(i + 1) {
@@ -105,7 +106,7 @@ func (s *PageSet) Pages() iter.Seq[int] {
 	}
 }
 
-// marks is a set of pages to which any goroutine may add while another one takes its content.
+// atomicPageSet is a page set that any goroutine may add to while another drains it.
 type marks struct{ levels [3][]atomic.Uint64 }
 
 func newMarks(pages int) *marks {
@@ -118,8 +119,8 @@ func newMarks(pages int) *marks {
 
 func (m *marks) has(page int) bool { return m.levels[0][page/64].Load()&(1<<(page%64)) != 0 }
 
-// add marks a page. The levels are set from the lowest up, so that a reader that starts at the top misses nothing: it
-// finds the page, or the page's mark is still to come.
+// add adds a page. The levels are set from the bottom up, so that a reader that starts at the top misses nothing:
+// either it finds the page, or the upper bit is still to be set.
 func (m *marks) add(page int) {
 	for l := range m.levels {
 		at, bit := page/64, uint64(1)<<(page%64)
@@ -131,8 +132,8 @@ func (m *marks) add(page int) {
 	}
 }
 
-// words calls fn for each word that may hold anything, in ascending order. With take the set forgets about them first: fn
-// empties them.
+// words calls fn for each word that may be nonempty, in ascending order. If take is true, it first clears their bits in
+// the upper levels, and fn must empty the words.
 func (m *marks) words(take bool, fn func(i int)) {
 	get := func(w *atomic.Uint64) uint64 {
 		if v := w.Load(); v == 0 || !take {

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoPoison says that this host can't make a page of memory behave as a damaged one.
+// ErrNoPoison means that this host can't inject memory errors.
 var ErrNoPoison = errors.New("memory errors can't be injected here: it takes userfaultfd with UFFDIO_POISON (Linux 6.6)")
 
 // From include/uapi/linux/userfaultfd.h.
@@ -22,12 +22,11 @@ const (
 	uffdioPoison     = 0xc020aa08
 )
 
-// poisonTries is how often an injection is tried: a guest that uses the page at the same moment can get ahead of it.
+// poisonTries bounds the attempts at an injection, which races with the guest's use of the page.
 const poisonTries = 1000
 
-// Poison makes a page behave as one with an uncorrectable memory error, for tests of what then happens:
-// whoever touches it gets SIGBUS, until Replace, Mend or a discard puts another page in its place. What the
-// page held is lost to the guest. It may be called while the guest runs.
+// Poison simulates an uncorrectable memory error in a page, for tests. Any access gets SIGBUS until Repair, Replace or
+// a discard replaces the page. Its content is lost to the guest. Poison may be called while the guest runs.
 func (r *RAM) Poison(page int) error {
 	if page < 0 || page >= r.Pages() {
 		return fmt.Errorf("poison page %d of %d: %w", page, r.Pages(), ErrRange)
@@ -73,7 +72,7 @@ func (r *RAM) poison(page int, mem []byte) error {
 	return fmt.Errorf("poison page %d: the guest touches it too often", page)
 }
 
-// CanPoison says why Poison can't work on this host.
+// CanPoison returns an error if Poison can't work on this host.
 func CanPoison() error {
 	var r RAM
 	if err := r.openPoisoner(); err != nil {

@@ -1,7 +1,6 @@
-// Package memory holds a guest's RAM: one memfd, mapped once, seen by the guest as one
-// or two regions (below and above the hole under 4 GiB), and the bitmap of pages that the
-// VMM itself has written. KVM's dirty log does not see those writes (virtio DMA), so every
-// write of the VMM into guest memory must go through this package.
+// Package memory holds a guest's RAM: a memfd that the guest sees as one or two regions (below and above the hole under
+// 4 GiB), and a bitmap of the pages that the VMM itself has written. KVM's dirty log does not see those writes (virtio
+// DMA), so every write by the VMM to guest memory must go through this package.
 package memory
 
 import (
@@ -16,55 +15,54 @@ import (
 const (
 	// PageSize is the unit of dirty tracking, in bytes.
 	PageSize = 4096
-	// LowLimit is the guest-physical address at which the RAM below 4 GiB ends at the latest. From here to 4 GiB lie
-	// PCI windows, ECAM, IOAPIC, LAPIC and flash. Firmware for the Q35 chipset assumes that this address is not above
+	// LowLimit is the highest guest-physical address at which RAM below 4 GiB may end. The range from here to 4 GiB
+	// holds the PCI windows, ECAM, IOAPIC, LAPIC and flash. Firmware for the Q35 chipset assumes that it is not above
 	// 0xB0000000.
 	LowLimit = 0x8000_0000
-	// HighBase is where RAM that does not fit below LowLimit goes on.
+	// HighBase is the address of the RAM that does not fit below LowLimit.
 	HighBase = 1 << 32
 	// MinSize and MaxSize bound a guest's RAM, in bytes.
 	MinSize = 1 << 20
 	MaxSize = 4 << 40
 )
 
-// ErrRange says that an access leaves the guest's RAM. Devices report it to the guest as
-// the device error that their specification has for a bad address, never as a crash.
+// ErrRange means that an access is outside guest RAM. Devices report it to the guest as the error that their
+// specification defines for a bad address, never as a crash.
 var ErrRange = errors.New("address outside of guest RAM")
 
-// Region is a stretch of guest-physical address space that is backed by RAM.
+// Region is a range of guest-physical addresses that is backed by RAM.
 type Region struct {
 	GPA    uint64 // guest-physical address of its first byte
 	Size   uint64 // in bytes, a multiple of PageSize
 	Offset uint64 // offset of its first byte in the RAM file; Offset/PageSize is its first page index
 }
 
-// RAM is a guest's memory. Reads and writes from several goroutines are safe as far as Go
-// is concerned only where they do not overlap; against the guest's own vCPUs they are as
-// unordered as DMA is on a real machine.
+// RAM is a guest's memory. Concurrent reads and writes from Go are safe only if they don't overlap. Relative to the
+// guest's vCPUs they are unordered, like DMA on real hardware.
 //
-// Pages are named by their page index: the offset in the RAM file divided by PageSize. It
-// is dense, unlike the guest frame number, and is what checkpoints carry.
+// Pages are identified by their page index: the offset in the RAM file divided by PageSize. Unlike the guest frame
+// number it is dense, and it is what checkpoints carry.
 type RAM struct {
 	fd      int
 	mem     []byte                 // the guest's view
-	image   atomic.Pointer[[]byte] // mem, until Part
+	image   atomic.Pointer[[]byte] // same as mem until SplitImage
 	regions []Region
 	dirty   *marks          // written by the VMM since the last HarvestDirty
-	zeroed  []atomic.Uint64 // pages of dirty that were discarded and not written by the VMM since: one bit a page
+	zeroed  []atomic.Uint64 // dirty pages that were discarded and not written by the VMM since; one bit per page
 
 	asked     bool // whether UseHugePages was called
 	immovable bool // moveTables has failed
 
 	healing sync.Mutex
-	healed  map[int]bool // pages that lie in a file of their own
+	healed  map[int]bool // pages backed by their own memfd
 	damaged map[int]bool // pages that can't be read
 	uffd    int          // the userfaultfd of Poison; 0: none
-	branch  *branch      // nil: the guest's view is a shared one
+	branch  *branch      // nil outside a branch
 
-	mend func(page int) error // set by OnDamage; nil: damaged pages can't be mended
+	mend func(page int) error // set by OnDamage; nil if damaged pages can't be repaired
 }
 
-// New makes size bytes of RAM, zeroed and not yet populated. size is rounded up to a page.
+// New allocates size bytes of RAM, zeroed and not yet populated. size is rounded up to a page.
 func New(size uint64) (*RAM, error) {
 	if size < MinSize || size > MaxSize {
 		return nil, fmt.Errorf("guest memory of %d bytes: must be between 1 MiB and 4 TiB", size)
@@ -94,7 +92,7 @@ func New(size uint64) (*RAM, error) {
 	return r, nil
 }
 
-// Close unmaps the memory. Nothing may use it afterwards.
+// Close unmaps the memory. It must not be used afterwards.
 func (r *RAM) Close() error {
 	var err error
 	if r.mem != nil && r.parted() {
@@ -113,17 +111,17 @@ func (r *RAM) Close() error {
 	return errors.Join(err, unix.Close(r.fd))
 }
 
-// Size is the number of bytes of RAM.
+// Size returns the size of RAM in bytes.
 func (r *RAM) Size() uint64 { return uint64(len(r.mem)) }
 
-// Pages is the number of pages of RAM; page indexes run from 0 to Pages()-1.
+// Pages returns the number of pages. Page indexes run from 0 to Pages()-1.
 func (r *RAM) Pages() int { return len(r.mem) / PageSize }
 
 // Regions lists the RAM as the guest sees it, in ascending order of address.
 func (r *RAM) Regions() []Region { return r.regions }
 
-// Bytes is the whole RAM, indexed by file offset. It is for the code that moves pages
-// (checkpoints) and for KVM's memory slots; devices use Read, Write and View.
+// Bytes returns the whole RAM, indexed by file offset. It is for checkpoint code and KVM's memory slots; devices use
+// Read, Write and View.
 func (r *RAM) Bytes() []byte { return r.mem }
 
 // Page returns the bytes of a page by its page index, which must be in range.
@@ -141,8 +139,8 @@ func (r *RAM) offset(gpa, n uint64) (uint64, error) {
 	return 0, fmt.Errorf("%d bytes at guest address %#x: %w", n, gpa, ErrRange)
 }
 
-// View returns the n bytes at gpa for reading, at once: they can be read when it returns. They must lie in
-// one region. Never write through it: such a write would be missing in the next checkpoint.
+// View returns the n bytes at gpa for immediate reading: they are known to be readable only at the time of the call.
+// They must lie in one region. Never write to the result, because the next checkpoint would miss the write.
 func (r *RAM) View(gpa, n uint64) ([]byte, error) {
 	off, err := r.offset(gpa, n)
 	if err == nil {
@@ -176,8 +174,8 @@ func (r *RAM) Write(gpa uint64, p []byte) error {
 	return nil
 }
 
-// Fill lets fn write into the n bytes at gpa (a read from a file or a tap, say) and marks
-// all of their pages dirty afterwards, also where fn fails half-way.
+// Fill lets fn write to the n bytes at gpa (by reading from a file or tap, for example), and then marks all their pages
+// dirty, even if fn fails partway.
 func (r *RAM) Fill(gpa, n uint64, fn func(p []byte) error) error {
 	off, err := r.offset(gpa, n)
 	if err == nil {
@@ -202,9 +200,9 @@ func (r *RAM) markDirty(off, n uint64) {
 	}
 }
 
-// HarvestDirty adds the pages that the VMM has written since the last call to into, and forgets them. zero gets those
-// pages of into that the VMM has discarded and not written since. The guest may have written to them. The caller has
-// stopped all device threads.
+// HarvestDirty adds the pages that the VMM has written since the last call to into, and clears its own record. It
+// updates zero to hold the pages of into that the VMM has discarded and not written since; the guest may have written
+// them. The caller must have stopped all device threads.
 func (r *RAM) HarvestDirty(into, zero *PageSet) {
 	r.dirty.words(true, func(i int) {
 		written, discarded := r.dirty.levels[0][i].Swap(0), r.zeroed[i].Swap(0)
@@ -231,10 +229,10 @@ func (r *RAM) EachDirty(fn func(word int, pages uint64)) {
 	})
 }
 
-// DropDirty forgets which pages of the words [from, to) the VMM has written up to now, without reporting them. It may
-// be called at any time.
+// DropDirty clears the record of the VMM's writes to the words [from, to), without reporting them. It may be called at
+// any time.
 func (r *RAM) DropDirty(from, to int) {
-	r.healing.Lock() // wait for a discard that is under way
+	r.healing.Lock() // wait for a discard in progress
 	defer r.healing.Unlock()
 	for i := from; i < to; i++ {
 		r.dirty.levels[0][i].Store(0)
@@ -242,8 +240,8 @@ func (r *RAM) DropDirty(from, to int) {
 	}
 }
 
-// Unmap removes the host's mappings of pages. The next access, also by the guest, maps a page again. They keep their content, but in a branch they
-// have the Image's.
+// Unmap removes the host's mappings of pages. The next access, including the guest's, maps a page again. Pages keep
+// their content, except that in a branch they revert to the Image's.
 func (r *RAM) Unmap(page, pages int) error {
 	if err := unix.Madvise(r.mem[page*PageSize:(page+pages)*PageSize], unix.MADV_DONTNEED); err != nil {
 		return fmt.Errorf("unmap %d pages of guest memory from %d: %w", pages, page, err)

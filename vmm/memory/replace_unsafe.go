@@ -8,22 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Replace puts a fresh page that holds data in the place of one that can't be read any more. The guest may run
-// meanwhile: it sees the old page or the new one, never anything in between. The page does not count as written: data
-// is what it held at the last checkpoint.
+// Replace replaces an unreadable page with a fresh one that holds data. It is atomic for a running guest, which sees
+// either the old page or the new one. The page is not marked dirty, because data is its content at the last checkpoint.
 func (r *RAM) Replace(index int, data []byte) error {
 	r.healing.Lock()
 	defer r.healing.Unlock()
 	return r.replace(index, data)
 }
 
-// replace is Replace with healing held.
+// replace implements Replace. The caller holds r.repairMu.
 func (r *RAM) replace(index int, data []byte) error {
 	if index < 0 || index >= r.Pages() || len(data) != PageSize {
 		return fmt.Errorf("replace page %d of %d with %d bytes: %w", index, r.Pages(), len(data), unix.EINVAL)
 	}
-	// Punching the bad page out of the RAM file and writing it anew would let the guest see zeros
-	// for a moment. A file of one page, mapped over it, does not.
+	// Punching the bad page out of the RAM file and rewriting it would briefly expose zeros to the guest. Mapping a
+	// one-page file over it does not.
 	fd, err := unix.MemfdCreate("pollux-healed-page", unix.MFD_CLOEXEC)
 	if err != nil {
 		return fmt.Errorf("create a memfd for page %d: %w", index, err)
@@ -52,7 +51,8 @@ func (r *RAM) replace(index int, data []byte) error {
 	return err
 }
 
-// owe keeps the file of a fresh page until the branch ends. Mapped now, it would let the guest write to the Image.
+// deferMapping keeps a replacement page's memfd until the branch ends. Mapping it now would let the guest write to the
+// Image.
 func (b *branch) owe(page, fd int) error {
 	kept, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -65,7 +65,7 @@ func (b *branch) owe(page, fd int) error {
 	return nil
 }
 
-// mapPage maps the file of a fresh page over a page of a view.
+// mapPage maps a replacement page's memfd over a page of view.
 func mapPage(view []byte, page, fd int) error {
 	if _, err := unix.MmapPtr(fd, 0, unsafe.Pointer(&view[page*PageSize]), PageSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_FIXED); err != nil {
 		return fmt.Errorf("map a fresh page over page %d: %w", page, err)

@@ -1,18 +1,18 @@
 package memory
 
-// Segment is one of the buffers in guest memory that a driver has named for a transfer.
+// Segment is one guest buffer in a driver's scatter-gather list.
 type Segment struct {
 	Addr uint64
 	Len  uint32
 }
 
-// Gather fills p from segments, off bytes in, and says how many bytes it got.
+// Gather fills p from the segments, starting at byte offset off, and returns the number of bytes copied.
 func (r *RAM) Gather(from []Segment, off uint64, p []byte) int { return r.move(from, off, p, false) }
 
-// Scatter writes p into segments, off bytes in, and says how many bytes found room.
+// Scatter writes p to the segments, starting at byte offset off, and returns the number of bytes copied.
 func (r *RAM) Scatter(to []Segment, off uint64, p []byte) int { return r.move(to, off, p, true) }
 
-// move ends at a segment that is no RAM, or damaged.
+// move stops at a segment that is outside RAM or damaged.
 func (r *RAM) move(segments []Segment, off uint64, p []byte, write bool) (done int) {
 	for _, s := range segments {
 		if off >= uint64(s.Len) {

@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// unmapPiece is how many bytes are unmapped at once. Meanwhile no other thread of the process may get memory.
+	// unmapChunkBytes is how much is unmapped at a time. Other threads of the process can't allocate memory during the
+	// call.
 	unmapPiece = 16 << 20
 	// tableSpan is what one entry of the second-highest page table covers. Between addresses that are equal modulo this,
 	// mremap moves whole tables (move_page_tables in mm/mremap.c).
 	tableSpan = 1 << 30
-	// releaseDelay leaves the processors to the takeover first.
+	// releaseDelay leaves the CPUs to the failover first.
 	releaseDelay = 200 * time.Millisecond
 )
 
-// UnmapAll empties the guest's view piece by piece, until cancelled returns true.
+// UnmapAll unmaps the guest's view in chunks, and stops early if cancelled returns true.
 func (r *RAM) UnmapAll(cancelled func() bool) error {
 	const pages = unmapPiece / PageSize
 	for at := 0; at < r.Pages() && !cancelled(); at += pages {
@@ -28,8 +29,8 @@ func (r *RAM) UnmapAll(cancelled func() bool) error {
 	return nil
 }
 
-// emptyView empties the guest's view before it is replaced. Unmapping costs time for each page that was used, so the page tables
-// are moved elsewhere instead, and release has them freed in the background.
+// emptyView empties the guest's view before it is replaced. Unmapping takes time for each used page, so the page tables
+// are moved elsewhere instead, and release frees them in the background.
 func (r *RAM) emptyView() (release func(), err error) {
 	if len(r.mem) > unmapPiece && !r.immovable {
 		if area, moved := r.moveTables(); moved {
@@ -39,7 +40,8 @@ func (r *RAM) emptyView() (release func(), err error) {
 	return func() {}, r.UnmapAll(func() bool { return false })
 }
 
-// moveTables moves the page tables of the guest's view into a new area. It fails before Linux 5.13, and may if a page was replaced.
+// moveTables moves the page tables of the guest's view into a new area. It fails before Linux 5.13, and may if a page
+// was replaced.
 func (r *RAM) moveTables() (area []byte, moved bool) {
 	from, size := unsafe.Pointer(&r.mem[0]), uintptr(len(r.mem))
 	base, err := unix.MmapPtr(-1, 0, nil, size+tableSpan, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
@@ -48,16 +50,17 @@ func (r *RAM) moveTables() (area []byte, moved bool) {
 	}
 	area = unsafe.Slice((*byte)(base), size+tableSpan)
 	at := (uintptr(from) - uintptr(base)) % tableSpan
-	// Without MREMAP_DONTUNMAP another thread could be given the view's addresses.
+	// Without MREMAP_DONTUNMAP, another thread's mmap could get the view's addresses.
 	if _, err := unix.MremapPtr(from, size, unsafe.Pointer(&area[at]), size, unix.MREMAP_MAYMOVE|unix.MREMAP_FIXED|unix.MREMAP_DONTUNMAP); err != nil {
-		// The kernel may have unmapped the target, which could belong to somebody else by now. So the area is left alone, once.
+		// The kernel may have unmapped the target, whose addresses could have been reused by now. So leak the area, and
+		// don't try again.
 		r.immovable = true
 		return nil, false
 	}
 	return area, true
 }
 
-// releaseArea unmaps an area, with half of a processor.
+// releaseArea unmaps an area, using at most half a CPU.
 func releaseArea(area []byte) {
 	time.Sleep(releaseDelay)
 	for len(area) > 0 {
