@@ -1,4 +1,5 @@
-// Package bus dispatches the guest's port I/O and MMIO accesses to devices.
+// Package bus dispatches the guest's port I/O and MMIO accesses to devices. Windows never overlap, and a handler only
+// gets accesses that lie entirely within its window.
 package bus
 
 import (
@@ -7,10 +8,9 @@ import (
 	"sort"
 )
 
-// Handler is one device's window in an address space. Accesses arrive with the device lock
-// held. offset counts from the start of the window; data has 1, 2, 4 or 8 bytes, little
-// endian, and offset+len(data) never leaves the window. A handler can't fail: hardware has
-// no way of telling a CPU either. Where nothing is there, Read leaves data as it is (0xff).
+// Handler is one device's window in an address space. It is called with the device lock held. offset is relative to the
+// start of the window. data has 1, 2, 4 or 8 bytes, little endian, and the access never extends past the window. Like
+// hardware, a handler can't fail. For an unimplemented register, Read leaves data unchanged (0xff).
 type Handler interface {
 	Read(offset uint64, data []byte)
 	Write(offset uint64, data []byte)
@@ -27,7 +27,7 @@ type window struct {
 	h          Handler
 }
 
-// Map puts a window into the space. It fails where it would overlap another.
+// Map adds a window to the space. It returns an error if the window would overlap another.
 func (s *Space) Map(base, size uint64, h Handler) error {
 	if size == 0 || base+size-1 < base {
 		return fmt.Errorf("window of %d bytes at %#x is empty or wraps around", size, base)
@@ -55,8 +55,8 @@ func (s *Space) Unmap(base uint64) {
 	}
 }
 
-// Read performs a guest's read. Where no window holds the whole access, all bits read as one,
-// as on a PC, and the result is false.
+// Read performs a guest's read. If no window contains the whole access, it reads all ones, as on a PC, and returns
+// false.
 func (s *Space) Read(addr uint64, data []byte) bool {
 	for i := range data {
 		data[i] = 0xff
@@ -68,8 +68,7 @@ func (s *Space) Read(addr uint64, data []byte) bool {
 	return w != nil
 }
 
-// Write performs a guest's write; where no window holds the whole access it has no effect, and the
-// result is false.
+// Write performs a guest's write. If no window contains the whole access, it has no effect and returns false.
 func (s *Space) Write(addr uint64, data []byte) bool {
 	w := s.find(addr, len(data))
 	if w != nil {
@@ -90,7 +89,7 @@ func (s *Space) find(addr uint64, n int) *window {
 	return nil
 }
 
-// Within makes a space the handler of a window: that of a base address register, in which a device has several things.
+// Within returns a handler that dispatches to s. It is for a BAR that contains several register blocks.
 func Within(s *Space) Handler { return within{s} }
 
 type within struct{ s *Space }
@@ -98,7 +97,8 @@ type within struct{ s *Space }
 func (w within) Read(offset uint64, data []byte)  { w.s.Read(offset, data) }
 func (w within) Write(offset uint64, data []byte) { w.s.Write(offset, data) }
 
-// Dwords makes a handler of registers of 32 bits. Reads may have any width; writes are of whole registers.
+// Dwords returns a handler for 32-bit registers. Reads may have any width, but only aligned writes of whole registers
+// take effect.
 func Dwords(read func(offset uint64) uint32, write func(offset uint64, v uint32)) Handler {
 	return &dwords{read, write}
 }

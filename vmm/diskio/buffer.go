@@ -6,8 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Buffers of requests are pooled by size: allocating and collecting one costs more than the I/O to the page cache. Large ones are chunks,
-// which an Output that keeps them recycles.
+// Request buffers are pooled by size, because allocating and collecting one costs more than the I/O to the page cache.
+// Large ones are platform chunks, which an Output that takes ownership recycles.
 var buffers [platform.SizeClasses]sync.Pool // of *[]byte
 
 // getBuffer returns at least n bytes, which may hold an earlier request's data.
@@ -30,7 +30,8 @@ func putBuffer(b *[]byte) {
 	}
 }
 
-// written is what a write has landed and not reported yet. It can be recycled only if it is all of the request's data.
+// written returns the data that a write has stored in the file but not yet reported. The result can be recycled only if
+// it is all of the request's data.
 func (r *Request) written() []byte {
 	if r.buffer != nil && r.landed == 0 && r.moved == len(r.Data) {
 		return (*r.buffer)[:r.moved]

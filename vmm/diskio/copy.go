@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// CopyBytes is the most data that a copy reads between two of the guest's batches.
+	// CopyBytes is the most data that a copy reads between two batches of guest requests.
 	CopyBytes = platform.ChunkBytes
-	copyRange = 4 << 20 // bytes of a hole
+	copyRange = 4 << 20 // bytes of a hole that are handled at a time
 )
 
-// ErrDrained says that a copy was not done because the disk was drained.
+// ErrDrained means that a copy was not completed because the disk was drained.
 var ErrDrained = errors.New("the disk was drained")
 
-// CopyRange reads n bytes at offset and reports them through Output.DiskWritten or DiskZeroed, in pieces,
-// in order with the guest's own changes: what is reported last for a byte is what the file holds. done,
-// which may be nil, hears when all is reported or what failed, with the device lock held. Safe from any
-// goroutine, with or without the device lock.
+// CopyRange reads n bytes at offset and reports them in pieces through Output.DiskWritten or DiskZeroed, in order with
+// the guest's own changes: the last report for a byte is what the file holds. done, which may be nil, is called with
+// the device lock held when everything is reported or the copy fails. CopyRange may be called from any goroutine, with
+// or without the device lock.
 func (q *Queue) CopyRange(offset, n int64, done func(error)) {
 	q.copy(&copyJob{offset: offset, left: n, done: done, certain: true, report: func(offset, n int64, data []byte) {
 		if data == nil {
@@ -32,9 +32,9 @@ func (q *Queue) CopyRange(offset, n int64, done func(error)) {
 	}})
 }
 
-// ReadRange reads n bytes at offset as CopyRange does, and gives the pieces to report, which may keep them: with the
-// device lock held, when all that was changed there has been reported and nothing of it is under way. Without data a
-// piece is a hole, as far as the file system tells: one that holds something after all is possible, if rare.
+// ReadRange reads n bytes at offset like CopyRange, and passes the pieces to report, which may retain them. report is
+// called with the device lock held, when all earlier changes to the piece have been reported and none is in progress.
+// nil data means a hole according to the file system, which is not verified: rarely, such a hole contains data.
 func (q *Queue) ReadRange(offset, n int64, report func(offset, n int64, data []byte), done func(error)) {
 	q.copy(&copyJob{offset: offset, left: n, report: report, done: done})
 }
@@ -50,24 +50,24 @@ func (q *Queue) copy(c *copyJob) {
 	q.workers.copy(c)
 }
 
-// copyJob is what is left of a CopyRange or ReadRange.
+// copyJob is the remainder of a CopyRange or ReadRange.
 type copyJob struct {
 	offset, left int64
-	certain      bool // what is called a hole is read
+	certain      bool // read holes to check that they are zero
 	err          error
 	report       func(offset, n int64, data []byte) // nil data: a hole
 	done         func(error)
-	piece        Request // takes the range of the piece under way
+	piece        Request // locks the range of the current piece
 }
 
-// take names the range of the next piece, which is not longer than a hole's.
+// nextPiece returns a request for the range of the next piece, at most maxHolePiece bytes.
 func (c *copyJob) take() *Request {
 	c.piece.Op = Read
 	c.piece.Ranges = append(c.piece.Ranges[:0], Range{Offset: c.offset, N: min(c.left, copyRange)})
 	return &c.piece
 }
 
-// copyPiece does the next part of a copy: a hole, or some data.
+// copyPiece copies the next piece: a hole or some data.
 func (q *Queue) copyPiece(c *copyJob) {
 	z := c.piece.Ranges[0]
 	var data []byte
@@ -98,13 +98,14 @@ func (q *Queue) copyPiece(c *copyJob) {
 	c.offset += n
 	c.left -= n
 	over, err := c.err != nil || c.left == 0, c.err
-	q.workers.copied(c) // another worker may be at the next piece from here on
+	q.workers.copied(c) // from here on, another worker may start the next piece
 	if over {
 		c.done(err)
 	}
 }
 
-// zeros is how many of the n bytes at offset, which the file system calls a hole, are zero, in steps of CopyBytes.
+// zeros reads the n bytes at offset, which the file system reports as a hole, and returns the length of the prefix that
+// is zero, in steps of CopyBytes.
 func (q *Queue) zeros(offset, n int64) int64 {
 	if n <= 0 {
 		return 0
@@ -121,7 +122,7 @@ func (q *Queue) zeros(offset, n int64) int64 {
 	return n
 }
 
-// content reads what Output.DiskWritten may keep.
+// content reads into a new buffer that Output.DiskWritten may keep.
 func (q *Queue) content(offset, n int64) ([]byte, error) {
 	data := platform.NewChunk(int(n))
 	k, err := q.file.ReadAt(data, offset)
@@ -134,7 +135,7 @@ func (q *Queue) content(offset, n int64) ([]byte, error) {
 	return nil, fmt.Errorf("copy %d bytes at %d of disk %d: %w", n, offset, q.index, err)
 }
 
-// copied gives a piece's range back, and takes a copy that is over off the list.
+// copied releases a piece's range, and removes a finished copy from the list.
 func (w *workers) copied(c *copyJob) {
 	w.release([]*Request{&c.piece})
 	w.mu.Lock()

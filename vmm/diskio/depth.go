@@ -3,7 +3,7 @@ package diskio
 import "time"
 
 const (
-	// MaxDepth is how many requests of one disk the storage gets at a time. Each occupies a thread.
+	// MaxDepth is how many requests of one disk are issued to the storage at a time. Each occupies a thread.
 	MaxDepth = 32
 
 	// A request that takes longer than cachedTime plus cachedTimePerKiB has waited for the storage.
@@ -34,7 +34,7 @@ func newDepth(queues int) depth {
 	return depth{shallow: max(2, queues), limit: MaxDepth, reads: deepScore + 1}
 }
 
-// deep reports that requests wait for the storage.
+// deep reports whether requests are waiting for the storage.
 func (d *depth) deep() bool { return max(d.reads, d.writes) > deepScore }
 
 func (d *depth) stalled() { d.reads = max(d.reads, deepScore+readWeight) }

@@ -7,7 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockfile"
 )
 
-// execute does a request's file I/O. short says that there was no room for it: it has no outcome yet.
+// execute performs a request's file I/O. It returns an error only if the file is out of space; the request then has no
+// outcome yet.
 func (q *Queue) execute(r *Request) (short error) {
 	if r.generation != q.generation.Load() {
 		return nil // abandoned
@@ -32,7 +33,7 @@ func (q *Queue) execute(r *Request) (short error) {
 		return nil
 	}
 	if r.Op.changes() {
-		// Not before the change has landed: a sync that is under way may have missed it.
+		// Set only after the change, because a concurrent sync may have missed it.
 		q.unsynced.Store(true)
 		if blockfile.NoRoom(err) {
 			return err
@@ -42,7 +43,7 @@ func (q *Queue) execute(r *Request) (short error) {
 	return nil
 }
 
-// failedWith makes err, where it is one, the request's.
+// setError marks r as failed and reports err, unless err is nil.
 func (q *Queue) failedWith(r *Request, err error) {
 	if err == nil {
 		return
@@ -61,17 +62,17 @@ func (q *Queue) failedWith(r *Request, err error) {
 	r.held = q.Failed(e)
 }
 
-// zero makes a range zero in the quickest way that the file has. A discard does without it where there is
-// none: zeros that are written take space instead of giving it back.
+// zero zeroes a range in the fastest way that the file supports. If the file can't punch holes, a discard does nothing,
+// because writing zeros would use space instead of freeing it.
 func (q *Queue) zero(r *Request, z Range) error {
 	err := errors.ErrUnsupported
 	if q.zeroer != nil {
 		err = q.zeroer.Zero(z.Offset, z.N, z.Unmap)
 		if z.Unmap && r.Op == Zero && errors.Is(err, errors.ErrUnsupported) {
-			z.Unmap = false // the flag allows it, no more
+			z.Unmap = false // the flag permits unmapping, but doesn't require it
 			err = q.zeroer.Zero(z.Offset, z.N, false)
 		}
-		if !z.Unmap && blockfile.NoRoom(err) { // a hole needs none
+		if !z.Unmap && blockfile.NoRoom(err) { // a hole needs no space
 			z.Unmap = true
 			err = q.zeroer.Zero(z.Offset, z.N, true)
 		}
@@ -83,8 +84,8 @@ func (q *Queue) zero(r *Request, z Range) error {
 	if r.Op == Discard && errors.Is(err, errors.ErrUnsupported) {
 		return nil
 	}
-	// After a failure the range holds zeros here and old content there. Writing either heals it or says
-	// how far it got; of the rest, what is there now is reported.
+	// After a failure the range may be partly zeroed. Writing zeros either completes it or shows how far it got. For
+	// the rest, report what the file now holds.
 	n, err := blockfile.WriteZeros(q.file, z.Offset, z.N)
 	if n > 0 {
 		r.zeroed = append(r.zeroed, Range{Offset: z.Offset, N: n})
@@ -93,7 +94,7 @@ func (q *Queue) zero(r *Request, z Range) error {
 		data := make([]byte, min(z.Offset+z.N-at, CopyBytes))
 		k, readErr := q.file.ReadAt(data, at)
 		if k < len(data) {
-			return errors.Join(err, readErr) // nobody can tell
+			return errors.Join(err, readErr) // the content is unknown
 		}
 		q.report(at, data)
 		at += int64(k)
@@ -101,15 +102,15 @@ func (q *Queue) zero(r *Request, z Range) error {
 	return err
 }
 
-// report reports content of a range that is taken.
+// report reports the content of a locked range.
 func (q *Queue) report(offset int64, data []byte) {
 	q.p.Lock()
 	defer q.p.Unlock()
 	q.p.Output().DiskWritten(q.index, offset, data)
 }
 
-// sync makes the file durable for a batch of flushes, where it may have changed since it was. After a sync
-// that failed all others fail too: the kernel tells of lost writes once, and forgets them.
+// sync makes the file durable for a batch of flushes, if it may have changed since the last sync. Once a sync has
+// failed, all later ones fail too, because the kernel reports lost writes only once.
 func (q *Queue) sync(batch []*Request) {
 	current, wanted := q.generation.Load(), false
 	for _, r := range batch {
@@ -131,7 +132,7 @@ func (q *Queue) sync(batch []*Request) {
 	}
 }
 
-// deliver completes executed requests. Write-through requests come last, after a sync. It uses done for itself.
+// deliver completes executed requests. Write-through requests come last, after a sync. It overwrites done.
 func (q *Queue) deliver(done []*Request) {
 	var durable []*Request
 	others := done[:0]

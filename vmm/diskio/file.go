@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// File is a disk's storage: a raw image. Its methods are called from several goroutines at a time,
-// without the device lock; never two of them for ranges that overlap, unless both read.
+// File is a disk's storage: a raw image. Its methods are called from several goroutines at a time, without the device
+// lock. Concurrent calls overlap only if both read.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -15,54 +15,55 @@ type File interface {
 	Size() int64 // in bytes; it only grows
 }
 
-// Zeroer is a File that can make a range zero without writing it, with unmap giving its space back. An
-// errors.ErrUnsupported leaves the range as it was.
+// Zeroer is a File that can zero a range without writing it. With unmap it also deallocates the range. If it returns
+// errors.ErrUnsupported, the range is unchanged.
 type Zeroer interface {
 	Zero(offset, n int64, unmap bool) error
 }
 
-// Sparse is a File that knows its holes: NextData is the offset of the first byte from offset on that may
-// not be zero; see blockfile.NextData.
+// Sparse is a File that can report its holes. NextData returns the offset of the first byte at or after offset that may
+// be nonzero; see blockfile.NextData.
 type Sparse interface{ NextData(offset int64) int64 }
 
-// Expect tells a File of a write that is queued, if it has such a method. That must not block.
+// Expect notifies f of a queued write, if f has an Expect method. That method must not block.
 func Expect(f File, offset, n int64) {
 	if e, ok := f.(interface{ Expect(offset, n int64) }); ok {
 		e.Expect(offset, n)
 	}
 }
 
-// Config describes a disk, whatever device shows it to the guest.
+// Config describes a disk, independent of the device model.
 type Config struct {
 	Index    int  // the disk's number, as in Output.DiskWritten
 	Slot     int  // for hot plug (pci.Host.Insert); 0: none
-	File     File // may be a Zeroer and Sparse, too
+	File     File // may also implement Zeroer and Sparse
 	ReadOnly bool
 	Serial   string // at most SerialBytes
-	Queues   int    // 0 is one
-	// LogicalBlock is what the guest takes for a sector, PhysicalBlock what it should write at once, in bytes, both powers of two; 0: 512 and 4,096.
+	Queues   int    // 0 means 1
+	// LogicalBlock is the guest's sector size and PhysicalBlock its preferred write size. Both are in bytes and powers
+	// of two; 0 means 512 and 4,096.
 	LogicalBlock, PhysicalBlock uint32
 	// IDOffset is added to Index in identifiers that the guest sees, so that they stay the same when an earlier disk is removed.
 	IDOffset int
-	// Failed, if set, is told of each access to the file that failed, without the device lock, before the
-	// guest is. True keeps the request in flight: the guest hears nothing, and whoever goes on from the
-	// disk's state issues it again.
+	// Failed, if set, is called for each failed access to the file, without the device lock, before the guest sees the
+	// error. Returning true keeps the request in flight: the guest sees no completion, and a device that resumes from
+	// the disk's state reissues it.
 	Failed func(Error) (hold bool)
-	// Short, if set, is told that requests begin to wait for room in the file, without the device lock.
+	// OnNoSpace, if set, is called without the device lock when requests start to wait for space in the file.
 	Short func(why error)
 }
 
 const (
 	// SectorBytes is the smallest logical block.
 	SectorBytes = 512
-	// SerialBytes and MaxQueues bound a disk's serial number and its queues.
+	// SerialBytes and MaxQueues limit the length of a disk's serial number and the number of its queues.
 	SerialBytes = 20
 	MaxQueues   = 16
-	// Physical blocks are 4 KiB unless somebody says otherwise, as most file systems' and drives' are: smaller writes work, and cost a read.
+	// The default physical block is 4 KiB, as for most file systems and drives. Smaller writes work, but cost a read.
 	physicalBlock = 4096
 )
 
-// Checked is the description with what was left out, or says why there can't be such a disk.
+// Checked returns c with its defaults applied, or an error if c is invalid.
 func (c Config) Checked() (Config, error) {
 	if len(c.Serial) > SerialBytes {
 		return c, fmt.Errorf("disk %d: serial %q is longer than %d bytes", c.Index, c.Serial, SerialBytes)
@@ -82,7 +83,7 @@ func (c Config) Checked() (Config, error) {
 	return c, nil
 }
 
-// Error is an access to a disk's file that failed.
+// Error describes a failed access to a disk's file.
 type Error struct {
 	Disk   int
 	Op     string // "read", "write", "zero" or "flush"

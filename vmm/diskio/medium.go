@@ -11,21 +11,22 @@ import (
 	"github.com/pollux-ha/pollux/storage/cdimage"
 )
 
-// mediumHead is how much of a medium tells it from others, in bytes: the descriptors of ISO 9660 are there, with the time at which
-// the image was made.
+// mediumHead is the number of leading bytes that identify a medium. They include the ISO 9660 volume descriptors, with
+// the image's creation time.
 const mediumHead = 64 << 10
 
-// MediumID tells media apart, whatever their files are called. The zero value stands for an empty drive.
+// MediumID identifies a medium independently of its file name. The zero value stands for an empty drive.
 type MediumID [16]byte
 
-// Medium is an image that is in a drive. Nobody writes to it.
+// Medium is a read-only image in a drive.
 type Medium struct {
 	file io.ReaderAt
 	size int64 // bytes, in whole blocks
 	id   MediumID
 }
 
-// NewMedium looks at an image of size bytes. The file stays its caller's, who closes it when the medium is in no drive any more.
+// NewMedium checks an image of size bytes and computes its ID. The caller still owns the file, and closes it when the
+// medium is no longer in any drive.
 func NewMedium(file io.ReaderAt, size int64) (*Medium, error) {
 	if err := cdimage.Check(file, size); err != nil {
 		return nil, err
@@ -42,7 +43,7 @@ func NewMedium(file io.ReaderAt, size int64) (*Medium, error) {
 	return m, nil
 }
 
-// ID is the same for two files with the same image.
+// ID returns the medium's ID, which is the same for two files with the same image.
 func (m *Medium) ID() MediumID {
 	if m == nil {
 		return MediumID{}
@@ -50,10 +51,10 @@ func (m *Medium) ID() MediumID {
 	return m.id
 }
 
-// errNoMedium is what comes of a request to an empty drive. The guest should not have made it.
+// errNoMedium is the result of a request to an empty drive, which the guest should not have made.
 var errNoMedium = errors.New("there is no medium in the drive")
 
-// The methods of File, also for an empty drive.
+// These methods implement File. A nil Medium is an empty drive.
 
 func (m *Medium) ReadAt(p []byte, off int64) (int, error) {
 	if m == nil {
@@ -75,12 +76,13 @@ func (m *Medium) Size() int64 {
 	return m.size
 }
 
-// ForDrive describes a drive with a medium; nil: it is empty. failed is told of accesses that failed; the guest is told, too.
+// ForDrive returns the Config of a drive with medium m, or of an empty drive if m is nil. failed is called for each
+// failed access; the guest gets the error too.
 func ForDrive(m *Medium, failed func(Error)) Config {
 	return Config{
 		File: m, ReadOnly: true, LogicalBlock: cdimage.Block, PhysicalBlock: cdimage.Block,
 		Failed: func(e Error) bool {
-			if !errors.Is(e.Err, fs.ErrClosed) { // the medium before, after a change
+			if !errors.Is(e.Err, fs.ErrClosed) { // ErrClosed: the previous medium, after a change
 				failed(e)
 			}
 			return false

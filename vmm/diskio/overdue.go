@@ -5,37 +5,41 @@ import (
 	"time"
 )
 
-// A guest must not run on while one of its requests waits for long. Some drivers give a request up after a time and take its
-// memory back without a word to the disk, as Windows' did until January 2026, after 30 s
-// (https://github.com/virtio-win/kvm-guest-drivers-windows/pull/1493). What arrives later would land in memory that is somebody
-// else's, and a host that takes over would write what it finds there. Without its vCPUs a guest gives up nothing.
+// A guest must not keep running while one of its requests is long overdue. Some drivers time a request out and reuse
+// its memory without notifying the disk, as the Windows driver did after 30 s until January 2026
+// (https://github.com/virtio-win/kvm-guest-drivers-windows/pull/1493). A late read would then overwrite unrelated
+// memory, and after a failover a reissued write would store whatever that memory holds. A guest whose vCPUs are stopped
+// can't time anything out.
 const (
-	// diskFullTimeout is for a request that waits for room in the disk's file, and ends only once somebody has made some.
+	// diskFullTimeout applies to a request that is waiting for space in the disk's file, which completes only once
+	// space has been freed.
 	diskFullTimeout = 3 * time.Second
-	// ioTimeout is for any other. Storage that is slow for some seconds, as with a large flush, costs a guest no standstill. A
-	// takeover starts the time anew: twice as much is less than what drivers wait for.
+	// ioTimeout applies to all other requests. It is long enough that storage that is slow for a few seconds, as in a
+	// large flush, does not pause the guest. A failover restarts the timer, so twice this value must be less than
+	// drivers' timeouts.
 	ioTimeout = 10 * time.Second
-	// overdueEvery is how often the oldest request is looked at.
+	// overdueCheckInterval is how often the oldest request is checked.
 	overdueEvery = time.Second
-	// roomEvery is how often a disk tries whether its file can grow again.
+	// noSpaceRetryInterval is how often a write that found no space is retried.
 	roomEvery = 500 * time.Millisecond
 )
 
-// Times are roomPatience, ioPatience, overdueEvery and roomEvery, unless a test has set others.
+// Times defaults to diskFullTimeout, ioTimeout, overdueCheckInterval and noSpaceRetryInterval. Tests may override them.
 type Times struct{ Room, IO, Look, Retry time.Duration }
 
-// overdue knows whether a request has waited for too long. The device lock guards it.
+// overdue tracks whether a request has timed out. It is guarded by the device lock.
 type overdue struct {
-	tell     func(waits bool) // nil: nobody is told
-	told     bool             // that one waits
-	watching bool             // the next look is due
+	tell     func(waits bool) // may be nil
+	told     bool             // last value passed to notify
+	watching bool             // the next check is scheduled
 }
 
-// OnOverdue sets who hears, with the device lock held, that a request of the guest has waited for too long, and that none does any more: the
-// guest may not run in between. Set before the disk is activated.
+// OnOverdue sets a callback that is called, with the device lock held, with true when a guest request has timed out,
+// and with false when none is overdue any more. The guest must not run in between. Call OnOverdue before the disk is
+// activated.
 func (q *Queue) OnOverdue(tell func(waits bool)) { q.overdue.tell = tell }
 
-// watch has the requests in flight looked at from time to time, as long as there are some.
+// watch checks the in-flight requests periodically, as long as there are any.
 func (q *Queue) watch() {
 	if q.overdue.watching {
 		return
@@ -52,7 +56,7 @@ func (q *Queue) watch() {
 	})
 }
 
-// judgeOverdue looks at the oldest request in flight. The device lock is held.
+// checkOverdue checks the oldest in-flight request. The caller holds the device lock.
 func (q *Queue) judgeOverdue() {
 	late := false
 	if len(q.open) > 0 {
@@ -80,10 +84,10 @@ func (q *Queue) tellOverdue(waits bool) {
 	}
 }
 
-// InFlight is the number of requests that the guest waits for. The device lock is held.
+// InFlight returns the number of requests that the guest is waiting for. The caller holds the device lock.
 func (q *Queue) InFlight() int { return len(q.open) }
 
-// Backlog describes the requests in flight for diagnostics. The device lock is held.
+// Backlog describes the requests in flight for diagnostics. The caller holds the device lock.
 func (q *Queue) Backlog() string {
 	var oldest time.Duration
 	if len(q.open) > 0 {

@@ -2,7 +2,7 @@ package diskio
 
 import "time"
 
-// Op is what a request does in the file.
+// Op is the operation that a request performs on the file.
 type Op uint8
 
 const (
@@ -38,38 +38,38 @@ const (
 // Range is a range of the file, in bytes.
 type Range struct {
 	Offset, N int64
-	Unmap     bool // its space may go
+	Unmap     bool // the range may be deallocated
 }
 
-// Overlaps says whether the two have a byte in common.
+// Overlaps reports whether the two ranges have a byte in common.
 func (z *Range) Overlaps(o *Range) bool { return z.Offset < o.Offset+o.N && o.Offset < z.Offset+z.N }
 
-// Request is one of the guest's, from submission to completion.
+// Request is a guest request, from submission to completion.
 type Request struct {
 	Op      Op
 	Ranges  []Range
-	Data    []byte // what is written, or where a read goes
-	Durable bool   // what it changes is durable when the guest hears of it
-	Failed  bool   // its outcome
-	// Own is the device's. It stays with a request that is used again.
+	Data    []byte // data to write, or buffer for a read
+	Durable bool   // write-through: the change is durable before the guest sees the completion
+	Failed  bool   // the result
+	// DeviceData belongs to the device. It is preserved when the request is reused.
 	Own any
 
-	held       bool // failed, and the guest is not to hear of it
-	aside      bool // has waited for room
-	kept       bool // found none, and counts in Queue.kept
+	held       bool // failed, and withheld from the guest
+	aside      bool // has been in the deferred list
+	kept       bool // found no space, and counts in Queue.noSpaceBytes
 	generation uint64
-	since      time.Time // of its submission
-	file       File      // what the disk was kept in at the submission: a drive may have another by now
-	zeroed     []Range   // what has become zero
+	since      time.Time // submission time
+	file       File      // the file at submission; a drive's may have changed since
+	zeroed     []Range   // ranges zeroed so far
 	moved      int       // bytes of Data that were written or read
-	landed     int64     // bytes of a write that had landed, and were reported, before Data
-	buffer     *[]byte   // behind Data, to be returned to its pool; nil once Output has kept any of it
+	landed     int64     // bytes of a write that precede Data and are already written and reported
+	buffer     *[]byte   // backs Data, and returns to its pool; nil once Output has kept any of it
 }
 
-// Read makes it a read of n bytes.
+// Read sets r up as a read of n bytes.
 func (r *Request) Read(offset int64, n int) { r.transfer(Read, offset, n) }
 
-// Write makes it a write of n bytes. The caller fills all of Data before it submits the request.
+// Write sets r up as a write of n bytes. The caller fills all of Data before it submits the request.
 func (r *Request) Write(offset int64, n int) { r.transfer(Write, offset, n) }
 
 func (r *Request) transfer(op Op, offset int64, n int) {
@@ -77,10 +77,10 @@ func (r *Request) transfer(op Op, offset int64, n int) {
 	r.Op, r.Data, r.Ranges = op, (*r.buffer)[:n:n], append(r.Ranges, Range{Offset: offset, N: int64(n)})
 }
 
-// weight is what a request counts in Queue.waiting or Queue.kept.
+// weight returns what r adds to Queue.queuedBytes or Queue.noSpaceBytes.
 func (r *Request) weight() int { return len(r.Data) + rangeWeight*len(r.Ranges) }
 
-// holds is where a request's weight counts.
+// weightCounter returns the counter that includes r's weight.
 func (q *Queue) holds(r *Request) *int {
 	if r.kept {
 		return &q.kept
@@ -88,7 +88,7 @@ func (q *Queue) holds(r *Request) *int {
 	return &q.waiting
 }
 
-// Request returns a fresh request. The device lock is held.
+// Request returns a fresh request. The caller holds the device lock.
 func (q *Queue) Request() *Request {
 	var r *Request
 	if n := len(q.free); n > 0 {

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// aside are the requests that wait until the file can grow, and those behind them that touch the same bytes, in the order of
-// their submission. They take no worker, and keep what they write: the guest may have given them up, and use its memory for
-// something else. Reads, flushes and writes elsewhere go on. For the machine they are requests in flight, which whoever goes on
-// with the guest issues again.
+// deferredList holds the requests that are waiting until the file can grow, and later ones that conflict with them, in
+// submission order. They occupy no worker, and keep their own copy of the data, because the guest may have timed them
+// out and reused the memory. Reads, flushes and writes elsewhere continue. To the machine they are in-flight requests,
+// which are reissued when the guest is restored.
 //
-// The first is tried every Times.Retry. Once it succeeds the others follow at once.
+// The first is retried every Times.Retry. Once it succeeds, the others follow immediately.
 type aside struct {
 	list []*Request
-	try  bool // the first may be tried
-	due  bool // try will be set
+	try  bool // the first request may be retried
+	due  bool // a timer will set retry
 	why  error
 }
 
-// Short says how many requests wait for room in the disk's file, and why.
+// WaitingForSpace returns how many requests are waiting for space in the disk's file, and the cause.
 func (q *Queue) Short() (requests int, why error) { return q.workers.short() }
 
 func (w *workers) short() (requests int, why error) {
@@ -27,7 +27,7 @@ func (w *workers) short() (requests int, why error) {
 	requests = len(w.aside.list)
 	for _, r := range w.busy {
 		if r.aside && r.generation == w.q.generation.Load() {
-			requests++ // it is being tried
+			requests++ // it is being retried
 		}
 	}
 	if requests == 0 {
@@ -36,7 +36,7 @@ func (w *workers) short() (requests int, why error) {
 	return requests, w.aside.why
 }
 
-// putAside has a request wait that has found no room. A part of what it changes may have landed.
+// deferRequest defers a request that found no space. Part of its change may already be in the file.
 func (q *Queue) putAside(r *Request, why error) {
 	if n, _ := q.Short(); n == 0 && q.short != nil {
 		q.short(why)
@@ -60,7 +60,7 @@ func (q *Queue) putAside(r *Request, why error) {
 	q.device.Refill()
 }
 
-// putAside gives a request's ranges back and keeps the request, unless it is abandoned.
+// deferRequest releases a request's ranges and, unless it is abandoned, adds it to the deferred list.
 func (w *workers) putAside(r *Request, why error, keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,7 +70,7 @@ func (w *workers) putAside(r *Request, why error, keep bool) {
 		return
 	}
 	a := &w.aside
-	if r.aside { // it was the first, and nothing before it has been put aside since
+	if r.aside { // it was first in the list, and no earlier request has been deferred since
 		a.list = slices.Insert(a.list, 0, r)
 	} else {
 		a.list = append(a.list, r)
@@ -82,7 +82,7 @@ func (w *workers) putAside(r *Request, why error, keep bool) {
 	}
 }
 
-// tryAside lets the first request that was put aside try again.
+// retryDeferred lets the first deferred request try again.
 func (w *workers) tryAside() {
 	w.mu.Lock()
 	w.aside.due = false
@@ -91,7 +91,7 @@ func (w *workers) tryAside() {
 	w.wake()
 }
 
-// follow puts requests aside that come behind one that is, because they touch the same bytes. w.mu is held.
+// deferConflicting defers waiting requests that conflict with a deferred one. The caller holds w.mu.
 func (w *workers) follow() {
 	for len(w.aside.list) > 0 && len(w.waiting) > 0 {
 		r := w.waiting[0]
@@ -104,12 +104,12 @@ func (w *workers) follow() {
 	}
 }
 
-// mayTryAside says whether the turn of the first request that was put aside has come. w.mu is held.
+// canRetryDeferred reports whether the first deferred request may start now. The caller holds w.mu.
 func (w *workers) mayTryAside() bool {
 	return w.aside.try && len(w.aside.list) > 0 && !w.conflicts(w.aside.list[0])
 }
 
-// nextAside takes it. w.mu is held.
+// nextDeferred moves that request to the busy list and returns it. The caller holds w.mu.
 func (w *workers) nextAside() *Request {
 	a := &w.aside
 	r := a.list[0]

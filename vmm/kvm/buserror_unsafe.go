@@ -8,22 +8,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A vCPU's thread has to take a SIGBUS at any time. Where the processor meets damaged memory on behalf of the guest while
-// another signal is pending, KVM_RUN returns for that other signal first, and only then does the kernel force the SIGBUS on
-// the thread (kill_me_maybe in arch/x86/kernel/cpu/mce/core.c, run by exit_to_user_mode_loop). A thread that blocks a forced
-// signal is killed, and the process with it (force_sig_info_to_task in kernel/signal.c). So the thread lets SIGBUS through.
-// Go's own handler can't be the one that gets it: inside a system call it ends the process, too.
+// A vCPU thread must be able to receive SIGBUS at any time. If the CPU hits damaged memory on behalf of the guest while
+// another signal is pending, KVM_RUN returns for that signal first, and only then does the kernel force the SIGBUS on
+// the thread (kill_me_maybe in arch/x86/kernel/cpu/mce/core.c, run by exit_to_user_mode_loop). A thread that blocks a
+// forced signal is killed, and the process with it (force_sig_info_to_task in kernel/signal.c). So the thread leaves
+// SIGBUS unblocked. But Go's handler must not get it either: inside a system call, it also ends the process.
 //
-// onBusError stands before Go's handler. It recognizes the system calls of guardedCall by two arguments that the kernel
-// ignores and leaves in their registers, and notes what it is told there.
+// onBusError runs before Go's handler. It recognizes the system calls of guardedCall by two arguments that the kernel
+// ignores and leaves in their registers, and records the error through the first of them.
 
-// BusError is a memory error that a vCPU's thread was told of while it was in Run.
+// BusError is a memory error that a vCPU thread received during Run.
 type BusError struct {
-	Addr uint64 // in this process
+	Addr uint64 // virtual address in this process
 	Code int32  // si_code
 }
 
-// busError is where onBusError, which knows the layout, puts an error.
+// busError is where onBusError stores an error. The assembly depends on its layout.
 type busError struct {
 	BusError
 	told uint32
@@ -32,7 +32,7 @@ type busError struct {
 // guardedMark is the fifth argument of a guarded system call.
 const guardedMark = 0x706f6c6c75780a0d
 
-// goBusHandler is what SIGBUS ran before.
+// goBusHandler is the previous SIGBUS handler.
 var goBusHandler uintptr
 
 func onBusErrorPC() uintptr
@@ -45,7 +45,7 @@ type signalAction struct {
 	mask     uint64
 }
 
-// catchBusErrors installs onBusError, with all else as Go has set it.
+// catchBusErrors installs onBusError, and keeps the rest of Go's sigaction.
 var catchBusErrors = sync.OnceValue(func() error {
 	var a signalAction
 	set := func(to, from *signalAction) error {
@@ -62,7 +62,8 @@ var catchBusErrors = sync.OnceValue(func() error {
 	return set(&a, nil)
 })
 
-// guardedCall is a blocking system call with three arguments. A SIGBUS that the thread gets at its end is noted in e.
+// guardedCall makes a blocking system call with three arguments. A SIGBUS that the thread receives on its return is
+// recorded in e.
 //
 //go:uintptrescapes
 func guardedCall(e *busError, trap, a1, a2, a3 uintptr) unix.Errno {
@@ -70,7 +71,7 @@ func guardedCall(e *busError, trap, a1, a2, a3 uintptr) unix.Errno {
 	return errno
 }
 
-// take returns what was noted, and forgets it.
+// take returns the recorded error, if any, and clears it.
 func (e *busError) take() (BusError, bool) {
 	if e.told == 0 {
 		return BusError{}, false

@@ -3,7 +3,7 @@ package kvm
 // Cap is the number of a KVM capability (include/uapi/linux/kvm.h, KVM_CAP_*).
 type Cap int
 
-// Capabilities that Pollux needs or makes use of.
+// Capabilities that Pollux needs or uses.
 const (
 	CapIRQChip            Cap = 0
 	CapUserMemory         Cap = 3
@@ -53,7 +53,7 @@ type requirement struct {
 	why  string
 }
 
-// needed lists what a host must have. All of it is in every kvm-intel and kvm-amd since Linux 5.7.
+// needed lists the required capabilities. kvm-intel and kvm-amd have had all of them since Linux 5.7.
 var needed = []requirement{
 	{CapIRQChip, "KVM_CAP_IRQCHIP", 0, "interrupt controllers in the kernel"},
 	{CapUserMemory, "KVM_CAP_USER_MEMORY", 0, "guest memory"},

@@ -5,27 +5,27 @@ import (
 	"strings"
 )
 
-// Report is what a preflight found out about a host's KVM.
+// Report is the result of a preflight check of a host's KVM.
 type Report struct {
 	APIVersion int
-	Missing    []MissingCap // needed capabilities that are not there
+	Missing    []MissingCap // required capabilities that are absent
 	MaxVCPUs   int
-	TSCKHz     int  // the host's TSC rate as KVM gives it to guests; 0: unknown
-	TSCScaling bool // a guest can have another rate than the host
-	SyncRegs   bool // vCPUs can leave their registers in the shared structure, which makes pauses shorter
+	TSCKHz     int  // the default TSC rate of guests; 0: unknown
+	TSCScaling bool // a guest's TSC rate can differ from the host's
+	SyncRegs   bool // KVM_RUN can sync registers to kvm_run, which shortens pauses
 	Sregs2     bool
 	XSAVE2     bool
 }
 
-// MissingCap is a capability that Pollux can't do without.
+// MissingCap is a required capability that a host lacks.
 type MissingCap struct {
 	Name string // as in the kernel's documentation
 	Why  string // what Pollux needs it for
-	Got  int    // KVM's answer
-	Want int    // bits that it lacks; 0: any value
+	Got  int    // the value that KVM returned
+	Want int    // required bits; 0: any nonzero value
 }
 
-// Err is nil where the host can run guests, otherwise it names everything that is wrong at once.
+// Err returns nil if the host can run guests, and otherwise an error that lists every problem.
 func (r *Report) Err() error {
 	var wrong []string
 	if r.APIVersion != APIVersion {
@@ -44,8 +44,8 @@ func (r *Report) Err() error {
 	return fmt.Errorf("this host's KVM lacks %s: use Linux 5.7 or later with kvm_intel or kvm_amd", strings.Join(wrong, ", "))
 }
 
-// Probe asks the host's KVM for all that Pollux needs. It fails where /dev/kvm can't be opened;
-// what is missing is in the report.
+// Probe checks the host's KVM for everything that Pollux needs. It fails if /dev/kvm can't be opened. Missing
+// capabilities are listed in the report.
 func Probe() (*Report, error) {
 	s, err := Open()
 	if err != nil {
@@ -79,7 +79,7 @@ func (s *System) probe() (*Report, error) {
 	return r, nil
 }
 
-// tscKHz creates a machine to ask for the rate, because only a vCPU knows it.
+// tscKHz creates a temporary VM to read the TSC rate, which needs a vCPU.
 func (s *System) tscKHz() (int, error) {
 	vm, err := s.CreateVM()
 	if err != nil {
@@ -94,7 +94,7 @@ func (s *System) tscKHz() (int, error) {
 	return c.TSCKHz()
 }
 
-// Check is the package's Check on an open /dev/kvm; it makes no machine.
+// Check is like the function Check, but uses the open /dev/kvm and creates no VM.
 func (s *System) Check() error {
 	r, err := s.probe()
 	if err != nil {
@@ -113,7 +113,7 @@ func missing(has func(Cap) int) []MissingCap {
 	return m
 }
 
-// Check says in one error all that keeps this host from running guests, and what to do about it.
+// Check returns an error that lists everything that keeps this host from running guests, and what to do about it.
 func Check() error {
 	r, err := Probe()
 	if err != nil {

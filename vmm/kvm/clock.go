@@ -10,11 +10,11 @@ type pitConfig struct {
 	_     [60]byte
 }
 
-// pitSpeakerDummy is KVM_PIT_SPEAKER_DUMMY: KVM answers port 0x61, too, which guests use to
-// calibrate against channel 2.
+// pitSpeakerDummy is KVM_PIT_SPEAKER_DUMMY: KVM also emulates port 0x61, which guests use to calibrate against channel
+// 2.
 const pitSpeakerDummy = 1
 
-// CreatePIT2 gives the machine an i8254 timer (api.rst, 4.71). It comes after the IRQ chips.
+// CreatePIT2 creates an i8254 timer (api.rst, 4.71). Call it after CreateIRQChip.
 func (v *VM) CreatePIT2() error {
 	if _, err := ioctlPtr(v.fd, ioCreatePIT2, &pitConfig{flags: pitSpeakerDummy}); err != nil {
 		return fmt.Errorf("KVM_CREATE_PIT2: %w", err)

@@ -25,7 +25,7 @@ type cpuid2 struct {
 	entries [maxCPUIDEntries]CPUIDEntry
 }
 
-// SupportedCPUID lists what KVM can give to a guest on this host (api.rst, 4.46).
+// SupportedCPUID lists the CPUID leaves that KVM can offer a guest on this host (api.rst, 4.46).
 func (s *System) SupportedCPUID() ([]CPUIDEntry, error) {
 	c := &cpuid2{n: maxCPUIDEntries}
 	if _, err := ioctlPtr(s.fd, ioGetSupportedCPUID, c); err != nil {
@@ -34,8 +34,8 @@ func (s *System) SupportedCPUID() ([]CPUIDEntry, error) {
 	return c.entries[:min(c.n, maxCPUIDEntries)], nil
 }
 
-// SetCPUID says what the guest's CPUID shows (api.rst, 4.20). It has to be called before anything else is set in the
-// vCPU, and can't change once the vCPU has run.
+// SetCPUID sets the guest's CPUID leaves (api.rst, 4.20). It must be called before any other vCPU state is set, and the
+// leaves can't change once the vCPU has run.
 func (c *VCPU) SetCPUID(e []CPUIDEntry) error {
 	if len(e) > maxCPUIDEntries {
 		return fmt.Errorf("KVM_SET_CPUID2: %d entries, KVM takes %d", len(e), maxCPUIDEntries)
@@ -48,7 +48,7 @@ func (c *VCPU) SetCPUID(e []CPUIDEntry) error {
 	return nil
 }
 
-// CPUID tells what the guest's CPUID shows (api.rst, 4.47).
+// CPUID returns the guest's CPUID leaves (api.rst, 4.47).
 func (c *VCPU) CPUID() ([]CPUIDEntry, error) {
 	a := &cpuid2{n: maxCPUIDEntries}
 	if _, err := ioctlPtr(c.fd, ioGetCPUID2, a); err != nil {
@@ -63,10 +63,10 @@ type MSREntry struct {
 	Value    uint64
 }
 
-// MaxMSRs is the most that MSRs holds.
+// MaxMSRs is the capacity of MSRs.
 const MaxMSRs = 128
 
-// MSRs is struct kvm_msrs with room for MaxMSRs entries.
+// MSRs is struct kvm_msrs with space for MaxMSRs entries.
 type MSRs struct {
 	N, _    uint32
 	Entries [MaxMSRs]MSREntry

@@ -22,8 +22,7 @@ func (c *VCPU) enter() error {
 	return nil
 }
 
-// ioctl calls with an integer argument. EINTR is tried again: none of the calls that come here
-// wait for the guest.
+// ioctl makes an ioctl with an integer argument. It retries on EINTR, because none of these calls waits for the guest.
 func ioctl(fd int, req, arg uintptr) (int, error) {
 	for {
 		r, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), req, arg)
@@ -37,7 +36,7 @@ func ioctl(fd int, req, arg uintptr) (int, error) {
 	}
 }
 
-// ioctlPtr calls with a structure, which the kernel may change.
+// ioctlPtr makes an ioctl with a pointer to a structure, which the kernel may modify.
 func ioctlPtr[T any](fd int, req uintptr, arg *T) (int, error) {
 	for {
 		r, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), req, uintptr(unsafe.Pointer(arg)))

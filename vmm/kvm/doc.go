@@ -1,7 +1,7 @@
-// Package kvm speaks to Linux's KVM: typed ioctls, one file a subject, no policy. Numbers and
-// layouts are those of include/uapi/linux/kvm.h and arch/x86/include/uapi/asm/kvm.h; what each
-// call does is written in the kernel's Documentation/virt/kvm/api.rst, cited by section here.
+// Package kvm wraps Linux's KVM API in typed ioctls, with one file per subject and no policy. Numbers and layouts come
+// from include/uapi/linux/kvm.h and arch/x86/include/uapi/asm/kvm.h. The calls are described in the kernel's
+// Documentation/virt/kvm/api.rst, which is cited here by section.
 //
-// Structures that Pollux only carries from one host to the other (registers, XSAVE area, LAPIC
-// page, …) are byte arrays of the kernel's size: KVM checks them when they are set.
+// Structures that Pollux only transfers between hosts (registers, XSAVE area, LAPIC page, …) are byte arrays of the
+// kernel's size. KVM validates them when they are set.
 package kvm

@@ -2,7 +2,8 @@ package kvm
 
 import "fmt"
 
-// CreateIRQChip gives the machine two 8259 PICs, an IOAPIC, and each vCPU a LAPIC (api.rst, 4.24). It comes before the vCPUs.
+// CreateIRQChip creates two 8259 PICs, an IOAPIC, and a LAPIC for each vCPU (api.rst, 4.24). Call it before creating
+// vCPUs.
 func (v *VM) CreateIRQChip() error {
 	if _, err := ioctl(v.fd, ioCreateIRQChip, 0); err != nil {
 		return fmt.Errorf("KVM_CREATE_IRQCHIP: %w", err)
@@ -10,12 +11,12 @@ func (v *VM) CreateIRQChip() error {
 	return nil
 }
 
-// The chips of IRQChip.
+// Chip numbers in IRQChip.
 const (
 	masterPIC = 0
 	slavePIC  = 1
 	IOAPIC    = 2
-	IRQChips  = 3 // how many there are
+	IRQChips  = 3 // number of chips
 )
 
 // IOAPICInputs is the number of inputs of the IOAPIC.
@@ -30,15 +31,14 @@ type route struct {
 
 const routeToChip = 1 // KVM_IRQ_ROUTING_IRQCHIP
 
-// routing is struct kvm_irq_routing with room for every input of the chips.
+// routing is struct kvm_irq_routing with space for every input of the chips.
 type routing struct {
 	n, flags uint32
 	routes   [16 + IOAPICInputs]route
 }
 
-// WireAsPC connects interrupt lines to the chips as PCs do (api.rst, 4.52). KVM's initial routing differs in one point:
-// line 0, the timer's, has to lead to input 2 of the IOAPIC, not to input 0. Input 2 of the PIC belongs to the second
-// PIC.
+// WireAsPC routes interrupt lines to the chips as on a PC (api.rst, 4.52). KVM's default routing differs in one
+// respect: line 0, the timer's, must go to IOAPIC input 2, not input 0. PIC input 2 is the cascade from the second PIC.
 func (v *VM) WireAsPC() error {
 	var r routing
 	add := func(gsi, chip, pin int) {
@@ -103,8 +103,8 @@ type msi struct {
 	_                                     [12]byte
 }
 
-// SignalMSI delivers a message-signalled interrupt (api.rst, 4.70). When it returns the interrupt is in the LAPIC; an
-// irqfd may leave that to a work queue, and a checkpoint in between would miss the interrupt.
+// SignalMSI delivers a message-signaled interrupt (api.rst, 4.70). When it returns, the interrupt is in the LAPIC. An
+// irqfd may defer delivery to a work queue, and a checkpoint in between would miss the interrupt.
 func (v *VM) SignalMSI(addr uint64, data uint32) error {
 	a := msi{addrLow: uint32(addr), addrHigh: uint32(addr >> 32), data: data}
 	if _, err := ioctlPtr(v.fd, ioSignalMSI, &a); err != nil {
@@ -123,9 +123,8 @@ type ioEventFD struct {
 
 const ioEventFDDeassign = 1 << 2
 
-// AddIOEvent makes the guest's writes to an MMIO address, whatever their size and value, add one
-// to the eventfd fd instead of stopping the vCPU (api.rst, 4.59). Size 0 needs
-// CapIOEventFDAnyLength.
+// AddIOEvent makes guest writes of any size and value to an MMIO address increment the eventfd fd, instead of exiting
+// to user space (api.rst, 4.59). It uses length 0, which needs CapIOEventFDAnyLength.
 func (v *VM) AddIOEvent(addr uint64, fd int) error {
 	if _, err := ioctlPtr(v.fd, ioIOEventFD, &ioEventFD{addr: addr, fd: int32(fd)}); err != nil {
 		return fmt.Errorf("KVM_IOEVENTFD at %#x: %w", addr, err)

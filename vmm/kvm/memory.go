@@ -16,8 +16,8 @@ type userspaceMemoryRegion struct {
 	gpa, size, userAddr uint64
 }
 
-// SetMemory makes mem the guest's memory at gpa, or changes the slot's dirty logging when it is
-// there already (api.rst, 4.35). mem must stay mapped until the machine is closed.
+// SetMemory maps mem into the guest at gpa or, if the slot already exists, changes its dirty logging (api.rst, 4.35).
+// mem must stay mapped until the VM is closed.
 func (v *VM) SetMemory(slot uint32, gpa uint64, mem []byte, logDirty bool) error {
 	r := userspaceMemoryRegion{slot: slot, gpa: gpa, size: uint64(len(mem)), userAddr: addressOf(mem)}
 	if logDirty {
@@ -29,8 +29,8 @@ func (v *VM) SetMemory(slot uint32, gpa uint64, mem []byte, logDirty bool) error
 	return nil
 }
 
-// SetReadOnlyMemory makes mem the guest's memory at gpa. What the guest writes there is an MMIO exit
-// (api.rst, 4.35; KVM_CAP_READONLY_MEM). mem must stay mapped until the machine is closed.
+// SetReadOnlyMemory maps mem into the guest at gpa, read-only. Guest writes cause MMIO exits (api.rst, 4.35;
+// KVM_CAP_READONLY_MEM). mem must stay mapped until the VM is closed.
 func (v *VM) SetReadOnlyMemory(slot uint32, gpa uint64, mem []byte) error {
 	if v.Extension(CapReadOnlyMem) == 0 {
 		return fmt.Errorf("this host's KVM has no read-only memory (KVM_CAP_READONLY_MEM), which firmware needs: it is in every kernel since Linux 3.7")
@@ -42,8 +42,9 @@ func (v *VM) SetReadOnlyMemory(slot uint32, gpa uint64, mem []byte) error {
 	return nil
 }
 
-// ZapMappings has KVM free all its page tables for the guest, which may run meanwhile and faults its pages in again. KVM does that when
-// any slot is deleted (api.rst, KVM_X86_QUIRK_SLOT_ZAP_ALL), so page is mapped for a moment, in a slot and at an address that are unused.
+// ZapMappings makes KVM free all its page tables for the guest, which may keep running and faults its pages in again.
+// KVM does this when any slot is deleted (api.rst, KVM_X86_QUIRK_SLOT_ZAP_ALL), so ZapMappings briefly maps page. slot
+// and gpa must be unused.
 func (v *VM) ZapMappings(slot uint32, gpa uint64, page []byte) error {
 	if err := v.SetReadOnlyMemory(slot, gpa, page); err != nil {
 		return err
@@ -51,18 +52,18 @@ func (v *VM) ZapMappings(slot uint32, gpa uint64, page []byte) error {
 	return v.SetMemory(slot, gpa, nil, false)
 }
 
-// FirstLog is what the dirty log of a slot says when it is switched on.
+// InitialLog is the content of a slot's dirty log when logging is enabled.
 type FirstLog uint64
 
 const (
-	// AllWritten costs nothing at first: KVM begins to watch a page when that is cleared from the log.
+	// AllWritten has no up-front cost: KVM write-protects a page when it is cleared from the log.
 	AllWritten = FirstLog(DirtyLogManual | DirtyLogInitiallySet)
-	// NoneWritten has KVM watch all pages at once, which takes long where many are mapped.
+	// NoneWritten write-protects all pages at once, which is slow if many are mapped.
 	NoneWritten = FirstLog(DirtyLogManual)
 )
 
-// LogFrom sets what the dirty logs that are switched on from now on begin with. It comes before the first
-// (api.rst, 7.18 and 4.120). Back at AllWritten, logs that have begun otherwise go on as they are.
+// SetInitialLog sets the initial content of dirty logs that are enabled from now on. It must be called before the first
+// one is (api.rst, 7.18 and 4.120). Switching back to AllWritten does not affect logs that are already enabled.
 func (v *VM) LogFrom(first FirstLog) error {
 	if err := v.EnableCap(CapManualDirtyLog, uint64(first)); err != nil {
 		return fmt.Errorf("set up dirty page tracking: %w", err)
@@ -86,8 +87,8 @@ type preFault struct {
 	_                [5]uint64
 }
 
-// PreFault has KVM map guest memory as if the vCPU had read it (api.rst, 4.143; CapPreFault). The vCPU does not run. At a damaged
-// page it ends with EHWPOISON.
+// PreFault makes KVM map guest memory as if the vCPU had read it (api.rst, 4.143; CapPreFault). The vCPU does not run.
+// It fails with EHWPOISON at a damaged page.
 func (c *VCPU) PreFault(gpa, size uint64) error {
 	for p := (&preFault{gpa: gpa, size: size}); p.size > 0; {
 		errno := c.preFaultOnce(p)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Capabilities by which a guest's performance counters are switched off.
+// Capabilities for disabling a guest's performance counters.
 const (
 	CapUserSpaceMSR Cap = 188
 	CapPMU          Cap = 212
@@ -18,26 +18,26 @@ const (
 	msrFilterRanges = 16     // KVM_MSR_FILTER_MAX_RANGES
 )
 
-// msrRange is struct kvm_msr_filter_range: a register whose bit is 0 is taken from the guest.
+// msrRange is struct kvm_msr_filter_range. Access to an MSR whose bit is 0 is denied.
 type msrRange struct {
 	access, n, base uint32
 	bitmap          *uint64
 }
 
-// msrFilter is struct kvm_msr_filter. What is in no range is allowed.
+// msrFilter is struct kvm_msr_filter. MSRs outside all ranges are allowed.
 type msrFilter struct {
 	flags  uint32
 	ranges [msrFilterRanges]msrRange
 }
 
-// DisablePMU takes the performance counters from the guests of this machine (api.rst, 7.37; Linux
-// 5.18). It comes before the vCPUs. It says false where KVM can't do it, or has no counters for anybody.
+// DisablePMU disables the guest's performance counters (api.rst, 7.37; Linux 5.18). Call it before creating vCPUs. It
+// returns false if KVM can't do this, or has no PMU virtualization at all.
 func (v *VM) DisablePMU() bool {
 	return v.Extension(CapPMU)&pmuDisable != 0 && v.EnableCap(CapPMU, pmuDisable) == nil
 }
 
-// TrapAMDCounters makes a guest's accesses to AMD's performance counters end as ExitReadMSR and ExitWriteMSR
-// (api.rst, 4.97; Linux 5.10). No CPUID bit hides the first four of them.
+// TrapAMDCounters makes guest accesses to AMD's performance counters exit with ExitReadMSR and ExitWriteMSR (api.rst,
+// 4.97; Linux 5.10). No CPUID bit hides the first four counters.
 func (v *VM) TrapAMDCounters() error {
 	if err := v.EnableCap(CapUserSpaceMSR, msrExitFilter); err != nil {
 		return err
@@ -52,8 +52,8 @@ func (v *VM) TrapAMDCounters() error {
 	return nil
 }
 
-// FinishMSR ends an ExitReadMSR or ExitWriteMSR: a read gives the value, a write is dropped. KVM goes on past the
-// instruction when the vCPU is entered again.
+// FinishMSR completes an ExitReadMSR or ExitWriteMSR: a read returns value, and a write is dropped. KVM advances past
+// the instruction when the vCPU is entered again.
 func (c *VCPU) FinishMSR(value uint64) {
 	e := &c.run.exit // error u8, reason u32 at 8, index u32, data u64
 	e[0] = 0

@@ -42,8 +42,8 @@ type Sregs struct {
 	InterruptBitmap         [4]uint64
 }
 
-// Sregs2 is struct kvm_sregs2: the page directory pointers of PAE paging instead of the interrupt
-// bitmap, which is in Events too.
+// Sregs2 is struct kvm_sregs2. It has the PDPTEs of PAE paging in place of the interrupt bitmap, which Events also
+// covers.
 type Sregs2 struct {
 	CS, DS, ES, FS, GS, SS  Segment
 	TR, LDT                 Segment
@@ -55,7 +55,7 @@ type Sregs2 struct {
 	PDPTRs                  [4]uint64
 }
 
-// State that is carried as the kernel lays it out.
+// Opaque state in the kernel's layout.
 type (
 	Events    [64]byte   // struct kvm_vcpu_events
 	DebugRegs [128]byte  // struct kvm_debugregs
@@ -63,7 +63,7 @@ type (
 	LAPIC     [1024]byte // struct kvm_lapic_state
 )
 
-// XSAVESize is the size of struct kvm_xsave; CapXSAVE2 may ask for more.
+// XSAVESize is the size of struct kvm_xsave. CapXSAVE2 may require more.
 const XSAVESize = 4096
 
 // Values of MPState (api.rst, 4.38).
@@ -97,8 +97,8 @@ func (c *VCPU) SetXCRs(x *XCRs) error           { return get(c, "SET_XCRS", ioSe
 func (c *VCPU) LAPIC(to *LAPIC) error           { return get(c, "GET_LAPIC", ioGetLAPIC, to) }            // 4.57
 func (c *VCPU) SetLAPIC(l *LAPIC) error         { return get(c, "SET_LAPIC", ioSetLAPIC, l) }             // 4.58
 
-// MPState says whether the vCPU runs, halts or waits for its start-up message (4.38). Asking for
-// it lets the vCPU take a pending INIT or SIPI, which changes its registers.
+// MPState returns whether the vCPU is runnable, halted or waiting for a SIPI (4.38). The call makes the vCPU process a
+// pending INIT or SIPI, which changes its registers.
 func (c *VCPU) MPState() (uint32, error) {
 	var s uint32
 	return s, get(c, "GET_MP_STATE", ioGetMPState, &s)
@@ -106,8 +106,8 @@ func (c *VCPU) MPState() (uint32, error) {
 
 func (c *VCPU) SetMPState(s uint32) error { return get(c, "SET_MP_STATE", ioSetMPState, &s) } // 4.39
 
-// XSAVE reads FPU, SSE, AVX and later extended state (4.42, 4.134). to has at least XSAVESize
-// bytes, and as many as the machine's CapXSAVE2 says.
+// XSAVE reads FPU, SSE, AVX and later extended state (4.42, 4.134). to must hold at least XSAVESize bytes, and at least
+// the VM's value of CapXSAVE2.
 func (c *VCPU) XSAVE(to []byte) error {
 	if len(to) < XSAVESize {
 		return fmt.Errorf("KVM_GET_XSAVE into %d bytes: %w", len(to), unix.EINVAL)
@@ -126,7 +126,7 @@ func (c *VCPU) SetXSAVE(from []byte) error {
 	return get(c, "SET_XSAVE", ioSetXSAVE, &from[0])
 }
 
-// TSCKHz is the rate of the guest's TSC in kHz (4.56).
+// TSCKHz returns the rate of the guest's TSC in kHz (4.56).
 func (c *VCPU) TSCKHz() (int, error) {
 	n, err := ioctl(c.fd, ioGetTSCKHz, 0)
 	if err != nil {
@@ -151,8 +151,8 @@ type translation struct {
 	_                         [5]byte
 }
 
-// Translate finds the guest-physical address of a linear one, in the vCPU's present address space; false: it has
-// none (api.rst, 4.14).
+// Translate converts a linear address in the vCPU's current address space to a guest-physical one. ok is false if it is
+// not mapped (api.rst, 4.14).
 func (c *VCPU) Translate(linear uint64) (gpa uint64, ok bool, err error) {
 	t := translation{linear: linear}
 	if _, err := ioctlPtr(c.fd, ioTranslate, &t); err != nil {

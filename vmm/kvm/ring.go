@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dirtyRingOffset is where a vCPU's file has its dirty ring (KVM_DIRTY_LOG_PAGE_OFFSET).
+// dirtyRingOffset is the mmap offset of the dirty ring in a vCPU's file (KVM_DIRTY_LOG_PAGE_OFFSET).
 const dirtyRingOffset = 64 * 4096
 
-// ErrNoDirtyRing says that this host's KVM can record written pages only in bitmaps.
+// ErrNoDirtyRing means that this host's KVM supports only dirty bitmaps.
 var ErrNoDirtyRing = errors.New("this host's KVM has no dirty ring (KVM_CAP_DIRTY_LOG_RING)")
 
-// UseDirtyRings has each vCPU list the pages that it writes, instead of the bitmaps of DirtyLog and ClearDirtyLog, which fail from
-// then on (api.rst, 8.29). It comes before the first vCPU. entries is rounded to what KVM takes.
+// UseDirtyRings makes each vCPU log its dirty pages in a ring. DirtyLog and ClearDirtyLog fail from then on (api.rst,
+// 8.29). Call it before creating vCPUs. entries is rounded to a size that KVM accepts.
 func (v *VM) UseDirtyRings(entries int) error {
 	most := v.Extension(CapDirtyRing)
 	if most == 0 {
@@ -38,12 +38,11 @@ var allSignals = func() (s unix.Sigset_t) {
 	return s
 }()
 
-// ResetDirtyRings has KVM watch the pages that DirtyRing.Release has taken off, and returns how many entries it has gone through.
+// ResetDirtyRings write-protects the pages released by DirtyRing.Release, and returns the number of entries processed.
 //
-// If that is less than was released, the call was interrupted, and some pages of the entries that it has gone through
-// may not be watched: kvm_dirty_ring_reset of Linux 7.2, unlike 6.12's, returns without those that it was about to
-// protect together. A signal is enough for that, and Go's scheduler sends many. Therefore signals are blocked
-// meanwhile.
+// If that is fewer than were released, the call was interrupted, and even some of the processed pages may not be
+// write-protected: in Linux 7.2, unlike 6.12, kvm_dirty_ring_reset returns without protecting its current batch. Any
+// signal causes this, and Go's scheduler sends many, so signals are blocked during the call.
 func (v *VM) ResetDirtyRings() (n int, err error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -61,18 +60,18 @@ func (v *VM) ResetDirtyRings() (n int, err error) {
 	return n, nil
 }
 
-// DirtyRing is the list of pages that a vCPU has written since KVM last began to watch them.
+// DirtyRing lists the pages that a vCPU has written since KVM last write-protected them.
 type DirtyRing struct {
 	mem     []byte
 	entries []dirtyGFN
-	// Counted from the first entry ever, those before next are released, those before seen collected.
+	// Free-running indexes: entries before next are released, and those before seen are collected.
 	next, seen int
 }
 
 // dirtyGFN is struct kvm_dirty_gfn.
 type dirtyGFN struct {
 	flags, slot uint32
-	offset      uint64 // in pages, in the slot
+	offset      uint64 // page offset within the slot
 }
 
 const (
@@ -82,7 +81,7 @@ const (
 	noSlot       = 1<<32 - 1
 )
 
-// DirtyRing is the vCPU's, or nil without VM.UseDirtyRings.
+// DirtyRing returns the vCPU's ring, or nil without VM.UseDirtyRings.
 func (c *VCPU) DirtyRing() *DirtyRing { return c.ring }
 
 func mapDirtyRing(fd, size int) (*DirtyRing, error) {

@@ -1,6 +1,6 @@
 package kvm
 
-// ExitReason says why KVM_RUN returned (include/uapi/linux/kvm.h, KVM_EXIT_*).
+// ExitReason is the reason why KVM_RUN returned (include/uapi/linux/kvm.h, KVM_EXIT_*).
 type ExitReason uint32
 
 const (
@@ -30,8 +30,8 @@ const (
 
 // run is struct kvm_run up to the end of the synchronized registers.
 type run struct {
-	// flags are request_interrupt_window, immediate_exit and padding, written as one word so that
-	// another thread can do it atomically.
+	// flags covers request_interrupt_window, immediate_exit and padding. It is one word so that another thread can
+	// write it atomically.
 	flags      uint32
 	_          uint32
 	exitReason ExitReason
@@ -52,8 +52,8 @@ const (
 	syncAll       = 7          // KVM_SYNC_X86_REGS | SREGS | EVENTS
 )
 
-// IO is a port access that waits for us: Data holds Count items of Size bytes, one after the other,
-// and is where a read puts its result.
+// IO is a port access that user space must complete. Data holds one or more consecutive items of Size bytes, and
+// receives the result of a read.
 type IO struct {
 	Port  uint16
 	Size  int
@@ -61,7 +61,7 @@ type IO struct {
 	Data  []byte
 }
 
-// MMIO is a memory access that waits for us; a read puts its result into Data.
+// MMIO is a memory access that user space must complete. Data receives the result of a read.
 type MMIO struct {
 	Addr  uint64
 	Write bool

@@ -8,13 +8,14 @@ import (
 
 func runOf(mem []byte) *run { return (*run)(unsafe.Pointer(unsafe.SliceData(mem))) }
 
-// Run enters the guest and returns when something is to be done (api.rst, 4.10). EINTR: a signal or
-// SetImmediateExit; EAGAIN: the vCPU has got its start-up message, run it again. It is a plain
-// blocking system call, so Go's scheduler lends the processor to others meanwhile. BusError tells of damaged memory that
-// the thread has met; the thread must not block SIGBUS.
+// Run enters the guest and returns at the next exit to user space (api.rst, 4.10). EINTR means a signal or
+// SetImmediateExit. EAGAIN means that the vCPU has received its SIPI and should be run again. Run is an ordinary
+// blocking system call, so Go's scheduler can hand its P to other goroutines. The thread must not block SIGBUS;
+// BusError returns any memory error that it hit.
 func (c *VCPU) Run() error { return c.enter() }
 
-// BusError is the memory error that the last Run has met, if it has: in the guest's memory or in any other of this process.
+// BusError returns the memory error that the last Run hit, if any. It may be in guest memory or elsewhere in this
+// process.
 func (c *VCPU) BusError() (BusError, bool) { return c.bus.take() }
 
 // SetImmediateExit makes Run return EINTR at once, after it has completed the access of the last
@@ -27,16 +28,16 @@ func (c *VCPU) SetImmediateExit(on bool) {
 	atomic.StoreUint32(&c.run.flags, f)
 }
 
-// SyncRegs makes every Run leave the registers in the shared structure (CapSyncRegs).
+// SyncRegs makes every Run copy the registers to kvm_run (CapSyncRegs).
 func (c *VCPU) SyncRegs() { c.run.validRegs = syncAll }
 
-// Synced gives the registers as of the last Run.
+// Synced returns the registers as of the last Run.
 func (c *VCPU) Synced() (*Regs, *Sregs, *Events) { return &c.run.regs, &c.run.sregs, &c.run.events }
 
-// Exit is the reason for which Run returned without an error.
+// Exit returns the exit reason of a Run that returned no error.
 func (c *VCPU) Exit() ExitReason { return c.run.exitReason }
 
-// IO is the access of an ExitIO.
+// IO returns the access of an ExitIO.
 func (c *VCPU) IO() IO {
 	e := &c.run.exit
 	size, count := int(e[1]), int(binary.NativeEndian.Uint32(e[4:]))
@@ -47,7 +48,7 @@ func (c *VCPU) IO() IO {
 	}
 }
 
-// MMIO is the access of an ExitMMIO.
+// MMIO returns the access of an ExitMMIO.
 func (c *VCPU) MMIO() MMIO {
 	e := &c.run.exit
 	return MMIO{
@@ -56,9 +57,8 @@ func (c *VCPU) MMIO() MMIO {
 	}
 }
 
-// Detail is the first words of the exit: of ExitFailEntry the hardware's reason, of
-// ExitInternalError the sub-error, of ExitSystemEvent the type, of ExitMemoryFault flags, address
-// and size.
+// Detail returns the first words of the exit data: the hardware's reason for ExitFailEntry, the sub-error for
+// ExitInternalError, the type for ExitSystemEvent, and flags, address and size for ExitMemoryFault.
 func (c *VCPU) Detail() (w [3]uint64) {
 	for i := range w {
 		w[i] = binary.NativeEndian.Uint64(c.run.exit[8*i:])
@@ -71,7 +71,7 @@ type signalMask struct {
 	set [8]byte
 }
 
-// SetSignalMask says which signals are blocked while the vCPU is in Run (api.rst, 4.21).
+// SetSignalMask sets the signals that are blocked during Run (api.rst, 4.21).
 func (c *VCPU) SetSignalMask(set uint64) error {
 	m := signalMask{len: 8}
 	binary.NativeEndian.PutUint64(m.set[:], set)

@@ -9,26 +9,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Counter is one of the figures that KVM keeps of a vCPU or a machine (api.rst, 4.133). It is for one goroutine at a time.
+// Counter is one of KVM's statistics for a vCPU or VM (api.rst, 4.133). It is not safe for concurrent use.
 type Counter struct {
 	fd     int
 	offset int64
 	value  [8]byte
 }
 
-// The file's header, and what stands before the name in each description (struct kvm_stats_header, kvm_stats_desc).
+// Sizes of the file's header, and of a descriptor without its name (struct kvm_stats_header, kvm_stats_desc).
 const (
 	statsHeaderSize = 24
 	statsDescSize   = 16
-	statsMost       = 1 << 20 // bytes of descriptions that are read
+	statsMost       = 1 << 20 // limit for all descriptors together
 )
 
-// Counter finds a figure of the vCPU by its name. errors.ErrUnsupported: this host's KVM has none (Linux 5.14).
+// Counter opens a statistic of the vCPU by name. It returns errors.ErrUnsupported if KVM has no such statistic, or none
+// at all (before Linux 5.14).
 func (c *VCPU) Counter(name string) (*Counter, error) {
 	return openCounter(c.fd, fmt.Sprint("vCPU ", c.id), name)
 }
 
-// Counter is VCPU.Counter for a figure of the whole machine.
+// Counter is VCPU.Counter for a statistic of the whole VM.
 func (v *VM) Counter(name string) (*Counter, error) { return openCounter(v.fd, "the machine", name) }
 
 func openCounter(of int, owner, name string) (*Counter, error) {
@@ -46,7 +47,7 @@ func openCounter(of int, owner, name string) (*Counter, error) {
 	return &Counter{fd: fd, offset: offset}, nil
 }
 
-// findCounter reads where the file has a figure.
+// findCounter returns the offset of a statistic in the stats file.
 func findCounter(read func(b []byte, at int64) (int, error), name string) (offset int64, err error) {
 	all, err := listStats(read)
 	if err != nil {
@@ -89,7 +90,8 @@ func listStats(read func(b []byte, at int64) (int, error)) (stats []statDesc, er
 	return stats, nil
 }
 
-// Siblings returns all nonzero statistics of the counter's vCPU or machine as name=value, without histograms. Any goroutine may call it.
+// Siblings returns all nonzero statistics of the counter's vCPU or machine as name=value, without histograms. Any
+// goroutine may call it.
 func (c *Counter) Siblings() (values []string, err error) {
 	all, err := listStats(func(b []byte, at int64) (int, error) { return unix.Pread(c.fd, b, at) })
 	for _, s := range all {
@@ -104,7 +106,7 @@ func (c *Counter) Siblings() (values []string, err error) {
 	return values, err
 }
 
-// Value is the figure as it is now. The vCPU may run.
+// Value returns the current value. The vCPU may be running.
 func (c *Counter) Value() (uint64, error) {
 	if n, err := unix.Pread(c.fd, c.value[:], c.offset); err != nil || n < len(c.value) {
 		return 0, fmt.Errorf("read KVM's statistics, %d bytes: %w", n, errors.Join(err, unix.EIO))
@@ -112,5 +114,5 @@ func (c *Counter) Value() (uint64, error) {
 	return binary.LittleEndian.Uint64(c.value[:]), nil
 }
 
-// Close gives the counter back.
+// Close closes the counter's file.
 func (c *Counter) Close() error { return unix.Close(c.fd) }

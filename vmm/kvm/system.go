@@ -11,13 +11,13 @@ import (
 // Path is KVM's device.
 const Path = "/dev/kvm"
 
-// APIVersion is the only one that KVM has had since Linux 2.6.22 (api.rst, 4.1).
+// APIVersion is the KVM API version, unchanged since Linux 2.6.22 (api.rst, 4.1).
 const APIVersion = 12
 
 // System is an open /dev/kvm.
 type System struct{ fd int }
 
-// Open opens /dev/kvm. Its errors tell an operator what to do.
+// Open opens /dev/kvm. Its errors include advice for the operator.
 func Open() (*System, error) {
 	fd, err := openDevice()
 	switch {
@@ -31,14 +31,13 @@ func Open() (*System, error) {
 	return nil, fmt.Errorf("open %s: %w", Path, err)
 }
 
-// Close closes /dev/kvm; machines made from it live on.
+// Close closes /dev/kvm. VMs created from it are not affected.
 func (s *System) Close() error { return closeDescriptor(s.fd) }
 
-// APIVersion asks for KVM's API version (api.rst, 4.1).
+// APIVersion returns KVM's API version (api.rst, 4.1).
 func (s *System) APIVersion() (int, error) { return ioctl(s.fd, ioGetAPIVersion, 0) }
 
-// Extension asks whether KVM has a capability: 0 says no, other values are the capability's own
-// (api.rst, 4.4).
+// Extension returns 0 if KVM lacks a capability, and otherwise a capability-specific value (api.rst, 4.4).
 func (s *System) Extension(c Cap) int { return extension(s.fd, c) }
 
 func extension(fd int, c Cap) int {
@@ -49,7 +48,7 @@ func extension(fd int, c Cap) int {
 	return n
 }
 
-// runSize is the size of the structure that a vCPU shares with us (api.rst, 4.5).
+// runSize returns the size of a vCPU's kvm_run mapping (api.rst, 4.5).
 func (s *System) runSize() (int, error) {
 	n, err := ioctl(s.fd, ioGetVCPUMmapSize, 0)
 	if err != nil {
@@ -61,5 +60,5 @@ func (s *System) runSize() (int, error) {
 	return n, nil
 }
 
-// HasSyncRegs says whether vCPUs can leave all their registers in the shared structure.
+// HasSyncRegs reports whether KVM can sync registers, special registers and events to kvm_run.
 func (s *System) HasSyncRegs() bool { return s.Extension(CapSyncRegs)&syncAll == syncAll }

@@ -2,23 +2,22 @@ package kvm
 
 import "fmt"
 
-// deviceAttr is struct kvm_device_attr. Its address field is a Go pointer, because a number would still name the old
-// address when a value's stack moves.
+// deviceAttr is struct kvm_device_attr. Its address field is a Go pointer, because an integer would not be updated when
+// the goroutine's stack moves.
 type deviceAttr struct {
 	flags, group uint32
 	attr         uint64
 	addr         *uint64
 }
 
-// Of a vCPU (Documentation/virt/kvm/devices/vcpu.rst, section 4): group KVM_VCPU_TSC_CTRL, attribute
-// KVM_VCPU_TSC_OFFSET.
+// vCPU attribute KVM_VCPU_TSC_OFFSET in group KVM_VCPU_TSC_CTRL (Documentation/virt/kvm/devices/vcpu.rst, section 4).
 const (
 	vcpuTSCControl = 0
 	vcpuTSCOffset  = 0
 )
 
-// HasTSCOffset says whether the offset between the host's time stamp counter, scaled, and the vCPU's can be set as such
-// (Linux 5.16). When the counter itself is set, KVM guesses what is meant.
+// HasTSCOffset reports whether the offset between the host's scaled TSC and the vCPU's can be set directly (Linux
+// 5.16). Writes to the TSC itself are subject to KVM's synchronization heuristics.
 func (c *VCPU) HasTSCOffset() bool {
 	_, err := ioctlPtr(c.fd, ioHasDeviceAttr, &deviceAttr{group: vcpuTSCControl, attr: vcpuTSCOffset})
 	return err == nil
@@ -34,7 +33,7 @@ func (c *VCPU) TSCOffset() (uint64, error) {
 	return offset, nil
 }
 
-// SetTSCOffset sets that offset. vCPUs with the same offset and rate are in step.
+// SetTSCOffset sets that offset. vCPUs with the same offset and rate are synchronized.
 func (c *VCPU) SetTSCOffset(offset uint64) error {
 	a := deviceAttr{group: vcpuTSCControl, attr: vcpuTSCOffset, addr: &offset}
 	if _, err := ioctlPtr(c.fd, ioSetDeviceAttr, &a); err != nil {
@@ -43,9 +42,9 @@ func (c *VCPU) SetTSCOffset(offset uint64) error {
 	return nil
 }
 
-// ClockPaused has KVM tell the guest, by a flag in its kvmclock page, that it has been stopped, so that it
-// does not take the time that has passed for a lockup (KVM_KVMCLOCK_CTRL, api.rst, 4.74). It says false
-// where the guest uses no kvmclock.
+// ClockPaused sets the flag in the guest's kvmclock page that marks it as having been stopped, so that it does not
+// mistake the elapsed time for a lockup (KVM_KVMCLOCK_CTRL, api.rst, 4.74). It returns false if the guest doesn't use
+// kvmclock.
 func (c *VCPU) ClockPaused() bool {
 	_, err := ioctl(c.fd, ioKVMClockCtrl, 0)
 	return err == nil

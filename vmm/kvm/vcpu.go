@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// VCPU is one virtual CPU. One thread calls Run. The other calls wait until the vCPU has left the guest, so they are
+// VCPU is one virtual CPU. One thread calls Run. The other ioctls block until the vCPU has left the guest, so they are
 // made by that thread too, or while the vCPU is known to be stopped.
 type VCPU struct {
 	fd, id int
@@ -17,7 +17,7 @@ type VCPU struct {
 	ring   *DirtyRing
 }
 
-// CreateVCPU makes vCPU number id, which is also its APIC ID (api.rst, 4.7).
+// CreateVCPU creates vCPU number id, which is also its APIC ID (api.rst, 4.7).
 func (v *VM) CreateVCPU(id int) (*VCPU, error) {
 	if err := catchBusErrors(); err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (v *VM) CreateVCPU(id int) (*VCPU, error) {
 	return c, nil
 }
 
-// Close gives the vCPU back.
+// Close unmaps and closes the vCPU.
 func (c *VCPU) Close() error {
 	err := unix.Munmap(c.mem)
 	if c.ring != nil {
@@ -51,5 +51,5 @@ func (c *VCPU) Close() error {
 	return errors.Join(err, closeDescriptor(c.fd))
 }
 
-// ID is its number.
+// ID returns the vCPU's number.
 func (c *VCPU) ID() int { return c.id }

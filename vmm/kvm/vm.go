@@ -11,10 +11,10 @@ import (
 type VM struct {
 	fd        int
 	runSize   int
-	ringBytes int // of each vCPU's dirty ring; 0: there are none
+	ringBytes int // size of each vCPU's dirty ring; 0: no rings
 }
 
-// CreateVM makes an empty machine (api.rst, 4.2).
+// CreateVM creates an empty VM (api.rst, 4.2).
 func (s *System) CreateVM() (*VM, error) {
 	n, err := s.runSize()
 	if err != nil {
@@ -28,7 +28,7 @@ func (s *System) CreateVM() (*VM, error) {
 	return &VM{fd: fd, runSize: n}, nil
 }
 
-// Close gives the machine back. Its vCPUs must be closed, too, before its memory is freed.
+// Close closes the VM. Its vCPUs must also be closed before its memory is freed.
 func (v *VM) Close() error { return closeDescriptor(v.fd) }
 
 // Extension is System.Extension for this machine.
@@ -40,7 +40,7 @@ type enableCap struct {
 	_          [64]byte
 }
 
-// EnableCap switches a capability on (api.rst, 4.37).
+// EnableCap enables a capability (api.rst, 4.37).
 func (v *VM) EnableCap(c Cap, arg0 uint64) error {
 	a := enableCap{cap: uint32(c), args: [4]uint64{arg0}}
 	if _, err := ioctlPtr(v.fd, ioEnableCap, &a); err != nil {
@@ -58,7 +58,7 @@ func (v *VM) SetTSSAddr(gpa uint64) error {
 	return nil
 }
 
-// SetIdentityMapAddr reserves one more such page (api.rst, 4.41). It comes before the vCPUs.
+// SetIdentityMapAddr reserves one more such page (api.rst, 4.41). Call it before creating vCPUs.
 func (v *VM) SetIdentityMapAddr(gpa uint64) error {
 	if _, err := ioctlPtr(v.fd, ioSetIdentityMapAddr, &gpa); err != nil {
 		return fmt.Errorf("KVM_SET_IDENTITY_MAP_ADDR: %w", err)

@@ -12,13 +12,15 @@ import (
 const (
 	// MaxAddresses is how many IP addresses of each family a NIC remembers.
 	MaxAddresses = 4
-	// addressTTL is how long an address may be unused before traffic from another one of its family replaces it. An idle guest keeps its addresses.
+	// addressTTL is how long an address may be unused before traffic from another one of its family replaces it. An
+	// idle guest keeps its addresses.
 	addressTTL = 10 * time.Minute
 
 	etherARP = 0x0806
 )
 
-// addressTable learns a guest's IP addresses from the frames that it sends, so that it needs no agent. The guest can claim any address.
+// addressTable learns a guest's IP addresses from the frames that it sends, so that it needs no agent. The guest can
+// claim any address.
 type addressTable struct {
 	mu      sync.Mutex
 	entries []addressEntry
@@ -29,13 +31,13 @@ type addressEntry struct {
 	used time.Time
 }
 
-// sourceAddress returns the sender's own IP address in an untagged Ethernet frame, if it has one. Packets that the guest merely routes are
-// recognized by their decremented hop limit.
+// sourceAddress returns the sender's own IP address in an untagged Ethernet frame, if it has one. Packets that the
+// guest merely routes are recognized by their decremented hop limit.
 func sourceAddress(p []byte) (addr netip.Addr) {
 	initial := func(hops byte) bool { return hops == 64 || hops == 128 || hops == 255 }
 	switch ether, b := binary.BigEndian.Uint16(p[etherTypeAt:]), p[FrameMin:]; {
 	case ether == etherARP && len(b) >= 28 && string(b[2:6]) == "\x08\x00\x06\x04":
-		// Proxy ARP replies name others' addresses.
+		// Proxy ARP replies carry other hosts' addresses.
 		if request := b[7] == 1; request && bytes.Equal(b[8:14], p[6:12]) {
 			addr = netip.AddrFrom4([4]byte(b[14:]))
 		}
@@ -87,7 +89,8 @@ func (t *addressTable) list() (all []netip.Addr) {
 	return all
 }
 
-// learnAddress looks at a checked frame that is leaving. Frames that the guest bridges for others have another source MAC address.
+// learnAddress records the source IP address of a validated outgoing frame. It skips frames that the guest bridges for
+// others, which have another source MAC address.
 func (n *Port) learnAddress(frame []byte) {
 	p := frame[HeaderBytes:]
 	if binary.LittleEndian.Uint64(p[6:])&(1<<48-1) != n.mac.Load() {
@@ -98,7 +101,7 @@ func (n *Port) learnAddress(frame []byte) {
 	}
 }
 
-// Addresses are the IP addresses that the guest uses on this NIC, IPv4 first. It may be called from any goroutine.
+// Addresses returns the IP addresses that the guest uses on this NIC, IPv4 first. It may be called from any goroutine.
 func (n *Port) Addresses() []netip.Addr { return n.addresses.list() }
 
 // ForgetAddresses empties Addresses.

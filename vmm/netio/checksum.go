@@ -2,9 +2,9 @@ package netio
 
 import "encoding/binary"
 
-// A frame that never was on a cable comes without its checksum: the kernel leaves that to whoever has use for it. Programs that read
-// raw frames don't know, and drop what looks damaged. These are the clients, servers and relays of DHCP, whose
-// correspondents may be on the same host; all else takes the kernel's word.
+// A frame that originates on this host arrives without its checksum, which the kernel leaves to the consumer. Software
+// that reads raw frames doesn't know this, and drops them as corrupt. That affects DHCP clients, servers and relays,
+// whose peers may be on the same host. Everything else trusts the kernel's checksum status.
 
 // Ports of DHCP.
 const (
@@ -14,14 +14,13 @@ const (
 	portDHCPv6Server = 547
 )
 
-// FinishChecksum makes the checksum of a frame from the tap, if it lacks one that a reader of raw frames looks at. h is the frame's
-// header, tidied.
+// FinishChecksum computes the missing checksum of a DHCP frame from the tap. h is the frame's normalized header.
 func (h *Header) FinishChecksum(frame []byte) {
 	if h.Flags&NeedsChecksum == 0 || h.CsumOffset != UDPChecksum || h.GSO != GSONone {
 		return
 	}
 	p := frame[HeaderBytes+int(h.CsumStart):]
-	switch binary.BigEndian.Uint16(p[2:]) { // to which port
+	switch binary.BigEndian.Uint16(p[2:]) { // destination port
 	case portDHCPClient, portDHCPServer, portDHCPv6Client, portDHCPv6Server:
 	default:
 		return
@@ -30,20 +29,20 @@ func (h *Header) FinishChecksum(frame []byte) {
 	h.Flags, h.CsumStart, h.CsumOffset = DataValid, 0, 0
 }
 
-// InsertChecksum sums p from start on, and stores the checksum in the field at the given offset, which holds the pseudo header's part until
-// then. It does nothing if either lies outside of p.
+// InsertChecksum sums p[start:] and stores the checksum at offset field, which must hold the pseudo-header sum. It does
+// nothing if either offset is outside p.
 func InsertChecksum(p []byte, start, field int) {
 	if start > len(p) || field+2 > len(p) {
 		return
 	}
 	sum := ^onesSum(p[start:])
 	if sum == 0 && field-start == UDPChecksum {
-		sum = 0xffff // RFC 768: 0 would mean that there is none
+		sum = 0xffff // RFC 768: 0 means no checksum
 	}
 	binary.BigEndian.PutUint16(p[field:], sum)
 }
 
-// onesSum is the ones' complement sum of 16-bit words (RFC 1071).
+// onesSum returns the ones' complement sum of 16-bit words (RFC 1071).
 func onesSum(p []byte) uint16 {
 	var s uint64
 	for ; len(p) >= 2; p = p[2:] {

@@ -8,15 +8,15 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Header is struct virtio_net_hdr (section 5.1.6), as a driver or a tap puts it before a frame.
+// Header is struct virtio_net_hdr (section 5.1.6), which a driver or tap prepends to a frame.
 type Header struct {
 	Flags, GSO                                      uint8
 	Length, Segment, CsumStart, CsumOffset, Buffers uint16
 }
 
 const (
-	NeedsChecksum = 1 // VIRTIO_NET_HDR_F_NEEDS_CSUM: from CsumStart on it is to be made
-	DataValid     = 2 // VIRTIO_NET_HDR_F_DATA_VALID: it has been checked
+	NeedsChecksum = 1 // VIRTIO_NET_HDR_F_NEEDS_CSUM: to be computed from CsumStart
+	DataValid     = 2 // VIRTIO_NET_HDR_F_DATA_VALID: already verified
 
 	GSONone  = 0
 	GSOTCPv4 = 1
@@ -28,9 +28,9 @@ const (
 	TCPHeaderMin, TCPChecksum = 20, 16
 	UDPHeader, UDPChecksum    = 8, 6
 
-	// SegmentMin is less than any TCP sends in a segment (Linux: 48 bytes with options, of which 40 can be
-	// those). A frame of 64 KiB in segments of one byte would cost the host a segment's work for each. What has
-	// come from the wire may have been put together from smaller ones.
+	// SegmentMin is a lower bound on TCP segment sizes (Linux: 48 bytes, of which up to 40 are options). A 64 KiB frame
+	// split into one-byte segments would cost the host a segment's work per byte. Frames from the wire are exempt,
+	// because they may have been coalesced from smaller segments.
 	SegmentMin  = 8
 	datagramMax = 128 // Linux: UDP_MAX_SEGMENTS
 	byFragments = 0xffff
@@ -39,10 +39,10 @@ const (
 	etherIPv6 = 0x86dd
 )
 
-// errHeader says that a frame's header makes no sense with its frame.
+// errHeader means that a header is inconsistent with its frame.
 var errHeader = errors.New("the frame's header is malformed")
 
-// ParseHeader reads the header of a frame that is long enough to have one.
+// ParseHeader parses the header of a frame, which must be long enough to have one.
 func ParseHeader(frame []byte) Header {
 	le := binary.LittleEndian
 	return Header{
@@ -51,7 +51,7 @@ func ParseHeader(frame []byte) Header {
 	}
 }
 
-// Put writes the header before the frame.
+// Put writes h to the start of frame.
 func (h *Header) Put(frame []byte) {
 	le := binary.LittleEndian
 	frame[0], frame[1] = h.Flags, h.GSO
@@ -62,8 +62,8 @@ func (h *Header) Put(frame []byte) {
 	le.PutUint16(frame[BuffersAt:], h.Buffers)
 }
 
-// CheckFrame says whether a frame, header first, is one that a tap may be given; least is how long the segments are that TCP
-// data may come in.
+// CheckFrame returns an error unless frame, which starts with its header, is normalized and may be written to a tap.
+// minSegment is the smallest allowed TCP segment size.
 func CheckFrame(frame []byte, least int) (Header, error) {
 	if len(frame) < HeaderBytes+FrameMin || len(frame) > platform.MaxFrameBytes {
 		return Header{}, fmt.Errorf("%d bytes: %w", len(frame), errHeader)
@@ -79,9 +79,9 @@ func CheckFrame(frame []byte, least int) (Header, error) {
 	return h, nil
 }
 
-// Tidy checks the header against its frame and brings it into the one form that frames outside of the
-// guest have: fields that mean nothing are 0, the length of the headers, which is a hint of whoever made
-// it, is the right one. What passes is what the kernel's virtio_net_hdr_to_skb takes.
+// Normalize validates h against its frame and converts it to the canonical form used outside the guest: unused fields
+// are 0, and Length, which is only the sender's hint, is the true length of the protocol headers. It accepts what the
+// kernel's virtio_net_hdr_to_skb accepts.
 func (h *Header) Tidy(frame []byte, least int) error {
 	p := frame[HeaderBytes:]
 	h.Length = 0
@@ -134,8 +134,8 @@ func (h *Header) tidySegments(p []byte, least int) error {
 	return nil
 }
 
-// carries says whether an Ethernet frame can be an IP packet of the version, 0 for either, whose
-// transport header begins at start. What is inside of other protocols (PPPoE, for example) is not known.
+// carries reports whether an Ethernet frame can be an IP packet of the given version (0 for either) whose transport
+// header begins at start. Other protocols, such as PPPoE, are not inspected.
 func carries(p []byte, start, version int) bool {
 	ether, payload := payloadOf(p)
 	at := len(p) - len(payload)
@@ -145,5 +145,5 @@ func carries(p []byte, start, version int) bool {
 	case etherIPv6:
 		return version != 4 && start >= at+40
 	}
-	return payload != nil // it ends in its VLAN tags
+	return payload != nil // nil if the frame ends within its VLAN tags
 }

@@ -1,5 +1,6 @@
-// Package netio is the host's side of a NIC, whichever model the guest sees: the tap, frame headers, the VLAN, the filter for switch
-// protocols, and the guest's addresses.
+// Package netio implements the host side of a NIC, for any device model: the tap, frame headers, the VLAN, the filter
+// for switch control protocols, and learning the guest's addresses. Frames are validated before they are written to the
+// tap.
 package netio
 
 import (
@@ -19,31 +20,32 @@ import (
 
 const (
 	HeaderBytes = platform.FrameHeaderBytes // struct virtio_net_hdr with num_buffers
-	BuffersAt   = 10                        // offset of num_buffers in it; outside of the guest, the queue pair
+	BuffersAt   = 10                        // offset of num_buffers; outside the guest it holds the queue pair
 
 	FrameMin     = 14   // an Ethernet header
-	ReceiveBatch = 64   // frames for one round of the I/O thread
+	ReceiveBatch = 64   // frames per iteration of the I/O thread
 	staleMax     = 4096 // frames dropped on activation; taps queue 500 to 1,000
 
-	// MTUs that a NIC may have: IPv6's least, and the kernel's most for a tap (with its header, 64 KiB).
+	// The range of a NIC's MTU: IPv6's minimum, and the kernel's maximum for a tap (64 KiB with the header).
 	MinMTU = 1280
 	MaxMTU = 65521
 
-	// What a NIC keeps of what arrives while the guest stands still; the rest waits in the tap.
+	// Limits on the frames that a NIC buffers while the guest is paused. The rest wait in the tap.
 	ParkedFrames = 512
 	ParkedBytes  = 1 << 20
-	// FedBytes bounds what a fed NIC keeps for a guest that has no room for it. More is dropped, as on any network.
+	// FedBytes bounds the frames from Feed that a NIC queues while the guest has no receive buffers. Further frames are
+	// dropped, as on any network.
 	FedBytes = 4 << 20
 )
 
-// Tap is where a NIC's frames come from and go to; tap.Tap is one.
+// Tap is the source and destination of a NIC's frames. tap.Tap implements it.
 type Tap interface {
-	// Files are its queues, one for each queue pair of the NIC, non-blocking: one frame a read and a
-	// write, with a header of platform.FrameHeaderBytes.
+	// Files returns one non-blocking file per queue pair of the NIC. Each read or write is one frame with a header of
+	// platform.FrameHeaderBytes.
 	Files() []*os.File
-	// SetOffloads says which work may be left undone in frames that are read from now on.
+	// SetOffloads sets the offloads that frames read from now on may use.
 	SetOffloads(tap.Offload) error
-	// SetQueues makes the first n queues take part: no frame arrives in the others.
+	// SetQueues attaches the first n queues. No frames arrive on the others.
 	SetQueues(n int) error
 }
 
@@ -51,13 +53,13 @@ type Tap interface {
 type Config struct {
 	Index int // the NIC's number, as in Output.Transmit
 	Slot  int // for hot plug (pci.Host.Insert); 0: none
-	// Tap has as many queues as the NIC is to have queue pairs. The caller closes it after the NIC.
+	// Tap has one queue per queue pair of the NIC. The caller closes it after the NIC.
 	Tap Tap
 	MAC net.HardwareAddr
-	MTU int // what the guest is told; 0: nothing, which means 1,500
+	MTU int // advertised to the guest; 0: not advertised, which means 1,500
 	// USO offers segmentation offload for UDP. The taps of both hosts have to be opened with it.
 	USO bool
-	// SwitchControl lets the guest speak to switches as one of them: its spanning-tree frames and the like are not dropped.
+	// SwitchControl lets the guest act as a switch: its spanning-tree and similar frames are not dropped.
 	SwitchControl bool
 	// VLAN makes the NIC an access port, and can be UntaggedOnly; 0: frames pass unchanged.
 	VLAN uint16
@@ -67,12 +69,12 @@ type Config struct {
 type Port struct {
 	index   int
 	queues  []tapQueue
-	plugged atomic.Int32  // queues that the tap uses
-	mac     atomic.Uint64 // first byte lowest
+	plugged atomic.Int32  // number of attached tap queues
+	mac     atomic.Uint64 // first byte in the lowest bits
 	rx      []byte        // guarded by the device lock
 
-	switchControl atomic.Bool            // frames for switches may leave
-	refused       atomic.Uint64          // those that did not
+	switchControl atomic.Bool            // switch control frames may be sent
+	refused       atomic.Uint64          // number of such frames dropped
 	refusedLast   atomic.Pointer[string] // protocol of the last one
 
 	received, sent atomic.Uint64 // bytes of Ethernet frames
@@ -118,13 +120,14 @@ func (n *Port) Open(c Config) (err error) {
 	return nil
 }
 
-// FD is the descriptor of one of the tap's queues.
+// FD returns the descriptor of one of the tap's queues.
 func (n *Port) FD(queue int) int { return n.queues[queue].fd }
 
-// UseQueues tells Emit how many of the tap's queues are attached.
+// UseQueues records, for Emit, how many of the tap's queues are attached.
 func (n *Port) UseQueues(count int) { n.plugged.Store(int32(count)) }
 
-// Transmit passes on a frame of the guest with a tidied header, unless it may not leave. The device lock is held.
+// Transmit passes a guest frame with its normalized header to out, unless the switch control filter drops it. The
+// caller holds the device lock.
 func (n *Port) Transmit(out platform.Output, h Header, frame []byte) {
 	if !n.refuses(frame) {
 		h.Put(frame)
@@ -133,33 +136,33 @@ func (n *Port) Transmit(out platform.Output, h Header, frame []byte) {
 	}
 }
 
-// CountReceived adds a frame that the guest has got to Traffic.
+// CountReceived adds a frame delivered to the guest to Traffic.
 func (n *Port) CountReceived(frame []byte) { n.received.Add(uint64(len(frame) - HeaderBytes)) }
 
-// MAC is the address that the NIC has now: its driver may have changed it. It is safe from any
-// goroutine, with or without the device lock.
+// MAC returns the NIC's current address, which its driver may have changed. It may be called from any goroutine, with
+// or without the device lock.
 func (n *Port) MAC() net.HardwareAddr {
 	var b [8]byte
 	binary.LittleEndian.PutUint64(b[:], n.mac.Load())
 	return b[:6]
 }
 
-// SetMAC notes the address that the driver has chosen.
+// SetMAC records the address that the driver has chosen.
 func (n *Port) SetMAC(mac [6]byte) {
 	var b [8]byte
 	copy(b[:], mac[:])
 	n.mac.Store(binary.LittleEndian.Uint64(b[:]))
 }
 
-// Emit puts a frame on the wire. It is safe from any goroutine, with or without the device lock. A
-// tap that can't take the frame now drops it, as wires do. The frame may have come from another host:
-// one that makes no sense is an error.
+// Emit writes a frame to the tap. It may be called from any goroutine, with or without the device lock. If the tap is
+// full, the frame is dropped, as on any network. The frame may come from another host, so it is validated, and a
+// malformed one is an error.
 func (n *Port) Emit(frame []byte) error {
 	h, err := CheckFrame(frame, SegmentMin)
 	if err != nil {
 		return fmt.Errorf("send a frame on NIC %d: %w", n.index, err)
 	}
-	if n.refuses(frame) { // held by a host whose program let it pass
+	if n.refuses(frame) { // it may have been held by a host whose version let it pass
 		return nil
 	}
 	n.learnAddress(frame)
@@ -169,7 +172,7 @@ func (n *Port) Emit(frame []byte) error {
 	}
 	err = n.write(pair, frame)
 	if errors.Is(err, unix.EBADFD) && pair != 0 {
-		err = n.write(0, frame) // the queue has just left
+		err = n.write(0, frame) // the queue has just been detached
 	}
 	if err != nil {
 		return fmt.Errorf("send a frame of %d bytes on NIC %d: %w", len(frame), n.index, err)
@@ -177,8 +180,8 @@ func (n *Port) Emit(frame []byte) error {
 	return nil
 }
 
-// write writes a frame to a queue of the tap. The kernel steers frames for the same flow to the queue
-// that it was written to last.
+// write writes a frame to a queue of the tap. The kernel steers a flow's incoming frames to the queue on which it last
+// sent.
 func (n *Port) write(pair int, frame []byte) error {
 	var werr error
 	err := n.queues[pair].file.Control(func(fd uintptr) {
@@ -194,10 +197,10 @@ func (n *Port) write(pair int, frame []byte) error {
 	return errors.Join(err, werr)
 }
 
-// Traffic is how many bytes of Ethernet frames the guest has got and sent. It needs no lock.
+// Traffic returns how many bytes of Ethernet frames the guest has received and sent. It needs no lock.
 func (n *Port) Traffic() (received, sent uint64) { return n.received.Load(), n.sent.Load() }
 
-// ReadTap reads one frame into the receive buffer; none means that there is none.
+// ReadTap reads one frame into the receive buffer. It returns nil if no frame is waiting.
 func (n *Port) ReadTap(fd int) (frame []byte, err error) {
 	for {
 		m, err := unix.Read(fd, n.rx)
@@ -205,7 +208,7 @@ func (n *Port) ReadTap(fd int) (frame []byte, err error) {
 		case nil:
 			return n.rx[:m], nil
 		case unix.EINTR:
-		case unix.EAGAIN, unix.EINVAL: // EINVAL: a frame for which the kernel has no header; it is lost
+		case unix.EAGAIN, unix.EINVAL: // EINVAL: the kernel can't build the frame's header, and drops it
 			return nil, nil
 		default:
 			return nil, fmt.Errorf("read the tap of NIC %d: %w", n.index, err)
@@ -222,7 +225,8 @@ func (n *Port) DrainTap(queue int) {
 	}
 }
 
-// Admit untags a frame from the tap, and returns it with its tidied header. It returns nil for malformed frames and those of other VLANs.
+// Admit untags a frame from the tap, and returns it with its normalized header. It returns nil for malformed frames and
+// those of other VLANs.
 func (n *Port) Admit(queue int, frame []byte) ([]byte, Header) {
 	if id := n.VLAN(); id != 0 {
 		frame = untag(frame, id)

@@ -5,21 +5,21 @@ import (
 	"encoding/binary"
 )
 
-// Switches act upon some frames instead of passing them on: a port that expects no switch behind it is disabled when a
-// spanning-tree frame arrives (BPDU guard). The host's other guests lose their network with it, and a guest that is then
-// moved does the same to the next host. A card therefore drops such frames, unless its guest is allowed to take part.
+// Switches act on some frames instead of forwarding them. For example, an edge port is disabled when a spanning-tree
+// frame arrives (BPDU guard). The host's other guests then lose their network too, and if the guest is moved it does
+// the same to the next host. So a NIC drops such frames, unless its guest is allowed to send them.
 //
-// What only describes the sender passes: LLDP and CDP; so do 802.1X and the registration of VLANs and groups, which are an end
-// station's right.
+// LLDP and CDP pass, because they only describe the sender. So do 802.1X and VLAN and group registration, which end
+// stations may use.
 
 const (
 	etherMACControl = 0x8808 // pause frames
 	etherSlow       = 0x8809 // LACP and OAM
-	etherLoopback   = 0x9000 // Ethernet configuration testing: a switch that gets its own back disables the port
-	etherLengthMax  = 1500   // up to there it is the length of an LLC frame
+	etherLoopback   = 0x9000 // Ethernet configuration testing: a switch that receives its own disables the port
+	etherLengthMax  = 1500   // up to this value, the field is the length of an LLC frame
 )
 
-// SwitchProtocol names the protocol if an Ethernet frame is one that a switch acts upon; "": it is not.
+// SwitchProtocol returns the protocol of an Ethernet frame that a switch acts on, or "" for any other frame.
 func SwitchProtocol(p []byte) string {
 	ether, payload := payloadOf(p)
 	switch ether {
@@ -30,11 +30,11 @@ func SwitchProtocol(p []byte) string {
 	case etherLoopback:
 		return "loop detection"
 	}
-	if p[0] != 0x01 { // all that follow are group addresses that begin so
+	if p[0] != 0x01 { // all the group addresses below start with 0x01
 		return ""
 	}
 	switch [6]byte(p) {
-	case [6]byte{0x01, 0x80, 0xc2, 0, 0, 0x00}, [6]byte{0x01, 0x80, 0xc2, 0, 0, 0x08}: // of customers' bridges, of providers'
+	case [6]byte{0x01, 0x80, 0xc2, 0, 0, 0x00}, [6]byte{0x01, 0x80, 0xc2, 0, 0, 0x08}: // customer bridges, provider bridges
 		return "spanning tree"
 	case [6]byte{0x01, 0x80, 0xc2, 0, 0, 0x01}:
 		return "Ethernet pause"
@@ -52,7 +52,7 @@ func SwitchProtocol(p []byte) string {
 	return ""
 }
 
-// payloadOf is what an Ethernet frame carries inside of its VLAN tags. A frame that ends before that has type 0.
+// payloadOf returns the EtherType and payload of a frame, after any VLAN tags. The type is 0 if the frame is truncated.
 func payloadOf(p []byte) (ether uint16, payload []byte) {
 	at := FrameMin
 	for {
@@ -67,10 +67,10 @@ func payloadOf(p []byte) (ether uint16, payload []byte) {
 	}
 }
 
-// SetSwitchControl says whether frames for switches may leave the card. It may be called from any goroutine.
+// SetSwitchControl sets whether the NIC may send switch control frames. It may be called from any goroutine.
 func (n *Port) SetSwitchControl(allowed bool) { n.switchControl.Store(allowed) }
 
-// refuses says whether a frame, header first, may not leave the card, and counts it then.
+// refuses reports whether the NIC must drop a frame, which starts with its header, and counts it if so.
 func (n *Port) refuses(frame []byte) bool {
 	if n.switchControl.Load() {
 		return false
@@ -79,12 +79,13 @@ func (n *Port) refuses(frame []byte) bool {
 	if protocol == "" {
 		return false
 	}
-	n.refusedLast.Store(new(protocol)) // a copy, or each frame would allocate one
+	n.refusedLast.Store(new(protocol)) // a copy, so that protocol doesn't escape for every frame
 	n.refused.Add(1)
 	return true
 }
 
-// Refused is how many frames for switches the card has dropped, and the protocol of the last one. It may be called from any goroutine.
+// Refused returns how many switch control frames the NIC has dropped, and the protocol of the last one. It may be
+// called from any goroutine.
 func (n *Port) Refused() (frames uint64, protocol string) {
 	frames = n.refused.Load()
 	if last := n.refusedLast.Load(); last != nil {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A NIC with a VLAN is an access port. The tag is added when a frame is written to the tap and removed when one is read, so everything
-// else (checkpoints, lockstep, forks) sees the frames as the guest does.
+// A NIC with a VLAN is an access port. The tag is added when a frame is written to the tap and removed when one is
+// read, so everything else (checkpoints, lockstep, forks) sees the frames as the guest does.
 
 const (
 	etherTypeAt = 12 // offset in an Ethernet frame, and of its first tag
@@ -38,21 +38,23 @@ func singleTag(p []byte) (tci uint16, ok bool) {
 	return be.Uint16(p[etherTypeAt+2:]), true
 }
 
-// SetVLAN puts the NIC into a VLAN, or limits it to UntaggedOnly; with 0 frames pass unchanged. It may be called from any goroutine.
+// SetVLAN puts the NIC into a VLAN, or limits it to UntaggedOnly; with 0 frames pass unchanged. It may be called from
+// any goroutine.
 func (n *Port) SetVLAN(id uint16) {
 	if n.vlan.Swap(uint32(id)) != uint32(id) {
 		n.addresses.forget()
 	}
 }
 
-// VLAN is the NIC's VLAN, or 0. It may be called from any goroutine.
+// VLAN returns the NIC's VLAN, or 0. It may be called from any goroutine.
 func (n *Port) VLAN() uint16 { return uint16(n.vlan.Load()) }
 
 // tagPrefix is the tagged replacement for the start of a frame: virtio header, addresses and tag.
 type tagPrefix [HeaderBytes + etherTypeAt + tagSize]byte
 
-// tag fills in the prefix for a checked frame, and returns the rest of the frame. The frame is not modified, since it may be sent again. A priority
-// tag (VLAN ID 0) keeps its priority and gets the ID. Frames with any other tag are refused.
+// tag fills in the prefix for a checked frame, and returns the rest of the frame. The frame is not modified, since it
+// may be sent again. A priority tag (VLAN ID 0) keeps its priority and gets the ID. Frames with any other tag are
+// refused.
 func (t *tagPrefix) tag(frame []byte, id uint16) (rest []byte, ok bool) {
 	const at = HeaderBytes + etherTypeAt
 	be, h := binary.BigEndian, ParseHeader(frame)

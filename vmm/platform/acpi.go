@@ -1,6 +1,6 @@
 package platform
 
-// What the device models and the ACPI tables that describe them must agree on.
+// Values that the device models and their ACPI tables must agree on.
 const (
 	PMWindowSize = 0x30 // of the ports that begin at PMBase
 
@@ -11,10 +11,10 @@ const (
 
 	// GPEGeneration is the general-purpose event of a changed VM generation ID (\_GPE._E00).
 	GPEGeneration = 0
-	// GPESlots is that of news in the slots for hot plug (\_GPE._E01).
+	// GPESlots is the event for changes in the hot-plug slots (\_GPE._E01).
 	GPESlots = 1
 
-	// SlotsPort is the first port of the registers of these slots (pci.Notices), and LastSlot the last one of them.
+	// SlotsPort is the first port of the hot-plug registers (pci.Notices), and LastSlot the last hot-plug slot.
 	SlotsPort     = 0x640
 	SlotsInserted = 0
 	SlotsAsked    = 4
@@ -22,7 +22,7 @@ const (
 	SlotsSize     = 12
 	LastSlot      = 30
 
-	// SleepTypeS5 is the SLP_TYPa value of the \_S5 package. UEFI firmware takes it for granted.
+	// SleepTypeS5 is the SLP_TYPa value of the \_S5 package. UEFI firmware assumes this value.
 	SleepTypeS5 = 0
 
 	// ResetPort and ResetValue are the FADT's RESET_REG and RESET_VALUE.
@@ -37,13 +37,12 @@ const (
 	PCIInterruptLines = 4
 )
 
-// PCIInterrupt is the GSI (level-triggered, active high) to which INTA# of the PCI device in a slot
-// of bus 0 is wired; the DSDT's _PRT has one entry for each slot that says the same.
+// PCIInterrupt returns the GSI (level-triggered, active high) to which INTA# of the device in a slot of bus 0 is wired.
+// The DSDT's _PRT has a matching entry for each slot.
 func PCIInterrupt(slot int) int { return pciINTxBase + slot%PCIInterruptLines }
 
-// Suspender is a part that works beside the vCPUs: it reads a tap, or has a worker of its own.
-// After Suspend it touches neither guest memory nor its rings nor the outside world until it is
-// activated again, so that a machine whose last checkpoint was taken in the same critical section
-// keeps exactly the memory of that checkpoint. Requests in flight stay part of its state.
-// Parts begin suspended. Called with the device lock held.
+// Suspender is a part that runs concurrently with the vCPUs, because it reads a tap or has its own worker. After
+// Suspend it accesses neither guest memory, its rings nor the outside world until it is activated again. So a machine
+// that was checkpointed in the same critical section keeps exactly the memory of that checkpoint. In-flight requests
+// remain part of its state. Parts start out suspended. Suspend is called with the device lock held.
 type Suspender interface{ Suspend() }

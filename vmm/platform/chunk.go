@@ -22,8 +22,8 @@ const (
 // An extra byte of capacity distinguishes them from buffers that must not be recycled.
 var chunks [SizeClasses]sync.Pool // of *[]byte
 
-// SizeClass returns the pool for n bytes, and the size of its buffers. That is at most an eighth more than the whole sectors of n,
-// since the limits on requests in flight and on mirrored writes count only the bytes in use.
+// SizeClass returns the pool for n bytes, and the size of its buffers. That is at most an eighth more than the whole
+// sectors of n, since the limits on requests in flight and on mirrored writes count only the bytes in use.
 func SizeClass(n int) (class, size int) {
 	last := max(n-1, 0) / sectorBytes
 	shift := max(bits.Len(uint(last))-classBits-1, 0)
@@ -42,8 +42,8 @@ func NewChunk(n int) []byte {
 	return make([]byte, n, size+1)
 }
 
-// RecycleChunk lets NewChunk reuse a buffer that it has returned, and ignores any other. Nobody may use b afterwards.
-// Whoever passes on a part of a chunk must clip its capacity.
+// RecycleChunk lets NewChunk reuse a buffer that it has returned, and ignores any other. b must not be used afterwards.
+// Code that passes on a part of a chunk must clip its capacity.
 func RecycleChunk(b []byte) {
 	if class, size := SizeClass(len(b)); len(b) >= MinChunkBytes && cap(b) == size+1 {
 		chunks[class].Put(new(b))

@@ -1,6 +1,6 @@
-// Package platform says what a device model may ask of the machine that it sits in, and what
-// the machine asks of a device. Devices depend on this package, never on the machine or on KVM,
-// so that each can be tested and fuzzed alone.
+// Package platform defines the interfaces between device models and their machine, the machine's fixed addresses, and
+// the format of saved state. Devices depend on this package, never on the machine or on KVM, so that each can be tested
+// and fuzzed alone.
 package platform
 
 import (
@@ -10,10 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// The machine's fixed addresses, all guest-physical. RAM ends below memory.LowLimit and goes on
-// at memory.HighBase.
+// The machine's fixed addresses, all guest-physical. RAM ends below memory.LowLimit and continues at memory.HighBase.
 const (
-	PCIMemoryBase = 0x8000_0000 // a guest may put BARs anywhere in [PCIMemoryBase, PCIMemoryEnd) but into the ECAM
+	PCIMemoryBase = 0x8000_0000 // a guest may put BARs anywhere in [PCIMemoryBase, PCIMemoryEnd) outside the ECAM
 	PCIMemoryEnd  = 0xFC00_0000
 	PCIWindowBase = 0xC000_0000 // without firmware BARs lie in [PCIWindowBase, PCIWindowEnd)
 	PCIWindowEnd  = 0xE000_0000
@@ -22,7 +21,7 @@ const (
 	IOAPICBase    = 0xFEC0_0000
 	TPMBase       = 0xFED4_0000 // the registers and the buffer of a TPM's locality 0
 	TPMSize       = 0x1000
-	TPMControl    = 0x40 // where its control area lies in that
+	TPMControl    = 0x40 // offset of its control area
 	LAPICBase     = 0xFEE0_0000
 	TSSBase       = 0xFEFF_D000 // KVM_SET_TSS_ADDR, three pages
 	ScratchPage   = 0xFEFF_B000 // unused, for kvm.VM.ZapMappings
@@ -44,14 +43,14 @@ const (
 
 	PanicPort = 0x505 // pvpanic, ACPI device QEMU0001
 
-	// GenerationPage is the page of RAM that begins with the VM generation ID. No firmware and no memory map
-	// gives the end of the first MiB away as usable.
+	// GenerationPage is the page of RAM that starts with the VM generation ID. No firmware or memory map reports the
+	// end of the first MiB as usable.
 	GenerationPage = 0xF_F000
 )
 
-// Platform is the machine as a device sees it. All methods but Lock are called with the device
-// lock held, and every callback that a device registers is run with it held: one lock serializes
-// all device models, so that a checkpoint that holds it sees each of them at rest.
+// Platform is the machine as a device sees it. All methods except Lock are called with the device lock held, and so is
+// every callback that a device registers. This one lock serializes all device models, so a checkpoint that holds it
+// sees each of them in a consistent state.
 type Platform interface {
 	// Lock is the device lock. A device's own goroutine (a disk worker) takes it before it touches
 	// device state, guest memory or a queue.
@@ -66,50 +65,48 @@ type Platform interface {
 	Notify(addr uint64, fn func()) (Registration, error)
 	// Poll runs fn when fd is readable, level-triggered, on the machine's I/O thread.
 	Poll(fd int, fn func()) (Registration, error)
-	// NewMSI makes an interrupt message source (irqfd), without a route yet.
+	// NewMSI creates an interrupt message source, initially without a route.
 	NewMSI() (MSI, error)
 	// SetIRQ sets the level of an input of the IOAPIC / PIC pair (ISA IRQ or GSI number).
 	SetIRQ(gsi int, level bool)
 
-	// Output takes what leaves the guest.
+	// Output returns the destination of the guest's output.
 	Output() Output
-	// PowerEvent reports that the guest asked for power-off or a reset, or that it has died. It
-	// returns at once; the vCPUs stop at their next exit. The first event counts until the machine
-	// has been reset.
+	// PowerEvent reports that the guest has requested power-off or a reset, or has crashed. It returns at once; the
+	// vCPUs stop at their next exit. Later events are ignored until the machine has been reset.
 	PowerEvent(PowerEvent)
 }
 
-// Frames are what passes between a NIC and the network: an Ethernet frame, perhaps one that is still to be
-// cut into segments or lacks its checksum, after a header that says so: struct virtio_net_hdr of virtio
-// 1.2, section 5.1.6, with the number of the queue pair in place of num_buffers. A header of zeros is that
-// of a plain frame.
+// A frame is the unit that passes between a NIC and the network: a header followed by an Ethernet frame, which may
+// still need segmentation or a checksum. The header is struct virtio_net_hdr of virtio 1.2, section 5.1.6, with the
+// queue pair's number in place of num_buffers. An all-zero header describes a plain frame.
 const (
 	FrameHeaderBytes = 12
-	// MaxFrameBytes bounds a frame with its header: 64 KiB to be segmented and some for what is around it.
+	// MaxFrameBytes bounds a frame with its header: 64 KiB of unsegmented data, plus the headers around it.
 	MaxFrameBytes = 65550 + 64
 )
 
-// Output receives all that the outside world or the disk may see of the guest. Implementations
-// hold it (output commit), mirror it, or let it through. Called with the device lock held.
+// Output receives every effect of the guest that is visible outside or on disk. Implementations hold it (output
+// commit), mirror it, or pass it through. Its methods are called with the device lock held.
 type Output interface {
-	// Transmit takes a whole Ethernet frame that the guest sent on NIC number nic, after a header of
+	// Transmit receives an Ethernet frame that the guest sent on NIC number nic, preceded by a header of
 	// FrameHeaderBytes. It must copy the frame before it returns.
 	Transmit(nic int, frame []byte)
-	// Console takes bytes that the guest wrote to its console. It must copy them.
+	// Console receives bytes that the guest wrote to its console. It must copy them.
 	Console(p []byte)
-	// Agent takes bytes that the guest's agent wrote to its channel. It must copy them.
+	// Agent receives bytes that the guest agent wrote to its channel. It must copy them.
 	Agent(p []byte)
-	// DiskWritten says that data was written at the byte offset of disk number disk, in the order
-	// in which the writes happened, before the guest can see the completion. If it returns true
-	// the callee owns data. Otherwise the caller may reuse it.
+	// DiskWritten reports that data was written to a disk at a byte offset. Calls are in the order of the writes, and
+	// precede the completion that the guest sees. If it returns true, the callee owns data. Otherwise the caller may
+	// reuse it.
 	DiskWritten(disk int, offset int64, data []byte) (kept bool)
-	// DiskZeroed says the same of n bytes, more than none, that have become zero, as one of the writes. With
-	// unmap their space was given back.
+	// DiskZeroed is like DiskWritten, and ordered with it, for n > 0 bytes that were zeroed. unmap is true if their
+	// space was deallocated.
 	DiskZeroed(disk int, offset, n int64, unmap bool)
 }
 
-// Registration can be taken back. Close is called with the device lock held and returns once
-// the callback can't run any more.
+// Registration is a registered callback. Close removes it: it is called with the device lock held, and returns once the
+// callback can no longer run.
 type Registration interface{ Close() error }
 
 // MSI is a message-signalled interrupt.
@@ -121,15 +118,15 @@ type MSI interface {
 	Close() error
 }
 
-// PowerEvent is what a guest asks of its platform, or what became of the guest.
+// PowerEvent is a guest's power request, or the way in which it died.
 type PowerEvent int
 
 // The values are part of a machine's saved state: new ones are added at the end.
 const (
 	PowerOff        PowerEvent = iota + 1 // ACPI S5
 	Reset                                 // i8042, ACPI reset register, port 0xcf9
-	Crashed                               // triple fault, or an exit that KVM can't go on from
-	Panicked                              // the guest's kernel says so itself (pvpanic)
+	Crashed                               // triple fault, or an exit that KVM can't recover from
+	Panicked                              // reported by the guest's kernel (pvpanic)
 	WatchdogExpired                       // the guest stopped feeding its watchdog
 )
 
@@ -152,15 +149,13 @@ func (e PowerEvent) String() string {
 	return "unknown"
 }
 
-// Died says whether the event is the end of a guest that did not want it: what follows is the
-// operator's policy.
+// Died reports whether the guest ended involuntarily. The operator's policy decides what follows.
 func (e PowerEvent) Died() bool { return e >= Crashed && e <= WatchdogExpired }
 
-// Resetter is a part that a reset of the machine brings back to its power-on state. Every device
-// is one. Reset is called with the device lock held, all vCPUs stopped and the device suspended and
-// drained: requests in flight are forgotten, for their memory is gone. What lies outside of the guest
-// stays: files, taps, registrations with the platform, and whatever an operator has set (a link that
-// is down). Reset sends no interrupt; the lines are low after it. Activate follows.
+// Resetter is a part that a machine reset returns to its power-on state. Every device is one. Reset is called with the
+// device lock held, all vCPUs stopped, and the device suspended and drained. It drops in-flight requests, because their
+// memory is gone. Host-side state is kept: files, taps, registrations with the platform, and operator settings such as
+// a link that is down. Reset sends no interrupt, and leaves the interrupt lines low. Activate is called afterwards.
 type Resetter interface{ Reset() }
 
 // Stateful is a part of the machine whose state belongs to a checkpoint.
@@ -172,21 +167,20 @@ type Stateful interface {
 	// SaveState appends the encoded state to b. It runs in the pause of a checkpoint, with the
 	// device lock held and all vCPUs stopped: it must not allocate much, block or fail.
 	SaveState(b []byte) []byte
-	// RestoreState takes what SaveState wrote in this or an older version. The bytes may come from
-	// a hostile or broken peer: bad ones are an error, never a panic. It runs with the device lock
-	// held and must be repeatable: a replica loads each checkpoint over the one before. It starts
-	// nothing: requests in flight are issued again by Activate.
+	// RestoreState loads what SaveState wrote in this or an older version. The bytes may come from a hostile or broken
+	// peer: invalid ones are an error, never a panic. It runs with the device lock held and must be repeatable, because
+	// a replica loads each checkpoint over the previous one. It starts nothing: Activate reissues in-flight requests.
 	RestoreState(version uint16, b []byte) error
 }
 
-// Activator is a part that has something to start once a restored machine is about to run: a disk
-// issues its requests in flight again. Called with the device lock held.
+// Activator is a part that must start something when a restored machine is about to run. For example, a disk reissues
+// its in-flight requests. Activate is called with the device lock held.
 type Activator interface{ Activate() error }
 
 // Diagnoser is a device that describes itself in support bundles.
 type Diagnoser interface {
 	StateID() string
-	// Diagnose returns control registers and queue positions, never buffers or other guest data. The device lock is held, so it must
-	// not wait, change anything or read guest memory.
+	// Diagnose returns control registers and queue positions, never buffers or other guest data. The device lock is
+	// held, so it must not wait, change anything or read guest memory.
 	Diagnose() []string
 }

@@ -16,12 +16,12 @@ import (
 const (
 	stateMagic    = 0x53565850 // "PXVS"
 	stateFormat   = 1
-	MaxStateBytes = 4 << 20 // of a whole machine; a 64-vCPU machine takes about 1 MiB
+	MaxStateBytes = 4 << 20 // for a whole machine; a 64-vCPU machine takes about 1 MiB
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrState says that machine state is damaged or not meant for this machine.
+// ErrState means that machine state is corrupt or not meant for this machine.
 var ErrState = errors.New("machine state can't be restored")
 
 // AppendState appends the state of all parts to b.
@@ -43,7 +43,8 @@ func AppendState(b []byte, parts []Stateful) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
-// Section is the payload of one section of a state; nil: there is none. It checks no more than it has to.
+// Section returns the payload of one section of a state, or nil if there is none. It validates only what it needs to
+// find the section.
 func Section(b []byte, id string) []byte {
 	if len(b) < 12 {
 		return nil
@@ -63,7 +64,7 @@ type section struct {
 	data    []byte
 }
 
-// nextSection takes the first section from r, which is not empty.
+// nextSection parses the first section of r, which must not be empty.
 func nextSection(r []byte) (id []byte, s section, rest []byte, err error) {
 	n := int(r[0])
 	if len(r) < 1+n+6 {
@@ -77,8 +78,8 @@ func nextSection(r []byte) (id []byte, s section, rest []byte, err error) {
 	return id, section{binary.LittleEndian.Uint16(h), h[6 : 6+size]}, h[6+size:], nil
 }
 
-// RestoreState gives each part its section of b. Every part must find its section and every
-// section its part; nothing is restored before the whole of b has been checked.
+// RestoreState restores each part from its section of b. Parts and sections must match one to one. Nothing is restored
+// until all of b has been checked.
 func RestoreState(b []byte, parts []Stateful) error {
 	if len(b) < 12 || len(b) > MaxStateBytes {
 		return fmt.Errorf("%w: %d bytes", ErrState, len(b))

@@ -1,4 +1,5 @@
-// Package tap opens tap interfaces.
+// Package tap opens Linux tap interfaces with non-blocking queues that carry virtio-net headers. It checks the kernel's
+// offloads when a tap is opened, so that a missing one is not first discovered at a failover.
 package tap
 
 import (
@@ -12,35 +13,34 @@ import (
 
 const device = "/dev/net/tun"
 
-// headerBytes is what stands before each frame: struct virtio_net_hdr_v1.
+// headerBytes is the size of the header before each frame: struct virtio_net_hdr_v1.
 const headerBytes = 12
 
-// MaxQueues is how many queues a tap can have here. The kernel's limit is 256.
+// MaxQueues is the largest number of queues supported here. The kernel's limit is 256.
 const MaxQueues = 16
 
-// Offload is work on frames that one side of a tap leaves to the other (the kernel's
+// Offload is a set of frame offloads: work that one side of a tap leaves to the other (the kernel's
 // include/uapi/linux/if_tun.h, TUN_F_*).
 type Offload uint32
 
 const (
-	Checksum Offload = 1 << iota // frames whose checksum is not complete
-	TSO4                         // TCP over IPv4 that is still to be segmented; it needs Checksum, as all below do
+	Checksum Offload = 1 << iota // frames with a partial checksum
+	TSO4                         // unsegmented TCP over IPv4; needs Checksum, as do all below
 	TSO6                         // the same over IPv6
 	ECN                          // the same with the CWR flag
-	UFO                          // UDP that is still to be fragmented
-	USO4                         // UDP over IPv4 that is still to be segmented: Linux 6.2
+	UFO                          // unfragmented UDP
+	USO4                         // unsegmented UDP over IPv4; needs Linux 6.2
 	USO6                         // the same over IPv6
 )
 
-// Everywhere is what the taps of all kernels can do that Pollux runs on (Linux 5.7 and later).
+// BaselineOffloads are supported by every kernel that Pollux runs on (Linux 5.7 and later).
 const Everywhere = Checksum | TSO4 | TSO6 | ECN | UFO
 
-// Options say how a tap is opened. Both hosts of a guest open theirs in the same way.
+// Options configures how a tap is opened. Both hosts of a guest use the same options.
 type Options struct {
-	// Queues is the number of queues, 0 for one. An interface has them all or one: that is decided
-	// when it is made.
+	// Queues is the number of queues; 0 means 1. Whether an interface is multi-queue is fixed when it is created.
 	Queues int
-	// USO asks for segmentation of UDP too, and is an error where the kernel has none.
+	// USO requires UDP segmentation offload. Opening fails if the kernel lacks it.
 	USO bool
 }
 
@@ -48,17 +48,16 @@ type Options struct {
 type Tap struct {
 	name     string
 	files    []*os.File
-	attached int // queues that take part
+	attached int // number of attached queues
 	offloads Offload
 }
 
-// Open opens the tap interface of that name and makes it if there is none (the Linux kernel's
-// Documentation/networking/tuntap.rst). Each read and write of a queue is one Ethernet frame after a
-// struct virtio_net_hdr_v1, whose two last bytes mean nothing. All queues take part, and no frame that
-// is read has anything left to be done.
+// Open opens the named tap interface, creating it if necessary (the Linux kernel's
+// Documentation/networking/tuntap.rst). Each read or write of a queue is one Ethernet frame after a struct
+// virtio_net_hdr_v1, whose last two bytes are unused. Initially all queues are attached and all offloads are off.
 //
-// The files are non-blocking and, so that frames cost no wake-up of the Go runtime, not known to its
-// poller: whoever reads them polls for itself.
+// The files are non-blocking. They are not registered with the Go runtime's poller, so that frames don't wake it: the
+// reader must poll them itself.
 func Open(name string, o Options) (*Tap, error) {
 	queues := max(o.Queues, 1)
 	if queues > MaxQueues {
@@ -77,7 +76,7 @@ func Open(name string, o Options) (*Tap, error) {
 	for i := 0; i < queues && err == nil; i++ {
 		err = t.attach(request, flags)
 		if queues == 1 && errors.Is(err, unix.EINVAL) {
-			err = t.attach(request, flags|unix.IFF_MULTI_QUEUE) // one queue of an interface that can have more
+			err = t.attach(request, flags|unix.IFF_MULTI_QUEUE) // one queue of a multi-queue interface
 		}
 		if errors.Is(err, unix.EINVAL) {
 			what := "is not a tap"
@@ -121,7 +120,8 @@ func (t *Tap) attach(request *unix.Ifreq, flags uint16) error {
 	return t.take(fd)
 }
 
-// Adopt makes a tap of queues that another process has opened as Open does, with the size of the headers set. They are closed, whatever comes of it.
+// Adopt returns a Tap for queues that another process has opened as Open does, with the header size already set. It
+// always closes the given files.
 func Adopt(name string, queues []*os.File, o Options) (_ *Tap, err error) {
 	t := &Tap{name: name}
 	for _, f := range queues {
@@ -140,9 +140,9 @@ func Adopt(name string, queues []*os.File, o Options) (_ *Tap, err error) {
 	return t, nil
 }
 
-// take makes a descriptor one more queue.
+// addQueue adds a descriptor as the next queue.
 func (t *Tap) take(fd int) error {
-	// os.NewFile registers descriptors that are non-blocking already, so it comes first.
+	// Call os.NewFile first: it registers descriptors that are already non-blocking with the poller.
 	f := os.NewFile(uintptr(fd), "tap "+t.name)
 	if err := unix.SetNonblock(fd, true); err != nil {
 		f.Close()
@@ -162,7 +162,7 @@ func (t *Tap) prepare(o Options) error {
 	return t.tryOffloads(o)
 }
 
-// tryOffloads finds out now, and not at a takeover, what the kernel can't do.
+// tryOffloads detects missing kernel support now, rather than at a failover.
 func (t *Tap) tryOffloads(o Options) error {
 	if o.USO {
 		if err := t.SetOffloads(Everywhere | USO4 | USO6); err != nil {
@@ -184,11 +184,11 @@ func (t *Tap) control(queue int, fn func(fd int) error) error {
 	return errors.Join(err, failed)
 }
 
-// Files are the queues. They are the tap's: its Close closes them.
+// Files returns the queues. The Tap owns them, and Close closes them.
 func (t *Tap) Files() []*os.File { return t.files }
 
-// SetOffloads says which work may be left undone in frames that are read from now on. What waits in the
-// queues already was made for what was said before. Frames that are written may always need any of it.
+// SetOffloads sets the offloads that frames read from now on may use. Frames that are already queued may use the
+// previous ones. Written frames may always use any offload.
 func (t *Tap) SetOffloads(o Offload) error {
 	if o == t.offloads {
 		return nil
@@ -200,8 +200,8 @@ func (t *Tap) SetOffloads(o Offload) error {
 	return nil
 }
 
-// SetQueues makes the first n queues, of which there is at least one, take part: frames arrive in no
-// other. What waits in one that leaves is lost.
+// SetQueues attaches the first n queues (at least one) and detaches the others, which then receive no frames. Frames
+// waiting in a queue are lost when it is detached.
 func (t *Tap) SetQueues(n int) error {
 	if n < 1 || n > len(t.files) {
 		return fmt.Errorf("use %d queues of the tap %q: it has %d", n, t.name, len(t.files))
