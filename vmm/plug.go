@@ -293,8 +293,8 @@ func (p *plugs) idle() bool { return p.shown|p.notices.Inserted|p.notices.Asked 
 func (p *plugs) StateID() string      { return "pci-slots" }
 func (p *plugs) StateVersion() uint16 { return 1 }
 
-// SaveState appends the visible slots u32, the notices Inserted u32 and Asked u32, and for each visible slot a length
-// u32 and a machine state whose only part is that device.
+// SaveState appends the visible slots u32, the notices Inserted u32 and EjectRequested u32, and for each visible slot a
+// length u32 and a machine state whose only part is that device.
 func (p *plugs) SaveState(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(le.AppendUint32(le.AppendUint32(b, p.shown), p.notices.Inserted), p.notices.Asked)

@@ -17,12 +17,12 @@ const (
 	pm1PowerButton = 1 << 8 // PWRBTN_STS and PWRBTN_EN
 	pm1Status      = 0xc731 // status bits, cleared by writing one
 	pm1Enable      = 0x4721 // timer, global lock, power and sleep button, RTC, PCIe wake
-	pm1SCI         = 1      // SCI_EN of the control register: always, there is no SMI
+	pm1SCI         = 1      // SCI_EN in the control register: always set, because there is no SMI
 	pm1SleepType   = 7 << 10
 	pm1SleepEnable = 1 << 13
-	pm1Control     = pm1SleepType | 1<<1 // what the control register keeps
+	pm1Control     = pm1SleepType | 1<<1 // bits that the control register stores
 
-	gpeKnown = 1<<platform.GPEGeneration | 1<<platform.GPESlots // events that can happen; the others' enable bits are kept all the same
+	gpeKnown = 1<<platform.GPEGeneration | 1<<platform.GPESlots // events that can occur; the other enable bits are stored anyway
 )
 
 // ACPI is the fixed hardware of ACPI: the PM1a event and control registers with the power button,
@@ -35,16 +35,15 @@ type ACPI struct {
 	status, enable, control uint16
 	gpeStatus, gpeEnable    uint16
 
-	// The timer shows base ticks plus the time since started while it runs. It stands still between
-	// RestoreState and Activate.
+	// While running, the timer reads base ticks plus the time since started. It is stopped between RestoreState and
+	// Activate.
 	base    uint64
 	started time.Duration
 	runs    bool
 	carry   carry
 }
 
-// NewACPI maps the block at platform.PMBase. Its timer begins to run with Activate. The device lock is
-// held.
+// NewACPI maps the block at platform.PMBase. Its timer starts with Activate. The caller holds the device lock.
 func NewACPI(p platform.Platform) (*ACPI, error) {
 	start := time.Now()
 	a := &ACPI{p: p, clock: func() time.Duration { return time.Since(start) }}
@@ -55,24 +54,24 @@ func NewACPI(p platform.Platform) (*ACPI, error) {
 	return a, nil
 }
 
-// PowerButton presses the power button: the guest is asked to shut down. The device lock is held.
+// PowerButton presses the power button, which asks the guest to shut down. The caller holds the device lock.
 func (a *ACPI) PowerButton() {
 	a.status |= pm1PowerButton
 	a.update()
 }
 
-// RaiseGPE reports general-purpose event n, one of platform's GPE numbers: the guest's handler of that
-// number runs. The device lock is held.
+// RaiseGPE raises general-purpose event n, one of platform's GPE numbers, which runs the guest's handler for it. The
+// caller holds the device lock.
 func (a *ACPI) RaiseGPE(n int) {
 	a.gpeStatus |= 1 << n & gpeKnown
 	a.update()
 }
 
-// Listens says whether the guest has enabled general-purpose event n. The device lock is held.
+// GPEEnabled reports whether the guest has enabled general-purpose event n. The caller holds the device lock.
 func (a *ACPI) Listens(n int) bool { return a.gpeEnable&(1<<n) != 0 }
 
-// Advance moves the timer on by d: the time that a guest has missed since the checkpoint that was
-// loaded. The device lock is held.
+// Advance advances the timer by d, the time that the guest has missed since the loaded checkpoint. The caller holds the
+// device lock.
 func (a *ACPI) Advance(d time.Duration) {
 	if d > 0 {
 		a.base += ticks(d)
@@ -91,7 +90,7 @@ func (a *ACPI) Activate() error {
 	return nil
 }
 
-// wanted says whether the SCI is to be raised.
+// sciPending reports whether the SCI should be asserted.
 func (a *ACPI) wanted() bool { return a.status&a.enable != 0 || a.gpeStatus&a.gpeEnable != 0 }
 
 func (a *ACPI) update() {
@@ -106,7 +105,7 @@ type pmBlock ACPI
 
 func (b *pmBlock) Read(off uint64, data []byte) {
 	a := (*ACPI)(b)
-	var regs [platform.PMWindowSize]byte // what is not a register reads as 0
+	var regs [platform.PMWindowSize]byte // unused offsets read as 0
 	le := binary.LittleEndian
 	if off == platform.PM1EventOffset {
 		a.noteCarry()
@@ -148,7 +147,7 @@ func (b *pmBlock) Write(off uint64, data []byte) {
 	a.update()
 }
 
-// Reset implements platform.Resetter. The timer has no reset: it goes on.
+// Reset implements platform.Resetter. The timer is not reset, and keeps running.
 func (a *ACPI) Reset() {
 	a.noteCarry()
 	a.status, a.enable, a.control = 0, 0, 0

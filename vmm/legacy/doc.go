@@ -1,16 +1,16 @@
-// Package legacy models what a PC has besides PCI: a 16550A at COM1, the CMOS with its clock, the
-// keyboard controller, with or without keyboard and mouse, and the ACPI power management block.
+// Package legacy models a PC's non-PCI devices: a 16550A at COM1, the CMOS with its RTC, the keyboard controller with
+// or without keyboard and mouse, the ACPI power management block, the pvpanic port and the VM generation ID.
 //
-// Sources: National Semiconductor PC16550D data sheet (June 1995); Motorola MC146818A data sheet;
-// ACPI Specification 6.5, section 4.8 (fixed hardware). PIC, IOAPIC and PIT are KVM's.
+// Sources: National Semiconductor PC16550D data sheet (June 1995); Motorola MC146818A data sheet; ACPI Specification
+// 6.5, section 4.8 (fixed hardware). KVM provides the PIC, IOAPIC and PIT.
 //
-// Everything here is guarded by the device lock, constructors included.
+// The device lock guards everything here, including constructors.
 package legacy
 
 import "github.com/pollux-ha/pollux/vmm/bus"
 
-// ports makes a bus.Handler of two functions for byte-wide registers. Wider accesses are split into
-// bytes, as an ISA bridge does.
+// ports adapts two functions for byte-wide registers to a bus.Handler. Wider accesses are split into bytes, as an ISA
+// bridge does.
 type ports struct {
 	read  func(reg int) byte
 	write func(reg int, v byte)

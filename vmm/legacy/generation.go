@@ -9,27 +9,27 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// GenerationID tells a guest which life of itself this is (Microsoft, Virtual Machine Generation ID,
-// 2012). It is 16 random-looking bytes, in the layout of a GUID, that stay the same for as long as the
-// guest's memory and disks go on, and differ in every copy that has gone another way. Linux mixes a
-// changed one into its random numbers, Windows domain controllers give up their USNs for it.
+// GenerationID lets a guest detect that it was cloned or rolled back (Microsoft, Virtual Machine Generation ID, 2012).
+// It is 16 random-looking bytes in the layout of a GUID. It stays the same as long as the guest's memory and disks
+// continue, and differs in every copy that has diverged. When it changes, Linux reseeds its random number generator,
+// and Windows domain controllers discard their USNs.
 type GenerationID [16]byte
 
-// Generation shows the guest its generation ID: in guest memory at platform.GenerationPage, where the
-// ACPI device's ADDR points. It is part of the machine's state, so that a takeover or a switchover
-// changes nothing.
+// Generation exposes the generation ID to the guest, in memory at platform.GenerationPage, where the ACPI device's ADDR
+// points. The ID is part of the machine's state, so a failover or switchover does not change it.
 type Generation struct {
 	p    platform.Platform
 	acpi *ACPI
 	id   GenerationID
 	page uint64
-	// runs is between Activate and the next load: a change is told to the guest.
+	// running is true from Activate until the next load. The guest is then notified of a change immediately.
 	runs bool
-	// loaded is between a load and Activate. untold says that the ID has changed then, under a guest that remembers the old one.
+	// loaded is true between a load and Activate. notifyPending is true if the ID changed in that time, while the guest
+	// remembers the old one.
 	loaded, untold bool
 }
 
-// NewGeneration makes the device. The device lock is held.
+// NewGeneration creates the device. The caller holds the device lock.
 func NewGeneration(p platform.Platform, acpi *ACPI, id GenerationID) (*Generation, error) {
 	if !p.RAM().Contains(platform.GenerationPage, uint64(len(id))) {
 		return nil, fmt.Errorf("place the generation ID: %w", memory.ErrRange)
@@ -37,10 +37,11 @@ func NewGeneration(p platform.Platform, acpi *ACPI, id GenerationID) (*Generatio
 	return &Generation{p: p, acpi: acpi, id: id, page: platform.GenerationPage}, nil
 }
 
-// Move has the ID lie in another page of RAM. It is part of the machine's configuration.
+// Move places the ID in another page of RAM. It is part of the machine's configuration.
 func (g *Generation) Move(page uint64) { g.page = page }
 
-// Set changes the ID. A guest that runs, or goes on from a loaded state, hears of it by a general-purpose event. The device lock is held.
+// Set changes the ID. A guest that is running, or resumes from a loaded state, is notified by a general-purpose event.
+// The caller holds the device lock.
 func (g *Generation) Set(id GenerationID) {
 	if id == g.id {
 		return
@@ -52,11 +53,10 @@ func (g *Generation) Set(id GenerationID) {
 	}
 }
 
-// show writes the ID where the guest looks for it, unless it is there: a page that is as it should be
-// must not become a dirty one.
+// writeID writes the ID to guest memory unless it is already there, so that the page is not dirtied needlessly.
 func (g *Generation) show() {
 	var now GenerationID
-	// The page was there when the device was made, and RAM never shrinks.
+	// The page existed when the device was created, and RAM never shrinks.
 	if g.p.RAM().Read(g.page, now[:]) == nil && now != g.id {
 		_ = g.p.RAM().Write(g.page, g.id[:])
 	}
@@ -72,7 +72,7 @@ func (g *Generation) Activate() error {
 	return nil
 }
 
-// Reset implements platform.Resetter. The ID stays: a guest that boots again is the same.
+// Reset implements platform.Resetter. The ID stays, because a rebooted guest is the same generation.
 func (g *Generation) Reset() { g.runs, g.loaded, g.untold = false, false, false }
 
 // StateID implements platform.Stateful.
@@ -96,5 +96,5 @@ func (g *Generation) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// IsZero says that the ID was never set.
+// IsZero reports whether the ID was never set.
 func (id GenerationID) IsZero() bool { return bytes.Equal(id[:], make([]byte, len(id))) }

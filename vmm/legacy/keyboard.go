@@ -15,7 +15,7 @@ const (
 
 	keyboardOutputFull = 0x01
 	keyboardSystem     = 0x04
-	keyboardResend     = 0xfe // what an absent keyboard's controller answers for it
+	keyboardResend     = 0xfe // the controller's reply on behalf of an absent keyboard
 	keyboardAuxData    = 0x20
 
 	controlWritable = 0x0f
@@ -23,21 +23,21 @@ const (
 	controlOut2     = 0x20
 )
 
-// Keyboard is what is left of the 8042 keyboard controller: no keyboard, no mouse, no interrupts, but
-// enough for a driver to find that out at once, and the reset line, which is what it is still used
-// for. It has the ports beside it as well: 0x61, and 0x92 with its fast reset.
+// Keyboard is a minimal 8042 keyboard controller, without keyboard, mouse or interrupts. It implements enough for a
+// driver to detect that at once, and the reset line, which is its remaining use. It also handles port 0x61, and port
+// 0x92 with its fast reset.
 type Keyboard struct {
 	p platform.Platform
 
-	command byte // the controller command whose data byte is awaited, or 0
+	command byte // the controller command that awaits its data byte, or 0
 	config  byte // the controller's command byte
 	output  byte // what port 0x60 reads
 	status  byte // keyboardOutputFull and keyboardAuxData
 	control byte // port 0x61
 	fast    byte // port 0x92
 
-	absent bool // the controller does not show itself
-	// controller answers at ports 0x60 and 0x64: the Keyboard itself, or a PS2.
+	absent bool // the controller is hidden
+	// controller handles ports 0x60 and 0x64: the Keyboard itself, or a PS2.
 	controller interface {
 		readData() byte
 		writeData(byte)
@@ -46,12 +46,11 @@ type Keyboard struct {
 	}
 }
 
-// Hide makes the controller's own ports read as if nothing were there. Firmware would wait for an absent keyboard to
-// answer, seconds at a time; an absent controller it recognizes at once. The reset line stays. It is part of the
-// machine's configuration.
+// Hide makes the controller's own ports read as unmapped. Firmware waits seconds at a time for an absent keyboard, but
+// detects an absent controller at once. The reset line still works. It is part of the machine's configuration.
 func (k *Keyboard) Hide() { k.absent = true }
 
-// NewKeyboard maps the ports. The device lock is held.
+// NewKeyboard maps the ports. The caller holds the device lock.
 func NewKeyboard(p platform.Platform) (*Keyboard, error) {
 	k := &Keyboard{p: p}
 	k.controller = k
@@ -122,13 +121,13 @@ func (k *Keyboard) writeCommand(v byte) {
 		k.answer(0, 0)
 	case v == 0xd0: // output port: reset line high, A20 on
 		k.answer(0x03, 0)
-	case v >= 0xf0 && v&1 == 0: // pulses of the output port's bits that are 0 here
+	case v >= 0xf0 && v&1 == 0: // pulses the output port's bits that are 0 in v
 		k.p.PowerEvent(platform.Reset)
 	}
 }
 
-// readControl is port 0x61 where KVM's PIT does not answer for it: memory refresh is seen to toggle,
-// and PIT channel 2 has always run out, so that nobody waits for it.
+// readControl reads port 0x61 if KVM's PIT does not handle it. The memory refresh bit toggles, and PIT channel 2 always
+// reads as expired, so that the guest never waits for it.
 func (k *Keyboard) readControl() byte {
 	k.control ^= controlRefresh
 	return k.control | controlOut2

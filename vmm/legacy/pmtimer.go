@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// halfTurn is after how many ticks the highest bit of the power management timer changes: about ten minutes. Each change sets TMR_STS,
-// and interrupts a guest that has set TMR_EN (ACPI 6.5, section 4.8.3.1.1). A system may count the timer's turns by it; Linux does not.
+// halfPeriod is the number of ticks between changes of the power management timer's highest bit: about ten minutes.
+// Each change sets TMR_STS, and interrupts a guest that has set TMR_EN (ACPI 6.5, section 4.8.3.1.1). An OS may use
+// this to count overflows; Linux does not.
 const halfTurn = 1 << 31
 
-// carry follows the timer's highest bit. Nothing ticks unless the guest wants the interrupt.
+// carry tracks the timer's highest bit. No host timer runs unless the guest has enabled the interrupt.
 type carry struct {
 	after  func(time.Duration, func()) stopper // as time.AfterFunc
-	seen   uint64                              // half turns that the status has been set for
+	seen   uint64                              // half periods for which the status has been set
 	active bool                                // not suspended
-	tick   stopper                             // nil: none is awaited
+	tick   stopper                             // nil if none is scheduled
 }
 
 // ticks converts a duration to ticks of the timer.
@@ -24,7 +25,7 @@ func ticks(d time.Duration) uint64 {
 	return t
 }
 
-// timer is what the timer has counted. The guest sees the lower 32 bits.
+// timer returns the timer's count. The guest sees the lower 32 bits.
 func (a *ACPI) timer() uint64 {
 	if !a.runs {
 		return a.base
@@ -32,7 +33,7 @@ func (a *ACPI) timer() uint64 {
 	return a.base + ticks(a.clock()-a.started)
 }
 
-// noteCarry brings TMR_STS up to date, and returns the count for which it is.
+// noteCarry updates TMR_STS, and returns the count that it used.
 func (a *ACPI) noteCarry() uint64 {
 	now := a.timer()
 	if half := now / halfTurn; half != a.carry.seen {
@@ -42,7 +43,7 @@ func (a *ACPI) noteCarry() uint64 {
 	return now
 }
 
-// awaitCarry has the guest interrupted at the next carry, if it wants that.
+// scheduleCarry schedules an interrupt for the next carry, if the guest has enabled it.
 func (a *ACPI) awaitCarry() {
 	c := &a.carry
 	if c.tick != nil {
@@ -57,20 +58,20 @@ func (a *ACPI) awaitCarry() {
 	tick = c.after(time.Duration(left)*time.Second/pmTimerHz+time.Microsecond, func() {
 		a.p.Lock()
 		defer a.p.Unlock()
-		if c.tick == tick { // else it was stopped too late
+		if c.tick == tick { // otherwise it was canceled after it fired
 			a.update()
 		}
 	})
 	c.tick = tick
 }
 
-// Suspend implements platform.Suspender. The timer counts on.
+// Suspend implements platform.Suspender. The timer keeps counting.
 func (a *ACPI) Suspend() {
 	a.carry.active = false
 	a.awaitCarry()
 }
 
-// Close ends the timer's interrupts. The device lock is held.
+// Close stops the timer's interrupts. The caller holds the device lock.
 func (a *ACPI) Close() error {
 	a.Suspend()
 	return nil

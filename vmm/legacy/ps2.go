@@ -18,49 +18,51 @@ const (
 	configMouseOff    = 0x20
 	configTranslate   = 0x40
 
-	keyboardUnlocked = 0x10 // in the status: the key of the case is not turned
+	keyboardUnlocked = 0x10 // status bit: the case's key lock is open
 )
 
-// What both devices answer.
+// Replies common to both devices.
 const (
 	ps2Ack    = 0xfa
-	ps2Passed = 0xaa // their self-test
+	ps2Passed = 0xaa // self-test passed
 )
 
-// speaker is whose byte port 0x60 has.
+// outputSource is the source of the byte at port 0x60.
 type speaker byte
 
 const (
 	nobody       speaker = iota
-	controller           // its answer, which looks like a byte of the keyboard
-	loopback             // its answer, which looks like one of the mouse
-	keyboardPort         // the device's next one
+	controller           // the controller's reply, presented as keyboard data
+	loopback             // the controller's reply, presented as mouse data
+	keyboardPort         // the device's next byte
 	mousePort
 )
 
-// viewersKept is of how many viewers the last event is known. One that sends its input again does so within seconds.
+// maxViewers is the number of viewers whose last event is remembered. A viewer that resends input does so within
+// seconds.
 const viewersKept = 16
 
-// PS2 is the 8042 controller with a keyboard and a mouse (IBM, Personal System/2 Hardware Interface Technical Reference, Keyboard and Auxiliary
-// Device Controller). A byte stays in its device's queue until the guest has read it, so an answer of the controller never replaces a key.
+// PS2 is the 8042 controller with a keyboard and a mouse (IBM, Personal System/2 Hardware Interface Technical
+// Reference, Keyboard and Auxiliary Device Controller). A byte stays in its device's queue until the guest has read it,
+// so a controller reply never overwrites a key.
 type PS2 struct {
 	p platform.Platform
 
-	command  byte // whose data byte is awaited, or 0
+	command  byte // the command that awaits its data byte, or 0
 	config   byte
 	speaker  speaker
-	answer   byte // of the controller; or the byte that was read last, which the port keeps
+	answer   byte // the controller's reply, or the last byte read, which the port retains
 	keyboard ps2Keyboard
 	mouse    ps2Mouse
-	viewers  []viewer // the one who was heard last at the end
+	viewers  []viewer // most recently active last
 
 	keyboardLine, mouseLine bool
 }
 
-// viewer is somebody who types, and the number of his last event.
+// viewer is a source of input, and the sequence number of its last event.
 type viewer struct{ id, last uint64 }
 
-// NewPS2 takes over the controller's ports. The device lock is held.
+// NewPS2 takes over the controller's ports. The caller holds the device lock.
 func NewPS2(p platform.Platform, at *Keyboard) *PS2 {
 	c := &PS2{p: p}
 	at.controller = c
@@ -87,7 +89,7 @@ func (c *PS2) readData() byte {
 		c.answer = c.mouse.next()
 	}
 	c.speaker = nobody
-	c.signal() // the next byte needs an edge of its own
+	c.signal() // the next byte needs its own interrupt edge
 	c.update()
 	return c.answer
 }
@@ -106,7 +108,7 @@ func (c *PS2) writeData(v byte) {
 		c.speaker, c.answer = controller, v
 	case 0xd3:
 		c.speaker, c.answer = loopback, v
-	case 0xd4: // to talk to a device switches its port on
+	case 0xd4: // writing to a device enables its port
 		c.config &^= configMouseOff
 		c.mouse.write(v)
 	default:
@@ -141,14 +143,14 @@ func (c *PS2) writeCommand(v byte) {
 	case 0xd0: // output port: reset line high, A20 on
 		c.speaker, c.answer = controller, 0x03
 	default:
-		if v >= 0xf0 && v&1 == 0 { // pulses of the output port's bits that are 0 here
+		if v >= 0xf0 && v&1 == 0 { // pulses the output port's bits that are 0 in v
 			c.p.PowerEvent(platform.Reset)
 		}
 	}
 	c.update()
 }
 
-// update lets a device speak if nobody does.
+// update selects a device as the output source if there is none.
 func (c *PS2) update() {
 	if c.speaker == keyboardPort && c.keyboard.empty() || c.speaker == mousePort && c.mouse.empty() {
 		c.speaker = nobody
@@ -163,7 +165,7 @@ func (c *PS2) update() {
 	c.signal()
 }
 
-// levels are those that the interrupt lines should have.
+// levels returns the levels that the interrupt lines should have.
 func (c *PS2) levels() (keyboard, mouse bool) {
 	return (c.speaker == controller || c.speaker == keyboardPort) && c.config&configKeyboardIRQ != 0,
 		(c.speaker == loopback || c.speaker == mousePort) && c.config&configMouseIRQ != 0
@@ -180,7 +182,7 @@ func (c *PS2) signal() {
 	c.keyboardLine, c.mouseLine = keyboard, mouse
 }
 
-// Give takes a viewer's event, which has passed its Check, as display.Machine describes it.
+// Give delivers a viewer's event, as described by display.Machine. The event must have passed its Check.
 func (c *PS2) Give(id, number uint64, e display.Event) error {
 	i := slices.IndexFunc(c.viewers, func(v viewer) bool { return v.id == id })
 	if i >= 0 && number <= c.viewers[i].last {
@@ -200,12 +202,12 @@ func (c *PS2) Give(id, number uint64, e display.Event) error {
 
 // LetGo releases all keys and buttons.
 func (c *PS2) LetGo() {
-	_ = c.keyboard.give(display.Event{}, c.config&configTranslate != 0) // a release always has room
+	_ = c.keyboard.give(display.Event{}, c.config&configTranslate != 0) // a release is never refused
 	c.mouse.give(display.Event{})
 	c.update()
 }
 
-// CapsLock reports that its light is on.
+// CapsLock reports whether the Caps Lock LED is on.
 func (c *PS2) CapsLock() bool { return c.keyboard.lights&lightCapsLock != 0 }
 
 // Activate implements platform.Activator: the interrupt controller's state does not include the levels of its inputs.
@@ -216,7 +218,8 @@ func (c *PS2) Activate() error {
 	return nil
 }
 
-// Reset implements platform.Resetter. The viewers stay known: a Ctrl-Alt-Del that is sent again is not for the new guest.
+// Reset implements platform.Resetter. It keeps the viewers, so that a resent Ctrl-Alt-Del does not reach the rebooted
+// guest.
 func (c *PS2) Reset() {
 	c.command, c.config, c.speaker, c.answer = 0, configTranslate, nobody, 0
 	c.keyboard, c.mouse = newPS2Keyboard(), newPS2Mouse()
@@ -261,10 +264,10 @@ func (c *PS2) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// ps2Queue is what a device has to say. Its answer to the last command comes first.
+// ps2Queue is a device's pending output. The reply to the last command comes first.
 type ps2Queue struct{ answer, events []byte }
 
-// ps2QueueMax bounds the events, in bytes. Devices stop well before it.
+// maxPS2QueueBytes bounds the queued events. Devices stop accepting input well before it.
 const ps2QueueMax = 1024
 
 func (q *ps2Queue) empty() bool { return len(q.answer)+len(q.events) == 0 }

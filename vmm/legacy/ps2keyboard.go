@@ -9,11 +9,11 @@ import (
 
 const (
 	lightCapsLock = 0x04
-	// keyboardRoom is with how many unread bytes the keyboard takes no more keys, as a real one.
+	// keyboardBufferBytes is the number of unread bytes at which the keyboard stops accepting keys, like a real one.
 	keyboardRoom = 16
 )
 
-// translation is what the controller makes of the scan codes of set 2: those of set 1.
+// translation is the controller's mapping from scan code set 2 to set 1.
 var translation = []byte{
 	0xff, 0x43, 0x41, 0x3f, 0x3d, 0x3b, 0x3c, 0x58, 0x64, 0x44, 0x42, 0x40, 0x3e, 0x0f, 0x29, 0x59,
 	0x65, 0x38, 0x2a, 0x70, 0x1d, 0x10, 0x02, 0x5a, 0x66, 0x71, 0x2c, 0x1f, 0x1e, 0x11, 0x03, 0x5b,
@@ -26,19 +26,19 @@ var translation = []byte{
 	0x80, 0x81, 0x82, 0x41, 0x54,
 }
 
-// ps2Keyboard has the scan code sets 1 and 2. It repeats no key: the viewer's own keyboard does.
+// ps2Keyboard supports scan code sets 1 and 2. It has no auto-repeat, because the viewer's keyboard provides that.
 type ps2Keyboard struct {
 	ps2Queue
-	command  byte // whose argument is awaited, or 0
+	command  byte // the command that awaits its argument, or 0
 	set      byte
 	lights   byte
 	scanning bool
-	hold     display.Modifiers // that the guest was told are down
+	hold     display.Modifiers // modifiers reported to the guest as down
 }
 
 func newPS2Keyboard() ps2Keyboard { return ps2Keyboard{set: 2, scanning: true} }
 
-// write takes a command, or its argument.
+// write handles a command or its argument.
 func (k *ps2Keyboard) write(v byte, translate bool) {
 	const firstCommand = 0xed
 	tell := func(v byte) {
@@ -48,7 +48,7 @@ func (k *ps2Keyboard) write(v byte, translate bool) {
 		k.answer = append(k.answer, v)
 	}
 	command := k.command
-	if v >= firstCommand { // which ends the wait for an argument
+	if v >= firstCommand { // a command cancels the wait for an argument
 		command = 0
 	}
 	k.command, k.answer = 0, []byte{ps2Ack}
@@ -61,7 +61,7 @@ func (k *ps2Keyboard) write(v byte, translate bool) {
 		k.set = v
 	case command == 0xf0:
 		k.answer[0] = keyboardResend
-	case command != 0: // how keys repeat
+	case command != 0: // typematic rate
 	case v == 0xed, v == 0xf0, v == 0xf3:
 		k.command = v
 	case v == 0xee: // echo
@@ -76,12 +76,12 @@ func (k *ps2Keyboard) write(v byte, translate bool) {
 	case v == 0xff:
 		*k = newPS2Keyboard()
 		k.answer = []byte{ps2Ack, ps2Passed}
-	case v < 0xf7 || v > 0xfa: // those are of set 3, and do no harm
+	case v < 0xf7 || v > 0xfa: // 0xf7 to 0xfa are set 3 commands, and are ignored
 		k.answer[0] = keyboardResend
 	}
 }
 
-// give makes the scan codes of an event.
+// give queues the scan codes of an event.
 func (k *ps2Keyboard) give(e display.Event, translate bool) error {
 	switch {
 	case !k.scanning && e.Key != 0:
@@ -118,7 +118,8 @@ func appendCode(b []byte, k display.Key, down bool) []byte {
 	return append(b, byte(k)|0x80)
 }
 
-// stroke is the press and the release of an event's key, in set 1. Two keys have other codes while a modifier is down.
+// stroke returns the set 1 codes for pressing and releasing an event's key. Two keys have other codes while a modifier
+// is down.
 func stroke(e display.Event) []byte {
 	k := e.Key
 	switch {
@@ -134,7 +135,7 @@ func stroke(e display.Event) []byte {
 	return appendCode(appendCode(nil, k, true), k, false)
 }
 
-// inSet2 is what the controller would translate to codes of set 1.
+// inSet2 converts set 1 codes to set 2. It is the inverse of the controller's translation.
 func inSet2(codes []byte) (b []byte) {
 	for _, v := range codes {
 		if v == 0xe0 || v == 0xe1 {

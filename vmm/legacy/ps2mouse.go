@@ -5,7 +5,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Bits of the mouse's modes, as its status has them.
+// Mode bits of the mouse, as in its status byte.
 const (
 	mouseScales  = 0x10
 	mouseReports = 0x20
@@ -14,25 +14,27 @@ const (
 
 const (
 	mouseWithWheel = 3 // its ID
-	// mouseRoom is with how many unread bytes it drops motions: a guest that does not read its mouse is still to get keys.
+	// mouseBufferBytes is the number of unread bytes at which motion is dropped. A guest that does not read its mouse
+	// must still get keys.
 	mouseRoom = 512
 )
 
-// ps2Mouse has three buttons, and a wheel for drivers that ask for it as Microsoft's IntelliMouse wants it.
+// ps2Mouse has three buttons, and a wheel for drivers that enable it with the IntelliMouse sequence.
 type ps2Mouse struct {
 	ps2Queue
-	command    byte // whose argument is awaited, or 0
+	command    byte // the command that awaits its argument, or 0
 	id         byte
 	modes      byte
 	resolution byte
-	rates      [3]byte // the last ones that were set, the one that counts at the end
+	rates      [3]byte // the last three sample rates set; the current one is last
 	echoes     bool
-	buttons    display.Buttons // that the guest was told are down
+	buttons    display.Buttons // buttons reported to the guest as down
 }
 
 func newPS2Mouse() ps2Mouse { return ps2Mouse{resolution: 2, rates: [3]byte{2: 100}} }
 
-// write takes a command, or its argument. Packets that wait are dropped, so that the driver finds the beginning of the next one.
+// write handles a command or its argument. It drops pending packets, so that the driver is synchronized with the start
+// of the next one.
 func (m *ps2Mouse) write(v byte) {
 	command := m.command
 	m.command, m.answer, m.events = 0, []byte{ps2Ack}, nil
@@ -84,7 +86,7 @@ func (m *ps2Mouse) follow(command byte) {
 	}
 }
 
-// give makes the packets of an event. Without room it only releases buttons.
+// give queues the packets of an event. If the buffer is full, it only releases buttons.
 func (m *ps2Mouse) give(e display.Event) {
 	const step = 127 // the protocol has one bit more, which not all drivers read
 	if m.modes&(mouseReports|mouseRemote) != mouseReports {
@@ -105,7 +107,7 @@ func (m *ps2Mouse) give(e display.Event) {
 	}
 }
 
-// packet appends one. Its y goes up.
+// packet appends one packet. Positive y is up.
 func (m *ps2Mouse) packet(b []byte, x, y int16, wheel int8) []byte {
 	const always, left, down = 0x08, 0x10, 0x20
 	first := always | byte(m.buttons)

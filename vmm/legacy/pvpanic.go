@@ -6,22 +6,22 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Events of the pvpanic port (QEMU, docs/specs/pvpanic.rst). Reading it says which ones are understood.
+// Events of the pvpanic port (QEMU, docs/specs/pvpanic.rst). Reading the port returns the supported events.
 const (
-	panicPanicked    = 1 << 0 // the kernel has panicked: the platform is to act
-	panicCrashLoaded = 1 << 1 // it has panicked and handles that itself, by a crash kernel
+	panicPanicked    = 1 << 0 // the kernel has panicked, and the platform should act
+	panicCrashLoaded = 1 << 1 // it has panicked and handles that itself, with a crash kernel
 )
 
-// PVPanic is the port by which a guest's kernel says that it has panicked. The ACPI tables describe it
-// as device QEMU0001, for which stock kernels load pvpanic-mmio. It has no state that the guest sees.
+// PVPanic is the port through which a guest's kernel reports a panic. The ACPI tables describe it as device QEMU0001,
+// for which stock kernels load pvpanic-mmio. It has no guest-visible state.
 type PVPanic struct {
 	p           platform.Platform
 	crashLoaded func()
-	told        bool // since the last reset: a guest that says it over and over fills no log
+	told        bool // since the last reset, so that repeated reports can't flood the log
 }
 
-// NewPVPanic maps the port. crashLoaded hears of a panic that the guest handles by itself, once
-// until the next reset; it may be nil. The device lock is held.
+// NewPVPanic maps the port. crashLoaded, which may be nil, is called for a panic that the guest handles itself, at most
+// once between resets. The caller holds the device lock.
 func NewPVPanic(p platform.Platform, crashLoaded func()) (*PVPanic, error) {
 	d := &PVPanic{p: p, crashLoaded: crashLoaded}
 	if err := p.Ports().Map(platform.PanicPort, 1, ports{d.read, d.write}); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// CMOS registers (MC146818A data sheet, table 3; the sizes of memory are the PC's custom).
+// CMOS registers (MC146818A data sheet, table 3; the memory sizes are a PC convention).
 const (
 	rtcPort = 0x70
 
@@ -36,9 +36,9 @@ const (
 	cmosSize       = 128
 	rtcAValue      = 0x26 // 32,768 Hz, 1,024 Hz
 	rtcAUIP        = 0x80 // the time changes within the next 244 µs
-	rtcADivider    = 0x60 // both bits: the divider is held in reset, and the clock stands still
+	rtcADivider    = 0x60 // both bits set: the divider is held in reset, and the clock is stopped
 	rtcARate       = 0x0f // of the periodic interrupt; 0: none
-	rtcBSet        = 0x80 // the clock stands still and may be set
+	rtcBSet        = 0x80 // the clock is stopped and may be set
 	rtcBBinary     = 0x04
 	rtcB24Hours    = 0x02
 	rtcPM          = 0x80
@@ -46,8 +46,8 @@ const (
 	rtcIndexMask   = 0x7f // bit 7 masks NMIs
 )
 
-// RTC is the CMOS with its real-time clock. It shows the host's UTC and what has been added to it: where the guest's clock is
-// to show local time, and when the guest sets it. rtcevents.go has its interrupts.
+// RTC is the CMOS with its real-time clock. It shows the host's UTC plus an offset, which is nonzero if the guest's
+// clock shows local time or the guest has set it. rtcevents.go implements its interrupts.
 type RTC struct {
 	p     platform.Platform
 	now   func() time.Time
@@ -55,24 +55,24 @@ type RTC struct {
 	onSet func(offset time.Duration)
 
 	index byte
-	// ram holds registers A and B, the flags of C, alarms, and what the guest keeps in the rest. In the place of the time lies the date as
-	// the guest has written it, each field as a number: see fields.
+	// ram holds registers A and B, the flags of C, the alarms, and the guest's data in the rest. The time registers
+	// hold the date as the guest wrote it, each field in binary; see fields.
 	ram [cmosSize]byte
-	// offset is what the clock shows beyond the host's time.
+	// offset is the clock's offset from the host's time.
 	offset time.Duration
-	// loaded is the time that a checkpoint shows, from which a restored clock goes on when it is activated;
-	// zero: it goes already.
+	// loaded is the time in the loaded checkpoint, from which the clock resumes when it is activated. It is zero once
+	// the clock runs.
 	loaded time.Time
 
 	active bool
-	tick   stopper   // nil: none is due
-	seen   time.Time // up to which the flags of register C tell what has happened
+	tick   stopper   // nil if none is scheduled
+	seen   time.Time // time up to which the flags of register C are current
 	line   bool
 }
 
 type stopper interface{ Stop() bool }
 
-// NewRTC maps ports 0x70 and 0x71. The device lock is held.
+// NewRTC maps ports 0x70 and 0x71. The caller holds the device lock.
 func NewRTC(p platform.Platform) (*RTC, error) {
 	r := &RTC{p: p, now: time.Now, onSet: func(time.Duration) {}, after: func(d time.Duration, fn func()) stopper { return time.AfterFunc(d, fn) }}
 	r.ram[rtcA], r.ram[rtcB] = rtcAValue, rtcB24Hours
@@ -99,13 +99,15 @@ func NewRTC(p platform.Platform) (*RTC, error) {
 	return r, nil
 }
 
-// Show has the clock of a guest that is about to boot show so much more than the host's UTC. The device lock is held.
+// SetOffset sets the clock's offset from the host's UTC, for a guest that is about to boot. The caller holds the device
+// lock.
 func (r *RTC) Show(offset time.Duration) {
 	r.offset = offset
 	r.seen = r.running()
 }
 
-// OnSet has fn told, with the device lock held, what the clock shows beyond the host's UTC, each time that the guest has set it.
+// OnSet sets a callback that gets the new offset from the host's UTC whenever the guest sets the clock. It is called
+// with the device lock held.
 func (r *RTC) OnSet(fn func(offset time.Duration)) { r.onSet = fn }
 
 func (r *RTC) read(port int) byte {
@@ -134,31 +136,31 @@ func isTime(index byte) bool {
 	return false
 }
 
-// stands says that the clock stands still: it is being set.
+// stopped reports whether the clock is stopped, as it is while being set.
 func (r *RTC) stands() bool {
 	return r.ram[rtcB]&rtcBSet != 0 || r.ram[rtcA]&rtcADivider == rtcADivider
 }
 
-// running is the time that the clock shows while it runs.
+// runningTime returns the time that the clock shows while it runs.
 func (r *RTC) running() time.Time { return r.now().Round(0).Add(r.offset).UTC() }
 
-// calendar is a date as it stands in the registers. Between two writes of a guest that sets its clock it need not be one: the 31st of
-// February becomes the 31st of March.
+// calendar is a date as held in the registers. It may be invalid between two writes of a guest that is setting its
+// clock, such as February 31 on the way to March 31.
 type calendar struct{ year, month, day, hour, minute, second int }
 
 func calendarOf(t time.Time) calendar {
 	return calendar{t.Year(), int(t.Month()), t.Day(), t.Hour(), t.Minute(), t.Second()}
 }
 
-// time is the moment that the date means. A day that the month does not have is its last one. Other values out of range carry over, which
-// real clocks leave undefined.
+// time converts c to a time. A day beyond the end of the month is clamped to its last day. Other out-of-range values
+// carry over; real clocks leave that undefined.
 func (c calendar) time() time.Time {
 	last := time.Date(c.year, time.Month(c.month)+1, 0, 0, 0, 0, 0, time.UTC).Day()
 	return time.Date(c.year, time.Month(c.month), min(c.day, last), c.hour, c.minute, c.second, 0, time.UTC)
 }
 
-// fields is the date of the registers. While the clock runs it is that of the time, but for a day that the guest has written before
-// the month that has it.
+// fields returns the date in the registers. While the clock runs, that is the current time, except that it keeps an
+// out-of-range day that the guest has written ahead of its month.
 func (r *RTC) fields() calendar {
 	written := calendar{
 		int(r.ram[platform.RTCCenturyIndex])*100 + int(r.ram[rtcYear]), int(r.ram[rtcMonth]), int(r.ram[rtcDay]),
@@ -174,7 +176,7 @@ func (r *RTC) fields() calendar {
 	return c
 }
 
-// keep writes a date into the registers.
+// storeDate writes a date to the registers.
 func (r *RTC) keep(c calendar) {
 	r.ram[platform.RTCCenturyIndex], r.ram[rtcYear], r.ram[rtcMonth], r.ram[rtcDay] = byte(c.year/100), byte(c.year%100), byte(c.month), byte(c.day)
 	r.ram[rtcHour], r.ram[rtcMinute], r.ram[rtcSecond] = byte(c.hour), byte(c.minute), byte(c.second)
@@ -237,7 +239,7 @@ func (r *RTC) write(port int, v byte) {
 		r.control(v&^rtcAUIP, r.ram[rtcB])
 	case rtcB:
 		if v&rtcBSet != 0 {
-			v &^= rtcUpdated // as the data sheet has it
+			v &^= rtcUpdated // as the data sheet specifies
 		}
 		r.control(r.ram[rtcA], v)
 	case rtcC, rtcD: // read-only
@@ -251,7 +253,7 @@ func (r *RTC) write(port int, v byte) {
 	r.drive()
 }
 
-// control writes registers A and B, by which the clock may stop or go on.
+// control writes registers A and B, which may stop or restart the clock.
 func (r *RTC) control(a, b byte) {
 	stood, held := r.stands(), r.ram[rtcA]&rtcADivider == rtcADivider
 	date := r.fields()
@@ -260,7 +262,7 @@ func (r *RTC) control(a, b byte) {
 	if !stood || r.stands() {
 		return
 	}
-	// The divider goes on as it was, or begins anew: then the first second is half as long.
+	// The divider keeps its phase, unless it was held in reset: then the first second is half as long.
 	part := time.Duration(r.running().Nanosecond())
 	if held {
 		part = time.Second / 2
@@ -268,7 +270,7 @@ func (r *RTC) control(a, b byte) {
 	r.set(date.time().Add(part))
 }
 
-// set has the clock show a time, as the guest wants it.
+// set sets the clock on behalf of the guest.
 func (r *RTC) set(t time.Time) {
 	r.setTime(t)
 	r.onSet(r.offset)
@@ -307,7 +309,7 @@ func (r *RTC) setField(index, v byte) {
 	}
 }
 
-// decodeHour reads an hour in the mode of register B: of 24, or of 12 with a bit for the afternoon.
+// decodeHour decodes an hour in register B's mode: 24-hour, or 12-hour with a PM bit.
 func (r *RTC) decodeHour(v byte) int {
 	if r.ram[rtcB]&rtcB24Hours != 0 {
 		return r.decode(v)
@@ -319,8 +321,8 @@ func (r *RTC) decodeHour(v byte) int {
 	return hour
 }
 
-// Reset implements platform.Resetter. The clock has a battery: it keeps its time, its mode and its memory.
-// A guest that died while it was setting the time leaves the clock running.
+// Reset implements platform.Resetter. The clock is battery-backed, and keeps its time, mode and memory. It is restarted
+// if the guest died while setting it.
 func (r *RTC) Reset() {
 	r.look()
 	r.control(rtcAValue, r.ram[rtcB]&(rtcBBinary|rtcB24Hours))
@@ -334,8 +336,9 @@ func (r *RTC) StateID() string { return "rtc0" }
 // StateVersion implements platform.Stateful.
 func (r *RTC) StateVersion() uint16 { return 1 }
 
-// SaveState appends the index u8, the CMOS, the offset u64, the time at which the clock stands u64 (Unix seconds; 0: it runs), and the time that it would
-// show u64 (Unix nanoseconds). Before level 2: a host may look neither at the date in the CMOS nor at the flags of register C, and leave them 0.
+// SaveState appends the index u8, the CMOS, the offset u64, the time at which the clock is stopped u64 (Unix seconds; 0
+// if it runs), and the time that it would show if running u64 (Unix nanoseconds). Before level 2: a host may ignore the
+// date in the CMOS and the flags of register C, and leave them 0.
 func (r *RTC) SaveState(b []byte) []byte {
 	now := r.loaded
 	if now.IsZero() {
@@ -367,7 +370,7 @@ func (r *RTC) RestoreState(_ uint16, b []byte) error {
 		return err
 	}
 	r.index, r.ram, r.offset, r.loaded, r.seen = index, ram, offset, loaded, loaded
-	if r.stands() && !r.fields().time().Equal(standing) { // before level 2: such a host has saved it
+	if r.stands() && !r.fields().time().Equal(standing) { // before level 2: the state was saved by such a host
 		if ram[rtcB]&rtcBSet == 0 {
 			standing = loaded
 		}
@@ -376,8 +379,8 @@ func (r *RTC) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// Advance moves the clock on by d: the time that a guest has missed since the checkpoint that was loaded. The
-// device lock is held.
+// Advance advances the clock by d, the time that the guest has missed since the loaded checkpoint. The caller holds the
+// device lock.
 func (r *RTC) Advance(d time.Duration) {
 	if d > 0 && !r.loaded.IsZero() {
 		r.loaded = r.loaded.Add(d)

@@ -6,24 +6,23 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// What the clock interrupts for. The bits are the same in register B, which enables them, and in register C, which
-// tells of them.
+// Interrupt sources. The bits are the same in register B, which enables them, and register C, which reports them.
 const (
 	rtcPeriodic = 0x40
 	rtcAlarm    = 0x20
 	rtcUpdated  = 0x10
 	rtcFlags    = rtcPeriodic | rtcAlarm | rtcUpdated
-	rtcIRQF     = 0x80 // in register C: one that is enabled has happened
+	rtcIRQF     = 0x80 // in register C: an enabled source has fired
 
-	rtcAnything = 0xc0 // both bits, in an alarm register: it matches whatever the time is
+	rtcAnything = 0xc0 // both bits set in an alarm register match any value
 
 	rtcCrystal = 32768                        // Hz
-	rtcNotice  = 8 * time.Second / rtcCrystal // how long before a new second register A tells of it
-	rtcSoonest = 4 * time.Second / rtcCrystal // the shortest period that there is
-	rtcLongest = time.Minute                  // between two looks at the time: the host's clock may be set
+	rtcNotice  = 8 * time.Second / rtcCrystal // how long before each second register A shows UIP
+	rtcSoonest = 4 * time.Second / rtcCrystal // the shortest periodic interval
+	rtcLongest = time.Minute                  // between two checks, because the host's clock may be stepped
 )
 
-// updating is rtcAUIP where the next second is about to begin.
+// updating returns rtcAUIP if the next second is about to begin.
 func (r *RTC) updating() byte {
 	if !r.stands() && time.Duration(r.running().Nanosecond()) >= time.Second-rtcNotice {
 		return rtcAUIP
@@ -31,8 +30,8 @@ func (r *RTC) updating() byte {
 	return 0
 }
 
-// happened are the flags that have come up after one moment of the clock, until another. They follow from the time alone, so that
-// a host that takes over finds what the other one would have.
+// flagsBetween returns the flags raised in the interval (after, until] of the clock's time. They depend only on the
+// time, so after a failover the new host computes the same flags as the old one would have.
 func (r *RTC) happened(after, until time.Time) (flags byte) {
 	if !until.After(after) {
 		return 0
@@ -40,7 +39,7 @@ func (r *RTC) happened(after, until time.Time) (flags byte) {
 	if shift := r.period(); shift != 0 && crystal(after)>>shift != crystal(until)>>shift {
 		flags |= rtcPeriodic
 	}
-	if r.stands() || after.Unix() == until.Unix() { // an alarm, too, comes with a new second
+	if r.stands() || after.Unix() == until.Unix() { // alarms also fire only at the start of a second
 		return flags
 	}
 	flags |= rtcUpdated
@@ -50,25 +49,25 @@ func (r *RTC) happened(after, until time.Time) (flags byte) {
 	return flags
 }
 
-// period is the distance of two periodic interrupts, as a power of two of the crystal's; 0: there are none.
+// period returns log2 of the periodic interrupt's interval in crystal ticks, or 0 if it is off.
 func (r *RTC) period() uint {
 	a := r.ram[rtcA]
 	rate := uint(a & rtcARate)
 	switch {
 	case rate == 0 || a&rtcADivider == rtcADivider:
 		return 0
-	case rate < 3: // with this crystal they are those of 8 and 9
+	case rate < 3: // with this crystal, rates 1 and 2 equal 8 and 9
 		rate += 7
 	}
 	return rate - 1
 }
 
-// crystal counts the crystal's beats.
+// crystalTicks converts t to ticks of the crystal.
 func crystal(t time.Time) int64 {
 	return t.Unix()*rtcCrystal + int64(t.Nanosecond())*rtcCrystal/int64(time.Second)
 }
 
-// nextAlarm is when the time matches the alarm registers first after a moment; false: it never does.
+// nextAlarm returns the first time after the given one that matches the alarm registers, or false if none ever does.
 func (r *RTC) nextAlarm(after time.Time) (time.Time, bool) {
 	at := func(register int, decode func(byte) int) int {
 		if v := r.ram[register]; v&rtcAnything != rtcAnything {
@@ -95,17 +94,17 @@ func (r *RTC) nextAlarm(after time.Time) (time.Time, bool) {
 	}
 }
 
-// interrupts says that one of the flags is up that the guest wants to hear of.
+// irqPending reports whether an enabled flag is set.
 func (r *RTC) interrupts() bool { return r.ram[rtcC]&r.ram[rtcB]&rtcFlags != 0 }
 
-// look brings the flags up to date.
+// updateFlags brings the flags of register C up to date.
 func (r *RTC) look() {
 	now := r.running()
 	r.ram[rtcC] |= r.happened(r.seen, now)
 	r.seen = now
 }
 
-// takeFlags reads register C, which ends the interrupt.
+// takeFlags reads and clears register C, which ends the interrupt.
 func (r *RTC) takeFlags() byte {
 	r.look()
 	flags := r.ram[rtcC]
@@ -117,8 +116,8 @@ func (r *RTC) takeFlags() byte {
 	return flags
 }
 
-// drive makes the interrupt line follow the flags, and has time looked at again when the next one comes up that the guest wants to
-// hear of. None is awaited before the guest has asked what the last one was for.
+// updateIRQ sets the interrupt line from the flags, and schedules a timer for the next enabled flag. No timer runs
+// until the guest has acknowledged the last interrupt.
 func (r *RTC) drive() {
 	if r.tick != nil {
 		r.tick.Stop()
@@ -139,7 +138,7 @@ func (r *RTC) drive() {
 	tick = r.after(wait, func() {
 		r.p.Lock()
 		defer r.p.Unlock()
-		if r.tick == tick { // else it was stopped too late
+		if r.tick == tick { // otherwise it was canceled after it fired
 			r.tick = nil
 			r.look()
 			r.drive()
@@ -148,7 +147,7 @@ func (r *RTC) drive() {
 	r.tick = tick
 }
 
-// next is how long it is until one of the enabled flags may come up.
+// next returns the time until an enabled flag may next be raised.
 func (r *RTC) next() (wait time.Duration, ok bool) {
 	wait = rtcLongest
 	sooner := func(d time.Duration) { wait, ok = min(wait, max(d, rtcSoonest)), true }
@@ -171,8 +170,8 @@ func (r *RTC) next() (wait time.Duration, ok bool) {
 	return wait, ok
 }
 
-// Activate implements platform.Activator: a restored clock goes on from what it showed, whatever this host's
-// wall clock says.
+// Activate implements platform.Activator. A restored clock resumes from its saved time, regardless of this host's wall
+// clock.
 func (r *RTC) Activate() error {
 	if !r.loaded.IsZero() {
 		seen := r.seen
@@ -193,7 +192,7 @@ func (r *RTC) Suspend() {
 	r.drive()
 }
 
-// Close ends the timer. The device lock is held.
+// Close stops the timer. The caller holds the device lock.
 func (r *RTC) Close() error {
 	r.Suspend()
 	return nil

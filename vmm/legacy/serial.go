@@ -32,9 +32,9 @@ const (
 	mcrMask    = 0x1f
 	lsrData    = 0x01
 	lsrEmpty   = 0x60 // THRE and TEMT
-	msrOnline  = 0xb0 // DCD, DSR and CTS: somebody is there
+	msrOnline  = 0xb0 // DCD, DSR and CTS: a terminal is connected
 
-	serialInput = 64 << 10 // bytes of input that wait for the guest
+	serialInput = 64 << 10 // input bytes buffered for the guest
 	loopbackMax = 16       // bytes of the FIFO
 
 	serialDivisor = 12 // 9600 baud
@@ -53,7 +53,7 @@ type Serial struct {
 	emptied                      bool // a transmitter-empty interrupt is pending
 }
 
-// NewSerial maps COM1. The device lock is held.
+// NewSerial maps COM1. The caller holds the device lock.
 func NewSerial(p platform.Platform) (*Serial, error) {
 	s := &Serial{p: p, dll: serialDivisor}
 	if err := p.Ports().Map(platform.SerialBase, 8, ports{s.read, s.write}); err != nil {
@@ -62,8 +62,8 @@ func NewSerial(p platform.Platform) (*Serial, error) {
 	return s, nil
 }
 
-// Input gives the guest what was typed and says how many bytes were taken; 64 KiB wait for a guest
-// that does not read. The device lock is held.
+// Input queues input for the guest, and returns the number of bytes accepted. Up to 64 KiB are buffered. The caller
+// holds the device lock.
 func (s *Serial) Input(p []byte) int {
 	n := min(len(p), serialInput-len(s.input))
 	s.input = append(s.input, p[:n]...)
@@ -159,7 +159,7 @@ func (s *Serial) write(reg int, v byte) {
 	s.update()
 }
 
-// pending is the interrupt of the highest priority, as IIR shows it.
+// pending returns the highest-priority pending interrupt, as an IIR value.
 func (s *Serial) pending() byte {
 	switch {
 	case len(s.input) > 0 && s.ier&ierData != 0:
@@ -185,7 +185,7 @@ func (s *Serial) Activate() error {
 	return nil
 }
 
-// Reset implements platform.Resetter. What was typed for the old guest is not for the new one.
+// Reset implements platform.Resetter. It drops input that was typed before the reset.
 func (s *Serial) Reset() {
 	s.input = s.input[:0]
 	s.ier, s.lcr, s.mcr, s.scr = 0, 0, 0, 0

@@ -47,12 +47,12 @@ type Config struct {
 	Interrupt                  bool   // the function drives INTA#
 }
 
-// Function is one device's configuration space. Its parts are added before Host.Add; afterwards it
-// belongs to the guest.
+// Function is one device's configuration space. BARs and capabilities are added before Host.Add; after that, the guest
+// controls it.
 type Function struct {
 	host   *Host
 	slot   int
-	hidden bool // it has its slot, and is not on the bus
+	hidden bool // it has a slot, but is not visible on the bus
 
 	cfg      [configSize]byte // registers
 	writable [configSize]byte // bits that the guest may change
@@ -69,22 +69,22 @@ type Function struct {
 
 type bar struct {
 	index   int  // of the register, 0 to 5
-	narrow  bool // it has 32 bits. Others have 64, and take two registers
+	narrow  bool // 32 bits wide; otherwise 64, using two registers
 	size    uint64
 	handler bus.Handler
 	moved   func(base uint64, mapped bool)
 	mapped  bool
-	at      uint64 // where it is, if mapped
+	at      uint64 // base address, if mapped
 }
 
-// hook replaces the registers [off, off+n) by functions.
+// hook replaces the registers [off, off+n) with callbacks.
 type hook struct {
 	off, n int
 	read   func(off int, data []byte)
 	write  func(off int, data []byte)
 }
 
-// NewFunction makes a function without base address registers or capabilities.
+// NewFunction returns a function without BARs or capabilities.
 func NewFunction(c Config) *Function {
 	f := &Function{capabilityEnd: firstCapability, lastLink: regCapabilities}
 	le := binary.LittleEndian
@@ -103,14 +103,13 @@ func NewFunction(c Config) *Function {
 	return f
 }
 
-// AddBAR adds a memory register of size bytes, a power of two from 4 KiB on: of 64 bits, or of 32 with index 5. h serves the
-// accesses; moved, which may be nil, hears where the window is each time that the guest maps it
-// elsewhere or takes it away.
+// AddBAR adds a memory BAR of size bytes, a power of two of at least 4 KiB. It is 64 bits wide, except at index 5. h
+// serves the accesses. moved, which may be nil, is called each time the window is mapped or unmapped.
 func (f *Function) AddBAR(index int, size uint64, h bus.Handler, moved func(base uint64, mapped bool)) error {
 	return f.addBAR(index, index == lastBAR, size, h, moved)
 }
 
-// AddBAR32 is AddBAR for a register of 32 bits.
+// AddBAR32 is AddBAR for a 32-bit BAR.
 func (f *Function) AddBAR32(index int, size uint64, h bus.Handler) error {
 	return f.addBAR(index, true, size, h, nil)
 }
@@ -149,13 +148,13 @@ func (b *bar) put(registers *[configSize]byte, v uint64) {
 	}
 }
 
-// decoded says where the register's window is to be mapped, if anywhere.
+// decoded returns the address at which the BAR's window should be mapped, if any.
 func (b *bar) decoded(f *Function) (base uint64, ok bool) {
 	base = b.base(f)
 	return base, f.cfg[regCommand]&commandMemory != 0 && f.host.allows(base, b.size)
 }
 
-// base is the address that the register holds.
+// base returns the address in the register.
 func (b *bar) base(f *Function) uint64 {
 	if b.narrow {
 		return f.Config(regBAR+4*b.index, 4) &^ 0xf
@@ -163,8 +162,8 @@ func (b *bar) base(f *Function) uint64 {
 	return f.Config(regBAR+4*b.index, 8) &^ 0xf
 }
 
-// AddCapability adds a capability: its id, the link, then body. writable has a bit set for each bit
-// of body that the guest may change; it may be shorter than body. Returned is the capability's offset.
+// AddCapability adds a capability, made of id, the link and body, and returns its offset. writable is the mask of bits
+// in body that the guest may change; it may be shorter than body.
 func (f *Function) AddCapability(id uint8, body, writable []byte) (int, error) {
 	at := f.capabilityEnd
 	end := (at + 2 + len(body) + 3) &^ 3
@@ -180,21 +179,21 @@ func (f *Function) AddCapability(id uint8, body, writable []byte) (int, error) {
 	return at, nil
 }
 
-// Hook lets functions answer for the registers [off, off+n). Accesses that lie only partly in there
-// reach neither.
+// Hook installs callbacks for the registers [off, off+n). An access that lies only partly in that range reaches neither
+// callback.
 func (f *Function) Hook(off, n int, read, write func(off int, data []byte)) {
 	f.hooks = append(f.hooks, hook{off, n, read, write})
 }
 
-// Config is the current value of n (at most 8) bytes of configuration space, for a device that has
-// to know what the guest wrote.
+// Config returns the current value of n (at most 8) bytes of configuration space, for a device that needs what the
+// guest wrote.
 func (f *Function) Config(off, n int) uint64 {
 	var p [8]byte
 	copy(p[:n], f.cfg[off:off+n])
 	return binary.LittleEndian.Uint64(p[:])
 }
 
-// Slot is the device's number on bus 0, known after Host.Add.
+// Slot returns the device's number on bus 0. It is valid after Host.Add.
 func (f *Function) Slot() int { return f.slot }
 
 func (f *Function) readConfig(off int, data []byte) {
@@ -240,14 +239,15 @@ func (f *Function) writeConfig(off int, data []byte) {
 	}
 }
 
-// Master says whether the device may begin transfers: without that it touches no memory and sends no message. A kernel that is about to
-// start another one in its place takes it away, since nobody can tell what lies where the old one had its rings.
+// Master reports whether bus mastering is enabled. Without it, the device accesses no memory and sends no MSI. A kernel
+// disables it before it boots another one in its place (kexec), which may reuse the memory of its rings.
 func (f *Function) Master() bool { return f.cfg[regCommand]&commandMaster != 0 }
 
-// OnMaster has fn told when the guest changes what Master says. A reset or a restored state is not told.
+// OnMaster sets a callback for when the guest enables or disables bus mastering. It is not called for a reset or a
+// restore.
 func (f *Function) OnMaster(fn func(on bool)) { f.mastered = fn }
 
-// changed makes everything that hangs on the registers follow them.
+// changed updates everything that depends on the registers.
 func (f *Function) changed() {
 	if f.host == nil {
 		return
@@ -259,8 +259,8 @@ func (f *Function) changed() {
 	f.driveINTx()
 }
 
-// SetINTx says whether the device wants its interrupt line high. It is without effect while MSI-X is
-// enabled or the guest has disabled the line.
+// SetINTx sets the level that the device requests on its interrupt line. It has no effect while MSI-X is enabled or the
+// guest has disabled INTx.
 func (f *Function) SetINTx(level bool) {
 	f.intx = level
 	f.driveINTx()
@@ -284,8 +284,8 @@ func (f *Function) Save(b []byte) []byte {
 	return b
 }
 
-// Load reads what Save wrote and checks it. What it returns makes it take effect; the caller runs it
-// once it has checked the rest of its own state.
+// Load decodes and validates what Save wrote. apply makes it take effect; the caller runs it after validating the rest
+// of its own state.
 func (f *Function) Load(r *codec.Reader) (apply func()) {
 	var cfg [configSize]byte
 	r.Fill(cfg[:])
@@ -311,8 +311,8 @@ func (f *Function) Load(r *codec.Reader) (apply func()) {
 	}
 }
 
-// Reset brings the registers to their values after Host.Add, and the MSI-X table to that of a function
-// that nobody has set up. The interrupt line is low after it.
+// Reset restores the registers to their values after Host.Add, and the MSI-X table to its initial state. It leaves the
+// interrupt line low.
 func (f *Function) Reset() {
 	f.cfg, f.intx = f.powerOn, false
 	if f.msix != nil {
@@ -322,7 +322,7 @@ func (f *Function) Reset() {
 	f.driveINTx()
 }
 
-// Activate sends the messages that are pending and allowed to go.
+// Activate sends the pending messages that are not masked.
 func (f *Function) Activate() {
 	if f.msix != nil {
 		f.msix.refresh(true)

@@ -19,8 +19,8 @@ const (
 	addressEnable   = 1 << 31
 	addressWritable = 0x80ff_fffc
 
-	resetHard = 1 << 1 // of the reset control register: what a reset resets
-	resetCPU  = 1 << 2 // its rising edge resets
+	resetHard = 1 << 1 // in the reset control register: selects the kind of reset
+	resetCPU  = 1 << 2 // its rising edge triggers the reset
 )
 
 // Host is the host bridge with its bus 0.
@@ -34,14 +34,14 @@ type Host struct {
 	ecamMapped bool
 	ecamAt     uint64 // if mapped
 
-	next     uint64 // where the next base address register goes
+	next     uint64 // address for the next BAR
 	address  uint32 // CONFIG_ADDRESS
 	reset    uint8  // the reset control register, port 0xcf9
 	asserted [slots]bool
 	level    map[int]bool // what each GSI was last set to
 }
 
-// NewHost makes a host with a host bridge at 00:00.0 and maps its configuration ports and ECAM.
+// NewHost creates a host with a host bridge at 00:00.0, and maps its configuration ports and ECAM.
 func NewHost(p platform.Platform) (*Host, error) {
 	h := &Host{p: p, next: platform.PCIWindowBase, memoryEnd: platform.PCIMemoryEnd, highBase: memory.HighBase, level: map[int]bool{}}
 	for _, r := range p.RAM().Regions() {
@@ -66,11 +66,12 @@ func NewHost(p platform.Platform) (*Host, error) {
 	return h, nil
 }
 
-// ExtendMemory lets base address registers lie below end instead of platform.PCIMemoryEnd. It is part of the machine's configuration.
+// ExtendMemory raises the upper limit for BARs from platform.PCIMemoryEnd to end. It is part of the machine's
+// configuration.
 func (h *Host) ExtendMemory(end uint64) { h.memoryEnd = end }
 
-// Add puts a function into the next free slot and gives its base address registers addresses. The
-// order of Add calls decides the slots, so it must be the same on both hosts of a pair.
+// Add puts a function into the next free slot and assigns addresses to its BARs. The order of Add calls determines the
+// slots, so it must be the same on both hosts.
 func (h *Host) Add(f *Function) error {
 	slot := 0
 	for slot < slots && h.functions[slot] != nil {
@@ -104,9 +105,9 @@ func (h *Host) addAt(slot int, f *Function) error {
 	return nil
 }
 
-// remap makes the MMIO space agree with the registers of all functions. Where two base address
-// registers overlap, that of the lower slot wins: the outcome depends on the registers alone, not
-// on the order in which they were written, so that a restored machine has the same map.
+// remap updates the MMIO space to match the registers of all functions. If two BARs overlap, the lower slot wins. The
+// result depends only on the registers, not on the order in which they were written, so a restored machine has the same
+// map.
 func (h *Host) remap() {
 	type span struct {
 		b    *bar
@@ -157,8 +158,7 @@ func (h *Host) remap() {
 		if a.b.mapped {
 			continue
 		}
-		// A window of somebody else in the way leaves the register without effect, as a real bus
-		// would leave it undefined.
+		// If another window is in the way, the BAR has no effect. On a real bus the result would be undefined.
 		if h.p.MMIO().Map(a.base, a.b.size, a.b.handler) == nil {
 			a.b.at, a.b.mapped = a.base, true
 			a.b.moved(a.base, true)
@@ -217,7 +217,7 @@ func (h *Host) write(bdf, off int, data []byte) {
 	}
 }
 
-// function finds bus<<8 | slot<<3 | function.
+// function returns the visible function at bus<<8 | slot<<3 | function, or nil.
 func (h *Host) function(bdf int) *Function {
 	if bdf>>8 != 0 || bdf&7 != 0 {
 		return nil
@@ -259,8 +259,8 @@ func (h *Host) RestoreState(_ uint16, b []byte) error {
 	return nil
 }
 
-// addressPort is ports 0xcf8 to 0xcfb. Only 32-bit accesses reach CONFIG_ADDRESS; a byte at 0xcf9 is
-// the reset control register that chipsets have there (it is the FADT's RESET_REG as well).
+// addressPort is ports 0xcf8 to 0xcfb. Only 32-bit accesses reach CONFIG_ADDRESS. The byte at 0xcf9 is the chipset's
+// reset control register, which is also the FADT's RESET_REG.
 type addressPort Host
 
 func (a *addressPort) Read(off uint64, data []byte) {

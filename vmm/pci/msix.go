@@ -12,12 +12,12 @@ import (
 const (
 	capMSIX = 0x11
 
-	msixEnable     = 0x80 // of the message control register's second byte
+	msixEnable     = 0x80 // in the message control register's second byte
 	msixMask       = 0x40
 	entrySize      = 16
 	entryControl   = 12
 	entryMasked    = 1
-	maxMSIXVectors = 64 // one word of pending bits, and more than any device here has queues
+	maxMSIXVectors = 64 // one word of pending bits; more than any device here needs
 )
 
 // MSIX is a function's MSI-X capability: a table of messages and a word of pending bits.
@@ -29,7 +29,7 @@ type MSIX struct {
 	vectors []vector
 }
 
-// vector is what the platform knows of a table entry.
+// vector is a table entry's route in the platform.
 type vector struct {
 	msi    platform.MSI
 	routed bool
@@ -37,9 +37,8 @@ type vector struct {
 	data   uint32
 }
 
-// AddMSIX adds n vectors whose table and pending bits lie in a base address register at the given
-// offsets. The device maps Table and PBA there. The platform's message sources are made at once, so
-// that an interrupt never has to wait for one.
+// AddMSIX adds n vectors, whose table and pending bits are at the given offsets in a BAR. The device maps Table and PBA
+// there. The platform's message sources are created immediately, so that an interrupt never waits for one.
 func (f *Function) AddMSIX(p platform.Platform, n, bar int, table, pba uint32) (*MSIX, error) {
 	if n < 1 || n > maxMSIXVectors || f.msix != nil {
 		return nil, fmt.Errorf("%d MSI-X vectors are not possible here", n)
@@ -65,7 +64,7 @@ func (f *Function) AddMSIX(p platform.Platform, n, bar int, table, pba uint32) (
 	return m, nil
 }
 
-// Close gives the message sources back.
+// Close releases the message sources.
 func (m *MSIX) Close() {
 	for i := range m.vectors {
 		if v := &m.vectors[i]; v.msi != nil {
@@ -75,14 +74,14 @@ func (m *MSIX) Close() {
 	}
 }
 
-// Vectors is the size of the table.
+// Vectors returns the size of the table.
 func (m *MSIX) Vectors() int { return len(m.vectors) }
 
-// Enabled says whether the guest uses MSI-X, and so no INTx.
+// Enabled reports whether the guest uses MSI-X, and therefore not INTx.
 func (m *MSIX) Enabled() bool { return m.f.cfg[m.at+3]&msixEnable != 0 }
 
-// Trigger sends the message of a vector, or keeps it pending while it is masked. Vectors that the
-// table does not have are ignored: a guest names one to say that it wants no interrupt.
+// Trigger sends a vector's message, or marks it pending while it is masked. A vector outside the table is ignored,
+// because that is how a guest requests no interrupt.
 func (m *MSIX) Trigger(v uint16) {
 	if int(v) >= len(m.vectors) || !m.Enabled() {
 		return
@@ -98,7 +97,7 @@ func (m *MSIX) blocked(v int) bool {
 	return !m.f.Master() || m.f.cfg[m.at+3]&msixMask != 0 || m.table[v*entrySize+entryControl]&entryMasked != 0
 }
 
-// refresh routes the vectors that may be sent, and with send set sends what is pending among them.
+// refresh updates the routes of unmasked vectors and, if send is true, sends those that are pending.
 func (m *MSIX) refresh(send bool) {
 	if !m.Enabled() {
 		return
@@ -111,8 +110,7 @@ func (m *MSIX) refresh(send bool) {
 		e := m.table[i*entrySize:]
 		addr, data := binary.LittleEndian.Uint64(e), binary.LittleEndian.Uint32(e[8:])
 		if !v.routed || v.addr != addr || v.data != data {
-			// A message that can't be routed stays pending: the guest chose an address that
-			// means nothing here.
+			// A message that can't be routed, because the guest chose an invalid address, stays pending.
 			v.routed = v.msi.Route(addr, data) == nil
 			v.addr, v.data = addr, data
 		}
@@ -123,10 +121,10 @@ func (m *MSIX) refresh(send bool) {
 	}
 }
 
-// Table serves the MSI-X table, Size bytes long.
+// Table returns the handler for the MSI-X table, and its size in bytes.
 func (m *MSIX) Table() (h bus.Handler, size uint64) { return (*msixTable)(m), uint64(len(m.table)) }
 
-// PBA serves the pending bits.
+// PBA returns the handler for the pending bit array, and its size in bytes.
 func (m *MSIX) PBA() (h bus.Handler, size uint64) { return (*msixPBA)(m), 8 }
 
 type msixTable MSIX

@@ -7,9 +7,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// The host bridge is that of Intel's Q35 chipset and the LPC bridge that of its ICH9: a pair that every
-// firmware and every guest knows. Sources: Intel 3 Series Express Chipset Family datasheet (316966), section 5.1;
-// Intel I/O Controller Hub 9 Family datasheet (316972), sections 13.1 and 13.8.
+// The host bridge is that of Intel's Q35 chipset and the LPC bridge that of its ICH9, a pair that all firmware and
+// guests support. Sources: Intel 3 Series Express Chipset Family datasheet (316966), section 5.1; Intel I/O Controller
+// Hub 9 Family datasheet (316972), sections 13.1 and 13.8.
 const (
 	vendorIntel  = 0x8086
 	deviceMCH    = 0x29c0
@@ -17,20 +17,20 @@ const (
 	classHost    = 0x060000
 	classISA     = 0x060100
 	lpcSlot      = 31
-	mchPCIEXBAR  = 0x60 // 8 bytes: where the PCI Express configuration space lies
+	mchPCIEXBAR  = 0x60 // 8 bytes: address of the PCI Express configuration space
 	pciexEnable  = 1 << 0
-	pciexBase    = 0xf_f000_0000 // the other bits stand for lengths other than 256 MiB, which are not there
+	pciexBase    = 0xf_f000_0000 // the other bits select lengths other than 256 MiB, which are not supported
 	lpcPMBase    = 0x40          // 4 bytes: the ports of the power management block
 	lpcACPI      = 0x44          // ACPI_CNTL
 	acpiEnable   = 1 << 7        // the block is decoded; SCI on IRQ 9
 	lpcPIRQ      = 0x60          // A to D; E to H are at 0x68
 	lpcPIRQ2     = 0x68
 	pirqDisabled = 0x80
-	lpcRCBA      = 0xf0 // 4 bytes: the root complex's registers, of which there are none
+	lpcRCBA      = 0xf0 // 4 bytes: base of the root complex's registers, which are not modeled
 )
 
-// newBridges makes the two and puts them into their slots. The power management block stays where
-// platform.PMBase has it and can't be moved: firmware finds it enabled and leaves it alone.
+// newBridges creates the two bridges and puts them into their slots. The power management block is fixed at
+// platform.PMBase: firmware finds it enabled and leaves it alone.
 func (h *Host) newBridges() error {
 	le := binary.LittleEndian
 	mch := NewFunction(Config{Vendor: vendorIntel, Device: deviceMCH, Class: classHost})
@@ -57,19 +57,19 @@ func (h *Host) newBridges() error {
 	return nil
 }
 
-// ECAM is where the guest's firmware has put the PCI Express configuration space; ok is false while it is
-// switched off. The device lock is held.
+// ECAM returns where the guest's firmware has put the PCI Express configuration space. ok is false while it is
+// disabled. The caller holds the device lock.
 func (h *Host) ECAM() (base uint64, ok bool) {
 	r := binary.LittleEndian.Uint64(h.mch.cfg[mchPCIEXBAR:])
 	base = r & pciexBase
-	// Elsewhere there may be RAM.
+	// Any other address could overlap RAM.
 	ok = r&pciexEnable != 0 && base >= platform.PCIMemoryBase && base+platform.ECAMSize <= platform.PCIMemoryEnd
 	return base, ok
 }
 
-// HighWindow is the stretch above RAM and 4 GiB that holds all base address registers which the guest has put
-// there, decoded or not, in whole units of 1 GiB; both are 0 where there are none. Firmware switches decoding on
-// and off while it reads the tables that say this. The device lock is held.
+// HighWindow returns the range above RAM and 4 GiB that contains all BARs that the guest has put there, rounded out to
+// 1 GiB. Both results are 0 if there are none. BARs count even while decoding is off, because firmware toggles decoding
+// while it reads the tables that contain this range. The caller holds the device lock.
 func (h *Host) HighWindow() (base, end uint64) {
 	const unit = 1 << 30
 	for _, f := range h.functions {
@@ -88,8 +88,8 @@ func (h *Host) HighWindow() (base, end uint64) {
 	return base, end
 }
 
-// allows says whether a base address register may have its window there. At any other address there may be
-// RAM or a device of the platform, and the register has no effect.
+// validWindow reports whether a BAR may be mapped at base. Other addresses could overlap RAM or a platform device, and
+// the BAR has no effect there.
 func (h *Host) allows(base, size uint64) bool {
 	if base >= h.highBase {
 		return size <= ^uint64(0)-base
@@ -101,8 +101,8 @@ func (h *Host) allows(base, size uint64) bool {
 	return !ok || base+size <= ecam || base >= ecam+platform.ECAMSize
 }
 
-// moveECAM makes the MMIO space agree with the bridge's register: first with away set, before windows are
-// moved, then without, before they are mapped.
+// moveECAM updates the ECAM mapping to match the bridge's register. remap calls it first with unmapOnly, before BARs
+// are unmapped, and then without, before they are mapped.
 func (h *Host) moveECAM(away bool) {
 	base, ok := h.ECAM()
 	if away {
@@ -112,7 +112,7 @@ func (h *Host) moveECAM(away bool) {
 		}
 		return
 	}
-	// A window of somebody else in the way leaves the register without effect.
+	// If another window is in the way, the register has no effect.
 	if ok && !h.ecamMapped && h.p.MMIO().Map(base, platform.ECAMSize, (*ecam)(h)) == nil {
 		h.ecamAt, h.ecamMapped = base, true
 	}

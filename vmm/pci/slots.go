@@ -7,12 +7,12 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// slotWindow is what each slot has of the end of the PCI window, for a function that is inserted there. Its addresses then depend on its slot
-// alone, and not on what came before it.
-// Functions that need more have a largeSlotWindow below all of those.
+// slotWindow is the space reserved for each slot at the end of the PCI window, for a hot-plugged function. The
+// function's addresses then depend only on its slot, not on what was added before it. Functions that need more get a
+// largeSlotWindow, below all the small ones.
 const slotWindow, largeSlotWindow = 1 << 16, 1 << 17
 
-// Insert puts a function into a slot of its own choice. The guest does not see it before Show.
+// Insert puts a function into the given slot. It is hidden from the guest until SetVisible.
 func (h *Host) Insert(slot int, f *Function) error {
 	if slot < 0 || slot >= slots || h.functions[slot] != nil {
 		return fmt.Errorf("PCI slot %d is not free", slot)
@@ -25,7 +25,7 @@ func (h *Host) Insert(slot int, f *Function) error {
 	return h.addAt(slot, f)
 }
 
-// Place is Insert, or Add where slot is 0.
+// Place is Insert, or Add if slot is 0.
 func (h *Host) Place(slot int, f *Function) error {
 	if slot == 0 {
 		return h.Add(f)
@@ -33,20 +33,20 @@ func (h *Host) Place(slot int, f *Function) error {
 	return h.Insert(slot, f)
 }
 
-// Show says whether the function that was inserted into a slot is on the bus.
+// SetVisible sets whether the function inserted into a slot is visible on the bus.
 func (h *Host) Show(slot int, on bool) {
 	h.functions[slot].hidden = !on
 	h.remap()
 }
 
-// Remove frees the slot of a function that is not on the bus.
+// Remove frees the slot of a hidden function.
 func (h *Host) Remove(slot int) { h.functions[slot] = nil }
 
-// Notices are the registers by which the DSDT learns what has happened in slots for hot plug, and ejects their devices. Each has a bit for each
-// slot. The two that are read are clear afterwards.
+// Notices are the hot-plug registers, through which the DSDT reads slot events and ejects devices. Each has one bit per
+// slot. The two readable ones are cleared by a read.
 type Notices struct {
 	Inserted, Asked uint32
-	// Eject is called when the guest has let go of a slot's device.
+	// Eject is called when the guest has released a slot's device.
 	Eject func(slot int)
 }
 

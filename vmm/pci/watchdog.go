@@ -18,12 +18,12 @@ const (
 	configNoOutput  = 1 << 5 // the second expiry does nothing
 	configFast      = 1 << 2 // the timers count in 2^5 clocks instead of 2^15
 	configInterrupt = 3      // what the first expiry does
-	interruptINTA   = 0      // 2 would be an SMI, 3 nothing; neither is there
+	interruptINTA   = 0      // 2 would be an SMI and 3 none; neither raises an interrupt here
 	configBits      = configNoOutput | configFast | configInterrupt
 
-	lockLocked  = 1 << 0 // until the next reset: enable stays as it is
+	lockLocked  = 1 << 0 // the enable bit is frozen until the next reset
 	lockEnable  = 1 << 1
-	lockFreeRun = 1 << 2 // the first timer counts alone, again and again, and nothing is reset
+	lockFreeRun = 1 << 2 // only the first timer runs, repeatedly, and nothing is reset
 	lockBits    = lockLocked | lockEnable | lockFreeRun
 
 	watchdogTimer1 = 0x0 // u32, 20 bits
@@ -32,30 +32,27 @@ const (
 	watchdogReload = 0xc // u16
 
 	reloadTimers   = 1 << 8
-	reloadTimedOut = 1 << 9 // the last reset was the watchdog's; cleared by writing it
+	reloadTimedOut = 1 << 9 // the watchdog caused the last reset; cleared by writing it
 	unlockFirst    = 0x80
 	unlockSecond   = 0x86
 
 	watchdogMHz = 33 // of the PCI clock
 	timerBits   = 0xf_ffff
-	watchdogBAR = 4096 // the chip's has 16 bytes; a page is what can be mapped
+	watchdogBAR = 4096 // the chip's is 16 bytes, but a page is the smallest mapping
 
-	// watchdogTick is how often passing time is noticed. A host that stands still for longer takes
-	// nothing from the guest's time.
+	// watchdogTick is how often elapsed time is counted. A longer host stall is not charged to the guest (see elapsed).
 	watchdogTick = time.Second
-	// watchdogSoonest is how soon at the earliest: a guest can set less than a microsecond.
+	// minWatchdogTick is the shortest tick, because a guest can set a timeout of less than a microsecond.
 	watchdogSoonest = 10 * time.Millisecond
-	// watchdogGrace is what a takeover leaves a guest at least, to feed its watchdog again.
+	// watchdogGrace is the least time that a failover leaves a guest to feed its watchdog again.
 	watchdogGrace = 10 * time.Second
 )
 
-// Watchdog is the 6300ESB's watchdog timer, for which Linux has the driver i6300esb. When the guest stops
-// feeding it, the first timer raises an interrupt, if the guest wants one, and starts the second, whose end
-// is platform.WatchdogExpired.
+// Watchdog is the 6300ESB's watchdog timer (Linux driver i6300esb). When the guest stops feeding it, the first timer
+// raises an interrupt, if enabled, and starts the second, whose expiry is platform.WatchdogExpired.
 //
-// Its time is the guest's: it passes while the guest may run. It stands still while the machine is
-// suspended, goes on over a takeover by what the guest's clock goes on, and never expires for an outage
-// that kept the guest from feeding it.
+// It counts guest time, which passes only while the guest may run. It stops while the machine is suspended, advances
+// with the guest's clock across a failover, and never expires because an outage kept the guest from feeding it.
 type Watchdog struct {
 	p     platform.Platform
 	fn    *Function
@@ -63,14 +60,14 @@ type Watchdog struct {
 	after func(time.Duration, func()) stopper // as time.AfterFunc; runs without the device lock
 
 	active   bool
-	tick     stopper // nil: none is due
+	tick     stopper // nil if none is scheduled
 	since    time.Duration
 	asked    time.Duration
 	config   uint16
 	lock     uint8
 	preload  [2]uint32
-	unlock   uint8 // steps of the unlock sequence that have been made: 0, 1 or 2
-	stage    uint8 // 0: stopped; 1, 2: the timer that counts
+	unlock   uint8 // completed steps of the unlock sequence: 0, 1 or 2
+	stage    uint8 // 0: stopped; 1, 2: the running timer
 	left     time.Duration
 	status   bool
 	timedOut bool
@@ -78,7 +75,7 @@ type Watchdog struct {
 
 type stopper interface{ Stop() bool }
 
-// NewWatchdog makes the watchdog and puts it on the bus. It begins suspended. The device lock is held.
+// NewWatchdog creates the watchdog and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewWatchdog(p platform.Platform, h *Host) (*Watchdog, error) {
 	start := time.Now()
 	w := &Watchdog{
@@ -102,16 +99,16 @@ func NewWatchdog(p platform.Platform, h *Host) (*Watchdog, error) {
 	return w, nil
 }
 
-// powerOn sets all but timedOut as a reset does.
+// powerOn resets all registers except timedOut.
 func (w *Watchdog) powerOn() {
 	w.config, w.lock, w.unlock, w.stage, w.left, w.status = 0, 0, 0, 0, 0, false
 	w.preload = [2]uint32{timerBits, timerBits}
 }
 
-// Slot is the device's slot on PCI bus 0.
+// Slot returns the device's slot on PCI bus 0.
 func (w *Watchdog) Slot() int { return w.fn.Slot() }
 
-// Close ends the timer. The device lock is held.
+// Close stops the timer. The caller holds the device lock.
 func (w *Watchdog) Close() error {
 	w.Suspend()
 	return nil
@@ -192,7 +189,7 @@ func (b *watchdogWindow) Write(off uint64, data []byte) {
 	if w.unlock != 2 {
 		return
 	}
-	// One write for each unlocking.
+	// Each unlock sequence permits one write.
 	w.unlock = 0
 	switch {
 	case off == watchdogTimer1 && len(data) == 4:
@@ -209,7 +206,7 @@ func (b *watchdogWindow) Write(off uint64, data []byte) {
 	}
 }
 
-// start loads the timer of a stage and lets it count. A preload value of 0 counts as 1.
+// start loads and starts the timer of a stage. A preload value of 0 counts as 1.
 func (w *Watchdog) start(stage uint8) {
 	shift := 15
 	if w.config&configFast != 0 {
@@ -226,7 +223,7 @@ func (w *Watchdog) stop() {
 	w.await()
 }
 
-// await has time looked at again soon, while there is a timer that counts.
+// scheduleTick cancels the pending tick, and schedules the next one if a timer is running.
 func (w *Watchdog) await() {
 	if w.tick != nil {
 		w.tick.Stop()
@@ -240,7 +237,7 @@ func (w *Watchdog) await() {
 	tick = w.after(w.asked, func() {
 		w.p.Lock()
 		defer w.p.Unlock()
-		if w.tick == tick { // else it was stopped too late
+		if w.tick == tick { // otherwise it was canceled after it fired
 			w.tick = nil
 			w.look()
 			w.await()
@@ -249,7 +246,7 @@ func (w *Watchdog) await() {
 	w.tick = tick
 }
 
-// passed is the guest's time since it was last counted.
+// elapsed returns the guest time since it was last counted, at most two ticks.
 func (w *Watchdog) passed() time.Duration {
 	if !w.active || w.stage == 0 {
 		return 0
@@ -257,7 +254,7 @@ func (w *Watchdog) passed() time.Duration {
 	return max(0, min(w.clock()-w.since, 2*watchdogTick))
 }
 
-// look counts the time that has passed.
+// countDown subtracts the elapsed time from the running timer, and handles its expiry.
 func (w *Watchdog) look() {
 	w.left -= w.passed()
 	w.since = w.clock()
@@ -285,8 +282,8 @@ func (w *Watchdog) driveInterrupt() {
 	w.fn.SetINTx(w.status && w.config&configInterrupt == interruptINTA)
 }
 
-// Advance counts the time that a guest has missed since the checkpoint that was loaded, but for what it
-// needs to feed the watchdog. The device lock is held.
+// Advance counts d, the time that the guest has missed since the loaded checkpoint, but does not take the timer below
+// watchdogGrace. The caller holds the device lock.
 func (w *Watchdog) Advance(d time.Duration) {
 	if w.stage != 0 && d > 0 {
 		w.left = max(w.left-d, min(w.left, watchdogGrace))
@@ -310,7 +307,7 @@ func (w *Watchdog) Suspend() {
 	w.await()
 }
 
-// Reset implements platform.Resetter. Whether the watchdog was the reason stays known, as the driver asks.
+// Reset implements platform.Resetter. It keeps timedOut, which the driver reads after the reboot.
 func (w *Watchdog) Reset() {
 	w.powerOn()
 	w.await()

@@ -36,62 +36,64 @@ const (
 	requestIdle       = 1 << 1
 	statusIdle        = 1 << 1
 
-	// A command response buffer of version 1 and nothing else, with transfers of 64 bytes, and locality 0 alone.
+	// CRB interface version 1 only, with 64-byte transfers and only locality 0.
 	interfaceCRB = 1 | 1<<4 | 3<<11 | 1<<14 | 1<<17
-	vendorIBM    = 1<<16 | 0x1014 // as libtpms says of itself
+	vendorIBM    = 1<<16 | 0x1014 // as libtpms reports
 )
 
-// power says what the volatile state is worth.
+// power describes the validity of the volatile state.
 type power uint8
 
 const (
 	powerNew   power = iota // there is none
-	powerOn                 // it is the TPM's
-	powerReset              // it is of the time before a reset
+	powerOn                 // it is current
+	powerReset              // it predates a reset
 	powers
 )
 
 // Config describes a TPM.
 type Config struct {
 	Engine Engine
-	// File has StateBytes for it from Offset on. Disk is its number, as in Output.DiskWritten.
+	// File holds the TPM's StateBytes, starting at Offset. Disk is its index, as in Output.DiskWritten.
 	File   File
 	Offset int64
 	Disk   int
-	// Failed hears why the guest is answered that its TPM has failed, and DiskFailed of a "write" or a "flush" of the file that has. With hold
-	// the command does not end, but for whoever goes on from a checkpoint. Both may be nil, and are called without the device lock.
+	// Failed is called with the cause when the guest gets a TPM failure response. DiskFailed is called when a "write"
+	// or "flush" of the file fails. If it returns true, the command does not complete here, but only in a machine
+	// restored from a checkpoint. Both may be nil, and are called without the device lock.
 	Failed     func(error)
 	DiskFailed func(op string, err error) (hold bool)
 }
 
-// CRB is a TPM with a command response buffer. A command runs beside the vCPUs and holds up no checkpoint: until its state is stored it has
-// not happened, and whoever goes on from there carries it out again.
+// CRB is a TPM with a command response buffer interface. Commands run concurrently with the vCPUs and never delay a
+// checkpoint: a command has no effect until its state is stored, and a machine restored from before that executes it
+// again.
 type CRB struct {
 	p   platform.Platform
 	cfg Config
 
 	granted, ready, cancel bool
-	busy                   bool // the guest has started a command, and waits
+	busy                   bool // the guest has started a command and is waiting for it
 	buffer                 [BufferBytes]byte
 	used                   int // the rest of the buffer is zero
 	power                  power
-	sum                    uint32 // of the state, unless power is powerNew
+	sum                    uint32 // checksum of the state, unless power is powerNew
 
-	loaded  bool  // from the file, since the registers were restored
-	broken  error // why that has failed
+	loaded  bool  // the state has been read from the file since the registers were restored
+	broken  error // the error from that read
 	state   State
-	serial  uint64 // of the permanent state
-	durable int    // the slot with the last one that is
-	unsafe  bool   // the disk has failed at a later one
+	serial  uint64 // serial number of the permanent state
+	durable int    // the slot with the last durable permanent state
+	unsafe  bool   // storing a later one has failed
 
 	active   bool
-	working  bool       // there is a worker
-	answered bool       // the response is in the buffer, and waits for the disk
-	turn     uint64     // another one makes what the worker has worthless
-	wake     *sync.Cond // for it
+	working  bool       // a worker is running
+	answered bool       // the response is in the buffer, waiting for the sync
+	turn     uint64     // incremented to invalidate the worker's result
+	wake     *sync.Cond // wakes the worker
 }
 
-// New makes a TPM.
+// New creates a TPM.
 func New(p platform.Platform, c Config) (*CRB, error) {
 	if size := c.File.Size(); size < c.Offset+StateBytes {
 		return nil, fmt.Errorf("its file has %d bytes, and needs %d", size, c.Offset+StateBytes)
@@ -106,7 +108,7 @@ func New(p platform.Platform, c Config) (*CRB, error) {
 	return t, p.MMIO().Map(platform.TPMBase, platform.TPMSize, (*crbBus)(t))
 }
 
-// crbBus takes the guest's accesses. Windows reads single bytes of registers.
+// crbBus handles the guest's accesses. Windows reads single bytes of registers.
 type crbBus CRB
 
 func (b *crbBus) Read(off uint64, data []byte) {
@@ -163,14 +165,14 @@ func (t *CRB) register(at int) uint32 {
 	return 0
 }
 
-// control takes a byte that is written to a register. All bits that can be set are in the first one.
+// control handles a byte written to a register. All writable bits are in a register's first byte.
 func (t *CRB) control(at int, v byte) {
 	switch at {
 	case regLocalityControl:
 		t.granted = v&controlRequest != 0 || t.granted && v&controlRelinquish == 0
 	case regRequest:
 		t.ready = v&requestReady != 0 || t.ready && v&requestIdle == 0
-	case regCancel: // a TPM may finish the command all the same
+	case regCancel: // a TPM may still finish the command
 		t.cancel = v&1 != 0
 	case regStart:
 		if v&1 != 0 && !t.busy {
@@ -186,7 +188,8 @@ func (t *CRB) respond(response []byte) {
 	t.used = copy(t.buffer[:], response)
 }
 
-// PowerOn makes the TPM ready for a cold boot, or says why the guest would have none. used says that it has a state. The device lock is held.
+// PowerOn prepares the TPM for a cold boot. It returns an error if the guest would have no working TPM. used is true if
+// the TPM has a permanent state. The caller holds the device lock.
 func (t *CRB) PowerOn() (used bool, err error) {
 	t.Reset()
 	t.power = powerNew
@@ -198,7 +201,8 @@ func (t *CRB) PowerOn() (used bool, err error) {
 	return t.state.Permanent != nil, err
 }
 
-// Activate implements platform.Activator. It does not wait for the engine, and a TPM that fails keeps no guest from going on.
+// Activate implements platform.Activator. It does not wait for the engine, and a failed TPM does not keep the guest
+// from running.
 func (t *CRB) Activate() error {
 	if !t.loaded {
 		t.loaded, t.broken = true, t.load()
@@ -223,7 +227,7 @@ func (t *CRB) Reset() {
 	}
 }
 
-// Close does not wait for a command: nothing comes of it any more. The device lock is held.
+// Close cancels a running command without waiting for it. The caller holds the device lock.
 func (t *CRB) Close() error {
 	t.Suspend()
 	t.forget()
@@ -236,8 +240,9 @@ func (t *CRB) StateID() string { return "tpm" }
 // StateVersion implements platform.Stateful.
 func (t *CRB) StateVersion() uint16 { return 1 }
 
-// SaveState appends granted, ready, cancel and busy u8 each, power u8, the sum of the state u32, and the buffer as counted bytes. A command whose
-// state is stored has ended: whoever goes on from here makes his own copy of the disk durable first.
+// SaveState appends granted, ready, cancel and busy u8 each, power u8, the state's checksum u32, and the
+// length-prefixed buffer. A command whose state has been written counts as complete, because a host that resumes from
+// here first makes its own copy of the disk durable.
 func (t *CRB) SaveState(b []byte) []byte {
 	for _, is := range [...]bool{t.granted, t.ready, t.cancel, t.busy && !t.answered} {
 		b = codec.AppendBool(b, is)
@@ -246,7 +251,8 @@ func (t *CRB) SaveState(b []byte) []byte {
 	return codec.AppendBytes(b, t.buffer[:t.used])
 }
 
-// RestoreState implements platform.Stateful. The state is read by Activate, when the disk is that of the checkpoint.
+// RestoreState implements platform.Stateful. The TPM's state is read later, by Activate, when the disk matches the
+// checkpoint.
 func (t *CRB) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	granted, ready, cancel, busy := r.Bool(), r.Bool(), r.Bool(), r.Bool()

@@ -9,8 +9,9 @@ import (
 	"io"
 )
 
-// The TPM's part of the disk has three slots. The permanent state takes turns between the first two, so that a loss of power leaves one of them
-// whole. The third has the volatile state, which counts only together with a checkpoint. A slot holds, little-endian:
+// The TPM's part of the disk has three slots. The permanent state alternates between the first two, so that a power
+// loss leaves one of them intact. The third holds the volatile state, which is valid only together with a checkpoint. A
+// slot holds, little-endian:
 //
 //	crc32c u32 of all that follows, length u32, serial number u64, data
 const (
@@ -32,10 +33,10 @@ type File interface {
 	Size() int64
 }
 
-// slot is what one holds.
+// slot is the decoded content of a slot.
 type slot struct {
 	serial  uint64
-	data    []byte // nil: nothing that is whole
+	data    []byte // nil if the slot is empty or corrupt
 	written bool
 }
 
@@ -60,7 +61,8 @@ func (t *CRB) readSlot(n int) (s slot, err error) {
 	return s, nil
 }
 
-// writeSlot writes to the file and reports it. What a broken disk does not take is reported all the same: the twin's copy is to have it.
+// writeSlot writes a slot to the file and reports it through Output. It is reported even if the local write fails, so
+// that the replica's copy gets it.
 func (t *CRB) writeSlot(n int, data []byte) error {
 	le, at := binary.LittleEndian, t.cfg.Offset+int64(n)*slotBytes
 	b := le.AppendUint32(make([]byte, 4, slotHeader+len(data)), uint32(len(data)))
@@ -71,7 +73,8 @@ func (t *CRB) writeSlot(n int, data []byte) error {
 	return err
 }
 
-// ErrDamaged says that the disk does not have the TPM's state. A new TPM never takes its place unasked: it would have none of the guest's keys.
+// ErrDamaged means that the disk does not hold a valid TPM state. The TPM is never silently replaced by a new one,
+// which would have none of the guest's keys.
 var ErrDamaged = errors.New("the state of the guest's TPM is damaged")
 
 // load reads the state from the file.
@@ -88,7 +91,7 @@ func (t *CRB) load() error {
 		t.durable = 0
 	}
 	newest := slots[t.durable]
-	if newest.data == nil && slots[1].written { // otherwise the very first one was torn, of which the guest has not heard
+	if newest.data == nil && slots[1].written { // otherwise the very first write was torn, and the guest never saw its response
 		return fmt.Errorf("%w: start the guest from the other host's copy, or restore it from a backup", ErrDamaged)
 	}
 	t.state, t.serial = State{Permanent: newest.data}, newest.serial
@@ -101,7 +104,7 @@ func (t *CRB) load() error {
 	return nil
 }
 
-// store writes a new state to the file. changed says that it has to be made durable.
+// store writes a new state to the file. changed is true if the file must be synced.
 func (t *CRB) store(s State) (changed bool, err error) {
 	if changed = t.unsafe || !bytes.Equal(s.Permanent, t.state.Permanent); changed {
 		t.serial++
@@ -115,7 +118,8 @@ func (s State) sum() uint32 {
 	return crc32.Update(crc32.Checksum(s.Permanent, castagnoli), castagnoli, s.Volatile)
 }
 
-// CopyRange reports n bytes at an offset of the disk through Output.DiskWritten, in order with the TPM's own writes. The device lock is held.
+// CopyRange reports n bytes at an offset of the disk through Output.DiskWritten, in order with the TPM's own writes.
+// The caller holds the device lock.
 func (t *CRB) CopyRange(offset, n int64) error {
 	if at := offset - t.cfg.Offset; at < 0 || n < 0 || at > StateBytes || n > StateBytes-at {
 		return fmt.Errorf("copy %d bytes at %d of the TPM's state, which has %d", n, at, StateBytes)

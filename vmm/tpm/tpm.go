@@ -1,7 +1,9 @@
-// Package tpm is a guest's TPM 2.0: its registers, and where its state is kept. What a command does is up to an Engine.
+// Package tpm implements a guest's TPM 2.0 device: its registers and the storage of its state. An Engine executes the
+// commands.
 //
-// All of the state lies in a mirrored disk, and is written there before the guest sees a command's response. So it is part of the same epoch, and
-// of every copy of the disks. A checkpoint has the registers alone, and the engine has nothing that could be lost.
+// All state is stored in a mirrored disk, and is written there before the guest sees a command's response. So it is
+// part of the same epoch, and of every copy of the disks. A checkpoint holds only the registers, and the engine keeps
+// nothing that could be lost.
 package tpm
 
 import (
@@ -9,33 +11,34 @@ import (
 	"errors"
 )
 
-// State is all that a TPM knows, in its engine's own format. Nobody changes the bytes.
+// State is the complete state of a TPM, in its engine's format. The bytes must not be modified.
 type State struct {
-	// Permanent outlives a loss of power: seeds, persistent keys, indices. Empty: the TPM is yet to be made.
+	// Permanent survives a power loss: seeds, persistent keys, indices. It is empty if the TPM has not been
+	// manufactured yet.
 	Permanent []byte
-	// Volatile does not: PCRs, sessions, loaded keys. Empty: the TPM has just got its power.
+	// Volatile does not: PCRs, sessions, loaded keys. It is empty right after power-on.
 	Volatile []byte
 }
 
-// Engine carries commands out.
+// Engine executes TPM commands.
 type Engine interface {
-	// Execute returns what becomes of a state by a command, and the response, within a bounded time. Without a command it only tries whether
-	// it can use the state.
+	// Execute applies a command to a state, and returns the new state and the response within a bounded time. Without a
+	// command, it only checks that it can use the state.
 	Execute(from State, command []byte) (to State, response []byte, err error)
 }
 
-// ErrUnusable is an Engine's error that is not about one command: it does not run, or does not take the state.
+// ErrUnusable is an Engine error that is not specific to a command: the engine does not run, or rejects the state.
 var ErrUnusable = errors.New("this host can't run the guest's TPM")
 
 // Limits, in bytes.
 const (
 	HeaderBytes = 10    // of a command or a response: tag u16, size u32, code u32, big-endian
-	BufferBytes = 0xf80 // of all of one
-	// MaxPartBytes bounds each part of a State. A TPM of libtpms whose memory is full has less than 200 KiB.
+	BufferBytes = 0xf80 // of a whole command or response
+	// MaxPartBytes bounds each part of a State. A libtpms TPM with full memory needs less than 200 KiB.
 	MaxPartBytes = slotBytes - slotHeader
 )
 
-// Tags, and the response codes that the device gives itself (TPM 2.0 Library, part 2, 6.6 and 6.9).
+// Tags, and the response codes that the device itself returns (TPM 2.0 Library, part 2, 6.6 and 6.9).
 const (
 	tagNoSessions = 0x8001
 	tagSessions   = 0x8002
@@ -48,13 +51,13 @@ const (
 // shutdown is TPM2_Shutdown(TPM_SU_CLEAR).
 var shutdown = []byte{0x80, 0x01, 0, 0, 0, 12, 0, 0, 0x01, 0x45, 0, 0}
 
-// refusal is a response that has nothing but a code.
+// errorResponse returns a response that holds only a code.
 func refusal(code uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{0x80, 0x01, 0, 0, 0, HeaderBytes}, code)
 }
 
-// commandIn is the command at the beginning of a buffer, or the code with which it is refused. An engine gets whole commands only: swtpm takes
-// other bytes for orders to itself.
+// parseCommand returns the command at the start of buffer, or the code with which to reject it. An engine must get only
+// well-formed commands, because swtpm interprets other bytes as its own control commands.
 func commandIn(buffer *[BufferBytes]byte) (command []byte, code uint32) {
 	tag, size := binary.BigEndian.Uint16(buffer[:]), binary.BigEndian.Uint32(buffer[2:])
 	switch {

@@ -2,10 +2,10 @@ package tpm
 
 import "fmt"
 
-// due says that a command is to be carried out now.
+// due reports whether a command is ready to execute.
 func (t *CRB) due() bool { return t.active && t.busy && !t.answered }
 
-// kick sees to it that a worker looks at the device.
+// kick wakes the worker, or starts one if a command is due.
 func (t *CRB) kick() {
 	t.wake.Broadcast()
 	if t.working || !t.due() {
@@ -22,21 +22,21 @@ func (t *CRB) kick() {
 	}()
 }
 
-// forget drops the command that is being carried out.
+// cancelCommand abandons the running command.
 func (t *CRB) forget() {
 	t.turn++
 	t.answered = false
 	t.wake.Broadcast()
 }
 
-// unlocked runs what may take a while without the device lock.
+// unlocked runs fn, which may be slow, with the device lock released.
 func (t *CRB) unlocked(fn func()) {
 	t.p.Unlock()
 	defer t.p.Lock()
 	fn()
 }
 
-// work carries out the command in the buffer. The device lock is held, but not throughout.
+// work executes the command in the buffer. The caller holds the device lock, which is released during the slow parts.
 func (t *CRB) work() {
 	command, code := commandIn(&t.buffer)
 	if command == nil {
@@ -67,11 +67,11 @@ func (t *CRB) work() {
 	}
 }
 
-// execute asks the engine. It touches nothing of the device.
+// execute calls the engine. It accesses no device state.
 func (t *CRB) execute(from State, reset bool, command []byte) (to State, response []byte, err error) {
 	if reset {
-		// A TPM counts each start without a shutdown as a wrong password. A few resets by a watchdog would lock the guest out of its own keys.
-		// If the engine fails at this it does so again, and that is told.
+		// A TPM counts each startup without a preceding shutdown as a failed authorization, so a few watchdog resets
+		// would lock the guest out of its own keys. An engine failure here recurs in the next call, which reports it.
 		if down, _, err := t.cfg.Engine.Execute(from, shutdown); err == nil {
 			from = down
 		}
@@ -88,7 +88,7 @@ func (t *CRB) execute(from State, reset bool, command []byte) (to State, respons
 	return to, response, nil
 }
 
-// finish stores what a command has done, and lets the guest see its response once that is durable.
+// finish stores a command's new state, and lets the guest see the response once that is durable.
 func (t *CRB) finish(s State, response []byte) {
 	changed, err := t.store(s)
 	t.respond(response)
@@ -105,7 +105,7 @@ func (t *CRB) finish(s State, response []byte) {
 		}
 		hold = err != nil && t.cfg.DiskFailed(op, err)
 	})
-	if t.unsafe = err != nil; !t.unsafe && t.serial == serial { // or else the guest has been on the other host meanwhile
+	if t.unsafe = err != nil; !t.unsafe && t.serial == serial { // otherwise the guest has run on the other host in the meantime
 		t.durable = slot
 	}
 	if t.turn != turn || hold {

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Queues of a balloon (section 5.5.2). Those of features that a driver does not take stay unused.
+// Queues of a balloon (section 5.5.2). Those of features that a driver does not negotiate stay unused.
 const (
 	balloonInflate = 0
 	balloonDeflate = 1
@@ -21,15 +21,16 @@ const (
 
 	balloonQueueSize = 128       // Linux reports pages in chains of 32
 	balloonFree      = 256 << 20 // bytes of free pages in one chain; Linux has up to 128 MiB
-	balloonChain     = 4096      // bytes of page numbers, or of statistics, taken from one chain
-	balloonTurn      = 512       // reported pages that are discarded at a time
+	balloonChain     = 4096      // bytes of page numbers or statistics read from one chain
+	balloonTurn      = 512       // reported pages discarded at a time
 )
 
-// Features (section 5.5.3). PAGE_POISON is not offered: a guest that wants freed pages to hold a pattern
-// of its own then reports none. Nobody asks for free page hints: to give them Linux takes all of its free memory, and most
-// kernels clear what is taken (init_on_alloc), so that the guest writes it all and stands still meanwhile. FREE_PAGE_HINT is
-// offered all the same. Drivers of running guests have it, and Linux numbers the queues of the features that it takes: without
-// the queue for hints it would report in that one's place.
+// Features (section 5.5.3). PAGE_POISON is not offered, so a guest that poisons its freed pages reports none.
+//
+// Free page hints are never requested: to provide them Linux allocates all its free memory, and most kernels zero it
+// (init_on_alloc), so the guest dirties all of it and stalls. FREE_PAGE_HINT is still offered, because running guests
+// have negotiated it, and because Linux numbers only the queues of negotiated features: without the hint queue, reports
+// would arrive at its index.
 const (
 	balloonStatsVQ      = 1 << 1
 	balloonDeflateOnOOM = 1 << 2
@@ -39,44 +40,43 @@ const (
 
 // Fields of the configuration (section 5.5.4), all u32.
 const (
-	balloonTarget = 0 // num_pages: what the host asks for
-	balloonActual = 4 // what the driver has given
+	balloonTarget = 0 // num_pages: the size that the host requests
+	balloonActual = 4 // the size that the driver has reached
 	balloonHintID = 8 // free_page_hint_cmd_id
 	balloonConfig = 12
 
-	// hintDone is the command ID (section 5.5.6.6) with which the driver keeps no free pages for hints.
+	// hintDone is the command ID (section 5.5.6.6) that lets the driver release the pages it holds for hints.
 	hintDone = 1
 )
 
-// statsEvery is how often the guest is asked for its statistics at most: each time costs an epoch.
+// statsInterval is the minimum time between two requests for statistics. Each costs an epoch.
 const statsEvery = 30 * time.Second
 
-// BalloonStats are what the guest says of its memory, in bytes; 0: it has not said.
+// BalloonStats are the guest's memory statistics, in bytes; 0 if not reported.
 type BalloonStats struct{ Free, Total, Available, Caches uint64 }
 
-// Balloon is a virtio balloon (section 5.5): memory that the guest gives back, because it is asked to
-// (inflation) or because it has no use for it (reporting). Such a page is discarded: zero from then on,
-// here and in the next checkpoint, and no memory to any host. A guest that takes one back finds zeros,
-// which is no more than it may expect.
+// Balloon is a virtio balloon (section 5.5). The guest uses it to return memory, on request (inflation) or because the
+// memory is free (reporting). Such a page is discarded: it is zero from then on, here and in the next checkpoint, and
+// uses no memory on either host. A guest that reuses the page finds zeros, and may not expect anything else.
 type Balloon struct {
 	device
 	chain chain
-	pages []byte // of page numbers
+	pages []byte // buffer for page numbers
 	asked time.Time
 
 	target, actual uint32 // pages of 4,096 bytes
 	stats          BalloonStats
-	held           bool   // the driver's statistics buffer waits here
-	head           uint16 // of it
-	hintID         uint32 // hintDone. Before level 2: what a guest's host before this one has asked for
-	reported       uint64 // pages of the next chain with reports that are discarded already
+	held           bool   // the device holds the driver's statistics buffer
+	head           uint16 // head of that buffer's chain
+	hintID         uint32 // hintDone. Before level 2: the ID that the guest's previous host requested
+	reported       uint64 // pages of the next report chain that are already discarded
 
-	// discarded counts bytes since the device was made, for status.
+	// discarded counts the bytes discarded since the device was created, for Status.
 	discarded uint64
 }
 
-// NewBalloon makes a balloon and puts it on the bus. It begins suspended, and deflated. The device lock is
-// held.
+// NewBalloon creates a balloon and attaches it to the bus. It starts suspended and deflated. The caller holds the
+// device lock.
 func NewBalloon(p platform.Platform, h *pci.Host) (*Balloon, error) {
 	b := &Balloon{pages: make([]byte, balloonChain), hintID: hintDone, chain: chain{limit: balloonFree}}
 	const n = balloonQueueSize
@@ -87,14 +87,14 @@ func NewBalloon(p platform.Platform, h *pci.Host) (*Balloon, error) {
 	return b, nil
 }
 
-// Close gives back what the device holds. The device lock is held.
+// Close releases the device's resources. The caller holds the device lock.
 func (b *Balloon) Close() error {
 	b.close()
 	return nil
 }
 
-// SetTarget asks the guest to give bytes of memory back, all in all. It does so as far and as soon as it
-// can. The device lock is held.
+// SetTarget sets the total number of bytes that the guest should return. The guest complies as far and as fast as it
+// can. The caller holds the device lock.
 func (b *Balloon) SetTarget(bytes uint64) error {
 	pages := bytes / memory.PageSize
 	if pages > uint64(b.p.RAM().Pages()) {
@@ -107,15 +107,16 @@ func (b *Balloon) SetTarget(bytes uint64) error {
 	return nil
 }
 
-// BalloonStatus says how a balloon is.
+// BalloonStatus describes the state of a balloon.
 type BalloonStatus struct {
-	Target, Actual uint64 // bytes that the guest is asked to give back, and that it has given
+	Target, Actual uint64 // bytes that the guest is asked to return, and has returned
 	Driver         bool   // the guest has a driver for it
-	Discarded      uint64 // bytes that were given back to this host so far, some of them more than once
+	Discarded      uint64 // total bytes discarded on this host, counting repeats
 	Stats          BalloonStats
 }
 
-// Status tells, and has the guest asked for new statistics now and then. The device lock is held.
+// Status returns the balloon's status, and requests new statistics at most once per statsInterval. The caller holds the
+// device lock.
 func (b *Balloon) Status() BalloonStatus {
 	if now := time.Now(); b.held && b.running() && now.Sub(b.asked) >= statsEvery {
 		b.asked = now
@@ -127,7 +128,7 @@ func (b *Balloon) Status() BalloonStatus {
 	}
 }
 
-// giveBackStats returns the driver's statistics buffer, which it fills anew (section 5.5.6.3).
+// requestStats returns the statistics buffer to the driver, which refills it (section 5.5.6.3).
 func (b *Balloon) giveBackStats() {
 	b.held = false
 	if err := b.queues[balloonStats].push(b.head, 0); err != nil {
@@ -137,7 +138,7 @@ func (b *Balloon) giveBackStats() {
 	b.publish(balloonStats)
 }
 
-// Reset implements platform.Resetter. What an operator asked for stays.
+// Reset implements platform.Resetter. It keeps the operator's target.
 func (b *Balloon) Reset() {
 	b.device.Reset()
 	b.actual, b.stats = 0, BalloonStats{}
@@ -147,7 +148,7 @@ func (b *Balloon) start() {}
 
 func (b *Balloon) activate() error {
 	if b.hintID != hintDone {
-		// The guest may have its free pages back.
+		// Let the guest release the pages that it holds for hints.
 		b.hintID = hintDone
 		b.configChanged()
 	}
@@ -168,7 +169,7 @@ func (b *Balloon) config() []byte {
 	return c
 }
 
-// writeConfig takes how far the driver has come.
+// writeConfig records the balloon's actual size, as written by the driver.
 func (b *Balloon) writeConfig(off uint64, data []byte) {
 	if off == balloonActual && len(data) == 4 {
 		b.actual = min(binary.LittleEndian.Uint32(data), uint32(b.p.RAM().Pages()))
@@ -180,7 +181,7 @@ func (b *Balloon) kick(i int) {
 	case balloonInflate:
 		b.serve(i, &b.chain, b.inflate)
 	case balloonDeflate, balloonHint:
-		// Pages that the guest takes back are zero, and are memory as soon as they are touched. Hints are not heeded.
+		// Deflated pages are zero, and are populated on first access. Hints are ignored.
 		b.serve(i, &b.chain, func(*chain) uint32 { return 0 })
 	case balloonStats:
 		b.takeStats()
@@ -193,7 +194,7 @@ func (b *Balloon) kick(i int) {
 // inflate discards the pages whose numbers the driver gives.
 func (b *Balloon) inflate(c *chain) uint32 {
 	p := b.pages[:c.read(b.p.RAM(), 0, b.pages)]
-	var first, n uint64 // a run of pages, which Linux gives in either direction
+	var first, n uint64 // a run of pages, which Linux lists in either direction
 	for ; len(p) >= 4; p = p[4:] {
 		page := uint64(binary.LittleEndian.Uint32(p))
 		switch {
@@ -210,17 +211,16 @@ func (b *Balloon) inflate(c *chain) uint32 {
 	return 0
 }
 
-// discard gives pages, by their number in the guest's address space, back to the host. What is no RAM is
-// left alone.
+// discard returns n pages, starting at guest frame number first, to the host. A range that is not RAM is ignored.
 func (b *Balloon) discard(first, n uint64) {
 	if n > 0 && b.p.RAM().Discard(first*memory.PageSize, n*memory.PageSize) == nil {
 		b.discarded += n * memory.PageSize
 	}
 }
 
-// report discards free pages that the driver names by the buffers of a chain, and may have back when the chain is used (section
-// 5.5.6.7). There may be 128 MiB of them, which takes a host tens of milliseconds: it discards as many as turn has, and says whether those
-// were the last. To discard pages again, as whoever takes the guest over in between does, is no harm.
+// report discards the free pages that make up a chain's buffers, which the driver may reuse once the chain is used
+// (section 5.5.6.7). There may be 128 MiB, which takes tens of milliseconds, so it discards at most *budget pages and
+// reports whether it has finished. A failover in between discards some pages again, which is harmless.
 func (b *Balloon) report(c *chain, turn *uint64) (finished bool) {
 	skip := b.reported
 	for _, s := range c.in {
@@ -239,14 +239,14 @@ func (b *Balloon) report(c *chain, turn *uint64) (finished bool) {
 	return true
 }
 
-// wholePages is the part of a buffer that consists of whole pages, by their number.
+// wholePages returns the guest frame numbers of the whole pages within a buffer.
 func wholePages(s segment) (first, n uint64) {
 	first = (s.Addr + memory.PageSize - 1) / memory.PageSize
 	end := (s.Addr + uint64(s.Len)) / memory.PageSize
 	return first, max(end, first) - first
 }
 
-// takeStats keeps the newest buffer with statistics, whose content counts.
+// takeStats reads the statistics queue, and holds on to the newest buffer.
 func (b *Balloon) takeStats() {
 	q := &b.queues[balloonStats]
 	for {
@@ -263,7 +263,7 @@ func (b *Balloon) takeStats() {
 		if !ok {
 			return
 		}
-		if b.held { // there should be one only
+		if b.held { // there should be only one
 			b.giveBackStats()
 		}
 		b.held, b.head = true, b.chain.head
@@ -299,7 +299,7 @@ func (b *Balloon) save(p []byte) []byte {
 	p = codec.AppendBool(p, b.held)
 	p = le.AppendUint16(p, b.head)
 	p = le.AppendUint32(p, b.hintID)
-	return codec.AppendBool(p, false) // earlier releases: the driver hints under that ID
+	return codec.AppendBool(p, false) // in earlier releases: the driver is hinting under that ID
 }
 
 func (b *Balloon) load(r *codec.Reader, queues []queue) (apply func()) {

@@ -12,8 +12,8 @@ import (
 
 // Feature bits, requests and limits of a disk (section 5.2).
 //
-// VIRTIO_BLK_F_CONFIG_WCE is not offered: the cache is always a write-back cache, whose content FLUSH makes
-// durable. A guest that could turn it off would only make each of its writes pay for a flush.
+// VIRTIO_BLK_F_CONFIG_WCE is not offered: the cache is always write-back, and FLUSH makes it durable. A guest that
+// could turn it off would only pay for a flush with every write.
 const (
 	blkFeatureSizeMax     = 1 << 1
 	blkFeatureSegMax      = 1 << 2
@@ -32,7 +32,7 @@ const (
 	blkDiscard     = 11
 	blkWriteZeroes = 13
 
-	blkUnmap = 1 // flag of a range to zero: its space may go
+	blkUnmap = 1 // write-zeroes flag: the range may be deallocated
 
 	blkOK          = 0 // VIRTIO_BLK_S_OK and so on
 	blkIOErr       = 1
@@ -48,57 +48,58 @@ const (
 	blkSizeMax    = 64 << 10               // of a segment
 	blkRequestMax = blkSegMax * blkSizeMax // bytes; a longer request fails
 
-	// Ranges of one request. Giving space back is quick on whatever can do it; zeros that keep their
-	// space may have to be written, and a drain waits for the whole request.
+	// Limits on the ranges of one request. Deallocation is fast wherever it is supported, but zeros that stay allocated
+	// may have to be written, and a drain waits for the whole request.
 	//
-	// One range is offered for a discard: Windows' driver (viostor) wrote beyond its own memory from the 17th
-	// on until January 2026. Guests that were told of 64 are still running.
+	// Only one discard range is advertised, because until January 2026 the Windows driver (viostor) overflowed its
+	// buffer from the 17th range on. 64 are accepted, because guests that were offered 64 are still running.
 	blkDiscardOffered = 1
 	blkDiscardSegs    = 64
 	blkDiscardSectors = 256 << 20 / sectorSize
-	// Its users report that Windows 11 gives no space back since May 2026 where a disk wants to hear of smaller ranges than this.
+	// Users report that, since May 2026, Windows 11 discards nothing if a disk advertises a smaller alignment than
+	// this.
 	blkDiscardAlign = 32 << 10
 	blkZeroSegs     = 1
 	blkZeroSectors  = 64 << 20 / sectorSize
 )
 
-// Blk is a virtio disk. It takes requests off all its queues in the order in which they were submitted, and has a diskio.Queue
-// execute them. The data of a write is copied out of guest memory when the request is taken off the ring.
+// Blk is a virtio disk. It takes requests from all its queues in submission order, and passes them to a diskio.Queue. A
+// write's data is copied out of guest memory when the request is taken from the ring.
 //
-// The requests that have been taken off the rings and not completed are part of the disk's state: queue and head of the descriptor
-// chain, in the order of submission. What they ask for is read from guest memory again when Activate issues them, but for the ranges
-// of a discard: Windows' driver had one list for all of them, which the next one changed.
+// Requests that have been taken but not completed are part of the disk's state, as queue and descriptor head, in
+// submission order. Activate reissues them by reading them from guest memory again, except for the ranges of a discard:
+// the Windows driver used a single list for all discards, which the next one overwrote.
 type Blk struct {
 	device
 	*diskio.Queue
 	readOnly bool
-	sectors  uint64 // of 512 bytes, by which requests count whatever a logical block is
+	sectors  uint64 // in 512-byte units, which requests use whatever the logical block size
 	logical  uint32
 	physical uint32
 	serial   [blkIDSize]byte
 
 	chain    chain
-	inflight []pending            // in the order of submission
-	taken    [][blkQueueSize]bool // the same as a set, for each queue
-	full     bool                 // rings were left alone because the Queue was full
+	inflight []pending            // in submission order
+	taken    [][blkQueueSize]bool // the same as a set per queue
+	full     bool                 // the rings have unread requests, because the Queue was full
 	loading  uint16               // version of the state that is being restored
 	failed   failedWrites
-	drive    *driveState // nil: the disk has one medium for good
+	drive    *driveState // nil unless the medium can be changed
 }
 
-// flight names a request in flight.
+// flight identifies an in-flight request.
 type flight struct {
 	queue uint8
 	head  uint16
 }
 
-// pending is what is known of a request in flight.
+// pending is the record of an in-flight request.
 type pending struct {
 	flight
-	discard []diskio.Range // what a discard asks for, if it was submitted on this host
+	discard []diskio.Range // a discard's ranges, if it was submitted on this host
 }
 
-// NewBlk makes a disk and puts it on the bus. It begins suspended. The device lock is held.
+// NewBlk creates a disk and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewBlk(p platform.Platform, h *pci.Host, c diskio.Config) (*Blk, error) {
 	b := &Blk{}
 	if err := b.init(p, h, c); err != nil {
@@ -142,13 +143,13 @@ func (b *Blk) init(p platform.Platform, h *pci.Host, c diskio.Config) error {
 	return b.attach(p, h, b, kind, c.Index, features, sizes...)
 }
 
-// Close gives back what the disk holds, but not its file. Drain comes before it. The device lock is held.
+// Close releases the disk's resources, but not its file. Drain must be called first. The caller holds the device lock.
 func (b *Blk) Close() error {
 	b.close()
 	return nil
 }
 
-// abandon ends all requests under way without completing them.
+// abandon cancels all outstanding requests without completing them.
 func (b *Blk) abandon() {
 	b.Abandon()
 	b.full = false
@@ -159,9 +160,9 @@ func (b *Blk) forget() {
 	clear(b.taken)
 }
 
-// Grow tells the guest that the disk's file has become larger, if it has. The device lock is held.
+// Grow notifies the guest if the disk's file has grown. The caller holds the device lock.
 func (b *Blk) Grow() {
-	if b.active { // else Activate will see it
+	if b.active { // otherwise Activate does it
 		b.grow()
 	}
 }
@@ -183,7 +184,7 @@ func (b *Blk) reset() {
 
 func (b *Blk) suspend() { b.abandon() }
 
-// activate issues the requests in flight again.
+// activate reissues the in-flight requests.
 func (b *Blk) activate() error {
 	b.abandon()
 	if b.drive != nil {
@@ -212,7 +213,7 @@ func (b *Blk) activate() error {
 	return nil
 }
 
-// config is the disk's configuration (section 5.2.4), as far as the features offered reach.
+// config returns the disk's configuration (section 5.2.4), up to the fields of the offered features.
 func (b *Blk) config() []byte {
 	var c [60]byte
 	le := binary.LittleEndian
@@ -221,7 +222,7 @@ func (b *Blk) config() []byte {
 	le.PutUint32(c[12:], blkSegMax)
 	le.PutUint32(c[20:], b.logical)
 	c[24] = byte(bits.TrailingZeros32(b.physical / b.logical))
-	le.PutUint16(c[26:], uint16(b.physical/b.logical)) // the least that a guest should write at once
+	le.PutUint16(c[26:], uint16(b.physical/b.logical)) // min_io_size
 	if n := len(b.taken); n > 1 {
 		le.PutUint16(c[34:], uint16(n))
 	}

@@ -10,15 +10,17 @@ import (
 // failedWritesMax bounds the ranges that a disk remembers. Beyond it, flushes fail until the driver resets the disk.
 const failedWritesMax = 256
 
-// failedWrites are the ranges whose write has failed, and that were not written again. No flush succeeds while there is one.
+// failedWrites are the ranges whose write has failed, and that were not written again. No flush succeeds while there is
+// one.
 //
-// virtio has no FUA. Windows' driver (viostor) follows such a write with a flush, even if the write has failed, and reports only the status
-// of the flush. Failing just the next flush would not do: with several queues it may belong to another request.
+// virtio has no FUA. The Windows driver (viostor) follows such a write with a flush, even if the write has failed, and
+// reports only the status of the flush. Failing just the next flush would not be enough: with several queues it may
+// belong to another request.
 //
-// They are not part of a checkpoint: a guest with a replica is not told of failed writes.
+// They are not part of a checkpoint, because a guest with a replica never sees a failed write.
 type failedWrites []diskio.Range
 
-// note takes in a completed request, and reports whether it is a flush that has to fail.
+// note records a completed request, and reports whether it is a flush that must fail.
 func (f *failedWrites) note(r *diskio.Request) (fails bool) {
 	if r.Op != diskio.Write && r.Op != diskio.Zero {
 		return r.Op == diskio.Flush && len(*f) > 0

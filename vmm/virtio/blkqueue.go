@@ -9,11 +9,11 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// answer says where the outcome of a request goes.
+// completion holds what is needed to return a request's result to the guest.
 type answer struct {
 	flight
-	status uint8     // unless the file fails
-	in     []segment // where its data and its status go
+	status uint8     // overridden if the file I/O fails
+	in     []segment // buffers for its data and status
 	room   uint64    // writable bytes before the status byte
 }
 
@@ -28,7 +28,7 @@ func (b *Blk) take(i int) {
 	before, _ := b.Held()
 	for n := 0; ; n++ {
 		if b.Full() {
-			b.full = true // completions go on from here
+			b.full = true // refill continues from here
 			return
 		}
 		if waiting, _ := b.Held(); n == int(q.size) || waiting-before >= diskio.TakeMax {
@@ -56,8 +56,8 @@ func (b *Blk) take(i int) {
 	}
 }
 
-// submit hands the request in b.chain, of queue i, to the workers. Requests that are wrong in themselves
-// go the same way. again is what is known of one that was in flight already; nil: it is new.
+// submit passes the request in b.chain, from queue i, to the workers. Requests with invalid parameters take the same
+// path. again is the record of a request that is being reissued, or nil for a new one.
 func (b *Blk) submit(i int, again *pending) error {
 	c := &b.chain
 	if b.taken[i][c.head] {
@@ -90,7 +90,8 @@ func (b *Blk) submit(i int, again *pending) error {
 		if a.status == blkOK {
 			r.Write(int64(sector*sectorSize), int(n))
 			if uint64(c.read(b.p.RAM(), blkHeaderSize, r.Data)) < n {
-				// A damaged page that nobody could mend. The guest is about to end here: its disk keeps what it holds.
+				// A damaged page could not be repaired. The guest is about to stop on this host, and its disk stays
+				// unchanged.
 				return fmt.Errorf("the data of a write: %w", memory.ErrDamaged)
 			}
 		}
@@ -102,8 +103,8 @@ func (b *Blk) submit(i int, again *pending) error {
 		if again == nil {
 			a.status = b.zones(r, op)
 		} else {
-			// The list in guest memory may be another discard's by now. Where nobody knows what this one asked for, its
-			// space stays in use: a discard is a hint.
+			// The list in guest memory may belong to another discard by now. If this one's ranges are unknown, nothing
+			// is discarded, which is allowed because a discard is only a hint.
 			r.Ranges = append(r.Ranges, again.discard...)
 		}
 		if a.status == blkOK {
@@ -122,7 +123,7 @@ func (b *Blk) submit(i int, again *pending) error {
 	return nil
 }
 
-// check says what comes of a transfer of n bytes at a sector.
+// check validates a transfer of n bytes at a sector, and returns its status.
 func (b *Blk) check(sector, n uint64) uint8 {
 	if n%sectorSize != 0 || n > blkRequestMax || sector > b.sectors || n/sectorSize > b.sectors-sector {
 		return blkIOErr
@@ -130,12 +131,12 @@ func (b *Blk) check(sector, n uint64) uint8 {
 	return blkOK
 }
 
-// zones reads the ranges of a discard or a write-zeroes request (sections 5.2.6 and 5.2.6.2).
+// parseRanges reads the ranges of a discard or write-zeroes request (sections 5.2.6 and 5.2.6.2).
 func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
 	c := &b.chain
 	feature, segs, most, flags := uint64(blkFeatureWriteZeroes), blkZeroSegs, uint32(blkZeroSectors), uint32(blkUnmap)
 	if op == blkDiscard {
-		// Windows' driver takes the limit for a number of logical blocks.
+		// The Windows driver interprets the limit as a number of logical blocks.
 		feature, segs, most, flags = blkFeatureDiscard, blkDiscardSegs, blkDiscardSectors*(b.logical/sectorSize), 0
 	}
 	n := c.readable - blkHeaderSize
@@ -167,7 +168,7 @@ func (b *Blk) zones(r *diskio.Request, op uint32) uint8 {
 	return blkOK
 }
 
-// complete lets the guest see requests that have been executed.
+// complete presents executed requests to the guest.
 func (b *Blk) complete(done []*diskio.Request) {
 	if !b.running() {
 		return
@@ -191,7 +192,7 @@ func (b *Blk) complete(done []*diskio.Request) {
 	}
 }
 
-// refill goes on with the rings that were left alone, if there is room for more. The device lock is held.
+// refill resumes reading the rings once the Queue is no longer full. The caller holds the device lock.
 func (b *Blk) refill() {
 	if b.full && !b.Full() {
 		b.full = false
@@ -201,7 +202,7 @@ func (b *Blk) refill() {
 	}
 }
 
-// finish puts a request's results where the guest finds them.
+// finish writes a request's data, status and used element to guest memory.
 func (b *Blk) finish(r *diskio.Request, a *answer) error {
 	if b.failed.note(r) || r.Failed {
 		a.status = blkIOErr
@@ -211,14 +212,14 @@ func (b *Blk) finish(r *diskio.Request, a *answer) error {
 		n = b.p.RAM().Scatter(a.in, 0, r.Data)
 	}
 	b.p.RAM().Scatter(a.in, a.room, []byte{a.status})
-	// The length may count only bytes that were written from the beginning on (section 2.7.8.2), so
-	// it includes the status byte only where there is no gap before it.
+	// The used length may count only bytes written contiguously from the start (section 2.7.8.2), so it includes the
+	// status byte only if there is no gap before it.
 	written := uint32(n)
 	if uint64(n) == a.room {
 		written++
 	}
 	b.taken[a.queue][a.head] = false
-	for i := range b.inflight { // it is among the first
+	for i := range b.inflight { // usually near the front
 		if b.inflight[i].flight == a.flight {
 			b.inflight = slices.Delete(b.inflight, i, i+1)
 			break

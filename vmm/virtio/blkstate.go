@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// blkStateVersion 2 knows several queues. Version 1 had one, and held no queue numbers.
+// blkStateVersion 2 supports several queues. Version 1 had one, and stored no queue numbers.
 const blkStateVersion = 2
 
 // StateVersion implements platform.Stateful.
@@ -34,7 +34,7 @@ func (b *Blk) save(p []byte) []byte {
 
 func (b *Blk) load(r *codec.Reader, queues []queue) (apply func()) {
 	sectors := r.U64()
-	// The guest may not know yet that its disk has grown: grow tells it.
+	// The disk may be larger than the guest knows; grow notifies it.
 	if has := uint64(b.Size()) / sectorSize; sectors > has && b.drive == nil && r.Err() == nil {
 		r.Failf("disk of %d sectors, this one has %d", sectors, has)
 	}

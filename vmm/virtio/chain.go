@@ -17,24 +17,24 @@ const (
 	descIndirect = 4 // VIRTQ_DESC_F_INDIRECT
 
 	maxIndirect   = 1024     // descriptors in an indirect table; no driver uses more
-	maxChainBytes = 64 << 20 // of a whole chain that does not say otherwise
+	maxChainBytes = 64 << 20 // default limit for a whole chain
 )
 
-// errRing says that a driver's ring makes no sense; the device needs a reset then.
+// errRing means that a driver's ring is malformed. The device then needs a reset.
 var errRing = errors.New("virtqueue is malformed")
 
 // segment is one buffer of a chain; it lies in guest RAM.
 type segment = memory.Segment
 
-// chain is a descriptor chain that has been checked: what the device reads, then what it writes
-// (section 2.7.4.2). Its buffers are reused from one chain to the next.
+// chain is a validated descriptor chain: device-readable buffers, then device-writable ones (section 2.7.4.2). Its
+// slices are reused from one chain to the next.
 type chain struct {
 	head uint16
 	out  []segment // for the device to read
 	in   []segment // for the device to write
 
 	readable, writable uint64 // bytes
-	limit              uint64 // of bytes; 0: maxChainBytes
+	limit              uint64 // in bytes; 0: maxChainBytes
 }
 
 // parse walks the chain that starts at head.
@@ -101,5 +101,5 @@ func (c *chain) add(ram *memory.RAM, addr uint64, length uint32, write bool) err
 	return nil
 }
 
-// read fills p from the readable bytes, off bytes in, and says how many there were.
+// read fills p from the readable bytes, starting at offset off, and returns the number of bytes copied.
 func (c *chain) read(ram *memory.RAM, off uint64, p []byte) int { return ram.Gather(c.out, off, p) }

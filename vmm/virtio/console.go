@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Queues of a console (section 5.3.2): those of port 0, of the control channel, of port 1.
+// Queues of a console (section 5.3.2): port 0's, the control channel's and port 1's.
 const (
 	consoleRX        = 0
 	consoleTX        = 1
@@ -18,9 +18,9 @@ const (
 	consoleAgentTX   = 5
 
 	consoleQueueSize = 64
-	consoleInput     = 64 << 10 // bytes of input of a port that wait for the guest
-	consolePiece     = 4096     // bytes of output handed over at once
-	consoleChain     = 64 << 10 // bytes of output taken from one chain; the rest is dropped
+	consoleInput     = 64 << 10 // input bytes buffered per port
+	consolePiece     = 4096     // output bytes passed on at a time
+	consoleChain     = 64 << 10 // output bytes taken from one chain; the rest is dropped
 
 	consoleMultiport = 1 << 1 // VIRTIO_CONSOLE_F_MULTIPORT
 )
@@ -35,8 +35,8 @@ const (
 	AgentPort = "org.qemu.guest_agent.0"
 )
 
-// Console is a virtio console (section 5.3) with two ports: the console itself, and a channel for the
-// guest's agent, which a driver sees that knows of more than one port.
+// Console is a virtio console (section 5.3) with two ports: the console itself, and a channel for the guest agent,
+// which only a multiport driver sees.
 type Console struct {
 	device
 	chain   chain
@@ -47,15 +47,15 @@ type Console struct {
 	message [maxControl]byte
 }
 
-// port is what a port has beside its queues.
+// port is a port's state apart from its queues.
 type port struct {
 	rx    int
-	input []byte // not yet given to the guest
-	open  bool   // a program in the guest has opened it
-	due   uint8  // control messages that the guest has not been sent yet
+	input []byte // not yet delivered to the guest
+	open  bool   // a process in the guest has opened it
+	due   uint8  // control messages still to be sent to the guest
 }
 
-// NewConsole makes a console and puts it on the bus. It begins suspended. The device lock is held.
+// NewConsole creates a console and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewConsole(p platform.Platform, h *pci.Host) (*Console, error) {
 	c := &Console{}
 	c.ports[portConsole].rx, c.ports[portAgent].rx = consoleRX, consoleAgentRX
@@ -66,24 +66,24 @@ func NewConsole(p platform.Platform, h *pci.Host) (*Console, error) {
 	return c, nil
 }
 
-// Close gives back what the console holds. The device lock is held.
+// Close releases the console's resources. The caller holds the device lock.
 func (c *Console) Close() error {
 	c.close()
 	return nil
 }
 
-// Reset implements platform.Resetter. What was typed for the old guest is not for the new one.
+// Reset implements platform.Resetter. It drops input that was typed before the reset.
 func (c *Console) Reset() {
 	c.device.Reset()
 	c.ports[portConsole].input = c.ports[portConsole].input[:0]
 }
 
-// Input gives the guest what was typed and says how many bytes were taken; 64 KiB wait for a guest
-// that does not read. The device lock is held.
+// Input queues console input for the guest, and returns the number of bytes accepted. Up to 64 KiB are buffered. The
+// caller holds the device lock.
 func (c *Console) Input(p []byte) int { return c.give(portConsole, p) }
 
-// AgentInput gives the guest's agent what it was sent, and says how many bytes were taken. The device lock
-// is held.
+// AgentInput queues input for the guest agent, and returns the number of bytes accepted. The caller holds the device
+// lock.
 func (c *Console) AgentInput(p []byte) int {
 	if !c.AgentOpen() {
 		return 0
@@ -91,7 +91,7 @@ func (c *Console) AgentInput(p []byte) int {
 	return c.give(portAgent, p)
 }
 
-// AgentOpen says whether an agent in the guest listens. The device lock is held.
+// AgentOpen reports whether the guest has the agent port open. The caller holds the device lock.
 func (c *Console) AgentOpen() bool { return c.status&statusDriverOK != 0 && c.ports[portAgent].open }
 
 func (c *Console) give(i int, p []byte) int {
@@ -102,18 +102,18 @@ func (c *Console) give(i int, p []byte) int {
 	return n
 }
 
-// Spoken says whether the guest has written to this console: only then it is worth typing on. A driver
-// alone says little, for every Linux kernel loads it. The device lock is held.
+// Written reports whether the guest has written to this console, which shows that input should go here. The presence of
+// a driver means little, because every Linux kernel loads it. The caller holds the device lock.
 func (c *Console) Spoken() bool {
-	// The used index tells of what was written before a restore.
+	// The used index reveals output from before a restore.
 	return c.status&statusDriverOK != 0 && (c.spoke || c.queues[consoleTX].done != 0) && !c.drivenByUEFI()
 }
 
-// IgnoreUEFI drops what UEFI firmware writes here, and leaves its input to the serial port. Newer builds of OVMF use both, so that each line
-// would appear twice. It is part of the machine's configuration.
+// IgnoreUEFI drops the output of UEFI firmware, and leaves its input to the serial port. Newer builds of OVMF use both,
+// so each line would appear twice. It is part of the machine's configuration.
 func (c *Console) IgnoreUEFI() { c.uefi = true }
 
-// drivenByUEFI recognizes OVMF's driver: it polls, and unlike those of operating systems takes neither MSI-X nor a ring feature.
+// drivenByUEFI recognizes OVMF's driver: it polls and, unlike OS drivers, uses neither MSI-X nor a ring feature.
 func (c *Console) drivenByUEFI() bool {
 	return c.uefi && !c.msix.Enabled() && !c.negotiated(featureEventIdx|featureIndirect)
 }
@@ -127,7 +127,7 @@ func (c *Console) reset() {
 	for i := range c.ports {
 		c.ports[i].open, c.ports[i].due = false, 0
 	}
-	// A command that no agent has read is not for one that starts later.
+	// An agent that starts later must not get commands meant for the previous one.
 	c.ports[portAgent].input = c.ports[portAgent].input[:0]
 }
 
@@ -167,7 +167,7 @@ func (c *Console) kick(i int) {
 	}
 }
 
-// receive gives the guest a port's input, as far as it has made room for it.
+// receive delivers a port's input, as far as the guest has provided buffers.
 func (c *Console) receive(port *port) {
 	c.fill(port.rx, func() bool { return len(port.input) > 0 }, func(ch *chain) int {
 		n := c.p.RAM().Scatter(ch.in, 0, port.input)
@@ -176,11 +176,11 @@ func (c *Console) receive(port *port) {
 	})
 }
 
-// fill uses the buffers of a queue for what the device has to say, while there is something.
+// fill calls write for the available buffers of queue i, while more returns true.
 func (c *Console) fill(i int, more func() bool, write func(*chain) int) {
 	q := &c.queues[i]
 	if !q.enabled {
-		return // one queue's work may be another's
+		return // a kick on another queue can lead here
 	}
 	var err error
 	for more() && err == nil {
@@ -195,7 +195,7 @@ func (c *Console) fill(i int, more func() bool, write func(*chain) int) {
 			n := write(&c.chain)
 			err = q.push(c.chain.head, uint32(n))
 			if n == 0 && err == nil {
-				err = errRing // a buffer that can't be written to
+				err = errRing // the buffer is not writable
 			}
 		}
 	}

@@ -4,19 +4,19 @@ import "encoding/binary"
 
 // Events of control messages (section 5.3.6.2): id u32, event u16, value u16.
 const (
-	controlReady   = 0 // the driver: it is there
+	controlReady   = 0 // from the driver: it is ready
 	controlAdd     = 1
-	controlPort    = 3 // the driver: a port of its own is ready
+	controlPort    = 3 // from the driver: a port is ready
 	controlConsole = 4
-	controlOpen    = 6 // both: the other end of a port is open, or not
+	controlOpen    = 6 // either direction: the sender has opened or closed a port
 	controlName    = 7 // the name follows
 
 	controlSize = 8
 	maxControl  = controlSize + len(AgentPort) + 1
 )
 
-// Messages that are due to a port, in the order in which they are sent. There is at most one of each, so
-// that a driver that asks again and again, and never listens, costs nothing.
+// Pending control messages of a port, in the order in which they are sent. There is at most one of each, so a driver
+// that keeps asking but never reads costs nothing.
 const (
 	dueAdd = 1 << iota
 	dueConsole
@@ -25,7 +25,7 @@ const (
 	dueAll = dueAdd | dueConsole | dueName | dueOpen
 )
 
-// control takes a message of the driver's.
+// control handles a control message from the driver.
 func (c *Console) control(ch *chain) uint32 {
 	var m [controlSize]byte
 	if ch.read(c.p.RAM(), 0, m[:]) < len(m) || !c.negotiated(consoleMultiport) {
@@ -50,7 +50,7 @@ func (c *Console) control(ch *chain) uint32 {
 		if value != 1 {
 			break
 		}
-		// This end is always open: who listens comes and goes, and what is said to nobody is lost.
+		// The host end is always open. Listeners come and go, and output without one is lost.
 		port.due |= dueOpen
 		if id == portConsole {
 			port.due |= dueConsole
@@ -65,7 +65,7 @@ func (c *Console) control(ch *chain) uint32 {
 	return 0
 }
 
-// tell sends the messages that are due, as far as the driver has made room for them.
+// sendControl sends the pending control messages, as far as the driver has provided buffers.
 func (c *Console) tell() {
 	c.fill(consoleControlRX, func() bool { return c.ports[portConsole].due|c.ports[portAgent].due != 0 }, func(ch *chain) int {
 		m := c.nextMessage()
@@ -73,7 +73,7 @@ func (c *Console) tell() {
 	})
 }
 
-// nextMessage takes the message that is due next. Ports are added before anything else is said of one.
+// nextMessage dequeues the next pending message. All ports are added before any other message is sent.
 func (c *Console) nextMessage() []byte {
 	for bit := uint8(dueAdd); bit <= dueOpen; bit <<= 1 {
 		for id := range c.ports {
@@ -96,7 +96,7 @@ func (c *Console) nextMessage() []byte {
 			m = binary.LittleEndian.AppendUint16(m, event)
 			m = binary.LittleEndian.AppendUint16(m, 1)
 			if bit == dueName {
-				// Linux needs no end mark. Windows' driver (vioserial) tells programs the name without its last byte.
+				// Linux needs no terminator, but the Windows driver (vioserial) drops the name's last byte.
 				m = append(append(m, AgentPort...), 0)
 			}
 			return m

@@ -9,21 +9,22 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Drive is a virtio disk whose medium can be changed at any time. Without one the disk has no sectors. The guest hears of a change as of
-// one of the disk's configuration (section 5.2.5); a request for the medium before fails.
+// Drive is a virtio disk whose medium can be changed at any time. An empty drive has no sectors. The guest sees a
+// change as a configuration change (section 5.2.5), and requests for the previous medium fail.
 //
-// The state of a drive names the medium that its guest knows. On a host with another one, or none, the guest hears of a change when
-// the drive is activated.
+// A drive's state identifies the medium that the guest knows. On a host with another medium, or none, the guest is
+// notified of a change when the drive is activated.
 type Drive struct{ *Blk }
 
-// driveState is what a Blk has in a drive.
+// driveState is the additional state of a Blk that is a drive.
 type driveState struct {
 	medium *diskio.Medium  // nil: none
-	known  diskio.MediumID // what the guest has been told of, which b.sectors and the requests in flight belong to
+	known  diskio.MediumID // the medium as the guest knows it; b.sectors and in-flight requests refer to it
 }
 
-// NewDrive makes a drive, with a medium unless that is nil, and puts it on the bus. It begins suspended. failed is told of accesses that failed,
-// as diskio.Config.Failed is; the guest is told, too. The device lock is held.
+// NewDrive creates a drive, which is empty if medium is nil, and attaches it to the bus. It starts suspended. failed is
+// called for each failed access, like diskio.Config.Failed; the guest gets the error too. The caller holds the device
+// lock.
 func NewDrive(p platform.Platform, h *pci.Host, serial string, medium *diskio.Medium, failed func(diskio.Error)) (*Drive, error) {
 	b := &Blk{drive: &driveState{medium: medium, known: medium.ID()}}
 	c := diskio.ForDrive(medium, failed)
@@ -34,22 +35,22 @@ func NewDrive(p platform.Platform, h *pci.Host, serial string, medium *diskio.Me
 	return &Drive{b}, nil
 }
 
-// SetMedium puts a medium into the drive, whose number is 0, instead of the one that is there; nil: none. Nothing new is read from the one before
-// when it returns, but a read may be under way. The device lock is held.
+// SetMedium replaces the medium, or ejects it if m is nil. drive must be 0. Once it returns, no new read of the
+// previous medium starts, but one may still be in progress. The caller holds the device lock.
 func (d *Drive) SetMedium(drive int, m *diskio.Medium) error {
 	if drive != 0 {
 		return fmt.Errorf("the guest has no drive %d", drive)
 	}
 	d.drive.medium = m
 	if !d.active {
-		return nil // Activate will see it
+		return nil // Activate applies it
 	}
 	d.Suspend()
 	return d.Activate()
 }
 
-// exchange has the disk read from the medium that is in the drive now. If the guest knows another one, it is told. The disk is active, and
-// nothing is under way.
+// switchMedium makes the disk read from the current medium, and notifies the guest if it knows a different one. The
+// disk must be active, with no I/O outstanding.
 func (b *Blk) exchange() {
 	b.Use(b.drive.medium)
 	if b.drive.medium.ID() == b.drive.known {

@@ -36,8 +36,8 @@ const (
 	netGuestUSO6         = 1 << 55
 	netHostUSO           = 1 << 56
 
-	// netOffered is what every NIC offers: what the taps of all kernels can do. Not in it is GUEST_UFO:
-	// no kernel gives a tap UDP that is to be fragmented any more.
+	// netOffered is what every NIC offers: the features that the taps of all kernels support. GUEST_UFO is left out,
+	// because no kernel passes unfragmented UDP to a tap any more.
 	netOffered = netCSUM | netGuestCSUM | netCtrlGuestOffloads | netMAC | netGuestTSO4 | netGuestTSO6 | netGuestECN |
 		netHostTSO4 | netHostTSO6 | netHostECN | netHostUFO | netMrgRXBuf | netStatus | netCtrlVQ | netCtrlRX |
 		netCtrlRXExtra | netGuestAnnounce | netCtrlMACAddr
@@ -52,51 +52,50 @@ const (
 	netControlSize = 64
 )
 
-// Net is a virtio NIC on a tap. It reads the tap only while it is active, its driver is ready and
-// there are buffers to receive into: otherwise frames wait in the tap, whose queue drops the excess
-// like a NIC would. Parked, it takes frames without touching the guest, and gives them to it later.
+// Net is a virtio NIC on a tap. It reads the tap only while it is active, its driver is ready and there are receive
+// buffers. Otherwise frames wait in the tap, whose queue drops the excess as a NIC would. While parked, it buffers
+// frames without touching the guest, and delivers them later.
 //
-// All frames that leave or enter it have a header, see platform.FrameHeaderBytes.
+// All frames that it sends or receives have a header; see platform.FrameHeaderBytes.
 type Net struct {
 	device
 	netio.Port
 	index     int
 	tap       netio.Tap
-	permanent [6]byte // the address that it was made with
+	permanent [6]byte // the configured MAC address
 	mtu       int
-	cable     bool // what SetLink has said
-	linkUp    bool // what the guest is told
+	cable     bool // set by SetLink
+	linkUp    bool // the link state that the guest sees
 	onReceive func(frame []byte)
 	pairs     []netPair
-	used      int    // pairs that the driver uses
-	offloads  uint64 // what the driver lets the tap leave undone: feature bits
-	announce  bool   // the driver is asked to tell the network where it is
-	moved     bool   // the state comes from another host
-	failed    bool   // the tap can't be used any more
+	used      int    // queue pairs that the driver uses
+	offloads  uint64 // receive offloads that the driver accepts, as feature bits
+	announce  bool   // the driver is asked to announce its addresses
+	moved     bool   // the state was loaded from another host
+	failed    bool   // the tap is no longer usable
 	chain     chain
 	more      chain  // further buffers of a frame
 	heads     []used // buffers of a frame
 	tx        []byte
 
-	fed          bool // frames come from Feed, and the tap is left alone
-	parking      bool // the guest stands still and will go on
+	fed          bool // frames come from Feed, and the tap is not used
+	parking      bool // the guest is paused and will resume
 	parkedFrames int
 	parkedBytes  int
 }
 
-// netPair is one receive queue and one transmit queue with the tap's queue behind them.
+// netPair is a receive queue and a transmit queue, with their tap queue.
 type netPair struct {
 	fd      int
 	poll    platform.Registration
-	starved bool // no receive buffers: a kick tells when there are
-	// parked are frames that the guest has not been given yet, oldest first. They come before those
-	// that are still in the tap.
+	starved bool // no receive buffers; a kick signals new ones
+	// parked holds the frames not yet delivered to the guest, oldest first. They precede those still in the tap.
 	parked []parkedFrame
 }
 
 type parkedFrame struct {
 	data []byte
-	told bool // the observer has heard of it
+	told bool // already passed to onReceive
 }
 
 // used is an element of a used ring.
@@ -105,7 +104,7 @@ type used struct {
 	n    uint32
 }
 
-// NewNet makes a NIC and puts it on the bus. It begins suspended. The device lock is held.
+// NewNet creates a NIC and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewNet(p platform.Platform, h *pci.Host, c netio.Config) (*Net, error) {
 	n := &Net{index: c.Index, tap: c.Tap, mtu: c.MTU, cable: true, linkUp: true, used: 1, tx: make([]byte, platform.MaxFrameBytes)}
 	if err := n.Open(c); err != nil {
@@ -136,7 +135,7 @@ func NewNet(p platform.Platform, h *pci.Host, c netio.Config) (*Net, error) {
 	return n, nil
 }
 
-// Close gives back what the NIC holds, but not the tap. The device lock is held.
+// Close releases the NIC's resources, but not the tap. The caller holds the device lock.
 func (n *Net) Close() error {
 	n.close()
 	var err error
@@ -146,14 +145,13 @@ func (n *Net) Close() error {
 	return err
 }
 
-// OnReceive sets the observer of the frames that are taken from the tap for the guest; nil for none.
-// It runs with the device lock held, after the frame is in guest memory or has been parked for a guest
-// that stands still, and must not keep the slice.
+// OnReceive sets the observer of frames read from the tap for the guest; nil for none. fn runs with the device lock
+// held, after the frame is in guest memory or has been parked for a paused guest. It must not retain the slice.
 func (n *Net) OnReceive(fn func(frame []byte)) { n.onReceive = fn }
 
-// Park makes a suspended NIC take frames from the tap all the same, up to a bound, and keep them for
-// the guest. Nothing of the guest's is touched. The next activation gives it the frames, and drops
-// none that still wait in the tap; Suspend and a restore forget them. The device lock is held.
+// Park makes a suspended NIC keep reading frames from the tap, up to a limit, and buffer them without touching the
+// guest. The next activation delivers them, and also keeps those still in the tap. Suspend and a restore drop them. The
+// caller holds the device lock.
 func (n *Net) Park() {
 	if n.active {
 		return
@@ -161,13 +159,13 @@ func (n *Net) Park() {
 	n.parking = true
 	for i := range n.pairs {
 		if n.setPolling(i, n.wantsFrames(i)) != nil {
-			n.parking = false // the activation finds it out as well
+			n.parking = false // activation will hit the same error
 		}
 	}
 }
 
-// SetActive begins or ends the NIC's work; Activate and Suspend do the same. Frames that came while
-// it was neither active nor parked are stale and dropped.
+// SetActive calls Activate or Suspend. Frames that arrived while the NIC was neither active nor parked are stale, and
+// are dropped.
 func (n *Net) SetActive(on bool) error {
 	if on {
 		return n.Activate()
@@ -176,8 +174,8 @@ func (n *Net) SetActive(on bool) error {
 	return nil
 }
 
-// SetLink says whether the wire has a carrier, which is what the guest sees as link state. A guest that comes from a host where it was otherwise
-// hears of it when the NIC is activated. The device lock is held.
+// SetLink sets the carrier, which the guest sees as the link state. A guest restored from a host with a different link
+// state is notified when the NIC is activated. The caller holds the device lock.
 func (n *Net) SetLink(up bool) {
 	n.cable = up
 	n.followCable()
@@ -190,7 +188,7 @@ func (n *Net) followCable() {
 	}
 }
 
-// start implements model: the driver takes over.
+// start implements model.
 func (n *Net) start() {
 	for i := range n.pairs {
 		n.pairs[i].starved = false
@@ -204,7 +202,7 @@ func (n *Net) start() {
 	n.updatePolling()
 }
 
-// plug makes the tap follow what the driver has negotiated.
+// configureTap applies the driver's offloads and queue count to the tap.
 func (n *Net) plug() error {
 	if n.fed {
 		return nil
@@ -219,7 +217,7 @@ func (n *Net) plug() error {
 	return nil
 }
 
-// control is the number of the control queue: it comes after all queue pairs that the driver knows of.
+// control returns the index of the control queue, which follows all the queue pairs that the driver knows of.
 func (n *Net) control() int {
 	if n.negotiated(netMQ) {
 		return 2 * len(n.pairs)
@@ -233,14 +231,14 @@ func (n *Net) kick(i int) {
 		if n.negotiated(netCtrlVQ) {
 			n.serve(i, &n.chain, n.command)
 		}
-	case i > c: // nothing that this driver knows
+	case i > c: // not a queue that this driver knows
 	case i%2 == 0:
 		n.pairs[i/2].starved = false
 		n.deliverParked(i / 2)
 	default:
 		n.serve(i, &n.chain, func(c *chain) uint32 { return n.transmit(i/2, c) })
 	}
-	n.updatePolling() // a malformed queue ends receiving as well
+	n.updatePolling() // a malformed queue also stops receiving
 }
 
 func (n *Net) reset() {
@@ -253,7 +251,7 @@ func (n *Net) reset() {
 
 func (n *Net) activate() error {
 	if n.failed {
-		n.failed = false // another host, another tap
+		n.failed = false // this host has a different tap
 		n.configChanged()
 	}
 	if err := n.plug(); err != nil {
@@ -261,12 +259,12 @@ func (n *Net) activate() error {
 	}
 	n.followCable()
 	if n.moved && !n.fed && n.running() && n.linkUp && n.negotiated(netGuestAnnounce) {
-		n.announce = true // section 5.1.6.5.4: it knows more addresses than this host
+		n.announce = true // section 5.1.6.5.4: the guest knows more of its addresses than the host does
 		n.configChanged()
 	}
 	n.moved = false
 	if n.parking {
-		n.parking = false // what is parked goes first, when the queue is looked at
+		n.parking = false // parked frames are delivered first, when the queue is kicked
 	} else {
 		n.forgetParked()
 		n.drainStale()
@@ -285,8 +283,8 @@ func (n *Net) suspend() {
 	n.updatePolling()
 }
 
-// transmit takes a chain of a transmit queue. Frames that can't be Ethernet, or ask for what was not
-// negotiated, are dropped. The frame is copied before it is looked at: the guest may go on changing it.
+// transmit handles a chain from a transmit queue. It drops frames that can't be Ethernet or that use an offload that
+// was not negotiated. The frame is copied before it is validated, because the guest may keep changing it.
 func (n *Net) transmit(pair int, c *chain) uint32 {
 	if c.readable < netio.HeaderBytes+netio.FrameMin || c.readable > platform.MaxFrameBytes {
 		return 0

@@ -13,17 +13,17 @@ const (
 	ctrlMACTable = 0
 	ctrlMACAddr  = 1
 
-	// ctrlMax bounds the data of a command: two tables of more addresses than any driver knows.
+	// ctrlMax bounds the data of a command: two tables with more addresses than any driver uses.
 	ctrlMax = 2 + 2*(4+6*1024)
 
 	ctrlOK  = 0
 	ctrlErr = 1
 )
 
-// command executes a chain of the control queue and returns how many bytes of an answer it wrote.
+// command executes a chain from the control queue, and returns the number of reply bytes written.
 func (n *Net) command(c *chain) uint32 {
 	if c.writable == 0 {
-		return 0 // nobody wants to know
+		return 0 // no buffer for the reply
 	}
 	answer := byte(ctrlErr)
 	if c.readable >= 2 && c.readable <= ctrlMax {
@@ -39,7 +39,7 @@ func (n *Net) obey(class, command byte, data []byte) bool {
 	le := binary.LittleEndian
 	switch {
 	case class == ctrlRX && n.negotiated(netCtrlRX):
-		// The NIC gives its driver all that comes, as it may: the bridge has sorted it already.
+		// The NIC does no receive filtering, which is allowed. The bridge has already filtered the frames.
 		return len(data) == 1 && data[0] <= 1 && (command <= 1 || command <= 5 && n.negotiated(netCtrlRXExtra))
 	case class == ctrlMAC && command == ctrlMACTable && n.negotiated(netCtrlRX):
 		return macTables(data)
@@ -75,7 +75,7 @@ func (n *Net) obey(class, command byte, data []byte) bool {
 	return false
 }
 
-// macTables says whether the data are two tables of addresses.
+// macTables reports whether data consists of exactly two MAC address tables.
 func macTables(data []byte) bool {
 	for range 2 {
 		if len(data) < 4 {
@@ -90,7 +90,7 @@ func macTables(data []byte) bool {
 	return len(data) == 0
 }
 
-// usePairs makes the driver use its first pairs. Frames for the others are lost.
+// usePairs sets the number of active queue pairs. Frames for the others are lost.
 func (n *Net) usePairs(pairs int) bool {
 	if pairs < 1 || pairs > len(n.pairs) {
 		return false
@@ -103,11 +103,11 @@ func (n *Net) usePairs(pairs int) bool {
 		}
 		n.pairs[i].parked = nil
 	}
-	n.updatePolling() // no queue that leaves may still be polled
+	n.updatePolling() // stop polling queues before they are detached
 	return n.replug()
 }
 
-// replug makes the tap follow a command. A tap that does not has no carrier.
+// reconfigureTap applies a command to the tap. If that fails, the link goes down.
 func (n *Net) replug() bool {
 	if n.plug() != nil {
 		n.fail()

@@ -2,12 +2,13 @@ package virtio
 
 import "github.com/pollux-ha/pollux/vmm/netio"
 
-// SetFed has a suspended NIC leave its tap alone, and take frames from Feed instead; or ends that. The guest is not asked to tell the network where it
-// is: it has not moved. The device lock is held.
+// SetFed switches a suspended NIC between its tap and frames from Feed. A fed guest is not asked to announce its
+// addresses, because it has not moved. The caller holds the device lock.
 func (n *Net) SetFed(on bool) { n.fed = on }
 
-// Feed gives a frame to the guest of a fed NIC, behind those that still wait for room. It keeps the slice until then. The frame may come from another
-// host: one that makes no sense, or that this guest's driver does not expect, is dropped. The device lock is held.
+// Feed queues a frame for the guest of a fed NIC, behind those still waiting for buffers, and retains the slice until
+// it is delivered. The frame may come from another host: one that is malformed, or uses an offload that the driver has
+// not enabled, is dropped. The caller holds the device lock.
 func (n *Net) Feed(frame []byte) {
 	pair, ok := n.pairFor(frame)
 	if !ok || !n.running() || !n.fed || n.parkedBytes+len(frame) > netio.FedBytes {
@@ -19,7 +20,7 @@ func (n *Net) Feed(frame []byte) {
 	n.deliverParked(pair)
 }
 
-// Unread are the frames that were fed, and wait for room. The device lock is held.
+// Unread returns the fed frames that are still waiting for buffers. The caller holds the device lock.
 func (n *Net) Unread() (frames [][]byte) {
 	for i := range n.pairs {
 		for _, f := range n.pairs[i].parked {

@@ -5,8 +5,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/tap"
 )
 
-// needs is which features the header takes: of the driver, for a frame that it sends, or else for one that
-// it is given. A checksum that was checked is just not mentioned to a driver that can't know of it.
+// requiredFeatures returns the features that a driver must have negotiated to send (if sent is true) or receive a frame
+// with header h. DataValid requires none: it is cleared for a driver that doesn't support it.
 func needs(h netio.Header, sent bool) uint64 {
 	if h.Flags&netio.NeedsChecksum == 0 {
 		return 0
@@ -34,11 +34,11 @@ func needs(h netio.Header, sent bool) uint64 {
 	return f
 }
 
-// netGuestOffloads are the features that let a tap leave work undone.
+// netGuestOffloads are the receive offload features.
 const netGuestOffloads = netGuestCSUM | netGuestTSO4 | netGuestTSO6 | netGuestECN | netGuestUSO4 | netGuestUSO6
 
-// offloadsOf is what a driver with these features is ready for: nothing at all without checksums, ECN only
-// with TCP, either version of UDP only with the other, as taps have it (section 5.1.3.1).
+// offloadsOf returns the usable receive offloads among features: none without checksum offload, ECN only with TSO, and
+// USO only for both IP versions, as taps require (section 5.1.3.1).
 func offloadsOf(features uint64) uint64 {
 	o := features & netGuestOffloads
 	if o&netGuestCSUM == 0 {
@@ -53,7 +53,7 @@ func offloadsOf(features uint64) uint64 {
 	return o
 }
 
-// tapOffloads is the same as a tap says it.
+// tapOffloads converts feature bits to tap offloads.
 func tapOffloads(offloads uint64) (t tap.Offload) {
 	for _, o := range []struct {
 		feature uint64

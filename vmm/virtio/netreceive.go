@@ -8,9 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Inject gives the guest a frame as if it had been received, and says whether there was room for it.
-// The frame may come from another host: one that makes no sense, or that this guest's driver does not
-// expect, is dropped. The observer does not hear of it. The device lock is held.
+// Inject delivers a frame to the guest as if it had been received, and reports whether there were buffers for it. The
+// frame may come from another host: one that is malformed, or uses an offload that the driver has not enabled, is
+// dropped. The observer is not called. The caller holds the device lock.
 func (n *Net) Inject(frame []byte) bool {
 	pair, ok := n.pairFor(frame)
 	if !ok || !n.running() {
@@ -25,8 +25,8 @@ func (n *Net) Inject(frame []byte) bool {
 	return ok
 }
 
-// Replay empties the tap of a restored NIC, and queues frames that another host has received. The activation delivers them, followed by
-// whatever has reached the tap meanwhile. The device lock is held.
+// Replay empties the tap of a restored NIC, and queues frames that another host has received. Activation delivers them,
+// followed by whatever has reached the tap since. The caller holds the device lock.
 func (n *Net) Replay(frames [][]byte) {
 	if n.active || n.status&statusDriverOK == 0 || n.plug() != nil { // the activation reports a broken tap
 		return
@@ -40,7 +40,8 @@ func (n *Net) Replay(frames [][]byte) {
 	}
 }
 
-// pairFor finds the queue pair for a frame that does not come from the tap; false: the guest can't have it.
+// pairFor returns the queue pair for a frame that does not come from the tap. ok is false if the guest can't receive
+// the frame.
 func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
 	h, err := netio.CheckFrame(frame, 1)
 	if err != nil || needs(h, false)&^n.offloads != 0 {
@@ -52,7 +53,7 @@ func (n *Net) pairFor(frame []byte) (pair int, ok bool) {
 	return pair, n.queues[2*pair].enabled
 }
 
-// wantsFrames says whether the tap's queue of a pair is to be read.
+// wantsFrames reports whether pair i's tap queue should be read.
 func (n *Net) wantsFrames(i int) bool {
 	if i >= n.used || n.fed || n.failed || !n.queues[2*i].enabled {
 		return false
@@ -64,8 +65,7 @@ func (n *Net) wantsFrames(i int) bool {
 	return n.running() && !n.pairs[i].starved && len(n.pairs[i].parked) == 0
 }
 
-// updatePolling polls the tap just while frames can be received. A tap that can't be polled has no
-// carrier.
+// updatePolling polls the tap only while frames can be received. If the tap can't be polled, the link goes down.
 func (n *Net) updatePolling() {
 	for i := range n.pairs {
 		if err := n.setPolling(i, n.wantsFrames(i)); err != nil {
@@ -78,7 +78,7 @@ func (n *Net) updatePolling() {
 func (n *Net) fail() {
 	n.failed = true
 	for i := range n.pairs {
-		_ = n.setPolling(i, false) // it can't be read any more, whatever becomes of the registration
+		_ = n.setPolling(i, false) // the tap is unusable whether or not this succeeds
 	}
 	n.configChanged()
 }
@@ -98,9 +98,9 @@ func (n *Net) setPolling(i int, on bool) (err error) {
 	return err
 }
 
-// take makes a frame from the tap one that the guest may have: its header gets the form that headers have
-// outside of the guest, and the number of the pair. Frames that were on their way when the driver changed
-// its mind about offloads are lost, and so are those of other VLANs. It returns nil for them.
+// prepareReceived prepares a frame from the tap for the guest: it normalizes the header and sets the pair's number. It
+// returns nil for frames of other VLANs, and for those that were in flight when the driver disabled an offload that
+// they use.
 func (n *Net) take(i int, frame []byte) []byte {
 	frame, h := n.Admit(i, frame)
 	if frame == nil || needs(h, false)&^n.offloads != 0 {
@@ -111,7 +111,7 @@ func (n *Net) take(i int, frame []byte) []byte {
 	return frame
 }
 
-// drainStale drops what came before anybody was there to have it.
+// drainStale drops frames that arrived before the guest could receive them.
 func (n *Net) drainStale() {
 	if n.active && !n.fed {
 		n.drainTap()
@@ -168,11 +168,11 @@ func (n *Net) receive(i int) {
 	if err != nil {
 		n.needsReset()
 	}
-	n.deliverParked(i) // or find out that only a kick helps
+	n.deliverParked(i) // or arm the queue for a kick
 	n.updatePolling()
 }
 
-// buffers says whether there are more than had buffers to receive into. If not, a kick will tell.
+// hasBuffers reports whether there are more than had receive buffers. If not, it arms the queue for a kick.
 func (n *Net) buffers(p *netPair, q *queue, had uint16) (bool, error) {
 	free, err := q.available()
 	if err != nil || free > had {
@@ -183,14 +183,14 @@ func (n *Net) buffers(p *netPair, q *queue, had uint16) (bool, error) {
 	return more, err
 }
 
-// keep puts a frame aside for the guest.
+// parkFrame queues a copy of frame for later delivery.
 func (n *Net) keep(p *netPair, frame []byte, told bool) {
 	p.parked = append(p.parked, parkedFrame{append([]byte(nil), frame...), told})
 	n.parkedFrames++
 	n.parkedBytes += len(frame)
 }
 
-// park takes frames from the tap for a guest that stands still.
+// park reads frames from the tap for a paused guest.
 func (n *Net) park(i int) {
 	p := &n.pairs[i]
 	for range netio.ReceiveBatch {
@@ -199,7 +199,7 @@ func (n *Net) park(i int) {
 		}
 		frame, err := n.ReadTap(p.fd)
 		if err != nil {
-			n.parking = false // the activation finds it out as well
+			n.parking = false // activation will hit the same error
 			break
 		}
 		if frame == nil {
@@ -215,12 +215,13 @@ func (n *Net) park(i int) {
 	}
 	for i := range n.pairs {
 		if !n.wantsFrames(i) {
-			_ = n.setPolling(i, false) // it can only have been taken off already
+			_ = n.setPolling(i, false) // fails only if it was already removed
 		}
 	}
 }
 
-// deliverParked gives the guest what it has buffers for. The rest goes before all that is in the tap.
+// deliverParked delivers as many parked frames as the guest has buffers for. The rest still precede everything in the
+// tap.
 func (n *Net) deliverParked(i int) {
 	p, q := &n.pairs[i], &n.queues[2*i]
 	if len(p.parked) == 0 || !n.running() || i >= n.used {
@@ -237,7 +238,7 @@ func (n *Net) deliverParked(i int) {
 			ok, later, err = n.deliver(q, f.data)
 		}
 		if err == nil && later {
-			had, err = q.available() // fewer than it takes
+			had, err = q.available() // fewer than the frame needs
 			if err == nil {
 				continue
 			}
@@ -265,9 +266,9 @@ func (n *Net) forgetParked() {
 	n.parkedFrames, n.parkedBytes = 0, 0
 }
 
-// deliver puts a frame, which has been checked, into the guest: into one buffer or, where the driver
-// agreed to that, into as many as it takes. A frame for which there will never be room is dropped and the
-// buffers kept; later means that it takes more buffers than there are now.
+// deliver copies a validated frame to the guest: into one buffer or, with mergeable buffers, as many as it needs. A
+// frame that can never fit is dropped, and the buffers are kept. later is true if it needs more buffers than are
+// available now.
 func (n *Net) deliver(q *queue, frame []byte) (ok, later bool, err error) {
 	h := netio.ParseHeader(frame)
 	if n.offloads&netGuestCSUM == 0 {

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// netStateVersion 2 knows of offloads, a control queue and several queue pairs. In version 1 a NIC had two
-// queues and an address for ever.
+// netStateVersion 2 adds offloads, a control queue and several queue pairs. In version 1 a NIC had two queues and a
+// fixed address.
 const netStateVersion = 2
 
 // StateVersion implements platform.Stateful.
@@ -61,13 +61,13 @@ func (n *Net) load(r *codec.Reader, _ []queue) (apply func()) {
 	}
 }
 
-// fromVersion1 makes a state of version 1 one of version 2 of this NIC: with the queues and vectors that the
-// old one lacked, as nobody has set them up, and with the registers that count them. Bytes that make no
-// sense are left as they are, for the decoder to refuse.
+// fromVersion1 converts a version 1 state to version 2 for this NIC. It adds the missing queues and vectors in their
+// reset state, and updates the registers that count them. Malformed input is returned unchanged, for the decoder to
+// reject.
 func (n *Net) fromVersion1(b []byte) []byte {
 	const (
 		config   = 256
-		vectors  = 3 // one a queue and one for the configuration
+		vectors  = 3 // one per queue and one for the configuration
 		entry    = 16
 		queue    = 35
 		table    = config + 1

@@ -19,13 +19,13 @@ type queue struct {
 	ram *memory.RAM
 	max uint16 // the size that the device offers
 
-	// What the driver has set up.
+	// Set up by the driver.
 	size              uint16
 	enabled           bool
 	vector            uint16
 	desc, avail, used uint64 // guest addresses
 
-	// Where the device is.
+	// The device's position in the rings.
 	next      uint16 // entry of the available ring to take next
 	done      uint16 // the used index, including entries that are not published yet
 	signalled uint16 // the used index at the last publish
@@ -38,7 +38,7 @@ func (q *queue) reset() {
 	*q = queue{ram: q.ram, max: q.max, size: q.max, vector: noVector}
 }
 
-// usable says whether the rings that the driver has set up lie in RAM, aligned as section 2.7 asks.
+// usable returns an error unless the driver's rings lie in RAM and are aligned as section 2.7 requires.
 func (q *queue) usable() error {
 	if q.size == 0 || q.size > q.max || q.size&(q.size-1) != 0 {
 		return fmt.Errorf("%d entries: %w", q.size, errRing)
@@ -62,7 +62,7 @@ func (q *queue) usable() error {
 	return nil
 }
 
-// available says how many chains the driver has made available and the device has not taken.
+// available returns the number of chains that the driver has made available and the device has not taken.
 func (q *queue) available() (uint16, error) {
 	idx, err := load16(q.ram, q.avail+2)
 	if err != nil {
@@ -97,17 +97,17 @@ func (q *queue) parse(c *chain, head uint16) error {
 	return c.parse(q.ram, q.desc, q.size, head, q.indirect)
 }
 
-// unpop gives the chain that was popped last back.
+// unpop puts back the last popped chain.
 func (q *queue) unpop() { q.unpopLast(1) }
 
-// unpopLast gives the n chains that were popped last back.
+// unpopLast puts back the last n popped chains.
 func (q *queue) unpopLast(n int) { q.next -= uint16(n) }
 
-// arm asks the driver for a notification of the next chain and says whether one came in between.
+// arm requests a notification for the next chain, and reports whether one has arrived in the meantime.
 func (q *queue) arm() (more bool, err error) { return q.armAfter(0) }
 
-// armAfter asks for a notification of the chain after had, which are available and not enough, and
-// says whether it came in between.
+// armAfter is arm for when had chains are available but are not enough: it requests a notification for the one after
+// them.
 func (q *queue) armAfter(had uint16) (more bool, err error) {
 	if q.eventIdx {
 		if err := store16(q.ram, q.used+4+8*uint64(q.size), q.next+had); err != nil {
@@ -118,8 +118,7 @@ func (q *queue) armAfter(had uint16) (more bool, err error) {
 	return n > had, err
 }
 
-// push puts a chain, into which n bytes were written, into the used ring. The driver sees it after
-// publish.
+// push adds a chain, into which n bytes were written, to the used ring. The driver sees it after publish.
 func (q *queue) push(head uint16, n uint32) error {
 	var e [8]byte
 	binary.LittleEndian.PutUint32(e[:], uint32(head))
@@ -131,8 +130,7 @@ func (q *queue) push(head uint16, n uint32) error {
 	return nil
 }
 
-// publish moves the used index and says whether the driver wants an interrupt for it (sections
-// 2.7.7 and 2.7.10).
+// publish updates the used index, and reports whether the driver wants an interrupt (sections 2.7.7 and 2.7.10).
 func (q *queue) publish() (interrupt bool, err error) {
 	old := q.signalled
 	if q.done == old {

@@ -25,7 +25,7 @@ const (
 
 type commonConfig device
 
-// Read answers accesses of any width: all fields are laid out and the wanted piece is copied.
+// Read handles accesses of any width, by encoding all fields and copying the requested bytes.
 func (c *commonConfig) Read(off uint64, data []byte) {
 	var b [commonSize]byte
 	le := binary.LittleEndian
@@ -37,7 +37,7 @@ func (c *commonConfig) Read(off uint64, data []byte) {
 	le.PutUint16(b[fieldNumQueues:], uint16(len(c.queues)))
 	b[fieldStatus], b[fieldGeneration] = c.status, c.generation
 	le.PutUint16(b[fieldQueueSelect:], c.queueSelect)
-	if q := c.queue(); q != nil { // else its size reads as 0: no such queue
+	if q := c.queue(); q != nil { // otherwise the size reads as 0: no such queue
 		le.PutUint16(b[fieldQueueSize:], q.size)
 		le.PutUint16(b[fieldQueueVector:], q.vector)
 		if q.enabled {
@@ -58,7 +58,7 @@ func (c *commonConfig) queue() *queue {
 	return nil
 }
 
-// word is 32 bits of a 64-bit feature set; there are no more than 64 features.
+// word returns 32 bits of a 64-bit feature set. There are no more than 64 features.
 func word(v uint64, index uint32) uint32 {
 	if index > 1 {
 		return 0
@@ -66,8 +66,7 @@ func word(v uint64, index uint32) uint32 {
 	return uint32(v >> (32 * index))
 }
 
-// Write takes accesses of a field's own width, and the halves of 64-bit fields (section 4.1.3.1).
-// Others have no effect.
+// Write accepts accesses of a field's own width, and halves of 64-bit fields (section 4.1.3.1). Others have no effect.
 func (c *commonConfig) Write(off uint64, data []byte) {
 	var v uint64
 	for i, x := range data {
@@ -122,7 +121,7 @@ func (c *commonConfig) write16(off uint64, v uint16) {
 	}
 }
 
-// vector is the vector that a field holds after v was written to it (section 4.1.5.1.2.1).
+// vector returns the value that a vector field holds after v is written to it (section 4.1.5.1.2.1).
 func (c *commonConfig) vector(v uint16) uint16 {
 	if int(v) >= c.msix.Vectors() {
 		return noVector
@@ -195,7 +194,7 @@ func (c *deviceConfig) Write(off uint64, data []byte) {
 	}
 }
 
-// notifyArea takes notifications that did not come through Platform.Notify (section 4.1.4.4).
+// notifyArea handles notifications that did not come through Platform.Notify (section 4.1.4.4).
 type notifyArea device
 
 func (n *notifyArea) Read(uint64, []byte) {}

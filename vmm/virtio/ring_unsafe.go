@@ -7,9 +7,9 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// Ring indexes are 16 bits wide and 16-bit aligned; Go has atomics for 32 bits and more. The word
-// around an index never leaves its page, so it is RAM wherever the index is. Go's atomics order
-// these accesses as sections 2.7.13 and 2.7.14 ask; both architecture and rings are little endian.
+// Ring indexes are 16 bits wide and 16-bit aligned, but Go has atomics only for 32 bits and more. The 32-bit word
+// around an index never crosses a page, so it is RAM wherever the index is. Go's atomics order these accesses as
+// sections 2.7.13 and 2.7.14 require. Both the architecture and the rings are little endian.
 
 // load16 reads the index at gpa, which is even.
 func load16(ram *memory.RAM, gpa uint64) (uint16, error) {
@@ -21,8 +21,8 @@ func load16(ram *memory.RAM, gpa uint64) (uint16, error) {
 	return uint16(v >> (8 * (gpa & 2))), nil
 }
 
-// store16 writes the index at gpa, which is even, and leaves the bytes beside it alone, even where
-// the guest writes them at the same time. It is a full memory barrier.
+// store16 writes the index at gpa, which is even, and preserves the adjacent bytes even if the guest writes them
+// concurrently. It is a full memory barrier.
 func store16(ram *memory.RAM, gpa uint64, v uint16) error {
 	shift := 8 * (gpa & 2)
 	return ram.Fill(gpa&^3, 4, func(w []byte) error {

@@ -13,15 +13,15 @@ const (
 	rngPiece     = 4096 // bytes for one request; drivers ask for 64 or so
 )
 
-// RNG is a virtio entropy source (section 5.4). It has no state of its own: after a takeover the
-// guest gets bytes that nobody has seen before.
+// RNG is a virtio entropy source (section 5.4). It has no state of its own, so after a failover the guest gets fresh
+// random bytes.
 type RNG struct {
 	device
 	chain chain
 	piece [rngPiece]byte
 }
 
-// NewRNG makes an entropy source and puts it on the bus. It begins suspended. The device lock is held.
+// NewRNG creates an entropy source and attaches it to the bus. It starts suspended. The caller holds the device lock.
 func NewRNG(p platform.Platform, h *pci.Host) (*RNG, error) {
 	r := &RNG{}
 	if err := r.attach(p, h, r, kindRNG, 0, 0, rngQueueSize); err != nil {
@@ -30,7 +30,7 @@ func NewRNG(p platform.Platform, h *pci.Host) (*RNG, error) {
 	return r, nil
 }
 
-// Close gives back what the device holds. The device lock is held.
+// Close releases the device's resources. The caller holds the device lock.
 func (r *RNG) Close() error {
 	r.close()
 	return nil
@@ -45,7 +45,7 @@ func (r *RNG) config() []byte  { return nil }
 func (r *RNG) kick(i int) {
 	r.serve(i, &r.chain, func(c *chain) uint32 {
 		p := r.piece[:min(c.writable, rngPiece)]
-		rand.Read(p) // never fails: it would end the program
+		rand.Read(p) // never returns an error; it crashes the process instead
 		n := r.p.RAM().Scatter(c.in, 0, p)
 		clear(p)
 		return uint32(n)

@@ -78,21 +78,21 @@ var (
 	kindBalloon = kind{"balloon", 5, 0xff0000}
 )
 
-// model is what a kind of device adds to the transport. Called with the device lock held.
+// model is the device-specific part, on top of the transport. Its methods are called with the device lock held.
 type model interface {
 	// start runs when the driver has set DRIVER_OK.
 	start()
-	// kick says that a queue may hold new chains; only while the device runs and the queue is enabled.
+	// kick is called when a queue may hold new chains, and only while the device is running and the queue is enabled.
 	kick(q int)
-	// reset forgets everything of the driver's.
+	// reset discards all state that the driver has set up.
 	reset()
-	// activate runs before the queues are looked at again; suspend ends all work beside the vCPUs.
+	// activate runs before the queues are checked again. suspend ends all background work.
 	activate() error
 	suspend()
-	// config is the device configuration, at most maxConfig bytes.
+	// config returns the device configuration, at most maxConfig bytes.
 	config() []byte
 	save(b []byte) []byte
-	// load reads what save wrote, checked against the queues it will have; apply makes it so.
+	// load decodes what save wrote, and validates it against the restored queues. apply makes it take effect.
 	load(r *codec.Reader, queues []queue) (apply func())
 }
 
@@ -100,7 +100,7 @@ type model interface {
 type device struct {
 	p       platform.Platform
 	name    string
-	hotSlot int // the slot for hot plug that attach takes; 0: the next free one, for good
+	hotSlot int // hot-plug slot for attach; 0: the next free fixed slot
 	model   model
 	fn      *pci.Function
 	msix    *pci.MSIX
@@ -108,10 +108,10 @@ type device struct {
 	notify  [maxQueues]platform.Registration
 	pciCfg  int // offset of the PCI configuration access capability
 	offered uint64
-	active  bool            // Activate came after the last Suspend
-	again   [maxQueues]bool // a goroutine is under way that looks at the queue again
+	active  bool            // activated and not suspended since
+	again   [maxQueues]bool // a kickLater goroutine is pending for the queue
 
-	// What the guest sees and a checkpoint holds.
+	// Guest-visible state, included in checkpoints.
 	queues                      []queue
 	status, generation, isr     uint8
 	features                    uint64 // as the driver wrote them
@@ -119,7 +119,7 @@ type device struct {
 	configVector, queueSelect   uint16
 }
 
-// attach makes the PCI function of a device with queues of the given sizes and puts it on the bus.
+// attach creates the device's PCI function, with queues of the given sizes, and adds it to the bus.
 func (d *device) attach(p platform.Platform, h *pci.Host, m model, k kind, index int, features uint64, sizes ...uint16) error {
 	d.p, d.model = p, m
 	d.name = fmt.Sprintf("virtio-%s%d", k.name, index)
@@ -201,15 +201,15 @@ func (d *device) build() error {
 	return nil
 }
 
-// close gives back what the platform gave.
+// close releases the device's platform resources.
 func (d *device) close() {
 	d.active = false
 	d.moved(0, false)
 	d.msix.Close()
 }
 
-// moved registers the queues' notification addresses where the window is now. Where that fails, the
-// guest's writes arrive at notifyArea: slower, but just as well.
+// barMoved registers the queues' notification addresses at the BAR's new location. If that fails, the guest's writes
+// reach notifyArea instead, which is slower but equivalent.
 func (d *device) moved(base uint64, mapped bool) {
 	for i, r := range d.notify {
 		if r != nil {
@@ -227,13 +227,14 @@ func (d *device) moved(base uint64, mapped bool) {
 	}
 }
 
-// running says whether the device may touch its queues.
+// running reports whether the device may access its queues.
 func (d *device) running() bool {
 	return d.active && d.fn.Master() && d.status&(statusDriverOK|statusNeedsReset) == statusDriverOK
 }
 
-// mastered stops a device that may not begin transfers any more: what its driver has set up is forgotten, for whoever allows them again may have
-// put something else there. It begins anew when a driver sets DRIVER_OK, which may also have come first.
+// busMasterChanged stops the device when bus mastering is disabled. The driver's setup is discarded, because the
+// software that enables it again may have reused that memory. The device restarts when a driver sets DRIVER_OK, before
+// or after enabling bus mastering.
 func (d *device) mastered(on bool) {
 	if !on {
 		d.status &^= statusDriverOK
@@ -255,8 +256,8 @@ func (d *device) kick(i int) {
 	}
 }
 
-// later looks at a queue again once others had a chance at the device lock: a guest that keeps adding
-// chains must not keep a checkpoint waiting.
+// kickLater checks a queue again after others have had a chance to take the device lock. A guest that keeps adding
+// chains must not delay a checkpoint.
 func (d *device) later(i int) {
 	if d.again[i] {
 		return
@@ -270,13 +271,13 @@ func (d *device) later(i int) {
 	}()
 }
 
-// serve runs a queue whose chains are finished at once. handle returns the bytes that it wrote.
+// serve processes a queue whose chains complete synchronously. handle returns the number of bytes that it wrote.
 func (d *device) serve(i int, c *chain, handle func(*chain) uint32) {
 	d.serveInTurns(i, c, func(c *chain) (uint32, bool) { return handle(c), true })
 }
 
-// serveInTurns is serve for chains that take long. One that handle has not finished is given to it again once others had a chance at
-// the device lock, and counts as not taken until then, also in a checkpoint.
+// serveInTurns is serve for chains that take long. If handle does not finish a chain, it gets the chain again after
+// others have had a chance to take the device lock. Until then the chain counts as not taken, in a checkpoint too.
 func (d *device) serveInTurns(i int, c *chain, handle func(*chain) (n uint32, finished bool)) {
 	q := &d.queues[i]
 	for n := 0; ; n++ {
@@ -311,7 +312,7 @@ func (d *device) serveInTurns(i int, c *chain, handle func(*chain) (n uint32, fi
 	d.publish(i)
 }
 
-// publish shows a queue's used chains to the driver, with an interrupt if it wants one.
+// publish makes a queue's used chains visible to the driver, with an interrupt if it wants one.
 func (d *device) publish(i int) {
 	interrupt, err := d.queues[i].publish()
 	if err != nil {
@@ -332,7 +333,7 @@ func (d *device) interrupt(i int) {
 	d.fn.SetINTx(true)
 }
 
-// configChanged tells the driver that the device configuration or the status has changed.
+// configChanged notifies the driver that the device configuration or status has changed.
 func (d *device) configChanged() {
 	d.generation++
 	if d.status&statusDriverOK == 0 {
@@ -428,7 +429,7 @@ func (d *device) Suspend() {
 	d.model.suspend()
 }
 
-// Slot is the device's slot on PCI bus 0.
+// Slot returns the device's slot on PCI bus 0.
 func (d *device) Slot() int { return d.fn.Slot() }
 
 // StateID implements platform.Stateful.
@@ -453,7 +454,7 @@ func (d *device) SaveState(b []byte) []byte {
 	return d.model.save(b)
 }
 
-// RestoreState implements platform.Stateful. A device that was active is suspended by it.
+// RestoreState implements platform.Stateful. It suspends the device if it was active.
 func (d *device) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	function := d.fn.Load(r)
