@@ -2,34 +2,35 @@ package ipc
 
 import "slices"
 
-// OrderBackup has the process copy its disks as of one moment. It comes once for each disk, with the file that this one is copied to. Path is
-// the directory of all, Disk the disk's number, and Files how many are to come.
+// CommandBackup makes the process copy its disks as of one point in time. It is sent once per disk, with that disk's
+// target file. Path is the backup's directory, Disk the disk's index, and Files the number of messages.
 const OrderBackup = "backup"
 
-// OrderBackupStop has the process give up the backup that it makes, if any.
+// CommandBackupStop cancels the running backup, if any.
 const OrderBackupStop = "backup-stop"
 
-// Backup is a guest's disks in files of the host of one of its copies.
+// Backup is the state of a backup of a guest's disks to files on the primary's or the replica's host.
 type Backup struct {
-	Path  string `json:"path"` // their directory
+	Path  string `json:"path"` // the directory of the files
 	Done  bool   `json:"done"`
-	Bytes int64  `json:"bytes,omitempty"` // that have been copied, of the Of that must be read
+	Bytes int64  `json:"bytes,omitempty"` // copied so far, out of Of
 	Of    int64  `json:"of,omitempty"`
-	Error string `json:"error,omitempty"` // why there is none
-	// Turn counts the backups that the process was ordered to make, this one included: two may have the same directory.
+	Error string `json:"error,omitempty"` // why the backup failed
+	// Seq counts the backups requested of the process, including this one. It distinguishes backups to the same
+	// directory.
 	Turn int `json:"turn"`
-	// Note says what was written, where the files are a series: one line for each.
+	// Note describes what was written if the files belong to a series, with one line per file.
 	Note string `json:"note,omitempty"`
 }
 
-// BackupOutcome is how a Backup has ended.
+// BackupOutcome is the result of a finished Backup.
 type BackupOutcome struct {
 	Path  string `json:"path"`
 	Error string `json:"error,omitempty"`
 	Note  string `json:"note,omitempty"`
 }
 
-// BackupInto returns the state of the last backup into a directory; nil if none is known.
+// BackupInto returns the state of the last backup into dir, or nil if none is known.
 func (s *Status) BackupInto(dir string) *Backup {
 	if s.Backup == nil || s.Backup.Path == dir {
 		return s.Backup

@@ -10,43 +10,44 @@ import (
 	"time"
 )
 
-// A series of backups (package backups) has sums and several files. They are the daemon's: with an order for a backup whose Stream is set the process
-// gets one end of a connection in place of a file, the same for all disks, and tells there what each disk holds. Each message is a header, with data
-// behind it if its kind is StreamData, StreamMemory or StreamSuspect. The daemon answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
+// The daemon owns the files and checksums of a backup series. With a CommandBackup whose Stream is set, the process
+// therefore receives a connection instead of a file, the same for all disks, and sends each disk's content over it.
+// Each message is a header, followed by data if its kind is StreamData, StreamMemory or StreamSuspect. The daemon
+// answers only StreamEnd, StreamNear, StreamBaseline, StreamSums and StreamClone.
 
-// BackupStreams is among the orders that a process follows if it takes a connection for a backup.
+// CapBackupStreams is in Hello.Capabilities if the process accepts a connection for a backup.
 const BackupStreams = "backup-streams"
 
-// BackupMemory is among them if it can tell the guest's memory there, too.
+// CapBackupMemory is in Hello.Capabilities if the process can also send the guest's memory over that connection.
 const BackupMemory = "backup-memory"
 
-// BackupTracking is among them if it tracks changed blocks. It then sends each disk in ascending order, in whole
-// blocks of 64 KiB, and each block at most once.
+// CapBackupTracking is in Hello.Capabilities if the process tracks changed blocks. It then sends each disk in ascending
+// order, in whole blocks of 64 KiB, and each block at most once.
 const BackupTracking = "backup-tracking"
 
-// StreamKind is what a message of a backup says of a disk.
+// StreamKind is the type of a message in a backup stream.
 type StreamKind uint32
 
 const (
-	StreamSize  StreamKind = iota + 1 // Bytes is its size; comes first
-	StreamData                        // the data from Offset on
-	StreamZeros                       // Bytes from Offset on are zeros
-	StreamEnd                         // that was all, as of the time Offset (Unix, in seconds; 0: unknown) and the epoch Bytes. The answer comes when it is durable
-	StreamNear                        // the point in time is next, and the process waits for an answer. Only after an order with Near
-	// These come only after an order with MemoryRoom, and before the first StreamEnd.
-	StreamMoment // the moment has just been. Bytes is for how many nanoseconds the guest has stood still for it
-	StreamMemory // the next bytes of the image of the guest's memory
-	// These come only after an order with StreamOptions.
-	StreamBaseline // which image does the disk's backup build on?
-	StreamSums     // what are its checksums for the segment Offset? They follow the answer
-	StreamPast     // the point in time has passed, and includes the epoch Bytes
-	StreamInode    // Offset is the inode number of its file
-	StreamClone    // clone the first piece of Bytes from Offset on. The answer is the offset after it
-	// StreamSuspect comes before the first StreamEnd, and its data says what is damaged. An earlier daemon fails the backup.
+	StreamSize  StreamKind = iota + 1 // Bytes is the disk's size; sent first
+	StreamData                        // data at Offset
+	StreamZeros                       // Bytes zeros at Offset
+	StreamEnd                         // end of the disk, as of Unix time Offset (seconds; 0 if unknown) and epoch Bytes; answered once durable
+	StreamNear                        // the point in time is imminent, and the process waits for an answer; only with Command.Near
+	// These are sent only with Command.MemoryBufferBytes, and before the first StreamEnd.
+	StreamMoment // the point in time has just passed; Bytes is the guest's pause in nanoseconds
+	StreamMemory // the next bytes of the memory image
+	// These are sent only with Command.StreamOptions.
+	StreamBaseline // requests the name of the image that the disk's backup builds on
+	StreamSums     // requests that image's checksums for segment Offset, which follow the answer
+	StreamPast     // the point in time has passed, and includes epoch Bytes
+	StreamInode    // Offset is the inode number of the disk's file
+	StreamClone    // requests a clone of the first chunk of Bytes at Offset; the answer is the next offset
+	// StreamSuspect precedes the first StreamEnd, and its data describes the damage. An older daemon fails the backup.
 	StreamSuspect
 )
 
-// StreamMax is how many bytes of data a message has at most.
+// MaxStreamData limits the data of one message, in bytes.
 const StreamMax = 1 << 20
 
 // StreamHeader begins a message.
@@ -59,7 +60,7 @@ type StreamHeader struct {
 
 const streamHeaderBytes = 24
 
-// streamAnswer is the daemon's.
+// streamAnswer is the daemon's response to a message.
 type streamAnswer struct {
 	Error string `json:"error,omitempty"`
 	Note  string `json:"note,omitempty"`
@@ -67,14 +68,14 @@ type streamAnswer struct {
 
 const streamAnswerMax = 64 << 10
 
-// BackupDisk is a disk in a backup's connection, for the process that copies it.
+// BackupDisk is the process's end of a backup stream, for one disk.
 type BackupDisk struct {
 	Conn   *os.File
 	Number int
-	// Note is what the daemon says of the whole backup, once the last disk has ended.
+	// Note is the daemon's description of the whole backup. It is set once the last disk has ended.
 	Note string
 
-	// Epoch is the last one that the backup is known to include.
+	// Epoch is the last epoch that the backup is known to include.
 	Epoch uint64
 	asOf  int64
 }
@@ -91,17 +92,17 @@ func (d *BackupDisk) send(kind StreamKind, off, bytes int64, data []byte) error 
 	if err == nil {
 		return nil
 	}
-	// The daemon has given up, and may have said why.
+	// The daemon has aborted the backup, and may have sent the reason.
 	if _, why := d.answer(); why != nil && !errors.Is(why, errNoAnswer) {
 		return why
 	}
 	return fmt.Errorf("%w: %w", errNoAnswer, err)
 }
 
-// Truncate says how large the disk is.
+// Truncate sends the disk's size.
 func (d *BackupDisk) Truncate(size int64) error { return d.send(StreamSize, 0, size, nil) }
 
-// Data says what the disk holds from off on.
+// Data sends the disk's content at off.
 func (d *BackupDisk) Data(data []byte, off int64) error {
 	return d.sendData(StreamData, data, off)
 }
@@ -117,10 +118,10 @@ func (d *BackupDisk) sendData(kind StreamKind, data []byte, off int64) error {
 	return nil
 }
 
-// Zeros says that the disk has nothing but zeros somewhere.
+// Zeros reports a range of the disk that holds only zeros.
 func (d *BackupDisk) Zeros(off, bytes int64) error { return d.send(StreamZeros, off, bytes, nil) }
 
-// AsOf says since when the guest's writes may be missing in the backup.
+// AsOf sets the time after which the guest's writes may be missing from the backup.
 func (d *BackupDisk) AsOf(t time.Time) { d.asOf = t.Unix() }
 
 // Sync ends the disk, and waits until the daemon has made it durable.
@@ -139,10 +140,10 @@ func (d *BackupDisk) Near() (err error) {
 	return err
 }
 
-// MemoryStream is the guest's memory in a backup's connection.
+// MemoryStream writes the guest's memory to a backup stream.
 type MemoryStream struct{ Conn *os.File }
 
-// Moment says that it has just been, and for how long the guest has stood still.
+// Moment reports that the point in time has just passed, and how long the guest was paused for it.
 func (m MemoryStream) Moment(pause time.Duration) error {
 	return (&BackupDisk{Conn: m.Conn}).send(StreamMoment, 0, int64(pause), nil)
 }
@@ -175,16 +176,16 @@ func (d *BackupDisk) answer() (note string, err error) {
 	return a.Note, nil
 }
 
-// BackupReader is the daemon's end of a backup's connection.
+// BackupReader is the daemon's end of a backup stream.
 type BackupReader struct {
 	conn io.ReadWriter
 	data []byte
 }
 
-// NewBackupReader reads what a process tells of its disks.
+// NewBackupReader returns a reader of the backup stream on conn.
 func NewBackupReader(conn io.ReadWriter) *BackupReader { return &BackupReader{conn: conn} }
 
-// Next reads a message. Its data stay as they are until the next one.
+// Next reads a message. The data is valid until the next call.
 func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	if err := binary.Read(r.conn, binary.LittleEndian, &h); err != nil {
 		return h, nil, err
@@ -202,7 +203,7 @@ func (r *BackupReader) Next() (h StreamHeader, data []byte, err error) {
 	return h, r.data[:h.Bytes], err
 }
 
-// Answer tells the process what has become of a disk that has ended, or why there will be no backup.
+// Answer sends the process the response to a message, or the error that aborts the backup.
 func (r *BackupReader) Answer(note string, why error) error {
 	a := streamAnswer{Note: note}
 	if why != nil {

@@ -11,7 +11,7 @@ const BootTime = time.Minute
 // FactBooting is reported for BootTime after a restart on a mirror. The daemon removes it once the guest's agent responds.
 const FactBooting = "booting"
 
-// Fact returns the first fact that is of one of these kinds, or nil. s may be nil.
+// Fact returns the first fact of one of the given kinds, or nil. s may be nil.
 func (s *Status) Fact(kinds ...string) *Fact {
 	if s == nil {
 		return nil

@@ -1,9 +1,9 @@
 package ipc
 
-// SwitchFrames are frames that a guest has sent on a network card, and that did not leave it, because switches act upon them: a port may be
-// disabled when a spanning-tree frame arrives.
+// SwitchFrames counts a NIC's outgoing frames that were dropped because switches act on them. For example, a
+// spanning-tree frame may disable the switch port.
 type SwitchFrames struct {
 	Card     int    `json:"card"`
 	Frames   uint64 `json:"frames"`   // since the process started
-	Protocol string `json:"protocol"` // of the last
+	Protocol string `json:"protocol"` // of the last frame
 }

@@ -2,29 +2,30 @@ package ipc
 
 import "fmt"
 
-// CompareBytes is the most memory that it takes to compare a fork's answers with the guest's, in the fork's process and the replica's together.
+// MaxCompareBytes is the memory limit for comparing a fork's responses with the guest's, in the fork's and the
+// replica's process together.
 const CompareBytes = 128 << 20
 
 // The outcomes of a Comparison.
 const (
 	Same       = "same"
 	Different  = "different"
-	Incomplete = "incomplete" // for a reason that says nothing of the guest's answers
+	Incomplete = "incomplete" // for a reason unrelated to the guest's responses
 )
 
-// Comparison is for how long a fork that gets the guest's frames has answered like the guest.
+// Comparison records how long a fork that receives the guest's frames has responded like the guest.
 type Comparison struct {
-	Outcome string  `json:"outcome,omitempty"` // missing: it is under way
-	Seconds float64 `json:"seconds"`           // of the guest's time, from the fork's epoch on
+	Outcome string  `json:"outcome,omitempty"` // empty while in progress
+	Seconds float64 `json:"seconds"`           // of guest time, since the fork's epoch
 	Answers int64   `json:"answers"`
 	Bytes   int64   `json:"bytes"`
-	// Connections are those that were opened meanwhile.
+	// Connections counts the connections opened during the comparison.
 	Connections int64 `json:"connections"`
-	// Reason is what has differed first, or why the comparison is incomplete. It has nothing of what the guest has said.
+	// Reason describes the first difference, or why the comparison is incomplete. It contains no guest data.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Ended is the comparison with an outcome, unless it has one.
+// Ended returns c with the given outcome and reason, unless it already has an outcome.
 func (c Comparison) Ended(outcome, reason string) Comparison {
 	if c.Outcome == "" {
 		c.Outcome, c.Reason = outcome, reason
@@ -32,7 +33,7 @@ func (c Comparison) Ended(outcome, reason string) Comparison {
 	return c
 }
 
-// Words say how the comparison is, for people.
+// Words describes the comparison for display.
 func (c Comparison) Words() string {
 	same := fmt.Sprintf("the responses of guest and fork matched for %.3f s (responses: %d, bytes: %d, new connections: %d)", c.Seconds, c.Answers, c.Bytes, c.Connections)
 	switch {

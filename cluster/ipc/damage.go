@@ -1,28 +1,28 @@
 package ipc
 
-// OrderDamage has a page of the copy's memory behave as if its hardware were damaged.
+// CommandDamage simulates a hardware error in a page of guest memory.
 const OrderDamage = "damage"
 
-// DamageRefused is the Cause of the FactNotice by which a process refuses it.
+// DamageRefused is the Cause of the FactNotice with which a process rejects a CommandDamage.
 const DamageRefused = "damage-refused"
 
 // PageBytes is the size of a page of guest memory.
 const PageBytes = 4096
 
-// AnyPage stands for a page that the process chooses.
+// AnyPage lets the process choose the page.
 const AnyPage = -1
 
-// What a page that is to be damaged must be, of a primary: the same as at the last checkpoint, or written since.
+// The required state of the page on a primary: unchanged since the last checkpoint, or written since.
 const (
 	PageClean = "clean"
 	PageDirty = "dirty"
 )
 
-// Damage says which page to damage.
+// Damage selects the page to damage.
 type Damage struct {
-	Page  int    `json:"page"`            // its index in the guest's memory, or AnyPage
-	State string `json:"state,omitempty"` // PageClean, PageDirty; empty: as it is
-	// Quiet says nothing of the error: whoever touches the page finds it. Otherwise it is reported at once, as the
-	// kernel does with what its scrubbing finds.
+	Page  int    `json:"page"`            // index in guest memory, or AnyPage
+	State string `json:"state,omitempty"` // PageClean, PageDirty, or empty for either
+	// Quiet leaves the error undetected until the page is accessed. Otherwise it is reported at once, like an error
+	// found by memory scrubbing.
 	Quiet bool `json:"quiet,omitempty"`
 }

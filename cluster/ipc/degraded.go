@@ -1,17 +1,18 @@
 package ipc
 
-// ReportsHealth is in Hello.Follows of a process that, as a replica, answers health probes. Version 0.4.0 does not.
+// CapHealthProbes is in Hello.Capabilities if the process answers health probes as a replica. Version 0.4.0 does not.
 const ReportsHealth = "report-health"
 
-// Facts about slow parts.
+// Facts about slow components.
 const (
-	// FactDegraded says that a part of Host, or the link to it, is much slower than usual. Cause is the part.
+	// FactDegraded means that a component of Host, or the link to it, is much slower than usual. Cause names the
+	// component.
 	FactDegraded = "degraded"
-	// FactEvacuate says that the guest would run better on its replica.
+	// FactEvacuate means that the guest would run better on its replica.
 	FactEvacuate = "evacuate"
 )
 
-// The parts of a FactDegraded.
+// The components that a FactDegraded can name.
 const (
 	PartCPU     = "CPU"
 	PartDisk    = "disk"

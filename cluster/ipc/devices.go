@@ -1,4 +1,4 @@
 package ipc
 
-// EmulatesDevices is in Hello.Follows if the process can hot plug SATA disks and e1000 NICs.
+// CapEmulatedDevices is in Hello.Capabilities if the process can hot plug SATA disks and e1000 NICs.
 const EmulatesDevices = "sata-e1000"

@@ -1,10 +1,10 @@
 package ipc
 
-// These orders ask a process to describe its machine, as text on the connection that comes along. The first excludes guest data.
+// These commands make a process describe its VM, as text on the attached connection. The first excludes guest data.
 const (
 	OrderDiagnose          = "diagnose"
 	OrderDiagnoseGuestData = "diagnose-guest-data"
 )
 
-// DiagnosticsMax bounds that text, in bytes.
+// MaxDiagnosticsBytes limits the size of that text.
 const DiagnosticsMax = 512 << 10

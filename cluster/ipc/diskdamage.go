@@ -2,7 +2,8 @@ package ipc
 
 import "fmt"
 
-// AnswersQueries is in Hello.Follows of a process that answers the stream's block queries, adopts partial bases and pauses its digests.
+// CapBlockQueries is in Hello.Capabilities if the process answers the stream's block queries, adopts partial bases and
+// pauses its digests.
 const AnswersQueries = "block-queries"
 
 // FirmwareDisk stands for the firmware's flash memory in DiskDamage.
@@ -16,7 +17,7 @@ type DiskDamage struct {
 	Kind   string `json:"kind"` // a cbt.Kind
 }
 
-// DiskName names the disk for people.
+// DiskName returns the disk's name for display.
 func (d DiskDamage) DiskName() string {
 	if d.Disk == FirmwareDisk {
 		return "the firmware disk"
@@ -39,7 +40,7 @@ func (d DiskDamage) String() string {
 	return fmt.Sprintf("%d bytes at offset %d of %s %s", d.Bytes, d.Offset, d.DiskName(), what)
 }
 
-// MarkSuspect says that the backup has damaged data.
+// MarkSuspect reports that the backup contains damaged data.
 func (d *BackupDisk) MarkSuspect(what string) error {
 	return d.sendData(StreamSuspect, []byte(what), 0)
 }

@@ -5,35 +5,35 @@ import (
 	"time"
 )
 
-// OrderDiskFault has a disk of the copy fail.
+// CommandDiskFault injects a fault into one of the process's disks.
 const OrderDiskFault = "disk-fault"
 
-// How a disk can be made to fail.
+// The kinds of DiskFault.
 const (
-	DiskUnreadable = "read"  // a range can't be read until it has been written, as a bad sector
+	DiskUnreadable = "read"  // a range can't be read until it is rewritten, like a bad sector
 	DiskUnwritable = "write" // writes and flushes fail
-	DiskFull       = "full"  // there is no room for writes
-	DiskHangs      = "hang"  // nothing is answered
+	DiskFull       = "full"  // writes fail for lack of space
+	DiskHangs      = "hang"  // no request completes
 )
 
-// MaxDiskFault is how long a disk may be made to fail.
+// MaxDiskFault is the maximum duration of a DiskFault.
 const MaxDiskFault = time.Hour
 
-// DiskFault says how a disk is to fail.
+// DiskFault describes a disk fault to inject.
 type DiskFault struct {
 	Disk int    `json:"disk"` // from 0
 	Kind string `json:"kind"`
-	// Offset and Bytes are the range of DiskUnreadable; 0 bytes: up to the disk's end.
+	// Offset and Bytes are the range of a DiskUnreadable. If Bytes is 0, it extends to the end of the disk.
 	Offset int64 `json:"offset,omitempty"`
 	Bytes  int64 `json:"bytes,omitempty"`
-	// Seconds is when the disk is good again.
+	// Seconds is the duration of the fault.
 	Seconds float64 `json:"seconds"`
 }
 
-// For is how long the fault lasts.
+// For returns the duration of the fault.
 func (f DiskFault) For() time.Duration { return time.Duration(f.Seconds * float64(time.Second)) }
 
-// Check says what is wrong with an order for a disk of size bytes.
+// Check returns an error if f is invalid for a disk of size bytes.
 func (f DiskFault) Check(size int64) error {
 	switch f.Kind {
 	case DiskUnwritable, DiskFull, DiskHangs:

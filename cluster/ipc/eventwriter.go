@@ -9,15 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A confined process can't write to the host's event log: who holds that file can cut it off. A small process beside it,
-// the event writer, does it in the guest's name. The process starts the first one before it shuts itself in; after that event writer's
-// death (Status.ScribeGone) the daemon starts the next, and sends its socket along with an OrderEventWriter.
+// A confined process can't write to the host's event log, because a holder of that file could truncate it. A small
+// helper process, the event writer, logs on the guest's behalf. The process starts the first one before it confines
+// itself. If that one dies (Status.EventWriterGone), the daemon starts another and sends its socket with a
+// CommandEventWriter.
 
-// EventWriterCommand is the hidden command of an event writer; not "dataplane": the daemon looks for that.
+// EventWriterSubcommand is the hidden subcommand that runs an event writer. It must not be "dataplane", by which the
+// daemon finds data-plane processes.
 const EventWriterCommand = "dataplane-events"
 
-// StartEventWriter starts an event writer for the process that cfg describes, and returns the socket that leads to it. program is the
-// beginning of the command line. What the event writer says for people goes to words; nil: nowhere.
+// StartEventWriter starts an event writer for the process that cfg describes, and returns a socket connected to it.
+// argv is the start of the command line. The writer's stdout and stderr go to output, or are discarded if that is nil.
 func StartEventWriter(program []string, cfg ProcessConfig, words *os.File) (*exec.Cmd, *os.File, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -29,7 +31,7 @@ func StartEventWriter(program []string, cfg ProcessConfig, words *os.File) (*exe
 		EventWriterCommand, "--log", cfg.EventLog, "--host", cfg.ProcessID.Host, "--guest", cfg.Guest)...)
 	cmd.Args[0] = os.Args[0]
 	if root := cfg.Confine.Root; root != "" {
-		// Mounts of its own: the process is about to change the root of all that share its own.
+		// It needs its own mount namespace: the process is about to change the root of everything in the current one.
 		cmd.Args = append(cmd.Args, "--root", root)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
 	}

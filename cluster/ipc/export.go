@@ -5,20 +5,23 @@ import (
 	"time"
 )
 
-// OrderExport has a replica's process serve a fork of its disks alone on the socket that comes along, within the limits of Fork.
+// CommandExport makes a replica's process serve a disk-only fork on the attached socket, within the limits of
+// Command.Fork.
 const OrderExport = "export"
 
-// OrderExportStop has the process end that export. Why is what its reader is told.
+// CommandExportStop ends the export. Command.Reason is passed on to its reader.
 const OrderExportStop = "export-stop"
 
-// ErrExported is why there is no other fork meanwhile. Hours of a backup may hang on an export, so it does not give up its place.
+// ErrExported rejects another fork during an export. An export is never preempted, because hours of backup work may
+// depend on it.
 var ErrExported = errors.New("the guest's disks are being exported, and its replica has one fork at a time")
 
-// Export is a moment of a guest's disks that its replica keeps for a backup program.
+// Export is a point-in-time view of a guest's disks that its replica keeps for backup software.
 type Export struct {
 	Since time.Time `json:"since"`
-	Until time.Time `json:"until"` // when it ends at the latest
-	// KeptBytes are what the guest has overwritten since. Beyond RoomBytes they spill from memory to a file.
+	Until time.Time `json:"until"` // the deadline
+	// KeptBytes is the amount of saved data that the guest has since overwritten. Beyond RoomBytes it spills from
+	// memory to a file.
 	KeptBytes int64 `json:"kept_bytes"`
 	RoomBytes int64 `json:"room_bytes"`
 }

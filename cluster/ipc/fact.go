@@ -5,68 +5,72 @@ import (
 	"time"
 )
 
-// Fact is one thing that a part of a process knows of its guest's protection, and that holds now. cluster/health makes the sentence of all
-// facts that people read; no other place does. Before level 2: a process may tell none, and have a sentence of its own (Status.Detail).
+// Fact is a current condition that affects a guest's protection, reported by a component of a process. Only
+// cluster/health turns facts into text for users. Before level 2 a process may report no facts, and set Status.Detail
+// itself.
 type Fact struct {
 	Kind  string `json:"kind"`
-	Host  string `json:"host,omitempty"`  // the other host that it is about
-	Text  string `json:"text,omitempty"`  // the cause, in the words of whoever met it
+	Host  string `json:"host,omitempty"`  // the other host concerned
+	Text  string `json:"text,omitempty"`  // the cause, as described where it occurred
 	Since Moment `json:"since,omitzero"`  // when it began
-	Until Moment `json:"until,omitzero"`  // when it ends by itself; zero: not known
-	Cause string `json:"cause,omitempty"` // the code for Text: a raftstate.Cause with FactEvacuate, else one of those below
+	Until Moment `json:"until,omitzero"`  // when it ends by itself; zero if unknown
+	Cause string `json:"cause,omitempty"` // the code for Text: a raftstate.Cause with FactEvacuate, otherwise a constant below
 }
 
 // The kinds of Fact.
 const (
-	// Of a process that runs the guest.
-	FactFault      = "fault"       // this host can't run the guest any more
-	FactPageLost   = "page-lost"   // a page can't be read that the guest does not need: no replica can be filled from its memory
-	FactDoubt      = "doubt"       // Raft is asked whether this process still runs the guest
-	FactLeaving    = "leaving"     // Raft is asked whether the guest may go on without its replica
-	FactReplicaOff = "replica-off" // the guest goes on without a replica for a while
-	FactNoStream   = "no-stream"   // there is no checkpoint stream to the replica; Text is why the last attempt failed, if one has
-	FactStream     = "stream"      // there is one
-	FactCatchUp    = "catch-up"    // the guest stands still until the replica has caught up
+	// Reported by a process that runs the guest.
+	FactFault      = "fault"       // this host can no longer run the guest
+	FactPageLost   = "page-lost"   // a page that the guest does not need is unreadable, so no replica can be synchronized
+	FactDoubt      = "doubt"       // asking Raft whether this process still runs the guest
+	FactLeaving    = "leaving"     // asking Raft whether the guest may continue without its replica
+	FactReplicaOff = "replica-off" // the guest runs without a replica for a while
+	FactNoStream   = "no-stream"   // no checkpoint stream to the replica; Text is why the last attempt failed, if any
+	FactStream     = "stream"      // the checkpoint stream is connected
+	FactCatchUp    = "catch-up"    // the guest is paused until the replica catches up
 	FactCrashLoop  = "crash-loop"  // the guest fails at every boot
-	FactEnded      = "ended"       // this process does not run the guest any more
+	FactEnded      = "ended"       // this process no longer runs the guest
 
-	// Of a process that holds the guest's copy.
-	FactUnfit = "unfit" // the copy could not go on here
+	// Reported by a replica's process.
+	FactUnfit = "unfit" // the guest could not continue here
 	FactLag   = "lag"   // its durable epoch is seconds behind the acknowledged one
-	FactAsks  = "asks"  // it has lost the primary, and asks for the guest
-	// The medium in the guest's drive can't be had on this host: the guest would find the drive empty.
+	FactAsks  = "asks"  // it has lost the primary, and requests a failover
+	// FactMedium means that the medium in the guest's drive is unavailable on this host, so the guest would find the
+	// drive empty.
 	FactMedium = "medium"
 
-	// Of either.
-	FactNotice = "notice" // something has just happened to an order, a disk or the event log
+	// Reported by either.
+	FactNotice = "notice" // a recent event that concerns a command, a disk or the event log
 )
 
 // Causes of a FactNoStream.
 const (
 	CauseUnreachable = "unreachable" // the other host did not answer, or the connection failed
-	CauseRefused     = "refused"     // the replica's process does not want the stream
+	CauseRefused     = "refused"     // the replica's process rejected the stream
 	CauseEnded       = "ended"       // the stream has ended
 )
 
-// Moment is a point in time, to the second, by the clock of the host that tells of it. The zero value stands for "not known".
+// Timestamp is a time with a resolution of one second, by the clock of the reporting host. The zero value means
+// unknown.
 type Moment struct{ time.Time }
 
-// At is the Moment of a time.
+// At returns t as a Timestamp.
 func At(t time.Time) Moment { return Moment{t.Truncate(time.Second)} }
 
-// String is the moment as operators read it, in the time zone of this host, which it names: they may be in another one.
+// String formats the time in this host's time zone. It names the zone, because the reader may be in another.
 func (m Moment) String() string { return m.Local().Format(time.DateTime + " MST") }
 
-// near says that two are the same moment, worked out at different times.
+// near reports whether m and o are close enough to be two computations of the same time.
 func (m Moment) near(o Moment) bool {
 	d := m.Sub(o.Time)
 	return -2*time.Second < d && d < 2*time.Second
 }
 
-// Timeline remembers since when facts hold, so that the parts that tell them need no clock.
+// Timeline records when facts began, so that the components that report them need no clock.
 type Timeline struct{ last []Fact }
 
-// Date returns facts with the moment at which each began. Between two calls a fact is the same one if its kind and host are: a text may change.
+// Stamp returns a copy of facts with Since set. Across calls a fact is identified by its kind and host; its text may
+// change.
 func (t *Timeline) Date(facts []Fact, now Moment) []Fact {
 	dated := slices.Clone(facts)
 	for i := range dated {

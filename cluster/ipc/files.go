@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A confined process can't open files of its host. Where an order needs one the daemon opens it and sends it along
-// (unix(7), SCM_RIGHTS). Only a process takes files: what one sends to the daemon is dropped by the kernel.
+// A confined process can't open host files. If a command needs one, the daemon opens it and passes the descriptor
+// (unix(7), SCM_RIGHTS). Only the process accepts files: the kernel drops any that are sent to the daemon.
 
-// errFiles says that a connection carries none.
+// errFiles means that the connection can't pass files.
 var errFiles = errors.New("only a Unix socket carries open files")
 
-// fileReader reads bytes, and keeps the last file that came with them.
+// fileReader reads from a Unix socket, and keeps the last file received.
 type fileReader struct {
 	c    *net.UnixConn
 	file *os.File
@@ -49,14 +49,14 @@ func (r *fileReader) keep(oob []byte) {
 	}
 }
 
-// take returns the file that came with the message just read; nil: none.
+// take returns the file of the message just read, or nil.
 func (r *fileReader) take() *os.File {
 	f := r.file
 	r.file = nil
 	return f
 }
 
-// TakeFiles makes Receive take files that come with messages. It is called before Receive.
+// AcceptFiles makes Receive accept files attached to messages. Call it before Receive.
 func (c *Conn) TakeFiles() {
 	if u, ok := c.c.(*net.UnixConn); ok {
 		c.files = &fileReader{c: u}
@@ -64,7 +64,7 @@ func (c *Conn) TakeFiles() {
 	}
 }
 
-// sendFile sends bytes with an open file.
+// sendFile sends b with f attached.
 func (c *Conn) sendFile(b []byte, f *os.File) error {
 	u, ok := c.c.(*net.UnixConn)
 	if !ok {

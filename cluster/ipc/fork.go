@@ -9,48 +9,50 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// OrderFork has a replica's process serve a fork of itself on the socket that comes along.
+// CommandFork makes a replica's process serve a fork of itself on the attached socket.
 const OrderFork = "fork"
 
-// ForkCommand is the program's command for the process in which a fork runs. It reads a ForkConfig from its standard input, and ends when that is
-// closed. It writes a ForkState to its standard output whenever that has changed, one a line.
+// ForkSubcommand is the subcommand that runs a fork's process. It reads a ForkConfig from stdin, and exits when stdin
+// is closed. It writes a ForkState to stdout on every change, one per line.
 const ForkCommand = "fork"
 
-// ForkSocket is the descriptor of that process's socket to the replica.
+// ForkSocket is that process's file descriptor for the socket to the replica.
 const ForkSocket = 3
 
-// ForkLimits bound what a fork takes.
+// ForkLimits limits a fork's resources.
 type ForkLimits struct {
-	// RoomBytes is how much the replica keeps for it in memory, and also how much it may write to its own disks.
+	// BufferBytes limits what the replica keeps in memory for the fork, and also what the fork may write to its own
+	// disks.
 	RoomBytes int64         `json:"room_bytes"`
 	Time      time.Duration `json:"time_ns"`
-	// Compare is for how long the fork gets the frames that the guest gets, and their answers are compared. Such a fork has no network. 0: it does not.
+	// Compare is how long the fork receives the guest's incoming frames, and the responses of both are compared. Such a
+	// fork has no network. 0 disables the comparison.
 	Compare time.Duration `json:"compare_ns,omitempty"`
 }
 
-// ForkConfig is all that a fork's process is told.
+// ForkConfig is the complete configuration of a fork's process.
 type ForkConfig struct {
-	// Process is the replica's, without disks and certificates, and with a user of its own.
+	// Process is the replica's configuration, without disks and certificates, and with a separate user.
 	Process   ProcessConfig  `json:"process"`
 	BootFiles hostfile.Rules `json:"boot_files"`
 	Limits    ForkLimits     `json:"limits"`
-	// Neighbour is the address that the fork's network namespace has on the wire of one of the guest's cards.
+	// Neighbour is the address of the fork's network namespace on the link of one of the guest's NICs.
 	Neighbour netip.Prefix `json:"neighbour"`
 	Card      int          `json:"card"`
 }
 
-// ForkTap is what a card's tap is called in a fork's network namespace.
+// ForkTap returns the name of a NIC's tap in a fork's network namespace.
 func ForkTap(card int) string { return fmt.Sprint("card", card) }
 
-// ForkState is how far a fork has come.
+// ForkState is the progress of a fork.
 type ForkState struct {
 	Epoch       raftstate.Epoch `json:"epoch,omitempty"`
 	Confinement string          `json:"confinement,omitempty"` // as in Status
-	Copied      int             `json:"copied,omitempty"`      // of its memory, in percent
+	Copied      int             `json:"copied,omitempty"`      // percentage of the memory
 	Runs        bool            `json:"runs,omitempty"`
 	Boots       bool            `json:"boots,omitempty"` // it is a fork of a mirror, and boots from its disks
 	Comparison  Comparison      `json:"comparison,omitzero"`
-	// Over says why it has ended, and Broken that this was the guest's doing, or that of its state.
+	// ExitReason is why the fork ended. Broken is true if the guest or its state was the cause.
 	Over   string `json:"over,omitempty"`
 	Broken bool   `json:"broken,omitempty"`
 }

@@ -2,20 +2,21 @@ package ipc
 
 import "time"
 
-// Freeze is what a primary knows of file systems of its guest that the agent keeps from being written.
+// Freeze is the primary's record of guest file systems that the guest agent has frozen.
 type Freeze struct {
-	Until time.Time `json:"until,omitzero"` // when they are thawed, if nobody does it before; zero: none are known to be frozen
-	// Ended is when the process has thawed file systems itself, and Why says for what reason. They stand until whoever froze them hears of it.
+	Until time.Time `json:"until,omitzero"` // deadline for the automatic thaw; zero if none are known to be frozen
+	// Ended is when the process thawed the file systems itself, and Why is the reason. Both stay set until the client
+	// that froze them has been informed.
 	Ended time.Time `json:"ended,omitzero"`
 	Why   string    `json:"why,omitempty"`
-	// FullBackup says why Windows may have taken the last freeze for a full backup. The daemon adds it.
+	// FullBackup is why Windows may have treated the last freeze as a full backup. The daemon sets it.
 	FullBackup FullBackup `json:"full_backup,omitempty"`
 }
 
 // FullBackup is the reason why a freeze could not be made copy-only.
 type FullBackup string
 
-// The reasons.
+// The values of FullBackup.
 const (
 	OldAgent     FullBackup = "old-agent"
 	OptionNotSet FullBackup = "option-not-set"

@@ -1,4 +1,4 @@
 package ipc
 
-// GrowsDisks is among the orders that a process follows (Hello.Follows) if it makes its copy's disks larger as soon as an assignment says so.
+// CapGrowDisks is in Hello.Capabilities if the process grows its disks as soon as an assignment has larger sizes.
 const GrowsDisks = "grow-disks"

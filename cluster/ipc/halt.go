@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Reasons that a process gives in a Stop which the guest has caused.
+// The reasons that a process gives in a Stop caused by the guest.
 const (
 	StopPoweroff = "the guest asked for power-off"
 	StopPanic    = "the guest's kernel has panicked"
@@ -14,7 +14,7 @@ const (
 	StopCrash    = "the guest has crashed"
 )
 
-// releasedStops has the causes for the reasons that processes without raftstate.Cause give (until level 6).
+// releasedStops maps the reasons of older processes, which send no raftstate.Cause, to their causes (until level 6).
 var releasedStops = map[string]raftstate.Cause{
 	"the guest asked for power-off":    raftstate.CausePoweroff,
 	"the guest's kernel has panicked":  raftstate.CauseCrash,
@@ -22,7 +22,7 @@ var releasedStops = map[string]raftstate.Cause{
 	"the guest has crashed":            raftstate.CauseCrash,
 }
 
-// HaltOf classifies a Stop; "": the guest has not caused it.
+// HaltOf classifies a Stop. It returns "" if the guest did not cause it.
 func HaltOf(stop raftstate.Command) raftstate.Halt {
 	switch cmp.Or(stop.Cause, releasedStops[stop.Reason]) {
 	case raftstate.CausePoweroff:

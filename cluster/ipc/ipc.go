@@ -1,7 +1,6 @@
-// Package ipc is the conversation between a host's daemon and its data-plane processes, one Unix
-// socket a process. The process listens, so that a restarted daemon finds it again; a process whose
-// daemon is away goes on in the mode that it has. Messages are JSON objects, each preceded by its
-// length as a little-endian u32.
+// Package ipc defines the protocol between a host's daemon and its data-plane processes, with one Unix socket per
+// process. The process listens, so a restarted daemon can reconnect; while the daemon is down the process continues in
+// its current mode. Each message is a JSON object, preceded by its length as a little-endian uint32.
 package ipc
 
 import (
@@ -20,24 +19,24 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// MaxMessageBytes bounds one message; assignments take hundreds of bytes.
+// MaxMessageBytes limits the size of a message. An assignment takes a few hundred bytes.
 const MaxMessageBytes = 1 << 20
 
-// Message is anything that either side says. Exactly one field is set, File and EncryptTo aside.
+// Message is the envelope for both directions. Apart from File and EncryptTo, exactly one field is set.
 type Message struct {
 	// Daemon to process.
 
-	// Assignment is the newest that the host's own Raft log has applied. It is sent at connection
-	// and after every change; only this can start a guest.
+	// Assignment is the newest one that the host's own Raft log has applied. It is sent on connection and after every
+	// change. Nothing else can start a guest.
 	Assignment *raftstate.Assignment `json:"assignment,omitempty"`
-	// EncryptTo comes with an Assignment, and is the key for the memory of a suspended guest.
+	// EncryptTo accompanies an Assignment. It is the key that encrypts the memory of a suspended guest.
 	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"`
-	// Answer settles a proposal of this process, or says that its outcome is not known yet (the
-	// process holds its output and asks again).
+	// Answer reports the outcome of one of this process's proposals. If that is still unknown, the process holds its
+	// output and proposes again.
 	Answer *Answer `json:"answer,omitempty"`
-	// Peer tells a primary where its guest's would-be replica listens; a zero ProcessID: there is none.
+	// Peer gives a primary the address of its prospective replica. A zero ProcessID means that there is none.
 	Peer *Peer `json:"peer,omitempty"`
-	// Order is an operator's wish. File, which travels beside the message, is what it needs open.
+	// Command is a request to the process. File is the open file that it needs, if any, and is passed out of band.
 	Order *Order   `json:"order,omitempty"`
 	File  *os.File `json:"-"`
 
@@ -45,148 +44,154 @@ type Message struct {
 
 	// Hello is the first message of the process on each connection.
 	Hello *Hello `json:"hello,omitempty"`
-	// Proposal asks for a Raft entry. It may be repeated with the same ID.
+	// Proposal requests a Raft entry. It may be repeated with the same ID.
 	Proposal *raftstate.Command `json:"proposal,omitempty"`
 	// Status is sent after every change and a few times a second.
 	Status *Status `json:"status,omitempty"`
-	// Gap is sent once when a replica has resumed the guest. The daemon replays the frames that it has captured in that time.
+	// Gap is sent once, when a replica has resumed the guest. The daemon replays the frames that it captured in that
+	// interval.
 	Gap *Gap `json:"gap,omitempty"`
 }
 
 // Answer is the outcome of a proposal.
 type Answer struct {
 	ID      string             `json:"id"`
-	Unknown string             `json:"unknown,omitempty"` // why the outcome isn't known; Verdict is nil then
+	Unknown string             `json:"unknown,omitempty"` // why the outcome is unknown; Verdict is then nil
 	Verdict *raftstate.Verdict `json:"verdict,omitempty"`
 }
 
-// Peer is the peer's data-plane process.
+// Peer describes the guest's data-plane process on the other host.
 type Peer struct {
 	ProcessID raftstate.ProcessID `json:"party"`
 	Address   string              `json:"address"` // host:port of its checkpoint stream
-	// Also are the same for further links, in the operator's order.
+	// ExtraAddresses are its addresses on further links, in the configured order.
 	Also []string `json:"also,omitempty"`
-	// Shared says that other guests' checkpoints go over the links as well: filling a replica makes room for them.
+	// Shared is true if other guests' checkpoints use the same links. A replica sync then leaves bandwidth for them.
 	Shared bool `json:"shared,omitempty"`
-	// Runs says that it follows RunsBeside, and Crowded that its host has no processors to spare for that.
+	// SupportsLockstep is true if the process has CapLockstep. CPUBusy is true if its host has no spare CPUs for that.
 	Runs    bool `json:"runs,omitempty"`
 	Crowded bool `json:"crowded,omitempty"`
-	// Health says that it follows ReportsHealth.
+	// Health is true if the process has CapHealthProbes.
 	Health bool `json:"health,omitempty"`
-	// Patches says that it follows ReadsPatches.
+	// Patches is true if the process has CapPatches.
 	Patches bool `json:"patches,omitempty"`
-	// Bulk says that it follows ReadsBulk.
+	// Bulk is true if the process has CapBulk.
 	Bulk bool `json:"bulk,omitempty"`
-	// Queries says that it follows AnswersQueries.
+	// Queries is true if the process has CapBlockQueries.
 	Queries bool `json:"queries,omitempty"`
-	// Mirrors says that it supports mirror mode.
+	// Mirrors is true if the process supports mirror mode.
 	Mirrors bool `json:"mirrors,omitempty"`
-	// Staged says that the cluster supports that too, so that a new replica becomes a mirror before it gets the memory.
+	// Staged is true if the cluster supports it too, so that a new replica becomes a mirror before it receives the
+	// memory.
 	Staged bool `json:"staged,omitempty"`
-	// Wait says that it is another guest's turn to synchronize with that host.
+	// Wait is true if it is another guest's turn to synchronize with that host.
 	Wait bool `json:"wait,omitempty"`
-	// Silent says that its daemon does not respond.
+	// Unresponsive is true if that host's daemon does not respond.
 	Silent bool `json:"silent,omitempty"`
 }
 
-// Same reports that two are the same process, to be reached in the same ways.
+// Same reports whether p and o are the same process with the same addresses.
 func (p Peer) Same(o Peer) bool {
 	return p.ProcessID == o.ProcessID && p.Address == o.Address && slices.Equal(p.Also, o.Also)
 }
 
-// Equal reports that two are the same, and that the same is said of them.
+// Equal reports whether p and o are equal in all fields.
 func (p Peer) Equal(o Peer) bool {
 	return p.Same(o) && p.Health == o.Health &&
 		p.Shared == o.Shared && p.Runs == o.Runs && p.Crowded == o.Crowded && p.Patches == o.Patches && p.Queries == o.Queries && p.Mirrors == o.Mirrors && p.Silent == o.Silent &&
 		p.Staged == o.Staged && p.Wait == o.Wait && p.Bulk == o.Bulk
 }
 
-// Addresses are all of them, in the operator's order.
+// Addresses returns all of the peer's addresses, in the configured order.
 func (p Peer) Addresses() []string { return append([]string{p.Address}, p.Also...) }
 
-// Order is an operator's wish. Its outcome shows in Status and in assignments.
+// Command is a request from the daemon to a process. Its outcome shows in Status and in assignments.
 type Order struct {
-	Kind string `json:"kind"` // "switchover", "power-button", "kill" (stop at once), "abandon" (a replica that is not wanted any more: exit), "balloon"
+	Kind string `json:"kind"` // one of the Command constants, such as CommandSwitchover
 
-	// Again says that a power button is pressed once more: the event log has the first time.
+	// Again marks a repeat: a further press of the power button, which is not logged again, or a further file of the
+	// same command.
 	Again       bool       `json:"again,omitempty"`
-	MemoryBytes uint64     `json:"memory_bytes,omitempty"` // of a balloon order
-	ThawSeconds float64    `json:"thaw_seconds,omitempty"` // of a thaw order
-	Path        string     `json:"path,omitempty"`         // of a dump, a backup, or a medium
-	Disk        int        `json:"disk,omitempty"`         // of a backup order
-	Files       int        `json:"files,omitempty"`        // of all orders for a backup
-	Generation  bool       `json:"generation,omitempty"`   // of a plug order
-	Stream      bool       `json:"stream,omitempty"`       // of a backup order: the file is a connection (BackupDisk)
-	Near        bool       `json:"near,omitempty"`         // of a backup order with Stream: the daemon wants StreamNear
-	Input       []byte     `json:"input,omitempty"`        // that was typed
-	Drive       int        `json:"drive,omitempty"`        // of a medium
-	Lacks       string     `json:"lacks,omitempty"`        // why this host can't put the medium into the drive
-	Why         string     `json:"why,omitempty"`          // an export is stopped
-	Damage      *Damage    `json:"damage,omitempty"`       // of a damage order
-	VLANs       []int      `json:"vlans,omitempty"`        // of OrderVLANs
+	MemoryBytes uint64     `json:"memory_bytes,omitempty"` // for CommandBalloon
+	ThawSeconds float64    `json:"thaw_seconds,omitempty"` // for CommandThaw
+	Path        string     `json:"path,omitempty"`         // of a dump, a backup or a medium
+	Disk        int        `json:"disk,omitempty"`         // for CommandBackup
+	Files       int        `json:"files,omitempty"`        // number of messages that make up a backup
+	Generation  bool       `json:"generation,omitempty"`   // for CommandPlug
+	Stream      bool       `json:"stream,omitempty"`       // for CommandBackup: the file is a connection (BackupDisk)
+	Near        bool       `json:"near,omitempty"`         // with Stream: the daemon wants StreamNear
+	Input       []byte     `json:"input,omitempty"`        // for CommandType
+	Drive       int        `json:"drive,omitempty"`        // for CommandMedium
+	Lacks       string     `json:"lacks,omitempty"`        // why this host can't provide the file
+	Why         string     `json:"why,omitempty"`          // for CommandExportStop
+	Damage      *Damage    `json:"damage,omitempty"`       // for CommandDamage
+	VLANs       []int      `json:"vlans,omitempty"`        // for CommandVLANs
 	DiskFault   *DiskFault `json:"disk_fault,omitempty"`
 	LinkFault   *LinkFault `json:"link_fault,omitempty"`
 
-	Screen *ScreenQuestion `json:"screen,omitempty"`   // of a screen order
-	Ahead  *Peer           `json:"ahead,omitempty"`    // of OrderAhead
-	Lease  time.Duration   `json:"lease_ns,omitempty"` // of OrderMemory and OrderRestart; 0 withdraws it
+	Screen *ScreenQuestion `json:"screen,omitempty"`   // for CommandScreen
+	Ahead  *Peer           `json:"ahead,omitempty"`    // for CommandPreseed
+	Lease  time.Duration   `json:"lease_ns,omitempty"` // for CommandMemory and CommandRestart; 0 cancels
 
-	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // of a dump
+	EncryptTo encryption.PublicKey `json:"encrypt_to,omitempty"` // for CommandDump
 
-	Plug uint32      `json:"plug,omitempty"` // of a plug order
-	Fork *ForkLimits `json:"fork,omitempty"` // of a fork order
-	// MemoryRoom, in a backup order with Stream, asks for the guest's memory, too. So many bytes may be kept meanwhile of what the guest overwrites.
+	Plug uint32      `json:"plug,omitempty"` // for CommandPlug
+	Fork *ForkLimits `json:"fork,omitempty"` // for CommandFork and CommandExport
+	// MemoryBufferBytes, in a CommandBackup with Stream, also requests the guest's memory. It limits the buffer for
+	// pages that the guest overwrites during the copy.
 	MemoryRoom int64 `json:"memory_room,omitempty"`
-	// Alone, with MemoryRoom, says that the guest runs in this process, and may stand still. One that is taken over meanwhile is not made to.
+	// MayPause, with MemoryBufferBytes, is true if the guest runs in this process and may be paused. A guest that fails
+	// over to it in the meantime is not paused.
 	Alone bool `json:"alone,omitempty"`
-	// StreamOptions belong to a backup order with Near.
+	// StreamOptions apply to a CommandBackup with Near.
 	StreamOptions *StreamOptions `json:"stream_options,omitempty"`
 }
 
-// Hello introduces a process.
+// Hello identifies a process and lists its capabilities.
 type Hello struct {
 	Guest     string              `json:"guest"`
 	ProcessID raftstate.ProcessID `json:"party"`
 	PID       int                 `json:"pid"`
-	// TakesFiles says that the process can't open files of the host, and takes them with orders instead.
+	// AcceptsFiles is true if the process can't open host files, and receives them with commands instead.
 	TakesFiles bool `json:"takes_files,omitempty"`
-	// Follows are the orders that it knows beside those of the first release.
+	// Capabilities lists the commands and features that the process supports beyond those of the first release.
 	Follows       []string `json:"follows,omitempty"`
-	StreamAddress string   `json:"stream_address"` // where its replica side listens for a checkpoint stream
-	// ConsoleFrom is how long the console's log was when the process began: what the guest writes while it runs there comes behind.
+	StreamAddress string   `json:"stream_address"` // where it accepts a checkpoint stream as a replica
+	// ConsoleOffset is the length of the console log when the process started. The guest's output in this process
+	// follows it.
 	ConsoleFrom int64 `json:"console_from,omitempty"`
-	// StreamAlso are further links' addresses, where it listens as well.
+	// ExtraStreamAddresses are the addresses on further links where it also listens.
 	StreamAlso []string `json:"stream_also,omitempty"`
 }
 
-// ConsoleMax is how much one answer has of what a guest has written to its console, in bytes: the newest part.
+// MaxConsoleBytes limits the console output in one response, which holds the newest part.
 const ConsoleMax = 256 << 10
 
-// Role is what a process is doing at the moment.
+// Role is a process's current role.
 type Role string
 
 const (
-	RoleWaiting Role = "waiting" // has a machine ready, no right to anything: a replica before its first stream
+	RoleWaiting Role = "waiting" // has a VM ready but no rights: a replica before its first stream
 	RolePrimary Role = "primary"
 	RoleReplica Role = "replica"
-	RoleLoser   Role = "loser" // has learned of a higher term, drains its disk
+	RoleLoser   Role = "loser" // has learned of a higher term, and is draining its disks
 )
 
-// ErrTooLong says that a message exceeds MaxMessageBytes.
+// ErrTooLong means that a message exceeds MaxMessageBytes.
 var ErrTooLong = errors.New("control message too long")
 
-// Conn is one end of the conversation. Send may be called from several goroutines, Receive from one.
+// Conn is one end of a control connection. Send is safe for concurrent use; Receive must be called from one goroutine.
 type Conn struct {
 	c     net.Conn
 	r     io.Reader
-	files *fileReader // nil: none are taken
+	files *fileReader // nil if files are not accepted
 	mu    sync.Mutex
 }
 
 // NewConn wraps a connection.
 func NewConn(c net.Conn) *Conn { return &Conn{c: c, r: c} }
 
-// Close ends the conversation; a blocked Receive returns an error.
+// Close closes the connection. A blocked Receive returns an error.
 func (c *Conn) Close() error { return c.c.Close() }
 
 // Send writes one message.
@@ -213,7 +218,7 @@ func (c *Conn) Send(m Message) error {
 	return nil
 }
 
-// Receive reads the next message. io.EOF says that the other side is gone.
+// Receive reads the next message. It returns io.EOF if the other side has closed the connection.
 func (c *Conn) Receive() (m Message, err error) {
 	if c.files != nil {
 		defer func() {

@@ -5,32 +5,32 @@ import (
 	"time"
 )
 
-// OrderLinkFault has the links to the peer fail at this end.
+// CommandLinkFault injects a fault into this end of the links to the peer.
 const OrderLinkFault = "link-fault"
 
-// LinkCut is how a link can be made to fail: nothing passes, either way, as with a cable that is cut.
+// LinkCut is the only kind of LinkFault: it blocks both directions, like a cut cable.
 const LinkCut = "cut"
 
 // AllLinks stands for all links to the peer.
 const AllLinks = -1
 
-// MaxLinkFault is how long a link may be made to fail.
+// MaxLinkFault is the maximum duration of a LinkFault.
 const MaxLinkFault = time.Hour
 
-// LinkFault says how the links to the peer are to fail.
+// LinkFault describes a link fault to inject.
 type LinkFault struct {
 	Link    int     `json:"link"` // from 0, in the order of replication_addresses, or AllLinks
 	Kind    string  `json:"kind"`
-	Seconds float64 `json:"seconds"` // when they are good again
+	Seconds float64 `json:"seconds"` // duration of the fault
 }
 
-// For is how long the fault lasts.
+// For returns the duration of the fault.
 func (f LinkFault) For() time.Duration { return time.Duration(f.Seconds * float64(time.Second)) }
 
-// Hits reports whether the fault is one of that link.
+// Hits reports whether the fault affects the given link.
 func (f LinkFault) Hits(link int) bool { return f.Link == AllLinks || f.Link == link }
 
-// Check says what is wrong with an order for a host that has so many links.
+// Check returns an error if f is invalid for a host with the given number of links.
 func (f LinkFault) Check(links int) error {
 	switch {
 	case f.Kind != LinkCut:

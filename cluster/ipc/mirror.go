@@ -1,15 +1,17 @@
 package ipc
 
 const (
-	// Mirrors is in Hello.Follows of a process that supports mirror mode. Version 0.3.0 does not.
+	// CapMirror is in Hello.Capabilities if the process supports mirror mode. Version 0.3.0 does not.
 	Mirrors = "mirror"
 	// ModeMirrored is the Status.Mode of both processes while the replica holds only the disks.
 	ModeMirrored = "mirrored"
-	// OrderBoot answers FactAwaitsBoot.
+	// CommandBoot answers FactAwaitsBoot.
 	OrderBoot = "boot"
-	// OrderMemory has the primary replicate the guest's memory for Order.Lease, to prepare a switchover. Version 0.4.0 does not support it.
+	// CommandMemory makes the primary replicate the guest's memory for Command.Lease, to prepare a switchover. Version
+	// 0.4.0 does not support it.
 	OrderMemory = "memory"
-	// OrderRestart keeps the guest mirrored for Order.Lease, while it shuts down to restart on its mirror. It is supported with OrderMemory.
+	// CommandRestart keeps the guest mirrored for Command.Lease, while it shuts down to restart on its mirror. It is
+	// supported with CommandMemory.
 	OrderRestart = "restart"
 )
 
@@ -17,7 +19,7 @@ const (
 const (
 	FactMemoryCopy = "memory-copy" // the memory is being copied to the mirror; see SyncDone and SyncTotal
 	FactSwitchover = "switchover"  // a switchover waits for that copy
-	FactRestart    = "restart"     // an OrderRestart is in force
+	FactRestart    = "restart"     // a CommandRestart is in force
 	FactFallback   = "fallback"    // the guest is mirrored because its replica was too slow; Until is the next attempt
 	FactNoMirror   = "no-mirror"   // the replica's process is too old for mirror mode
 	FactAwaitsBoot = "awaits-boot" // the guest has failed over to this mirror, and waits for the guests that it starts after

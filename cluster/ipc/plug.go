@@ -5,27 +5,28 @@ import (
 	"slices"
 )
 
-// OrderPlug brings a file of the device that Order.Plug names (raftstate.Place.Plug): the disk, which is at Order.Path, or one of the Order.Files queues of
-// the tap whose name that is. Again is set for all but the first. Without a file, Order.Lacks says why there is none.
-// A disk is followed by the files of its generation if Order.Generation is set, and then by that of its changed block tracking if it has one.
+// CommandPlug passes a file of the device that Command.Plug identifies (raftstate.Place.Plug): either the disk at
+// Command.Path, or one of the Command.Files queues of the tap with that name. Again is set on all but the first. If no
+// file is attached, Command.Unavailable gives the reason. A disk is followed by its generation files if
+// Command.Generation is set, and then by its changed block tracking file if it has one.
 const OrderPlug = "plug"
 
-// AdvancesGenerations is in Hello.Follows if the process takes Order.Generation.
+// CapGenerations is in Hello.Capabilities if the process supports Command.Generation.
 const AdvancesGenerations = "generations"
 
-// Plugging is what a process says of devices that come or go while its guest runs.
+// Hotplug is a process's status of devices that are being added or removed while the guest runs.
 type Plugging struct {
-	// Turn is that of the newest assignment of which it knows (raftstate.Plugging.Turn).
+	// Turn is the raftstate.Plugging.Turn of the newest assignment that the process has received.
 	Turn uint32 `json:"turn"`
-	// Wants are the devices whose files it waits for, by raftstate.Place.Plug.
+	// Wants lists the devices whose files it is waiting for, by raftstate.Place.Plug.
 	Wants []uint32 `json:"wants,omitempty"`
-	// Stuck says why steps can't be taken here.
+	// Stuck lists the reasons why steps can't proceed on this host.
 	Stuck []string `json:"stuck,omitempty"`
-	// Held are the devices that the guest was asked to let go of, and has not.
+	// Held lists the devices that the guest was asked to release, and has not.
 	Held []string `json:"held,omitempty"`
 }
 
-// Words is for people.
+// Words describes the pending problems for display.
 func (p *Plugging) Words() []string {
 	all := slices.Clone(p.Stuck)
 	for _, device := range p.Held {
@@ -34,5 +35,5 @@ func (p *Plugging) Words() []string {
 	return all
 }
 
-// Equal reports that two say the same.
+// Equal reports whether p and o are deeply equal.
 func (p *Plugging) Equal(o *Plugging) bool { return reflect.DeepEqual(p, o) }

@@ -13,63 +13,65 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// LastWords begin the line on standard error in which a process says why it ends.
+// ExitMessagePrefix starts the line on stderr in which a process reports why it exits.
 const LastWords = "pollux dataplane: "
 
-// ProcessConfig is all that a data-plane process (`pollux dataplane --config FILE`) is told at its
-// start. The daemon writes it (JSON, mode 0600); what changes later arrives over the control socket.
+// ProcessConfig is the startup configuration of a data-plane process (`pollux dataplane --config FILE`). The daemon
+// writes it as JSON with mode 0600. Later changes arrive over the control socket.
 type ProcessConfig struct {
 	Guest string `json:"guest"`
-	// ProcessID is this process: the host's name in the cluster and the incarnation that the daemon
-	// has drawn for it. No incarnation is ever used twice.
+	// ProcessID identifies this process by the host's name in the cluster and an incarnation chosen by the daemon. An
+	// incarnation is never reused.
 	ProcessID raftstate.ProcessID `json:"party"`
-	// Spec is the guest as the Raft state has it. Spec.Kernel and Spec.Initrd are paths on this host,
-	// or "builtin:ledger".
+	// Spec is the guest's definition from the Raft state. Spec.Kernel and Spec.Initrd are paths on this host, or
+	// "builtin:ledger".
 	Spec raftstate.Spec `json:"spec"`
 
-	// Resumes is the term of the suspension whose image, beside Journal, the process is to read and to go on from; 0: none.
+	// Resumes is the term of the suspension to resume from, or 0 for none. Its image is in the same directory as
+	// Journal.
 	Resumes raftstate.Term `json:"resumes,omitempty"`
 	// MemoryKey decrypts that image and no other file. It is passed on standard input, so that it is never stored.
 	MemoryKey []byte `json:"-"`
 
-	// Disks are this host's copies, in the order of Spec.AllDisks. The process creates a file that is
-	// missing (sparse, of the spec's size). Beside each lies <file>.mark (the disk mark).
+	// Disks are the paths of this host's copies, in the order of Spec.AllDisks. The process creates a missing one as a
+	// sparse file of the spec's size. Each has its disk marker in <file>.mark.
 	Disks []string `json:"disks,omitempty"`
-	// Firmware is where this host has UEFI firmware; empty names stand for the places of Debian's package.
+	// Firmware locates this host's UEFI firmware. Empty paths default to those of Debian's package.
 	Firmware FirmwareImage `json:"firmware,omitzero"`
-	// BootFiles says which files Spec.Kernel and Spec.Initrd may be here. It is not in the file: a daemon of the version before, which may
-	// come back, refuses what it does not know. See BootFilesVariable.
+	// BootFiles restricts which files Spec.Kernel and Spec.Initrd may name on this host. It is passed in
+	// BootFilesVariable and not in the file, because after a downgrade the previous daemon version would reject the
+	// unknown key.
 	BootFiles hostfile.Rules `json:"-"`
 	// TrustDevices is dataplane.trust_block_devices. Like BootFiles it is passed in the environment, as TrustDevicesVariable.
 	TrustDevices bool `json:"-"`
-	// Journal is the file that keeps committed disk writes until they are on the disks.
+	// Journal is the file that holds committed disk writes until they are on the disks.
 	Journal string `json:"journal"`
-	// Taps are the names of existing tap interfaces, in the order of Spec.Nets. The process opens
-	// them; the daemon makes them, puts them on their bridges and removes them.
+	// Taps are the names of existing tap interfaces, in the order of Spec.Nets. The process opens them; the daemon
+	// creates them, attaches them to their bridges and removes them.
 	Taps []string `json:"taps,omitempty"`
-	// NetNS, where set, is the path of the network namespace that holds the taps.
+	// NetNS, if set, is the path of the network namespace that holds the taps.
 	NetNS string `json:"netns,omitempty"`
 
 	ControlSocket string `json:"control_socket"` // path of the Unix socket to listen on
-	// AgentSocket is the path of the Unix socket that leads to the guest's agent. Empty: none.
+	// AgentSocket is the path of the Unix socket that connects to the guest agent, or empty for none.
 	AgentSocket string `json:"agent_socket,omitempty"`
-	// Cluster is the cluster's ID: equally named guests of two clusters are two.
+	// Cluster is the cluster's ID. It distinguishes guests of the same name in different clusters.
 	Cluster string `json:"cluster,omitempty"`
-	// StreamListen is the host:port on which a checkpoint stream is accepted; port 0 takes a free
-	// one (Hello.StreamAddress tells which). Empty: this guest is never a replica here.
+	// StreamListen is the host:port on which a checkpoint stream is accepted. Port 0 picks a free port, which
+	// Hello.StreamAddress reports. If it is empty, the guest is never a replica here.
 	StreamListen string `json:"stream_listen,omitempty"`
-	// StreamAlso are the same for further links to the peer. One that can't be had is left out.
+	// ExtraStreamListen are the listen addresses on further links to the peer. One that can't be bound is skipped.
 	StreamAlso []string `json:"stream_also,omitempty"`
 	PKI        string   `json:"pki"`                   // directory with ca.crt, host.crt, host.key
 	EventLog   string   `json:"event_log"`             // the host's event log, shared with the daemon
-	LogFile    string   `json:"log_file"`              // structured log of this process; empty: stderr
-	ConsoleLog string   `json:"console_log,omitempty"` // what the guest wrote to its console, once it was let out
+	LogFile    string   `json:"log_file"`              // structured log of this process; empty for stderr
+	ConsoleLog string   `json:"console_log,omitempty"` // the guest's released console output
 
-	// Confine says how the process shuts itself in before it hears of anybody.
+	// Confine configures the sandbox that the process enters before it accepts input.
 	Confine  Confinement     `json:"confine,omitzero"`
 	Timeouts ProcessTimeouts `json:"timeouts,omitzero"`
 	PinCPUs  bool            `json:"pin_cpus,omitempty"`
-	// HugePages asks for guest memory in pages of 2 MiB.
+	// HugePages requests 2 MiB pages for guest memory.
 	HugePages bool `json:"huge_pages,omitempty"`
 	// JournalBytes bounds the disk journal; 0 means the default.
 	JournalBytes int64 `json:"journal_bytes,omitempty"`
@@ -77,47 +79,49 @@ type ProcessConfig struct {
 	CachePages int `json:"cache_pages,omitempty"`
 }
 
-// BootFilesVariable is the variable in a process's environment that has ProcessConfig.BootFiles, as JSON. Without it all files are allowed.
+// BootFilesVariable is the environment variable that holds ProcessConfig.BootFiles as JSON. If it is unset, all files
+// are allowed.
 const BootFilesVariable = "POLLUX_BOOT_FILES"
 
-// TrustDevicesVariable is "true" or "false".
+// TrustDevicesVariable is the environment variable that holds ProcessConfig.TrustDevices as "true" or "false".
 const TrustDevicesVariable = "POLLUX_TRUST_BLOCK_DEVICES"
 
-// Confinement of a process.
+// Confinement configures a process's sandbox.
 type Confinement struct {
-	// Mode is "auto" (what this machine can do), "required" (all of it, or the process does not start) or "off", which is
-	// also the meaning of "".
+	// Mode is "auto" (whatever the host supports), "required" (every measure, or the process does not start) or "off".
+	// Empty means "off".
 	Mode string `json:"mode,omitempty"`
-	// User is the process's own user and group, by number; 0: there is none for it. Group is a further group, which
-	// may read what is in PKI.
+	// User is the process's own UID and GID, or 0 if it has none. Group is a supplementary group that may read the PKI
+	// directory.
 	User  uint32 `json:"user,omitempty"`
 	Group uint32 `json:"group,omitempty"`
-	// Root is an empty directory on which the process may mount, since it was given mounts of its own. Empty: it was
-	// not, and Why says for what reason.
+	// Root is an empty directory on which the process may mount, because it has its own mount namespace. If it has
+	// none, Root is empty and Why gives the reason.
 	Root string `json:"root,omitempty"`
 	Why  string `json:"why,omitempty"`
-	// Strict ends the process at every system call that is not on its list.
+	// Strict kills the process on any system call that is not on its allowlist.
 	Strict bool `json:"strict,omitempty"`
-	// Without are measures that this machine can't take, as its operator knows: they are not required.
+	// Without lists measures that the operator knows this host can't apply. They are not required.
 	Without []string `json:"without,omitempty"`
 }
 
 // The measures of a confinement.
 const (
-	OwnFiles       = "own-files"       // a root directory with nothing but what is the process's
-	Limits         = "limits"          // on resources
-	OwnUser        = "own-user"        // a user and a group that nobody else is
-	NoCapabilities = "no-capabilities" // and none to be gained
-	SystemCalls    = "system-calls"    // only those on the list
+	OwnFiles       = "own-files"       // a root directory with only the process's own files
+	Limits         = "limits"          // resource limits
+	OwnUser        = "own-user"        // a dedicated user and group
+	NoCapabilities = "no-capabilities" // no capabilities, and no way to gain any
+	SystemCalls    = "system-calls"    // a system call allowlist
 )
 
-// ConfinedInPart begins a Status's Confinement where measures are missing. Each follows with its reason in brackets.
+// PartialConfinementPrefix starts Status.Confinement if measures are missing. Each of them follows, with its reason in
+// brackets.
 const ConfinedInPart = "partial: "
 
 // SandboxGap is a measure that a process could not apply.
 type SandboxGap struct {
 	Measure string `json:"measure"`
-	Cgo     bool   `json:"cgo,omitempty"` // because the program was built with cgo
+	Cgo     bool   `json:"cgo,omitempty"` // because the binary was built with cgo
 }
 
 // Modes of a Confinement.
@@ -127,7 +131,7 @@ const (
 	ConfineOff      = "off"
 )
 
-// Off says that the process is not confined.
+// Off reports whether confinement is disabled.
 func (c Confinement) Off() bool { return c.Mode == "" || c.Mode == ConfineOff }
 
 // FirmwareImage names the two files of UEFI firmware (vmm/firmware.ReadImage).
@@ -143,13 +147,13 @@ type FirmwareImage struct {
 
 // ProcessTimeouts are in nanoseconds in JSON; 0 means the default.
 type ProcessTimeouts struct {
-	// Silence on the stream after which a side asks Raft.
+	// Silence is how long the stream may be silent before a side asks Raft.
 	Silence time.Duration `json:"silence_ns,omitempty"`
 	// Heartbeat is the interval of heartbeats on an idle stream.
 	Heartbeat time.Duration `json:"heartbeat_ns,omitempty"`
-	// MaxEpoch bounds the length of an epoch when nothing demands its end.
+	// MaxEpoch limits the length of an epoch that nothing else ends.
 	MaxEpoch time.Duration `json:"max_epoch_ns,omitempty"`
-	// AskAgain is the pause before a question without an answer is put again.
+	// Retry is the delay before an unanswered request is repeated.
 	AskAgain time.Duration `json:"ask_again_ns,omitempty"`
 	// DiskLock bounds the wait for a predecessor that still holds a disk.
 	DiskLock time.Duration `json:"disk_lock_ns,omitempty"`
@@ -165,51 +169,50 @@ const (
 	DefaultJournalBytes = 256 << 20
 )
 
-// SyncSilences is how many times longer than ProcessTimeouts.Silence both sides bear silence while a
-// replica is being filled.
+// SyncSilenceFactor multiplies ProcessTimeouts.Silence on both sides while a replica is being synchronized.
 const SyncSilences = 10
 
-// YieldTime is how long a primary on a lossy link leaves its replica to take over. The replica notices a lost stream up to two silence timeouts
-// later than the primary, and then lets the primary go first for another one.
+// YieldTime returns how long a primary on a lossy link waits for its replica to take over. The replica notices a lost
+// stream up to two silence timeouts later than the primary, and then lets the primary go first for another one.
 func YieldTime(silence time.Duration) time.Duration {
 	return 4*cmp.Or(silence, DefaultSilence) + time.Second
 }
 
-// Exit codes of a data-plane process. The daemon decides by them whether to start another one.
+// Exit codes of a data-plane process. The daemon uses them to decide whether to start another one.
 const (
 	ExitDone      = 0  // the guest was stopped, or the process was told to abandon its copy
-	ExitFailed    = 1  // the log says why
-	ExitUsage     = 2  // the configuration can't be used
+	ExitFailed    = 1  // see the log for the reason
+	ExitUsage     = 2  // the configuration is invalid
 	ExitDiskBusy  = 10 // another process holds a disk
-	ExitReplaced  = 11 // it lost the guest to its peer, has drained its disks and marked them outdated: start a new incarnation as the next replica
-	ExitDiscarded = 12 // its copy of the memory is of no use any more (stream replaced, guest gone solo): start a new incarnation as the next replica
+	ExitReplaced  = 11 // it lost the guest to its peer, drained its disks and marked them outdated; start a new incarnation as the next replica
+	ExitDiscarded = 12 // its copy of the memory is obsolete (stream replaced, or guest gone solo); start a new incarnation as the next replica
 )
 
-// The kinds of Order.
+// The kinds of Command.
 const (
 	OrderSwitchover  = "switchover"
 	OrderPowerButton = "power-button"
 	OrderKill        = "kill"     // stop at once
-	OrderReset       = "reset"    // the guest boots again at once
-	OrderDump        = "dump"     // the memory of a guest that stands still is written to Path
-	OrderAbandon     = "abandon"  // a replica that is not wanted any more: exit
-	OrderRelease     = "release"  // the primary is to go on without its replica, whose place another host gets
-	OrderBalloon     = "balloon"  // the guest is to keep MemoryBytes of its memory and to give the rest back
-	OrderThaw        = "thaw"     // file systems that the guest's agent freezes now are thawed after ThawSeconds at the latest; 0: they have been
-	OrderAnnounce    = "announce" // the network is told anew where the guest is
-	OrderMedium      = "medium"   // the file that comes along is in the guest's Drive from now on; without one nothing is, and Lacks says why if that is not meant so
-	OrderType        = "type"     // Input was typed on the guest's console
-	OrderEventWriter = "scribe"   // the file that comes along leads to an event writer, for a process whose own is gone
-	// An operator accepts a disk that a synchronization has left half overwritten. Sent before the
-	// Start entry that carries the accepted loss is proposed: without it the process refuses to boot
-	// from such a disk. (For one that is merely outdated the applied Start is enough.)
+	OrderReset       = "reset"    // reboot the guest at once
+	OrderDump        = "dump"     // write the memory of a paused guest to Path
+	OrderAbandon     = "abandon"  // exit, because the replica is no longer wanted
+	OrderRelease     = "release"  // continue without the replica, so that another host can replace it
+	OrderBalloon     = "balloon"  // let the guest keep MemoryBytes of its memory, and reclaim the rest
+	OrderThaw        = "thaw"     // thaw the file systems about to be frozen after at most ThawSeconds; 0 means that they have been thawed
+	OrderAnnounce    = "announce" // announce the guest's location to the network again
+	OrderMedium      = "medium"   // insert the attached file into Drive; without a file, empty it, and Unavailable gives the reason if that is unintended
+	OrderType        = "type"     // send Input to the guest's console
+	OrderEventWriter = "scribe"   // the attached socket connects to a new event writer, which replaces a dead one
+	// CommandAcceptInconsistent means that an operator accepts a disk that a synchronization left half overwritten. It
+	// is sent before the Start entry with the accepted loss is proposed; without it the process refuses to boot from
+	// such a disk. For a disk that is merely outdated, the applied Start is enough.
 	OrderAcceptInconsistent = "accept-inconsistent"
 )
 
-// ErrConfig says that a ProcessConfig can't be used.
+// ErrConfig means that a ProcessConfig is unusable.
 var ErrConfig = errors.New("data-plane configuration")
 
-// WithDefaults fills in what was left out.
+// WithDefaults returns c with defaults for unset timeouts and JournalBytes.
 func (c ProcessConfig) WithDefaults() ProcessConfig {
 	for _, d := range []struct {
 		v *time.Duration
@@ -229,7 +232,7 @@ func (c ProcessConfig) WithDefaults() ProcessConfig {
 	return c
 }
 
-// Validate reports everything that is wrong at once.
+// Validate returns an error that lists all problems of c.
 func (c ProcessConfig) Validate() error {
 	var errs []error
 	need := func(ok bool, format string, a ...any) {
@@ -261,8 +264,8 @@ func (c ProcessConfig) Validate() error {
 	return nil
 }
 
-// ReadProcessConfig reads a file that the daemon wrote, refuses unknown keys, fills in defaults
-// and validates.
+// ReadProcessConfig reads a file that the daemon wrote, applies defaults and validates the result. It rejects unknown
+// keys.
 func ReadProcessConfig(path string) (ProcessConfig, error) {
 	f, err := os.Open(path)
 	if err != nil {

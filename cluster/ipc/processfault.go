@@ -5,28 +5,29 @@ import (
 	"time"
 )
 
-// OrderProcessFault has the process that holds the copy fail. The host's daemon sees to it: the process has no part in it.
+// CommandProcessFault injects a fault into a data-plane process. The host's daemon carries it out, without the
+// process's help.
 const OrderProcessFault = "process-fault"
 
-// How a process fails.
+// The kinds of ProcessFault.
 const (
-	ProcessKilled = "kill" // it is gone at once
-	ProcessHangs  = "hang" // it stands still for a time, and then goes on
+	ProcessKilled = "kill" // it is killed at once
+	ProcessHangs  = "hang" // it is stopped for a time, and then resumed
 )
 
-// MaxProcessHang bounds how long a process hangs. One that has lost its guest meanwhile is killed earlier.
+// MaxProcessHang is the maximum duration of a hang. A process that loses its guest in the meantime is killed earlier.
 const MaxProcessHang = time.Minute
 
-// ProcessFault says how a process is to fail.
+// ProcessFault describes a process fault to inject.
 type ProcessFault struct {
 	Kind    string  `json:"kind"`              // ProcessKilled or ProcessHangs
-	Seconds float64 `json:"seconds,omitempty"` // until one that hangs goes on
+	Seconds float64 `json:"seconds,omitempty"` // duration of a hang
 }
 
-// For is how long the process hangs.
+// For returns the duration of the hang.
 func (f ProcessFault) For() time.Duration { return time.Duration(f.Seconds * float64(time.Second)) }
 
-// Check says what is wrong with the order.
+// Check returns an error if f is invalid.
 func (f ProcessFault) Check() error {
 	switch f.Kind {
 	case ProcessKilled:

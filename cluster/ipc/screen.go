@@ -10,28 +10,28 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// OrderScreen has a ScreenQuestion. The ScreenAnswer goes to the connection that comes along: a picture is too large for the conversation,
-// in which a takeover must not wait behind it.
+// CommandScreen carries a ScreenRequest. The ScreenResponse goes to the attached connection: a frame is too large for
+// the control socket, where it could delay a failover.
 const OrderScreen = "screen"
 
-// ScreenAnswerMax bounds an answer, in bytes: the largest screen, full of noise.
+// MaxScreenResponseBytes limits a response. It fits the largest screen, filled with noise.
 const ScreenAnswerMax = 16 << 20
 
-// ScreenQuestion gives a guest Input. Without that it is the Look of a display.Source.
+// ScreenRequest sends Input to a guest. If Input is nil, it holds the arguments of display.Source.Look.
 type ScreenQuestion struct {
 	Input  *display.Input `json:"input,omitempty"`
 	After  string         `json:"after,omitempty"`
 	WaitMS int64          `json:"wait_ms,omitempty"`
 }
 
-// ScreenAnswer is what has come of a ScreenQuestion.
+// ScreenResponse is the result of a ScreenRequest.
 type ScreenAnswer struct {
 	Picture *display.Picture `json:"picture,omitempty"`
 	Error   string           `json:"error,omitempty"`
 	Away    bool             `json:"away,omitempty"` // the error is a display.ErrAway
 }
 
-// NewScreenAnswer makes one.
+// NewScreenResponse returns a response with err if that is not nil, and with p otherwise.
 func NewScreenAnswer(p *display.Picture, err error) ScreenAnswer {
 	if err != nil {
 		return ScreenAnswer{Error: err.Error(), Away: errors.Is(err, display.ErrAway)}
@@ -39,14 +39,15 @@ func NewScreenAnswer(p *display.Picture, err error) ScreenAnswer {
 	return ScreenAnswer{Picture: p}
 }
 
-// Answer asks a screen, and writes what it says to the daemon's connection, which it closes. It gives up when the daemon does.
+// Serve runs the request on s, writes the response to the daemon's connection, and closes that. It is cancelled if the
+// daemon hangs up.
 func (q ScreenQuestion) Answer(ctx context.Context, s display.Source, to *os.File) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer to.Close()
 	context.AfterFunc(ctx, func() { to.Close() })
 	go func() {
-		_, _ = to.Read(make([]byte, 1)) // the daemon says nothing, and hangs up
+		_, _ = to.Read(make([]byte, 1)) // the daemon sends nothing, so this returns when it hangs up
 		cancel()
 	}()
 	var a ScreenAnswer
@@ -55,5 +56,5 @@ func (q ScreenQuestion) Answer(ctx context.Context, s display.Source, to *os.Fil
 	} else {
 		a = NewScreenAnswer(s.Look(ctx, q.After, time.Duration(q.WaitMS)*time.Millisecond))
 	}
-	_ = json.NewEncoder(to).Encode(a) // the daemon notices
+	_ = json.NewEncoder(to).Encode(a) // the daemon notices a failure
 }

@@ -2,10 +2,12 @@ package ipc
 
 import "github.com/pollux-ha/pollux/cluster/raftstate"
 
-// ReadsPatches is in Hello.Follows of a process that, as a replica, reads the stream's section of patches. Version 0.3.0 does not.
+// CapPatches is in Hello.Capabilities if the process, as a replica, reads the stream's patch section. Version 0.3.0
+// does not.
 const ReadsPatches = "read-patches"
 
-// ReadsBulk is in Hello.Follows of a process that, as a replica, accepts lanes and frames that refer to pages. Version 0.4.0 does not.
+// CapBulk is in Hello.Capabilities if the process, as a replica, accepts lanes and frames that refer to pages. Version
+// 0.4.0 does not.
 const ReadsBulk = "read-bulk"
 
 const (
@@ -14,9 +16,11 @@ const (
 	// MinCachePages and maxCachePages bound the default size of the delta cache, which is an eighth of the guest's memory.
 	MinCachePages = 32 * PagesPerMiB
 	maxCachePages = 1024 * PagesPerMiB
-	// serverCachePages is the minimum for a guest with twice as much memory. It holds what a hundred database connections write.
+	// serverCachePages is the minimum for a guest with at least twice that much memory. It holds what a hundred
+	// database connections write.
 	serverCachePages = 256 * PagesPerMiB
-	// budgetPages is each vCPU's part of the dirty budget, for up to budgetCPUs of them. Their threads share the work of a pause.
+	// budgetPages is each vCPU's share of the dirty budget, for up to budgetCPUs vCPUs. Their threads share the work of
+	// a pause.
 	budgetPages, budgetCPUs = 4096, 4
 	// maxBurstPages is what three epochs of the largest size add to the usual ones.
 	maxBurstPages = 384 * PagesPerMiB
@@ -24,13 +28,13 @@ const (
 
 // Sizes are the limits of a primary's buffers, in pages.
 type Sizes struct {
-	Cache       int // copies of what was sent last
+	Cache       int // copies of the pages as last sent
 	Hot         int // not write-protected, and compared with the cache in each pause instead
 	DirtyBudget int // dirty pages that end an epoch
 	Burst       int // for epochs beyond that, and for a memory copy
 }
 
-// SizesFor sizes a guest's buffers. cachePages is the configured size of the delta cache; 0: the default.
+// SizesFor returns a guest's buffer sizes. cachePages is the configured size of the delta cache, or 0 for the default.
 func SizesFor(s *raftstate.Spec, cachePages int) Sizes {
 	if cachePages == 0 {
 		cachePages = min(int(s.MemoryBytes/pageBytes/8), maxCachePages)
@@ -44,10 +48,11 @@ func SizesFor(s *raftstate.Spec, cachePages int) Sizes {
 	return Sizes{Cache: cache, Hot: min(cache/2, 4*budget), DirtyBudget: budget, Burst: min(int(s.MemoryBytes/pageBytes/2), maxBurstPages)}
 }
 
-// Sizes are those of the process.
+// Sizes returns the buffer sizes of the process.
 func (c ProcessConfig) Sizes() Sizes { return SizesFor(&c.Spec, c.CachePages) }
 
-// ExtraBytes is about how much more memory the buffers take than those of the smallest guest. The epochs in flight take 7/4 dirty budgets.
+// ExtraBytes estimates how much more memory the buffers take than those of the smallest guest. The epochs in flight
+// take 7/4 dirty budgets.
 func (s Sizes) ExtraBytes() int64 {
 	return int64(s.Cache-MinCachePages+(s.DirtyBudget-budgetPages)*7/4+s.Burst) * pageBytes
 }

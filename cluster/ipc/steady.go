@@ -1,6 +1,7 @@
 package ipc
 
-// Steady is the status without the figures that move while a guest merely runs. Whoever wants to hear of changes compares this. It is nil of nil.
+// Steady returns a copy of s without the figures that change during normal operation. Compare such copies to detect
+// real changes. It returns nil if s is nil.
 func (s *Status) Steady() *Status {
 	if s == nil {
 		return nil

@@ -20,14 +20,15 @@ type Sync struct {
 	To              string `json:"to"`                         // the replica's host
 	Round           int    `json:"round,omitempty"`            // of the memory copy, from 1
 	BytesPerSecond  uint64 `json:"bytes_per_second"`           // on the link
-	SecondsLeft     int64  `json:"seconds_left,omitempty"`     // of this stage; missing: not known
-	ThrottlePercent int    `json:"throttle_percent,omitempty"` // of the time, the vCPUs are stopped so that the copy converges
+	SecondsLeft     int64  `json:"seconds_left,omitempty"`     // of this stage; 0 if unknown
+	ThrottlePercent int    `json:"throttle_percent,omitempty"` // share of time for which the vCPUs are stopped so that the copy converges
 	Waiting         bool   `json:"waiting,omitempty"`          // for the synchronization of another guest
-	// TakesTurn says that other guests may have to wait for it. They don't for a short one, or one that makes no progress.
+	// TakesTurn is true if other guests may have to wait for this sync. They don't wait for a short one, or one that
+	// makes no progress.
 	TakesTurn bool `json:"takes_turn,omitempty"`
 }
 
-// Pace describes rate, remaining time and throttling, each after a comma. It is "" of nil.
+// Pace describes rate, remaining time and throttling, each after a comma. It returns "" if s is nil.
 func (s *Sync) Pace() string {
 	if s == nil {
 		return ""

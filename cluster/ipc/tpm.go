@@ -6,10 +6,11 @@ import (
 	"os/exec"
 )
 
-// DefaultSWTPM is where the package swtpm has its program.
+// DefaultSWTPM is where the swtpm package installs its binary.
 const DefaultSWTPM = "/usr/bin/swtpm"
 
-// FindSWTPM returns the program that carries out the commands of guests' TPMs, or says that this host has none. named is the configuration's.
+// FindSWTPM returns the path of the TPM emulator, or an error if this host has none. named is the configured path, if
+// any.
 func FindSWTPM(named string) (string, error) {
 	path := cmp.Or(named, DefaultSWTPM)
 	if _, err := exec.LookPath(path); err != nil {

@@ -5,14 +5,14 @@ import (
 	"io"
 )
 
-// OrderRefreshTracking has the process update its changed block tracking in the background (storage/cbt).
+// CommandRefreshTracking makes the process update its changed block tracking in the background (storage/cbt).
 const OrderRefreshTracking = "refresh-tracking"
 
-// StreamOptions are for processes with BackupTracking. Their presence asks for StreamPast.
+// StreamOptions are for processes with CapBackupTracking. Their presence requests StreamPast.
 type StreamOptions struct {
-	// Reflink has the process use a Cloner instead of sending the data.
+	// Reflink makes the process use a Cloner instead of sending the data.
 	Reflink bool `json:"reflink,omitempty"`
-	// Track says that the daemon answers StreamBaseline and StreamSums.
+	// Track is true if the daemon answers StreamBaseline and StreamSums.
 	Track bool `json:"track,omitempty"`
 	// ReserveBytes is the disk space that the process leaves free when it saves overwritten blocks.
 	ReserveBytes uint64 `json:"reserve_bytes,omitempty"`
@@ -40,7 +40,7 @@ func (d *BackupDisk) Sums(segment int64, into []byte) error {
 	return nil
 }
 
-// Past says that the backup's point in time has passed.
+// Past reports that the backup's point in time has passed.
 func (d *BackupDisk) Past() error { return d.send(StreamPast, 0, int64(d.Epoch), nil) }
 
 // AnswerSums answers StreamSums.

@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// OrderVLANs sets the VLAN of each NIC. A process does not take VLAN changes from its assignment: the daemon first takes the tap off its bridge,
-// so that a NIC that changes both is never on the old bridge with the new VLAN, or the other way round.
+// CommandVLANs sets the VLAN of each NIC. A process does not take VLAN changes from its assignment: the daemon first
+// takes the tap off its bridge, so that a NIC that changes both is never on the old bridge with the new VLAN, or the
+// other way round.
 const OrderVLANs = "vlans"
 
-// DropsTags is in Hello.Follows if the process knows raftstate.UntaggedOnly.
+// CapUntaggedOnly is in Hello.Capabilities if the process supports raftstate.UntaggedOnly.
 const DropsTags = "untagged"
 
-// VLANOf returns a NIC's entry in Order.VLANs or Status.VLANs, which is its raftstate.NetSpec.Filter.
+// VLANOf returns a NIC's entry in Command.VLANs or Status.VLANs, which is its raftstate.NetSpec.Filter.
 func VLANOf(ids []int, nic int) int {
 	if nic < len(ids) {
 		return ids[nic]
@@ -29,7 +30,8 @@ type Address struct {
 // MaxAddresses is how many addresses of one NIC are shown.
 const MaxAddresses = 8
 
-// ValidAddresses returns those of a status that are IP addresses of one of so many NICs, in canonical form and at most MaxAddresses for each.
+// ValidAddresses returns the entries of s.Addresses that are valid IP addresses of one of the first nics NICs, in
+// canonical form and at most MaxAddresses per NIC.
 func (s *Status) ValidAddresses(nics int) (valid []Address) {
 	counts := make([]int, nics)
 	for _, a := range s.Addresses {

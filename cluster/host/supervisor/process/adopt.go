@@ -23,17 +23,17 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// home is what tells this host's processes from those of another host on the same machine.
+// hostIdentity distinguishes this host's processes from those of another cluster member on the same machine.
 type home struct {
 	host string // its name in the cluster
-	dir  string // where new processes have their files
-	pki  string // its certificates: part of the state directory, which no two hosts share
-	// guests has a directory with the disks of each guest.
+	dir  string // holds the files of new processes
+	pki  string // its certificates, inside the state directory, which no two hosts share
+	// guests holds one directory of disks per guest.
 	guests string
 }
 
-// adopt takes up the processes that an earlier daemon of this host has started and that still live, also where it had another
-// run_dir, or called it by another name. The process table decides who lives; files of the others are removed.
+// adopt attaches to the live processes that an earlier daemon of this host started, even if that daemon had another
+// run_dir or another path to it. The process table decides which are alive; the files of the others are removed.
 func adopt(ctx context.Context, program []string, h home, log *zap.Logger, events func(guest string) func(any)) ([]*Process, error) {
 	files, err := filepath.Glob(filepath.Join(h.dir, "*"+configSuffix))
 	if err != nil {
@@ -44,7 +44,7 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 		return nil, err
 	}
 	var paths []string
-	lives := map[string]bool{} // by the name of the file, which no other process ever has
+	lives := map[string]bool{} // by file name, which is unique to a process
 	for f := range pids {
 		owned, err := h.owns(f, pids[f])
 		if err != nil {
@@ -80,11 +80,11 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 			continue
 		}
 		if err != nil {
-			// It may live, with the guest's disks in its hands. Who took it for gone would say so to the cluster.
+			// It may be alive and hold the guest's disks. Treating it as dead would misinform the cluster.
 			return nil, fmt.Errorf("check whether process %d of guest %s is alive: %w", pid, guest, err)
 		}
 		p.log.Info("process found", zap.Int("pid", pid))
-		// An earlier daemon may have died while it had the process hang by an operator's order.
+		// An earlier daemon may have died during an injected hang.
 		if err := p.proc.Signal(unix.SIGCONT); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return nil, fmt.Errorf("resume process %d of guest %s: %w", pid, guest, err)
 		}
@@ -95,7 +95,8 @@ func adopt(ctx context.Context, program []string, h home, log *zap.Logger, event
 	return found, nil
 }
 
-// noteExits records that the guests without a process have none now. One may have been killed while no daemon was watching.
+// recordExits records an exit for each guest without a live process. One may have been killed while no daemon was
+// running.
 func (h home) noteExits(living []*Process) {
 	now := time.Now()
 	guests, _ := os.ReadDir(h.guests) // a new host has none
@@ -106,7 +107,7 @@ func (h home) noteExits(living []*Process) {
 	}
 }
 
-// owns says whether a living process with that configuration file is this host's. The file itself may be lost.
+// owns reports whether the live process with that configuration file belongs to this host. The file itself may be gone.
 func (h home) owns(file string, pid int) (bool, error) {
 	if filepath.Dir(file) == filepath.Clean(h.dir) || sameFile(filepath.Dir(file), h.dir) {
 		return true, nil
@@ -122,8 +123,8 @@ func (h home) owns(file string, pid int) (bool, error) {
 	return json.Unmarshal(b, &c) == nil && c.PKI != "" && sameFile(c.PKI, h.pki), nil
 }
 
-// hasDisks says whether a process has files open that belong to this host's copy of the guest for which its own is named. That tells whose
-// it is where its run_dir has been removed.
+// hasDisks reports whether the process has open files in this host's directory of the guest that file is named after.
+// This identifies a process whose run_dir was removed.
 func (h home) hasDisks(file string, pid int) (bool, error) {
 	guest, _, ok := parseBase(strings.TrimSuffix(filepath.Base(file), configSuffix))
 	if !ok {
@@ -148,9 +149,9 @@ func (h home) hasDisks(file string, pid int) (bool, error) {
 	return false, nil
 }
 
-// readOwn reads a process's configuration, which a daemon has written as root or as the state directory's owner; nil: it is something
-// else. Anybody on this machine can start a program with a data plane's command line, and name there what he likes: a pipe, a directory,
-// a file of his own.
+// readConfig reads a process's configuration. It returns nil unless path is a regular file owned by root, this daemon's
+// user or the state directory's owner. Any local user can start a process with a data plane's command line, and name a
+// pipe, a directory or their own file in it.
 func (h home) readOwn(path string) ([]byte, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -170,8 +171,9 @@ func (h home) readOwn(path string) ([]byte, error) {
 	return b, nil
 }
 
-// shortage is err where it tells nothing of the file, which may well be a process's. All others say that it is none that this daemon could
-// have written: it is not there, or on a file system that only its owner may look at.
+// transientError returns err if it says nothing about the file, which may then well belong to a process. Otherwise it
+// returns nil, because this daemon can't have written the file: it does not exist, or is on a file system that only its
+// owner may access.
 func shortage(err error) error {
 	for _, e := range []error{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EIO, unix.EINTR} {
 		if errors.Is(err, e) {
@@ -192,7 +194,7 @@ func sameFile(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
-// parseBase reads "<guest>-<incarnation>", the name of a process's files.
+// parseBase parses "<guest>-<incarnation>", the base name of a process's files.
 func parseBase(base string) (guest string, i raftstate.Incarnation, ok bool) {
 	n := len(base) - 16
 	if n < 2 || base[n-1] != '-' || !raftstate.ValidGuestName(base[:n-1]) {
@@ -216,7 +218,7 @@ func processesByConfig() (map[string]int, error) {
 		}
 		b, err := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-			continue // it has just ended
+			continue // it has just exited
 		}
 		if err != nil {
 			return nil, fmt.Errorf("look for running processes: %w", err)

@@ -10,14 +10,15 @@ import (
 // recentBackups limits ipc.Status.RecentBackups.
 const recentBackups = 4
 
-// backup is one under way. Its zero value is for none.
+// backup is the running backup. The zero value means none.
 type backup struct {
 	path  string
 	job   *BackupJob
-	after int // the turn of the process's last backup before this one
+	after int // Seq of the process's previous backup
 }
 
-// orderBackup gives the process the orders that prepare makes, one for each disk, with its file. Orders that come with an error have their files closed.
+// startBackup sends the commands that prepare returns, one per disk with its file. If prepare returns commands with an
+// error, their files are closed.
 func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, error)) (err error) {
 	dir := job.Dir
 	p.mu.Lock()
@@ -57,7 +58,7 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 		return errEnded
 	}
 	p.backup.job = job
-	if p.status != nil { // whoever looks now is not told how the last one has ended
+	if p.status != nil { // hide the outcome of the previous backup from readers
 		s := *p.status
 		s.Backup = &ipc.Backup{Path: dir}
 		p.status = &s
@@ -70,7 +71,8 @@ func (p *Process) orderBackup(job *BackupJob, prepare func() ([]ipc.Message, err
 	return nil
 }
 
-// backedUp takes what the process tells of its last backup, and returns what is to be told of it, as dumped does for a dump. p.mu is held.
+// updateBackup processes the reported state of the last backup and returns the state to publish, like updateDump. The
+// caller holds p.mu.
 func (p *Process) backedUp(b *ipc.Backup) *ipc.Backup {
 	now := p.backup
 	switch {
@@ -88,7 +90,7 @@ func (p *Process) backedUp(b *ipc.Backup) *ipc.Backup {
 	return b
 }
 
-// giveUpBackup ends a backup that the process does not finish.
+// abortBackup fails a backup that the process will not finish.
 func (p *Process) giveUpBackup() {
 	p.mu.Lock()
 	p.backup.job.finish(backupCutOff)
@@ -96,7 +98,7 @@ func (p *Process) giveUpBackup() {
 	p.mu.Unlock()
 }
 
-// dropOrders gives up orders that the process has not got.
+// dropCommands discards commands that were not delivered.
 func (p *Process) dropOrders(orders []ipc.Message) {
 	backsUp := false
 	for _, m := range orders {

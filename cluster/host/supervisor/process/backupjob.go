@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// BackupJob is a backup that a process has been ordered to make.
+// BackupJob is a backup that a process has been asked to make.
 type BackupJob struct {
 	Dir     string
 	process *Process
@@ -19,7 +19,7 @@ func (p *Process) newBackupJob(dir string) *BackupJob {
 	return &BackupJob{Dir: dir, process: p, done: make(chan struct{})}
 }
 
-// finish is called once, by whoever takes the job out of Process.backup. why is "" if the backup is whole.
+// finish is called once, by the code that removes the job from Process.backup. why is "" on success.
 func (j *BackupJob) finish(why string) {
 	if j == nil {
 		return
@@ -44,7 +44,7 @@ func (j *BackupJob) Wait(ctx context.Context) error {
 
 const backupCutOff = "the guest's process exited or became unreachable before the backup was complete"
 
-// Stop has the process give the backup up, unless it is over.
+// Stop cancels the backup, unless it has finished.
 func (j *BackupJob) Stop() error {
 	select {
 	case <-j.done:
@@ -54,7 +54,7 @@ func (j *BackupJob) Stop() error {
 	}
 }
 
-// StopBackup has the process give up the backup that it makes.
+// StopBackup cancels the process's running backup.
 func (p *Process) StopBackup() error {
 	if !p.Follows(ipc.OrderBackupStop) {
 		return errors.New("the guest's process runs an earlier version, which can't stop a backup")

@@ -22,26 +22,26 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// processNamespaces are the namespaces of its own that a process to be confined starts in (clone(2) flags): Go's threads
-// can't leave theirs together any more once they run. There is none for process IDs: a confined process has no /proc
-// and no call that reaches another one, and tools on the host find it under the number that they know.
+// processNamespaces are the clone(2) flags for the namespaces in which a confined process starts: a running Go process
+// can't move all its threads to new ones. There is no PID namespace. A confined process has no /proc and no system call
+// that reaches another process, and host tools can find it under its usual PID.
 const processNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWIPC | unix.CLONE_NEWUTS
 
-// The users of guests' processes. They need no account: they are numbers, one a guest. Which one is a guest's is kept
-// as the group of its directory, where it survives whatever the disks survive. The first number of the range is no
-// guest's but the group of all of them.
+// guestUsers is the size of the UID range for guests' processes, with one UID per guest. The UIDs need no accounts. A
+// guest's UID is stored as the group of its directory, so it lasts as long as the disks. The first ID of the range is
+// the group shared by all guests.
 const guestUsers = 1 << 16
 
-// forkUser is the last number of the range. It is that of the one fork that a host runs at a time.
+// forkUser is the last ID of the range. It is reserved for the one fork that a host runs at a time.
 const forkUser = guestUsers - 1
 
-// certificates are the files of pki/ that a process needs, in the order in which they are replaced: whoever sees a new
-// certificate finds its key there already.
+// certificates lists the files of pki/ that a process needs, in the order in which they are replaced, so that a reader
+// of a new certificate finds its key already in place.
 var certificates = []string{pki.RevokedFile, "host.key", "ca.crt", "host.crt"}
 
 const certificatesEvery = 5 * time.Second
 
-// confiner gives out what confined processes need.
+// confiner provides the users, root directory and certificates of confined processes.
 type confiner struct {
 	cfg *config.Config
 	mu  sync.Mutex
@@ -73,7 +73,7 @@ func (c *confiner) confine(p *ipc.ProcessConfig) error {
 
 func (c *confiner) certificateDir() string { return filepath.Join(c.cfg.RunDir, "certificates") }
 
-// user finds the number of the guest with that directory, or takes the first free one and writes it down.
+// user returns the UID of the guest with that directory. If it has none, user allocates and records the first free one.
 func (c *confiner) user(dir string) (uint32, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +100,7 @@ func (c *confiner) user(dir string) (uint32, error) {
 		if taken[user] {
 			continue
 		}
-		// Where that can't be written down, a process can't become it either, and says so.
+		// If this fails, the process can't switch to that user either, and reports it.
 		_ = os.Chown(dir, -1, int(user))
 		return user, nil
 	}
@@ -108,8 +108,8 @@ func (c *confiner) user(dir string) (uint32, error) {
 		first, first+guestUsers-1, filepath.Join(c.cfg.StateDir, "deleted"))
 }
 
-// trusted refuses a guest's directory in which the guest's user has put anything but marks. The next process opens what lies there, or
-// makes what does not, before it is confined: a link would lead it to any file of the host.
+// checkGuestDir returns an error if a guest's user has created anything but disk markers and memory images in dir. The
+// next process opens or creates files there before it is confined, so a link could lead it to any file of the host.
 func (c *confiner) trusted(dir string) error {
 	first := c.cfg.DataPlane.FirstUser
 	entries, err := os.ReadDir(dir)
@@ -135,7 +135,7 @@ func (c *confiner) trusted(dir string) error {
 	return nil
 }
 
-// copyCertificates brings the copy up to date that confined processes read.
+// copyCertificates updates the copy of the certificates that confined processes read.
 func (c *confiner) copyCertificates() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,7 +143,7 @@ func (c *confiner) copyCertificates() error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("create the directory of the processes' certificates: %w", err)
 	}
-	_ = os.Chown(dir, -1, group) // where there are no such groups the processes stay this user's
+	_ = os.Chown(dir, -1, group) // without such groups, the processes keep running as this user
 	for _, name := range certificates {
 		b, err := os.ReadFile(filepath.Join(c.cfg.PKIDir(), name))
 		if name == pki.RevokedFile && errors.Is(err, fs.ErrNotExist) {
@@ -168,7 +168,7 @@ func writeForGroup(path string, b []byte, group int) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Cleanup() }() // nothing, once the file is in its place
+	defer func() { _ = f.Cleanup() }() // a no-op after the rename
 	_ = f.Chown(-1, group)
 	if _, err := f.Write(b); err != nil {
 		return err
@@ -176,7 +176,7 @@ func writeForGroup(path string, b []byte, group int) error {
 	return f.CloseAtomicallyReplace()
 }
 
-// keepCertificates has processes see certificates that were renewed.
+// refreshCertificates periodically copies renewed certificates for the processes, until ctx ends.
 func (c *confiner) keepCertificates(ctx context.Context, log *zap.Logger) {
 	t := time.NewTicker(certificatesEvery)
 	defer t.Stop()

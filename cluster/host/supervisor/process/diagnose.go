@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// Diagnose asks the process to describe its machine. After an error it returns what has arrived.
+// Diagnose asks the process to describe its VM. On error it also returns the text received so far.
 func (p *Process) Diagnose(ctx context.Context, guestData bool) (string, error) {
 	switch {
 	case !p.Ready():

@@ -12,15 +12,16 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// dump is one under way, for which this daemon makes the file. Its zero value is for none.
+// dump is a running dump whose file this daemon creates. The zero value means none.
 type dump struct {
 	path string
-	file fs.FileInfo // nil: it is not made yet
-	// after is the turn of the process's last dump before this one.
+	file fs.FileInfo // nil until the file is created
+	// after is the Seq of the process's previous dump.
 	after int
 }
 
-// Dump has a process that can't open files write the guest's memory to one. It may take long: the file system can hang.
+// Dump makes the process write the guest's memory to a file, which it creates if the process can't. It may block for
+// long, because the file system can hang.
 func (p *Process) Dump(o ipc.Order, targets hostfile.Targets) error {
 	p.mu.Lock()
 	takes := p.hello != nil && p.hello.TakesFiles
@@ -51,7 +52,7 @@ func (p *Process) Dump(o ipc.Order, targets hostfile.Targets) error {
 		return fmt.Errorf("create the file of the dump: %w", err)
 	}
 	p.dump.file = info
-	if p.status != nil { // whoever looks now is not told how the last one has ended
+	if p.status != nil { // hide the outcome of the previous dump from readers
 		s := *p.status
 		s.Dump = &ipc.Dump{Path: o.Path}
 		p.status = &s
@@ -74,8 +75,9 @@ func create(targets hostfile.Targets, path string) (*os.File, fs.FileInfo, error
 	return f, info, nil
 }
 
-// dumped takes what the process tells of its last dump, and returns what is to be told of it: as long as the process has not heard of the
-// newest one, that is under way. p.mu is held, so the file of one that failed is removed beside it.
+// updateDump processes the reported state of the last dump and returns the state to publish. Until the process has
+// received the newest dump command, that dump shows as running. The caller holds p.mu, so a failed dump's file is
+// removed in a goroutine.
 func (p *Process) dumped(d *ipc.Dump) *ipc.Dump {
 	now := p.dump
 	switch {
@@ -93,7 +95,8 @@ func (p *Process) dumped(d *ipc.Dump) *ipc.Dump {
 	return d
 }
 
-// removeDump removes a file that holds no dump. Its directory may be a user's, who can have led the name elsewhere meanwhile.
+// removeDump removes the file of a failed dump, if the path still refers to it. The directory may belong to a user, who
+// may have redirected the name.
 func (p *Process) removeDump(d dump) {
 	info, err := os.Lstat(d.path)
 	if err == nil && os.SameFile(info, d.file) {

@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// eventWriterInterval is the pause before a process that still has no event writer gets another one.
+// eventWriterInterval is the minimum time between attempts to give a process a new event writer.
 const eventWriterInterval = 2 * time.Second
 
-// RestartEventWriter gives the process another event writer where the one that writes its events has died. It reports whether it has done so.
+// RestartEventWriter gives the process a new event writer if its own has died, and reports whether it did.
 func (p *Process) RestartEventWriter() bool {
 	p.mu.Lock()
 	needs := p.status != nil && p.status.EventWriterGone && time.Since(p.eventWriterSent) >= eventWriterInterval
@@ -45,7 +45,7 @@ func (p *Process) sendEventWriter() error {
 	if err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // it says itself why it ends
+	go func() { _ = cmd.Wait() }() // it logs its own exit reason
 	p.post(ipc.Message{Order: &ipc.Order{Kind: ipc.OrderEventWriter}, File: socket})
 	return nil
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// ErrNoExport says that a process can't export its disks. Before level 3: there are such processes.
+// ErrNoExport means that a process can't export its disks. Such processes exist before level 3.
 var ErrNoExport = errors.New("the replica's process runs an earlier version, which can't export disks: upgrade it with `pollux guest renew`")
 
-// Export has a replica's process serve a moment of its disks, and returns the socket on which it does. Closing that ends the export.
+// Export makes a replica's process serve a point-in-time view of its disks, and returns the socket for it. Closing the
+// socket ends the export.
 func (p *Process) Export(limits ipc.ForkLimits) (*os.File, error) {
 	origin, socket, err := forkSockets()
 	if err != nil {
@@ -23,7 +24,7 @@ func (p *Process) Export(limits ipc.ForkLimits) (*os.File, error) {
 	return socket, nil
 }
 
-// forkSockets makes the ends of a connection between a replica and its fork.
+// socketPair returns the two ends of a connection between a process and its fork or another client.
 func forkSockets() (origin, socket *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -32,12 +33,12 @@ func forkSockets() (origin, socket *os.File, err error) {
 	return os.NewFile(uintptr(fds[0]), "fork"), os.NewFile(uintptr(fds[1]), "origin"), nil
 }
 
-// orderFork gives the process an order with its end of such a connection.
+// sendWithSocket queues a command with the process's end of such a connection attached.
 func (p *Process) orderFork(o ipc.Order, origin *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hasEnded() {
-		origin.Close() // which the fork notices
+		origin.Close() // the other end sees EOF
 		return
 	}
 	p.orders = append(p.orders, ipc.Message{Order: &o, File: origin})

@@ -20,24 +20,24 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// ErrNoFork says that a process can't be forked. Before level 3: there are such processes.
+// ErrNoFork means that a process can't be forked. Such processes exist before level 3.
 var ErrNoFork = errors.New("the replica's process runs an earlier version, which can't be forked: upgrade it with `pollux guest renew`")
 
 const (
-	// forkWordsMax bounds a text of a fork's process, in bytes.
+	// maxForkTextBytes limits each text that a fork's process reports.
 	forkWordsMax = 400
-	// forkLogLines is how many of its lines the daemon's log gets that are no state: those of a crash.
+	// maxForkLogLines limits how many output lines other than states, such as a crash trace, go to the daemon's log.
 	forkLogLines = 40
 )
 
-// Fork is a process in which a fork of a replica runs, in a network namespace of its own. It ends with the daemon and with the replica's process, and
-// has no files.
+// Fork is a process that runs a fork of a replica in its own network namespace. It exits when the daemon or the
+// replica's process does, and has no files.
 type Fork struct {
 	// Network is its network namespace.
 	Network *os.File
 
 	cmd   *exec.Cmd
-	leash io.Closer // its standard input
+	leash io.Closer // closing it ends the process
 	runs  chan struct{}
 	ended chan struct{}
 
@@ -45,7 +45,8 @@ type Fork struct {
 	state ipc.ForkState
 }
 
-// Fork starts a fork of a replica's process. c lacks Process, and now has the guest's devices and what is in its drive. Close has to follow.
+// Fork starts a fork of a replica's process. It fills in c.Process, with the guest's current devices and media from
+// now. The caller must call Close.
 func (h *Host) Fork(of *Process, c ipc.ForkConfig, now raftstate.Spec) (*Fork, error) {
 	own, err := ipc.ReadProcessConfig(of.path)
 	if err != nil {
@@ -56,7 +57,7 @@ func (h *Host) Fork(of *Process, c ipc.ForkConfig, now raftstate.Spec) (*Fork, e
 	for i := range now.Nets {
 		c.Process.Taps = append(c.Process.Taps, ipc.ForkTap(i))
 	}
-	if own.Confine.User != 0 { // as the guest's user it could use up the threads that the replica may have
+	if own.Confine.User != 0 { // as the guest's user it could exhaust the replica's thread limit
 		c.Process.Confine.User, c.Process.Confine.Group = h.cfg.DataPlane.FirstUser+forkUser, 0
 	}
 	origin, socket, err := forkSockets()
@@ -93,17 +94,17 @@ func startFork(program []string, c ipc.ForkConfig, socket *os.File, log *zap.Log
 		return nil, err
 	}
 	f := &Fork{cmd: cmd, leash: in, runs: make(chan struct{}), ended: make(chan struct{})}
-	f.Network, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)) // before it is waited for, the number is its own
+	f.Network, err = os.Open(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)) // the PID can't be reused before Wait
 	go f.listen(out, log)
 	if err != nil {
 		f.Close()
 		return nil, err
 	}
-	go func() { _ = json.NewEncoder(in).Encode(c) }() // a process that has ended says why by that
+	go func() { _ = json.NewEncoder(in).Encode(c) }() // if this fails, the process has exited, and that is reported
 	return f, nil
 }
 
-// listen follows the process until its end.
+// readStates reads the process's output until it exits.
 func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 	defer close(f.ended)
 	running, others := sync.OnceFunc(func() { close(f.runs) }), 0
@@ -127,7 +128,7 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 			running()
 		}
 	}
-	_ = f.cmd.Process.Kill() // it has ended, unless its line was too long
+	_ = f.cmd.Process.Kill() // it has already exited, unless a line was too long
 	err := f.cmd.Wait()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,22 +137,22 @@ func (f *Fork) listen(out io.Reader, log *zap.Logger) {
 	}
 }
 
-// State is what the fork has said last. Once it has ended, Over says why.
+// State returns the fork's latest state. After its exit, ExitReason is set.
 func (f *Fork) State() ipc.ForkState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state
 }
 
-// Runs is closed when the guest's processors run in the fork.
+// Started returns a channel that is closed when the fork's vCPUs run.
 func (f *Fork) Runs() <-chan struct{} { return f.runs }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (f *Fork) Done() <-chan struct{} { return f.ended }
 
-// Close kills the process, and does not wait for its end.
+// Close kills the process without waiting for it.
 func (f *Fork) Close() {
-	_ = f.cmd.Process.Kill() // it may have ended
+	_ = f.cmd.Process.Kill() // it may have exited
 	f.leash.Close()
 	f.Network.Close()
 }

@@ -13,30 +13,32 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// The file systems of a guest are frozen while its disks are copied. Whoever has ordered that may die before the thaw, and the guest would hang
-// for ever. So the guest's process is told when to thaw them before the agent is told to freeze them.
+// A guest's file systems are frozen while its disks are copied. The client that requested the freeze may die before the
+// thaw, which would hang the guest forever. So the guest's process gets a thaw deadline before the agent is asked to
+// freeze.
 
 const (
-	// DefaultFreeze is how long file systems stay frozen at most if the order does not say it.
+	// DefaultFreeze is the time limit of a freeze that specifies none.
 	DefaultFreeze = 5 * time.Minute
-	// MaxFreeze is the longest that an order can say.
+	// MaxFreeze is the largest time limit allowed.
 	MaxFreeze = 24 * time.Hour
-	// windowsFreeze is when Windows lets programs write again by itself, though its agent goes on saying "frozen".
+	// windowsFreeze is the time after which Windows resumes writes by itself, although its agent still reports
+	// "frozen".
 	windowsFreeze = 10 * time.Second
-	// failedFreeze is when what a freeze without success has left frozen is thawed.
+	// failedFreeze is the delay before thawing whatever a failed freeze has left frozen.
 	failedFreeze = time.Second
-	// freezeTold is how long a process may take to confirm the limit.
+	// freezeConfirmTimeout is how long a process may take to confirm the limit.
 	freezeTold = 5 * time.Second
 )
 
 // AgentReply is the outcome of a command to a guest's agent.
 type AgentReply struct {
-	Answer json.RawMessage `json:"answer"` // the agent's own
-	// ThawsInMS is when file systems that were frozen are thawed, if nobody does it before; 0: nothing was frozen, or nobody thaws it.
+	Answer json.RawMessage `json:"answer"` // the agent's raw response
+	// ThawsInMS is the time until the automatic thaw. It is 0 if nothing was frozen, or if there is no automatic thaw.
 	ThawsInMS int64 `json:"thaws_in_ms,omitempty"`
 }
 
-// Agent has the agent in the guest do something. limit is for how long its file systems are frozen at most; 0: DefaultFreeze.
+// Agent runs a command on the guest agent. limit is the time limit of a freeze, or 0 for DefaultFreeze.
 func (p *Process) Agent(ctx context.Context, command string, limit time.Duration) (r AgentReply, err error) {
 	ask := func(command string) (json.RawMessage, error) {
 		answer, err := qga.Do(ctx, p.agentSocket(), command)
@@ -48,7 +50,7 @@ func (p *Process) Agent(ctx context.Context, command string, limit time.Duration
 		}
 		return answer, nil
 	}
-	limited := p.Follows(ipc.OrderThaw) // before level 2: else nobody thaws them in time
+	limited := p.Follows(ipc.OrderThaw) // false before level 2, where there is no automatic thaw
 	switch {
 	case command == "freeze" && limited:
 		return p.freezeAsLongAsItCan(ctx, limit, ask)
@@ -65,13 +67,13 @@ func (p *Process) Agent(ctx context.Context, command string, limit time.Duration
 	return r, err
 }
 
-// AskedToShutDown reports that the guest's agent was recently told to shut it down.
+// AskedToShutDown reports whether the guest agent was asked to shut down within the given time.
 func (p *Process) AskedToShutDown(within time.Duration) bool {
 	at := p.shutdownAsked.Load()
 	return at != nil && time.Since(*at) < within
 }
 
-// CheckFreeze says why a command can't have a time limit; 0: none was given.
+// CheckFreeze returns an error if limit is invalid for command. 0 means that no limit was given.
 func CheckFreeze(command string, limit time.Duration) error {
 	switch {
 	case limit == 0:
@@ -87,9 +89,9 @@ func (p *Process) limitFreeze(d time.Duration) {
 	p.Give(ipc.Order{Kind: ipc.OrderThaw, ThawSeconds: d.Seconds()})
 }
 
-// freezeAsLongAsItCan is freeze, for no longer than the guest's system keeps it up.
+// freezeWithinOSLimit is like freeze, but shortens the limit to what the guest's operating system sustains.
 func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
-	answer, err := ask("info") // before: an agent that has frozen refuses it, as does an old one
+	answer, err := ask("info") // ask first: a frozen agent rejects this, as does an old one
 	if errors.Is(err, errdefs.ErrUnreachable) {
 		return r, err
 	}
@@ -99,7 +101,7 @@ func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, 
 		return p.freeze(ctx, limit, ask)
 	}
 	p.setCopyOnly(ctx)
-	// Windows' time begins when its programs have got ready, which may take longer than the freeze lasts.
+	// Windows' timer starts once its applications are prepared, which may take longer than the freeze itself.
 	if r, err = p.freeze(ctx, qga.Patience+windowsFreeze, ask); err == nil {
 		limit = min(cmp.Or(limit, DefaultFreeze), windowsFreeze)
 		p.limitFreeze(limit)
@@ -108,7 +110,7 @@ func (p *Process) freezeAsLongAsItCan(ctx context.Context, limit time.Duration, 
 	return r, err
 }
 
-// setCopyOnly keeps Windows from taking the next freeze for a full backup, or remembers why it can't.
+// setCopyOnly keeps Windows from treating the next freeze as a full backup, or records why it can't.
 func (p *Process) setCopyOnly(ctx context.Context) {
 	var why ipc.FullBackup
 	if err := qga.SetCopyOnly(ctx, p.agentSocket()); errors.Is(err, qga.ErrNoCopyOnly) {
@@ -119,7 +121,7 @@ func (p *Process) setCopyOnly(ctx context.Context) {
 	p.fullBackup.Store(why)
 }
 
-// WithFullBackup adds to a status of the process why its last freeze may not have been copy-only.
+// WithFullBackup returns s with the reason why the last freeze may not have been copy-only.
 func (p *Process) WithFullBackup(s ipc.Status) ipc.Status {
 	if why, _ := p.fullBackup.Load().(ipc.FullBackup); why != "" {
 		f := *cmp.Or(s.Freeze, &ipc.Freeze{})
@@ -128,7 +130,7 @@ func (p *Process) WithFullBackup(s ipc.Status) ipc.Status {
 	return s
 }
 
-// freeze has the agent freeze the guest's file systems, for limit at most.
+// freeze makes the agent freeze the guest's file systems for at most limit.
 func (p *Process) freeze(ctx context.Context, limit time.Duration, ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
 	if limit == 0 {
 		limit = DefaultFreeze
@@ -166,7 +168,8 @@ func (p *Process) freeze(ctx context.Context, limit time.Duration, ask func(comm
 	return r, nil
 }
 
-// thaw has the agent thaw them. Where that has happened before, whoever has copied a disk has to know.
+// thaw makes the agent thaw the file systems. It returns an error if they were already thawed automatically, because
+// the caller's copy may then be inconsistent.
 func (p *Process) thaw(ask func(command string) (json.RawMessage, error)) (r AgentReply, err error) {
 	if r.Answer, err = ask("thaw"); err != nil {
 		return r, err
@@ -179,7 +182,7 @@ func (p *Process) thaw(ask func(command string) (json.RawMessage, error)) (r Age
 	return r, nil
 }
 
-// frozenUntil is when the process thaws what is frozen; zero: nothing is, as far as it knows.
+// frozenUntil returns the process's thaw deadline, or zero if it knows of no freeze.
 func (p *Process) frozenUntil() time.Time {
 	if _, s, _ := p.Said(); s.Freeze != nil {
 		return s.Freeze.Until

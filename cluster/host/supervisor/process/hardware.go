@@ -8,8 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Suits says whether the process has the hardware that its guest has now. It gets that at its start, and until it has a role it can only make disks larger. So one that has
-// other hardware is of no use any more: neither can the guest start in it, nor can it become a replica. Where nobody knows what it has, it suits.
+// MatchesSpec reports whether the process has the virtual hardware of s. A process gets its hardware at startup, and
+// until it has a role it can only grow disks. One that does not match can therefore neither start the guest nor become
+// a replica. A process with unknown hardware matches.
 func (p *Process) Suits(s raftstate.Spec) bool {
 	has, grows := p.spec, p.Follows(ipc.GrowsDisks)
 	_, status, _ := p.Said()
@@ -25,7 +26,7 @@ func (p *Process) Suits(s raftstate.Spec) bool {
 		})
 }
 
-// started is the configuration that a process was started with; its zero value: that can't be read.
+// startupConfig returns the configuration that a process was started with, or the zero value if it is unreadable.
 func (h home) started(file string) (c ipc.ProcessConfig) {
 	if b, err := h.readOwn(file); err != nil || json.Unmarshal(b, &c) != nil {
 		return ipc.ProcessConfig{}

@@ -23,13 +23,13 @@ type Host struct {
 	nodes    nodeClaims
 }
 
-// NewHost makes the Host of a configuration.
+// NewHost returns a Host for cfg.
 func NewHost(cfg *config.Config, log *zap.Logger) *Host {
 	return &Host{cfg: cfg, log: log, confiner: confiner{cfg: cfg}, nodes: nodeClaims{claims: map[*numa.Claim]<-chan struct{}{}}}
 }
 
-// Start starts a process for a guest. The daemon talks to it until ctx ends, and the process lives on. events is called with Ready, Said, Asks and
-// Ended, and must not block for long.
+// Start starts a process for a guest. The daemon stays connected to it until ctx ends; the process outlives that.
+// events receives Ready, Reported, Proposed, Exited and ipc.Gap values, and must not block for long.
 func (h *Host) Start(ctx context.Context, c ipc.ProcessConfig, events func(any)) (*Process, error) {
 	if err := h.confiner.confine(&c); err != nil {
 		return nil, err
@@ -39,7 +39,8 @@ func (h *Host) Start(ctx context.Context, c ipc.ProcessConfig, events func(any))
 	})
 }
 
-// Adopt finds the living processes that an earlier daemon of this host has started. It fails where it can't be sure to have found all.
+// Adopt returns the live processes that an earlier daemon of this host started. It fails if it can't be sure that it
+// found all of them.
 func (h *Host) Adopt(ctx context.Context, events func(guest string) func(any)) ([]*Process, error) {
 	at := home{host: h.cfg.Name, dir: h.cfg.ProcessDir(), pki: h.cfg.PKIDir(), guests: h.cfg.GuestsDir()}
 	found, err := adopt(ctx, program(h.cfg), at, h.log, events)
@@ -47,38 +48,38 @@ func (h *Host) Adopt(ctx context.Context, events func(guest string) func(any)) (
 	return found, err
 }
 
-// KeepCertificates copies renewed certificates to where processes read them, until ctx ends.
+// RefreshCertificates copies renewed certificates to where processes read them, until ctx ends.
 func (h *Host) KeepCertificates(ctx context.Context) {
 	h.confiner.keepCertificates(ctx, h.log)
 }
 
-// program is the command of a data-plane process.
+// dataPlaneArgv returns the start of a data-plane process's command line.
 func program(cfg *config.Config) []string {
 	if len(cfg.Program) > 0 {
 		return cfg.Program
 	}
-	// The path by which this program runs, which stays right when the file is replaced by an upgrade.
+	// This binary's path, which stays valid when an upgrade replaces the file.
 	if self, err := os.Executable(); err == nil {
 		return []string{self}
 	}
 	return []string{"/proc/self/exe"}
 }
 
-// Outdated says whether a process runs another program than one that is started now would: an upgrade has replaced the file since. The
-// process goes on with the old one for as long as it lives.
+// Outdated reports whether an upgrade has replaced the binary that a process runs. The process keeps the old one until
+// it exits.
 func (h *Host) Outdated(pid int) bool {
-	// What the link leads to is there also where it has no name any more.
+	// The link resolves even if its target has been unlinked.
 	is, err := os.Stat(filepath.Join("/proc", strconv.Itoa(pid), "exe"))
 	if err != nil {
-		return false // it has just ended
+		return false // it has just exited
 	}
 	now, err := os.Stat(program(h.cfg)[0])
 	return err == nil && !os.SameFile(is, now)
 }
 
-// ForgetTrials removes the logs of earlier trials' processes, which are kept until the next one begins.
+// RemoveTrialLogs removes the process logs of all trials but the given one. They are kept until the next trial begins.
 func (h *Host) ForgetTrials(but string) {
-	logs, _ := filepath.Glob(filepath.Join(h.cfg.ProcessDir(), "qualify-*"+processSuffix)) // the pattern is good
+	logs, _ := filepath.Glob(filepath.Join(h.cfg.ProcessDir(), "qualify-*"+processSuffix)) // the pattern is valid
 	for _, f := range logs {
 		guest, _, ok := parseBase(strings.TrimSuffix(filepath.Base(f), processSuffix))
 		if ok && guest != but && raftstate.IsTrialName(guest) {

@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// mediumEvery is the pause before a medium is looked for again that this host has not got.
+// mediumRetryInterval is the delay between attempts to open a medium that this host lacks.
 const mediumEvery = 10 * time.Second
 
-// drive is the medium that the process was told of last.
+// drive holds the medium last requested for a drive.
 type drive struct {
 	raftstate.Disc
 	number int
@@ -20,7 +20,8 @@ type drive struct {
 	retry  chan struct{}
 }
 
-// Insert has the process put media into its guest's drives, each unless it was the last one already. open may take long: a file system can hang.
+// Insert makes the process load the media of c into the guest's drives, skipping unchanged drives. open runs in a
+// goroutine, because a file system can hang.
 func (p *Process) Insert(ctx context.Context, c raftstate.CDROM, open func(raftstate.Disc) (*os.File, error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -32,7 +33,8 @@ func (p *Process) Insert(ctx context.Context, c raftstate.CDROM, open func(rafts
 	}
 }
 
-// insert sends the file, or why there is none, and then looks for it again. It ends when it is there, or another one is wanted.
+// insert sends the medium's file, or the reason why it can't be opened. It retries until it succeeds or another medium
+// is requested.
 func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc) (*os.File, error)) {
 	for told := ""; ; {
 		o := ipc.Order{Kind: ipc.OrderMedium, Path: d.Medium, Drive: d.number}
@@ -70,7 +72,7 @@ func (p *Process) insert(ctx context.Context, d drive, open func(raftstate.Disc)
 	}
 }
 
-// RetryMedia looks for missing media now.
+// RetryMedia retries missing media immediately.
 func (p *Process) RetryMedia() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/numa"
 )
 
-// nodeClaims are those of the host's living processes. Replicas count in full, because they run the guest after a failover.
+// nodeClaims tracks the NUMA claims of the host's live processes. Replicas count in full, because they run the guest
+// after a failover.
 type nodeClaims struct {
 	mu     sync.Mutex
 	claims map[*numa.Claim]<-chan struct{} // closed at the exit; nil while the process starts
@@ -55,7 +56,7 @@ func (n *nodeClaims) adopt(nodes numa.Topology, found []*Process) {
 	}
 }
 
-// living drops the claims of processes that have exited, and returns the others. n.mu is held.
+// living drops the claims of processes that have exited, and returns the others. The caller holds n.mu.
 func (n *nodeClaims) living() (all []numa.Claim) {
 	for claim, exited := range n.claims {
 		select {

@@ -1,9 +1,9 @@
-// Package process starts the data-plane processes of a host's guests, shuts them in, talks to them, and finds them again after the daemon was
-// restarted.
+// Package process starts, confines and communicates with the data-plane processes of a host's guests, and finds them
+// again after a daemon restart.
 //
-// A process has a session of its own and outlives the daemon. That it has ended the kernel alone says: by its exit status to the daemon that has
-// started it, and by a descriptor (pidfd) to a later one. What a process says of itself is shown to people and steers the daemon, but entitles to
-// nothing. Whether a process is wanted is decided elsewhere (package plan).
+// A process runs in its own session and outlives the daemon. Only the kernel is trusted to report its exit: by the exit
+// status to the daemon that started it, and by a pidfd to a later one. What a process reports about itself is shown to
+// users and guides the daemon, but grants no rights. Package reconcile decides whether a process is wanted.
 package process
 
 import (
@@ -27,40 +27,40 @@ import (
 const (
 	connectEvery  = 20 * time.Millisecond
 	logsKept      = 5
-	lastWordsMax  = 4096 // bytes of a process's log in which they are looked for
+	lastWordsMax  = 4096 // tail of the log that is searched for the exit message
 	CodeUnknown   = -1
 	sendTimeout   = 5 * time.Second
 	configSuffix  = ".json"
 	socketSuffix  = ".sock"
-	agentSuffix   = ".qga" // not longer than socketSuffix, whose path is checked
+	agentSuffix   = ".qga" // no longer than socketSuffix, whose path length is checked
 	processSuffix = ".log"
 )
 
-// Process is a data-plane process as the daemon sees it. Its methods may be called from any goroutine.
+// Process is the daemon's handle for a data-plane process. It is safe for concurrent use.
 type Process struct {
 	Guest     string
 	ProcessID raftstate.ProcessID
 	path      string // of its configuration
 	log       *zap.Logger
-	events    func(any) // to the supervisor; never blocks for long
+	events    func(any) // notifies the supervisor; never blocks for long
 	journal   string
-	program   []string       // its command, for its event writer
-	Began     time.Time      // it was started then
-	spec      raftstate.Spec // with which it was started; its zero value: nobody knows
-	Resumes   raftstate.Term // the suspension whose image it was started to read; 0: none
+	program   []string // start of its command line, reused for its event writer
+	Began     time.Time
+	spec      raftstate.Spec // at its start; zero if unknown
+	Resumes   raftstate.Term // the suspension whose image it was started to read, or 0
 
 	fullBackup    atomic.Value              // the ipc.FullBackup of the last freeze
-	shutdownAsked atomic.Pointer[time.Time] // when the guest's agent was told to shut it down; nil: never
+	shutdownAsked atomic.Pointer[time.Time] // when the guest agent was asked to shut down, or nil
 
 	mu       sync.Mutex
-	proc     *os.Process // by a descriptor, so that a number that was given away does no harm
+	proc     *os.Process // backed by a pidfd, so PID reuse is harmless
 	hello    *ipc.Hello
 	status   *ipc.Status
 	statusAt time.Time
-	// protected: it has been half of a protected pair
+	// protected is true once it has been part of a protected pair.
 	protected bool
 	conn      *ipc.Conn
-	// What it is to be told, each the newest of its kind.
+	// State to send to the process. Only the newest assignment and peer are kept.
 	assignment      *raftstate.Assignment
 	peer            *ipc.Peer
 	orders          []ipc.Message
@@ -70,28 +70,28 @@ type Process struct {
 	backup          backup
 	eventWriterSent time.Time
 	drives          [raftstate.MaxDrives]drive
-	hanging         *time.Timer // ends the hang that an operator has ordered; nil: there is none
-	killed          time.Time   // first; zero: it was not
+	hanging         *time.Timer // ends an injected hang; nil if there is none
+	killed          time.Time   // time of the first Kill, or zero
 	poke            chan struct{}
 
 	exited chan struct{}
-	Code   int // valid after exited
+	Code   int // exit code; valid once exited is closed
 
 	recentBackups []ipc.BackupOutcome // guarded by mu
 }
 
-// What happens to a process, for whoever has started or adopted it.
+// Events for the code that started or adopted a process.
 type (
-	// Ready: a conversation with it has begun.
+	// Ready is posted when a control connection is established.
 	Ready struct{ Process *Process }
-	// Said: it has told something new of itself.
+	// Reported is posted when the process has sent a new status or Hello.
 	Said struct{ Process *Process }
-	// Asks: it wants a command to be proposed to the cluster.
+	// Proposed is posted when the process wants a command proposed to Raft.
 	Asks struct {
 		Process *Process
 		Command raftstate.Command
 	}
-	// Ended: it has ended, by the kernel's word.
+	// Exited is posted when the kernel reports the process's exit.
 	Ended struct{ Process *Process }
 )
 
@@ -103,10 +103,11 @@ func newProcess(program []string, cfg ipc.ProcessConfig, path string, log *zap.L
 	}
 }
 
-// unkillable is how long a process that was killed may take to end before nobody should wait for it.
+// killTimeout is how long a killed process may take to exit before it counts as unkillable.
 const unkillable = time.Minute
 
-// Unkillable says that the process was killed and lives on: it waits in the kernel, as for a disk that does not answer.
+// Unkillable reports whether the process has survived a kill for killTimeout. It is then blocked in the kernel, for
+// example on an unresponsive disk.
 func (p *Process) Unkillable() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,7 +123,7 @@ func (p *Process) hasEnded() bool {
 	}
 }
 
-// Kill ends the process at once.
+// Kill sends SIGKILL to the process.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	if p.killed.IsZero() {
@@ -134,21 +135,21 @@ func (p *Process) Kill() {
 	}
 }
 
-// Ready reports whether the process has said hello to this daemon.
+// Ready reports whether the process has sent its Hello to this daemon.
 func (p *Process) Ready() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.hello != nil
 }
 
-// WasProtected reports that the process has been half of a protected pair.
+// WasProtected reports whether the process has been part of a protected pair.
 func (p *Process) WasProtected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.protected
 }
 
-// Said returns what the process has told of itself last. It is false before the first status.
+// LastReport returns the process's latest Hello and Status. The result is false before the first status.
 func (p *Process) Said() (ipc.Hello, ipc.Status, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,16 +164,16 @@ func (p *Process) Said() (ipc.Hello, ipc.Status, bool) {
 	return h, s, p.status != nil
 }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.exited }
 
-// PID is the process's number.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.proc.Pid }
 
-// agentSocket leads to the agent in the guest.
+// agentSocket returns the path of the guest agent's socket.
 func (p *Process) agentSocket() string { return strings.TrimSuffix(p.path, configSuffix) + agentSuffix }
 
-// SignOfLife changes whenever the process has told something of itself. It also changes while the process stands still by an operator's order.
+// SignOfLife returns a value that changes with every status report. It also changes during an injected hang.
 func (p *Process) SignOfLife() any {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,18 +183,18 @@ func (p *Process) SignOfLife() any {
 	return p.status
 }
 
-// LogPath is the file with the process's log.
+// LogPath returns the path of the process's log.
 func (p *Process) LogPath() string {
 	return p.path[:len(p.path)-len(configSuffix)] + processSuffix
 }
 
-// Follows reports whether a process knows an order that the first release did not have.
+// Supports reports whether the process has a command or feature that the first release lacked.
 func (p *Process) Follows(order string) bool {
 	hello, _, _ := p.Said()
 	return slices.Contains(hello.Follows, order)
 }
 
-// Hang has the process stand still for a time, as an operator's test of a takeover does.
+// Hang stops the process for d, so that an operator can test a failover.
 func (p *Process) Hang(d time.Duration) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -207,7 +208,7 @@ func (p *Process) Hang(d time.Duration) error {
 	return nil
 }
 
-// GoOn has a process go on that stands still by Hang.
+// Resume ends a Hang early.
 func (p *Process) GoOn() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// AskScreen puts a question to the screen of the process's guest. After an error nobody knows what has come of it.
+// RequestScreen sends a request to the guest's screen. After an error it is unknown whether the request took effect.
 func (p *Process) AskScreen(ctx context.Context, q ipc.ScreenQuestion) (a ipc.ScreenAnswer, err error) {
 	theirs, mine, err := forkSockets()
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// modified is when a file was written; one that can't be looked at counts as just written.
+// modTime returns a file's modification time, or the current time if stat fails.
 func modified(path string) time.Time {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -31,7 +31,7 @@ func modified(path string) time.Time {
 	return info.ModTime()
 }
 
-// spawn starts a new process. It gets a session of its own and lives on without the daemon, whose conversation with it ends with ctx.
+// spawn starts a process in its own session, so that it outlives the daemon. The control connection ends with ctx.
 func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir string, log *zap.Logger, events func(any)) (*Process, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for processes: %w", err)
@@ -44,7 +44,7 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 	if err := writeConfig(base+configSuffix, cfg); err != nil {
 		return nil, err
 	}
-	out, err := os.OpenFile(base+processSuffix, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600) // it reads the part that it keeps
+	out, err := os.OpenFile(base+processSuffix, os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600) // read access lets the process copy the part that it keeps
 	if err != nil {
 		return nil, fmt.Errorf("open the process's log: %w", err)
 	}
@@ -101,7 +101,7 @@ func spawn(ctx context.Context, program []string, cfg ipc.ProcessConfig, dir str
 	return p, nil
 }
 
-// filledPipe returns a pipe with a few bytes, which a process can read even if the daemon dies.
+// filledPipe returns a pipe that holds content, which must be small. A process can read it even if the daemon dies.
 func filledPipe(content []byte) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -125,10 +125,10 @@ func writeConfig(path string, cfg ipc.ProcessConfig) error {
 	return nil
 }
 
-// errEnded says that a process is not there any more.
+// errExited means that the process no longer exists.
 var errEnded = errors.New("the process has exited")
 
-// watch follows a process that is not a child of this daemon until it ends.
+// watch starts to wait for the exit of a process that is not a child of this daemon.
 func (p *Process) watch(pid int) error {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
@@ -137,7 +137,7 @@ func (p *Process) watch(pid int) error {
 	if err != nil {
 		return err
 	}
-	// It may have ended, and its number been given away, before the descriptor was there.
+	// The process may have exited, and its PID been reused, before the pidfd was opened.
 	if pids, err := processesByConfig(); err != nil || pids[p.path] != pid {
 		unix.Close(fd)
 		if err == nil {
@@ -157,7 +157,7 @@ func (p *Process) watch(pid int) error {
 	}
 	go func() {
 		defer f.Close()
-		// The descriptor becomes readable when the process ends.
+		// The pidfd becomes readable when the process exits.
 		err := raw.Read(func(fd uintptr) bool {
 			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 			return err == nil && n == 1
@@ -165,7 +165,7 @@ func (p *Process) watch(pid int) error {
 		if err != nil {
 			p.log.Error("watch a process", zap.Error(err))
 			for unix.Kill(pid, 0) == nil {
-				time.Sleep(time.Second) // nobody tells of its end now: look from time to time
+				time.Sleep(time.Second) // no exit notification is available, so poll
 			}
 		}
 		p.ended(CodeUnknown)
@@ -189,19 +189,19 @@ func (p *Process) ended(code int) {
 	at := time.Now()
 	p.log.Info("process ended", zap.Int("code", code))
 	p.events(Ended{p})
-	// After the word: that must not wait for a file system.
+	// Only after the event, which must not wait for a file system.
 	p.tidy()
 	if p.journal != "" && code != ipc.ExitDiskBusy {
 		noteExit(filepath.Dir(p.journal), at)
 	}
 }
 
-// noteExit lets the guest's next process take later changes of its disks for an administrator's.
+// recordExit records the exit time, so that the guest's next process attributes later disk changes to an administrator.
 func noteExit(dir string, at time.Time) {
 	_ = cbt.NoteExit(disks.Changes(dir), at) // the guest may have been deleted, or may never have had a replica
 }
 
-// LastWords returns why the process has ended, as its log says it for people; "": it has not said it.
+// ExitMessage returns the reason for the exit from the process's log, or "" if it logged none.
 func (p *Process) LastWords() string {
 	f, err := os.Open(p.LogPath())
 	if err != nil {
@@ -225,7 +225,7 @@ func (p *Process) LastWords() string {
 	return ""
 }
 
-// tidy removes the files of a process that has ended, but for the last logs.
+// removeFiles removes the files of an exited process, but keeps the guest's newest logs.
 func (p *Process) tidy() {
 	base := strings.TrimSuffix(p.path, configSuffix)
 	os.Remove(base + configSuffix)

@@ -10,17 +10,18 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// ErrNoSeries says that a process can't tell the daemon what its disks hold. Before level 3: there are such processes.
+// ErrNoSeries means that a process can't stream its disks to the daemon. Such processes exist before level 3.
 var ErrNoSeries = errors.New("the guest's process runs an earlier version without incremental backups: upgrade it with `pollux guest renew`")
 
-// Stream has the process tell what its disks hold as of one moment, on a connection that is the caller's (backupstore.Receive). names say which disks;
-// "": that one is left out. path stands for the copy in the process's status and in its event. The process waits shortly before that moment
-// (ipc.StreamNear).
+// Stream makes the process send its disks as of one point in time, over the returned connection, which the caller owns
+// (backupstore.Receive). names selects the disks; an empty name skips that disk. path identifies the backup in the
+// process's status and event. The process waits shortly before the point in time (ipc.StreamNear).
 func (p *Process) Stream(path string, names []string, options ipc.StreamOptions) (*BackupJob, *os.File, error) {
 	return p.stream(path, names, func(o *ipc.Order) { o.StreamOptions = &options })
 }
 
-// StreamWithMemory is Stream with the guest's memory of the same moment. room and alone are ipc.Order's MemoryRoom and Alone.
+// StreamWithMemory is like Stream, but includes the guest's memory as of the same point in time. bufferBytes and
+// mayPause are ipc.Command's MemoryBufferBytes and MayPause.
 func (p *Process) StreamWithMemory(path string, names []string, options ipc.StreamOptions, room int64, alone bool) (*BackupJob, *os.File, error) {
 	if !p.Follows(ipc.BackupMemory) { // before level 3
 		return nil, nil, errors.New("the guest's process runs an earlier version without memory snapshots: upgrade it with `pollux guest renew`")
@@ -46,7 +47,7 @@ func (p *Process) stream(path string, names []string, complete func(*ipc.Order))
 	return job, conn, err
 }
 
-// connect makes a connection, and an order with its other end for each disk.
+// connect creates a connection, and returns one end and a command with the other end for each disk.
 func connect(names []string) (mine *os.File, orders []ipc.Message, err error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {

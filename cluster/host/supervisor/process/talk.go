@@ -17,8 +17,9 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// converse keeps a conversation with the process while it lives, until ctx ends: the process listens to the newest connection alone, and
-// the next daemon, which may run in this same program, must not have to fight for it.
+// connectLoop keeps a control connection to the process until it exits or ctx ends. It must stop with ctx: the process
+// serves only its newest connection, and the next daemon, which may run in this same OS process, must not have to
+// compete for it.
 func (p *Process) converse(ctx context.Context) {
 	for {
 		select {
@@ -96,7 +97,7 @@ func (p *Process) talk(ctx context.Context, c net.Conn) {
 	}
 }
 
-// send passes on what the process is to be told. A new conversation begins with all that is still true.
+// sendLoop writes pending messages to the process. Each new connection starts with the current assignment and peer.
 func (p *Process) send(ctx context.Context, raw net.Conn, conn *ipc.Conn) {
 	var told *raftstate.Assignment
 	var toldPeer *ipc.Peer
@@ -106,7 +107,7 @@ func (p *Process) send(ctx context.Context, raw net.Conn, conn *ipc.Conn) {
 		p.orders, p.answers = nil, nil
 		p.mu.Unlock()
 		var out []ipc.Message
-		// Answers after the assignment: what they lead to is known then.
+		// Send answers after the assignment, so that the process already knows their effect.
 		if a != nil && a != told {
 			out = append(out, ipc.Message{Assignment: a, EncryptTo: key})
 			told = a
@@ -120,7 +121,7 @@ func (p *Process) send(ctx context.Context, raw net.Conn, conn *ipc.Conn) {
 			toldPeer = peer
 		}
 		for i, m := range out {
-			// A process that does not read must not keep the daemon waiting.
+			// A process that does not read must not block the daemon.
 			_ = raw.SetWriteDeadline(time.Now().Add(sendTimeout))
 			if err := conn.Send(m); err != nil {
 				conn.Close()
@@ -146,7 +147,7 @@ func (p *Process) wake() {
 	}
 }
 
-// Assign tells the process the newest assignment.
+// Assign sends the process the newest assignment.
 func (p *Process) Assign(a raftstate.Assignment) {
 	p.mu.Lock()
 	p.assignment = &a
@@ -154,7 +155,7 @@ func (p *Process) Assign(a raftstate.Assignment) {
 	p.wake()
 }
 
-// ErrNoEncryption refuses what a process would write in plaintext.
+// ErrNoEncryption rejects an operation that the process would write in plaintext.
 var ErrNoEncryption = errors.New("the guest's process runs an earlier version without encryption: upgrade it with `pollux guest renew`")
 
 // EncryptTo sets the key that is sent with the following assignments.
@@ -164,7 +165,7 @@ func (p *Process) EncryptTo(key encryption.PublicKey) {
 	p.encryptTo = key
 }
 
-// Meet tells the process where its peer is.
+// SetPeer sends the process its peer, if that has changed.
 func (p *Process) Meet(peer ipc.Peer) {
 	p.mu.Lock()
 	if p.peer != nil && p.peer.Equal(peer) {
@@ -176,13 +177,13 @@ func (p *Process) Meet(peer ipc.Peer) {
 	p.wake()
 }
 
-// Order gives the process an order of which the kind says all.
+// SendKind queues a command without arguments.
 func (p *Process) Order(kind string) { p.Give(ipc.Order{Kind: kind}) }
 
-// Give gives the process an order.
+// Send queues a command.
 func (p *Process) Give(o ipc.Order) { p.post(ipc.Message{Order: &o}) }
 
-// GiveFiles gives the process an order once with each of its files, or once without any. They are closed when they are sent.
+// SendFiles queues the command once per file, or once if there are none. The files are closed after they are sent.
 func (p *Process) GiveFiles(o ipc.Order, files []*os.File) {
 	var all []ipc.Message
 	o.Files = len(files)
@@ -206,7 +207,7 @@ func (p *Process) GiveFiles(o ipc.Order, files []*os.File) {
 	p.wake()
 }
 
-// post sends an order, with its file if it has one.
+// enqueue queues a command, with its file if it has one.
 func (p *Process) post(m ipc.Message) {
 	p.mu.Lock()
 	p.orders = append(p.orders, m)
@@ -214,7 +215,7 @@ func (p *Process) post(m ipc.Message) {
 	p.wake()
 }
 
-// Answer tells the process what has become of a proposal.
+// Answer sends the process the outcome of a proposal.
 func (p *Process) Answer(a ipc.Answer) {
 	p.mu.Lock()
 	p.answers = append(p.answers, a)
@@ -222,7 +223,7 @@ func (p *Process) Answer(a ipc.Answer) {
 	p.wake()
 }
 
-// StatusAge is how long ago the process has sent its status.
+// StatusAge returns the time since the last status report.
 func (p *Process) StatusAge() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

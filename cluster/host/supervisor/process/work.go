@@ -12,7 +12,7 @@ import (
 // tick is the unit of times in /proc/PID/stat: USER_HZ, which is 100 wherever Linux runs guests.
 const tick = 10 * time.Millisecond
 
-// Work returns for how long the guest's processors have run in this process, and how many bytes it has written to disks.
+// Work returns the guest's CPU time in this process, and the bytes that the process has written to disks.
 func (p *Process) Work() (processor time.Duration, written uint64, err error) {
 	proc, stat, err := p.stat()
 	if err != nil {
@@ -25,13 +25,13 @@ func (p *Process) Work() (processor time.Duration, written uint64, err error) {
 	return time.Duration(stat.GuestTime) * tick, io.WriteBytes, nil
 }
 
-// Usage returns what the process has taken of this host. The process has no part in that, and may stand still.
+// Usage returns the process's resource usage. It reads /proc, so it works even if the process is stalled.
 func (p *Process) Usage() (hostinfo.Usage, error) {
 	_, stat, err := p.stat()
 	if err != nil {
 		return hostinfo.Usage{}, err
 	}
-	guest, all := time.Duration(stat.GuestTime)*tick, time.Duration(stat.UTime+stat.STime)*tick // which includes the guest's
+	guest, all := time.Duration(stat.GuestTime)*tick, time.Duration(stat.UTime+stat.STime)*tick // the total includes guest time
 	return hostinfo.Usage{AllMs: all.Milliseconds(), GuestMs: guest.Milliseconds(), MemoryBytes: uint64(stat.ResidentMemory())}, nil
 }
 
