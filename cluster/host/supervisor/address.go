@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// tellAddresses notes why a guest can't be protected by way of this host for now: its network for checkpoints is away. Guests start and run
-// without it, and are protected once it is back.
+// checkAddresses sets a note if the guest can't be protected through this host because its replication network is down.
+// Guests start and run without that network, and are protected once it is back.
 func (k *Supervisor) tellAddresses(a raftstate.Assignment) {
 	why := ""
 	if a.Mode == raftstate.Solo && len(a.Spec.Hosts) > 1 && len(k.Processes()) > 0 {
@@ -26,7 +26,7 @@ func (k *Supervisor) tellAddresses(a raftstate.Assignment) {
 	k.away = why
 }
 
-// unreachable says that this machine has none of the addresses for checkpoint streams at the moment; "": it has one.
+// missingAddresses returns a message if this host currently has none of the replication addresses, and "" otherwise.
 func unreachable(addresses []string) string {
 	for _, address := range addresses {
 		c, err := net.ListenPacket("udp", net.JoinHostPort(address, "0"))

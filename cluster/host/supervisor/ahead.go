@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/supervisor/reconcile"
 )
 
-// settleAhead keeps or deletes disks that were copied here ahead of a move, once it is known what has come of that. A guest without a move costs one look
-// at its directory in the daemon's life.
+// settlePreseed keeps or deletes disks that were preseeded here, once the outcome of the move is known. For a guest
+// without a move it checks the directory only once per daemon run.
 func (k *Supervisor) settleAhead(fate reconcile.PreseedAction) {
 	settle := disks.KeepAhead
 	switch {

@@ -4,7 +4,7 @@ import (
 	"context"
 )
 
-// StopBackup has the process that holds this host's copy of the guest give up the backup that it makes.
+// StopBackup cancels the backup of the process that holds this host's copy of the guest.
 func (k *Supervisor) StopBackup(ctx context.Context) error {
 	return k.do(ctx, func() error {
 		p, err := k.CopyHolder()

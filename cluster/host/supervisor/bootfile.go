@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// BootFiles are the files of a host that a guest boots from.
+// BootFiles returns the host files that a guest boots from.
 func BootFiles(s raftstate.Spec) (files []string) {
 	for _, file := range []string{s.Kernel, s.Initrd} {
 		if file != "" && !strings.HasPrefix(file, "builtin:") {
@@ -19,7 +19,8 @@ func BootFiles(s raftstate.Spec) (files []string) {
 	return files
 }
 
-// Forbidden says that a guest may not have on this host what it boots from; nil: it may, or there is no such file.
+// CheckBootFiles returns an error if this host's rules forbid one of the guest's boot files. A missing file is no
+// error.
 func Forbidden(cfg *config.Config, guest string, s raftstate.Spec) error {
 	rules := cfg.BootFiles(guest, s.UserFiles)
 	var errs []error

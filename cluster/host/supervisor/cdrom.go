@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// OpenMedium opens what is to be in a guest's drive, by the rules of this host.
+// OpenMedium opens a medium for a guest's drive, subject to this host's rules.
 func OpenMedium(cfg *config.Config, guest string, c raftstate.Disc) (*os.File, error) {
 	f, err := cfg.BootFiles(guest, c.UserFile).Open(c.Medium)
 	if err != nil {
@@ -30,7 +30,8 @@ func OpenMedium(cfg *config.Config, guest string, c raftstate.Disc) (*os.File, e
 	return f, nil
 }
 
-// insert has a process get what an assignment says is in its guest's drives: shut in, it can't open files itself.
+// insert passes a process the media that the assignment has in the guest's drives. A confined process can't open them
+// itself.
 func (h *Host) insert(p *process.Process, a raftstate.Assignment) {
 	p.Insert(h.Tasks.Context(), a.Spec.CDROM, func(c raftstate.Disc) (*os.File, error) {
 		name, inLibrary := strings.CutPrefix(c.Medium, images.Prefix)
@@ -45,7 +46,8 @@ func (h *Host) insert(p *process.Process, a raftstate.Assignment) {
 	})
 }
 
-// bootFiles are the rules by which a new process opens its guest's files, with those library images that this host has.
+// bootFiles returns the rules by which a new process opens its guest's files, with aliases for the library images that
+// this host has.
 func (h *Host) bootFiles(a raftstate.Assignment) hostfile.Rules {
 	rules := h.Config.BootFiles(a.Guest, a.Spec.UserFiles)
 	rules.Aliases = map[string]string{}
@@ -57,7 +59,7 @@ func (h *Host) bootFiles(a raftstate.Assignment) hostfile.Rules {
 	return rules
 }
 
-// ImageChanged says that a guest's library image has arrived on this host, or failed to.
+// ImageChanged reports that a guest's library image has arrived on this host, or failed to.
 func (h *Host) ImageChanged(guest string) {
 	if k := h.kept(guest); k != nil {
 		for _, p := range k.Processes() {

@@ -9,12 +9,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Describe is what a backup says of a guest of a cluster.
+// Describe returns the description of a guest that is stored with its backups.
 func Describe(cluster string, a raftstate.Assignment) backupstore.Description {
 	return backupstore.Description{Spec: a.Spec, UUID: cmp.Or(a.Spec.Identity.UUID, ipc.MachineUUID(cluster, a.Guest))}
 }
 
-// Series are the names of a guest's series of backups, by disk: ehr-disk0. A disk that is never written to has none.
+// Series returns the names of a guest's backup series by disk, such as ehr-disk0. The name is empty for a read-only
+// disk.
 func Series(guest string, s raftstate.Spec) []string {
 	names := make([]string, len(s.AllDisks()))
 	for i, d := range s.AllDisks() {

@@ -5,27 +5,28 @@ import (
 )
 
 const (
-	// effortEvery is how often a guest that is to stop is looked at.
+	// activityInterval is how often a stopping guest's activity is sampled.
 	effortEvery = 10 * time.Second
-	// A guest is at work that has a tenth of a processor, or writes 100 KiB a second: more than idle ones do.
+	// A guest is active if it uses a tenth of a CPU or writes 100 KiB per second, which is more than idle guests do.
 	effortProcessor = 0.1
 	effortBytes     = 100 << 10
-	// effortLasts is for how long one that has been at work is given more time. Windows pauses between the parts of an update.
+	// activityGrace is the extra time that a guest gets after it was last active. Windows pauses between the parts of
+	// an update.
 	effortLasts = time.Minute
 )
 
-// effort is what a guest that is to stop has done lately. One that installs updates or writes its memory to a disk is visibly at work; one that
-// hangs, or does not know its power button, is not.
+// activity tracks what a stopping guest has done recently. One that installs updates or hibernates is visibly active;
+// one that hangs or ignores its power button is not.
 type effort struct {
 	looked    time.Time
-	processor time.Duration // that its processors have run, by then
-	written   uint64        // to its disks, in bytes
-	atWork    time.Time     // when it was seen at work last; zero: it was not
+	processor time.Duration // total vCPU time at the last sample
+	written   uint64        // total bytes written to its disks
+	atWork    time.Time     // zero if it was never seen active
 }
 
 func (e *effort) due(now time.Time) bool { return now.Sub(e.looked) >= effortEvery }
 
-// take notes for how long the guest's processors have run until now, and how much it has written.
+// sample records the guest's total CPU time and written bytes.
 func (e *effort) take(now time.Time, processor time.Duration, written uint64) {
 	if s := now.Sub(e.looked).Seconds(); !e.looked.IsZero() && written >= e.written &&
 		((processor-e.processor).Seconds() >= effortProcessor*s || float64(written-e.written) >= effortBytes*s) {

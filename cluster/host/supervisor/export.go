@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// ErrExported says that a replica can't be forked before an export is over.
+// ErrExported means that a replica can't be forked until its export ends.
 var ErrExported = fmt.Errorf("%w: %w", errdefs.ErrRefused, ipc.ErrExported)
 
-// Exportable is Forkable for an export.
+// Exportable is like Forkable, for an export.
 func (h *Host) Exportable(a raftstate.Assignment) (*process.Process, error) {
 	p, err := h.replica(a)
 	if err == nil && !p.Follows(ipc.OrderExport) {
@@ -21,7 +21,7 @@ func (h *Host) Exportable(a raftstate.Assignment) (*process.Process, error) {
 	return p, err
 }
 
-// replica finds the process that is a guest's replica on this host.
+// replica returns the guest's replica process on this host.
 func (h *Host) replica(a raftstate.Assignment) (*process.Process, error) {
 	p := h.Supervisor(a.Guest).Process(a.Replica)
 	if p == nil || !p.Ready() {

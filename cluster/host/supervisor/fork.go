@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Forkable finds the process that is a guest's replica on this host, or says why there is none that could be forked.
+// Forkable returns the guest's replica process on this host, or an error if there is none that can be forked.
 func (h *Host) Forkable(a raftstate.Assignment) (*process.Process, error) {
 	p, err := h.replica(a)
 	if err != nil {
@@ -24,7 +24,7 @@ func (h *Host) Forkable(a raftstate.Assignment) (*process.Process, error) {
 	return p, nil
 }
 
-// Fork starts a fork of a guest's replica on this host. c has its limits and its network.
+// Fork starts a fork of a guest's replica on this host. c specifies its limits and its network.
 func (h *Host) Fork(a raftstate.Assignment, c ipc.ForkConfig) (*process.Fork, error) {
 	p, err := h.Forkable(a)
 	if err != nil {

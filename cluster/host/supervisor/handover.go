@@ -9,14 +9,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Handover is the order to shut a guest down and restart it on its mirror.
+// Handover is a request to shut a guest down and restart it on its mirror.
 type Handover struct {
 	From raftstate.ProcessID
 	To   raftstate.ProcessID
 	Why  string
-	// Fault is the cause of an evacuation; "": the move is planned.
+	// Fault is the cause of an evacuation, or "" for a planned move.
 	Fault raftstate.Cause
-	// Fit asks the mirror's host, once the guest is off. If it is not fit, the guest starts again as after any other stop.
+	// Fit checks the mirror's host once the guest is off. If it returns false, the guest starts again as after any
+	// other stop.
 	Fit func() bool
 }
 
@@ -26,13 +27,14 @@ func (k *Supervisor) HandOver(h Handover) {
 	k.Nudge()
 }
 
-// HandsOver reports that a process's guest is shutting down for a handover.
+// HandsOver reports whether the guest in process p is shutting down for a handover.
 func (k *Supervisor) HandsOver(p raftstate.ProcessID) bool {
 	h := k.handover.Load()
 	return h != nil && h.From == p
 }
 
-// restartsAfterStop also holds for a handover that the previous daemon began. Its guest must not stay off.
+// restartsAfterStop is like HandsOver, but also covers a handover that the previous daemon began. Its guest must not
+// stay off.
 func (k *Supervisor) restartsAfterStop(by raftstate.ProcessID) bool {
 	if p := k.Process(by); p != nil {
 		if _, s, _ := p.Said(); s.Fact(ipc.FactRestart) != nil {
@@ -42,8 +44,9 @@ func (k *Supervisor) restartsAfterStop(by raftstate.ProcessID) bool {
 	return k.HandsOver(by)
 }
 
-// surrender returns the command that takes the place of a Stop in a handover. A process asks to stop only after the mirror has
-// acknowledged its last write, unless the guest was forced off. The term ensures that the replica is still a mirror, and boots the guest.
+// surrender returns the command that replaces a Stop in a handover, and whether it applies. A process proposes a Stop
+// only after the mirror has acknowledged its last write, unless the guest was forced off. The term ensures that the
+// replica is still a mirror, and boots the guest.
 func (h *Handover) surrender(stop raftstate.Command, a raftstate.Assignment) (raftstate.Command, bool) {
 	if stop.Kind != raftstate.Stop || stop.Suspend || stop.By != h.From || stop.Term != a.Term {
 		return stop, false
@@ -55,10 +58,10 @@ func (h *Handover) surrender(stop raftstate.Command, a raftstate.Assignment) (ra
 	return c, a.Mirrored && a.Replica == h.To && a.Desired == raftstate.DesiredRunning && h.Fit()
 }
 
-// evacuationValid is how long after its order a switchover counts as that evacuation.
+// evacuationValidity is how long after MarkEvacuation a switchover counts as that evacuation.
 const evacuationValid = time.Minute
 
-// evacuation is why a switchover was ordered, which its process does not know.
+// evacuation is the reason for a requested switchover, which the process does not know.
 type evacuation struct {
 	primaryTerm raftstate.Term
 	cause       raftstate.Cause
@@ -66,12 +69,14 @@ type evacuation struct {
 	at          time.Time
 }
 
-// Evacuates gives the reason for the switchover that is about to be ordered. All members then learn that it was not planned.
+// MarkEvacuation records the reason for the switchover that is about to be requested, so that all members learn that it
+// was not planned.
 func (k *Supervisor) Evacuates(a *raftstate.Assignment, cause raftstate.Cause, why string) {
 	k.evacuation.Store(&evacuation{a.PrimaryTerm, cause, why, time.Now()})
 }
 
-// submit proposes a command, or the handover that replaces it. A Stop after that is refused, which tells its process the new term.
+// submit proposes a command, preceded by the handover that replaces it, if any. The Stop is then rejected, which gives
+// its process the new term.
 func (k *Supervisor) submit(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 	node := k.host.node.Load()
 	propose := func(c raftstate.Command) (raftstate.Verdict, error) {

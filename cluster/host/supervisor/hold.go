@@ -7,11 +7,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// askQuiet asks a supervisor's loop whether the guest has no process here, and none is being started.
+// quietQuery asks a supervisor's loop whether the guest has no process here, and none is being started.
 type askQuiet struct{ answer chan<- bool }
 
-// Hold keeps new processes of a guest from starting on this host, so that its disks here are the caller's once Quiet has returned. It waits until
-// nobody else holds the guest. why is what people are told while the guest waits for that.
+// Hold prevents new processes of a guest from starting on this host, so that the caller owns its local disks once
+// WaitQuiet has returned. It waits for other holders to release the guest. why is shown to users while the guest is
+// held.
 func (h *Host) Hold(ctx context.Context, guest, why string) (release func(), err error) {
 	for {
 		if _, taken := h.held.LoadOrStore(guest, why); !taken {
@@ -29,7 +30,7 @@ func (h *Host) Hold(ctx context.Context, guest, why string) (release func(), err
 	}), nil
 }
 
-// Quiet waits until a guest that is held has no process on this host any more.
+// WaitQuiet waits until a held guest has no process left on this host.
 func (h *Host) Quiet(ctx context.Context, guest string) error {
 	for {
 		k := h.kept(guest)
@@ -52,14 +53,14 @@ func (h *Host) Quiet(ctx context.Context, guest string) error {
 	}
 }
 
-// kept is the supervisor of a guest; nil: it has none.
+// lookup returns a guest's supervisor, or nil.
 func (h *Host) kept(guest string) *Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.supervisors[guest]
 }
 
-// holds says why no process of a guest may start here; "": one may.
+// holdReason returns why no process of a guest may start here, or "" if one may.
 func (h *Host) holds(guest string) string {
 	why, _ := h.held.Load(guest)
 	text, _ := why.(string)

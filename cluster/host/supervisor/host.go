@@ -1,13 +1,15 @@
-// Package supervisor keeps the guests of one host: it starts and ends their processes as the cluster's log says, prepares disks and taps for them, has
-// them meet their peers, passes their proposals on, and stops a guest that should stop.
+// Package supervisor manages the guests of one host. It starts and stops their processes as the cluster's log requires,
+// prepares their disks and taps, connects them to their peers, forwards their proposals, and shuts down guests that
+// should stop.
 //
-// Each guest has a Supervisor with a loop of its own, so that a disk or a process that hangs holds up no other guest. What a loop does is decided by
-// package plan; the way is
+// Each guest has a Supervisor with its own loop, so a hung disk or process delays no other guest. Package reconcile
+// decides what a loop does:
 //
-//	assignment, marks, processes -> reconcile.Decide -> a process is started or ended, a command is proposed
+//	assignment, disk markers, processes -> reconcile.Decide -> start or stop a process, propose a command
 //
-// The daemon makes a Host, tells it of applied entries (Changed) and passes on operators' orders. For what neither this host's log nor its disks
-// say, a Host asks the daemon back in four places only: Outlook, IsUp, BootHold and ImagePath. It decides nothing about who runs a guest.
+// The daemon creates a Host, notifies it of applied entries (Changed) and passes on operators' requests. For what
+// neither the local log nor the local disks can answer, a Host calls back into the daemon through Deps, chiefly
+// Outlook, IsUp, BootHold and ImagePath. It never decides which host runs a guest.
 package supervisor
 
 import (
@@ -38,53 +40,55 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// Deps are what a Host gets from the daemon that makes it.
+// Deps are a Host's dependencies, which the daemon provides.
 type Deps struct {
 	Config   *config.Config
 	Log      *zap.Logger
-	Tasks    *taskgroup.Group // all that a Host does ends with them
+	Tasks    *taskgroup.Group // runs all of the Host's goroutines
 	Records  *eventqueue.Recorder
-	Watchdog *stonith.Watchdog // nil: none
+	Watchdog *stonith.Watchdog // nil if there is none
 	Memory   *sensors.Memory   // of this host
-	// Outlook tells what the cluster's other hosts mean for a guest here.
+	// Outlook returns what the cluster's other hosts imply for a guest on this one.
 	Outlook func(raftstate.Assignment) Outlook
-	// IsUp asks the host on which a guest runs whether the guest has booted. watched is for how long it has been seen to run.
+	// IsUp asks the host that runs a guest whether the guest has booted. watched is how long it has been observed
+	// running.
 	IsUp func(a raftstate.Assignment, watched time.Duration) bool
 	// BootHold returns why a guest must not boot or resume yet, or "". It does not block, and a failover never calls it.
 	BootHold func(raftstate.Assignment) string
-	// ImagePath returns this host's file of a library image, or why there is none. It does not block.
+	// ImagePath returns this host's file for a library image, or an error if there is none. It does not block.
 	ImagePath func(name string) (string, error)
-	// Keys returns the encryption keys. It does not block. nil: there are none.
+	// Keys returns the encryption keys. It does not block, and is nil if there are none.
 	Keys func() encryption.Keys
-	// LinkWorks tests whether this host reaches other members without packet loss. nil: it does.
+	// LinkWorks tests whether this host reaches other members without packet loss. If it is nil, that is assumed.
 	LinkWorks func() bool
-	// DiskReplaced reports whether one of a guest's disk files was recently found to be another copy. It does not block, and may be nil.
+	// DiskReplaced reports whether one of a guest's disk files was recently found to be another copy. It does not
+	// block, and may be nil.
 	DiskReplaced func(guest string) bool
 }
 
-// Outlook is what this host can't tell of a guest by its own log and disks.
+// Outlook is what this host can't derive about a guest from its own log and disks.
 type Outlook struct {
-	// Chosen says that, of the guest's hosts, this is where a replica is wanted.
+	// Chosen is true if this is the host, among the guest's, where a replica is wanted.
 	Chosen bool
-	// Ahead says that the guest's replica is to move here, and that its disks come first.
+	// Preseed is true if the guest's replica is to move here, and its disks are copied first.
 	Ahead bool
-	// Resumes says that this host is to resume the guest, which is suspended.
+	// Resumes is true if this host should resume the suspended guest.
 	Resumes bool
-	// Booter is the host that is to boot the guest.
+	// Booter is the host that should boot the guest.
 	Booter string
-	// Unfit says why this host can't run the guest; "": it can.
+	// Unfit is why this host can't run the guest, or "".
 	Unfit string
-	// Peer is where the replica of a guest listens that runs here; zero: nowhere.
+	// Peer is the replica's process for a guest that runs here, or zero if there is none.
 	Peer ipc.Peer
 }
 
-// Host keeps all guests of one host. It has a Supervisor for each guest that has something to do with the host.
+// Host manages all guests of one host. It has a Supervisor for each guest that involves the host.
 type Host struct {
 	Deps
 	processes *process.Host
 	standby   *netreplay.Buffer
-	node      atomic.Pointer[consensus.Node] // nil before Begin
-	cluster   string                         // its ID
+	node      atomic.Pointer[consensus.Node] // nil before Start
+	cluster   string                         // the cluster's ID
 	events    *audit.Log
 
 	mu          sync.Mutex
@@ -92,22 +96,22 @@ type Host struct {
 
 	queue queue
 
-	busy sync.Map // supervisors with living processes: few of thousands may have any
+	busy sync.Map // the supervisors with live processes, which may be few among thousands
 
-	held sync.Map // why no process may start, by guest: Hold
+	held sync.Map // the reason given to Hold, by guest
 
-	forwarding sync.Mutex // processes are told assignments in the order of the log
+	forwarding sync.Mutex // ensures that processes get assignments in log order
 
-	ending atomic.Bool // ShutDown
-	bye    atomic.Bool // GiveUpReplicas
+	ending atomic.Bool // set by ShutDown
+	bye    atomic.Bool // set by GiveUpReplicas
 }
 
-// New makes a Host that keeps nothing yet.
+// New returns a Host without guests.
 func New(p Deps) *Host {
 	return &Host{Deps: p, processes: process.NewHost(p.Config, p.Log), standby: netreplay.New(p.Config, p.Log), supervisors: map[string]*Supervisor{}}
 }
 
-// Adopt takes up the processes of an earlier daemon. Before that nobody may be told that a process has ended.
+// Adopt attaches to the processes of an earlier daemon. No process may be reported as exited before that.
 func (h *Host) Adopt() error {
 	found, err := h.processes.Adopt(h.Tasks.Context(), func(guest string) func(any) { return h.Supervisor(guest).tellFrom })
 	if err != nil {
@@ -117,7 +121,7 @@ func (h *Host) Adopt() error {
 		k := h.Supervisor(p.Guest)
 		k.mu.Lock()
 		select {
-		case <-p.Done(): // its end was told before it was known
+		case <-p.Done(): // its exit event arrived before it was registered
 		default:
 			k.hold(append(k.procs, p))
 		}
@@ -126,7 +130,8 @@ func (h *Host) Adopt() error {
 	return nil
 }
 
-// Begin has the guests kept as node's log says. cluster is the cluster's ID. events gets what may be done only once it is recorded.
+// Start begins to manage guests according to node's log. cluster is the cluster's ID. events records the actions that
+// must be logged before they happen.
 func (h *Host) Begin(node *consensus.Node, cluster string, events *audit.Log) {
 	h.cluster, h.events = cluster, events
 	h.node.Store(node)
@@ -135,7 +140,7 @@ func (h *Host) Begin(node *consensus.Node, cluster string, events *audit.Log) {
 	h.Tasks.Begin(func() { h.standby.Run(h.Tasks.Context(), node.GuestsOf) })
 }
 
-// guest returns a guest's assignment as this host's log has it. It is false before Begin, too.
+// guest returns a guest's assignment from this host's log. Before Start it finds none.
 func (h *Host) guest(name string) (raftstate.Assignment, bool) {
 	if node := h.node.Load(); node != nil {
 		return node.Guest(name)
@@ -143,13 +148,14 @@ func (h *Host) guest(name string) (raftstate.Assignment, bool) {
 	return raftstate.Assignment{}, false
 }
 
-// current says whether this host's log has caught up with the cluster since the daemon's start. What it says before may be long past.
+// caughtUp reports whether this host's log has caught up with the cluster since the daemon started. Until then it may
+// be far behind.
 func (h *Host) current() bool {
 	node := h.node.Load()
 	return node != nil && node.Current()
 }
 
-// Supervisor finds the supervisor of a guest, or makes it.
+// Supervisor returns a guest's supervisor, creating it if needed.
 func (h *Host) Supervisor(guest string) *Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -157,7 +163,7 @@ func (h *Host) Supervisor(guest string) *Supervisor {
 	if !ok {
 		k = newSupervisor(h, guest)
 		if !h.Tasks.Begin(func() { k.run(h.Tasks.Context()) }) {
-			close(k.done) // the daemon is ending; nobody keeps anything any more
+			close(k.done) // the daemon is stopping, so the loop never runs
 			return k
 		}
 		h.supervisors[guest] = k
@@ -165,14 +171,14 @@ func (h *Host) Supervisor(guest string) *Supervisor {
 	return k
 }
 
-// Supervisors are those of all guests that have something to do with this host.
+// Supervisors returns the supervisors of all guests that involve this host.
 func (h *Host) Supervisors() []*Supervisor {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Collect(maps.Values(h.supervisors))
 }
 
-// Fails is why this host can't start processes of a guest, or why they end at once, where that has been so several times in a row; "": it is not.
+// StartFailure returns why a guest's processes have repeatedly failed to start or exited at once on this host, or "".
 func (h *Host) Fails(guest string) string {
 	k := h.kept(guest)
 	if k == nil {
@@ -182,7 +188,7 @@ func (h *Host) Fails(guest string) string {
 	return why
 }
 
-// Processes are all guests' living processes on this host.
+// Processes returns the live processes of all guests on this host.
 func (h *Host) Processes() (all []*process.Process) {
 	h.busy.Range(func(k, _ any) bool {
 		all = append(all, k.(*Supervisor).Processes()...)
@@ -191,17 +197,17 @@ func (h *Host) Processes() (all []*process.Process) {
 	return all
 }
 
-// Outdated says whether a process runs another program than one that is started now would.
+// Outdated reports whether an upgrade has replaced the binary that a process runs.
 func (h *Host) Outdated(p *process.Process) bool { return h.processes.Outdated(p.PID()) }
 
-// Nudge has all supervisors look again, as after a change of which no log tells.
+// Wake makes all supervisors reconcile, for example after a change that is not in the log.
 func (h *Host) Nudge() {
 	for _, k := range h.Supervisors() {
 		k.Nudge()
 	}
 }
 
-// NudgeBusy has the supervisors of some guests look again, if they have something to do.
+// WakeBusy wakes the supervisors of the given guests, unless they are idle.
 func (h *Host) NudgeBusy(guests []string) {
 	for _, guest := range guests {
 		if k := h.kept(guest); k != nil && !k.rests.Load() {
@@ -210,7 +216,8 @@ func (h *Host) NudgeBusy(guests []string) {
 	}
 }
 
-// Changed tells of an assignment that an applied entry has touched. It reports whether the guest has something to do with this host.
+// Changed notifies the Host that an applied entry has touched an assignment. It reports whether the guest involves this
+// host.
 func (h *Host) Changed(a raftstate.Assignment, exists bool) bool {
 	h.mu.Lock()
 	k, ok := h.supervisors[a.Guest]
@@ -229,7 +236,7 @@ func (h *Host) Changed(a raftstate.Assignment, exists bool) bool {
 	return true
 }
 
-// forward tells a process the newest assignment that this host's own log has led to.
+// forward sends a process the newest assignment from this host's own log.
 func (h *Host) forward(p *process.Process) {
 	if !h.current() {
 		return
@@ -243,22 +250,22 @@ func (h *Host) forward(p *process.Process) {
 	}
 }
 
-// ShutDown has no guest started here any more, for good: the machine is about to be switched off.
+// ShutDown permanently stops guests from starting here, because the host is about to power off.
 func (h *Host) ShutDown() { h.ending.Store(true) }
 
-// ShutsDown reports whether ShutDown was called.
+// ShuttingDown reports whether ShutDown was called.
 func (h *Host) ShutsDown() bool { return h.ending.Load() }
 
-// GiveUpReplicas ends the replicas on a host that shuts down.
+// GiveUpReplicas stops the replicas on a host that is shutting down.
 func (h *Host) GiveUpReplicas() {
 	h.bye.Store(true)
 	h.Nudge()
 }
 
-// gone ends the supervisor of a guest that was deleted, and puts away what the guest has left on this host.
+// removeGuest unregisters the supervisor of a deleted guest, removes the guest's taps and sets its disks aside.
 func (h *Host) gone(k *Supervisor, last raftstate.Assignment) {
 	created := last.Created
-	if last.Guest == "" { // it was deleted while this daemon was away, if there ever was one
+	if last.Guest == "" { // it was deleted while this daemon was down, or never existed
 		created, _ = disks.Created(h.Config.GuestDir(k.Guest))
 	}
 	if created != 0 {
@@ -266,19 +273,19 @@ func (h *Host) gone(k *Supervisor, last raftstate.Assignment) {
 			h.Log.Error("clean up a deleted guest", zap.String("guest", k.Guest), zap.Error(err))
 		}
 	}
-	// Only now may a later guest of this name have a supervisor: its taps and its directory have the same names.
+	// Only now may a later guest of this name get a supervisor, because its taps and directory have the same names.
 	h.mu.Lock()
 	if h.supervisors[k.Guest] == k {
 		delete(h.supervisors, k.Guest)
 	}
 	h.mu.Unlock()
 	if a, exists := h.guest(k.Guest); exists {
-		h.Changed(a, true) // this supervisor was told of it
+		h.Changed(a, true) // the old supervisor received its notification
 	}
 }
 
-// findLeftovers has the disks put away of guests that were deleted while this daemon was away, and finds old copies of those that have
-// other hosts now.
+// findLeftovers starts a supervisor for each guest directory. These set aside the disks of guests that were deleted
+// while this daemon was down, and find old copies of guests that have moved to other hosts.
 func (h *Host) findLeftovers() {
 	for !h.current() {
 		if !throttle.Sleep(h.Tasks.Context(), reconcileInterval) {
@@ -291,7 +298,7 @@ func (h *Host) findLeftovers() {
 	}
 	for _, e := range entries {
 		if raftstate.ValidGuestName(e.Name()) {
-			h.Supervisor(e.Name()) // one that finds no guest ends (gone)
+			h.Supervisor(e.Name()) // it exits if there is no such guest (removeGuest)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // Inconsistent returns nil unless this host's disk copy is known to be inconsistent.
 func (k *Supervisor) Inconsistent() *health.Inconsistent { return k.inconsistent.Load() }
 
-// Missing returns reconcile.Disk.Missing as of the last look.
+// Missing returns reconcile.Disk.Missing as of the last pass.
 func (k *Supervisor) Missing() string {
 	why, _ := k.missing.Load().(string)
 	return why

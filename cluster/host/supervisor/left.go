@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// leave puts away what a guest has left on this host when it got other hosts. Its disks stay where they are: if it comes back only what
-// has changed since is copied, and who needs the room deletes them.
+// leave cleans up after a guest that has moved to other hosts. Its disks stay in place, so that only the changes are
+// copied if it returns. An operator who needs the space can delete them.
 func (k *Supervisor) leave(a raftstate.Assignment, left bool) {
 	if left && !k.left {
 		if err := taps.Remove(a); err != nil {
@@ -29,7 +29,8 @@ func (k *Supervisor) leave(a raftstate.Assignment, left bool) {
 	k.mu.Unlock()
 }
 
-// OldCopy is the directory of a copy on this host for which the guest has no use any more, because it has other hosts now; "": there is none.
+// OldCopy returns the directory of a local copy that the guest no longer needs because it has moved to other hosts, or
+// "".
 func (k *Supervisor) OldCopy() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// restart is the state of a guest that has failed over to its mirror on this host. The process reports whether it waits or boots, so a new
-// daemon continues where the last one stopped.
+// restart is the state of a guest that has failed over to its mirror on this host. The process reports whether it waits
+// or boots, so a new daemon continues where the last one stopped.
 type restart struct {
 	term    raftstate.Term // of the failover for which the guest last waited
-	ordered time.Time      // when OrderBoot was last sent
+	ordered time.Time      // when CommandBoot was last sent
 }
 
 // exited is when this host first saw in its log that its primary of a mirrored guest has exited.
@@ -23,7 +23,7 @@ type exited struct {
 	at   time.Time
 }
 
-// mirrorOverdue is reconcile.View.MirrorOverdue.
+// mirrorOverdue computes reconcile.View.MirrorOverdue.
 func (k *Supervisor) mirrorOverdue(a raftstate.Assignment) bool {
 	if !a.CanStartWithoutMirror(k.host.Config.Name) {
 		return false
@@ -35,7 +35,8 @@ func (k *Supervisor) mirrorOverdue(a raftstate.Assignment) bool {
 	return supported && time.Since(k.exited.at) >= raftstate.MirrorPrecedence
 }
 
-// tendRestart applies the start order to a restart. It reports that a pending stop has to wait.
+// manageRestart applies the guests' start order to a restart on a mirror. It reports whether a pending stop has to
+// wait.
 func (k *Supervisor) tendRestart(a raftstate.Assignment, p *process.Process) (delaysStop bool) {
 	_, s, _ := p.Said()
 	stops := a.Stops() || k.ends
@@ -60,7 +61,8 @@ func (k *Supervisor) tendRestart(a raftstate.Assignment, p *process.Process) (de
 	if !stops || k.stop.unbooted.IsZero() {
 		return false
 	}
-	// The process confirms its disk marker when it boots, at the latest. After a stop without the marker, the next start would need the lost host.
+	// The process confirms its disk marker when it boots, at the latest. After a stop without the marker, the next
+	// start would need the lost host.
 	k.stop.byForce = true
 	return len(a.Unproven) > 0 && time.Since(k.stop.unbooted) < Grace
 }
@@ -73,7 +75,7 @@ func (k *Supervisor) boot(p *process.Process) {
 	}
 }
 
-// Reported is a process's status for other members: without ipc.FactBooting once the guest is up.
+// Reported returns a process's status as other members should see it: without ipc.FactBooting once the guest is up.
 func (h *Host) Reported(guest string, s ipc.Status) *ipc.Status {
 	if s.Fact(ipc.FactBooting) == nil {
 		return &s
@@ -87,7 +89,7 @@ func (h *Host) Reported(guest string, s ipc.Status) *ipc.Status {
 	return &s
 }
 
-// PreparesSwitchover reports that the guest runs here, and that a switchover is waiting for its memory to be copied.
+// PreparesSwitchover reports whether the guest runs here and a switchover is waiting for its memory to be copied.
 func (k *Supervisor) PreparesSwitchover() bool {
 	return slices.ContainsFunc(k.Processes(), func(p *process.Process) bool {
 		_, s, _ := p.Said()
@@ -95,7 +97,8 @@ func (k *Supervisor) PreparesSwitchover() bool {
 	})
 }
 
-// ReservedMemory is what the mirrors on this host need for a restart and do not use now, in bytes. The kernel counts it as available.
+// ReservedMemory returns the bytes that the mirrors on this host need for a restart but don't use yet. The kernel
+// counts them as available.
 func (h *Host) ReservedMemory(exceptGuest string) (bytes uint64) {
 	for _, p := range h.Processes() {
 		a, _ := h.guest(p.Guest)

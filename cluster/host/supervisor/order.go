@@ -12,41 +12,42 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Start has the guest started from this host's disks by an operator's order, whatever is known of them.
+// Start starts the guest from this host's disks at an operator's request, whatever their state.
 func (k *Supervisor) Start(o reconcile.Order) { k.tell(orderStart{o}) }
 
-// Stop says how the guest that runs here is stopped once its assignment says so: with force at once, or else by force when after is over. 0 leaves the
-// guest its own time.
+// Stop sets how the guest that runs here is stopped once its assignment requires that. With force it is stopped at
+// once; otherwise it is forced off when after has elapsed. If after is 0, the guest's own timeout applies.
 func (k *Supervisor) Stop(force bool, after time.Duration, operator string) {
 	k.tell(orderStop{force: force, after: after, operator: operator})
 }
 
-// End has the guest that runs here shut down, because this host does and the guest can't go on elsewhere.
+// StopWithHost shuts down the guest that runs here, because this host is shutting down and the guest can't continue
+// elsewhere.
 func (k *Supervisor) End() { k.tell(orderEnd{}) }
 
-// Retry has a process that could not be started tried again without a pause, as if for the first time.
+// Retry resets the backoff for starting a process, so that the next attempt is immediate.
 func (k *Supervisor) Retry() { k.tell(orderRetry{}) }
 
-// Switchover has the guest that runs here exchange roles with its replica.
+// Switchover makes the guest's primary on this host exchange roles with its replica.
 func (k *Supervisor) Switchover(ctx context.Context) error { return k.do(ctx, k.switchover) }
 
-// TellPrimary gives an order to the process that runs the guest here.
+// SendToPrimary sends a command to the process that runs the guest here.
 func (k *Supervisor) TellPrimary(ctx context.Context, o ipc.Order) error {
 	return k.do(ctx, func() error { return k.tellPrimary(o) })
 }
 
-// TellCopy gives an order to the process that holds this host's copy of the guest.
+// SendToCopy sends a command to the process that holds this host's copy of the guest.
 func (k *Supervisor) TellCopy(ctx context.Context, o ipc.Order) error {
 	return k.do(ctx, func() error { return k.tellCopy(o) })
 }
 
-// BreakProcess has the process fail that holds this host's copy of the guest.
+// InjectProcessFault kills or hangs the process that holds this host's copy of the guest.
 func (k *Supervisor) BreakProcess(ctx context.Context, f ipc.ProcessFault) error {
 	return k.do(ctx, func() error { return k.breakProcess(f) })
 }
 
-// do carries out an order, and returns what has come of it. The supervisor's loop has no part in it: the file system of a dump may hang, and the
-// watchdog resets the host when a loop does.
+// do runs an operation and returns its result. It runs outside the supervisor's loop: the file system of a dump may
+// hang, and the watchdog resets the host if a loop does.
 func (k *Supervisor) do(ctx context.Context, what func() error) error {
 	select {
 	case <-k.done:
@@ -80,7 +81,6 @@ func (k *Supervisor) switchover() error {
 	return nil
 }
 
-// tellPrimary gives an order to the process that runs the guest on this host.
 func (k *Supervisor) tellPrimary(o ipc.Order) error {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() || a.Primary.Host != k.host.Config.Name {
@@ -100,7 +100,6 @@ func (k *Supervisor) tellPrimary(o ipc.Order) error {
 	return nil
 }
 
-// tellCopy passes an order on to the process that holds this host's copy of the guest.
 func (k *Supervisor) tellCopy(o ipc.Order) error {
 	p, err := k.CopyHolder()
 	if err != nil {
@@ -110,7 +109,7 @@ func (k *Supervisor) tellCopy(o ipc.Order) error {
 	return nil
 }
 
-// CopyHolder is the process that holds this host's copy of the guest.
+// CopyHolder returns the process that holds this host's copy of the guest.
 func (k *Supervisor) CopyHolder() (*process.Process, error) {
 	a, exists := k.host.guest(k.Guest)
 	if !exists || !a.Runs() {
@@ -130,7 +129,6 @@ func (k *Supervisor) CopyHolder() (*process.Process, error) {
 	return p, nil
 }
 
-// breakProcess has the process that holds this host's copy of the guest fail.
 func (k *Supervisor) breakProcess(f ipc.ProcessFault) error {
 	p, err := k.CopyHolder()
 	if err != nil {
@@ -143,7 +141,8 @@ func (k *Supervisor) breakProcess(f ipc.ProcessFault) error {
 	return p.Hang(f.For())
 }
 
-// IsCopied says that the guest's process here is busy with a copy of its disks. It makes one at a time, and to wait for that is no failure.
+// BackupRunning reports whether the guest's process here is making a backup. It makes one at a time, and having to wait
+// for it is not a failure.
 func (h *Host) IsCopied(guest string) bool {
 	k := h.kept(guest)
 	if k == nil {

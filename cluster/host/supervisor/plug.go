@@ -18,18 +18,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// supplyEvery is the pause before a process gets a device again that it still wants.
+// hotplugResendInterval is the delay before a device that a process still wants is sent again.
 const supplyEvery = 5 * time.Second
 
-// supplies is what a supervisor does for devices that come or go while its guest runs.
+// hotplugState is a supervisor's state for devices that are added or removed while its guest runs.
 type supplies struct {
-	// busy is held by whoever makes or removes a file or a tap, beside the loop: a file system can hang.
+	// busy is held by the goroutine that creates or removes a file or a tap. That happens outside the loop, because a
+	// file system can hang.
 	busy  sync.Mutex
 	sent  map[uint32]time.Time // by raftstate.Place.Plug
-	cards int                  // how many taps the guest may have had at the last look
+	cards int                  // upper bound on the guest's taps at the last pass
 }
 
-// supply gives the guest's process the files that it wants, and removes the taps of cards that are gone.
+// manageHotplug sends the guest's process the device files that it wants, and removes the taps of removed NICs.
 func (k *Supervisor) supply(a raftstate.Assignment) {
 	s := &k.supplies
 	devices, cards := a.Spec.Placed(), len(a.Spec.Nets)
@@ -60,7 +61,7 @@ func (k *Supervisor) supply(a raftstate.Assignment) {
 	}
 }
 
-// beside begins a job unless the one before is still under way.
+// tryBackground starts job in a goroutine unless the previous one is still running, and reports whether it did.
 func (k *Supervisor) beside(job func()) bool {
 	busy := &k.supplies.busy
 	return busy.TryLock() && k.host.Tasks.Begin(func() {
@@ -76,7 +77,7 @@ func (k *Supervisor) removeTaps(from int) {
 	}
 }
 
-// send opens the files of a device for a process, or tells it why there are none.
+// sendDevice opens a device's files and sends them to a process, or sends the error.
 func (h *Host) send(p *process.Process, a raftstate.Assignment, d raftstate.Device) {
 	o := ipc.Order{Kind: ipc.OrderPlug, Plug: d.Place().Plug}
 	var files []*os.File
@@ -93,7 +94,7 @@ func (h *Host) send(p *process.Process, a raftstate.Assignment, d raftstate.Devi
 	p.GiveFiles(o, files)
 }
 
-// openDisk returns the files of a new disk as ipc.OrderPlug lists them, and completes the order.
+// openDisk returns the files of a new disk in the order that ipc.CommandPlug specifies, and completes the command.
 func (h *Host) openDisk(p *process.Process, a raftstate.Assignment, d raftstate.Device, o *ipc.Order) ([]*os.File, error) {
 	f, err := disks.OpenNew(h.Config, h.Config.GuestDir(a.Guest), d.Number, *d.Disk)
 	if err != nil {
@@ -109,7 +110,7 @@ func (h *Host) openDisk(p *process.Process, a raftstate.Assignment, d raftstate.
 	o.Path, o.Generation = f.Name(), generation != nil
 	files := append([]*os.File{f}, generation...)
 	if p.Follows(ipc.BackupTracking) {
-		if cache, err := cbt.OpenFile(f.Name()); err == nil { // else backups read all of the disk
+		if cache, err := cbt.OpenFile(f.Name()); err == nil { // without it, backups read the whole disk
 			files = append(files, cache)
 		}
 	}

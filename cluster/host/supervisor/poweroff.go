@@ -8,12 +8,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// restartEvery limits how often a guest boots that keeps powering itself off.
+// minRestartInterval limits how often a guest boots that keeps powering itself off.
 const restartEvery = 10 * time.Second
 
-// classifyStop completes a process's Stop. ordered says that this host has asked the guest to shut down; level is the cluster's.
+// classifyStop completes a process's Stop. requested is true if this host asked the guest to shut down. level is the
+// cluster's level.
 func classifyStop(c raftstate.Command, ordered bool, level int) raftstate.Command {
-	if level < raftstate.DiskSynced.Level() { // the Stop would be refused
+	if level < raftstate.DiskSynced.Level() { // the Stop would be rejected
 		c.FinalEpoch = 0
 	} else if !ordered {
 		c.Halt = ipc.HaltOf(c)
@@ -21,7 +22,7 @@ func classifyStop(c raftstate.Command, ordered bool, level int) raftstate.Comman
 	return c
 }
 
-// restartDelay says why an automatic restart waits; "": it does not.
+// restartDelay returns why an automatic restart has to wait, or "".
 func restartDelay(a raftstate.Assignment, sinceBoot time.Duration) string {
 	if a.Halted == "" || sinceBoot >= restartEvery {
 		return ""

@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// say proposes what only this host can say. Each is proposed once at a time, and again while it is true.
+// proposeAll proposes commands that only this host can propose. Each has at most one proposal in flight, and is
+// proposed again while it still applies.
 func (k *Supervisor) say(ctx context.Context, cmds []raftstate.Command) {
 	for _, c := range cmds {
 		key := fmt.Sprint(c.Kind, c.By, c.Term, c.NoMarker)
@@ -33,7 +34,7 @@ func (k *Supervisor) propose(ctx context.Context, key string, c raftstate.Comman
 		v, err := k.submit(ctx, c)
 		if err == nil && !v.Applied {
 			k.log.Info("a command was refused", zap.String("kind", string(c.Kind)), zap.Stringer("by", c.By), zap.String("reason", v.Reason))
-			throttle.Sleep(ctx, reconcileInterval) // it would be refused again at once
+			throttle.Sleep(ctx, reconcileInterval) // an immediate retry would be rejected too
 		}
 		k.tell(said{key, v, err})
 	})
@@ -41,10 +42,10 @@ func (k *Supervisor) propose(ctx context.Context, key string, c raftstate.Comman
 
 const startKey = "start"
 
-// heard takes the outcome of what was proposed.
+// handleResult processes the outcome of one of the supervisor's proposals.
 func (k *Supervisor) heard(s said) {
 	if s.key != startKey || errors.Is(s.err, consensus.ErrUnknown) {
-		return // an unknown outcome: the same command is proposed again
+		return // after an unknown outcome, the same command is proposed again
 	}
 	k.startID = ""
 	if s.err == nil && s.v.Applied {
@@ -52,11 +53,11 @@ func (k *Supervisor) heard(s said) {
 	}
 	if s.err == nil && !s.v.Applied {
 		k.SetNote("the start was refused: " + s.v.Reason)
-		k.starts.failed(time.Now(), "") // the cluster's state goes on
+		k.starts.failed(time.Now(), "") // transient, because the cluster's state moves on
 	}
 }
 
-// ask proposes what a process asks for, and gives it the answer.
+// forwardProposal submits a process's proposal, and sends it the answer.
 func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 	if why := mayAsk(p, c); why != "" {
 		k.log.Error("a process made an unauthorized proposal", zap.Stringer("process", p.ProcessID), zap.String("kind", string(c.Kind)), zap.String("reason", why))
@@ -70,7 +71,7 @@ func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 	k.mu.Lock()
 	if k.asking[c.ID] || len(k.asking) >= askingMax {
 		k.mu.Unlock()
-		return // its answer is on the way, or it will ask again
+		return // its answer is on the way, or it will retry
 	}
 	k.asking[c.ID] = true
 	k.mu.Unlock()
@@ -104,7 +105,8 @@ func (k *Supervisor) ask(p *process.Process, c raftstate.Command) {
 
 const askingMax = 64
 
-// mayAsk: a process speaks for itself, of its own guest, about its own role.
+// authorizeProposal returns why p may not propose c, or "" if it may. A process may propose only for itself, for its
+// own guest and about its own role.
 func mayAsk(p *process.Process, c raftstate.Command) string {
 	switch {
 	case c.Guest != p.Guest:

@@ -16,20 +16,21 @@ import (
 )
 
 const (
-	// StartTimeout is how long a guest waits for those that it starts after. Their hosts may come back later than its own.
+	// StartTimeout is how long a guest waits for the guests that it starts after. Their hosts may come back later than
+	// its own.
 	StartTimeout = 10 * time.Minute
 	upEvery      = time.Second
 )
 
-// queue knows for which other guests those wait that are to start here.
+// queue tracks the guests that wait to start here, and the guests that they wait for.
 type queue struct {
 	mu      sync.Mutex
-	waiting map[string]waiting    // guests that wait
-	up      map[string]primaryRun // guests that others wait for and that are up
-	looking map[primaryRun]bool   // those that are being looked at
+	waiting map[string]waiting
+	up      map[string]primaryRun // dependencies that are up
+	looking map[primaryRun]bool   // dependencies that are being polled
 }
 
-// primaryRun is a guest under one primary. The next one may have to boot it again.
+// primaryRun identifies a guest under one primary. The next primary may have to boot it again.
 type primaryRun struct {
 	guest   string
 	created uint64
@@ -54,10 +55,11 @@ type waiting struct {
 	created uint64
 	term    raftstate.Term
 	since   time.Time
-	told    bool // it has waited long enough, and the event log has it
+	told    bool // the timeout has expired and was logged
 }
 
-// waitsFor says for which others a guest waits that could start here now; "": for none, or it has waited long enough.
+// waitsFor describes the dependencies that hold up a guest that could otherwise start here. It returns "" if there are
+// none, or if the guest has waited long enough.
 func (h *Host) waitsFor(a raftstate.Assignment) string {
 	if len(a.Spec.StartAfter) == 0 || a.Desired != raftstate.DesiredRunning || a.Runs() && !a.IsGone(a.Primary) {
 		return ""
@@ -65,11 +67,11 @@ func (h *Host) waitsFor(a raftstate.Assignment) string {
 	return h.dependencies(a)
 }
 
-// dependencies is waitsFor for a guest that is known to be about to boot here.
+// dependencies is like waitsFor, for a guest that is known to be about to boot here.
 func (h *Host) dependencies(a raftstate.Assignment) string {
 	var missing []string
 	for _, name := range a.Spec.StartAfter {
-		// One that was deleted, or is meant to be off, is not waited for.
+		// Don't wait for a guest that was deleted or is meant to be off.
 		if o, ok := h.guest(name); ok && o.Desired == raftstate.DesiredRunning && !h.isUp(o) {
 			missing = append(missing, fmt.Sprintf("%s (%s)", name, describe(o)))
 		}
@@ -86,7 +88,7 @@ func (h *Host) dependencies(a raftstate.Assignment) string {
 	return fmt.Sprintf("it starts after %s, or in %v at the latest", names, max(left.Round(time.Minute), time.Minute))
 }
 
-// patience returns how long a guest goes on waiting while others are missing, and whether that time has just run out.
+// remainingWait returns how much longer a guest waits for missing dependencies, and whether that time has just run out.
 func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (left time.Duration, over bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -105,7 +107,7 @@ func (q *queue) patience(a raftstate.Assignment, missing bool, now time.Time) (l
 	return left, over
 }
 
-// StartNow has the guest wait for no others if it is to start here.
+// StartNow lets the guest start here without waiting for its dependencies.
 func (k *Supervisor) StartNow() {
 	if a, ok := k.host.guest(k.Guest); ok && len(a.Spec.StartAfter) > 0 {
 		q := &k.host.queue
@@ -123,7 +125,7 @@ func (q *queue) waits(guest string, w waiting) {
 	q.waiting[guest] = w
 }
 
-// describe says what has become so far of a guest for which others wait.
+// describe returns the progress of a guest for which others wait.
 func describe(a raftstate.Assignment) string {
 	if !a.Runs() || a.IsGone(a.Primary) {
 		return "not started yet; its current disk is on " + a.CurrentDisk.Host
@@ -131,7 +133,7 @@ func describe(a raftstate.Assignment) string {
 	return "boots on " + a.Primary.Host
 }
 
-// isUp says whether a guest is known to be up. If it is not, somebody begins to look.
+// isUp reports whether a guest is known to be up. If it runs but is not known to be up, isUp starts polling it.
 func (h *Host) isUp(a raftstate.Assignment) bool {
 	h.queue.mu.Lock()
 	defer h.queue.mu.Unlock()
@@ -152,7 +154,7 @@ func (h *Host) isUp(a raftstate.Assignment) bool {
 	return false
 }
 
-// lookUp waits until a guest is up, or does not run any more.
+// pollUntilUp waits until a guest is up or no longer runs.
 func (h *Host) lookUp(a raftstate.Assignment) {
 	began := time.Now()
 	up := false

@@ -5,19 +5,20 @@ import "time"
 const (
 	retryFirst = 200 * time.Millisecond
 	retryMax   = 30 * time.Second
-	// failsAgain is how often in a row attempts fail for the same reason until nobody expects that it goes away by itself. That takes more than a second.
+	// persistentFailures is the number of consecutive failures with the same reason after which it counts as
+	// persistent. They take more than a second.
 	failsAgain = 4
 )
 
-// retries spaces out attempts that fail, further and further. Its zero value is for a first attempt.
+// retries implements exponential backoff. The zero value allows an immediate first attempt.
 type retries struct {
-	wait time.Duration // after the last failure
+	wait time.Duration // delay after the last failure
 	next time.Time
-	why  string // the last one has failed
-	same int    // how many have in a row, for that reason
+	why  string // reason for the last failure
+	same int    // consecutive failures with that reason
 }
 
-// failed notes a failure. why is "" where the reason goes away by itself, as when another process is about to let go of a disk.
+// failed records a failure. why is "" if the cause is transient, as when another process is about to release a disk.
 func (r *retries) failed(now time.Time, why string) {
 	r.wait = min(max(2*r.wait, retryFirst), retryMax)
 	r.next = now.Add(r.wait)
@@ -27,7 +28,7 @@ func (r *retries) failed(now time.Time, why string) {
 	r.same++
 }
 
-// lasting is why attempts fail until somebody does something about it; "": they don't, or may not the next time.
+// persistentFailure returns the reason why attempts will keep failing until an operator intervenes, or "".
 func (r *retries) lasting() string {
 	if r.same < failsAgain {
 		return ""
@@ -35,7 +36,7 @@ func (r *retries) lasting() string {
 	return r.why
 }
 
-// hurry makes the next attempt due at once. If that one fails as well the pauses go on from where they were.
+// hurry makes the next attempt due at once. If it fails too, the backoff continues where it was.
 func (r *retries) hurry() { r.next = time.Time{} }
 
 func (r *retries) due(now time.Time) bool { return !now.Before(r.next) }

@@ -18,47 +18,48 @@ import (
 )
 
 const (
-	// pressEvery is how often the power button is pressed. A guest that still boots does not see it, and one that is shutting down
-	// takes no notice of another press.
+	// powerButtonInterval is how often the power button is pressed. A guest that is still booting misses a press, and
+	// one that is shutting down ignores further ones.
 	pressEvery = 10 * time.Second
-	// forceAfter is how long a process may take to stop after the order to stop at once.
+	// killTimeout is how long a process may take to stop the guest after ipc.CommandKill.
 	forceAfter = 2 * time.Second
-	// undecided is how long the process of a guest that is off may wait for the cluster's word when its host shuts down. There may be
-	// no majority any more, and the guest has written all that it wanted to.
+	// stopCommitTimeout is how long the process of a powered-off guest may wait for the cluster to commit the stop
+	// while its host shuts down. There may be no quorum any more, and the guest has finished writing.
 	undecided = 10 * time.Second
-	// updatesTake is the most that a host which shuts down waits for a Windows that is at work. Nobody may be there to pull the plug of one that spins.
+	// maxUpdateTime is the longest that a host that shuts down waits for an active Windows guest. No operator may be
+	// there to force off one that spins.
 	updatesTake = time.Hour
 )
 
-// stopping is how far the stop of a guest has come.
+// stopping is the progress of stopping a guest.
 type stopping struct {
-	began    time.Time     // when this host has begun with it
-	pressed  time.Time     // when the power button was pressed last
-	force    time.Time     // when an operator wants the guest stopped by force; zero: once its own time is over
-	asked    bool          // the guest's agent was asked to shut it down
-	killed   time.Time     // when the process was told to stop the guest at once
-	off      time.Time     // since when the guest is off while its process waits for the cluster's word
-	byForce  bool          // an operator wants it stopped by force now
-	operator string        // who has said so
-	extends  bool          // nobody has said how long the guest may take: it has longer while it is at work
-	most     time.Duration // but no longer than this; 0: without end
+	began    time.Time     // when this host began the stop
+	pressed  time.Time     // last press of the power button
+	force    time.Time     // an operator's deadline for forcing the guest off; if zero, its own timeout applies
+	asked    bool          // the guest agent was asked to shut down
+	killed   time.Time     // when ipc.CommandKill was sent
+	off      time.Time     // since when the guest has been off while its process waits for the commit
+	byForce  bool          // an operator wants it forced off now
+	operator string        // who requested that
+	extends  bool          // no explicit timeout is set, so the deadline extends while the guest is active
+	most     time.Duration // limit of the extended time; 0 for none
 	effort   effort
-	unbooted time.Time // when the stop found the guest waiting to restart; zero: it did not
-	told     bool      // people know that it has longer
+	unbooted time.Time // when the stop found the guest waiting to restart, or zero
+	told     bool      // the extension was reported to users
 }
 
-// stopStep is the next thing to do to stop a guest.
+// stopStep is the next action in stopping a guest.
 type stopStep int
 
 const (
 	stopWaits   stopStep = iota
 	stopPresses          // press the power button
-	stopAsks             // ask the guest's agent: some guests ignore their button
-	stopKills            // have the guest's process stop it at once
-	stopInsists          // do without the process, which has not done that
+	stopAsks             // ask the guest agent, because some guests ignore the button
+	stopKills            // make the process stop the guest at once
+	stopInsists          // propose the Stop for a process that has failed to do so
 )
 
-// deadline is when the guest is stopped by force, if it may take so long.
+// deadline returns when the guest is forced off, given its timeout.
 func (s *stopping) deadline(allowed time.Duration) time.Time {
 	if !s.force.IsZero() {
 		return s.force
@@ -74,12 +75,12 @@ func (s *stopping) deadline(allowed time.Duration) time.Time {
 	return own
 }
 
-// overdue says that the guest's time is over, and that it has longer because it is at work.
+// overdue reports whether the guest's timeout has expired, and it has more time only because it is active.
 func (s *stopping) overdue(now time.Time, allowed time.Duration) bool {
 	return s.killed.IsZero() && s.force.IsZero() && !now.Before(s.began.Add(allowed)) && now.Before(s.deadline(allowed))
 }
 
-// next says what to do now, and counts on it being done.
+// next returns the step to take now, and assumes that the caller takes it.
 func (s *stopping) next(now time.Time, allowed time.Duration) stopStep {
 	if s.began.IsZero() {
 		s.began = now
@@ -102,7 +103,7 @@ func (s *stopping) next(now time.Time, allowed time.Duration) stopStep {
 	return stopWaits
 }
 
-// forcedReason explains a stop that has come to stopKills.
+// forcedReason explains a stop that has reached stepKill.
 func (s *stopping) forcedReason() string {
 	waited := s.killed.Sub(s.began).Round(time.Second)
 	if !s.unbooted.IsZero() {
@@ -114,7 +115,8 @@ func (s *stopping) forcedReason() string {
 	return fmt.Sprintf("it was forced off: it had not shut down %v after its power button was pressed", waited)
 }
 
-// standby is the state on a host that is not the primary. It keeps a pending order, because it may become the primary.
+// standby returns the state for a host that is not the primary. It keeps a pending request, because the host may become
+// the primary.
 func (s *stopping) standby(a raftstate.Assignment) stopping {
 	if !a.Runs() || a.Desired != raftstate.DesiredStopped {
 		return stopping{}
@@ -122,7 +124,8 @@ func (s *stopping) standby(a raftstate.Assignment) stopping {
 	return stopping{force: s.force, byForce: s.byForce, operator: s.operator}
 }
 
-// unloggedStop returns the reason for a stop between two assignments that the guest's process does not log; "": there was none.
+// unloggedStop returns the reason for a stop between two assignments that the guest's process does not log, or "" if
+// there was none.
 func unloggedStop(before, now raftstate.Assignment, forced string) string {
 	switch {
 	case !before.Runs() || now.Runs() || now.Restored.Term == now.Term:
@@ -133,13 +136,14 @@ func unloggedStop(before, now raftstate.Assignment, forced string) string {
 	return forced
 }
 
-// ending is a stop of which the guest has been told. An operator may order a start meanwhile, and the guest may switch itself off nevertheless.
+// pendingStop is a stop that has been signalled to the guest. An operator may request a start in the meantime, and the
+// guest may still power off.
 type ending struct {
 	processID raftstate.ProcessID
-	until     time.Time // a guest that switches itself off later does so of its own accord
+	until     time.Time // a later power-off counts as the guest's own
 }
 
-// stopGuest does what is next to stop the guest that runs in p.
+// stopGuest takes the next step to stop the guest that runs in p.
 func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *process.Process) {
 	allowed := StopTime(k.host.Config, a)
 	unattended := k.ends || k.HandsOver(p.ProcessID)
@@ -150,7 +154,7 @@ func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *p
 	first := k.stop.pressed.IsZero()
 	k.stop.extends, k.stop.most = extension(k.host.Config, a.Spec, unattended)
 	if k.stop.extends && k.stop.effort.due(now) {
-		if processor, written, err := p.Work(); err == nil { // else it has just ended
+		if processor, written, err := p.Work(); err == nil { // an error means that it has just exited
 			k.stop.effort.take(now, processor, written)
 		}
 	}
@@ -182,8 +186,8 @@ func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *p
 		})
 		p.Order(ipc.OrderKill)
 	case stopInsists:
-		// The process does not do it: say it for it, so that no replica takes over, and end the process as
-		// soon as nobody can take it for a fault (dismiss).
+		// The process has not complied. Propose the Stop on its behalf so that no replica takes over, and kill it once
+		// that can't be mistaken for a fault (dismiss).
 		k.say(ctx, []raftstate.Command{{Kind: raftstate.Stop, Guest: a.Guest, Term: a.Term, By: p.ProcessID, Desired: k.afterStop(p.ProcessID), Operator: k.stop.operator, Reason: "stopped by force"}})
 	}
 	if k.ends {
@@ -191,7 +195,8 @@ func (k *Supervisor) stopGuest(ctx context.Context, a raftstate.Assignment, p *p
 	}
 }
 
-// tellOverdue tells people that a guest takes longer than usual, and that they may end that; or that it has no more time.
+// reportOverdue notifies users that a guest is taking longer than its timeout, and how to force it off. It clears the
+// note when the extension ends.
 func (k *Supervisor) tellOverdue(a raftstate.Assignment, allowed time.Duration, overdue bool) {
 	if !overdue {
 		k.SetNote("")
@@ -202,7 +207,7 @@ func (k *Supervisor) tellOverdue(a raftstate.Assignment, allowed time.Duration, 
 	k.host.Records.Note(audit.Operator, k.Guest, a.Term, map[string]any{"what": "the guest has more time to shut down", "reason": why})
 }
 
-// askToShutDown has the guest's agent shut it down, if there is one.
+// askToShutDown asks the guest agent, if there is one, to shut the guest down.
 func (k *Supervisor) askToShutDown(p *process.Process) {
 	if k.asks.Swap(true) {
 		return
@@ -220,7 +225,8 @@ func (k *Supervisor) askToShutDown(p *process.Process) {
 	}
 }
 
-// endUndecided ends the process of a guest that is off though the cluster has not said so, when this host shuts down.
+// killIfUncommitted is called while this host shuts down. It kills the process of a guest that has been off for
+// stopCommitTimeout without a committed stop.
 func (k *Supervisor) endUndecided(now time.Time, p *process.Process) {
 	_, s, _ := p.Said()
 	switch {
@@ -234,22 +240,23 @@ func (k *Supervisor) endUndecided(now time.Time, p *process.Process) {
 	}
 }
 
-// setForced notes that the guest was not given the time that it wanted, until it starts again.
+// setForced records why the guest was forced off. The reason is kept until it starts again.
 func (k *Supervisor) setForced(why string) {
 	k.mu.Lock()
 	k.forced = why
 	k.mu.Unlock()
 }
 
-// Forced returns why the guest was stopped by force; "": it was not, or has started since.
+// Forced returns why the guest was forced off, or "" if it was not or has started since.
 func (k *Supervisor) Forced() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.forced
 }
 
-// afterStop is what a guest is meant to do once its process has said that it has stopped; "": to stay off. Where an operator has ordered a
-// start since the order to stop, the guest starts again; and so it does when it was stopped because its host shuts down.
+// afterStop returns the guest's desired state after its process has reported a stop, or "" to stay off. The guest
+// starts again if an operator has requested a start since the stop request, or if it was stopped because its host shuts
+// down.
 func (k *Supervisor) afterStop(by raftstate.ProcessID) raftstate.Desired {
 	restarts := k.restartsAfterStop(by)
 	k.mu.Lock()
@@ -261,7 +268,7 @@ func (k *Supervisor) afterStop(by raftstate.ProcessID) raftstate.Desired {
 	return ""
 }
 
-// Runner is the process on this host that runs the guest, or has just done so; nil: there is none.
+// Runner returns the process on this host that runs the guest or has just done so, or nil.
 func (k *Supervisor) Runner() *process.Process {
 	a, _ := k.host.guest(k.Guest)
 	for _, p := range k.Processes() {
@@ -272,7 +279,8 @@ func (k *Supervisor) Runner() *process.Process {
 	return nil
 }
 
-// endBlind ends the guest's processes on a host that shuts down although its daemon has not heard from the cluster since its start.
+// shutDownWithoutQuorum stops the guest's processes on a host that shuts down before its daemon has caught up with the
+// cluster.
 func (k *Supervisor) endBlind(ctx context.Context) {
 	if !k.host.ending.Load() {
 		return
@@ -294,14 +302,14 @@ func (k *Supervisor) endBlind(ctx context.Context) {
 	k.dismiss(p, k.Processes(), a, exists)
 }
 
-// StopTime is how long a guest may take from its power button until it is stopped by force, where an operator has ordered it to stop and
-// has not said how long. One that is at work then has longer, if that is its host's default.
+// StopTimeout returns the time from the power button to a forced stop, for an operator's stop without an explicit
+// timeout. A guest that is still active then gets longer, if that is its host's default.
 func StopTime(cfg *config.Config, a raftstate.Assignment) time.Duration {
 	return ownTime(a, cfg.Timeouts.Stop)
 }
 
-// extension says whether a guest that is at work has more than its time, and how much in all; 0: as much as it takes. Windows installs its updates
-// whenever it shuts down, also with its host, and may not boot after half of that.
+// extension reports whether an active guest may exceed its timeout, and returns the total limit, or 0 for none. Windows
+// installs updates on every shutdown, including one with its host, and may not boot if it is interrupted.
 func extension(cfg *config.Config, s raftstate.Spec, hostEnds bool) (extends bool, most time.Duration) {
 	if hostEnds {
 		return s.StopMS == 0 && cfg.Shutdown.StopExtends && s.CPU.HyperV, updatesTake
@@ -309,12 +317,12 @@ func extension(cfg *config.Config, s raftstate.Spec, hostEnds bool) (extends boo
 	return s.StopMS == 0 && cfg.Timeouts.StopExtends, 0
 }
 
-// endTime is the same where this host shuts down.
+// hostShutdownTimeout is like StopTimeout, for a shutdown of this host.
 func endTime(cfg *config.Config, a raftstate.Assignment) time.Duration {
 	return ownTime(a, cfg.Shutdown.Stop)
 }
 
-// ownTime is the guest's own time to shut down, or else that of its host's configuration.
+// guestTimeout returns the guest's own shutdown timeout, or the configured one if it has none.
 func ownTime(a raftstate.Assignment, configured config.Duration) time.Duration {
 	if ms := a.Spec.StopMS; ms != 0 {
 		return time.Duration(ms) * time.Millisecond

@@ -24,22 +24,24 @@ import (
 )
 
 const (
-	// reconcileInterval is how often a supervisor compares what is with what should be, if nothing wakes it before.
+	// reconcileInterval is how often a supervisor reconciles if nothing wakes it earlier.
 	reconcileInterval = 250 * time.Millisecond
-	// calmEvery is the same for a guest that is protected and meant to be. Its process wakes the supervisor more often than that, whenever it tells of itself.
+	// protectedInterval is the interval for a guest that is protected and meant to be. Its process's status reports
+	// wake the supervisor more often than that.
 	calmEvery = 3 * time.Second
-	// restEvery is how often a supervisor looks after a guest that is stopped and meant to be, or protected by other hosts: whatever changes that wakes its supervisor. Each look reads the
-	// marks of the guest's disks, and there may be thousands of such guests.
+	// idleInterval is the interval for a guest that is stopped and meant to be, or protected by other hosts. Any change
+	// to that wakes the supervisor. Each pass reads the guest's disk markers, and there may be thousands of such
+	// guests.
 	restEvery = 2 * time.Minute
-	// Grace is how long a process that is not wanted, or has lost its right, may take to end by itself.
+	// Grace is how long a process that is unwanted, or has lost its role, may take to exit by itself.
 	Grace = 15 * time.Second
-	// steady is how long a process must have lived for its end not to count as a failure to start. One that
-	// was part of a protected pair has shown that it can work, however soon it was struck.
+	// minUptime is how long a process must have run for its exit not to count as a failed start. One that was part of a
+	// protected pair has shown that it works, however soon it died.
 	steady = 20 * time.Second
 )
 
-// Supervisor keeps one guest on this host. Its loop never waits: what takes time is done beside it and comes back as an event. All exported methods
-// may be called from any goroutine.
+// Supervisor manages one guest's processes on this host. Its loop never blocks: slow work runs in goroutines and posts
+// an event when done. Its exported methods are safe for concurrent use.
 type Supervisor struct {
 	Guest string
 	host  *Host
@@ -55,53 +57,53 @@ type Supervisor struct {
 	evacuation atomic.Pointer[evacuation] // the last one
 
 	mu    sync.Mutex
-	procs []*process.Process // living
-	// asking are proposals of processes under way, by ID.
+	procs []*process.Process // live processes
+	// processProposals holds the IDs of the processes' proposals in flight.
 	asking map[string]bool
 	ending ending
-	note   string // Noted
+	note   string // see Note
 	// noteSince is when note was set.
 	noteSince ipc.Moment
-	forced    string // Forced
-	old       string // OldCopy
+	forced    string // see Forced
+	old       string // see OldCopy
 
-	// Of the loop alone:
+	// Owned by the loop:
 	known    map[raftstate.ProcessID]*known
-	saying   map[string]bool   // what is being proposed, by key
-	startID  string            // of the Start under way: repeated until it is answered
+	saying   map[string]bool   // the supervisor's own proposals in flight, by key
+	startID  string            // ID of the Start in flight, which is repeated until it is answered
 	startFor raftstate.Command // that Start
-	started  raftstate.Term    // of the last start that was applied; this host's log may still be on its way there
+	started  raftstate.Term    // term of the last applied start; this host's log may not have reached it yet
 	booted   time.Time         // when that start was applied
 	spawning bool              // a process is being started
-	starts   retries           // of processes, and of the guest by them
-	order    *reconcile.Order  // an operator's, to start here; nil: there is none
-	idle     bool              // there is nothing to do about the guest until something changes
-	calm     bool              // the guest is protected by way of this host, and nothing is under way
-	rests    atomic.Bool       // idle was true after the last look
-	fails    atomic.Value      // a string: retries.lasting after the last look
-	unfit    string            // why this host can't run the guest, as the event log has it
+	starts   retries           // backoff for starting processes and the guest
+	order    *reconcile.Order  // an operator's request to start here, or nil
+	idle     bool              // there is nothing to do until something changes
+	calm     bool              // the guest is protected with this host's help, and nothing is in progress
+	rests    atomic.Bool       // idle after the last pass
+	fails    atomic.Value      // a string: retries.persistentFailure after the last pass
+	unfit    string            // why this host can't run the guest, as last logged
 	stop     stopping
 	restart  restart
 	exited   exited
 	saved    savedMemory
 	supplies supplies
-	ends     bool                 // the guest is stopped because this host shuts down
-	asks     atomic.Bool          // the guest's agent is being asked to shut it down
-	last     raftstate.Assignment // at the last look
+	ends     bool                 // the guest is being stopped because this host shuts down
+	asks     atomic.Bool          // a shutdown request to the guest agent is in flight
+	last     raftstate.Assignment // as of the last pass
 	left     bool                 // the guest has left this host, and its taps are gone
-	settled  bool                 // nothing here is only a copy ahead
-	away     string               // why no checkpoint stream can come in here; "": one can
+	settled  bool                 // no local disk is merely a preseeded copy
+	away     string               // why no checkpoint stream can reach this host, or ""
 }
 
-// known is what the loop remembers of a living process.
+// processState is what the loop remembers about a live process.
 type known struct {
-	cold     bool      // it was started for a cold start and has had no role since: its memory is blank
-	model    string    // of the CPU that the guest had when the process was started
-	began    time.Time // when this daemon has started it; zero: an earlier one has
-	unwanted time.Time // since when it should have ended; zero: it is wanted
+	cold     bool      // started for a cold start and has had no role since, so its memory is blank
+	model    string    // the guest's CPU model when the process was started
+	began    time.Time // when this daemon started it; zero if an earlier one did
+	unwanted time.Time // since when it should exit; zero while it is wanted
 }
 
-// Orders to a supervisor.
+// Events for a supervisor's loop.
 type (
 	orderStart struct{ o reconcile.Order }
 	orderStop  struct {
@@ -109,12 +111,12 @@ type (
 		after    time.Duration
 		operator string
 	}
-	orderEnd   struct{} // this host shuts down, and the guest can't go on elsewhere
-	orderRetry struct{} // without a pause
+	orderEnd   struct{} // this host shuts down, and the guest can't continue elsewhere
+	orderRetry struct{} // retry without backoff
 	spawnedOne struct {
 		p     *process.Process
 		cold  bool
-		model string // of the CPU
+		model string // the CPU model
 		err   error
 	}
 	said struct {
@@ -132,7 +134,7 @@ func newSupervisor(h *Host, guest string) *Supervisor {
 	}
 }
 
-// tell hands the supervisor an event.
+// post sends an event to the loop.
 func (k *Supervisor) tell(e any) {
 	select {
 	case k.events <- e:
@@ -140,11 +142,11 @@ func (k *Supervisor) tell(e any) {
 	}
 }
 
-// Nudge has the supervisor look again.
+// Wake makes the supervisor reconcile again.
 func (k *Supervisor) Nudge() {
 	select {
 	case k.events <- nil:
-	default: // it has enough to look at
+	default: // the queue is full, so it will run anyway
 	}
 }
 
@@ -171,12 +173,12 @@ func (k *Supervisor) run(ctx context.Context) {
 	}
 }
 
-// pause is the time until the next look, if nothing wakes the supervisor before.
+// interval returns the time until the next pass if nothing wakes the supervisor earlier.
 func (k *Supervisor) pause() time.Duration {
 	switch {
 	case k.idle:
 		return restEvery
-	case k.calm && k.host.Watchdog == nil: // which goes by the turns of this loop
+	case k.calm && k.host.Watchdog == nil: // the watchdog needs frequent passes
 		return calmEvery
 	}
 	return reconcileInterval
@@ -200,7 +202,7 @@ func (k *Supervisor) take(ctx context.Context, e any) {
 			before, _ := k.Noted()
 			k.SetNote(e.err.Error())
 			k.log.Error("start a data-plane process", zap.Error(e.err), zap.Duration("again_in", k.starts.wait))
-			if before != e.err.Error() { // it is tried again and again
+			if before != e.err.Error() { // log a repeated failure only once
 				k.host.Records.Note(audit.Fault, k.Guest, 0, map[string]any{"what": "a data-plane process could not be started", "reason": e.err.Error()})
 			}
 			return
@@ -209,7 +211,7 @@ func (k *Supervisor) take(ctx context.Context, e any) {
 		o := k.of(e.p.ProcessID)
 		o.cold, o.model, o.began = e.cold, e.model, time.Now()
 		select {
-		case <-e.p.Done(): // its end was told before it was known
+		case <-e.p.Done(): // its exit event arrived before this one
 			k.forget(e.p)
 			k.imageFailed(e.p)
 			k.starts.failed(time.Now(), k.whyEnded(e.p))
@@ -245,15 +247,15 @@ func (k *Supervisor) take(ctx context.Context, e any) {
 	}
 }
 
-// used notes that a process has had a role. Its memory is not blank any more, so a cold start needs another one: it would end, and
-// an operator's order to start with it.
+// recordRole records that a process has had a role. Its memory is no longer blank, so a cold start needs a new process:
+// this one would exit, and the operator's start request would be lost with it.
 func (k *Supervisor) used(p raftstate.ProcessID, role ipc.Role) {
 	if role != ipc.RoleWaiting {
 		k.of(p).cold = false
 	}
 }
 
-// hold sets the guest's living processes; mu is held.
+// setProcesses sets the guest's live processes. The caller holds mu.
 func (k *Supervisor) hold(living []*process.Process) {
 	if k.procs = living; len(living) > 0 {
 		k.host.busy.Store(k, nil)
@@ -262,14 +264,14 @@ func (k *Supervisor) hold(living []*process.Process) {
 	}
 }
 
-// Processes returns the guest's living processes on this host.
+// Processes returns the guest's live processes on this host.
 func (k *Supervisor) Processes() []*process.Process {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.procs)
 }
 
-// Process returns a living process of the guest; nil: it does not live on this host.
+// Process returns the guest's live process with that ID, or nil if there is none on this host.
 func (k *Supervisor) Process(p raftstate.ProcessID) *process.Process {
 	for _, o := range k.Processes() {
 		if o.ProcessID == p {
@@ -279,7 +281,7 @@ func (k *Supervisor) Process(p raftstate.ProcessID) *process.Process {
 	return nil
 }
 
-// SetNote says why the guest is not where it should be, for people.
+// SetNote sets the message that explains to users why the guest is not in its desired state.
 func (k *Supervisor) SetNote(s string) {
 	k.mu.Lock()
 	if s != k.note {
@@ -288,14 +290,14 @@ func (k *Supervisor) SetNote(s string) {
 	k.mu.Unlock()
 }
 
-// Noted returns why the guest is not where it should be, for people, and since when that holds; "": nothing is known.
+// Note returns the message set by SetNote, or "", and the time since which it has applied.
 func (k *Supervisor) Noted() (string, ipc.Moment) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.note, k.noteSince
 }
 
-// of returns what is known of a process.
+// stateOf returns the loop's state for a process, creating it if needed.
 func (k *Supervisor) of(p raftstate.ProcessID) *known {
 	o, ok := k.known[p]
 	if !ok {
@@ -312,10 +314,10 @@ func (k *Supervisor) forget(p *process.Process) {
 	delete(k.known, p.ProcessID)
 }
 
-// whyEnded is why a process has ended that did nothing, as retries want it.
+// exitReason returns why a process exited prematurely, in the form that retries.failed expects.
 func (k *Supervisor) whyEnded(p *process.Process) string {
 	if p.Code == ipc.ExitDiskBusy {
-		return "" // another one is about to let go of the disk
+		return "" // another process is about to release the disk
 	}
 	if words := p.LastWords(); words != "" || p.Code != process.CodeUnknown {
 		return words
@@ -353,19 +355,19 @@ func (k *Supervisor) ended(p *process.Process) {
 	}
 }
 
-// look compares what is with what should be, and does what can be done at once. It reports that there is
-// nothing left to keep.
+// reconcileOnce compares the actual with the desired state, and takes the steps that don't block. It reports whether
+// there is nothing left to supervise.
 func (k *Supervisor) look(ctx context.Context) (done bool) {
 	k.idle, k.calm = false, false
 	if !k.host.current() {
 		if k.host.node.Load() != nil {
 			k.endBlind(ctx)
 		}
-		return false // what this host's log says may be long past
+		return false // this host's log may be far behind
 	}
 	a, exists := k.host.guest(k.Guest)
 	if exists && k.last.Guest != "" && a.Created != k.last.Created {
-		a, exists = k.last, false // a later guest of this name: it gets a supervisor of its own when this one is done (gone)
+		a, exists = k.last, false // a later guest of the same name, which gets its own supervisor when this one is done (removeGuest)
 	}
 	k.transition(a, exists)
 	var outlook Outlook
@@ -382,7 +384,7 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 	for _, p := range procs {
 		v.Processes = append(v.Processes, k.seen(p, a, v.Ahead))
 	}
-	lent := k.host.holds(k.Guest) != "" // before the files are looked at: a revert may be putting them in their place
+	lent := k.host.holds(k.Guest) != "" // before reading the files: a revert may be replacing them
 	replaced := k.host.DiskReplaced != nil && k.host.DiskReplaced(k.Guest)
 	if v.NeedsDisk() || exists && a.Primary.Host != v.Host && (a.Mode == raftstate.Solo || replaced) {
 		v.Disk = disks.Read(k.host.Config, a)
@@ -391,7 +393,7 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 	if exists && v.Order == nil && len(a.Spec.StartAfter) > 0 && (v.Bars() == "" || v.Resumes) {
 		v.Waits = k.host.waitsFor(a)
 	}
-	v.Image = k.image(a) // after the processes: one that has ended has left its image by now
+	v.Image = k.image(a) // after listing the processes: one that has exited has written its image by now
 	v.Image.Unread = v.Image.Unread || lent
 	p := reconcile.Decide(v)
 	if p.Boots() {
@@ -401,7 +403,7 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 	if p.Left {
 		k.order = nil
 	}
-	spare := a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && a.Primary.Host != v.Host && a.Replica.Host != v.Host // it takes an entry until this host is needed
+	spare := a.Mode == raftstate.Protected && !a.IsGone(a.Primary) && a.Primary.Host != v.Host && a.Replica.Host != v.Host // this host is not needed before a new log entry
 	k.idle = exists && (p.Left || spare || a.Mode == raftstate.Stopped && a.Desired == raftstate.DesiredStopped) && len(procs) == 0 && len(p.Say) == 0 && !p.Spawn && p.Start == nil &&
 		!k.spawning && len(k.saying) == 0 && k.order == nil
 	k.calm = exists && a.Mode == raftstate.Protected && !a.Stops() && len(a.Gone) == 0 && !v.Ending && !k.ends &&
@@ -439,7 +441,7 @@ func (k *Supervisor) look(ctx context.Context) (done bool) {
 	return false
 }
 
-// seen is what Decide has to know of a process.
+// processView returns what Decide needs to know about a process.
 func (k *Supervisor) seen(p *process.Process, a raftstate.Assignment, ahead bool) reconcile.Process {
 	o, suits := k.of(p.ProcessID), p.Suits(a.Spec)
 	_, s, _ := p.Said()
@@ -450,16 +452,17 @@ func (k *Supervisor) seen(p *process.Process, a raftstate.Assignment, ahead bool
 	}
 }
 
-// outdated says whether a process that nobody fills runs a program that an upgrade has replaced.
+// outdated reports whether an upgrade has replaced the binary of a process that is not being synchronized.
 func (k *Supervisor) outdated(p *process.Process) bool {
 	_, s, _ := p.Said()
 	return s.Mode != filling && k.host.Outdated(p)
 }
 
-// filling is what the process of a replica says of itself while its memory and disks come.
+// modeSyncing is the Status.Mode of a replica's process while it receives memory and disks.
 const filling = "syncing"
 
-// moved says whether a process that an earlier daemon has started listens elsewhere than the configuration says now.
+// addressChanged reports whether a process started by an earlier daemon does not listen on all currently configured
+// addresses.
 func (k *Supervisor) moved(p *process.Process) bool {
 	h, _, _ := p.Said()
 	if ours := !k.of(p.ProcessID).began.IsZero(); ours || h.StreamAddress == "" {
@@ -477,7 +480,7 @@ func (k *Supervisor) moved(p *process.Process) bool {
 	})
 }
 
-// tellUnfit notes in the event log that this host can't run the guest any more, or can again.
+// recordUnfit logs an event when this host can no longer run the guest, or can again.
 func (k *Supervisor) tellUnfit(why string, a raftstate.Assignment) {
 	if why == k.unfit {
 		return
@@ -491,27 +494,27 @@ func (k *Supervisor) tellUnfit(why string, a raftstate.Assignment) {
 	k.host.Records.Note(audit.Fault, k.Guest, a.Term, detail)
 }
 
-// transition records what has changed in the assignment since the last look, and forgets orders that it has settled.
+// transition records changes of the assignment since the last pass, and drops the requests that they have settled.
 func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 	if !exists {
 		return
 	}
 	if a.Desired == raftstate.DesiredStopped {
-		k.order = nil // it has been taken back, whether it was carried out or not
+		k.order = nil // the request is withdrawn, whether or not it was carried out
 		if a.Mode == raftstate.Stopped {
-			k.starts = retries{} // the next order finds what has been mended since
+			k.starts = retries{} // the cause may be fixed by the next start
 		}
 	}
 	if a.Term != k.last.Term && k.last.Guest != "" {
 		if k.order != nil && a.RanAfter(k.last.Term) {
-			k.order = nil // it has been carried out, or the guest has run without it: what it accepts was meant for then
+			k.order = nil // it was carried out, or the guest has run without it; the loss that it accepts applied only to the earlier state
 		}
 		if k.startID != "" && k.startFor.Term != a.Term {
 			k.startID = ""
 		}
 		if !slices.Contains(a.Spec.Hosts, k.host.Config.Name) {
 			k.last = a
-			return // it is no matter of this host any more
+			return // the guest no longer concerns this host
 		}
 		detail := map[string]any{"mode": string(a.ReportedMode()), "primary": a.Primary.String(), "replica": a.Replica.String(), "from_mode": string(k.last.ReportedMode()), "from_term": uint64(k.last.Term)}
 		k.host.Records.Note(audit.RoleChange, k.Guest, a.Term, detail)
@@ -528,7 +531,7 @@ func (k *Supervisor) transition(a raftstate.Assignment, exists bool) {
 	k.last = a
 }
 
-// start proposes the cold start by a process that is ready.
+// start proposes a cold start for a ready process.
 func (k *Supervisor) start(ctx context.Context, c raftstate.Command, disk reconcile.Disk) {
 	if k.saying[startKey] || c.Term < k.started || !k.starts.due(time.Now()) {
 		return
@@ -545,7 +548,7 @@ func (k *Supervisor) start(ctx context.Context, c raftstate.Command, disk reconc
 	k.propose(ctx, startKey, c)
 }
 
-// spawn starts a new process beside the loop.
+// spawn starts a new process in a goroutine.
 func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, ahead bool, resumes raftstate.Term) {
 	if k.spawning || !k.starts.due(time.Now()) || ctx.Err() != nil {
 		return
@@ -557,12 +560,12 @@ func (k *Supervisor) spawn(ctx context.Context, a raftstate.Assignment, cold, ah
 	})
 }
 
-// dismiss ends processes that are not wanted: by order first, by force after a while.
+// dismiss ends unwanted processes: first by a command, and after Grace by killing them.
 func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raftstate.Assignment, exists bool) {
 	for _, o := range procs {
 		_, s, _ := o.Said()
 		abandon, stray := slices.Contains(p.Abandon, o.ProcessID), slices.Contains(p.Stray, o.ProcessID)
-		// It acts as the primary or drains as the loser, and the guest is not its own any more.
+		// It acts as the primary or drains as the loser, but no longer owns the guest.
 		loser := (s.Role == ipc.RolePrimary || s.Role == ipc.RoleLoser) && exists && !(a.Runs() && a.Primary == o.ProcessID) && !a.Suspended.Writes(o.ProcessID)
 		if !abandon && !loser && !stray {
 			k.of(o.ProcessID).unwanted = time.Time{}
@@ -576,7 +579,7 @@ func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raft
 				o.Order(ipc.OrderAbandon)
 			}
 			if stray && !k.stop.killed.IsZero() {
-				o.Kill() // it was to stop at once
+				o.Kill() // an immediate stop was requested
 			}
 		case time.Since(known.unwanted) > Grace:
 			k.log.Warn("killing an obsolete process that does not exit", zap.Stringer("process", o.ProcessID))
@@ -585,7 +588,7 @@ func (k *Supervisor) dismiss(p reconcile.Steps, procs []*process.Process, a raft
 	}
 }
 
-// tendPrimary tells the primary on this host where its peer is, and stops the guest if it should stop.
+// managePrimary sends the local primary its peer, and stops the guest if it should stop.
 func (k *Supervisor) tendPrimary(ctx context.Context, a raftstate.Assignment, self raftstate.ProcessID, twin ipc.Peer) {
 	p := k.Process(self)
 	if p == nil || !p.Ready() {
@@ -602,7 +605,8 @@ func (k *Supervisor) tendPrimary(ctx context.Context, a raftstate.Assignment, se
 	k.stopGuest(ctx, a, p)
 }
 
-// tellFrom takes the events of a process. A proposal waits neither for the loop nor for earlier events: a takeover may depend on it.
+// handleProcessEvent receives a process's events. A proposal waits neither for the loop nor for earlier events, because
+// a failover may depend on it.
 func (k *Supervisor) tellFrom(e any) {
 	switch e := e.(type) {
 	case process.Asks:
@@ -610,13 +614,13 @@ func (k *Supervisor) tellFrom(e any) {
 	case ipc.Gap:
 		k.host.standby.Replay(k.host.Tasks.Context(), k.Guest, e)
 	case process.Ready:
-		// The loop may be at a disk that hangs, and what the process says next be a proposal.
+		// The loop may be blocked on a hung disk, and the process's next message may be a proposal.
 		k.host.forward(e.Process)
 		k.Nudge()
 	case process.Said:
 		select {
 		case k.events <- e:
-		default: // it says it again soon
+		default: // it reports again soon
 		}
 	default:
 		k.tell(e)

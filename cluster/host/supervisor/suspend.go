@@ -16,17 +16,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// reasonBytes bounds what a process's last words add to the cluster's state.
+// maxReasonBytes limits how much of a process's exit message enters the cluster's state.
 const reasonBytes = 512
 
-// savedMemory is what a supervisor's loop remembers of images of the guest's memory.
+// savedMemory is the loop's state for the guest's memory images.
 type savedMemory struct {
 	failedIn raftstate.Term // the suspension whose image a process could not write or read
 	why      string
 	clearTo  raftstate.Term // images up to this term have been removed
 }
 
-// image is what Decide has to know of this host's image.
+// image returns what Decide needs to know about this host's image.
 func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 	s := a.Suspended
 	if !s.Stands() {
@@ -40,7 +40,7 @@ func (k *Supervisor) image(a raftstate.Assignment) (i reconcile.Image) {
 	return i
 }
 
-// imageFailed notes why a process that has ended leaves no image that is of use.
+// imageFailed records why an exited process has left no usable image, if that is so.
 func (k *Supervisor) imageFailed(p *process.Process) {
 	a, _ := k.host.guest(k.Guest)
 	why := p.LastWords()
@@ -58,8 +58,8 @@ func (k *Supervisor) imageFailed(p *process.Process) {
 	}
 }
 
-// clearImages removes images that nobody will resume: they are large, and hold the guest's secrets. That takes its time, so it is done beside the loop,
-// and never to those of later terms.
+// clearImages removes images that will never be resumed, because they are large and hold the guest's secrets. Removal
+// is slow, so it runs in a goroutine, and never touches images of later terms.
 func (k *Supervisor) clearImages(a raftstate.Assignment) {
 	upTo := a.Term
 	if slices.Contains(a.Suspended.ImageHosts(), k.host.Config.Name) {

@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// turnSilence is when a process that hangs loses its turn.
+// turnTimeout is how long a hung process may go without a status report before it loses its turn to synchronize.
 const turnSilence = 20 * time.Second
 
-// withStages adds to a primary's peer how and when that is synchronized.
+// withStages returns peer with the fields that control how and when it is synchronized.
 func (k *Supervisor) withStages(primary *process.Process, peer ipc.Peer) ipc.Peer {
 	peer.Staged = peer.Mirrors && k.host.node.Load().CheckCommand(raftstate.Command{Kind: raftstate.Protect, Mirrored: true}) == nil
 	if _, s, _ := primary.Said(); s.Sync == nil {

@@ -4,11 +4,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// turned tells the watchdog that the supervisor's loop has completed a turn. A guest needs the watchdog while its peer relies on a silent primary being
-// gone. That includes a guest that was taken over and whose process here has not stopped. No host is reset for a trial, nor for a process that hangs
-// by an operator's order.
+// feedWatchdog notifies the watchdog that the supervisor's loop has completed a pass. A guest needs the watchdog while
+// its peer relies on a silent primary being dead. That includes a guest that has failed over while its process here has
+// not stopped. No host is reset for a trial, or for an injected hang.
 func (k *Supervisor) turned() {
-	if k.host.Watchdog == nil || k.host.node.Load() == nil { // until then it is not known which guests need it
+	if k.host.Watchdog == nil || k.host.node.Load() == nil { // before Start it is unknown which guests need it
 		return
 	}
 	a, exists := k.host.guest(k.Guest)
@@ -26,5 +26,5 @@ func (k *Supervisor) turned() {
 	k.host.Watchdog.Turn(k.Guest, duty, word)
 }
 
-// off tells the watchdog that the supervisor has ended.
+// releaseWatchdog notifies the watchdog that the supervisor has exited.
 func (k *Supervisor) off() { k.host.Watchdog.Turn(k.Guest, false, nil) }

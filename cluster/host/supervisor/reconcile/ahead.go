@@ -6,17 +6,18 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// PreseedAction is what becomes of disks that were copied to a host ahead of a move, if it has any.
+// PreseedAction is what to do with disks that were preseeded on a host for a move, if it has any.
 type PreseedAction int
 
 const (
 	Undecided PreseedAction = iota
-	Growing                 // the move is under way
+	Growing                 // the move is in progress
 	Kept                    // the host has one of the guest's two copies
-	Discarded               // the guest has no use for them
+	Discarded               // the guest no longer needs them
 )
 
-// PreseedAction says that. While the guest lacks a replica they stay: they are the quickest way to one.
+// PreseedAction returns what to do with preseeded disks. While the guest lacks a replica they stay, because they are
+// the quickest way to get one.
 func (v View) PreseedAction() PreseedAction {
 	a := v.Guest
 	switch {

@@ -6,13 +6,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// hasCleanStop reports that this host's disks are as the guest's clean stop left them.
+// hasCleanStop reports whether this host's disks are as the guest's clean stop left them.
 func (v View) hasCleanStop() bool {
 	d := v.Disk
 	return d.State == "current" && d.Term == v.Guest.CleanStop.Term && !d.Lost && !d.Modified
 }
 
-// diskNews is what this host has to report about its disks after a clean stop.
+// diskReports returns the commands that report on this host's disks after a clean stop.
 func (v View) diskNews() []raftstate.Command {
 	a, stop := v.Guest, v.Guest.CleanStop
 	if stop.Term == 0 {
@@ -21,7 +21,7 @@ func (v View) diskNews() []raftstate.Command {
 	first, second := v.Host == a.CurrentDisk.Host, v.Host == stop.Replica.Host
 	c := raftstate.Command{Kind: raftstate.DiskChanged, Guest: a.Guest, Term: a.Term, By: raftstate.ProcessID{Host: v.Host}}
 	switch {
-	case v.Disk.Unread != "" && (!first || a.Desired != raftstate.DesiredRunning): // it may pass, and no start waits for it
+	case v.Disk.Unread != "" && (!first || a.Desired != raftstate.DesiredRunning): // the error may be transient, and no start is waiting
 		return nil
 	case second && !stop.Synced && v.hasCleanStop():
 		c.Kind, c.By, c.MarkerTerm = raftstate.DiskSynced, stop.Replica, v.Disk.Term
@@ -34,7 +34,7 @@ func (v View) diskNews() []raftstate.Command {
 	return []raftstate.Command{c}
 }
 
-// yields says why this host leaves the start to the other one with current disks; "": it does not.
+// deferReason returns why this host leaves the start to the other host with current disks, or "" if it does not.
 func (v View) yields() string {
 	if booter := cmp.Or(v.Booter, v.Guest.CurrentDisk.Host); v.Guest.SecondDisk() != "" && booter != v.Host {
 		return booter + " starts it"

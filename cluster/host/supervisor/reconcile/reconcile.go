@@ -1,6 +1,6 @@
-// Package reconcile decides what a host does about a guest: which processes of the guest it starts and ends, what it tells the cluster, and
-// whether it may start the guest from its own disks. Facts go in, steps come out. Nothing here looks at a file, a process or a clock; package
-// supervisor does that, and so do the tests that simulate hosts.
+// Package reconcile decides what a host does about a guest: which processes it starts and stops, what it proposes to
+// the cluster, and whether it may start the guest from its own disks. Decide is a pure function from a View to Steps.
+// It touches no files, processes or clocks; package supervisor and the tests that simulate hosts do that.
 package reconcile
 
 import (
@@ -11,109 +11,113 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// View is all that a host knows of one guest at one moment.
+// View is a snapshot of everything that a host knows about one guest.
 type View struct {
 	Host   string
-	Guest  raftstate.Assignment // that the host's own log has applied
-	Exists bool                 // false: the guest was deleted
-	// Processes are the guest's living processes on this host: one, as a rule.
+	Guest  raftstate.Assignment // as applied by the host's own log
+	Exists bool                 // false if the guest was deleted
+	// Processes are the guest's live processes on this host, usually one.
 	Processes []Process
-	Disk      Disk // needed where NeedsDisk says so; elsewhere Decide uses only Missing
-	// Chosen says that, of the guest's hosts, this is where a replica is wanted.
+	Disk      Disk // required if NeedsDisk is true; otherwise Decide uses only Missing
+	// Chosen is true if this is the host, among the guest's, where a replica is wanted.
 	Chosen bool
-	// Ahead says that the guest's replica is to move here, and that its disks come first.
+	// Preseed is true if the guest's replica is to move here, and its disks are copied first.
 	Ahead bool
-	// Unfit says why this host can't run the guest: its CPU is not one that can show the guest its own.
+	// Unfit is why this host can't run the guest: its CPU can't provide the guest's CPU model.
 	Unfit string
-	// Order is an operator's order to start here; nil: there is none.
+	// StartRequest is an operator's request to start here, or nil.
 	Order *Order
-	// Ending says that this host shuts down: nothing starts here.
+	// ShuttingDown is true if this host is shutting down, so nothing starts here.
 	Ending bool
-	// Bye says that this host, which shuts down, gives up its replicas as well.
+	// DropReplicas is true if this host, which is shutting down, also gives up its replicas.
 	Bye bool
-	// Waits says what the guest waits for before it starts: other guests, or another site; "": nothing.
+	// WaitReason is what the guest waits for before it starts, such as other guests or another site, or "".
 	Waits string
-	// Resumes says that, of the hosts with a suspended guest's memory, this one is to resume it.
+	// Resumes is true if this is the host, among those with a suspended guest's memory, that should resume it.
 	Resumes bool
 	Image   Image
-	// Booter is the host that is to boot a guest of which two have current disks; "": that of CurrentDisk.
+	// Booter is the host that should boot a guest with current disks on two hosts. If it is "", the host of CurrentDisk
+	// does.
 	Booter string
-	// MirrorOverdue says that the primary's exit has been in the log for raftstate.MirrorPrecedence, and that all members support a start without the mirror.
+	// MirrorOverdue is true if the primary's exit has been in the log for raftstate.MirrorPrecedence, and all members
+	// support a start without the mirror.
 	MirrorOverdue bool
 }
 
 // Process is a data-plane process on this host.
 type Process struct {
 	ProcessID raftstate.ProcessID
-	Ready     bool // it has said hello
-	Cold      bool // it was started for a cold start, with the CPU that the guest has now, and has never been anything else
-	// Moved says that this host has other replication addresses now than those on which the process listens.
+	Ready     bool // it has sent its Hello
+	Cold      bool // started for a cold start with the guest's current CPU model, and has never had a role
+	// AddressChanged is true if the process does not listen on this host's current replication addresses.
 	Moved bool
-	// Outdated says that it has other hardware than the guest has now, or that it runs a program that an upgrade has replaced and is not being filled.
+	// Outdated is true if its hardware differs from the guest's, or if an upgrade has replaced its binary and it is not
+	// being synchronized.
 	Outdated bool
-	// Resumes is the term of the suspension for which it was started; 0: it was not. Loaded says that it has read the image.
+	// Resumes is the term of the suspension for which it was started, or 0. Loaded is true once it has read the image.
 	Resumes raftstate.Term
 	Loaded  bool
 }
 
-// Disk is what the marks beside the host's copy of the guest's disks say.
+// Disk is the state of the host's copy of the guest's disks, according to their disk markers.
 type Disk struct {
-	State string         // "", "current", "outdated" or "inconsistent", of the worst of them
-	Term  raftstate.Term // of the durable marker; 0: none
-	// Unread says why the marks could not be read, as without a free file descriptor. Then they may say anything: nobody starts from the
-	// disks, and nobody is told that they bear no marker.
+	State string         // "", "current", "outdated" or "inconsistent"; the worst of all disks
+	Term  raftstate.Term // of the durable marker; 0 if there is none
+	// ReadError is why the markers could not be read, for example for lack of file descriptors. Their content is then
+	// unknown, so the host neither starts from the disks nor reports that they have no marker.
 	Unread string
-	// Lost says that there may have been a marker that can't be read any more: a mark is damaged, or its disk or the whole directory is
-	// gone. That does not prove that there was none.
+	// Lost is true if a marker may have existed but is no longer readable: its file is damaged, or its disk or the
+	// whole directory is gone. That does not prove that there was none.
 	Lost bool
-	// Missing says why a linked disk file is not the copy that the marks describe: it is gone, or shows another generation. That copy may return.
+	// Missing is why a linked disk file is not the copy that the markers describe: it is gone, or has another
+	// generation. That copy may return.
 	Missing string
-	// Made is the term in which the guest's directory was made anew on a host that may have held a disk of the guest before; 0: it was not.
-	// Markers of that term and of earlier ones may have been lost with the old directory.
+	// Recreated is the term in which the guest's directory was recreated on a host that may have held one of its disks
+	// before, or 0. Markers of that term and earlier ones may have been lost with the old directory.
 	Made raftstate.Term
-	// Modified says that a disk file was written after it got the marker of the guest's CleanStop.
+	// Modified is true if a disk file was written after it got the marker of the guest's CleanStop.
 	Modified bool
-	// Previous is the Unix time of the state to which a start rolls inconsistent disks back; zero: none was kept.
+	// Previous is the Unix time of the state to which a start rolls inconsistent disks back, or 0 if none was kept.
 	Previous int64
 }
 
-// provesNoMarker says whether the disk can't have borne a marker of the tenure that began in a term.
+// provesNoMarker reports whether the disk can never have had a marker of the primary that began in primaryTerm.
 func (d Disk) provesNoMarker(primaryTerm raftstate.Term) bool {
 	return d.Unread == "" && !d.Lost && d.Term < primaryTerm && d.Made < primaryTerm
 }
 
-// Order is an operator's order to start from this host's disks, whatever is known of them.
+// StartRequest is an operator's request to start from this host's disks, whatever their state.
 type Order struct {
-	Loss         string // that the operator accepts, in his words
+	Loss         string // the operator's description of the accepted loss
 	Operator     string
-	Inconsistent bool // even if the disks' blocks are of different moments
+	Inconsistent bool // even if the disks' blocks are from different points in time
 }
 
-// Steps is what a host should do about a guest now. What is not in it is left as it is.
+// Steps is what a host should do about a guest now. Anything not mentioned is left as it is.
 type Steps struct {
-	// Say are commands to propose: Disclaim, Stop, Saved, ImageLost, DiskSynced and DiskChanged, which only this host can say. Nothing else is done before they have become part of the
-	// assignment.
+	// Propose lists the commands that only this host can propose: Disclaim, Stop, Saved, ImageLost, DiskSynced and
+	// DiskChanged. Nothing else is done until the assignment reflects them.
 	Say []raftstate.Command
-	// Spawn wants a new process.
+	// Spawn requests a new process.
 	Spawn bool
-	// Cold says that the new process is for a cold start.
+	// Cold is true if the new process is for a cold start.
 	Cold bool
-	// Resumes says that the new process is to read the image of that term.
+	// Resumes is the term of the image that the new process should read, or 0.
 	Resumes raftstate.Term
-	// Start is the cold start to propose, by a process that is ready; nil: there is none.
+	// Start is the cold start to propose for a ready process, or nil.
 	Start *raftstate.Command
-	// Abandon are processes that are not wanted. They are told to end, and killed if they don't in time.
+	// Abandon lists unwanted processes. They are told to exit, and killed if they don't in time.
 	Abandon []raftstate.ProcessID
-	// Stray are processes that act as a primary, or as one that has lost its guest, though the assignment gives the guest to another process
-	// or to none. They end by themselves, and are killed if they don't in time.
+	// Stray lists processes that act as a primary, or as one that has lost its guest, although the assignment gives the
+	// guest to another process or to none. They exit by themselves, and are killed if they don't in time.
 	Stray []raftstate.ProcessID
-	// Primary is this host's living primary.
+	// Primary is this host's live primary.
 	Primary raftstate.ProcessID
-	// Replica is this host's living replica, or the process that is to become one.
+	// Replica is this host's live replica, or the process that is to become one.
 	Replica raftstate.ProcessID
-	// Left says that the guest has other hosts now: nothing of it runs here any more.
+	// Left is true if the guest has moved to other hosts, so nothing of it runs here any more.
 	Left bool
-	// Blocked says why a guest that should run can't be started here; "" where that is not the question.
+	// Blocked is why a guest that should run can't start here, or "".
 	Blocked string
 }
 
@@ -124,13 +128,13 @@ func (v View) lives(p raftstate.ProcessID) bool {
 	return slices.ContainsFunc(v.Processes, func(o Process) bool { return o.ProcessID == p })
 }
 
-// NeedsDisk says whether Decide looks at Disk.
+// NeedsDisk reports whether Decide needs all of Disk.
 func (v View) NeedsDisk() bool {
 	a := v.Guest
 	return v.Exists && (a.Mode == raftstate.Stopped || len(a.Unproven) > 0 || len(a.Gone) > 0 || len(v.Processes) == 0)
 }
 
-// Decide says what a host does about a guest.
+// Decide returns what a host should do about a guest.
 func Decide(v View) Steps {
 	var p Steps
 	p.Left = v.Exists && !slices.Contains(v.Guest.Spec.Hosts, v.Host)
@@ -165,8 +169,8 @@ func Decide(v View) Steps {
 	return p
 }
 
-// disclaims are the commands that this host owes the cluster. They say that processes on which the assignment counts have ended here, and that
-// the disk here bears no marker of a tenure for which one is looked for.
+// disclaims returns the Disclaim commands that this host must propose. They report that local processes on which the
+// assignment relies have exited, and that the local disk has no marker of an unproven primary.
 func (v View) disclaims() []raftstate.Command {
 	a := v.Guest
 	var say []raftstate.Command
@@ -197,13 +201,13 @@ func (v View) disclaims() []raftstate.Command {
 	return say
 }
 
-// idle: nobody runs the guest, and nobody is to take over.
+// idle handles a guest that no process runs or is about to take over.
 func (v View) idle(p *Steps, allGone bool) {
 	a := v.Guest
 	others := func(keep func(Process) bool) {
 		for _, o := range v.Processes {
 			if o.ProcessID == a.Primary || o.ProcessID == a.CleanStop.Replica {
-				p.Stray = append(p.Stray, o.ProcessID) // it stops, and ends
+				p.Stray = append(p.Stray, o.ProcessID) // it stops the guest and exits by itself
 			} else if !keep(o) {
 				p.Abandon = append(p.Abandon, o.ProcessID)
 			}
@@ -234,7 +238,7 @@ func (v View) idle(p *Steps, allGone bool) {
 	}
 	if why != "" && (v.Order == nil || v.Disk.Unread != "") {
 		p.Blocked = why
-		// Whoever starts it will want a replica: a process without an image may stay for that.
+		// The host that starts the guest will need a replica, so a process without an image may stay.
 		others(func(o Process) bool { return true })
 		return
 	}
@@ -244,7 +248,7 @@ func (v View) idle(p *Steps, allGone bool) {
 		return
 	}
 	if len(p.Stray)+len(p.Abandon) > 0 {
-		return // one process a guest: the disks have one writer
+		return // one process per guest, so that the disks have a single writer
 	}
 	i := slices.IndexFunc(v.Processes, func(o Process) bool { return o.Cold })
 	switch {
@@ -258,7 +262,7 @@ func (v View) idle(p *Steps, allGone bool) {
 	}
 }
 
-// Bars says why this host may not start the guest from its disks; "": it may.
+// StartBlocker returns why this host may not start the guest from its disks, or "" if it may.
 func (v View) Bars() string {
 	a := v.Guest
 	if !a.Spec.KeepsState() {
@@ -297,7 +301,7 @@ func (v View) Bars() string {
 	return ""
 }
 
-// runsHere: the primary is one of this host's processes.
+// runsHere handles a guest whose primary is on this host.
 func (v View) runsHere(p *Steps) {
 	a := v.Guest
 	for _, o := range v.Processes {
@@ -309,19 +313,21 @@ func (v View) runsHere(p *Steps) {
 	}
 }
 
-// runsElsewhere: another host has the primary.
+// runsElsewhere handles a guest whose primary is on another host.
 func (v View) runsElsewhere(p *Steps) {
 	a := v.Guest
 	here := a.Mode == raftstate.Protected && a.Replica.Host == v.Host
-	// A replica that has ended is named until its primary goes solo, which may take a while. Its successor waits for that.
+	// A replica that has exited stays in the assignment until its primary goes solo, which may take a while. Its
+	// successor waits for that.
 	named := here && !a.IsGone(a.Replica)
 	next := a.Mode == raftstate.Solo || here && !named
 	if next && v.Unfit != "" {
 		p.Blocked = v.Unfit
 	}
-	// The process that takes the disks ahead is the one that is filled afterwards.
+	// The process that receives the preseeded disks later becomes the replica.
 	ahead := v.Ahead && a.Mode == raftstate.Protected && !here
-	// A replica that writes to a file which is no longer its disk would lose everything at its exit. Its successor resyncs the new file.
+	// A replica that writes to a file which is no longer its disk would lose everything at its exit. Its successor
+	// resyncs the new file.
 	replaced := named && v.Disk.Missing != "" && !a.IsGone(a.Primary)
 	if v.Bye || replaced || !named && !(next && v.Chosen) && !ahead {
 		for _, o := range v.Processes {
@@ -341,6 +347,6 @@ func (v View) runsElsewhere(p *Steps) {
 		p.Blocked = v.Bars()
 		return
 	}
-	// One process a guest: before the last one has ended, the next may not touch the disks.
+	// One process per guest: the next may not touch the disks until the previous one has exited.
 	p.Spawn = len(v.Processes) == 0
 }

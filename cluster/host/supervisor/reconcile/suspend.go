@@ -7,16 +7,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Image is what this host knows of its image of a suspended guest's memory.
+// Image is the state of this host's image of a suspended guest's memory.
 type Image struct {
-	Whole bool // its file is there
-	// Unread says that nobody could look whether it is, or that the files are not the supervisor's just now.
+	Whole bool // the finished file exists
+	// Unknown is true if the file could not be checked, or if another operation currently holds the guest's files.
 	Unread bool
-	// Unusable is why the process that wrote or read it has failed; "": none has.
+	// Unusable is why the process that wrote or read the image failed, or "".
 	Unusable string
 }
 
-// suspended: some host has the guest's memory, in a file or still in a process.
+// suspended handles a guest whose memory some host holds, in a file or still in a process.
 func (v View) suspended(p *Steps) {
 	a, s := v.Guest, v.Guest.Suspended
 	if p.Say = v.imageNews(); len(p.Say) > 0 {
@@ -36,9 +36,10 @@ func (v View) suspended(p *Steps) {
 	}
 	for _, o := range v.Processes {
 		switch {
-		case s.Writes(o.ProcessID): // it has all the time that it needs
+		case s.Writes(o.ProcessID): // a writer gets all the time that it needs
 		case !wanted || o.Resumes != s.Term || v.Ending && !o.Loaded:
-			// One that reads the image stays, also if another host is preferred by now: its Start may be on the way, and would end the suspension.
+			// A process that reads the image stays even if another host is now preferred: its Start may be in flight,
+			// and would end the suspension.
 			p.Abandon = append(p.Abandon, o.ProcessID)
 		case o.Ready && o.Loaded:
 			p.Start = &raftstate.Command{Kind: raftstate.Start, Guest: a.Guest, Term: a.Term, By: o.ProcessID, Resume: true}
@@ -49,7 +50,7 @@ func (v View) suspended(p *Steps) {
 	}
 }
 
-// imageNews is what this host owes the cluster about its image.
+// imageReports returns the commands that report on this host's image.
 func (v View) imageNews() []raftstate.Command {
 	a, s := v.Guest, v.Guest.Suspended
 	c := raftstate.Command{Kind: raftstate.ImageLost, Guest: a.Guest, Term: a.Term, By: raftstate.ProcessID{Host: v.Host}}
@@ -66,7 +67,8 @@ func (v View) imageNews() []raftstate.Command {
 	case !v.Image.Whole:
 		c.Reason = "the file with the saved memory is gone"
 	case v.Disk.Missing != "":
-		// The right storage may return. Only the preferred host makes way for the other, so that both never give up their images at once.
+		// The right storage may return. Only the preferred host makes way for the other, so that both never give up
+		// their images at once.
 		if a.Desired != raftstate.DesiredRunning || len(s.Hosts) == 1 || a.Resumer(s.Has) != v.Host {
 			return nil
 		}

@@ -11,7 +11,7 @@ import (
 type Syncing struct {
 	ipc.Sync
 	Guest      string
-	Switchover bool // one waits for it
+	Switchover bool // a switchover is waiting for it
 }
 
 func (s Syncing) class() int {
@@ -24,8 +24,8 @@ func (s Syncing) class() int {
 	return 2
 }
 
-// AwaitsTurn reports whether a guest's synchronization has to wait for another one to the same host. Switchovers come first, then all disks, then
-// memory; within each, guests go in start order, and then by name.
+// AwaitsTurn reports whether a guest's synchronization has to wait for another one to the same host. Switchovers come
+// first, then all disks, then memory; within each, guests go in start order, and then by name.
 func AwaitsTurn(guest string, all []Syncing, startAfter func(guest string) []string) bool {
 	i := slices.IndexFunc(all, func(s Syncing) bool { return s.Guest == guest })
 	if i < 0 {
