@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Reported is the health as users see it. Decisions about moves and replicas use h itself: a crashed guest is still replicated, and must not
-// block its host's maintenance.
+// Reported returns the health as users see it. Decisions about moves and replicas use h itself: a crashed guest is
+// still replicated, and must not block its host's maintenance.
 func (h Health) Reported() Health {
 	if h.Crash != nil {
 		h.State, h.doing = Crashed, ""
@@ -18,7 +18,7 @@ func (h Health) Reported() Health {
 	return h
 }
 
-// IsOutage reports that a guest in this reported state should serve its clients, and does not.
+// IsOutage reports whether a guest in this reported state should serve its clients, and does not.
 func IsOutage(state string) bool { return IsDown(state) || state == Crashed }
 
 func (f *Facts) crash() *Reason {

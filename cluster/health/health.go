@@ -1,11 +1,13 @@
-// Package health decides how a guest is: which state it is in, why, since when, and what to do about that.
+// Package health determines a guest's state, the reasons for it, since when they apply, and their remedies.
 //
-// It is pure, and the only place that decides this. Whoever shows a guest or raises an alarm for one (the API, the command line, the
-// event log) collects Facts and repeats the answer. The facts are processes that live, machines that answer, and what both know
-// (ipc.Fact, Host.Note). What the cluster has assigned says who may run a guest, and never that somebody does.
+// It is pure, and the only place that decides this. Code that shows a guest or raises an alarm for one (the API, the
+// command line, the event log) collects Facts and repeats the result. The facts are the live processes, the responding
+// members, and what both report (ipc.Fact, Host.Note). An assignment shows which process may run a guest, never that
+// one does.
 //
-// "Protected" means that a takeover would succeed now. To add a cause for which it would fail: where one host is the cause, put a
-// Reason into Host.Hindrances; else add a fact to Facts and a check to spoils. Either gets a row in the table test. Something that a process knows is a kind of ipc.Fact, with its words in told.go.
+// "Protected" means that a failover would succeed now. To add a reason why it would fail: if one host is the cause, put
+// a Reason into Host.Obstacles; otherwise add a field to Facts and a check to failoverBlockers. Either needs a row in
+// the table test. A condition that a process detects is a kind of ipc.Fact, with its text in describe.go.
 package health
 
 import (
@@ -20,40 +22,40 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// The states of a guest, for people and scripts.
+// The states of a guest, for users and scripts.
 const (
 	Stopped     = "stopped"
 	Stopping    = "stopping"
-	Suspending  = "suspending"     // it stands still, and its memory is being saved
+	Suspending  = "suspending"     // it is paused, and its memory is being saved
 	Suspended   = "suspended"      // a host has its memory in a file, and can resume it
 	Starting    = "starting"       // it should run, and a host is about to start it
 	Solo        = "solo"           // it runs, and has no replica
-	Syncing     = "syncing"        // solo, while a replica is being filled
-	Deciding    = "deciding"       // it waits for Raft's word
+	Syncing     = "syncing"        // solo, while a replica is being synchronized
+	Deciding    = "deciding"       // it waits for Raft's decision
 	Switching   = "switching"      // the roles are being exchanged
-	Protected   = "protected"      // it runs, and a takeover would succeed now
-	Mirrored    = ipc.ModeMirrored // it runs, and a takeover would now restart it from the replica's disks
-	Unprotected = "unprotected"    // it runs and has a replica, and a takeover would fail now
+	Protected   = "protected"      // it runs, and a failover would succeed now
+	Mirrored    = ipc.ModeMirrored // it runs, and a failover would now restart it from the replica's disks
+	Unprotected = "unprotected"    // it runs and has a replica, but a failover would fail now
 	Crashed     = "crashed"        // it is paused after a crash, or crashes at every boot; only in Health.Reported
-	Down        = "down"           // it should run, and nobody that answers runs it or is about to
-	Lost        = "lost"           // the same, and no disk copy that answers is known to be the current one
-	Unknown     = "unknown"        // nobody that answers runs it, and this member is cut off from the majority: others may know better
+	Down        = "down"           // it should run, but no responding host runs it or is about to
+	Lost        = "lost"           // like Down, and no reachable disk copy is known to be current
+	Unknown     = "unknown"        // no responding host runs it, but this member has no quorum, so others may know better
 )
 
-// States are all of them.
+// States lists all states.
 var States = []string{Stopped, Stopping, Suspending, Suspended, Starting, Solo, Syncing, Deciding, Switching, Protected, Mirrored, Unprotected, Crashed, Down, Lost, Unknown}
 
-// Reason is one cause for which a guest is not as it should be.
+// Reason is one reason why a guest is not in its desired state.
 type Reason struct {
-	Code   string `json:"code"`           // for programs; stable
-	Host   string `json:"host,omitempty"` // where the cause is; empty: not on one host
+	Code   string `json:"code"`           // stable and machine-readable
+	Host   string `json:"host,omitempty"` // where the cause is; empty if it is not on one host
 	Text   string `json:"text"`
 	Remedy string `json:"remedy,omitempty"` // what to do about it
-	// Since is when it began, by the clock of the host that tells of it; missing: nobody knows.
+	// Since is when it began, by the clock of the reporting host, or zero if unknown.
 	Since ipc.Moment `json:"since,omitzero"`
 }
 
-// text is the reason in one line of words, with what to do about it if that is wanted.
+// text formats the reason as one line, optionally with the remedy.
 func (r Reason) text(remedy bool) string {
 	r.Text = strings.ReplaceAll(r.Text, "\n", "; ")
 	var more []string
@@ -71,86 +73,87 @@ func (r Reason) text(remedy bool) string {
 
 // Codes of reasons.
 const (
-	NoMajority   = "no-majority"    // without the guest's host too few voters are left to decide a takeover
-	HostSilent   = "host-silent"    // a host's daemon does not answer
-	ReplicaEnded = "replica-ended"  // the process that holds the copy does not live
+	NoMajority   = "no-majority"    // without the guest's host, too few voters are left to decide a failover
+	HostSilent   = "host-silent"    // a host's daemon does not respond
+	ReplicaEnded = "replica-ended"  // the replica's process has exited
 	HostEnds     = "host-ends"      // a host is being shut down
 	NetworkLost  = "network-lost"   // the replica's host has lost a network of the guest
 	VLANMissing  = "vlan-missing"   // test frames in a network of the guest do not pass between its hosts
-	CardSilent   = "card-silent"    // on the replica's host a network card of the guest reaches nobody
+	CardSilent   = "card-silent"    // a NIC of the guest is cut off on the replica's host
 	NoRoom       = "no-room"        // the replica's disks, or a Raft log that a failover needs, are out of space
 	ReplicaLag   = "replica-lag"    // the replica's disks are seconds behind what it has acknowledged
-	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest does not live, or can't be asked
-	NoCopy       = "no-copy"        // a host answers, and says what keeps it from holding the guest's replica
-	NoDisk       = "no-disk"        // the current disk copy is on a host that does not answer
-	NoMemory     = "no-memory"      // the saved memory is on hosts that do not answer
-	NotStarted   = "not-started"    // the host that is to start the guest says what keeps it from that
-	NoStream     = "no-stream"      // the primary can't reach the replica, or is refused by it
-	ReplicaOff   = "replica-off"    // the replica was slow or given up, and is left alone for a while
+	NobodyRunsIt = "nobody-runs-it" // the process that ran the guest has exited or is unreachable
+	NoCopy       = "no-copy"        // a host responds, and reports why it can't hold the replica
+	NoDisk       = "no-disk"        // the current disk copy is on a host that does not respond
+	NoMemory     = "no-memory"      // the saved memory is on hosts that don't respond
+	NotStarted   = "not-started"    // the host that should start the guest reports why it can't
+	NoStream     = "no-stream"      // the primary can't reach the replica, or is rejected by it
+	ReplicaOff   = "replica-off"    // the replica was slow or dropped, and is not used for a while
 	Undecided    = "undecided"      // the guest waits for Raft's decision
 	HostFault    = "host-fault"     // the guest's host can't run it any more
 	PageLost     = "page-lost"      // a damaged page of the guest's memory keeps it from being mirrored
 	HostFenced   = "host-fenced"    // the replica's host is being switched off by another member
-	NoMedium     = "no-medium"      // the replica's host has not got the medium that is in the guest's drive
-	Unfit        = "unfit"          // the replica's host could not go on with the guest
+	NoMedium     = "no-medium"      // the replica's host lacks the medium in the guest's drive
+	Unfit        = "unfit"          // the replica's host could not continue the guest
 	Restarting   = "restarting"     // the guest has failed over to its mirror, and is not up yet
 	CrashPaused  = "crash-paused"   // the guest is paused after a crash
 	CrashLoop    = "crash-loop"     // the guest fails at every boot
 	OneHost      = "one-host"       // the guest has no second host
 )
 
-// Facts are what one member knows of one guest at one moment.
+// Facts are a snapshot of what one member knows about one guest.
 type Facts struct {
 	Guest raftstate.Assignment
-	// Hosts are the machines that answer, by name. One that was silent for a moment only is among them, with what it said last.
+	// Hosts are the responding members, by name. One that has been silent only briefly is included, with its last
+	// report.
 	Hosts map[string]Host
-	// Silent is since when machines that do not answer have been silent, as far as it is known.
+	// Silent holds since when each unresponsive member has been silent, if known.
 	Silent map[string]ipc.Moment
-	// Voters are those who decide, whether they answer or not.
+	// Voters are the Raft voters, whether they respond or not.
 	Voters []string
 }
 
-// Host is what a machine's daemon says, as far as it matters to the guest.
+// Host is the part of a daemon's report that concerns the guest.
 type Host struct {
-	Processes []Process // of the guest, that live there
-	// Older says that the daemon may have said this before the guest's last change: a process that is not in it may live.
+	Processes []Process // the guest's live processes there
+	// Stale is true if the report may predate the guest's last change, so a process that it lacks may be alive.
 	Older bool
-	// Note is what keeps the guest from being where it should be there, and NoteSince since when.
+	// Note is what keeps the guest from its desired state on that host, and NoteSince is when that began.
 	Note      string
 	NoteSince ipc.Moment
-	// Forced says why the guest was stopped by force there.
+	// Forced is why the guest was forced off there.
 	Forced string
-	// Ends says that the machine shuts down, and sees to its guests.
+	// ShuttingDown is true if the host is shutting down, and is moving or stopping its guests.
 	Ends bool
-	// LogFull says that its Raft log can't be written for lack of disk space.
+	// LogFull is true if its Raft log can't be written for lack of disk space.
 	LogFull bool
-	// Hindrances are reasons for which the guest could not go on there if it were taken over now.
+	// Obstacles are reasons why the guest could not continue there after a failover now.
 	Hindrances []Reason
-	// Missing says why a disk file there is not the copy that the host has recorded.
+	// Missing is why a disk file there is not the copy that the host has recorded.
 	Missing string
-	// Inconsistent is set while its copy of the disks is.
+	// Inconsistent is set while its disk copy is inconsistent.
 	Inconsistent *Inconsistent
 }
 
-// Process is a data-plane process. Status is nil while it has not said anything.
+// Process is a data-plane process. Status is nil until its first report.
 type Process struct {
 	ProcessID raftstate.ProcessID
 	Status    *ipc.Status
 	Mirrors   bool // it supports mirror mode
 }
 
-// IsDown says of a state that nobody runs the guest, as far as the member knows that was asked, and that nobody is about to.
+// IsDown reports whether state means that, as far as the queried member knows, no host runs the guest or is about to.
 func IsDown(state string) bool { return state == Down || state == Lost || state == Unknown }
 
-// Health is how a guest is.
+// Health is the evaluated state of a guest.
 type Health struct {
 	State string
-	// Detail says in one sentence why the guest is not as it should be, since when, or what it waits for.
+	// Detail explains in one sentence why the guest is not in its desired state and since when, or what it waits for.
 	Detail string
-	// Reasons are causes for which the guest doesn't run, or would not be taken over now. Those that weigh most come first.
+	// Reasons are why the guest does not run, or could not fail over now, the most important first.
 	Reasons []Reason
-	// Against are all reasons for which a takeover would fail now, at once. A guest without a replica has more of them than those that keep
-	// the replica away: what would spoil the takeover afterwards is among them.
+	// Against are all reasons why a failover would fail now. For a guest without a replica they include not only what
+	// keeps the replica away, but also what would block a failover afterwards.
 	Against []Reason
 	// Restart is set from a failover to a mirror until the guest is up again.
 	Restart *Reason
@@ -161,15 +164,15 @@ type Health struct {
 	// Copy is set while a mirrored guest's memory is being copied.
 	Copy *MemoryCopy
 
-	doing string // what happens now, where there is no reason to tell
+	doing string // what is happening now, if there are no Reasons
 }
 
-// life is what is known of a process.
+// liveness is what is known about whether a process is alive.
 type life int
 
 const (
 	ended  life = iota
-	silent      // its host does not answer
+	silent      // its host does not respond
 	lives
 )
 
@@ -194,7 +197,7 @@ func (f *Facts) process(p raftstate.ProcessID) *Process {
 	return nil
 }
 
-// says is what a process says that it does in the guest's present term; "": nothing.
+// reportedMode returns the mode that a process reports for the guest's current term, or "".
 func (f *Facts) says(p raftstate.ProcessID) string {
 	if o := f.process(p); o != nil && o.Status != nil && o.Status.Term == f.Guest.Term {
 		return o.Status.Mode
@@ -202,7 +205,7 @@ func (f *Facts) says(p raftstate.ProcessID) string {
 	return ""
 }
 
-// votes are those of the voters while one host does not answer.
+// votes returns the voters' votes without one host.
 func (f *Facts) votes(without string) eligibility.Votes {
 	all := make(eligibility.Votes, 0, len(f.Voters))
 	for _, v := range f.Voters {
@@ -212,10 +215,10 @@ func (f *Facts) votes(without string) eligibility.Votes {
 	return all.Without(without)
 }
 
-// majority says whether enough voters answer, not counting one host.
+// majority reports whether a quorum of voters responds without one host.
 func (f *Facts) majority(without string) bool { return f.votes(without).Decide() }
 
-// Judge decides.
+// Evaluate returns the health of a guest.
 func Judge(f Facts) Health {
 	h := Health{State: f.state(), Restart: f.restart(), Unreachable: f.unreachable(), Crash: f.crash(), Copy: f.memoryCopy()}
 	switch h.State {
@@ -252,7 +255,7 @@ func Judge(f Facts) Health {
 	return h
 }
 
-// state is one word for all of it, but for what would spoil a takeover.
+// state returns the guest's state, disregarding what would block a failover.
 func (f *Facts) state() string {
 	a := f.Guest
 	primary, replica := f.life(a.Primary), f.life(a.Replica)
@@ -268,7 +271,7 @@ func (f *Facts) state() string {
 	case a.Desired == raftstate.DesiredStopped, a.Reboot && primary == lives:
 		return Stopping
 	case primary == ended, primary == silent && replica != lives:
-		// A replica whose daemon is away takes over when that is back. Until then nobody runs the guest.
+		// A replica whose daemon is down takes over when that is back. Until then the guest does not run.
 		if !f.majority("") {
 			return Unknown
 		}
@@ -276,9 +279,9 @@ func (f *Facts) state() string {
 	case f.knows(ipc.FactAwaitsBoot) != nil:
 		return Starting
 	case f.says(a.Replica) == Deciding:
-		return Deciding // the replica has lost its primary, and asks for the guest
+		return Deciding // the replica has lost its primary, and requests a failover
 	}
-	// A replica that does not miss its primary has a living one, whatever that one's daemon does.
+	// If the replica does not miss its primary, the primary is alive, whatever the state of its daemon.
 	switch mode := f.says(a.Primary); mode {
 	case Syncing, Deciding, Switching:
 		return mode
@@ -286,7 +289,8 @@ func (f *Facts) state() string {
 	return string(a.ReportedMode())
 }
 
-// starts is the state of a guest that has no processes and is meant to run: the host with its current disk is about to start it.
+// startState returns the state of a guest that should run but has no processes. Normally the host with its current disk
+// is about to start it.
 func (f *Facts) starts() string {
 	a := f.Guest
 	if !f.majority("") {
@@ -310,7 +314,7 @@ func (f *Facts) starts() string {
 	return Starting
 }
 
-// spoils are the reasons for which a takeover would fail now.
+// failoverBlockers returns the reasons why a failover would fail now.
 func (f *Facts) spoils() []Reason {
 	a := f.Guest
 	var all []Reason
@@ -349,7 +353,7 @@ func (f *Facts) spoils() []Reason {
 		}
 	}
 	if f.life(a.Primary) == silent {
-		// It would take an answer of that daemon for the guest to go on without its replica.
+		// The guest would need that daemon to continue without its replica.
 		all = append(all, f.hostSilent(a.Primary.Host, "on which the guest runs"))
 	}
 	return slices.Concat(all, f.fullLogs(), f.Hosts[a.Replica.Host].Hindrances)
@@ -375,7 +379,8 @@ func (f *Facts) fullLogs() (all []Reason) {
 	return all
 }
 
-// against are the reasons of a guest that has a replica, else these and what would spoil a takeover once it has one.
+// against computes Health.Against: the reasons, plus, for a guest without a replica, what would block a failover once
+// it has one.
 func (f *Facts) against(h Health) []Reason {
 	a := f.Guest
 	if CanFailOver(h.State) || h.State == Unprotected || Rests(h.State) || IsDown(h.State) || len(a.Spec.Hosts) < 2 {
@@ -398,7 +403,7 @@ func (f *Facts) against(h Health) []Reason {
 		switch {
 		case name == a.Primary.Host || !answers:
 		case len(o.Hindrances) == 0 && o.Note == "":
-			return all // there is one that could take over
+			return all // this host could take over
 		default:
 			hindered = append(hindered, o.Hindrances...)
 		}
@@ -407,7 +412,7 @@ func (f *Facts) against(h Health) []Reason {
 	return all
 }
 
-// nobodyElse says why none of the guest's other hosts can hold its replica; nil: one is about to.
+// noReplicaReasons returns why none of the guest's other hosts can hold its replica, or nil if one is about to.
 func (f *Facts) nobodyElse() (all []Reason) {
 	a := f.Guest
 	if len(a.Spec.Hosts) < 2 {
@@ -456,7 +461,7 @@ func (f *Facts) noMajority(without string) Reason {
 	return r
 }
 
-// down says why nobody runs a guest that should run, and which order starts it.
+// down returns why a guest that should run does not, with the command that starts it as the remedy.
 func (f *Facts) down(state string) []Reason {
 	a := f.Guest
 	var all []Reason
@@ -495,7 +500,8 @@ func (f *Facts) down(state string) []Reason {
 	return all
 }
 
-// order says how a guest that is down gets going: by itself when a host is back, or by an order, and what that may lose.
+// startRemedy explains how a guest that is down starts again: automatically when a host is back, or by a command, and
+// what that may lose.
 func (f *Facts) order() string {
 	a := f.Guest
 	var off, here []string
@@ -534,7 +540,7 @@ func (f *Facts) order() string {
 		back, strings.Join(off, " and "), textfmt.Shell(order...), host, f.loss(host))
 }
 
-// loss is what a start from a host's disk may lose.
+// loss describes what a start from a host's disk may lose.
 func (f *Facts) loss(host string) string {
 	a := f.Guest
 	switch {
@@ -552,7 +558,7 @@ func (f *Facts) loss(host string) string {
 	return fmt.Sprintf("everything that the guest wrote since %s held its replica is lost", host)
 }
 
-// Sentence says why the guest is not as it should be, since when, and what to do; empty: all is well.
+// Sentence explains why the guest is not in its desired state, since when, and what to do. It is empty if all is well.
 func (h Health) Sentence() string {
 	var texts []string
 	for _, r := range h.Reasons {
@@ -561,7 +567,7 @@ func (h Health) Sentence() string {
 	return strings.Join(texts, "; ") + h.doing
 }
 
-// Alarm is what somebody should do something about; "": nothing.
+// Alarm returns the text of the guest's alarm, or "" if no action is needed.
 func (h Health) Alarm(a raftstate.Assignment) string {
 	what, why := h.wrong(a), h.Sentence()
 	if what == "" || why == "" {
@@ -570,7 +576,7 @@ func (h Health) Alarm(a raftstate.Assignment) string {
 	return what + ": " + why
 }
 
-// Words are the same in two: what is wrong and why, and what to do.
+// TextAndRemedy is like Alarm, but returns the remedy separately.
 func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
 	var whys, remedies []string
 	for _, r := range h.Reasons {
@@ -586,7 +592,8 @@ func (h Health) Words(a raftstate.Assignment) (text, remedy string) {
 	return text, strings.Join(remedies, "; ")
 }
 
-// wrong says that a guest that should run does not, or would not survive the loss of its host; "": neither.
+// problem returns a message if a guest that should run does not, or would not survive the loss of its host, and ""
+// otherwise.
 func (h Health) wrong(a raftstate.Assignment) string {
 	switch {
 	case a.Desired != raftstate.DesiredRunning:

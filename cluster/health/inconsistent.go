@@ -9,14 +9,14 @@ import (
 
 // Inconsistent describes a disk copy that a sync has partly overwritten.
 type Inconsistent struct {
-	// Previous is the time of the state to which it can be rolled back; zero: none was kept.
+	// Previous is the time of the state to which it can be rolled back, or zero if none was kept.
 	Previous ipc.Moment `json:"previous,omitzero"`
 }
 
-// unusable may be called on nil.
+// unusable reports whether the copy is inconsistent and can't be rolled back. i may be nil.
 func (i *Inconsistent) unusable() bool { return i != nil && i.Previous.IsZero() }
 
-// Loss says what a start from this copy means.
+// Loss describes the consequence of a start from this copy.
 func (i *Inconsistent) Loss(host string) string {
 	if i.unusable() {
 		return fmt.Sprintf("the disk copy on %s is inconsistent: its blocks are from different times", host)
@@ -24,7 +24,7 @@ func (i *Inconsistent) Loss(host string) string {
 	return fmt.Sprintf("the interrupted resync on %s is rolled back: everything that the guest wrote after %v is lost", host, i.Previous)
 }
 
-// secondCopy says what a host's inconsistent disks would be worth if the primary were lost.
+// secondCopy describes what a host's inconsistent disks would be worth if the primary were lost.
 func (f *Facts) secondCopy(host string) string {
 	switch i := f.Hosts[host].Inconsistent; {
 	case i == nil || f.Guest.Mode != raftstate.Solo || host == f.Guest.Primary.Host:

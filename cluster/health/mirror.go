@@ -16,7 +16,7 @@ func AsConfigured(a *raftstate.Assignment, state string) bool {
 	return CanFailOver(state) && !a.Degraded()
 }
 
-// MirrorPromise says what a mirrored guest can count on.
+// MirrorPromise describes the protection of a mirrored guest.
 func MirrorPromise(primary, replica string) string {
 	return fmt.Sprintf("restarts on %s if %s is lost", replica, primary)
 }
@@ -24,10 +24,10 @@ func MirrorPromise(primary, replica string) string {
 // MemoryCopy is the progress of copying a mirrored guest's memory to its replica.
 type MemoryCopy struct {
 	Done, Total uint64 // bytes
-	Switchover  bool   // one follows the copy
+	Switchover  bool   // a switchover follows the copy
 }
 
-// PreparesSwitchover reports that a switchover is waiting for a memory copy.
+// PreparesSwitchover reports whether a switchover is waiting for a memory copy.
 func (h Health) PreparesSwitchover() bool { return h.Copy != nil && h.Copy.Switchover }
 
 func (f *Facts) memoryCopy() *MemoryCopy {
@@ -58,7 +58,7 @@ func (f *Facts) mirrored() string {
 	return text + "; it is fault tolerant once its memory is copied"
 }
 
-// pendingMirror says why a fault-tolerant guest's mirror settings have not taken effect, or "".
+// pendingMirror returns why a fault-tolerant guest's mirror settings have not taken effect, or "".
 func (f *Facts) pendingMirror() string {
 	a := f.Guest
 	if !a.FaultTolerant() || !a.MayMirror() {
@@ -75,7 +75,7 @@ func (f *Facts) pendingMirror() string {
 	return ""
 }
 
-// pendingRestart says what a mirror that has lost its primary is waiting for, or "".
+// pendingRestart returns what a mirror that has lost its primary is waiting for, or "".
 func (f *Facts) pendingRestart() string {
 	a := f.Guest
 	if f.says(a.Replica) != Deciding {
@@ -89,7 +89,7 @@ func (f *Facts) pendingRestart() string {
 	return Reason{Text: text, Since: fact.Since}.text(false)
 }
 
-// Restarts reports, by its primary's status, that a guest has failed over to its mirror and is not up yet.
+// Restarts reports, from its primary's status, whether a guest has failed over to its mirror and is not up yet.
 func Restarts(a *raftstate.Assignment, s *ipc.Status) bool {
 	return a.Runs() && a.Restarts() && s != nil && (s.Term < a.Restarted || s.Fact(ipc.FactAwaitsBoot, ipc.FactBooting) != nil)
 }

@@ -20,7 +20,7 @@ func (f *Facts) missingHost() string {
 	return host
 }
 
-// missingCopy is the reason for missingHost. It offers the other host's copy if that is intact.
+// missingCopy returns the Reason for missingHost. It offers the other host's copy if that is intact.
 func (f *Facts) missingCopy(host string) Reason {
 	from := host
 	if i := slices.IndexFunc(f.Guest.Spec.Hosts, func(name string) bool {

@@ -2,23 +2,24 @@ package health
 
 import "slices"
 
-// Record is what the event log has of why a guest is without protection: one entry when the reasons have lasted, and one when it is protected
-// again. The zero value has nothing.
+// Record tracks what the event log holds about a guest's loss of protection: one entry once the reasons have persisted,
+// and one when it is protected again. The zero value means that nothing is logged.
 type Record struct {
-	reasons []string // of the last look, by code and host
+	reasons []string // at the last update, as code and host
 	since   int64    // when they were first seen, in seconds
-	written []string // as the event log has them; nil: it says that all is well
+	written []string // as last logged; nil if the log shows the guest as healthy
 }
 
-// Look takes how a guest is at a moment, in seconds by any clock. failed wants Sentence in the event log, mended wants the end of that. What
-// does not last for so many seconds is no entry: a replica that is being filled, or a host that restarts.
+// Update records a guest's health at now, in seconds by any clock. failed is true if Health.Sentence should be logged,
+// and recovered if the recovery should be. A condition that persists for less than lasting seconds, such as a replica
+// sync or a host restart, is not logged.
 func (r *Record) Look(h Health, now, lasting int64) (failed, mended bool) {
 	var reasons []string
 	for _, x := range h.Reasons {
 		reasons = append(reasons, x.Code+" "+x.Host)
 	}
 	if CanFailOver(h.State) {
-		reasons = nil // what is told of a protected guest does not keep it from being taken over
+		reasons = nil // these reasons don't prevent a failover
 	}
 	if !slices.Equal(reasons, r.reasons) {
 		r.reasons, r.since = reasons, now

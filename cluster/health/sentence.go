@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// running is what the process that runs the guest has said in the guest's present term; nil: nothing. What it said before is over.
+// running returns the primary's status for the guest's current term, or nil. A status from an earlier term is obsolete.
 func (f *Facts) running() *ipc.Status {
 	if f.says(f.Guest.Primary) == "" {
 		return nil
@@ -16,11 +16,11 @@ func (f *Facts) running() *ipc.Status {
 	return f.process(f.Guest.Primary).Status
 }
 
-// knows is a fact of that process; nil: it does not tell one of that kind.
+// primaryFact returns the primary's fact of that kind, or nil.
 func (f *Facts) knows(kind string) *ipc.Fact { return f.running().Fact(kind) }
 
-// causes adds to reasons what the guest's processes know of why it is not protected. A host that is named already has a weightier reason than
-// that no stream leads to it: whoever has no kernel for the guest takes no stream either.
+// causes appends to reasons what the guest's processes report about its lack of protection. It omits NoStream for a
+// host that already has a more important reason: a host without the guest's kernel accepts no stream either.
 func (f *Facts) causes(reasons []Reason) []Reason {
 	add := func(s *ipc.Status, kinds ...string) {
 		if s == nil {
@@ -40,13 +40,13 @@ func (f *Facts) causes(reasons []Reason) []Reason {
 	return reasons
 }
 
-// lacks says that a host answers, and has no process of the guest's any more.
+// lacks reports whether a host responds, and no longer has a process of the guest.
 func (f *Facts) lacks(host string) bool {
 	h, answers := f.Hosts[host]
 	return answers && !h.Older && len(h.Processes) == 0
 }
 
-// copies are the processes on the guest's other hosts that hold its copy, or are to hold it.
+// copies returns the processes on the guest's other hosts, which hold its replica or are about to.
 func (f *Facts) copies() (all []Process) {
 	for _, name := range f.Guest.Spec.Hosts {
 		if name != f.Guest.Primary.Host {
@@ -56,7 +56,8 @@ func (f *Facts) copies() (all []Process) {
 	return all
 }
 
-// blocked is what keeps the host that is to start the guest from that. The others only say that it is not theirs to start.
+// blocked returns what keeps the responsible host from starting the guest. The other hosts only report that they are
+// not responsible.
 func (f *Facts) blocked() []Reason {
 	host := Starter(f.Guest, f.answers)
 	if f.knows(ipc.FactAwaitsBoot) != nil {
@@ -68,14 +69,14 @@ func (f *Facts) blocked() []Reason {
 	return nil
 }
 
-// doing says what happens to a guest that nothing hinders, and that is not as it should be yet.
+// activity describes what is happening to a guest that is not blocked, but not yet in its desired state.
 func (f *Facts) doing(state string) string {
 	a := f.Guest
 	if state == Mirrored {
 		return f.mirrored()
 	}
 	if s := f.running(); s != nil && s.Facts == nil && s.Detail != "" {
-		return s.Detail // before level 2: a process may tell no facts, but a sentence
+		return s.Detail // before level 2 a process may send a sentence instead of facts
 	}
 	switch state {
 	case Solo:
@@ -107,7 +108,8 @@ func (f *Facts) doing(state string) string {
 	return ""
 }
 
-// detail is the sentence for people: the reasons, or what happens; then what else the hosts and the guest's process say.
+// detail computes Health.Detail: the reasons or the current activity, then whatever else the hosts and the guest's
+// process report.
 func (f *Facts) detail(h Health) string {
 	if f.Guest.Halted != "" && h.State == Stopped {
 		return "it " + f.Guest.Halted.Text()
@@ -163,7 +165,7 @@ func (f *Facts) detail(h Health) string {
 			continue
 		}
 		for _, fact := range c.Status.Facts {
-			if fact.Kind == ipc.FactAsks { // what else a copy tells is of that process alone
+			if fact.Kind == ipc.FactAsks { // a replica's other facts concern only that process
 				add(tell(fact, c.ProcessID.Host).text(false))
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Rests says of a state that nobody runs the guest, and nobody is meant to.
+// IsInactive reports whether state means that the guest is not running, and is not meant to.
 func Rests(state string) bool { return state == Stopped || state == Suspending || state == Suspended }
 
 func (f *Facts) answers(host string) bool {
@@ -18,7 +18,7 @@ func (f *Facts) answers(host string) bool {
 	return answers
 }
 
-// suspendedState is that of a guest whose memory some host has, or may have.
+// suspendedState returns the state of a guest whose memory some host has, or may have.
 func (f *Facts) suspendedState() string {
 	s := f.Guest.Suspended
 	writes := slices.ContainsFunc(s.Writing, func(p raftstate.ProcessID) bool { return f.answers(p.Host) })
@@ -35,7 +35,7 @@ func (f *Facts) suspendedState() string {
 	return Down
 }
 
-// Starter is the host that is to start or to resume a guest, as far as it is known which hosts answer; "": none can.
+// Starter returns the host that should start or resume a guest, given which hosts respond, or "" if none can.
 func Starter(a raftstate.Assignment, answers func(host string) bool) string {
 	if a.Suspended.Stands() {
 		return a.Resumer(answers)
@@ -43,7 +43,7 @@ func Starter(a raftstate.Assignment, answers func(host string) bool) string {
 	return a.Booter(answers)
 }
 
-// unreachedMemory is why nobody resumes a guest.
+// unreachedMemory returns the Reason for a guest whose saved memory is only on unresponsive hosts.
 func (f *Facts) unreachedMemory() Reason {
 	hosts := f.Guest.Suspended.ImageHosts()
 	return Reason{
@@ -54,7 +54,7 @@ func (f *Facts) unreachedMemory() Reason {
 	}
 }
 
-// savedMemory says where the memory of a guest is that was suspended, and what is being done with it.
+// savedMemory describes where a suspended guest's memory is, and what is being done with it.
 func (f *Facts) savedMemory() (all []string) {
 	s := f.Guest.Suspended
 	if len(s.Hosts) > 0 {
@@ -82,7 +82,7 @@ func (f *Facts) savedMemory() (all []string) {
 	return all
 }
 
-// memory is how far a host's process is with an image; nil: there is none, or it does not say.
+// memory returns the progress of a host's process with a memory image, or nil if it reports none.
 func (f *Facts) memory(host string) *ipc.Memory {
 	for _, p := range f.Hosts[host].Processes {
 		if p.Status != nil && p.Status.Memory != nil {

@@ -8,20 +8,21 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// weights are the kinds of facts, the weightiest first. A kind that is not among them comes from a later version and is told last.
+// factPriority lists the kinds of facts, the most important first. An unlisted kind, such as one from a later version,
+// sorts last.
 var weights = []string{
 	ipc.FactEnded, ipc.FactFault, ipc.FactDoubt, ipc.FactPageLost, ipc.FactUnfit, ipc.FactMedium, ipc.FactLag, ipc.FactAsks, ipc.FactReplicaOff, ipc.FactNoStream,
 	ipc.FactLeaving, ipc.FactCatchUp, ipc.FactNotice, ipc.FactStream,
 }
 
-// told is what one fact comes to.
+// finding is a fact converted to a Reason.
 type told struct {
 	Reason
-	// cause says that the guest is without protection for it. Anything else is told beside the causes.
+	// cause is true if the fact explains a lack of protection. Other facts are shown after the causes.
 	cause bool
 }
 
-// hear words the facts of a process, the weightiest first.
+// findings describes the facts of a process, the most important first.
 func hear(s *ipc.Status) (all []told) {
 	facts := slices.Clone(s.Facts)
 	weight := func(f ipc.Fact) int {
@@ -39,7 +40,7 @@ func hear(s *ipc.Status) (all []told) {
 	return all
 }
 
-// tell is a fact of a process on a host in words, with where and since when.
+// describeFact describes a fact of a process on the given host, including its host and start time.
 func tell(f ipc.Fact, on string) told {
 	t := word(f, on)
 	if t.Host == "" {
@@ -49,7 +50,7 @@ func tell(f ipc.Fact, on string) told {
 	return t
 }
 
-// word says in words what a fact of a process on a host is. An empty text: people need not be told.
+// factText returns the text for a fact of a process on the given host. It is empty if users need not see the fact.
 func word(f ipc.Fact, on string) told {
 	cause := func(code, remedy, format string, a ...any) told {
 		return told{Reason{Code: code, Text: fmt.Sprintf(format, a...), Remedy: remedy}, true}
@@ -67,7 +68,7 @@ func word(f ipc.Fact, on string) told {
 		return at(f.Host, cause(ReplicaOff, "", "%s: the guest continues without one until %v", f.Text, f.Until))
 	case ipc.FactNoStream:
 		if f.Text == "" {
-			return told{} // it is about to be called
+			return told{} // the primary is about to connect
 		}
 		remedy := ""
 		if f.Cause == ipc.CauseUnreachable {
@@ -102,7 +103,8 @@ func at(host string, t told) told {
 	return t
 }
 
-// beside are the things that a process tells in fields of their own, and that people want to read in the same sentence.
+// statusNotes describes the conditions that a process reports in dedicated fields, and that belong in the same
+// sentence.
 func beside(s *ipc.Status) (all []string) {
 	if s.NoRoom != "" {
 		all = append(all, s.NoRoom)
@@ -127,7 +129,7 @@ func fullBackupText(why ipc.FullBackup) string {
 	return risk + fmt.Sprintf("allow guest-exec in the agent, or set the DWORD %s to %d in %s", ipc.VSSOption, ipc.VSSCopyOnly, ipc.VSSKey)
 }
 
-// Told is what a process says of itself, as one sentence: Status.Detail, for whoever looks at one process.
+// Describe summarizes a process's own report in one sentence. That is Status.Detail, for views of a single process.
 func Told(s *ipc.Status) string {
 	all := beside(s)
 	for _, t := range hear(s) {

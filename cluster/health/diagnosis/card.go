@@ -10,44 +10,45 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// A tap that was taken off its bridge takenOften times within takenWithin has something working against it.
+// If a tap is detached from its bridge detachLimit times within detachWindow, some other software is interfering.
 const (
 	takenOften  = 3
 	takenWithin = 10 * time.Minute
 )
 
-// Card describes a problem of a guest's network card on a host. It is part of what hosts tell each other.
+// NIC describes a problem of a guest's NIC on a host. Hosts exchange it in their reports.
 type Card struct {
 	Network string           `json:"network"` // the guest's name for the bridge
-	State   fencing.Standing `json:"state"`   // "lost" if the card stays silent, "unsteady" if that may pass
-	// Reason is why the guest reaches nobody through this card, or would not if it ran there. It is empty if the card works.
+	State   fencing.Standing `json:"state"`   // "lost" if the NIC stays cut off, "unsteady" if that may be transient
+	// Reason is why the guest has no connectivity through this NIC, or would have none if it ran there. It is empty if
+	// the NIC works.
 	Reason string `json:"reason,omitempty"`
 	// Warning is a problem that does not cut the guest off yet.
 	Warning string `json:"warning,omitempty"`
 }
 
-// CardSight is the result of one look at a card's tap.
+// NICSample is the result of one poll of a NIC's tap.
 type CardSight struct {
 	Guest   string
 	Network string // the guest's name for the bridge
 	Bridge  string // this host's name for it
 	Place   TapPlace
-	// Reason is why the guest reaches nobody through the card. Passes says that this ends by itself.
+	// Reason is why the guest has no connectivity through the NIC. Transient is true if that ends by itself.
 	Reason string
 	Passes bool
 }
 
-// TapPlace is where a look has found a tap.
+// TapPlace is where a poll has found a tap.
 type TapPlace int
 
 const (
 	OnBridge        TapPlace = iota // on its own bridge, or the bridge or the tap is missing
-	OnAnotherBridge                 // somebody has moved it to another bridge
-	OnNoBridge                      // on none. It was put back, unless Reason says why that failed
-	WaitingForCable                 // on none. Its own bridge is only being set up
+	OnAnotherBridge                 // it was moved to another bridge
+	OnNoBridge                      // on none; it was reattached, unless Reason gives the failure
+	WaitingForCable                 // on none, while its bridge is still being set up
 )
 
-// Cards decides which network cards of guests are silent on this host.
+// NICs decides which guest NICs are cut off on this host.
 type Cards struct {
 	patience time.Duration
 
@@ -57,13 +58,13 @@ type Cards struct {
 type card struct {
 	CardSight
 	steady *fencing.Steady
-	taken  []time.Duration // when the tap was put back on its bridge
+	taken  []time.Duration // when the tap was reattached to its bridge
 }
 
-// NewCards makes a Cards to which a card is lost after it has been silent for patience.
+// NewNICs returns a NICs that considers a NIC lost once it has been cut off for timeout.
 func NewCards(patience time.Duration) *Cards { return &Cards{patience: patience} }
 
-// Take takes the results of one look at all cards, by tap.
+// Update records one poll of all NICs, by tap.
 func (c *Cards) Take(now time.Duration, sights map[string]CardSight) {
 	seen := make(map[string]*card, len(sights))
 	for tap, s := range sights {
@@ -76,25 +77,25 @@ func (c *Cards) Take(now time.Duration, sights map[string]CardSight) {
 		case OnBridge, OnAnotherBridge:
 			k.steady.Note(now, s.Reason == "")
 		case OnNoBridge:
-			k.steady.Note(now, false) // the next look shows what has become of it
+			k.steady.Note(now, false) // the next poll shows the outcome
 			if s.Reason == "" {
 				k.taken = append(k.recent(now), now)
 			}
 		}
 		if (s.Place == OnNoBridge || s.Place == WaitingForCable) && s.Reason == "" {
-			s.Reason, s.Passes = k.Reason, k.Passes // what was wrong before may still be
+			s.Reason, s.Passes = k.Reason, k.Passes // the earlier problem may persist
 		}
 		k.CardSight = s
 	}
 	c.seen = seen
 }
 
-// recent returns the times within takenWithin at which the tap was put back.
+// recent returns the times within detachWindow at which the tap was reattached.
 func (k *card) recent(now time.Duration) []time.Duration {
 	return slices.DeleteFunc(slices.Clone(k.taken), func(at time.Duration) bool { return now-at > takenWithin })
 }
 
-// Info returns the cards that have a problem, by guest.
+// Info returns the NICs that have a problem, by guest.
 func (c *Cards) Info(now time.Duration) map[string][]Card {
 	all := map[string][]Card{}
 	for _, tap := range slices.Sorted(maps.Keys(c.seen)) {

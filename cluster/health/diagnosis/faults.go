@@ -9,21 +9,23 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// spread is how long the guests of a host may take to leave it by one and the same fault. Their replicas take over one by one, and some wait for
-// a slow disk.
+// sameFaultWindow is how long one fault may take to move all guests off a host. Their replicas take over one by one,
+// and some wait for a slow disk.
 const spread = time.Minute
 
-// Faults counts the faults by which hosts lose guests. It finds them in the sequence of assignments that Raft applies.
+// Faults counts the faults by which hosts lose guests. It derives them from the sequence of assignments that Raft
+// applies.
 //
-// A loss of power takes all guests from a host, and is one fault. So a loss counts only if the host has come back since the last one that did, which
-// shows by a process that has got its part in a guest since then, or if the last one is too long ago to have the same cause.
+// A power failure takes all guests from a host, but is one fault. So a loss counts only if the host has recovered since
+// the last counted one, as shown by a process that got its role after it, or if that one is too old to have the same
+// cause.
 type Faults struct {
 	last  map[string]raftstate.Assignment // by guest
-	parts map[raftstate.ProcessID]uint64  // when the processes in last got their parts, as a number of taken
-	taken uint64                          // assignments until now
-	hit   map[string]fault                // by host, the last that counted
-	flap  *fencing.Flap                   // nil if flapping hosts are not kept out
-	out   map[string]raftstate.Out        // the hosts that were kept out at the last call of KeptOut
+	parts map[raftstate.ProcessID]uint64  // the seq at which each process in last got its role
+	taken uint64                          // number of assignments so far
+	hit   map[string]fault                // the last counted fault, by host
+	flap  *fencing.Flap                   // nil if flapping hosts are not quarantined
+	out   map[string]raftstate.Out        // the quarantined hosts at the last call of UpdateQuarantine
 }
 
 type fault struct {
@@ -31,7 +33,7 @@ type fault struct {
 	taken uint64
 }
 
-// NewFaults makes a counter with the configured limits.
+// NewFaults returns a counter with the configured limits.
 func NewFaults(c config.Flapping) *Faults {
 	f := &Faults{last: map[string]raftstate.Assignment{}, parts: map[raftstate.ProcessID]uint64{}, hit: map[string]fault{}, out: map[string]raftstate.Out{}}
 	if !c.Off {
@@ -40,8 +42,9 @@ func NewFaults(c config.Flapping) *Faults {
 	return f
 }
 
-// Take takes the next assignment of a guest and returns the one before. lost is the host that has just lost the guest by a fault, or "". flapping
-// reports that this was one fault too many. Only live entries count, not those that this member is catching up with.
+// Update records a guest's next assignment and returns the previous one. lost is the host that has just lost the guest
+// by a fault, or "". flapping is true if that was one fault too many. Only live entries count, not those that this
+// member is catching up with.
 func (f *Faults) Take(now time.Duration, a raftstate.Assignment, exists, live bool) (was raftstate.Assignment, lost string, flapping bool) {
 	was, known := f.last[a.Guest]
 	switch {
@@ -68,7 +71,7 @@ func (f *Faults) Take(now time.Duration, a raftstate.Assignment, exists, live bo
 	return was, lost, f.flap.Fault(lost, now)
 }
 
-// follow notes which processes have a part in a guest now, and had one before.
+// trackProcesses updates assignedAt from a guest's previous and current processes.
 func (f *Faults) follow(before, now []raftstate.ProcessID) {
 	f.taken++
 	for _, p := range before {
@@ -83,8 +86,8 @@ func (f *Faults) follow(before, now []raftstate.ProcessID) {
 	}
 }
 
-// KeptOut compares the hosts that are kept out now with those at the last call. The faults of a host that is kept out for them are forgotten, so
-// that it begins anew after a reset.
+// UpdateQuarantine returns the quarantines added and removed since the last call. It forgets the faults of a host that
+// is quarantined for flapping, so that its count restarts after a reset.
 func (f *Faults) KeptOut(now []raftstate.Out) (come, gone []raftstate.Out) {
 	left := f.out
 	f.out = make(map[string]raftstate.Out, len(now))

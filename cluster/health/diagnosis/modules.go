@@ -16,7 +16,7 @@ type Modules struct {
 	corrected, uncorrected *fencing.Flap
 }
 
-// NewModules makes a counter with the configured limits.
+// NewModules returns a counter with the configured limits.
 func NewModules(c config.Predict) *Modules {
 	m := &Modules{cfg: c}
 	m.Forget()

@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// missesMax is the number of missing answers in a row after which a network counts as cut off.
+	// maxMisses is the number of consecutive missed responses after which a network counts as cut off.
 	missesMax = 3
-	// A network or card that has come back must work for a while before guests move here for it. The time doubles with each loss.
+	// A network or NIC that has recovered must work for a hold-down time before guests move here for it. The time
+	// doubles with each loss.
 	calmMin = 10 * time.Second
 	calmMax = time.Hour
 )
 
-// Network is the state of a guests' network on a host. It is part of what hosts tell each other.
+// Network is the state of a guest network on a host. Hosts exchange it in their reports.
 type Network struct {
 	Bridge string           `json:"bridge"`
-	State  fencing.Standing `json:"state,omitempty"` // "works", "unsteady" or "lost"; missing if the bridge has never led out of the host
+	State  fencing.Standing `json:"state,omitempty"` // "works", "unsteady" or "lost"; empty if the bridge has never had an uplink
 	Reason string           `json:"reason,omitempty"`
-	// Told says that the bridge has had no cable, but that there is another sign that it needs one.
+	// ExpectsUplink is true if the bridge has had no uplink, but there is other evidence that it needs one.
 	Told bool `json:"told,omitempty"`
 	// Warning is a problem that most guests don't notice.
 	Warning string `json:"warning,omitempty"`
@@ -29,13 +30,13 @@ type Network struct {
 	Peers map[string]Reach `json:"peers,omitempty"`
 }
 
-// NetworkSight is the result of one look at a network of guests.
+// NetworkSample is the result of one poll of a guest network.
 type NetworkSight struct {
 	Bridge  string // this host's name for it
 	Reason  string // why no frame leaves the host, or ""
-	Sure    bool   // false if only an answer is missing, which can be chance
-	Cabled  bool   // the bridge has a cable
-	Told    bool   // the bridge has no cable, but there is another sign that it needs one
+	Sure    bool   // false if only a response is missing, which can be chance
+	Cabled  bool
+	Told    bool // the bridge has no uplink, but there is other evidence that it needs one
 	Warning string
 }
 
@@ -49,22 +50,23 @@ type Networks struct {
 type network struct {
 	steady  *fencing.Steady
 	bridge  string
-	cabled  bool   // the bridge has had a cable
-	told    bool   // there was another sign that the bridge leads out of the host
-	misses  int    // missing answers in a row
-	reason  string // why no frame left the host the last time that this was so
+	cabled  bool
+	told    bool   // there was other evidence that the bridge needs an uplink
+	misses  int    // consecutive missed responses
+	reason  string // why no frame left the host, the last time that happened
 	warning string
-	away    bool // no frame left the host at the last look
-	lost    bool // Take has reported the network as lost
+	away    bool // no frame left the host at the last poll
+	lost    bool // Update has reported the network as lost
 }
 
-// NewNetworks makes a Networks to which a network is lost after it has been cut off for patience.
+// NewNetworks returns a Networks that considers a network lost once it has been cut off for timeout.
 func NewNetworks(patience time.Duration) *Networks {
 	return &Networks{patience: patience, seen: map[string]*network{}}
 }
 
-// Take takes the results of one look at all networks, by the guests' names for them. changed has the networks that have been lost since the last
-// look, or that work again. back names those through which frames leave the host again; whether they are steady shows later.
+// Update records one poll of all networks, by the guests' names for them. changed has the networks that were lost since
+// the last poll, or work again. back names those through which frames leave the host again; whether they are stable
+// shows later.
 func (n *Networks) Take(now time.Duration, sights map[string]NetworkSight) (changed map[string]Network, back []string) {
 	maps.DeleteFunc(n.seen, func(name string, _ *network) bool { _, used := sights[name]; return !used })
 	changed = map[string]Network{}
@@ -79,7 +81,7 @@ func (n *Networks) Take(now time.Duration, sights map[string]NetworkSight) (chan
 			w.misses = 0
 		}
 		if !w.cabled && !w.told || !s.Sure && w.misses < missesMax {
-			continue // the bridge may be for this host's guests alone, or a single answer is missing
+			continue // the bridge may be only for this host's guests, or a single response is missing
 		}
 		w.warning = s.Warning
 		w.steady.Note(now, s.Reason == "")

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// SlowDisks returns a warning if a guest's disks are slow here, which says who waits for them, else "".
+// SlowDisks returns a warning, with the impact, if a guest's disks are slow on this host, or "".
 func SlowDisks(s ipc.Status) string {
 	if s.SlowDiskMs == 0 {
 		return ""
@@ -19,7 +19,7 @@ func SlowDisks(s ipc.Status) string {
 	return fmt.Sprintf("the disks of guest %s are slow, an operation took %v: %s", s.Guest, time.Duration(s.SlowDiskMs)*time.Millisecond, waits)
 }
 
-// NoRoom returns a warning if a guest's writes, or its copy here, wait for room, else "".
+// NoSpace returns a warning if a guest's writes or its local copy are waiting for free space, or "".
 func NoRoom(s ipc.Status) string {
 	if s.NoRoom == "" {
 		return ""

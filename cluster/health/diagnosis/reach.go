@@ -12,7 +12,8 @@ const (
 	missingAfter = 35 * time.Second
 	// lossWeight is the most that one lost frame counts, however long the round took.
 	lossWeight = 5 * time.Second
-	// A host lacks a network if it has received nothing for trafficMemory, or since the failure, and for trafficMargin before its peer did.
+	// A host lacks a network if it has received nothing for trafficMemory, or since the failure, and for trafficMargin
+	// before its peer did.
 	trafficMemory = 5 * time.Minute
 	trafficMargin = 10 * time.Second
 )
@@ -28,10 +29,10 @@ const (
 	MissingThere Reach = "missing-there" // the same, and only this host does
 )
 
-// Fails reports that the test frames are lost.
+// Fails reports whether the test frames are lost.
 func (r Reach) Fails() bool { return r == Separated || r == MissingHere || r == MissingThere }
 
-// Reversed is the same result from the peer's side.
+// Reversed returns the same result from the peer's side.
 func (r Reach) Reversed() Reach {
 	switch r {
 	case MissingHere:
@@ -56,13 +57,13 @@ func (r Reach) Text(network, host, peer string) string {
 	return fmt.Sprintf("%s lacks the network %s: it receives no traffic there, while %s does", host, network, peer)
 }
 
-// LosesFrames reports that the test with some peer fails.
+// LosesFrames reports whether the test with some peer fails.
 func (n Network) LosesFrames() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(n.Peers)), Reach.Fails)
 }
 
-// Obstacle returns the result that keeps a guest on primary from moving to this host, and the peer that it is about; "": there is none. A guest
-// may always leave a host that is known to lack the network.
+// Obstacle returns the result that keeps a guest on primary from moving to this host, and the peer concerned, or "" if
+// there is none. A guest may always leave a host that is known to lack the network.
 func (n Network) Obstacle(primary string) (r Reach, peer string) {
 	switch r = n.Peers[primary]; r {
 	case Separated, MissingHere:
@@ -81,7 +82,7 @@ func (n Network) Obstacle(primary string) (r Reach, peer string) {
 	return MissingHere, peer
 }
 
-// Reception is what a host tells a peer about one network.
+// Reception is what a host reports to a peer about one network.
 type Reception struct {
 	Lost  time.Duration `json:"lost,omitempty"`  // for how long all of that peer's test frames were lost
 	Heard bool          `json:"heard,omitempty"` // other traffic has arrived since the host began to listen
@@ -92,7 +93,7 @@ func (r Reception) lacks(other Reception) bool {
 	return other.Heard && r.Quiet >= other.Quiet+trafficMargin && (!r.Heard || r.Quiet >= other.Quiet+trafficMemory)
 }
 
-// Outcome is what became of one requested test frame.
+// Outcome is the result for one requested test frame.
 type Outcome int
 
 // The outcomes. Only a frame that the peer has sent can be lost.
@@ -103,7 +104,7 @@ const (
 	FrameArrived
 )
 
-// Reachability judges the test frames of one network.
+// Reachability evaluates the test frames of one network.
 type Reachability struct {
 	// Untagged is set for NICs without a VLAN. They may be trunks, whose switch ports rightly drop untagged frames.
 	Untagged bool
@@ -135,7 +136,7 @@ func (n *Reachability) SetPeers(now time.Duration, names []string) {
 	}
 }
 
-// Suspect reports that test frames are being lost, so that the host should listen for other traffic.
+// Suspect reports whether test frames are being lost, so that the host should listen for other traffic.
 func (n *Reachability) Suspect() bool {
 	for _, p := range n.peers {
 		if p.loss() > lossWeight {
@@ -155,13 +156,13 @@ func (n *Reachability) Listened(period time.Duration, heard bool) {
 // NotListening forgets what is known of other traffic.
 func (n *Reachability) NotListening() { n.own = Reception{} }
 
-// Take records one test with a peer that SetPeers has named.
+// Record records one test with a peer that SetPeers has named.
 func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Reception) {
 	p := n.peers[peer]
 	elapsed := min(now-p.tested, lossWeight)
 	p.tested, p.current = now, o != Inconclusive
 	switch o {
-	case Inconclusive: // a known failure stands, so that a daemon restart permits no move
+	case Inconclusive: // a known failure stays, so that a daemon restart permits no move
 		if p.result == Reachable || p.result == MissingHere && n.own.Heard && n.own.Quiet < trafficMemory {
 			p.result = ""
 		}
@@ -178,7 +179,7 @@ func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Re
 	p.theirs = theirs
 	passes := o == FrameArrived && theirs.Lost == 0
 	if passes && n.Suspect() {
-		n.Listened(0, true) // a third host
+		n.Listened(0, true) // for a third host this counts as other traffic
 	}
 	switch {
 	case passes:
@@ -195,7 +196,7 @@ func (n *Reachability) Take(now time.Duration, peer string, o Outcome, theirs Re
 	}
 }
 
-// Reception returns what to tell a peer.
+// Reception returns what to report to a peer.
 func (n *Reachability) Reception(peer string) Reception {
 	r := n.own
 	if p := n.peers[peer]; p != nil && p.current {

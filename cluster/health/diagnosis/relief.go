@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A switchover that has not happened is ordered again after a time that doubles between these two.
+	// A switchover that has not happened is requested again after a delay that doubles between these bounds.
 	reliefAgain    = 10 * time.Second
 	reliefAgainMax = 10 * time.Minute
 )
@@ -30,10 +30,10 @@ const (
 	SlowHost
 )
 
-// Reason says why a guest should leave its host. The zero value means that it should stay.
+// Reason is why a guest should leave its host. The zero value means that it should stay.
 type Reason struct {
 	Trigger Trigger
-	Cause   raftstate.Cause // "" for Maintenance, which is no fault
+	Cause   raftstate.Cause // "" for Maintenance, which is not a fault
 	Why     string
 }
 
@@ -42,19 +42,20 @@ type Condition struct {
 	Networks map[string]Network
 	Cards    map[string][]Card // those with a problem, by guest
 	Failing  string            // why the host's hardware is about to fail, or ""
-	Emptied  string            // why all guests are to leave the host, or ""
+	Emptied  string            // why all guests must leave the host, or ""
 	Shut     bool              // no guest may move there
-	// Refuge says that guests may move there all the same if their host is Emptied.
+	// LastResort is true if guests may still move there from a host that is Draining.
 	Refuge bool
-	// NoRoom says, by guest, what waits for room on a disk there. Lacked names the guests for which something did a short while ago.
+	// NoSpace describes, by guest, what is waiting for disk space there. LackedSpace holds the guests for which
+	// something did recently.
 	NoRoom map[string]string
 	Lacked map[string]bool
-	// Slow says, by guest, why it would run faster on its replica.
+	// Slow holds, by guest, why it would run faster on its replica.
 	Slow map[string]Reason
 	Free uint64 // bytes on the file system of its state directory
 }
 
-// Well reports that no guest has a reason to leave.
+// Healthy reports whether no guest has a reason to leave.
 func (c Condition) Well() bool {
 	for _, n := range c.Networks {
 		if n.State == fencing.Lost {
@@ -69,7 +70,7 @@ func (c Condition) Well() bool {
 	return c.Failing == "" && c.Emptied == "" && len(c.NoRoom) == 0 && len(c.Slow) == 0
 }
 
-// of returns the condition for one guest, to which a network is no better than its card there.
+// forGuest returns the condition for one guest, for which a network is no better than its NIC there.
 func (c Condition) of(guest string) Condition {
 	if len(c.Cards[guest]) == 0 {
 		return c
@@ -86,9 +87,10 @@ func (c Condition) of(guest string) Condition {
 	return c
 }
 
-// betterOff returns why a guest would be better off there than here. A guest never moves to a host on which one of its networks is worse.
-// So at most one of two hosts is the better one, and no guest moves to and fro. A lost network is an outage and failing hardware only a warning:
-// a guest moves to failing hardware for the sake of a network. A host that is emptied is about to be switched off, which is worse than both.
+// betterOff returns why a guest would be better off there than here. A guest never moves to a host on which one of its
+// networks is worse. So at most one of two hosts is the better one, and no guest moves back and forth. A lost network
+// is an outage and failing hardware only a warning: a guest moves to failing hardware for the sake of a network. A
+// draining host is about to be switched off, which is worse than both.
 func betterOff(nets []raftstate.NetSpec, here, there Condition) Reason {
 	if !open(here, there) {
 		return Reason{}
@@ -131,11 +133,11 @@ func rank(s fencing.Standing) int {
 type Move struct {
 	Guest raftstate.Assignment
 	Reason
-	// Outage says that the guest can't serve its clients here, and could there.
+	// Outage is true if the guest can't serve its clients here, but could there.
 	Outage bool
 }
 
-// Judge compares a guest's host with that of its replica. The guest should stay if Why is empty.
+// Evaluate compares a guest's host with that of its replica. The guest should stay if Why is empty.
 func Judge(a raftstate.Assignment, here, there Condition) Move {
 	from, to := here.of(a.Guest), there.of(a.Guest)
 	if losesVLAN(a, from, to) {
@@ -148,9 +150,9 @@ func Judge(a raftstate.Assignment, here, there Condition) Move {
 	return Move{a, cmp.Or(full, why, faster(a, from, to)), full.Trigger == DiskFull}
 }
 
-// Relief decides which guests leave this host because it can't serve them, or soon can't.
+// Planner decides which guests leave this host because it can't serve them, or soon can't.
 type Relief struct {
-	// Busy reports that a move needs no new order; nil: none is known.
+	// Busy reports whether a move needs no new request. It may be nil.
 	Busy func(Move) bool
 
 	tried map[string]try // by guest
@@ -161,8 +163,8 @@ type try struct {
 	outage     bool
 }
 
-// Plan returns the guests that should leave now, of those that run on this host. there has the conditions of the replicas' hosts, by host, as far
-// as they have answered.
+// Plan returns which of the guests that run on this host should leave now. there holds the conditions of the replicas'
+// hosts that have responded, by host.
 func (r *Relief) Plan(now time.Duration, guests []raftstate.Assignment, here Condition, there map[string]Condition) []Move {
 	var moves []Move
 	tried := map[string]try{}
@@ -171,7 +173,7 @@ func (r *Relief) Plan(now time.Duration, guests []raftstate.Assignment, here Con
 		c, answers := there[a.Replica.Host]
 		if !answers {
 			if again {
-				tried[a.Guest] = t // a missing answer changes nothing
+				tried[a.Guest] = t // a missing response changes nothing
 			}
 			continue
 		}
@@ -179,7 +181,7 @@ func (r *Relief) Plan(now time.Duration, guests []raftstate.Assignment, here Con
 		if m.Why == "" {
 			continue
 		}
-		if m.Outage && !t.outage { // it does not wait for a lesser reason's pause
+		if m.Outage && !t.outage { // an outage does not wait for the backoff of a lesser reason
 			t = try{outage: true}
 		}
 		if now >= t.next && (r.Busy == nil || !r.Busy(m)) {
@@ -193,8 +195,8 @@ func (r *Relief) Plan(now time.Duration, guests []raftstate.Assignment, here Con
 	return moves
 }
 
-// roomier returns why a guest would be better off there because its disk can't grow here. A host that had no room for it a short while ago
-// is no better.
+// moreSpace returns why a guest would be better off there because its disk can't grow here. A host that recently had no
+// space for it is no better.
 func roomier(a raftstate.Assignment, here, there Condition) Reason {
 	why := here.NoRoom[a.Guest]
 	if why == "" || there.Shut || there.Lacked[a.Guest] || there.Free < hostinfo.LittleRoom || losesNetwork(a, here, there) {
@@ -217,8 +219,8 @@ func losesNetwork(a raftstate.Assignment, here, there Condition) bool {
 	})
 }
 
-// losesVLAN reports that test frames speak against a move, in a network that may still work here. It takes either host's word, because a
-// daemon that has just started knows nothing.
+// losesVLAN reports whether test frames argue against a move, in a network that may still work here. It accepts either
+// host's result, because a daemon that has just started has none.
 func losesVLAN(a raftstate.Assignment, here, there Condition) bool {
 	return slices.ContainsFunc(a.Spec.Connected(), func(n raftstate.NetSpec) bool {
 		own := here.Networks[n.Network()]

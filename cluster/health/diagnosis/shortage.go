@@ -6,27 +6,27 @@ import (
 )
 
 const (
-	// lowMemory is the fraction of a host's memory, 1/50, below which people are warned.
+	// lowMemory sets the warning threshold: less than 1/50 of a host's memory is available.
 	lowMemory = 50
-	// endingTakes is how long a process may take to end after the kernel has killed it. It returns all its memory first.
+	// oomExitTime is how long a process may take to exit after the kernel has killed it. It frees all its memory first.
 	endingTakes = 30 * time.Second
 )
 
-// Memory has the kernel's counters of a host's memory. They are 0 if the kernel does not have them.
+// Memory holds the kernel's memory counters for a host. They are 0 if the kernel lacks them.
 type Memory struct {
 	Total, Available uint64 // KiB
-	Kills            uint64 // processes that were killed for want of memory, the host's or a control group's
+	Kills            uint64 // OOM kills, for the host's limit or a cgroup's
 }
 
 // Without returns the memory less some reserved bytes.
 func (m Memory) Without(reserved uint64) Memory {
 	if m.Available > 0 {
-		m.Available -= min(m.Available-1, reserved>>10) // 0 would mean that it is not known
+		m.Available -= min(m.Available-1, reserved>>10) // 0 would mean unknown
 	}
 	return m
 }
 
-// ShortOf says that the bytes reserved for restarts of mirrored guests are not available, or "".
+// ShortOf returns a warning if the bytes reserved for restarts of mirrored guests are not available, or "".
 func (m Memory) ShortOf(reserved uint64) string {
 	if m.Total == 0 || reserved>>10 <= m.Available {
 		return ""
@@ -34,7 +34,8 @@ func (m Memory) ShortOf(reserved uint64) string {
 	return fmt.Sprintf("mirrored guests need %d MiB of memory to restart here, but %d are available: free memory, or move their replicas", reserved>>20, m.Available>>10)
 }
 
-// Spare is how many bytes the host can give to something that guests can do without. It keeps clear of the warning by twice as much again.
+// Spare returns how many bytes the host can give to optional work. It leaves three times the warning threshold
+// available.
 func (m Memory) Spare() (bytes uint64, known bool) {
 	return (m.Available - min(m.Available, 3*m.Total/lowMemory)) << 10, m.Total != 0
 }
@@ -46,7 +47,7 @@ type Shortage struct {
 	rose  time.Duration // when kills was last seen to rise, or 0
 }
 
-// Look returns a warning if the host has too little memory, else "". Kills before the first look don't count.
+// Update returns a warning if the host has too little memory, or "". Kills before the first call don't count.
 func (s *Shortage) Look(now time.Duration, m Memory) string {
 	n := m.Kills - s.kills
 	rose := s.known && m.Kills > s.kills
@@ -61,7 +62,7 @@ func (s *Shortage) Look(now time.Duration, m Memory) string {
 	return ""
 }
 
-// Killed returns the likely reason if a process that has just ended may have been killed for want of memory, else "".
+// Killed returns the likely reason if a process that has just exited may have been killed by the OOM killer, or "".
 func (s *Shortage) Killed(now time.Duration, m Memory) string {
 	if s.known && m.Kills > s.kills || s.rose != 0 && now-s.rose < endingTakes {
 		return "the kernel's OOM killer has killed processes on this host"

@@ -7,17 +7,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// Trend is the history of a file system's use. It is stored as JSON.
+// Trend is the history of a file system's usage. It is stored as JSON.
 type Trend struct {
 	Bytes  []usage `json:"bytes"`
 	Inodes []usage `json:"inodes,omitempty"`
 }
 
-// Follow adds the present use of f, and sets when f will be full. now is in seconds since 1970.
+// Update adds the current usage of f, and sets f.DaysLeft. now is Unix time in seconds.
 func (t *Trend) Follow(now int64, f *hostinfo.FileSystem) {
 	t.Bytes = remember(t.Bytes, usage{now, f.TotalBytes - min(f.FreeBytes, f.TotalBytes)})
 	left, ends := fullIn(t.Bytes, f.FreeBytes)
-	if f.Inodes > 0 { // other file systems make inodes as they need them
+	if f.Inodes > 0 { // other file systems allocate inodes dynamically
 		t.Inodes = remember(t.Inodes, usage{now, f.Inodes - min(f.FreeInodes, f.Inodes)})
 		if soon, ok := fullIn(t.Inodes, f.FreeInodes); ok && (!ends || soon < left) {
 			left, ends = soon, true
@@ -29,7 +29,7 @@ func (t *Trend) Follow(now int64, f *hostinfo.FileSystem) {
 	}
 }
 
-// usage is how much was in use at a time.
+// usage is one sample of the amount in use.
 type usage struct {
 	At   int64  `json:"at"` // Unix time in seconds
 	Used uint64 `json:"used"`
@@ -37,22 +37,23 @@ type usage struct {
 
 const (
 	historyEvery = 10 * time.Minute
-	historyFine  = 24 * time.Hour // older ones are kept by the hour
+	historyFine  = 24 * time.Hour // older samples are kept by the hour
 	historyKept  = 15 * 24 * time.Hour
 
-	// slots is in how many parts a window is looked at; most of them have to grow.
+	// slots is the number of parts into which a window is split. Most of them must show growth.
 	slots = 6
-	// reach is how many times its own length a window can look ahead.
+	// horizon is how far a window can forecast, as a multiple of its length.
 	reach = 7
 )
 
-// windows are the stretches of the past from which the future is told: a short one tells of a day, the longest of weeks.
+// windows are the periods of history on which forecasts are based: the shortest predicts about a day, the longest
+// weeks.
 var windows = []time.Duration{6 * time.Hour, 24 * time.Hour, 3 * 24 * time.Hour, 7 * 24 * time.Hour, 14 * 24 * time.Hour}
 
-// remember adds what is taken now. Of each ten minutes, later of each hour, the most is kept.
+// appendSample adds a sample. It keeps the maximum of every ten minutes, and later of every hour.
 func remember(h []usage, now usage) []usage {
 	if n := len(h); n > 0 && h[n-1].At > now.At {
-		h = nil // somebody has set the clock back
+		h = nil // the clock was set back
 	}
 	out := h[:0]
 	for _, u := range append(h, now) {
@@ -73,10 +74,10 @@ func remember(h []usage, now usage) []usage {
 	return out
 }
 
-// fullIn tells when nothing is left if things go on as they have; false: they don't lead there, as far as anybody knows.
+// fullIn forecasts the time until no space is left. ok is false if the history shows no such trend.
 //
-// Only a new high counts, so that files which grow and are removed, as logs do, fill nothing. The rate is the median
-// over the parts of a window, so that one import, however large, is no trend.
+// Only a new high counts, so files that grow and are removed, as logs do, cause no trend. The rate is the median over
+// the parts of a window, so one import, however large, causes none either.
 func fullIn(h []usage, free uint64) (left time.Duration, ok bool) {
 	h = sinceCleared(h)
 	if len(h) == 0 {
@@ -87,9 +88,9 @@ func fullIn(h []usage, free uint64) (left time.Duration, ok bool) {
 		part := int64(w/time.Second) / slots
 		begin := end - slots*part
 		if h[0].At > begin+part/2 {
-			break // the past is not that long
+			break // the history is too short
 		}
-		var high [slots + 1]uint64 // until the end of each part
+		var high [slots + 1]uint64 // the maximum up to the end of each part
 		for _, u := range h {
 			i := 0
 			if u.At > begin {
@@ -115,9 +116,9 @@ func fullIn(h []usage, free uint64) (left time.Duration, ok bool) {
 	return left, ok
 }
 
-// sinceCleared leaves out what was before somebody made room, unless that happens again and again.
+// sinceCleared drops the history before a cleanup, unless such drops recur.
 func sinceCleared(h []usage) []usage {
-	var most, second uint64 // drops
+	var most, second uint64 // the two largest drops
 	at := 0
 	for i := 1; i < len(h); i++ {
 		if h[i].Used >= h[i-1].Used {

@@ -9,15 +9,15 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// troubleStays is how long a trouble is shown after it was last seen. One that comes and goes is logged once.
+// problemRetention is how long a problem is shown after it was last seen, so that an intermittent one is logged once.
 const troubleStays = time.Minute
 
-// Troubles are problems of a daemon that an operator should solve. The daemon goes on.
+// Problems tracks a daemon's problems that an operator should solve. The daemon keeps running despite them.
 type Troubles struct {
 	all map[topic]sight
 }
 
-// topic is what makes a trouble the same one while its text changes.
+// topic identifies a problem while its text changes.
 type topic struct{ code, subject string }
 
 type sight struct {
@@ -25,7 +25,7 @@ type sight struct {
 	seen time.Duration
 }
 
-// Take takes the troubles that are seen now, and returns new ones.
+// Update records the problems that are seen now, and returns the new ones.
 func (t *Troubles) Take(now time.Duration, seen []alarms.Trouble) (fresh []alarms.Trouble) {
 	if t.all == nil {
 		t.all = map[topic]sight{}
@@ -41,7 +41,7 @@ func (t *Troubles) Take(now time.Duration, seen []alarms.Trouble) (fresh []alarm
 	return fresh
 }
 
-// List returns all troubles of the last minute.
+// List returns all problems of the last minute.
 func (t *Troubles) List() (all []alarms.Trouble) {
 	for _, o := range t.all {
 		all = append(all, o.Trouble)

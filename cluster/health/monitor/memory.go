@@ -16,14 +16,14 @@ import (
 
 var moduleSyntax = regexp.MustCompile(`^[ -~]{1,200}$`)
 
-// watchMemory counts the memory errors that the kernel has seen since the first look.
+// watchMemory counts the memory errors that the kernel has seen since the first poll.
 func (l *Monitor) watchMemory() {
 	for more := true; more; more = throttle.Sleep(l.p.Tasks.Context(), memoryEvery) {
 		l.count(l.modules.Look())
 	}
 }
 
-// count proposes to keep this host out if its memory has had too many errors. Its guests leave it then (Relief).
+// count proposes to quarantine this host if its memory has had too many errors. Its guests then leave it (Evacuator).
 func (l *Monitor) count(fresh []edac.Errors) {
 	host := l.p.Config.Name
 	keptOut := slices.ContainsFunc(l.p.Quarantine.On(host), func(o raftstate.Out) bool { return o.Kind == raftstate.OutFailing })

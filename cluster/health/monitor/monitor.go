@@ -1,13 +1,14 @@
-// Package monitor looks at its own host for signs of trouble, again and again, and moves guests away from a host that is worse than the other one.
+// Package monitor polls its own host for problems, and moves guests away from a host that is worse than their
+// replica's.
 //
-// Package host/watch does the looking and package diagnosis judges. This package has the loops, and what follows from a sign:
+// Package sensors samples, and package diagnosis evaluates. This package runs the loops and reacts:
 //
-//	a network or a card is back     -> its guests announce their addresses again
-//	a full file system has room     -> what could not start for want of room is tried again
-//	too many memory errors          -> the cluster is asked to keep this host out (package quarantine)
-//	a guest is better off elsewhere -> it is switched over to its replica (Relief)
+//	a network or NIC recovers       -> its guests announce their addresses again
+//	a full file system has space    -> starts that failed for lack of space are retried
+//	too many memory errors          -> the host's quarantine is proposed (package quarantine)
+//	a guest is better off elsewhere -> it is switched over to its replica (Evacuator)
 //
-// The daemon makes one Monitor, a witness's too, and, on a host, one Relief.
+// Every daemon has one Monitor, including a witness's. A host's daemon also has one Evacuator.
 package monitor
 
 import (
@@ -36,7 +37,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// How often this host is looked at.
+// Polling intervals.
 const (
 	networkEvery = time.Second
 	memoryEvery  = 3 * time.Second
@@ -66,7 +67,7 @@ type Monitor struct {
 	modules  *sensors.Modules
 }
 
-// New makes a Monitor that has not looked yet.
+// New returns a Monitor that is not yet started.
 func New(p Deps) *Monitor {
 	return &Monitor{
 		p: p, networks: sensors.NewNetworks(p.Config, p.Log, p.Records), rooms: sensors.NewFileSystems(p.Config.StateDir, p.Log),
@@ -74,7 +75,7 @@ func New(p Deps) *Monitor {
 	}
 }
 
-// Begin has the host watched until the daemon ends. A witness has file systems only.
+// Start monitors the host until the daemon stops. On a witness it monitors only file systems.
 func (l *Monitor) Begin() {
 	l.p.Tasks.Begin(l.watchRoom)
 	if l.p.Role != pki.RoleHost {
@@ -87,15 +88,15 @@ func (l *Monitor) Begin() {
 	}
 }
 
-// Networks returns the networks of guests, by the guests' names for them, and the cards that have a problem, by guest.
+// Networks returns the guest networks, by the guests' names for them, and the NICs that have a problem, by guest.
 func (l *Monitor) Networks() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
 	return l.networks.Info()
 }
 
-// FileSystems returns those that the product uses here. That of the state directory is the first.
+// FileSystems returns the file systems that Pollux uses here. That of the state directory is the first.
 func (l *Monitor) FileSystems() []hostinfo.FileSystem { return l.rooms.Info() }
 
-// watchNetworks watches the networks and cards of all guests that may run here.
+// watchNetworks polls the networks and NICs of all guests that may run here.
 func (l *Monitor) watchNetworks() {
 	defer l.networks.Close()
 	for throttle.Sleep(l.p.Tasks.Context(), networkEvery) {
@@ -109,7 +110,7 @@ func (l *Monitor) watchNetworks() {
 	}
 }
 
-// connected returns the guests that may run on this host and have a network card.
+// connected returns the guests that may run on this host and have a NIC.
 func (l *Monitor) connected() (all []raftstate.Assignment) {
 	for a := range l.p.Node.CurrentGuestsOf(l.p.Config.Name) {
 		if len(a.Spec.Nets) > 0 {
@@ -119,30 +120,30 @@ func (l *Monitor) connected() (all []raftstate.Assignment) {
 	return all
 }
 
-// announce has a guest that runs here announce its addresses to its networks again.
+// announce makes a guest that runs here announce its addresses to its networks again.
 func (l *Monitor) announce(guest string) {
 	a, exists := l.p.Node.Guest(guest)
 	if !exists || a.Primary.Host != l.p.Config.Name || !a.Runs() {
 		return
 	}
-	if p := l.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2: it may not know the order
+	if p := l.p.Supervisors.Supervisor(guest).Process(a.Primary); p != nil && p.Follows(ipc.OrderAnnounce) { // before level 2 it may not support the command
 		p.Order(ipc.OrderAnnounce)
 	}
 }
 
-// watchRoom watches this host's file systems.
+// watchSpace polls this host's file systems.
 func (l *Monitor) watchRoom() {
 	for more := true; more; more = throttle.Sleep(l.p.Tasks.Context(), roomEvery) {
 		if !l.rooms.Look(places(l.p.Config, l.p.Node.CurrentGuestsOf(l.p.Config.Name))) {
 			continue
 		}
 		for _, k := range l.p.Supervisors.Supervisors() {
-			k.Retry() // what could not be started for want of room
+			k.Retry() // retry starts that failed for lack of space
 		}
 	}
 }
 
-// places lists what needs room on a host, for itself and for those of the guests that may run there.
+// places lists the paths that need free space: the host's own, and those of the guests that may run there.
 func places(cfg *config.Config, guests iter.Seq[*raftstate.Assignment]) []sensors.Place {
 	all := []sensors.Place{{Path: cfg.StateDir, Use: "state_dir"}, {Path: cfg.RunDir, Use: "run_dir"}}
 	for _, name := range cfg.StorageNames()[1:] {

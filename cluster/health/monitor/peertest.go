@@ -16,12 +16,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// FramesCall asks a host for test frames.
+// FramesCall is the name of the RPC that requests test frames from a host.
 const FramesCall = "test-frames"
 
 const framesEvery = 2 * time.Second
 
-// AnswerFrames answers FramesCall.
+// AnswerFrames handles FramesCall.
 func (l *Monitor) AnswerFrames(_ context.Context, from pki.Peer, body []byte) (any, error) {
 	var q sensors.FrameRequest
 	if err := json.Unmarshal(body, &q); err != nil {

@@ -29,9 +29,9 @@ import (
 
 const reliefEvery = time.Second
 
-// Relief switches guests over that are better off on their replicas' hosts. diagnosis.Relief decides which.
+// Evacuator switches guests over that are better off on their replicas' hosts. diagnosis.Planner decides which.
 type Relief struct {
-	Host        string // this one
+	Host        string // this host
 	Log         *zap.Logger
 	Events      *audit.Log
 	Node        *consensus.Node
@@ -43,13 +43,13 @@ type Relief struct {
 	tasks map[relieved]*evacuation.Switchover
 }
 
-// relieved identifies a task. An outage gets one of its own, because it has a deadline.
+// taskKey identifies a task. An outage gets its own, because it has a deadline.
 type relieved struct {
 	guest  string
 	outage bool
 }
 
-// busy reports that a move is in progress, or that a user has cancelled it since the host was last well.
+// busy reports whether a move is in progress, or a user has cancelled it since the host was last healthy.
 func (r *Relief) busy(m diagnosis.Move) bool {
 	s := r.tasks[relieved{m.Guest.Guest, m.Outage}]
 	if s == nil {
@@ -67,7 +67,7 @@ func (r *Relief) forgetEnded() {
 	}
 }
 
-// Run looks after the guests that run here until ctx ends.
+// Run evacuates the guests that run here as needed, until ctx ends.
 func (r *Relief) Run(ctx context.Context) {
 	decided := diagnosis.Relief{Busy: r.busy}
 	r.tasks = map[relieved]*evacuation.Switchover{}
@@ -75,7 +75,7 @@ func (r *Relief) Run(ctx context.Context) {
 	for throttle.Sleep(ctx, reliefEvery) {
 		if _, is := r.Quarantine.Maintenance(r.Host); is != maintained {
 			r.forgetEnded()
-			maintained, decided = is, diagnosis.Relief{Busy: r.busy} // an operator's order does not wait for pauses that were made before it
+			maintained, decided = is, diagnosis.Relief{Busy: r.busy} // an operator's request does not wait for an earlier backoff
 		}
 		if !r.Node.Current() || r.Evacuation.Begun() || len(r.Supervisors.Processes()) == 0 {
 			continue
@@ -104,7 +104,8 @@ func movable(guests []raftstate.Assignment, host string) (all []raftstate.Assign
 	return all
 }
 
-// conditions asks the hosts of these guests' replicas for their present condition. Hosts that don't answer are missing.
+// conditions asks the hosts of these guests' replicas for their current condition. Hosts that don't respond are
+// omitted.
 func (r *Relief) conditions(ctx context.Context, guests []raftstate.Assignment) map[string]diagnosis.Condition {
 	all := map[string]diagnosis.Condition{}
 	var mu sync.Mutex
@@ -161,7 +162,8 @@ func (r *Relief) move(ctx context.Context, m diagnosis.Move, here diagnosis.Cond
 	return err
 }
 
-// recheck returns the check that a guest is still better off on its replica's host. Reports of a slow host come and go.
+// recheck returns a check that a guest is still better off on its replica's host. Reports of a slow host are
+// intermittent.
 func (r *Relief) recheck(m diagnosis.Move) func(raftstate.Assignment, peers.HostInfo) error {
 	return func(a raftstate.Assignment, target peers.HostInfo) error {
 		switch now := diagnosis.Judge(a, r.condition(r.Reports.Own()), r.condition(target)); {
@@ -174,12 +176,12 @@ func (r *Relief) recheck(m diagnosis.Move) func(raftstate.Assignment, peers.Host
 	}
 }
 
-// condition is a host's. One in maintenance is left by all guests, and gets none.
+// condition returns a host's condition. A host in maintenance is drained, and accepts no guests.
 func (r *Relief) condition(info peers.HostInfo) diagnosis.Condition {
 	return condition(info, r.Quarantine.Place(raftstate.Assignment{}, info.Name))
 }
 
-// condition combines what a host says of itself with what the cluster has decided about it.
+// condition combines a host's own report with what the cluster has decided about it.
 func condition(info peers.HostInfo, p eligibility.Place) diagnosis.Condition {
 	p.Ends = info.Leaving
 	c := diagnosis.Condition{
@@ -196,7 +198,7 @@ func condition(info peers.HostInfo, p eligibility.Place) diagnosis.Condition {
 		if p.Status != nil && p.Status.NoRoom != "" {
 			c.NoRoom[p.Guest] = p.Status.NoRoom
 		}
-		if f := ipc.Evacuation(p.Status); f.Text != "" { // until level 6: a process may give no cause
+		if f := ipc.Evacuation(p.Status); f.Text != "" { // until level 6 a process may give no cause
 			c.Slow[p.Guest] = diagnosis.Reason{Trigger: diagnosis.SlowHost, Cause: cmp.Or(raftstate.Cause(f.Cause), incident.CauseOfText(f.Text)), Why: f.Text}
 		}
 		if p.Status != nil && p.Status.LackedRoom {

@@ -10,9 +10,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// retag moves NICs into their guests' new VLANs. A tap leaves its bridge before the process gets the order, and stays off it until the process
-// reports the new VLAN. Until then the NIC is returned as disconnected, so the network watch reconnects and announces it afterwards. A process
-// of an earlier version never reports a filter that it lacks, so its NIC stays disconnected.
+// retag moves NICs into their guests' new VLANs. A tap leaves its bridge before the process gets the command, and stays
+// off it until the process reports the new VLAN. Until then the NIC is returned as disconnected, so the network monitor
+// reconnects and announces it afterwards. A process of an earlier version never reports a filter that it lacks, so its
+// NIC stays disconnected.
 func (l *Monitor) retag(guests []raftstate.Assignment) []raftstate.Assignment {
 	for _, p := range l.p.Supervisors.Processes() {
 		i := slices.IndexFunc(guests, func(a raftstate.Assignment) bool { return a.Guest == p.Guest })

@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// gaugeTime is how long a link may take to be measured; the other host listens for so long.
+	// measureTimeout limits the measurement of a link. The other host listens for that long.
 	gaugeTime = time.Minute
-	// gaugesMax bounds the links that are measured at a time.
+	// maxMeasurements limits concurrent measurements.
 	gaugesMax = 16
-	// gaugeConns bounds connections that have not shown a certificate yet.
+	// maxUnauthenticatedConns limits the connections that have not presented a certificate yet.
 	gaugeConns     = 8
 	gaugeHandshake = 5 * time.Second
-	// usualMTU is assumed for an interface whose MTU is unknown.
+	// defaultMTU is assumed for an interface whose MTU is unknown.
 	usualMTU = 1500
 )
 
@@ -38,10 +38,10 @@ type gaugeRequest struct {
 
 type gaugeAnswer struct {
 	Address string `json:"address"` // where the host listens
-	MTU     int    `json:"mtu"`     // of its interface; 0: nobody knows
+	MTU     int    `json:"mtu"`     // of its interface; 0 if unknown
 }
 
-// CheckGauge says why a link can't be measured.
+// CheckLink returns an error if a link can't be measured.
 func (s *Preflight) CheckGauge(host string, link int) error {
 	switch {
 	case s.p.Role != pki.RoleHost:
@@ -54,7 +54,7 @@ func (s *Preflight) CheckGauge(host string, link int) error {
 	return nil
 }
 
-// Gauge measures a link from this host to another.
+// MeasureLink measures a link from this host to another.
 func (s *Preflight) Gauge(ctx context.Context, host string, link int) (hostinfo.LinkGauge, error) {
 	g := hostinfo.LinkGauge{Link: link}
 	if err := s.CheckGauge(host, link); err != nil {
@@ -114,7 +114,7 @@ func (s *Preflight) dial(ctx context.Context, host, address string, segment int)
 	return t, nil
 }
 
-// Listen has this host listen on a link for another one that measures it.
+// Listen handles another host's request to measure a link, by listening on it.
 func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, error) {
 	var q gaugeRequest
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -144,7 +144,7 @@ func (s *Preflight) Listen(_ context.Context, from pki.Peer, body []byte) (any, 
 	return gaugeAnswer{Address: l.Addr().String(), MTU: interfaceMTU(address)}, nil
 }
 
-// serve serves one host for a while, and nobody else.
+// serve accepts measurement connections from host only, for at most measureTimeout.
 func (s *Preflight) serve(l net.Listener, host string) {
 	defer s.open.Add(-1)
 	ctx, cancel := context.WithTimeout(s.p.Tasks.Context(), gaugeTime)
@@ -168,7 +168,7 @@ func (s *Preflight) serve(l net.Listener, host string) {
 	})
 }
 
-// serveConn serves a connection. It reports that all has been measured.
+// serveConn serves a connection. It reports whether the measurement is complete.
 func (s *Preflight) serveConn(ctx context.Context, c *tls.Conn, host string, leave func()) (over bool) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.NetConn().Close() })()

@@ -1,7 +1,8 @@
-// Package preflight finds out what hosts are like, and the replication links between them, for whoever judges whether they can protect guests.
+// Package preflight surveys hosts and measures the replication links between them, so that callers can decide whether
+// they can protect guests.
 //
-// Who calls whom. The daemon makes one Preflight. The API asks it for a Survey or a Gauge, and it asks the other host's, which
-// answers by Answer and Listen.
+// The daemon has one Preflight. The API calls Survey or MeasureLink, which call the other host's Answer and Listen over
+// RPC.
 package preflight
 
 import (
@@ -44,21 +45,21 @@ type Deps struct {
 	CPU      cpumodel.Own
 }
 
-// Preflight looks at this host, and asks others to look at themselves.
+// Preflight surveys this host, and asks other hosts to survey themselves.
 type Preflight struct {
 	p    Deps
-	open atomic.Int32 // links that others measure to this host now
+	open atomic.Int32 // number of link measurements that other hosts are running against this one
 }
 
-// New makes a Preflight.
+// New returns a Preflight.
 func New(p Deps) *Preflight { return &Preflight{p: p} }
 
-// surveyRequest is what a host is asked for.
+// surveyRequest is the body of the survey RPC.
 type surveyRequest struct {
-	Brief bool `json:"brief,omitempty"` // without what takes time
+	Brief bool `json:"brief,omitempty"` // skip the slow measurements
 }
 
-// Brief has a host tell of itself what it knows at once: its disk is not measured, and its clock not compared.
+// Brief returns a host's survey without measuring its disk or comparing its clock.
 func (s *Preflight) Brief(ctx context.Context, host string) (hostinfo.Survey, error) {
 	if host == s.p.Config.Name {
 		return s.own(ctx, true), nil
@@ -70,7 +71,7 @@ func (s *Preflight) Brief(ctx context.Context, host string) (hostinfo.Survey, er
 	return there, err
 }
 
-// Survey has a host tell of itself, and compares its clock with this one's. clockOnly leaves out all else.
+// Survey returns a host's survey, and compares its clock with this host's. clockOnly skips everything else.
 func (s *Preflight) Survey(ctx context.Context, host string, clockOnly bool) (hostinfo.Survey, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTime+clockTime)
 	defer cancel()
@@ -93,7 +94,7 @@ func (s *Preflight) Survey(ctx context.Context, host string, clockOnly bool) (ho
 	return there, err
 }
 
-// Answer has this host tell another member of itself.
+// Answer handles another member's survey request.
 func (s *Preflight) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q surveyRequest
 	if len(body) > 0 {
@@ -110,7 +111,7 @@ func (s *Preflight) own(ctx context.Context, brief bool) hostinfo.Survey {
 	return own
 }
 
-// ask asks a host what daemons have not always known.
+// ask makes an RPC that older daemons may not support.
 func (s *Preflight) ask(ctx context.Context, host, what string, in, out any) error {
 	m, ok := s.p.Node.Member(host)
 	if !ok {

@@ -15,19 +15,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Facts are what one member knows of its cluster at one moment.
+// Facts are a snapshot of what one member knows about its cluster.
 type Facts struct {
 	Members []Member
 	Guests  []GuestFacts
 	Alarms  []alarms.Alarm
 
-	closed map[place]bool // hosts that get no new replica, of a guest or of any
+	closed map[place]bool // hosts that get no new replica, for one guest or for all
 }
 
-// place is a host, for one guest or, without its name, for all.
+// place is a host for one guest, or for all guests if guest is empty.
 type place struct{ host, guest string }
 
-// Member is a machine of the cluster.
+// Member is a cluster member.
 type Member struct {
 	Name    string
 	Host    bool // it runs guests
@@ -37,24 +37,24 @@ type Member struct {
 	Reprotected []string
 }
 
-// GuestFacts are how a guest is.
+// GuestFacts is the state of one guest.
 type GuestFacts struct {
 	Guest  raftstate.Assignment
 	Health health.Health
-	// Filling is how far the replica is; nil: nobody fills one.
+	// Progress is that of the replica's synchronization, or nil if there is none.
 	Filling *Filling
-	// AtShutdown is its host's forecast for a mirrored guest; zero: there is none.
+	// AtShutdown is its host's forecast for a mirrored guest, or zero.
 	AtShutdown switchover.Forecast
 }
 
-// Filling is how much a replica has got in some time. Total grows while the guest writes.
+// SyncProgress is how much a replica has received in the elapsed time. Total grows while the guest writes.
 type Filling struct {
 	Done, Total uint64 // bytes
 	For         time.Duration
-	Sync        *ipc.Sync // has the primary's own forecast. Before level 5: it may be nil
+	Sync        *ipc.Sync // holds the primary's own forecast; may be nil before level 5
 }
 
-// percent is at most 99 until all is there, and the guest protected.
+// percent returns the progress. It stays at most 99 until the guest is protected.
 func (f *Filling) percent() float64 {
 	if f.Total == 0 {
 		return 0
@@ -62,7 +62,7 @@ func (f *Filling) percent() float64 {
 	return min(99, float64(f.Done)/float64(f.Total)*100)
 }
 
-// left is how long it takes at the rate of the time before; false: nobody can say yet.
+// left estimates the remaining time from the rate so far. The result is false if there is no estimate yet.
 func (f *Filling) left() (time.Duration, bool) {
 	if f.Sync != nil {
 		return time.Duration(f.Sync.SecondsLeft) * time.Second, f.Sync.SecondsLeft > 0
@@ -73,41 +73,43 @@ func (f *Filling) left() (time.Duration, bool) {
 	return time.Duration(float64(f.For) * float64(f.Total-f.Done) / float64(f.Done)).Round(time.Second), true
 }
 
-// runs says that somebody runs the guest, or is about to.
+// runs reports whether the guest is running or about to.
 func (g *GuestFacts) runs() bool {
 	return !health.Rests(g.Health.State) && !health.IsDown(g.Health.State)
 }
 
-// down says that the guest should run and does not.
+// down reports whether the guest should run and does not.
 func (g *GuestFacts) down() bool {
 	return health.IsDown(g.Health.State) && g.Guest.Desired == raftstate.DesiredRunning
 }
 
-// lacksOnlyNetwork says that a failover or host shutdown would move the guest, to a host that may lack one of its networks.
+// lacksOnlyNetwork reports whether a failover or host shutdown would move the guest, but to a host that may lack one of
+// its networks.
 func (g *GuestFacts) lacksOnlyNetwork() bool {
 	return g.Health.State == health.Unprotected && len(g.Health.Reasons) > 0 && !slices.ContainsFunc(g.Health.Reasons, func(r health.Reason) bool {
 		return r.Code != health.VLANMissing && r.Code != health.NetworkLost && r.Code != health.CardSilent
 	})
 }
 
-// waits says that nobody runs the guest yet, or any more, and that a host is to start it.
+// waits reports whether the guest is not running, and is waiting for a host to start it.
 func (g *GuestFacts) waits() bool { return g.down() || g.Health.State == health.Starting }
 
-// Counts says whether somebody wants a guest to go on, whatever fails. A trial is there to be without protection now and then.
+// ShouldSurvive reports whether a guest is meant to keep running whatever fails. A trial is not: it loses protection on
+// purpose.
 func Counts(a *raftstate.Assignment) bool {
 	return a.Desired == raftstate.DesiredRunning && !a.IsTrial()
 }
 
-// IsAlone says that a guest has no second host.
+// IsAlone reports whether a guest has no second host.
 func IsAlone(a *raftstate.Assignment) bool { return len(a.Spec.Hosts) < 2 }
 
-// IsAtRisk says that a guest should run, and does not or would not survive the loss of its host. Cluster.AtRisk also has guests that need more than
-// their replica to go on.
+// IsAtRisk reports whether a guest should run, and either does not or would not survive the loss of its host.
+// Cluster.AtRisk also has guests that need more than their replica to continue.
 func IsAtRisk(a *raftstate.Assignment, state string) bool {
 	return Counts(a) && !health.AsConfigured(a, state)
 }
 
-// Judge answers for all guests and machines.
+// Evaluate returns the readiness of all guests and members.
 func Judge(f Facts) Cluster {
 	c := Cluster{Guests: []Guest{}, AtRisk: []string{}, Hosts: []Host{}, Losses: []Loss{}}
 	weak := f.weaknesses()
@@ -140,7 +142,7 @@ func Judge(f Facts) Cluster {
 	return c
 }
 
-// atRisk are the guests that do not run as they should, and those that some loss would stop.
+// atRisk returns the guests that don't run as they should, and those that some loss would stop.
 func (f *Facts) atRisk(losses []Loss) []string {
 	lost := map[string]bool{}
 	for _, l := range losses {
@@ -161,7 +163,8 @@ func (f *Facts) anyRuns() bool {
 	return slices.ContainsFunc(f.Guests, func(g GuestFacts) bool { return g.runs() })
 }
 
-// byHost are the guests that run on each host, or have their replica there, and those that should run and have their newest disks there.
+// byHost returns, for each host, the guests that run or have their replica there, and those that should run and have
+// their newest disks there.
 func (f *Facts) byHost() map[string][]*GuestFacts {
 	on := map[string][]*GuestFacts{}
 	for i := range f.Guests {
@@ -184,16 +187,17 @@ func (f *Facts) byHost() map[string][]*GuestFacts {
 	return on
 }
 
-// weaken are alarms of a host that matter to a takeover from it or by it, although none of them makes it fail.
+// cautionAlarms are the host alarms that affect a failover from or to that host, although none makes it fail.
 var weaken = []string{
 	alarms.VersionsDiffer, alarms.ClockDiffers, alarms.CertificateEnds, alarms.FenceFailed, alarms.FenceSilent, alarms.WatchdogFailed, alarms.StateRoomShort, alarms.RoomShort,
 	alarms.MemoryShort, alarms.FilesShort, alarms.DiskSlow, alarms.LinkDown, alarms.LinkBad, alarms.WayNarrow, alarms.NetLost, alarms.NetWarning, alarms.HostKeptOut, alarms.EventLogStopped,
 }
 
-// closing are alarms of a host that gets no new replica.
+// closingAlarms are the alarms of a host that gets no new replica.
 var closing = []string{alarms.HostKeptOut, alarms.HostMaintained, alarms.HostEnds, alarms.HostUnfit, alarms.MemoryUnsafe}
 
-// hasAnother says whether a guest gets a new replica on another of its hosts when it loses the one that it has, or its primary.
+// hasAnother reports whether a guest would get a new replica on another of its hosts after losing its replica or its
+// primary.
 func (f *Facts) hasAnother(g *GuestFacts) bool {
 	a := &g.Guest
 	return slices.ContainsFunc(f.Members, func(m Member) bool {
@@ -202,7 +206,7 @@ func (f *Facts) hasAnother(g *GuestFacts) bool {
 	})
 }
 
-// meanwhile says until when something holds for guests that have lost a host.
+// meanwhile returns a sentence about how long a condition holds for the guests that have lost host m.
 func (f *Facts) meanwhile(m Member, on []*GuestFacts, are, is string) string {
 	var lack []string
 	others := 0
@@ -273,7 +277,7 @@ func (f *Facts) guest(g *GuestFacts) Guest {
 	return o
 }
 
-// votes are those of the voters once one member is gone.
+// votes returns the voters' votes without one member.
 func (f *Facts) votes(without string) eligibility.Votes {
 	var all eligibility.Votes
 	for _, m := range f.Members {
@@ -286,7 +290,8 @@ func (f *Facts) votes(without string) eligibility.Votes {
 
 func (f *Facts) majority(without string) bool { return f.votes(without).Decide() }
 
-// spare says whether one more voter may be lost once a member is gone. A member that stands by gets the vote of one that stays away.
+// spare reports whether one more voter may be lost after the given member. A standby member takes over the vote of one
+// that stays away.
 func (f *Facts) spare(without string) bool {
 	spare, now := f.votes(without).Spare(), f.votes("").Spare()
 	if spare < now && slices.ContainsFunc(f.Members, func(m Member) bool { return !m.Voter && m.Answers }) {
@@ -295,13 +300,13 @@ func (f *Facts) spare(without string) bool {
 	return spare > 0
 }
 
-// loss is what happens if a member is lost without a warning: guests that run there need a replica that may take over, and those that have
-// their replica there need a decision that they may go on without it.
+// loss evaluates the sudden loss of a member. Guests that run there need a replica that may take over, and those with
+// their replica there need a quorum to go solo.
 func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 	l := Loss{Member: m.Name}
 	decides := f.majority(m.Name)
 	counted, degraded := 0, false
-	var wait []string // they can't start without it
+	var wait []string // guests that can't start without it
 	for _, g := range on {
 		if g.waits() {
 			wait = append(wait, g.Guest.Guest)
@@ -352,17 +357,17 @@ func (f *Facts) loss(m Member, on []*GuestFacts) Loss {
 	return l
 }
 
-// misses says whether a guest lacks protection that a member would give: by a copy, or by its vote.
+// lacksProtectionFrom reports whether a guest lacks protection that m would provide, by a replica or by its vote.
 func (f *Facts) misses(m Member) bool {
 	return slices.ContainsFunc(f.Guests, func(g GuestFacts) bool {
 		return Counts(&g.Guest) && g.runs() && !IsAlone(&g.Guest) && !health.CanFailOver(g.Health.State) && (m.Voter || slices.Contains(g.Guest.Spec.Hosts, m.Name))
 	})
 }
 
-// host says whether a host may be switched off in an orderly way: its guests move before it ends.
+// host evaluates an orderly shutdown of a host, in which its guests move first.
 func (f *Facts) host(m Member, on []*GuestFacts) Host {
 	h := Host{Name: m.Name}
-	var left []string       // without a replica from then on
+	var left []string       // guests that would lose their replica
 	var largest *GuestFacts // of the mirrored guests
 	for _, g := range on {
 		a := g.Guest
@@ -426,7 +431,7 @@ func (f *Facts) host(m Member, on []*GuestFacts) Host {
 	return h
 }
 
-// atShutdown says what its host's shutdown does with the largest of so many mirrored guests.
+// atShutdown describes what a host shutdown does to g, the largest of that many mirrored guests.
 func (g *GuestFacts) atShutdown(of int) string {
 	who, mirror := "guest "+g.Guest.Guest, g.Guest.Replica.Host
 	if of > 1 {
@@ -438,7 +443,8 @@ func (g *GuestFacts) atShutdown(of int) string {
 	return who + " " + g.AtShutdown.Text(mirror)
 }
 
-// sentence is the most important thing: what does not run, what the next loss would take, else that all is well.
+// sentence summarizes the most important finding: what is not running, else what the next loss would stop, else that
+// all is well.
 func (f *Facts) sentence(c Cluster) string {
 	var down, unreachable, unknown, starting, alone, lossy, degraded, runs []string
 	var mirrored []*raftstate.Assignment
@@ -523,7 +529,8 @@ func withMirrored(protected int, mirrored []*raftstate.Assignment) string {
 	return fmt.Sprintf("%s %s protected, and %s", textfmt.Count(protected, "guest"), one(protected, "is", "are"), lower(text))
 }
 
-// whose names the one machine whose loss some guests would not survive, where it is one.
+// criticalMember names the member whose loss the guests would not survive, or returns "a host" unless there is exactly
+// one.
 func (f *Facts) whose(losses []Loss, guests []string) string {
 	lost := map[string]bool{}
 	for _, g := range guests {
@@ -554,7 +561,7 @@ func (f *Facts) kind(member string) string {
 	return "host " + member
 }
 
-// count names one guest, and counts several.
+// count names a single guest, or counts several.
 func count(n int, name string) string {
 	if n == 1 {
 		return "Guest " + name
@@ -562,7 +569,7 @@ func count(n int, name string) string {
 	return fmt.Sprintf("%d guests", n)
 }
 
-// one chooses a word by whether it is about one thing or several.
+// plural selects the singular or plural form for n.
 func one(n int, single, several string) string {
 	if n == 1 {
 		return single

@@ -1,51 +1,53 @@
-// Package readiness answers what people ask before something fails: would a takeover succeed now, may a host be switched off, which
-// loss would a guest not survive. It is pure; cluster/health says how a guest is, and this package what follows.
+// Package readiness answers the questions that operators ask before something fails: would a failover succeed now, may
+// a host be switched off, and which loss would a guest not survive. It is pure. cluster/health determines a guest's
+// state, and this package derives the consequences.
 package readiness
 
 import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// Cluster is the answer for all guests and machines.
+// Cluster is the readiness of all guests and members.
 type Cluster struct {
-	// Sentence is the most important thing, in one sentence.
+	// Sentence summarizes the most important finding.
 	Sentence string `json:"sentence"`
-	// Safe says that any one machine may be lost, and that every guest goes on which should run. Trials don't count.
+	// Safe is true if every guest that should run would survive the loss of any one member. Trials don't count.
 	Safe bool `json:"safe"`
-	// AtRisk are the guests that keep it from being safe: those that should run and don't, and those that the loss of some machine would stop.
+	// AtRisk lists the guests that make it unsafe: those that should run and don't, and those that the loss of some
+	// member would stop.
 	AtRisk []string `json:"at_risk"`
 	Guests []Guest  `json:"guests"`
 	Hosts  []Host   `json:"hosts"`
 	Losses []Loss   `json:"losses"`
 }
 
-// Guest says whether a takeover of a guest would succeed now.
+// Guest describes whether a guest's failover would succeed now.
 type Guest struct {
 	Name     string          `json:"name"`
 	State    string          `json:"state"`
-	Ready    bool            `json:"ready"`              // a takeover would succeed now, and keep memory and connections
-	Restarts bool            `json:"restarts,omitempty"` // it is mirrored: a takeover would restart it
+	Ready    bool            `json:"ready"`              // a failover would succeed now, and keep memory and connections
+	Restarts bool            `json:"restarts,omitempty"` // it is mirrored, so a failover would restart it
 	Sentence string          `json:"sentence"`
-	Reasons  []health.Reason `json:"reasons,omitempty"` // all that are against it, at once
-	// Cautions are what a takeover would survive, and what should be mended all the same.
+	Reasons  []health.Reason `json:"reasons,omitempty"` // all reasons against a failover
+	// Cautions are problems that a failover would survive, but that should be fixed anyway.
 	Cautions []health.Reason `json:"cautions,omitempty"`
-	// Percent and SecondsLeft are there while a replica is filled.
+	// Percent and SecondsLeft are set while a replica is synchronizing.
 	Percent     *float64 `json:"percent,omitempty"`
 	SecondsLeft *float64 `json:"seconds_left,omitempty"`
 }
 
-// Host says whether a host may be switched off now.
+// Host describes whether a host may be switched off now.
 type Host struct {
 	Name     string          `json:"name"`
 	MayEnd   bool            `json:"may_end"`
 	Sentence string          `json:"sentence"`
-	Reasons  []health.Reason `json:"reasons,omitempty"` // all that are against it
+	Reasons  []health.Reason `json:"reasons,omitempty"` // all reasons against it
 	Moves    []string        `json:"moves,omitempty"`   // guests that would move to another host
 	// Restarts are the mirrored ones among them, which restart unless their memory is copied in time.
 	Restarts []string `json:"restarts,omitempty"`
 }
 
-// Loss is what the sudden loss of one member would mean.
+// Loss describes the effect of the sudden loss of one member.
 type Loss struct {
 	Member   string   `json:"member"`
 	Harmless bool     `json:"harmless"`
@@ -57,9 +59,9 @@ type Loss struct {
 	Alone []string `json:"alone,omitempty"`
 }
 
-// Codes of reasons beside those of health.
+// Reason codes in addition to those of package health.
 const (
-	ReplicaFills = "replica-fills" // the replica has not got all of the guest yet
+	ReplicaFills = "replica-fills" // the replica is not fully synchronized yet
 	GuestAlone   = "guest-alone"   // a guest that runs there has no second host
 	GuestStays   = "guest-stays"   // a guest that runs there can't move now, or one that should run can start nowhere else
 )

@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// gapsMax bounds what is repeated of a process's word, in characters.
+// maxGapsChars limits how much of a process's own description is quoted.
 const gapsMax = 500
 
-// confinementNeeds are the measures of a confinement, with what a host needs for them.
+// confinementNeeds lists the sandbox measures, and what a host needs for each.
 var confinementNeeds = []struct{ measure, need string }{
 	{ipc.OwnFiles, "allow the daemon to create mount namespaces: run it as root, without RestrictNamespaces= in its unit, and not in a container that forbids them"},
 	{ipc.OwnUser, "run the daemon as the host's root user, or map the user IDs from dataplane.first_user up into its user namespace"},
@@ -21,7 +21,7 @@ var confinementNeeds = []struct{ measure, need string }{
 	{ipc.Limits, "raise the limits of the daemon's unit to the values in its log"},
 }
 
-// sandboxGaps returns the gaps that a process reports. Until level 6: it may report them only as text.
+// sandboxGaps returns the gaps that a process reports. Until level 6 it may report them only as text.
 func sandboxGaps(s ipc.Status) (gaps []ipc.SandboxGap) {
 	text, partial := strings.CutPrefix(s.Confinement, "partial: ")
 	if len(s.SandboxGaps) > 0 || !partial {
@@ -35,8 +35,8 @@ func sandboxGaps(s ipc.Status) (gaps []ipc.SandboxGap) {
 	return gaps
 }
 
-// confinedInPart says that a guest's process could not be shut in as it should be, and what to do; "": it could, the configuration does not want
-// it, or spares what is missing.
+// confinementWarning returns a warning, with the remedy, if a guest's process is only partly sandboxed. It returns ""
+// if the sandbox is complete or disabled, or if the configuration waives the missing measures.
 func confinedInPart(s ipc.Status, spared []string) string {
 	gaps := sandboxGaps(s)
 	var missing, needs []string

@@ -5,10 +5,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/host/supervisor"
 )
 
-// Files are what has to be looked up in file systems for whoever asks this member, which may be ten times a second.
+// Files holds results that need file system access. They are cached, because this member may be queried ten times a
+// second.
 type Files struct {
-	Free     *uint64      // room for StateDir, in bytes; nil: not known
-	Outdated map[int]bool // processes whose program has been replaced since they were started, by their numbers
+	Free     *uint64      // free bytes for StateDir, or nil if unknown
+	Outdated map[int]bool // by PID, whether the process's binary has been replaced since it started
 }
 
 func (c *Check) lookAtFiles() Files {
@@ -22,16 +23,17 @@ func (c *Check) lookAtFiles() Files {
 	return f
 }
 
-// Files returns what was found last, without waiting for a file system.
+// Files returns the last result, without waiting for a file system.
 func (c *Check) Files() Files {
 	f, _ := c.files.Get()
 	return f
 }
 
-// permissions are what is wrong with who may have which file. That takes dozens of system calls for each guest, so only the look for troubles does it.
+// permissions holds the problems with file access rights. Finding them takes dozens of system calls per guest, so only
+// findProblems does it.
 type permissions struct {
-	open   map[string]string // directories that others may write to, with what to do about it
-	barred map[string]string // why guests whose processes live could not start anew, by guest
+	open   map[string]string // directories that other users may write to, with the remedy
+	barred map[string]string // why a guest with a live process could not start again, by guest
 }
 
 func (c *Check) lookAtPermissions() permissions {

@@ -12,11 +12,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Whoever can put files into the daemon's directories has the host: processes that begin as root read their configuration there. The same
-// goes for fence agents, which are run as root. Where an operator has named something that belongs to somebody, or that everybody may write to,
-// the daemon goes on and says so.
+// Any user who can put files into the daemon's directories controls the host, because processes that start as root read
+// their configuration there. The same goes for fence agents, which run as root. If an operator has configured a path
+// that another user owns or that is world-writable, the daemon continues with a warning.
 
-// strangersIn says of each of the daemon's directories and programs that others may write to it, and what to do about that.
+// insecurePaths returns a warning, with the remedy, for each of the daemon's directories and executables that other
+// users may write to.
 func strangersIn(cfg *config.Config) map[string]string {
 	found := map[string]string{}
 	places := []string{cfg.StateDir, cfg.PKIDir(), cfg.KeysDir(), cfg.GuestsDir(), cfg.RunDir, cfg.ProcessDir()}
@@ -27,7 +28,7 @@ func strangersIn(cfg *config.Config) map[string]string {
 	for _, dir := range places {
 		info, err := os.Stat(dir)
 		if err != nil {
-			continue // whoever needs it says so
+			continue // the code that needs it reports that
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
 		switch {

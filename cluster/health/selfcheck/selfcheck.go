@@ -1,6 +1,8 @@
-// Package selfcheck finds what a daemon lacks to do its work: a writable event log, a fast disk, room, files that only root can change.
+// Package selfcheck detects what a daemon lacks to do its work: a writable event log, a fast disk, free space, files
+// that only root can change.
 //
-// The daemon makes one Check. It tells the other members the troubles and what Files has found, and they become alarms.
+// The daemon has one Check. It reports the problems and the result of Files to the other members, and they become
+// alarms.
 package selfcheck
 
 import (
@@ -36,7 +38,7 @@ import (
 
 const (
 	troubleEvery = 2 * time.Second
-	// slowDisk is the time for a write to the logs above which people are warned.
+	// slowDisk is the duration of a log write above which a warning is raised.
 	slowDisk = 500 * time.Millisecond
 )
 
@@ -46,9 +48,9 @@ type Deps struct {
 	Log     *zap.Logger
 	Records *eventqueue.Recorder
 	Tasks   *taskgroup.Group
-	// EventLog is what is wrong with the event log.
+	// EventLog reports the problems of the event log.
 	EventLog    *eventqueue.Condition
-	Pace        *durable.Pace   // of the writes to the event log and Raft's
+	Pace        *durable.Pace   // measures writes to the event log and the Raft log
 	Memory      *sensors.Memory // of this host
 	Node        *consensus.Node
 	Supervisors *supervisor.Host
@@ -56,17 +58,17 @@ type Deps struct {
 	Discovery   *discovery.Discovery
 	Paths       *pathmtu.Paths
 	Site        *pki.Site // may be nil
-	// Seals are the troubles with sealed logs; may be nil.
+	// Seals returns the problems with sealed logs. It may be nil.
 	Seals func() []alarms.Trouble
-	// Keys are the troubles with encryption keys; may be nil.
+	// Keys returns the problems with encryption keys. It may be nil.
 	Keys func() []alarms.Trouble
-	// Storage are the troubles with named storage; may be nil.
+	// Storage returns the problems with named storage. It may be nil.
 	Storage func() []alarms.Trouble
-	// Busy says what of this host is nearly all in use; may be nil.
+	// Busy returns the resources of this host that are nearly exhausted. It may be nil.
 	Busy func() []alarms.Trouble
 }
 
-// Check looks at one daemon and at what it stands on.
+// Check monitors one daemon and its environment.
 type Check struct {
 	p           Deps
 	last        atomic.Pointer[[]alarms.Trouble]
@@ -75,7 +77,7 @@ type Check struct {
 	degraded    *cached.Value[[]alarms.Trouble]
 }
 
-// New makes a check that has not looked yet.
+// New returns a Check that is not yet started.
 func New(p Deps) *Check {
 	c := &Check{p: p}
 	c.files, c.permissions = cached.New(c.lookAtFiles), cached.New(c.lookAtPermissions)
@@ -83,10 +85,10 @@ func New(p Deps) *Check {
 	return c
 }
 
-// Begin has the check look until the daemon ends.
+// Start runs the checks until the daemon stops.
 func (c *Check) Begin() { c.p.Tasks.Begin(c.watch) }
 
-// Troubles are what the daemon lacks. Nobody may change them.
+// Troubles returns the daemon's current problems. Callers must not modify the result.
 func (c *Check) Troubles() []alarms.Trouble {
 	if all := c.last.Load(); all != nil {
 		return *all
@@ -94,7 +96,7 @@ func (c *Check) Troubles() []alarms.Trouble {
 	return nil
 }
 
-// watch looks for troubles again and again, and logs new ones.
+// watch checks for problems periodically, and logs new ones.
 func (c *Check) watch() {
 	var troubles diagnosis.Troubles
 	for ; c.p.Tasks.Context().Err() == nil; throttle.Sleep(c.p.Tasks.Context(), troubleEvery) {
@@ -107,7 +109,7 @@ func (c *Check) watch() {
 	}
 }
 
-// look returns all troubles of this moment.
+// findProblems returns all current problems.
 func (c *Check) look() []alarms.Trouble {
 	degraded, _ := c.degraded.Get()
 	seen := slices.Concat(c.p.Discovery.Copies(), c.p.EventLog.Troubles(c.p.Tasks.Context()), c.p.Paths.Troubles(), c.p.Site.Troubles(), degraded)
@@ -143,7 +145,7 @@ func (c *Check) look() []alarms.Trouble {
 		add(alarms.LogLost, "log", "this daemon's log can't be written: "+why+"; check where its standard error goes, usually journald. Failovers are not delayed")
 	}
 	for _, f := range c.p.Monitor.FileSystems() {
-		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // whoever is asked tells of that
+		if f.FreeBytes >= hostinfo.LittleRoom || f.Path != c.p.Config.StateDir { // a nearly full state directory is reported by the member that is queried
 			add(alarms.RoomShort, alarms.FileSystemSubject(f.Path), f.Trouble())
 		}
 	}

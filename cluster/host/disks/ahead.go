@@ -19,11 +19,13 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// aheadFile names the disks that are in a guest's directory only because its replica is to move here, one a line. It is written before they are made,
-// and removed after them. What was there before the move is never among them: an old copy, an image, a link to a device.
+// preseedFile lists, one per line, the disks that are in a guest's directory only because its replica is to move here.
+// It is written before they are created, and removed after them. It never lists what was there before the move, such as
+// an old copy, an image or a link to a device.
 const aheadFile = "ahead"
 
-// NoteAhead comes between Prepare and the start of a process that is to take a copy ahead.
+// RecordPreseed records the disks that a preseed will create. Call it after Prepare, and before starting the process
+// that receives them.
 func NoteAhead(dir string, s raftstate.Spec) error {
 	names, err := readAhead(dir)
 	if err != nil {
@@ -60,7 +62,7 @@ func readAhead(dir string) ([]string, error) {
 	return slices.DeleteFunc(strings.Fields(string(b)), func(name string) bool { return name != filepath.Base(name) || filepath.Ext(name) != ".raw" }), nil
 }
 
-// KeepAhead says that disks which were copied ahead are a copy like any other from now on.
+// KeepPreseed turns preseeded disks into an ordinary copy.
 func KeepAhead(dir string) error {
 	if names, err := readAhead(dir); err != nil || len(names) == 0 {
 		return err
@@ -71,7 +73,7 @@ func KeepAhead(dir string) error {
 	return durable.SyncDir(dir)
 }
 
-// partial says that a disk has nothing that anybody could start from: it is being overwritten, or still empty.
+// isPartial reports whether a disk has nothing to start from: it is being overwritten, or is still empty.
 func partial(path string) (bool, error) {
 	m, err := parseMark(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -84,15 +86,15 @@ func partial(path string) (bool, error) {
 	return m.State == "inconsistent", err
 }
 
-// onlyAhead says that a disk is nothing but a copy ahead that has not become whole.
+// isPartialPreseed reports whether a disk is only an incomplete preseeded copy.
 func onlyAhead(path string) bool {
-	names, _ := readAhead(filepath.Dir(path)) // in doubt it is not
+	names, _ := readAhead(filepath.Dir(path)) // if in doubt, it is not
 	is, err := partial(path)
 	return is && err == nil && slices.Contains(names, filepath.Base(path))
 }
 
-// DiscardAhead deletes what a move that was given up has made in a guest's directory, and the directory if it has nothing else. A copy that has become
-// whole stays. No process has the disks.
+// DiscardPreseed deletes what an abandoned move created in a guest's directory, and the directory if it is then empty.
+// A complete copy is kept. No process may have the disks open.
 func DiscardAhead(dir string) error {
 	names, err := readAhead(dir)
 	if err != nil || len(names) == 0 {
@@ -107,7 +109,7 @@ func DiscardAhead(dir string) error {
 			return KeepAhead(dir)
 		}
 	}
-	// The disks go before their marks: without its mark a disk would pass for an image.
+	// Delete the disks before their markers: a disk without a marker would be taken for an image.
 	if err := removeAll(dir, func(name string) bool { return slices.Contains(names, strings.TrimSuffix(name, cbt.Suffix)) }); err != nil {
 		return err
 	}
@@ -125,13 +127,13 @@ func DiscardAhead(dir string) error {
 	if err == nil {
 		err = KeepAhead(dir)
 	}
-	if err == nil && unix.Rmdir(dir) == nil { // else it has an operator's files, or is a mount point
+	if err == nil && unix.Rmdir(dir) == nil { // fails if it holds an operator's files or is a mount point
 		err = durable.SyncDir(filepath.Dir(dir))
 	}
 	return err
 }
 
-// removeAll deletes some files of a directory, durably.
+// removeAll durably deletes the files in dir that which selects.
 func removeAll(dir string, which func(name string) bool) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// deletedDir has the disks of deleted guests.
+// deletedDir returns the directory that holds the disks of deleted guests.
 func deletedDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "deleted") }
 
-// Deleted finds the disks that the last deleted guest of a name has left on this host: their files, by the disks' Names.
+// Deleted returns the disk files that the last deleted guest of that name left on this host, by disk name (see Name).
 func Deleted(cfg *config.Config, guest string) map[string]string {
 	var last uint64
 	files := map[string]string{}
@@ -26,7 +26,7 @@ func Deleted(cfg *config.Config, guest string) map[string]string {
 	for _, path := range all {
 		number, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(filepath.Dir(path)), guest+"-"), ".")
 		created, err := strconv.ParseUint(number, 10, 64)
-		if err != nil || created < last { // err: it is of a guest whose name begins like this one's
+		if err != nil || created < last { // on error it belongs to a guest whose name has this one as a prefix
 			continue
 		}
 		if created > last {
@@ -37,10 +37,11 @@ func Deleted(cfg *config.Config, guest string) map[string]string {
 	return files
 }
 
-// SetAside moves a deleted guest's disks to a place where nothing uses them, until an operator removes them. Those of a trial are deleted.
+// SetAside moves a deleted guest's disks to where they stay unused until an operator removes them. A trial's disks are
+// deleted.
 func SetAside(cfg *config.Config, guest string, created uint64) error {
 	dir := cfg.GuestDir(guest)
-	_ = DiscardAhead(dir) // what that leaves is put aside with the rest
+	_ = DiscardAhead(dir) // whatever remains is set aside with the rest
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -70,7 +71,7 @@ func SetAside(cfg *config.Config, guest string, created uint64) error {
 	if err != nil {
 		return fmt.Errorf("move the disks of the deleted guest %s to %s: %w", guest, aside, err)
 	}
-	// After an error the volumes stay where they are, and the links still lead to them.
+	// After an error the volumes stay where they are, and the links still point to them.
 	_ = CleanMoves(to)
 	_ = volume.SetAside(to, filepath.Base(to))
 	return nil

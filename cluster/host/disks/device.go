@@ -18,10 +18,12 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockdev"
 )
 
-// A disk can be a link to a block device, which an operator has made. The device may be anything: one that the host uses for something else, or
-// one that has got its name from another at the last boot. Whatever speaks against it is found before anything is written there.
+// A disk can be an operator's link to a block device. That may be any device: one that the host uses for something
+// else, or one that took over another's name at the last boot. All checks therefore run before anything is written to
+// it.
 
-// Device returns the block device that disk i of Spec.AllDisks is on, and why the guest can't have it; nil: the disk is a file, or will be.
+// Device returns the block device of disk i of Spec.AllDisks, and an error if the guest can't use it. The device is nil
+// if the disk is or will be a file.
 func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockdev.Device, error) {
 	disk, path := s.AllDisks()[i], Path(cfg.GuestDir(guest), s, i)
 	d, err := findDevice(path)
@@ -29,7 +31,7 @@ func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockde
 		return nil, err
 	}
 	if !disk.ReadOnly {
-		// A mark that can't be read is the guest's process's to judge.
+		// An unreadable marker is left for the guest's process to handle.
 		if m, err := parseMark(path); err == nil {
 			if err := blockdev.Same(path, m.Device, d); err != nil {
 				return d, err
@@ -48,8 +50,8 @@ func Device(cfg *config.Config, guest string, s raftstate.Spec, i int) (*blockde
 	return d, alone(cfg, d)
 }
 
-// alone says which other disk of a guest is on the same device. Guests that have been deleted keep theirs until an operator removes what is left
-// of them.
+// checkExclusive returns an error if another guest disk is on the same device. Deleted guests keep their devices until
+// an operator removes what is left of them.
 func alone(cfg *config.Config, d *blockdev.Device) error {
 	for _, pattern := range []string{filepath.Join(cfg.GuestsDir(), "*", "*.raw"), filepath.Join(deletedDir(cfg), "*", "*.raw")} {
 		others, err := filepath.Glob(pattern)
@@ -61,7 +63,7 @@ func alone(cfg *config.Config, d *blockdev.Device) error {
 				continue // the disks of other guests may be on file systems that hang
 			}
 			if info, err := os.Stat(other); err != nil || !d.Is(info) {
-				continue // a link that leads nowhere has no device
+				continue // a dangling link has no device
 			}
 			if filepath.Dir(filepath.Dir(other)) == deletedDir(cfg) {
 				return fmt.Errorf("%s points to %s, which still holds a disk of a deleted guest: if it is no longer needed, remove %s", d.Path, d.Node(), filepath.Dir(other))
@@ -72,10 +74,10 @@ func alone(cfg *config.Config, d *blockdev.Device) error {
 	return nil
 }
 
-// lookTime is how long a device has to show what it holds.
+// wipefsTimeout limits the inspection of a device's content.
 const lookTime = 30 * time.Second
 
-// blank says what a device holds that a replica's disk would overwrite; nil: nothing that the host's tools know.
+// checkEmpty returns an error if wipefs finds a signature on the device, which a replica's disk would overwrite.
 func blank(ctx context.Context, d *blockdev.Device) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -99,12 +101,12 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 	return nil
 }
 
-// checkBlank looks at the devices into which a replica is about to be filled for the first time.
+// checkBlank checks that the devices into which a replica is about to be synchronized for the first time are empty.
 func checkBlank(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	for i, disk := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
 		if _, err := os.Lstat(path + markSuffix); disk.ReadOnly || !errors.Is(err, fs.ErrNotExist) {
-			continue // it has a copy already, or nobody knows: Prepare tells
+			continue // it already has a copy, or that is unknown and Prepare reports it
 		}
 		d, err := Device(cfg, a.Guest, a.Spec, i)
 		if err != nil {

@@ -1,10 +1,10 @@
-// Package disks looks after a host's copies of guests' disks: one directory for each guest, with its disks, their marks and what its process
-// writes beside them.
+// Package disks manages a host's copies of guests' disks. Each guest has one directory with its disks, their markers
+// and the other files of its process.
 //
-// The disks themselves are the data plane's. This package makes their directory, reads the marks by which a host knows what its copy is worth,
-// and puts aside what no guest may use any more: the disks of a deleted guest, and an image in whose place a replica is filled. It deletes
-// nothing but what a trial has left, saved memory that nobody will resume, the disks that a restore replaces (Staged), and those of a move that was
-// given up (DiscardAhead).
+// The data plane owns the disks' content. This package creates the directory, reads the markers that record the state
+// of the host's copy, and sets aside what no guest may use any more: the disks of a deleted guest, and an image that a
+// replica's disk replaces. It deletes only what a trial has left, saved memory that will never be resumed, the disks
+// that a restore replaces (Staged), and those of an abandoned move (DiscardPreseed).
 package disks
 
 import (
@@ -24,25 +24,26 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// The daemon's notes in a guest's directory hold a number each.
+// The daemon's metadata files in a guest's directory. Each holds one number.
 const (
-	createdFile = "created" // for which guest of its name the directory is (Assignment.Created)
-	madeFile    = "made"    // reconcile.Disk.Made
+	createdFile = "created" // Assignment.Created of the guest that owns the directory
+	madeFile    = "made"    // reconcile.Disk.Recreated
 )
 
-// trialFile marks the directory of a trial's disks: they are nobody's.
+// trialFile marks the directory of a trial, whose disks need not be kept.
 const trialFile = "trial"
 
-// Journal is the file in a guest's directory to which its replica writes first.
+// Journal returns the path of the replica's journal in a guest's directory.
 func Journal(dir string) string { return filepath.Join(dir, "journal") }
 
-// ConsoleLog is the file in a guest's directory that has the text of its console.
+// ConsoleLog returns the path of the console log in a guest's directory.
 func ConsoleLog(dir string) string { return filepath.Join(dir, "console.log") }
 
-// Created says for which guest of its name a directory is (Assignment.Created); 0: there is no directory, or no process has used it yet.
+// Created returns the Assignment.Created of the guest that owns dir. It returns 0 if dir does not exist, or no process
+// has used it yet.
 func Created(dir string) (uint64, error) { return readNumber(dir, createdFile) }
 
-// readNumber reads one of the notes in a guest's directory; 0: it is not there.
+// readNumber reads a metadata file in a guest's directory. It returns 0 if the file does not exist.
 func readNumber(dir, note string) (uint64, error) {
 	path := filepath.Join(dir, note)
 	b, info, err := hostfile.ReadSmall(path)
@@ -62,9 +63,9 @@ func readNumber(dir, note string) (uint64, error) {
 	return n, nil
 }
 
-// notPlanted refuses a file in a guest's directory that the guest's process has made.
+// checkNotPlanted returns an error if a file in a guest's directory was created by the guest's process.
 func notPlanted(path string, info fs.FileInfo) error {
-	user, err := Group(filepath.Dir(path)) // which is the guest's user, who may write there
+	user, err := Group(filepath.Dir(path)) // this is the guest's UID, which may write there
 	if st, ok := info.Sys().(*syscall.Stat_t); err == nil && ok && user != 0 && st.Uid == user {
 		return fmt.Errorf("%s was unexpectedly written by the guest's process: treat the guest as compromised, and inspect the file before you remove it", path)
 	}
@@ -78,7 +79,7 @@ func writeNumber(dir, note string, n uint64) error {
 	return nil
 }
 
-// Group is the group of a file. That of a guest's directory is the number of the user as which the guest's process runs.
+// Group returns a file's GID. That of a guest's directory is also the UID of the guest's process.
 func Group(path string) (uint32, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -91,7 +92,7 @@ func Group(path string) (uint32, error) {
 	return st.Gid, nil
 }
 
-// makeDir makes dir the directory of a guest.
+// makeDir creates dir as the directory of guest a, after setting aside that of an earlier guest of the same name.
 func makeDir(cfg *config.Config, a raftstate.Assignment, dir string) error {
 	created, err := Created(dir)
 	if err != nil {
@@ -106,7 +107,7 @@ func makeDir(cfg *config.Config, a raftstate.Assignment, dir string) error {
 		return fmt.Errorf("create the guest's directory: %w", err)
 	}
 	if created != a.Created {
-		if len(a.Unproven) > 0 { // somebody's marker is looked for, and this host may have lost it
+		if len(a.Unproven) > 0 { // a marker is being sought, and this host may have lost it
 			if err := writeNumber(dir, madeFile, uint64(a.Term)); err != nil {
 				return err
 			}
@@ -123,8 +124,8 @@ func makeDir(cfg *config.Config, a raftstate.Assignment, dir string) error {
 	return nil
 }
 
-// Prepare makes the directory of a guest's disks. What an earlier guest of the same name has left is put aside, never used. The disks that are
-// not there yet are made by the data plane.
+// Prepare creates the directory of a guest's disks. Files of an earlier guest of the same name are set aside, never
+// used. The data plane creates the disks that don't exist yet.
 func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	if err := makeDir(cfg, a, dir); err != nil {
@@ -139,7 +140,7 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) error {
 			return err
 		}
 		if path := Path(dir, a.Spec, i); vacant(path) {
-			if _, err := cfg.StorageDir(d.Storage); err != nil { // the link stays until there is a place for another file
+			if _, err := cfg.StorageDir(d.Storage); err != nil { // keep the link until there is a place for a new file
 				return fmt.Errorf("disk %d: %w", number, err)
 			}
 			if err := volume.Remove(path); err != nil {

@@ -20,13 +20,13 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// An image is a disk file that an operator has put into a guest's directory for its first start: it holds data, and no guest has written to it.
-// The guest starts on the host where its image lies, and no replica is ever filled into one.
+// An image is a disk file that an operator has put into a guest's directory for its first start: it holds data, and no
+// guest has written to it. The guest starts on the host that has its image, and a replica never overwrites one.
 
-// asideSuffix is appended to the name of an image whose place a replica's disk takes.
+// asideSuffix is appended to the name of an image that a replica's disk replaces.
 const asideSuffix = ".aside"
 
-// Images lists those of a guest's disks that are images.
+// Images returns the paths of the guest's disks that are images.
 func Images(cfg *config.Config, guest string, s raftstate.Spec) (list []string, err error) {
 	dir := cfg.GuestDir(guest)
 	for i, d := range s.AllDisks() {
@@ -35,7 +35,7 @@ func Images(cfg *config.Config, guest string, s raftstate.Spec) (list []string, 
 			continue
 		}
 		if _, err := os.Lstat(path + markSuffix); err == nil {
-			continue // a guest's
+			continue // it has a marker, so a guest owns it
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("check the owner of %s: %w", path, err)
 		}
@@ -50,7 +50,7 @@ func Images(cfg *config.Config, guest string, s raftstate.Spec) (list []string, 
 	return list, nil
 }
 
-// hasData says whether a file holds anything but holes. One that is not there does not.
+// hasData reports whether a file exists and holds anything but holes.
 func hasData(path string) (bool, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -70,13 +70,14 @@ func hasData(path string) (bool, error) {
 	return err == nil, err
 }
 
-// beginsWithData says whether there is anything but zeros where an image has its partition table and boot loader.
+// beginsWithData reports whether the first MiB, where an image has its partition table and boot loader, holds anything
+// but zeros.
 func beginsWithData(r io.Reader) bool {
 	b, _ := io.ReadAll(io.LimitReader(r, 1<<20))
 	return len(bytes.Trim(b, "\x00")) > 0
 }
 
-// unusedAside is a free name for what has to make room.
+// unusedAside returns a free name under which path can be set aside.
 func unusedAside(path string) (string, error) {
 	return durable.Unused(func(n int) string {
 		if n == 1 {
@@ -86,11 +87,11 @@ func unusedAside(path string) (string, error) {
 	})
 }
 
-// KeepImages puts images aside before a replica is filled into their place, once events has it. What is on a block device can't be put aside: if
-// it holds anything, the replica has to wait until an operator has wiped it.
+// SetAsideImages renames images before a replica's disks take their place, and first records that in events. A block
+// device can't be set aside: if it holds anything, the replica has to wait until an operator has wiped it.
 func KeepImages(ctx context.Context, cfg *config.Config, a raftstate.Assignment, events *audit.Log, log *zap.Logger) error {
 	if created, err := Created(cfg.GuestDir(a.Guest)); err != nil || created != 0 && created != a.Created {
-		return err // what an earlier guest has left is moved away as a whole
+		return err // an earlier guest's directory is set aside as a whole
 	}
 	if err := checkBlank(ctx, cfg, a); err != nil {
 		return err

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Possible says why no file of that size can exist in a directory: each file system has a largest one, however much room there is.
+// CheckFileSize returns an error if the file system of dir can't hold a file of that size, however much space is free.
 func Possible(dir string, bytes uint64) error {
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil // nobody can tell without leaving traces
+		return nil // it can't be tested without leaving traces
 	}
 	f := os.NewFile(uintptr(fd), dir)
 	defer f.Close()

@@ -18,14 +18,15 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// markSuffix is in the names of marks (replica/diskstate), and in those of files that a crash has left in the midst of writing one.
+// markSuffix is part of the names of disk markers (replica/diskstate), and of temporary files that a crash left while
+// writing one.
 const markSuffix = ".mark"
 
-// IsMark says whether a file of that name is the mark of a disk. The guest's process writes marks.
+// IsMark reports whether name is that of a disk marker. The guest's process writes these files.
 func IsMark(name string) bool { return strings.Contains(name, markSuffix) }
 
-// Read reads the marks beside this host's copy of a guest's disks. A mark (replica/diskstate) is a JSON file; one that can't be understood forbids
-// to use the disk.
+// Read reads the markers of this host's copy of a guest's disks. A marker (replica/diskstate) is a JSON file; an
+// invalid one forbids using the disk.
 func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
@@ -36,11 +37,11 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	case created != a.Created && created != 0:
 		return reconcile.Disk{} // an earlier guest of this name; Prepare moves it away
 	}
-	// Whoever has had a process here has had a directory (Prepare).
+	// Every host that has run a process of the guest has had a directory (Prepare).
 	lost := created == 0
 	rank := map[string]int{"": 0, "current": 1, "outdated": 2, "inconsistent": 3}
 	var worst reconcile.Disk
-	added, missing := ^raftstate.Term(0), false // of disks that were added later, and have no copy here
+	added, missing := ^raftstate.Term(0), false // for disks that were added later and have no copy here
 	first := true
 	var absent string // reconcile.Disk.Missing
 	var own []string  // the guest's writable disks, without the firmware's
@@ -71,7 +72,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 		first = false
 	}
 	if worst.Term > added {
-		// The guest was about to run here with that disk, or has run with it. Then a missing file is a loss.
+		// The guest was about to run here with that disk, or has done so. A missing file then means data loss.
 		worst.Term, lost = added, lost || missing
 	}
 	worst.Lost, worst.Made, worst.Missing = lost, raftstate.Term(made), absent
@@ -85,7 +86,8 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	return worst
 }
 
-// modified reports that a disk file is newer than its mark. Block devices have no such time, and opening the firmware's disk changes it.
+// modified reports whether a disk file is newer than its marker. It skips block devices, which have no such time, and
+// the firmware's disk, whose time changes when it is opened.
 func modified(dir string, s raftstate.Spec) bool {
 	for number := range s.Disks {
 		disk, err := os.Stat(ownPath(dir, s.DiskID(number)))
@@ -104,7 +106,7 @@ func orMax(none bool, t raftstate.Term) raftstate.Term {
 	return t
 }
 
-// written is what this package needs of a mark (replica/diskstate.Mark).
+// marker is the part of replica/diskstate.Mark that this package needs.
 type written struct {
 	Format   int            `json:"format"`
 	Guest    string         `json:"guest"`
@@ -117,10 +119,10 @@ type written struct {
 	Replaced bool           `json:"replaced,omitempty"`
 }
 
-// errDamaged says that a mark can't be understood.
+// errDamaged means that a marker is invalid.
 var errDamaged = errors.New("the disk's state file is damaged")
 
-// parseMark reads the mark of a disk; fs.ErrNotExist: there is none.
+// parseMark reads a disk's marker. It returns fs.ErrNotExist if there is none.
 func parseMark(disk string) (m written, err error) {
 	b, _, err := hostfile.ReadSmall(disk + markSuffix)
 	if errors.Is(err, hostfile.ErrNoFile) {
@@ -157,7 +159,7 @@ func readMark(disk string) reconcile.Disk {
 		if _, owns := volume.Of(disk); owns {
 			forbidden.Missing = cmp.Or(volume.Available(disk), fmt.Errorf("the file that %s points to is missing", disk)).Error()
 		}
-		return forbidden // the mark speaks of a file that is gone
+		return forbidden // the marker describes a file that is gone
 	} else if err != nil {
 		return reconcile.Disk{Unread: err.Error()}
 	}
@@ -177,7 +179,7 @@ func readMark(disk string) reconcile.Disk {
 	return d
 }
 
-// writeMark replaces the mark of a disk that no process has open.
+// writeMark replaces the marker of a disk that no process has open.
 func writeMark(disk string, m written) error {
 	m.Format = 1
 	b, err := json.Marshal(m)

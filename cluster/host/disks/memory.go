@@ -11,8 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// MemoryTerm says of which suspension a file of that name holds the guest's memory, or a part of it; 0: it is no such file. The guest's process
-// writes these.
+// MemoryTerm returns the term of the suspension whose complete or partial memory image has that file name, or 0 for
+// other names. The guest's process writes these files.
 func MemoryTerm(name string) (t raftstate.Term) {
 	if _, err := fmt.Sscanf(name, ipc.MemoryName, &t); err != nil {
 		return 0
@@ -36,10 +36,10 @@ func RemoveMemory(dir string, upTo raftstate.Term) error {
 	return err
 }
 
-// Suspended is the file with a suspended guest's memory that lies beside a disk; "": there is none.
+// Suspended returns the path of a suspended guest's memory image in the directory of disk, or "".
 func Suspended(disk string) string {
 	if _, err := os.Lstat(disk + markSuffix); err != nil {
-		return "" // it is no guest's
+		return "" // it is not a guest's disk
 	}
 	entries, _ := os.ReadDir(filepath.Dir(disk))
 	for _, e := range entries {

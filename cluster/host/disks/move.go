@@ -21,19 +21,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// A disk moves to another storage as a copy beside it, which one rename puts in its place. Content, modification time and mark
-// stay the same, so the host's copy is as current after a crash at any point as it was before. The checksums and the record
-// of changes hold for both files.
+// A disk moves to another storage as a copy, which replaces it in one rename. Content, modification time and marker
+// stay the same, so the host's copy is as current after a crash at any point as it was before. The checksums and the
+// record of changes hold for both files.
 const (
 	copySuffix   = ".moving"
 	sourceSuffix = ".moved" // a second link to the old volume, until that is deleted
 )
 
-// Move moves this host's copy of one disk. No process may have the disk from Copy to Switch.
+// Move moves this host's copy of one disk. No process may have the disk open from Copy to Switch.
 type Move struct {
 	// Need is the space that it takes on the target.
 	Need space.Need
-	// Keeps is the target of an operator's link, which is not deleted.
+	// KeptTarget is the target of an operator's link, which is not deleted.
 	Keeps string
 	// Mismatches counts the blocks that Copy has found damaged.
 	Mismatches int64
@@ -45,7 +45,7 @@ type Move struct {
 	stamp       cbt.Stamp // of the source
 }
 
-// NewMove changes nothing. It returns nil if the host has nothing to move.
+// NewMove plans a move without changing anything. It returns nil if the host has nothing to move.
 func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage string) (*Move, error) {
 	dir := cfg.GuestDir(a.Guest)
 	m := &Move{cfg: cfg, guest: a.Guest, path: ownPath(dir, a.Spec.DiskID(number)), to: a.Spec.Disks[number]}
@@ -69,7 +69,7 @@ func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage str
 	} else if device != nil {
 		return nil, fmt.Errorf("disk %d is on the block device %s: move that with the host's tools, such as pvmove", number, device.Node())
 	}
-	if err := volume.Verify(m.path); err != nil { // the new file would pass for the recorded copy
+	if err := volume.Verify(m.path); err != nil { // the new file would be taken for the recorded copy
 		return nil, fmt.Errorf("%w; mount the right storage, or start the guest so that this copy is resynchronized", err)
 	}
 	if m.source, err = os.Stat(m.path); err != nil {
@@ -89,7 +89,7 @@ func NewMove(cfg *config.Config, a raftstate.Assignment, number int, storage str
 	return m, err
 }
 
-// CopyPath is the file that Copy writes.
+// CopyPath returns the path of the file that Copy writes.
 func (m *Move) CopyPath() string { return m.path + copySuffix }
 
 // Copy writes the new file durably, keeps it sparse, and verifies what it reads.
@@ -130,7 +130,7 @@ func (m *Move) Copy(ctx context.Context, tell func(done, all int64)) error {
 	return cmp.Or(os.Chtimes(m.CopyPath(), time.Time{}, m.source.ModTime()), to.Sync())
 }
 
-// Switch puts the copy in the disk's place.
+// Switch replaces the disk with the copy.
 func (m *Move) Switch() error {
 	if _, err := os.Stat(m.CopyPath()); err != nil {
 		return err
@@ -166,13 +166,13 @@ func (m *Move) Clean() error {
 	return CleanMoves(filepath.Dir(m.path))
 }
 
-// CleanMoves is Clean for whatever moves have left in a guest's directory.
+// CleanMoves is like Clean, for whatever moves have left in a guest's directory.
 func CleanMoves(dir string) (err error) {
 	for _, path := range LeftByMoves(dir) {
 		left, owns := volume.Of(path)
 		if current, _ := volume.Of(strings.TrimSuffix(path, filepath.Ext(path))); owns && left.Name == current.Name {
 			err = errors.Join(err, os.Remove(path))
-		} else if failed := durable.SyncDir(dir); failed != nil { // Switch may have been interrupted before its own
+		} else if failed := durable.SyncDir(dir); failed != nil { // Switch may have been interrupted before it synced
 			return failed
 		} else {
 			err = errors.Join(err, volume.Remove(path))

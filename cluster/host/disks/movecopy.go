@@ -27,8 +27,9 @@ const (
 	maxUnreadableBytes = 1 << 20
 )
 
-// copyVerified copies an idle disk to an empty file, and compares each block with its checksum. A block that differs is copied and
-// listed as damaged. It keeps its checksum, so it is repaired from the other host when the guest starts, and never overwrites that host's.
+// copyVerified copies an idle disk to an empty file, and compares each block with its checksum. A block that differs is
+// copied and listed as damaged. It keeps its checksum, so it is repaired from the other host when the guest starts, and
+// never overwrites that host's.
 func copyVerified(ctx context.Context, to *os.File, disk cbt.Disk, tracker *cbt.Tracker, tell func(at int64)) (mismatches int64, err error) {
 	pass := tracker.NewPass(disk, true)
 	defer pass.Close()
@@ -42,7 +43,8 @@ func copyVerified(ctx context.Context, to *os.File, disk cbt.Disk, tracker *cbt.
 	return pass.Mismatches, err
 }
 
-// salvager reads zeros for bad sectors in blocks that have a checksum. Without one the zeros would pass for the guest's data.
+// salvager reads zeros for bad sectors in blocks that have a checksum. Without one the zeros would be taken for the
+// guest's data.
 type salvager struct {
 	disk       io.ReaderAt
 	tracker    *cbt.Tracker

@@ -15,7 +15,7 @@ import (
 // FirmwareName is the Name of the firmware's disk.
 const FirmwareName = "vars"
 
-// Path is the file of disk i of Spec.AllDisks in a guest's directory. The firmware's is called vars.raw.
+// Path returns the file of disk i of Spec.AllDisks in a guest's directory. The firmware's is called vars.raw.
 func Path(dir string, s raftstate.Spec, i int) string {
 	if number, own := s.DiskNumber(i); own {
 		return ownPath(dir, s.DiskID(number))
@@ -25,7 +25,7 @@ func Path(dir string, s raftstate.Spec, i int) string {
 
 func ownPath(dir string, id raftstate.DiskID) string { return filepath.Join(dir, id.Name()+".raw") }
 
-// Paths are the files of all disks of Spec.AllDisks.
+// Paths returns the files of all disks of Spec.AllDisks.
 func Paths(dir string, s raftstate.Spec) (paths []string) {
 	for i := range s.AllDisks() {
 		paths = append(paths, Path(dir, s, i))
@@ -33,19 +33,19 @@ func Paths(dir string, s raftstate.Spec) (paths []string) {
 	return paths
 }
 
-// hasCopy says whether there is a copy of a disk that the guest got later. An earlier disk of the same ID may have left its own,
-// if it was removed before level 6.
+// hasCopy reports whether path holds a copy of a disk that was added to the guest later. It may instead be left from an
+// earlier disk of the same ID, if that was removed before level 6.
 func hasCopy(path string, d raftstate.DiskSpec) bool {
 	m, err := parseMark(path)
 	return err != nil && !errors.Is(err, fs.ErrNotExist) || err == nil && (max(m.Term, m.Since) > d.Since || d.Plug != 0 && m.Plug == d.Plug)
 }
 
-// clearPlace puts aside what an earlier disk of the same ID has left in the place of one that the guest got later.
+// setAsideStale sets aside what an earlier disk of the same ID has left at the path of a disk that was added later.
 func clearPlace(path string, d raftstate.DiskSpec) error {
 	if _, err := parseMark(path); d.Since == 0 || errors.Is(err, fs.ErrNotExist) || hasCopy(path, d) {
 		return nil
 	}
-	if onlyAhead(path) { // of the term in which the guest got the disk, which no mark tells from an earlier one's
+	if onlyAhead(path) { // made in the term in which the disk was added, so no marker distinguishes it from an earlier disk's
 		if err := removeAll(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) }); err != nil {
 			return err
 		}
@@ -53,13 +53,13 @@ func clearPlace(path string, d raftstate.DiskSpec) error {
 	return putAside(path)
 }
 
-// putAside gives a disk's file another name, and removes its mark.
+// setAsideDisk renames a disk's file and removes its marker.
 func putAside(path string) error {
 	to, err := unusedAside(path)
 	if err == nil {
 		err = durable.Rename(path, to)
 	}
-	if err == nil || errors.Is(err, fs.ErrNotExist) { // a loss of power has come before the mark was gone
+	if err == nil || errors.Is(err, fs.ErrNotExist) { // power may have failed between the rename and the removal
 		err = errors.Join(os.RemoveAll(path+cbt.Suffix), os.Remove(path+markSuffix))
 	}
 	if err == nil {

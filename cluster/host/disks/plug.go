@@ -15,14 +15,15 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// OpenNew makes the empty file of a disk that is plugged into a running guest, for its process. It may be repeated. What an earlier disk of that
-// ID has left is put aside. An image or a link that an operator has put there is not: it is meant for the disk, and needs a cold start.
+// OpenNew creates and opens the empty file of a hot-plugged disk, for the guest's process. It may be repeated. What an
+// earlier disk of that ID has left is set aside. An operator's image or link is not: it is meant for this disk, and
+// needs a cold start.
 func OpenNew(cfg *config.Config, dir string, number int, d raftstate.DiskSpec) (*os.File, error) {
 	path := ownPath(dir, d.IDAt(number))
 	if err := clearForNew(path, d); err != nil {
 		return nil, err
 	}
-	if _, err := os.Lstat(path); err == nil && (vacant(path) || cfg.StorageOf(path) != d.StorageName()) { // an earlier disk's, and empty
+	if _, err := os.Lstat(path); err == nil && (vacant(path) || cfg.StorageOf(path) != d.StorageName()) { // an empty file of an earlier disk
 		if err := volume.Remove(path); err != nil {
 			return nil, err
 		}
@@ -45,7 +46,7 @@ func OpenNew(cfg *config.Config, dir string, number int, d raftstate.DiskSpec) (
 	return f, nil
 }
 
-// clearForNew leaves an empty file in the place of a new disk, or nothing.
+// clearForNew ensures that the path of a new disk holds an empty file or nothing.
 func clearForNew(path string, d raftstate.DiskSpec) error {
 	m, err := parseMark(path)
 	marked := !errors.Is(err, fs.ErrNotExist)

@@ -10,8 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// resize extends a disk file that no guest has used to the size in its spec. It returns an error if a file is larger, or was truncated.
-// The data plane extends the others, because it has to keep their checksums and the record of changes valid.
+// resize extends a disk file that no guest has used to the size in its spec. It returns an error if a file is larger,
+// or was truncated. The data plane extends the others, because it has to keep their checksums and the record of changes
+// valid.
 func resize(path string, number int, d raftstate.DiskSpec) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -26,7 +27,7 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 	case cutOff(path, d, have):
 		return fmt.Errorf("%s has %d bytes, the guest's disk %d has %d: the file was truncated; restore it", path, have, number, want)
 	case have < want && readMark(path).State == "":
-		// An image that an operator has put there for the first start, or a file that was just being made.
+		// An operator's image for the first start, or a file whose creation was interrupted.
 		if err := os.Truncate(path, int64(want)); err != nil {
 			return fmt.Errorf("grow disk %d to its size: %w", number, err)
 		}
@@ -34,7 +35,7 @@ func resize(path string, number int, d raftstate.DiskSpec) error {
 	return nil
 }
 
-// cutOff says whether a disk's file of a size has lost its end.
+// isTruncated reports whether a disk file of size have has lost its end.
 func cutOff(path string, d raftstate.DiskSpec, have uint64) bool {
 	return have < d.SizeBytes && (d.ReadOnly || readMark(path).State != "") && !slices.Contains(d.Grown, have)
 }

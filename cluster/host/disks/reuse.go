@@ -17,12 +17,12 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// Owner is what the stamps of this host's copy of a guest say.
+// Owner returns the owner that is stamped on this host's copy of a guest.
 func Owner(cfg *config.Config, cluster string, a raftstate.Assignment) volume.Owner {
 	return volume.Owner{Cluster: cluster, Host: cfg.Name, Created: a.Created}
 }
 
-// Stamp gives the guest's linked disk files a generation and an owner. It follows Allocate.
+// Stamp gives the guest's linked disk files a generation and an owner. Call it after Allocate.
 func Stamp(cfg *config.Config, cluster string, a raftstate.Assignment) error {
 	for i, d := range a.Spec.AllDisks() {
 		if d.ReadOnly {
@@ -35,7 +35,8 @@ func Stamp(cfg *config.Config, cluster string, a raftstate.Assignment) error {
 	return nil
 }
 
-// StampExisting gives a copy that a release without generations has written its first one. A process may have the disk open.
+// StampExisting gives a first generation to a copy written by a release without generations. A process may have the
+// disk open.
 func StampExisting(path string) error {
 	m, _ := parseMark(path) // zero if it is missing or damaged
 	if available := volume.Available(path) == nil; m.State == "" || m.Device != "" || !available || vacant(path) {
@@ -44,8 +45,9 @@ func StampExisting(path string) error {
 	return volume.Stamp(path, volume.Owner{})
 }
 
-// Reuse links the disks that have no file to volumes that they had earlier, for example before the host was reinstalled. A resync then
-// needs no space for a second file, and sends only what differs. It follows Prepare, and the guest's current copy must be on another host.
+// Reuse links the disks that have no file to volumes that they had earlier, for example before the host was
+// reinstalled. A resync then needs no space for a second file, and sends only what differs. Call it after Prepare, and
+// only if the guest's current copy is on another host.
 func Reuse(cfg *config.Config, cluster string, a raftstate.Assignment) (reused []string, err error) {
 	for i, d := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
@@ -87,7 +89,8 @@ func formerVolume(cfg *config.Config, owner volume.Owner, like volume.Volume, d 
 	return newest, best != nil, err
 }
 
-// relink marks the disk inconsistent first: nothing is known about the volume's content, and without a mark it would pass for an image.
+// relink marks the disk inconsistent before it links the volume: the content is unknown, and without a marker it would
+// be taken for an image.
 func relink(path string, v volume.Volume, a raftstate.Assignment, d raftstate.DiskSpec) error {
 	before, _ := parseMark(path) // zero if there is none
 	if err := writeMark(path, written{Guest: a.Guest, State: "inconsistent", Term: before.Term, Since: a.Term, Plug: d.Plug}); err != nil {
@@ -101,7 +104,8 @@ func relink(path string, v volume.Volume, a raftstate.Assignment, d raftstate.Di
 	return volume.Restamp(path)
 }
 
-// ReleaseRemoved deletes the links of disks that were removed from a guest. Their volumes stay, and are listed as unowned. It accesses no named storage.
+// ReleaseRemoved deletes the links of disks that were removed from a guest. Their volumes stay, and are listed as
+// unowned. It accesses no named storage.
 func ReleaseRemoved(cfg *config.Config, a *raftstate.Assignment) (err error) {
 	dir := cfg.GuestDir(a.Guest)
 	if a.Spec.NextDiskID == 0 { // an ID may still be used again

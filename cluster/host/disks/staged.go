@@ -24,13 +24,15 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// Restored disks are written beside those that they replace, and take their place when the cluster has decided so:
+// Restored disks are staged apart from those that they replace, and installed once the cluster has committed the
+// restore:
 //
-//	Write    the guest has its old disks. After a crash the new ones are thrown away
-//	Seal     the new ones are whole. After a crash the cluster is asked (again) whether it wants them
-//	Install  it does. After a crash this is done again, and no process of the guest may start on this host before it has returned
+//	Write    The guest has its old disks. After a crash the new ones are discarded.
+//	Seal     The new ones are complete. After a crash the restore is proposed (again).
+//	Install  The restore is committed. After a crash this step is repeated, and no
+//	         process of the guest may start on this host until it has returned.
 
-// orderFile makes a directory of staged disks count.
+// manifestFile marks a directory of staged disks as sealed.
 const orderFile = "order.json"
 
 // changesFile is the record of changes (replica/writeintent) in a guest's directory.
@@ -39,30 +41,30 @@ const changesFile = "changes"
 // Changes returns the path of the record of changes in a guest's directory.
 func Changes(dir string) string { return filepath.Join(dir, changesFile) }
 
-// Staged are the disks of one restore.
+// Staged holds the disks of one restore.
 type Staged struct {
 	cfg *config.Config
 	dir string
-	// Command is what the cluster has to decide.
+	// Command is the command that the cluster has to commit.
 	Command raftstate.Command `json:"command"`
-	// Files are the disks' names, here and in the guest's directory.
+	// Files are the disks' file names, both here and in the guest's directory.
 	Files []string `json:"files"`
-	// Hosts are the guest's hosts after the restore; nil: they don't change.
+	// Hosts are the guest's hosts after the restore, or nil if they don't change.
 	Hosts []string `json:"hosts,omitempty"`
 	// Settings are for the guest that Command creates.
 	Settings settings.Settings `json:"settings,omitzero"`
-	// Created and Term are those of the guest when the command was applied; 0: that is not known.
+	// Created and Term are the guest's when the command was applied, or 0 if unknown.
 	Created uint64         `json:"created,omitempty"`
 	Term    raftstate.Term `json:"term,omitempty"`
 }
 
-// StagingDir has the disks of restores that are under way.
+// StagingDir returns the directory that holds the disks of restores in progress.
 func StagingDir(cfg *config.Config) string { return filepath.Join(cfg.StateDir, "restores") }
 
-// Name is how backups call disk i of Spec.AllDisks: disk0, or vars.
+// Name returns the name that backups use for disk i of Spec.AllDisks, such as disk0 or vars.
 func Name(s raftstate.Spec, i int) string { return strings.TrimSuffix(Path("", s, i), ".raw") }
 
-// Stage begins the disks of a restore. c.ID has to be fit for the name of a file.
+// Stage creates the staging directory of a restore. c.ID must be valid in a file name.
 func Stage(cfg *config.Config, c raftstate.Command) (*Staged, error) {
 	s := &Staged{cfg: cfg, dir: filepath.Join(StagingDir(cfg), c.Guest+"."+c.ID), Command: c}
 	if err := durable.MkdirAll(s.dir, 0o700); err != nil {
@@ -71,8 +73,8 @@ func Stage(cfg *config.Config, c raftstate.Command) (*Staged, error) {
 	return s, nil
 }
 
-// Left returns the restores that an earlier daemon has left. Those that were not sealed are removed: they have no Files, and of their Command only
-// Guest and ID.
+// Interrupted returns the restores that an earlier daemon left. The files of unsealed ones are removed; those restores
+// have no Files, and only Guest and ID in their Command.
 func Left(cfg *config.Config) (all []*Staged, err error) {
 	entries, err := os.ReadDir(StagingDir(cfg))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,10 +104,10 @@ func Left(cfg *config.Config) (all []*Staged, err error) {
 	return all, err
 }
 
-// Dir has the staged disks.
+// Dir returns the directory of the staged disks.
 func (s *Staged) Dir() string { return s.dir }
 
-// Write makes disk i of spec.AllDisks from a source. Behind the source's end it has zeros.
+// Write stages disk i of spec.AllDisks from a source, padded with zeros.
 func (s *Staged) Write(ctx context.Context, spec raftstate.Spec, i int, from backupstore.Source, tell func(at int64)) error {
 	path := Path(s.dir, spec, i)
 	s.Files = append(s.Files, filepath.Base(path))
@@ -130,7 +132,7 @@ func Create(ctx context.Context, path string, spec raftstate.Spec, i int, from b
 	return errors.Join(fill(ctx, f, int64(spec.AllDisks()[i].SizeBytes), from, tell), f.Close())
 }
 
-// createFile opens a new file, or the one that NewVolume has made.
+// createFile opens a new file, or the one that NewVolume has created.
 func createFile(path string) (*os.File, error) {
 	if _, owns := volume.Of(path); owns {
 		return os.OpenFile(path, os.O_WRONLY, 0)
@@ -142,7 +144,7 @@ func createFile(path string) (*os.File, error) {
 // preallocated so that it stays writable on a full file system.
 func Shareable(name string) bool { return !strings.HasSuffix(strings.TrimSuffix(name, ".raw"), "vars") }
 
-// fill gives an empty file a size and the data of a source, durably.
+// writeFrom sets the size of an empty file, and durably writes a source's data to it.
 func fill(ctx context.Context, f *os.File, size int64, from backupstore.Source, tell func(at int64)) error {
 	if raw, _ := from.(backupstore.Raw); raw.Local() != nil && Shareable(f.Name()) {
 		if path, err := filepath.EvalSymlinks(f.Name()); err == nil && reflink.Check(raw.Local(), filepath.Dir(path)) == nil {
@@ -166,7 +168,7 @@ func fill(ctx context.Context, f *os.File, size int64, from backupstore.Source, 
 	return f.Sync()
 }
 
-// Seal says that all disks are written.
+// Seal durably records that all disks are written.
 func (s *Staged) Seal() error {
 	if err := durable.SyncDir(s.dir); err != nil {
 		return err
@@ -178,11 +180,11 @@ func (s *Staged) Seal() error {
 	return durable.WriteFile(filepath.Join(s.dir, orderFile), b, 0o600)
 }
 
-// Remove gives the restore up, or ends it.
+// Remove deletes the staging directory, to abandon or finish the restore.
 func (s *Staged) Remove() error {
 	err := os.Remove(filepath.Join(s.dir, orderFile))
 	if err == nil {
-		err = durable.SyncDir(s.dir) // or it might be installed once more, over what the guest has written by then
+		err = durable.SyncDir(s.dir) // or it might be installed again, over what the guest has written since
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -190,20 +192,21 @@ func (s *Staged) Remove() error {
 	return volume.RemoveAll(s.dir)
 }
 
-// Wanted says whether the cluster has decided that a guest gets these disks.
+// Wanted reports whether the cluster has committed this restore for guest a.
 func (s *Staged) Wanted(a raftstate.Assignment) bool {
 	return a.Restored.ID == s.Command.ID || s.Term != 0 && s.Created == a.Created
 }
 
-// ErrGivenUp says that somebody has removed staged disks.
+// ErrAbandoned means that the staged disks were removed.
 var ErrGivenUp = errors.New("the restored disks were removed before they were in place: restore the guest again")
 
-// Install puts disks that are Wanted in the place of the guest's. tell hears how far the copying of one is, where it can't be moved.
+// Install replaces the guest's disks with staged ones that are Wanted. progress is called while a disk that can't be
+// renamed is copied.
 func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.Assignment, tell func(done, all int64)) error {
 	if err := s.there(); err != nil {
 		return err
 	}
-	if s.Term == 0 { // the assignment knows the last restore only, and what is begun here has to come to its end
+	if s.Term == 0 { // the assignment records only the last restore, and one that has begun must finish
 		s.Created, s.Term = a.Created, a.Restored.Term
 		if err := s.Seal(); err != nil {
 			s.Term = 0
@@ -217,7 +220,8 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 	if err := s.mark(dir, "inconsistent"); err != nil {
 		return err
 	}
-	// All speak of the old disks: the journal would be replayed onto the new ones, and by the record the other host would keep blocks of its own.
+	// These all describe the old disks: the journal would be replayed onto the new ones, and the record of changes
+	// would let the other host keep blocks of its own.
 	for _, path := range []string{Journal(dir), filepath.Join(dir, changesFile), filepath.Join(dir, undolog.FileName)} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -247,7 +251,8 @@ func (s *Staged) Install(ctx context.Context, cfg *config.Config, a raftstate.As
 	return s.Remove()
 }
 
-// there makes sure that a disk which is missing among the staged ones has been moved by Install.
+// checkPresent returns ErrAbandoned if the restore was removed. Otherwise a missing staged disk must have been moved by
+// Install.
 func (s *Staged) there() error {
 	_, err := os.Stat(filepath.Join(s.dir, orderFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -256,7 +261,7 @@ func (s *Staged) there() error {
 	return err
 }
 
-// mark gives the guest's disks the marker of the restore.
+// mark writes the restore's marker for each of the guest's disks.
 func (s *Staged) mark(dir, state string) error {
 	for _, name := range s.Files {
 		path := filepath.Join(dir, name)
@@ -278,7 +283,8 @@ func (s *Staged) mark(dir, state string) error {
 	return nil
 }
 
-// replace puts a staged disk in the place of a guest's. One that is an operator's link, or on another file system, is overwritten.
+// replace moves a staged disk over a guest's. If that is an operator's link, or on another file system, it is
+// overwritten instead.
 func replace(ctx context.Context, staged, disk string, tell func(done, all int64)) error {
 	if _, err := os.Lstat(staged); errors.Is(err, fs.ErrNotExist) {
 		return nil // an earlier attempt has moved it
@@ -314,7 +320,7 @@ func replace(ctx context.Context, staged, disk string, tell func(done, all int64
 	return overwrite(ctx, disk, backupstore.Raw{File: from, Bytes: info.Size()}, func(at int64) { tell(at, info.Size()) })
 }
 
-// overwrite gives a file or a block device the content of a source, durably.
+// overwrite durably copies a source to a file or block device.
 func overwrite(ctx context.Context, disk string, from backupstore.Source, tell func(at int64)) (err error) {
 	device, err := blockdev.Find(disk)
 	if err != nil {
@@ -322,7 +328,7 @@ func overwrite(ctx context.Context, disk string, from backupstore.Source, tell f
 	}
 	flags := os.O_WRONLY | os.O_CREATE | os.O_TRUNC
 	if device != nil {
-		flags = os.O_WRONLY | os.O_EXCL // not while it is mounted
+		flags = os.O_WRONLY | os.O_EXCL // fails if it is mounted
 	}
 	f, err := os.OpenFile(disk, flags, 0o600)
 	if err != nil {
@@ -346,7 +352,8 @@ func overwrite(ctx context.Context, disk string, from backupstore.Source, tell f
 	return f.Sync()
 }
 
-// ours looks at the name of a disk; nil: there is none. What the guest's process has put there may lead to any file of the host.
+// lstatTrusted returns the Lstat of a disk, or nil if it does not exist. It rejects an entry created by the guest's
+// process, which could point to any file of the host.
 func ours(disk string) (fs.FileInfo, error) {
 	info, err := os.Lstat(disk)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -358,12 +365,13 @@ func ours(disk string) (fs.FileInfo, error) {
 	return info, notPlanted(disk, info)
 }
 
-// CheckPlaces says why this host can't give a guest other disks. a.Created is 0 for a guest that is not made yet.
+// CheckDiskPaths returns an error if this host can't replace a guest's disks. a.Created is 0 for a guest that does not
+// exist yet.
 func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	dir := cfg.GuestDir(a.Guest)
 	created, err := Created(dir)
 	if err != nil || created != 0 && created != a.Created {
-		return err // what an earlier guest has left is moved away as a whole
+		return err // an earlier guest's directory is set aside as a whole
 	}
 	for i, d := range a.Spec.AllDisks() {
 		if d.ReadOnly {
@@ -376,7 +384,7 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment
 			return err
 		}
 	}
-	if a.Created == 0 { // nobody has been asked whether he gives anything up
+	if a.Created == 0 { // no operator has confirmed that data may be overwritten
 		if images, err := Images(cfg, a.Guest, a.Spec); err != nil {
 			return err
 		} else if len(images) > 0 {
@@ -386,7 +394,7 @@ func CheckPlaces(ctx context.Context, cfg *config.Config, a raftstate.Assignment
 	return checkBlank(ctx, cfg, a)
 }
 
-// Open opens disk i of Spec.AllDisks to be read. The caller closes its file, if it has one.
+// Open opens disk i of Spec.AllDisks for reading. The caller closes the result's file, if it has one.
 func Open(cfg *config.Config, a raftstate.Assignment, i int) (backupstore.Raw, error) {
 	dir, d := cfg.GuestDir(a.Guest), a.Spec.AllDisks()[i]
 	raw, path := backupstore.Raw{Bytes: int64(d.SizeBytes)}, Path(dir, a.Spec, i)
@@ -394,7 +402,7 @@ func Open(cfg *config.Config, a raftstate.Assignment, i int) (backupstore.Raw, e
 		return raw, err // the guest has had no disk here yet
 	}
 	if _, err := parseMark(path); err == nil && d.Since != 0 && !hasCopy(path, d) {
-		return raw, nil // of an earlier disk of the same number
+		return raw, nil // it belongs to an earlier disk of the same number
 	}
 	if info, err := ours(path); err != nil || info == nil || vacant(path) && readMark(path).State == "" {
 		return raw, err

@@ -12,10 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// stagedMemory is the image of the guest's memory among staged disks.
+// stagedMemory is the name of the memory image in a staging directory.
 const stagedMemory = "memory.img"
 
-// WriteMemory adds the image that the command's MemoryOf speaks of, which write writes.
+// WriteMemory stages the memory image that the command's MemoryOf refers to. write produces its content.
 func (s *Staged) WriteMemory(write func(io.Writer) error) error {
 	f, err := os.OpenFile(filepath.Join(s.dir, stagedMemory), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Staged) WriteMemory(write func(io.Writer) error) error {
 	return errors.Join(err, f.Close())
 }
 
-// installMemory makes the image, if there is one, that of a guest which is suspended on the disks that have just been put in their place.
+// installMemory installs the staged memory image, if any, so that the guest is suspended on the disks just installed.
 func (s *Staged) installMemory(ctx context.Context, dir string, tell func(done, all int64)) error {
 	r := s.Command.Restoration
 	if r == nil || r.MemoryOf == nil {

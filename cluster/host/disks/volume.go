@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// A disk on named storage is a link to a volume. Its mark and everything else stay in the guest's directory.
+// A disk on named storage is a link to a volume. Its marker and all other files stay in the guest's directory.
 
 // NewVolume makes path a link to an empty volume for a guest's disk, if that is on named storage.
 func NewVolume(cfg *config.Config, path string, d raftstate.DiskSpec, v volume.Volume) (err error) {
@@ -32,7 +32,8 @@ func guestVolume(guest, path string) volume.Volume {
 	return volume.Volume{Area: volume.Guests, Folder: guest, Name: filepath.Base(path)}
 }
 
-// Allocate creates the volumes of disks that have no file yet, after Prepare. The data plane takes an empty file for a new disk.
+// Allocate creates the volumes of disks that have no file yet. Call it after Prepare. The data plane treats an empty
+// file as a new disk.
 func Allocate(cfg *config.Config, a raftstate.Assignment) error {
 	for number, d := range a.Spec.Disks {
 		if err := allocate(cfg, a.Guest, ownPath(cfg.GuestDir(a.Guest), a.Spec.DiskID(number)), d); err != nil {
@@ -49,14 +50,15 @@ func allocate(cfg *config.Config, guest, path string, d raftstate.DiskSpec) erro
 	return NewVolume(cfg, path, d, guestVolume(guest, path))
 }
 
-// Adopt gives a guest that is not created yet a disk file that was written to a storage directory.
+// Adopt links a disk file that was written to a storage directory to a guest that does not exist yet.
 func Adopt(link, root, guest, file string) error {
 	v := guestVolume(guest, link)
 	v.Root = root
 	return volume.Adopt(link, v, file)
 }
 
-// findDevice is blockdev.Find. For a volume it fails only while the storage is awaited: otherwise a missing file is a lost disk.
+// findDevice is like blockdev.Find. For a volume it fails only while the storage is awaited: otherwise a missing file
+// is a lost disk.
 func findDevice(path string) (*blockdev.Device, error) {
 	if _, owns := volume.Of(path); owns {
 		return nil, volume.Awaited(path)
@@ -64,7 +66,8 @@ func findDevice(path string) (*blockdev.Device, error) {
 	return blockdev.Find(path)
 }
 
-// vacant reports a link whose volume is missing, was never sized, or is on storage that is gone. It counts as no file.
+// vacant reports whether path is a link whose volume is missing, was never sized, or is on storage that is gone. Such a
+// link counts as no file.
 func vacant(path string) bool {
 	if _, owns := volume.Of(path); !owns {
 		return false
@@ -76,7 +79,7 @@ func vacant(path string) bool {
 	return errors.Is(missing, fs.ErrNotExist) || missing == nil && info.Size() == 0
 }
 
-// replaceVolume is replace where the staged disk is a volume.
+// replaceVolume is like replace, for a staged disk that is a volume.
 func replaceVolume(staged, disk string, v volume.Volume) error {
 	if err := v.Link(disk); err != nil {
 		return err

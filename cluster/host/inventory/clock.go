@@ -10,10 +10,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// Reading is what a host's clocks say at a moment, in nanoseconds.
+// Reading is one sample of a host's clocks, in nanoseconds.
 type Reading struct {
 	Wall int64 `json:"wall"`
-	// Raw is of CLOCK_MONOTONIC_RAW, which nobody corrects: guests measure time by the same counter.
+	// Raw is CLOCK_MONOTONIC_RAW, which is never adjusted. Guests measure time with the same counter.
 	Raw int64 `json:"raw"`
 }
 
@@ -31,7 +31,7 @@ func Read() (r Reading, err error) {
 
 const readings = 20
 
-// Compare has another host read its clocks, several times, and goes by the answer that took the least time.
+// Compare reads another host's clocks several times, and uses the reading with the shortest round trip.
 func Compare(ctx context.Context, ask func(context.Context) (Reading, error)) (*hostinfo.Clock, error) {
 	var best *hostinfo.Clock
 	for range readings {
@@ -54,7 +54,7 @@ func Compare(ctx context.Context, ask func(context.Context) (Reading, error)) (*
 	return best, nil
 }
 
-// compare takes the other's reading for one of the moment in the middle between the question and its answer.
+// compare assumes that the remote reading was taken halfway between request and response.
 func compare(before, after, there Reading) hostinfo.Clock {
 	half := (after.Raw - before.Raw) / 2
 	ms := func(ns int64) float64 { return float64(ns) / float64(time.Millisecond) }
@@ -63,7 +63,7 @@ func compare(before, after, there Reading) hostinfo.Clock {
 	}
 }
 
-// RatePPM is by how much the other's clock is faster, in parts of a million, and by how much that may be wrong.
+// RatePPM returns how much faster the other host's clock runs, and the error bound, in parts per million.
 func RatePPM(first, last *hostinfo.Clock) (ppm, within float64) {
 	here, there := float64(last.HereNs-first.HereNs), float64(last.ThereNs-first.ThereNs)
 	if here <= 0 {

@@ -1,3 +1,3 @@
-// Package inventory is what a host tells of itself when it is to be judged whether two of them can protect guests: who it is,
-// what room it has, how fast its disk takes a flush, its bridges, its ends of the links, and its clock. It judges nothing.
+// Package inventory collects the facts about a host that determine whether two hosts can protect guests: its identity,
+// capacity, disk flush latency, bridges, replication interfaces and clock. It only measures, and evaluates nothing.
 package inventory

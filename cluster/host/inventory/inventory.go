@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// Summarize makes Times of samples.
+// Summarize returns the median and the maximum of samples.
 func Summarize(samples []time.Duration) hostinfo.Times {
 	if len(samples) == 0 {
 		return hostinfo.Times{}
@@ -29,7 +29,7 @@ func Summarize(samples []time.Duration) hostinfo.Times {
 	return hostinfo.Times{P50: ms(sorted[len(sorted)/2]), Worst: ms(sorted[len(sorted)-1]), Samples: len(sorted)}
 }
 
-// Take looks at this host. A brief look writes nothing to its disk.
+// Collect surveys this host. A brief survey writes nothing to disk.
 func Take(ctx context.Context, cfg *config.Config, version string, brief bool) hostinfo.Survey {
 	memory := fields("/proc/meminfo", ":")
 	s := hostinfo.Survey{
@@ -58,7 +58,7 @@ func Take(ctx context.Context, cfg *config.Config, version string, brief bool) h
 	return s
 }
 
-// device is the block device that a directory lies on; "": none that the kernel names.
+// blockDevice returns the name of the block device that holds dir, or "" if the kernel names none.
 func device(dir string) string {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil {
@@ -74,8 +74,8 @@ const (
 	flushFile = ".survey-*"
 )
 
-// flushes measures how long a small write takes until it is durable, as those of the cluster's log. It is little enough for a
-// disk that guests use.
+// measureFlush measures how long a small write, like those of the Raft log, takes to become durable. Its load is low
+// enough for a disk that guests use.
 func flushes(ctx context.Context, dir string) (t hostinfo.Times, err error) {
 	f, err := os.CreateTemp(dir, flushFile)
 	if err != nil {
@@ -115,7 +115,7 @@ func machine() hostinfo.Machine {
 	return m
 }
 
-// text is a file's, without the white space around it; "" where it can't be read.
+// readText returns a file's trimmed content, or "" if it can't be read.
 func text(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -124,7 +124,7 @@ func text(path string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// fields reads a file's lines of a name and a value.
+// readFields parses a file with one name and value per line.
 func fields(path, separator string) map[string]string {
 	m := map[string]string{}
 	for line := range strings.Lines(text(path)) {
@@ -135,7 +135,7 @@ func fields(path, separator string) map[string]string {
 	return m
 }
 
-// kib reads a size of /proc/meminfo.
+// parseKiB converts a size from /proc/meminfo to bytes.
 func kib(value string) uint64 {
 	n, err := strconv.ParseUint(strings.TrimSuffix(value, " kB"), 10, 64)
 	if err != nil {

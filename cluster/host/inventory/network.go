@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
-// networks are those that the configuration names, and this host's other bridges.
+// networks returns the networks that the configuration names, and this host's other bridges.
 func networks(cfg *config.Config) ([]hostinfo.Network, error) {
 	links, err := uplink.Links()
 	if err != nil {
@@ -38,7 +38,7 @@ func networks(cfg *config.Config) ([]hostinfo.Network, error) {
 	return all, nil
 }
 
-// Ends finds the interfaces of replication addresses.
+// Endpoints returns the interface of each replication address.
 func Ends(addresses []string) ([]hostinfo.Link, error) {
 	all := []hostinfo.Link{}
 	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)

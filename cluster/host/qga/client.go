@@ -16,19 +16,19 @@ import (
 )
 
 var (
-	// ErrNone says that no agent answers.
+	// ErrNoAgent means that no agent responds.
 	ErrNone = errors.New("the guest agent is not responding: is qemu-guest-agent installed and running in the guest?")
-	// ErrAgent says that the agent refuses, or that what it says makes no sense.
+	// ErrAgent means that the agent rejected the command, or sent an invalid response.
 	ErrAgent = errors.New("the guest's agent")
-	// ErrCommand says that there is no such command.
+	// ErrCommand means that there is no such command.
 	ErrCommand = errors.New("unknown guest agent command")
 )
 
-// command is what an operator may have the agent do.
+// command is an agent command that an operator may run.
 type command struct {
 	name    string
 	execute string
-	silent  bool // success has no answer (QEMU, qga/qapi-schema.json)
+	silent  bool // success has no response (QEMU, qga/qapi-schema.json)
 	patient bool // takes as long as the guest's disks do
 	args    map[string]any
 }
@@ -43,7 +43,7 @@ var commands = []command{
 	{name: "shutdown", execute: "guest-shutdown", silent: true, args: map[string]any{"mode": "powerdown"}},
 }
 
-// Commands are the names of all commands, in the order in which they are told.
+// Commands returns the names of all commands, in display order.
 func Commands() []string {
 	var names []string
 	for _, c := range commands {
@@ -52,7 +52,7 @@ func Commands() []string {
 	return names
 }
 
-// Check fails with ErrCommand where there is no such command.
+// Check returns ErrCommand if there is no such command.
 func Check(name string) error {
 	_, err := find(name)
 	return err
@@ -67,19 +67,20 @@ func find(name string) (command, error) {
 }
 
 const (
-	// Patience is how long a freeze or thaw may take. On Windows the agent waits 60 s for the volumes to be frozen, after it has waited for
-	// the VSS writers' metadata and preparation without a limit of its own (QEMU, qga/vss-win32/requester.cpp).
+	// FreezeTimeout is how long a freeze or thaw may take. On Windows the agent waits 60 s for the volumes to be
+	// frozen, after it has waited for the VSS writers' metadata and preparation without a limit of its own (QEMU,
+	// qga/vss-win32/requester.cpp).
 	Patience = 3 * time.Minute
 
-	syncTimeout   = 5 * time.Second // an agent that lives answers in milliseconds
+	syncTimeout   = 5 * time.Second // a live agent responds in milliseconds
 	answerTimeout = 10 * time.Second
-	silentTimeout = 2 * time.Second // for a refusal to come
-	answerLimit   = 1 << 20         // bytes
-	sentinel      = 0xff            // begins the answer to guest-sync-delimited; no byte of UTF-8
+	silentTimeout = 2 * time.Second // to wait for an error
+	answerLimit   = 1 << 20
+	sentinel      = 0xff // starts the response to guest-sync-delimited; never occurs in UTF-8
 )
 
-// Do has the agent behind the socket at path do something, and returns its answer. Errors wrap ErrNone,
-// ErrAgent or ErrCommand.
+// Do runs a command on the agent behind the socket at path, and returns its response. Errors wrap ErrNoAgent, ErrAgent
+// or ErrCommand.
 func Do(ctx context.Context, path, name string) (json.RawMessage, error) {
 	c, err := find(name)
 	if err != nil {
@@ -97,7 +98,7 @@ func (c command) dial(ctx context.Context, path string) (json.RawMessage, error)
 	return c.do(ctx, conn)
 }
 
-// do has the agent at the other end of a connection do it, and ends the connection.
+// do runs the command over conn, and closes conn.
 func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -127,12 +128,12 @@ func (c command) do(ctx context.Context, conn net.Conn) (json.RawMessage, error)
 	return answer, nil
 }
 
-// inStep brings the agent, which may have something left over of an earlier client's, in step.
+// syncChannel synchronizes the channel, which may hold leftovers from an earlier client.
 func inStep(conn net.Conn, r *bufio.Reader) error {
 	_ = conn.SetDeadline(time.Now().Add(syncTimeout))
 	var b [8]byte
-	_, _ = rand.Read(b[:])                              // never fails: it would end the program
-	id := int64(binary.LittleEndian.Uint64(b[:]) >> 12) // a number that JSON keeps
+	_, _ = rand.Read(b[:])                              // never returns an error
+	id := int64(binary.LittleEndian.Uint64(b[:]) >> 12) // small enough for a JSON number
 	if err := send(conn, []byte{sentinel}, "guest-sync-delimited", map[string]any{"id": id}); err != nil {
 		return fmt.Errorf("%w (%w)", ErrNone, err)
 	}
@@ -171,7 +172,7 @@ func send(conn net.Conn, before []byte, execute string, args map[string]any) err
 	return nil
 }
 
-// receive reads one answer: a JSON object in one line.
+// receive reads one response, which is a JSON object on one line.
 func receive(r *bufio.Reader) (json.RawMessage, error) {
 	var line []byte
 	for {

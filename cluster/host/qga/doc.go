@@ -1,11 +1,11 @@
-// Package qga is the way to a guest's agent, QEMU's guest agent unmodified: the Unix socket that a
-// data-plane process has for the channel, and the client that asks the agent something.
+// Package qga connects to the unmodified QEMU guest agent. It provides the Unix socket that a data-plane process serves
+// for the agent's channel, and the client that sends commands.
 //
-// # What holds
+// # Guarantees
 //
-// What the agent says reaches the socket when the epoch in which it was said is committed, like any other
-// output. Nothing is replayed after a takeover: a client's connection ends with the process that it was
-// made to, and the next one begins by putting the agent in step.
+// Like any other output, the agent's output reaches the socket only when its epoch is committed. Nothing is replayed
+// after a failover: a client's connection ends with the process that served it, and the next client begins by
+// resynchronizing the channel.
 //
-// The agent is part of the guest: what it says is taken as hostile.
+// The agent is part of the guest, so its output is untrusted.
 package qga

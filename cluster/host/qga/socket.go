@@ -15,32 +15,32 @@ import (
 )
 
 const (
-	// outputLimit is how much of what the agent says waits for a client that does not read, in bytes. One
-	// that lets more come together is given up.
+	// outputLimit is how many bytes of agent output are buffered for a client that does not read. Beyond that the
+	// client is dropped.
 	outputLimit = 1 << 20
 	inputRetry  = 20 * time.Millisecond // for a busy agent
 )
 
-// Socket is the host's end of an agent's channel. It serves one client after the other.
+// Socket is the host's end of an agent's channel. It serves one client at a time.
 type Socket struct {
 	l     net.Listener
 	input func(p []byte) (int, error)
-	turn  chan struct{} // capacity 1: held while a client has the agent
-	// patience is how long Do waits for it: longer than any command takes.
+	turn  chan struct{} // capacity 1; held while a client uses the agent
+	// turnTimeout is how long Do waits for its turn. It is longer than any command takes.
 	patience time.Duration
 
 	mu      sync.Mutex
-	conn    net.Conn // nil: nobody is there
-	pending []byte   // what the agent said, for conn
+	conn    net.Conn // the current client, or nil
+	pending []byte   // agent output for conn
 	wake    *sync.Cond
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-// Listen makes the socket at path, for its owner only. input gives bytes to the guest's agent and says how
-// many were taken; its error ends the client's connection.
+// Listen creates the socket at path, accessible only to its owner. input passes bytes to the guest agent and returns
+// how many were accepted; an error ends the client's connection.
 func Listen(path string, input func(p []byte) (int, error)) (*Socket, error) {
-	// One that a predecessor left behind: the path is this process's alone.
+	// Remove a predecessor's socket. The path belongs to this process alone.
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("remove the stale agent socket: %w", err)
 	}
@@ -57,7 +57,7 @@ func Listen(path string, input func(p []byte) (int, error)) (*Socket, error) {
 	return s, nil
 }
 
-// Output takes what the guest's agent said. It does not wait; what is said to nobody is lost.
+// Output passes the agent's output to the client. It does not block, and discards the output if there is no client.
 func (s *Socket) Output(p []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +72,7 @@ func (s *Socket) Output(p []byte) {
 	s.wake.Broadcast()
 }
 
-// Close ends the socket and whoever is connected.
+// Close closes the socket and the current connection.
 func (s *Socket) Close() error {
 	s.mu.Lock()
 	s.closed = true
@@ -83,7 +83,7 @@ func (s *Socket) Close() error {
 	return err
 }
 
-// drop ends the client's connection. s.mu is held.
+// drop closes the client's connection. The caller holds s.mu.
 func (s *Socket) drop() {
 	if s.conn != nil {
 		s.conn.Close()
@@ -93,7 +93,7 @@ func (s *Socket) drop() {
 }
 
 func (s *Socket) serve() {
-	next := connlimit.Accepter{From: s.l, Trouble: func(error) {}} // the daemon, which is told of it on its own socket, is the only client
+	next := connlimit.Accepter{From: s.l, Trouble: func(error) {}} // the only client is the daemon, which learns of the problem on its own socket
 	for {
 		conn, ok := next.Next()
 		if !ok {
@@ -104,8 +104,8 @@ func (s *Socket) serve() {
 	}
 }
 
-// Do has the agent do something for this process itself. A client that has the agent is waited for, though not for ever. It is not called any more when
-// the socket is closed.
+// Do runs an agent command for this process itself. It waits up to turnTimeout for the current client, and then drops
+// it. Do must not be called after Close.
 func (s *Socket) Do(ctx context.Context, name string) (json.RawMessage, error) {
 	c, err := find(name)
 	if err != nil {
@@ -130,7 +130,7 @@ func (s *Socket) Do(ctx context.Context, name string) (json.RawMessage, error) {
 	return c.do(ctx, near)
 }
 
-// attend serves a client, whose turn it is, until it goes.
+// serveConn serves the client whose turn it is, until it disconnects.
 func (s *Socket) attend(conn net.Conn) {
 	defer func() { <-s.turn }()
 	s.mu.Lock()
@@ -152,7 +152,7 @@ func (s *Socket) attend(conn net.Conn) {
 	writer.Wait()
 }
 
-// read passes on what the client sends, until it or the agent has had enough.
+// read forwards the client's input to the agent until either side fails or closes.
 func (s *Socket) read(conn net.Conn) {
 	buf := make([]byte, 4096)
 	for {
@@ -178,7 +178,7 @@ func (s *Socket) serves(conn net.Conn) bool {
 	return s.conn == conn
 }
 
-// write passes on what the agent says.
+// write forwards the agent's output to the client.
 func (s *Socket) write(conn net.Conn) {
 	for {
 		s.mu.Lock()

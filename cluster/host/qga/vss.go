@@ -11,16 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// ErrNoCopyOnly says that the agent is too old for copy-only freezes.
+// ErrNoCopyOnly means that the agent is too old for copy-only freezes.
 var ErrNoCopyOnly = errors.New("the guest agent ignores VssOption")
 
-// SetupTime limits SetCopyOnly.
+// SetupTimeout limits SetCopyOnly.
 const SetupTime = 30 * time.Second
 
 const execPoll = 50 * time.Millisecond
 
-// SetCopyOnly makes the next freeze of a Windows guest a copy-only backup for VSS. By default the agent reports a full backup, which replaces
-// SQL Server's differential base. The agent reads the value at each freeze, and its installer may reset it.
+// SetCopyOnly makes the next freeze of a Windows guest a copy-only backup for VSS. By default the agent reports a full
+// backup, which replaces SQL Server's differential base. The agent reads the value at each freeze, and its installer
+// may reset it.
 func SetCopyOnly(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, SetupTime)
 	defer cancel()
@@ -61,9 +62,10 @@ func SetCopyOnly(ctx context.Context, path string) error {
 	}
 }
 
-// knowsVSSOption accepts the agent of QEMU 8.0 and later. virtio-win numbers its builds from 100 on, and 108 is the first that is known to qualify.
+// knowsVSSOption accepts the agent of QEMU 8.0 and later. virtio-win numbers its builds from 100 on, and 108 is the
+// first that is known to qualify.
 func knowsVSSOption(version string) bool {
 	var major int
-	_, _ = fmt.Sscanf(version, "%d", &major) // 0 if it is no number
+	_, _ = fmt.Sscanf(version, "%d", &major) // 0 if it is not a number
 	return major >= 8 && major < 100 || major >= 108
 }

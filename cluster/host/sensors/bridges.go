@@ -20,10 +20,10 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
-// answerWithin limits the wait for an answer from behind a bridge.
+// probeTimeout limits the wait for a response from beyond a bridge.
 const answerWithin = 500 * time.Millisecond
 
-// A look starts from the host's interfaces, and from the states of its bridges' ports by interface index.
+// A poll starts from the host's interfaces, and from the states of its bridge ports by interface index.
 type (
 	links  = []netlink.Link
 	states = map[int]uplink.State
@@ -33,21 +33,21 @@ type (
 type segment struct {
 	bridge   int // interface index
 	vlan     int
-	filtered bool // the bridge filters VLANs; a probe is made anew when that changes
+	filtered bool // the bridge filters VLANs; the probe is recreated when that changes
 }
 
-// bridges tests whether frames of guests leave the host. It has a port of its own on each segment that leads out.
+// bridges tests whether guests' frames leave the host. It has a probe port on each segment with an uplink.
 type bridges struct {
 	cfg    *config.Config
 	clock  fencing.Clock
 	probes map[segment]*uplink.Probe
-	paths  map[string]uplink.Path // of the networks that led out of the host at the last look
+	paths  map[string]uplink.Path // of the networks that had an uplink at the last poll
 
-	mu  sync.Mutex // never held while the kernel is asked
+	mu  sync.Mutex // never held during a system call
 	are *diagnosis.Networks
 }
 
-// look tests the networks with these names (raftstate.NetSpec.Network). Its results are those of diagnosis.Networks.Take.
+// poll tests the named networks (raftstate.NetSpec.Network). It returns the results of diagnosis.Networks.Update.
 func (b *bridges) look(links links, states states, names []string, elsewhere map[string]string) (changed map[string]diagnosis.Network, back []string, err error) {
 	sights := make([]diagnosis.NetworkSight, len(names))
 	found := make([]uplink.Bridge, len(names))
@@ -120,12 +120,12 @@ func (b *bridges) info() map[string]diagnosis.Network {
 	return b.are.Info(b.clock())
 }
 
-// fit puts a probe on a bridge that has none, and gives it the MTU of the other ports.
+// ensureProbe adds a probe to a segment that has none, and gives it the MTU of the other ports.
 func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
 	index := bridge.Attrs().Index
 	p := b.probes[s]
 	if p != nil && !slices.ContainsFunc(links, func(l netlink.Link) bool { return l.Attrs().Index == p.Index() && l.Attrs().MasterIndex == index }) {
-		p.Close() // somebody has taken the probe off the bridge, or deleted it
+		p.Close() // the probe was detached from the bridge, or deleted
 		p = nil
 	}
 	if p == nil {
@@ -145,17 +145,17 @@ func (b *bridges) fit(links links, bridge netlink.Link, s segment) error {
 	return p.FitMTU(cmp.Or(mtu, bridge.Attrs().MTU))
 }
 
-// trial is the result of test frames that were sent the way of guests' frames.
+// probeResult is the result of sending test frames along the path of guests' frames.
 type trial struct {
 	dropped []uplink.Traffic // kinds of frames that did not cross the bridge
-	filter  string           // what drops these frames, and what to do
-	whose   netip.Addr       // the address that was asked for an answer; invalid if there is none
+	filter  string           // what drops these frames, and the remedy
+	whose   netip.Addr       // the address that was probed; invalid if there is none
 	answers bool
-	alone   bool // the address answers the host but not its guests
+	alone   bool // the address responds to the host but not to its guests
 	err     error
 }
 
-// try sends test frames over a bridge. whose is the address that should answer, if there is one.
+// probe sends test frames over a bridge. target is the address that should respond, if any.
 func (b *bridges) try(bridge netlink.Link, s segment, states states, whose netip.Addr) (t trial) {
 	t.whose = whose
 	p := b.probes[s]
@@ -180,10 +180,10 @@ func (b *bridges) try(bridge netlink.Link, s segment, states states, whose netip
 	return t
 }
 
-// cutsOff reports that guests are cut off by what is dropped. Most guests can do without IPv6.
+// cutsOff reports whether the dropped frames cut guests off. Most guests can do without IPv6.
 func (t trial) cutsOff() bool { return len(t.dropped) > 0 && t.dropped[0] != uplink.IPv6 }
 
-// tell adds the result to what a look has shown.
+// addTo adds the result to a sample.
 func (t trial) tell(s *diagnosis.NetworkSight) {
 	switch {
 	case t.cutsOff():
@@ -197,10 +197,11 @@ func (t trial) tell(s *diagnosis.NetworkSight) {
 	case !t.answers:
 		s.Reason, s.Sure = fmt.Sprintf("%v is not responding", t.whose), false
 	}
-	s.Warning = t.filter // of IPv6
+	s.Warning = t.filter // about IPv6
 }
 
-// leadsOut returns the sign by which a bridge without a cable should have one, or "": it may be for this host's guests alone.
+// uplinkEvidence returns why a bridge without an uplink should have one, or "" if it may be meant only for this host's
+// guests.
 func (b *bridges) leadsOut(name string, is uplink.Bridge, elsewhere map[string]string) string {
 	switch {
 	case b.cfg.Network.Probe[name].IsValid():
@@ -216,7 +217,7 @@ func (b *bridges) leadsOut(name string, is uplink.Bridge, elsewhere map[string]s
 // close removes the probes.
 func (b *bridges) close() {
 	for _, p := range b.probes {
-		p.Close() // an error does no harm: the port ends with this process
+		p.Close() // an error is harmless: the port disappears with this process
 	}
 	clear(b.probes)
 }

@@ -22,50 +22,51 @@ import (
 )
 
 const (
-	diskFullTimeout = 2 * time.Second // for the kernel's answer
-	// trendsFile keeps the trends for the next daemon.
+	diskFullTimeout = 2 * time.Second
+	// trendsFile stores the trends for the next daemon.
 	trendsFile  = "room.json"
 	trendsSaved = time.Hour
-	// restsFor is how long the kernel's answer about a place counts to which nobody writes.
+	// idlePollInterval is how often an idle Place is polled.
 	restsFor = 5 * time.Minute
 )
 
-// Place is a file or directory that needs room.
+// Place is a file or directory that needs free space.
 type Place struct {
 	Path string
-	Use  string // for people
-	// Rests says that nobody writes to it: a host may have the disks of very many guests that do not run.
+	Use  string // for display
+	// Idle is true if nothing writes to it. A host may have the disks of very many stopped guests.
 	Rests bool
-	// Storage says that it is a storage directory, which counts only while it is mounted.
+	// Storage is true for a storage directory, which counts only while it is mounted.
 	Storage bool
 }
 
-// found is the kernel's answer about the file system of a place.
+// pathUsage is what the kernel reports about a Place and its file system.
 type found struct {
 	device  uint64
 	fs      hostinfo.FileSystem
-	wants   uint64 // by which the file at the place can still grow
-	shared  uint64 // of the file, see sharing
+	wants   uint64 // bytes by which the file's allocation can still grow
+	shared  uint64 // the file's shared bytes; see sharing
 	reflink bool   // the file may share blocks
 }
 
-// FileSystems watches the file systems that the product uses on a host. One that hangs holds nobody up.
+// FileSystems monitors the file systems that Pollux uses on a host. One that hangs does not block the others or any
+// caller.
 type FileSystems struct {
-	file string // keeps the trends
+	file string // stores the trends
 
 	mu     sync.Mutex
-	asked  map[Place]bool // the kernel has not answered yet
+	asked  map[Place]bool // the system calls have not returned yet
 	known  map[Place]found
-	when   map[Place]time.Time // it was asked last
+	when   map[Place]time.Time // start of the last poll
 	all    []hostinfo.FileSystem
 	trends map[string]diagnosis.Trend // by path
 	saved  time.Time
 	shared map[Place]sharing
 
-	counting atomic.Bool // countShared runs
+	counting atomic.Bool // countShared is running
 }
 
-// NewFileSystems makes the watch, with the trends that an earlier daemon has stored in stateDir.
+// NewFileSystems returns a monitor with the trends that an earlier daemon stored in stateDir.
 func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 	r := &FileSystems{file: filepath.Join(stateDir, trendsFile), asked: map[Place]bool{}, known: map[Place]found{}, when: map[Place]time.Time{}, saved: time.Now(), shared: map[Place]sharing{}}
 	if b, err := os.ReadFile(r.file); err == nil {
@@ -80,8 +81,8 @@ func NewFileSystems(stateDir string, log *zap.Logger) *FileSystems {
 	return r
 }
 
-// Look updates the file systems of these places. It waits for the kernel's answers, but not for long. relieved reports that one that was full has
-// room again.
+// Poll updates the file systems of places, waiting at most statTimeout for the kernel. relieved is true if one that was
+// full has free space again.
 func (r *FileSystems) Look(places []Place) (relieved bool) {
 	relieved = r.look(places, diskFullTimeout, time.Now())
 	if r.counting.CompareAndSwap(false, true) {
@@ -151,7 +152,7 @@ func (r *FileSystems) look(places []Place, patience time.Duration, now time.Time
 	return relieved
 }
 
-// findRoom asks the kernel about the file system of a path. A disk that is a device needs none.
+// statUsage queries the file system of a path. It fails for a disk that is a device, which needs no space.
 func findRoom(path string) (f found, err error) {
 	var file unix.Stat_t
 	if err := unix.Stat(path, &file); err != nil {
@@ -176,13 +177,14 @@ func findRoom(path string) (f found, err error) {
 	return f, nil
 }
 
-// FreeBytes returns the room in a directory for processes that are not root's.
+// FreeBytes returns the space in dir that is available to unprivileged processes.
 func FreeBytes(dir string) (uint64, error) {
 	f, err := findRoom(dir)
 	return f.fs.FreeBytes, err
 }
 
-// together merges the places on each file system. Its room is that of the first place to which somebody writes, if there is one.
+// mergeByDevice merges the places on each file system. Its figures come from the first place that is not idle, if there
+// is one.
 func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem) {
 	at, old := map[uint64]int{}, map[uint64]bool{}
 	for _, p := range places {
@@ -200,7 +202,7 @@ func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem)
 			old[f.device] = false
 			all[i].TotalBytes, all[i].FreeBytes, all[i].Inodes, all[i].FreeInodes = f.fs.TotalBytes, f.fs.FreeBytes, f.fs.Inodes, f.fs.FreeInodes
 		}
-		// The places of one use follow each other.
+		// Places with the same Use are adjacent.
 		if n := len(all[i].For); n == 0 || all[i].For[n-1] != p.Use {
 			all[i].For = append(all[i].For, p.Use)
 		}
@@ -210,14 +212,14 @@ func together(places []Place, known map[Place]found) (all []hostinfo.FileSystem)
 	return all
 }
 
-// Info returns the file systems as the last look has found them.
+// Info returns the file systems as of the last poll.
 func (r *FileSystems) Info() []hostinfo.FileSystem {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.all)
 }
 
-// save stores the trends from time to time. An error does no harm: the next daemon finds them anew.
+// save stores the trends periodically. An error is harmless: the next daemon rebuilds them.
 func (r *FileSystems) save() {
 	r.mu.Lock()
 	if time.Since(r.saved) < trendsSaved {

@@ -15,17 +15,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// sectorBytes is the unit of /proc/diskstats, whatever a disk's own is.
+// sectorBytes is the unit of /proc/diskstats, whatever a disk's own sector size is.
 const sectorBytes = 512
 
-// Load watches how busy this host is. One goroutine looks; whoever asks gets its last result, and waits for nothing.
+// Load monitors how busy this host is. One goroutine samples; readers get its last result without blocking.
 type Load struct {
 	proc, sys string
 	began     int64
 	last      atomic.Pointer[loadLook]
 
 	disks, cards devices
-	processes    map[raftstate.ProcessID]hostinfo.Usage // as the kernel had them at the last look
+	processes    map[raftstate.ProcessID]hostinfo.Usage // the kernel's counters at the last sample
 }
 
 type loadLook struct {
@@ -34,21 +34,23 @@ type loadLook struct {
 	saturated bool
 }
 
-// saturatedPercent is from how much of all processors' time on threads wait for one more than now and then.
+// saturatedPercent is the total CPU utilization above which threads regularly wait for a CPU.
 const saturatedPercent = 85
 
-// Saturated reports that the processors were about all busy between the last two looks, unless the last was before a time.
+// Saturated reports whether the CPUs were nearly all busy between the last two samples. It is false if the last sample
+// is older than since.
 func (l *Load) Saturated(since time.Duration) bool {
 	last := l.last.Load()
 	return last != nil && last.host.AtMs >= since.Milliseconds() && last.saturated
 }
 
-// NewLoad makes a watch that has not looked yet. proc and sys are where /proc and /sys are mounted.
+// NewLoad returns a monitor without samples. proc and sys are the mount points of /proc and /sys.
 func NewLoad(proc, sys string) *Load {
 	return &Load{proc: proc, sys: sys, began: time.Now().UnixNano()}
 }
 
-// Last returns what the last look has found, unless that was before a time. Processes count from their first look. Nobody may change it.
+// Last returns the last sample, or nil if it is older than since. A process's usage counts from its first sample.
+// Callers must not modify the results.
 func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.ProcessID]*hostinfo.Usage) {
 	last := l.last.Load()
 	if last == nil || last.host.AtMs < since.Milliseconds() {
@@ -57,7 +59,8 @@ func (l *Load) Last(since time.Duration) (*hostinfo.Load, map[raftstate.ProcessI
 	return &last.host, last.processes
 }
 
-// Look reads the kernel's counters. It keeps processes, which is what the guests' processes have taken until now.
+// Sample reads the kernel's counters. processes is the cumulative usage of the guests' processes; Sample retains the
+// map.
 func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinfo.Usage) error {
 	fs, err := procfs.NewFS(l.proc)
 	if err != nil {
@@ -85,7 +88,8 @@ func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinf
 	for processID, is := range processes {
 		u := &hostinfo.Usage{MemoryBytes: is.MemoryBytes}
 		if was, known := l.processes[processID]; known {
-			// The kernel measures all of the time, and estimates the guest's part by where its ticks fall: that may be more than all.
+			// The kernel measures the total time, but estimates the guest's share from timer ticks, so that share may
+			// exceed the total.
 			all := is.AllMs - was.AllMs
 			guest := min(is.GuestMs-was.GuestMs, all)
 			u.AllMs, u.GuestMs = last.processes[processID].AllMs+all, last.processes[processID].GuestMs+guest
@@ -99,8 +103,8 @@ func (l *Load) Look(now time.Duration, processes map[raftstate.ProcessID]hostinf
 	return nil
 }
 
-// isPhysical says whether an entry of /sys is a device of the machine. Bridges, bonds, taps, volumes, arrays and partitions are not: their
-// bytes would count twice.
+// isPhysical reports whether an entry of /sys is a physical device. Bridges, bonds, taps, volumes, arrays and
+// partitions are not: their bytes would count twice.
 func (l *Load) isPhysical(class, name string) bool {
 	to, err := os.Readlink(filepath.Join(l.sys, class, name))
 	return err == nil && !strings.Contains(to, "/devices/virtual/")
@@ -111,7 +115,7 @@ func (l *Load) readDisks() map[string]hostinfo.Bytes {
 	if err != nil {
 		return nil
 	}
-	disks, _ := fs.ProcDiskstats() // nothing is known of those that are missing
+	disks, _ := fs.ProcDiskstats() // missing disks are simply not counted
 	all := map[string]hostinfo.Bytes{}
 	for _, d := range disks {
 		if l.isPhysical("block", strings.ReplaceAll(d.DeviceName, "/", "!")) {
@@ -132,7 +136,8 @@ func (l *Load) readCards(fs procfs.FS) map[string]hostinfo.Bytes {
 	return all
 }
 
-// devices adds up what several devices have moved, so that the sum does not jump when one comes, goes, is renamed or begins anew.
+// devices sums the traffic of several devices, so that the sum does not jump when one is added, removed, renamed or
+// reset.
 type devices struct {
 	last map[string]hostinfo.Bytes
 	sum  hostinfo.Bytes

@@ -13,9 +13,9 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// Memory watches how much memory this host has left.
+// Memory monitors how much memory this host has left.
 type Memory struct {
-	Guard *memguard.Guard // nil: the host is left as it is
+	Guard *memguard.Guard // if nil, the host's settings are left alone
 
 	mu  sync.Mutex
 	are diagnosis.Shortage
@@ -29,21 +29,21 @@ func (m *Memory) Protect() error {
 	return m.Guard.Apply()
 }
 
-// Look returns a warning if the host has too little memory, else "". What happened before the first look does not count.
+// Poll returns a warning if the host has too little memory, or "". OOM kills before the first poll don't count.
 func (m *Memory) Look() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.are.Look(fencing.Boot(), ReadMemory("/proc"))
 }
 
-// Killed returns the likely reason if a process that has just ended may have been killed for want of memory, else "".
+// Killed returns the likely reason if a process that has just exited may have been killed by the OOM killer, or "".
 func (m *Memory) Killed() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.are.Killed(fencing.Boot(), ReadMemory("/proc"))
 }
 
-// ReadMemory reads the kernel's counters of this host's memory (proc_meminfo(5), proc_vmstat(5)). proc is where /proc is mounted.
+// ReadMemory reads the kernel's memory counters (proc_meminfo(5), proc_vmstat(5)). proc is the mount point of /proc.
 func ReadMemory(proc string) diagnosis.Memory {
 	info, stat := readCounters(filepath.Join(proc, "meminfo")), readCounters(filepath.Join(proc, "vmstat"))
 	return diagnosis.Memory{Total: info["MemTotal:"], Available: info["MemAvailable:"], Kills: stat["oom_kill"]}

@@ -11,12 +11,12 @@ import (
 	"github.com/pollux-ha/pollux/fencing/edac"
 )
 
-// Modules watches the errors of this host's memory modules.
+// Modules monitors the errors of this host's memory modules.
 type Modules struct {
 	sysDir string
 	log    *zap.Logger
 
-	// Of the goroutine that looks:
+	// Owned by the polling goroutine:
 	last   []edac.Errors
 	failed string // the last error that was logged
 
@@ -24,12 +24,13 @@ type Modules struct {
 	are *diagnosis.Modules
 }
 
-// NewModules makes the watch, with the configured limits.
+// NewModules returns a monitor with the configured limits.
 func NewModules(cfg *config.Config, log *zap.Logger) *Modules {
 	return &Modules{sysDir: cfg.SysDir, log: log, are: diagnosis.NewModules(cfg.Predict)}
 }
 
-// Look returns the errors that the kernel has counted since the last look. The first look returns none: they may be from long ago.
+// Poll returns the errors that the kernel has counted since the last poll. The first poll returns none, because they
+// may be old.
 func (m *Modules) Look() (fresh []edac.Errors) {
 	all, err := edac.Read(m.sysDir)
 	if err != nil && err.Error() != m.failed {
@@ -40,8 +41,8 @@ func (m *Modules) Look() (fresh []edac.Errors) {
 	return fresh
 }
 
-// Count adds new errors. It returns why the host's memory is about to fail, or "". While the host is kept out for that nothing counts, so that
-// the count begins anew when an operator lets it in again.
+// Count adds new errors. It returns why the host's memory is about to fail, or "". While the host is quarantined for
+// that, nothing counts, so that the count restarts when an operator readmits it.
 func (m *Modules) Count(fresh []edac.Errors, keptOut bool) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

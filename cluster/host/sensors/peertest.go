@@ -19,7 +19,8 @@ import (
 const (
 	// peersPerRound bounds the calls of a round. More peers take turns.
 	peersPerRound = 16
-	// maxSamplers bounds the filters that each incoming frame passes. Of further failing VLANs it stays unknown which host lacks them.
+	// maxSamplers bounds the filters that each incoming frame passes. For further failing VLANs it stays unknown which
+	// host lacks them.
 	maxSamplers = 64
 )
 
@@ -32,7 +33,7 @@ type WantedFrame struct {
 	Token uplink.Token     `json:"token"`
 }
 
-// FrameReply has the networks in which the peer has sent the frame.
+// FrameReply has an entry for each network in which the peer has sent the frame.
 type FrameReply map[string]diagnosis.Reception
 
 // AskPeer sends a request over the cluster's network, with a timeout.
@@ -45,8 +46,8 @@ type testedNetwork struct {
 	peers    []string
 }
 
-// PeerTest checks that the switches carry each guest network between this host and the other hosts of its guests. It asks them for test
-// frames, and counts a frame as lost only if its sender has confirmed it.
+// PeerTest checks that the switches carry each guest network between this host and the other hosts of its guests. It
+// asks them for test frames, and counts a frame as lost only if its sender has confirmed it.
 type PeerTest struct {
 	clock    fencing.Clock
 	networks atomic.Pointer[map[string]testedNetwork]
@@ -166,7 +167,8 @@ func (e *exchange) outcome(network string, path uplink.Path, arrived map[uplink.
 	return diagnosis.FrameLost
 }
 
-// prepare fits the sender and the judges to the networks. It returns their uplinks, and the lanes of those that lose test frames.
+// prepare updates the sender and the reachability state for networks. It returns their uplinks, and the lanes of those
+// that lose test frames.
 func (t *PeerTest) prepare(networks map[string]testedNetwork) (ports []int, suspects []uplink.Lane, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -189,7 +191,7 @@ func (t *PeerTest) prepare(networks map[string]testedNetwork) (ports []int, susp
 	return ports, suspects, err
 }
 
-// fitSockets opens the wanted sockets and closes the others.
+// syncSockets opens the wanted sockets and closes the others.
 func fitSockets[K comparable](sockets map[K]*uplink.Socket, wanted []K, open func(K) (*uplink.Socket, error)) error {
 	for key, s := range sockets {
 		if !slices.Contains(wanted, key) {
@@ -209,7 +211,7 @@ func fitSockets[K comparable](sockets map[K]*uplink.Socket, wanted []K, open fun
 	return nil
 }
 
-// plan makes the requests for the peers whose turn it is.
+// plan builds the requests for the peers whose turn it is.
 func (t *PeerTest) plan(networks map[string]testedNetwork) (exchanges []*exchange) {
 	shared := map[string][]string{}
 	for name, n := range networks {

@@ -16,7 +16,7 @@ import (
 // Degraded returns the software RAID arrays and the bonds that have lost a member. sys is /sys.
 func Degraded(sys fs.FS) (all []alarms.Trouble) {
 	text := func(name ...string) string {
-		b, _ := fs.ReadFile(sys, path.Join(name...)) // a device may go at any time
+		b, _ := fs.ReadFile(sys, path.Join(name...)) // a device may disappear at any time
 		return strings.TrimSpace(string(b))
 	}
 	arrays, _ := fs.Glob(sys, "block/md*") // the pattern is valid
@@ -50,8 +50,8 @@ func Degraded(sys fs.FS) (all []alarms.Trouble) {
 // activeNICs maps each bond to its active member, by interface index.
 type activeNICs map[int]int
 
-// update reports whether a bond has another active NIC than at the last call. The kernel then announces only the host's own addresses, so
-// switches would keep sending an idle guest's frames to the old port.
+// update reports whether a bond has another active NIC than at the last call. The kernel then announces only the host's
+// own addresses, so switches would keep sending an idle guest's frames to the old port.
 func (a *activeNICs) update(links links) (changed bool) {
 	now := activeNICs{}
 	for _, l := range links {

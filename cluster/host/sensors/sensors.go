@@ -1,7 +1,8 @@
-// Package sensors looks at a host for the signs that package diagnosis judges: the bridges and taps of guests, file systems, and memory.
+// Package sensors samples a host for the symptoms that package diagnosis evaluates: the bridges and taps of guests,
+// file systems, and memory.
 //
-// It repairs one thing: it puts a tap back that has lost its bridge. One goroutine looks at the networks, another one at the file systems. Anybody
-// may ask for their last results at any time, without waiting for the kernel.
+// Its one repair is to reattach a tap that has lost its bridge. One goroutine polls the networks, and another the file
+// systems. Their last results can be read at any time, without waiting for the kernel.
 package sensors
 
 import (
@@ -20,9 +21,9 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
-// Networks watches the networks of guests, and their cards.
+// Networks monitors the networks and NICs of guests.
 type Networks struct {
-	// Peers tests the networks that Look has found working. Its rounds need a goroutine of their own.
+	// Peers tests the networks that Poll has found working. Its rounds need their own goroutine.
 	Peers *PeerTest
 
 	cfg     *config.Config
@@ -33,10 +34,10 @@ type Networks struct {
 	taps    guestTaps
 	bonds   activeNICs
 	failed  string // the last error that was logged
-	used    bool   // a guest had a card at the last look
+	used    bool   // a guest had a NIC at the last poll
 }
 
-// NewNetworks makes the watch. It logs what changes to log, and to events.
+// NewNetworks returns a monitor that reports changes to log and events.
 func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Networks {
 	patience := cfg.Network.Patience.D()
 	return &Networks{
@@ -46,15 +47,16 @@ func NewNetworks(cfg *config.Config, log *zap.Logger, events *eventqueue.Recorde
 	}
 }
 
-// Look checks the networks and cards of the guests that this host may run. runs has the guests with a process here. elsewhere names, for each
-// network, another host on which its bridge has a cable. Look returns the guests that should announce their addresses because a network or card has
-// come back, or a bond has failed over: until then switches may send their frames to the wrong port.
+// Poll checks the networks and NICs of the guests that this host may run. runs holds the guests with a process here.
+// elsewhere names, for each network, another host on which its bridge has an uplink. Poll returns the guests that
+// should announce their addresses because a network or NIC has recovered, or a bond has failed over: until then
+// switches may send their frames to the wrong port.
 func (w *Networks) Look(guests []raftstate.Assignment, runs map[string]bool, elsewhere map[string]string) (announce []string) {
 	cards := slices.ContainsFunc(guests, func(a raftstate.Assignment) bool { return len(a.Spec.Nets) > 0 })
 	if !cards && !w.used {
 		return nil
 	}
-	w.used = cards // the look after the last card releases what this watch holds
+	w.used = cards // the poll after the last NIC is gone releases the monitor's resources
 	links, err := uplink.Links()
 	states, err2 := uplink.States()
 	if err = errors.Join(err, err2); err == nil {
@@ -131,7 +133,7 @@ func (w *Networks) testable(guests []raftstate.Assignment) map[string]testedNetw
 	return all
 }
 
-// Info returns the networks, by the guests' names for them, and the cards that have a problem, by guest.
+// Info returns the networks, by the guests' names for them, and the NICs that have a problem, by guest.
 func (w *Networks) Info() (networks map[string]diagnosis.Network, cards map[string][]diagnosis.Card) {
 	networks, results := w.bridges.info(), w.Peers.Results()
 	for name, n := range networks {
@@ -141,7 +143,7 @@ func (w *Networks) Info() (networks map[string]diagnosis.Network, cards map[stri
 	return networks, w.taps.info()
 }
 
-// Close removes this watch's own ports from bridges, and releases the guests' taps.
+// Close removes the probe ports from bridges, and releases the guests' taps.
 func (w *Networks) Close() {
 	w.bridges.close()
 	w.taps.close()

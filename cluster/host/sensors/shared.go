@@ -15,8 +15,8 @@ type sharing struct {
 	due   time.Time
 }
 
-// countShared updates the counts that are due, one file at a time. A count takes longer with every extent, so a file
-// gets a thousandth of the time, but a count every hour. r.counting is set.
+// countShared updates the counts that are due, one file at a time. A count takes longer with every extent, so each file
+// gets a thousandth of the time, but at least one count per hour. The caller has set r.counting.
 func (r *FileSystems) countShared(places []Place) {
 	defer r.counting.Store(false)
 	for _, p := range places {

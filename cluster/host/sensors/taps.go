@@ -22,38 +22,38 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// cableLooks is the number of looks for which a tap waits for its bridge to get a cable. A bridge takes the address of its first port, and a new
-// one must not take a tap's.
+// uplinkWaitPolls is the number of polls for which a tap waits for its bridge to get an uplink. A bridge takes the MAC
+// address of its first port, and a new one must not take a tap's.
 const cableLooks = 3
 
-// guestTaps keeps guests' taps on their bridges and finds those that are silent there.
+// guestTaps keeps guests' taps on their bridges, and detects those that pass no frames.
 type guestTaps struct {
 	cfg   *config.Config
 	clock fencing.Clock
 	held  map[string]held     // by tap
 	seen  map[string]guestTap // by tap
 
-	mu  sync.Mutex // never held while the kernel is asked
+	mu  sync.Mutex // never held during a system call
 	are *diagnosis.Cards
 }
 
-// guestTap is what one look leaves to the next.
+// guestTap is the state of a tap that is kept between polls.
 type guestTap struct {
-	bridge string               // on which it belongs
-	pulled bool                 // the card had no cable
-	off    int                  // looks in a row that have found the tap on no bridge
+	bridge string               // the bridge to which it belongs
+	pulled bool                 // the NIC's virtual cable was pulled
+	off    int                  // consecutive polls that found the tap on no bridge
 	vlans  []*nl.BridgeVlanInfo // the tap's VLANs, if its bridge filters VLANs
 }
 
-// held is an idle queue of a tap. While it is open the tap has a carrier, and its port forwards.
+// heldQueue is an idle queue of a tap. While it is open the tap has a carrier, and its port forwards.
 type held struct {
 	index int
 	queue *os.File
 }
 
-// look checks the taps of these guests. It puts taps back that are on no bridge, because a restart of the host's networking makes bridges anew
-// without them. back has the bridges of these taps, by guest. moved are guests one of whose cards an operator has put on another bridge, or given a
-// cable.
+// poll checks the taps of guests. It reattaches taps that are on no bridge, because a restart of the host's networking
+// recreates bridges without them. back has the bridges of those taps, by guest. moved lists the guests with a NIC that
+// an operator has moved to another bridge or reconnected.
 func (t *guestTaps) look(links links, states states, guests []raftstate.Assignment, runs map[string]bool) (back map[string]string, moved []string, err error) {
 	byName := make(map[string]netlink.Link, len(links))
 	for _, l := range links {
@@ -148,14 +148,14 @@ func (t *guestTaps) look(links links, states states, guests []raftstate.Assignme
 	return back, moved, errors.Join(errs...)
 }
 
-// info returns the cards that have a problem, by guest.
+// info returns the NICs that have a problem, by guest.
 func (t *guestTaps) info() map[string][]diagnosis.Card {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.are.Info(t.clock())
 }
 
-// silence returns why a guest's frames don't get past its tap, or "", and whether that ends by itself.
+// tapProblem returns why a guest's frames don't get past its tap, or "", and whether that is transient.
 func silence(tap, bridge netlink.Link, name, bridgeName string, mtu int, states map[int]uplink.State) (why string, passes bool) {
 	switch {
 	case bridge == nil:
@@ -175,15 +175,15 @@ func silence(tap, bridge netlink.Link, name, bridgeName string, mtu int, states 
 	case uplink.Blocking:
 		return fmt.Sprintf("the spanning tree protocol of %s blocks its port %s: the guest bridges two of its networks, or has a loop", bridgeName, name), false
 	}
-	return "", false // a disabled port has no carrier, because the guest's process is starting or ending
+	return "", false // a disabled port has no carrier, because the guest's process is starting or exiting
 }
 
-// join puts a card's tap on its bridge, into the VLANs in which it was there.
+// join attaches a NIC's tap to its bridge, and restores its VLANs there.
 func join(tap, bridge netlink.Link, links links, nic raftstate.NetSpec, vlans []*nl.BridgeVlanInfo) error {
 	return errors.Join(taps.FitMTU(tap, bridge, links, nic.MTU), taps.Join(tap, bridge, nic.MAC), taps.FitVLAN(tap, bridge, nic.VLAN), joinVLANs(tap, bridge, vlans))
 }
 
-// joinVLANs puts a tap into its former VLANs, in place of the one in which a bridge puts new ports.
+// joinVLANs puts a tap into its former VLANs, instead of the bridge's default VLAN for new ports.
 func joinVLANs(tap, bridge netlink.Link, vlans []*nl.BridgeVlanInfo) error {
 	if !uplink.FiltersVLANs(bridge) || len(vlans) == 0 {
 		return nil
@@ -205,13 +205,13 @@ func joinVLANs(tap, bridge netlink.Link, vlans []*nl.BridgeVlanInfo) error {
 	return nil
 }
 
-// hold keeps the port of a tap forwarding while no process has it open. With the spanning tree protocol it would otherwise be silent for a while
-// after each start of a process.
+// hold keeps a tap's port forwarding while no process has it open. With the spanning tree protocol the port would
+// otherwise block for a while after each start of a process.
 func (t *guestTaps) hold(tap, bridge netlink.Link, waits map[int]time.Duration) error {
 	a := tap.Attrs()
 	tun, ok := tap.(*netlink.Tuntap)
 	if !ok || tun.Flags&netlink.TUNTAP_MULTI_QUEUE == 0 {
-		return nil // a tap with one queue can't be held beside its process
+		return nil // a single-queue tap can't be shared with its process
 	}
 	wait, known := waits[bridge.Attrs().Index]
 	if !known {

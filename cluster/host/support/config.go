@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// shownSettings matches the configuration keys whose values are shown, and whole tables of them. Others are listed without their values.
+// shownSettings matches the configuration keys whose values are shown, and whole tables of them. Others are listed
+// without their values.
 var shownSettings = regexp.MustCompile(`^(` + strings.Join(strings.Fields(`
 	name state_dir run_dir (cluster|gossip|replication|api)_address replication_addresses peers movable api_name api_(certificate|key)_file
 	(bridges|storage|firmware|dataplane|files|flapping|shutdown|network|predict|placement|timeouts|log)\..*
@@ -59,14 +60,14 @@ func settings(v any, path string) any {
 		}
 		return Scrub(v)
 	}
-	return v // a number or a switch
+	return v // a number or a boolean
 }
 
-// configMax bounds a configuration file.
+// maxConfigBytes limits how much of a configuration file is read.
 const configMax = 1 << 20
 
-// LoadConfig reads as much of a configuration file as it can, since a mistake in it may be why the daemon is down. The result is never nil.
-// The error does not quote the file.
+// LoadConfig reads as much of a configuration file as it can, since a mistake in it may be why the daemon is down. The
+// result is never nil. The error does not quote the file.
 func LoadConfig(path string) (*config.Config, error) {
 	var cfg config.Config
 	f, err := os.Open(path)

@@ -12,7 +12,7 @@ import (
 // Withheld replaces what a bundle leaves out.
 const Withheld = "(withheld)"
 
-// lineMax is the longest log line that is kept, in bytes.
+// maxLineBytes is the length of the longest log line that is kept.
 const lineMax = 64 << 10
 
 func set(words string) map[string]bool {
@@ -33,7 +33,8 @@ var textKeys = set(`
 	space stage state step stream_address target task text through to type until verb verdict version waits_for way what when where who why
 	asked_by decided from_primary log without diagnostics incident effect lost stall_ended`)
 
-// quotesOthers reports whether a record is about a program or server that is given secrets or guest data, and whose answers may repeat them.
+// quotesOthers reports whether a record is about an external command or server that is given secrets or guest data, and
+// whose responses may repeat them.
 func quotesOthers(record map[string]any) bool {
 	return record["receiver"] != nil || record["probes"] != nil || record["agent"] != nil
 }
@@ -41,7 +42,7 @@ func quotesOthers(record map[string]any) bool {
 // answerKeys are the keys that such a record loses as well.
 var answerKeys = set(`error reason message text why failed`)
 
-// Patterns for secrets inside of texts that are kept, such as error messages.
+// secretPatterns match secrets inside texts that are kept, such as error messages.
 var secretPatterns = []struct {
 	find *regexp.Regexp
 	with string
@@ -67,7 +68,8 @@ func Scrub(text string) string {
 	return text
 }
 
-// filter rewrites the texts of a decoded JSON or TOML value in place. keep decides by the key and the object that has it.
+// filter rewrites the strings of a decoded JSON or TOML value in place. keep decides by the key and the object that
+// holds it.
 func filter(v any, key string, in map[string]any, keep func(key string, in map[string]any) bool) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -94,7 +96,8 @@ func decode(text []byte) (v any, err error) {
 	return v, err
 }
 
-// Log filters a log. JSON lines keep their numbers and the texts of known keys. Other lines, such as the kernel's or a stack trace, are scrubbed.
+// Log filters a log. JSON lines keep their numbers and the texts of known keys. Other lines, such as the kernel's or a
+// stack trace, are scrubbed.
 func Log(log []byte) string {
 	var out strings.Builder
 	for line := range bytes.Lines(log) {
@@ -127,8 +130,8 @@ func record(line []byte) string {
 	return textfmt.JSON(string(line))
 }
 
-// Answer encodes an answer of the API, from which the caller has removed what viewers may not see. Notes and SMBIOS texts are withheld too,
-// because people keep passwords in them.
+// Answer encodes an API response, from which the caller has removed what viewers may not see. Notes and SMBIOS texts
+// are withheld too, because users keep passwords in them.
 func Answer(answer any) (string, error) {
 	text, err := json.Marshal(answer)
 	if err != nil {

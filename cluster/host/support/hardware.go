@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// systemFiles are the files that describe a machine, as patterns, by the bundle's file that lists them.
+// systemFiles holds the patterns of the files that describe a host, by the bundle file that lists them.
 var systemFiles = map[string]string{
 	"system.txt": `/etc/os-release /proc/version /proc/uptime /proc/loadavg /proc/pressure/* /proc/meminfo /proc/swaps /proc/modules
 		/proc/sys/kernel/tainted /sys/kernel/mm/transparent_hugepage/enabled /sys/class/dmi/id/*_vendor /sys/class/dmi/id/*_name
@@ -23,7 +23,7 @@ var systemFiles = map[string]string{
 		/sys/class/net/*/speed /sys/class/net/*/carrier_changes /sys/class/net/*/device/uevent /sys/class/net/*/bridge/stp_state /sys/class/net/*/bridge/vlan_filtering`,
 }
 
-// systemFileMax bounds each of them. It cuts /proc/cpuinfo after some processors.
+// maxSystemFileBytes limits each of them. It truncates /proc/cpuinfo after a few CPUs.
 const systemFileMax = 32 << 10
 
 // readSystem lists the files that exist and can be read.
@@ -48,7 +48,8 @@ func readSystem(patterns string) string {
 	return out.String()
 }
 
-// shownParameters matches kernel parameters that matter to virtualization. Others may hold passwords, such as those of an iSCSI root.
+// shownParameters matches kernel parameters that matter to virtualization. Others may hold passwords, such as those of
+// an iSCSI root.
 var shownParameters = regexp.MustCompile(`^(kvm[\w.-]*|\w*iommu|mitigations|\w*hugepage\w*|isolcpus|nohz\w*|nosmt|clocksource|tsc|idle|[\w.]*max_cstate|\w+_pstate|mce)(=|$)`)
 
 func kernelParameters(cmdline string) string {

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// GuestDataCall is the name under which members ask a host for GuestData.
+	// GuestDataCall is the name of the RPC by which members request a host's GuestData.
 	GuestDataCall = "support-guest-data"
 
 	processTime = 10 * time.Second
-	// Processes are asked one after the other, but without waiting for one that hangs.
+	// processStagger spaces out the requests to processes, so that none waits for a hung one.
 	processStagger = 20 * time.Millisecond
 )
 
@@ -60,14 +60,14 @@ func machine(ctx context.Context, p *process.Process, guestData bool) (string, e
 	return Log([]byte(header + text)), err
 }
 
-// threads says where each thread of a process waits. It asks the kernel, so it also works for a process that hangs.
+// threads lists where each thread of a process is waiting. It reads /proc, so it also works for a hung process.
 func threads(pid int) (string, error) {
 	dir := fmt.Sprintf("/proc/%d/task", pid)
 	tasks, err := os.ReadDir(dir)
 	var out strings.Builder
 	for _, task := range tasks {
 		read := func(name string) string {
-			b, _ := os.ReadFile(filepath.Join(dir, task.Name(), name)) // the thread may have ended
+			b, _ := os.ReadFile(filepath.Join(dir, task.Name(), name)) // the thread may have exited
 			return strings.TrimSpace(string(b))
 		}
 		_, state, _ := strings.Cut(read("status"), "\nState:\t")
@@ -93,7 +93,8 @@ func firmwarePackages(ctx context.Context) (string, error) {
 	return Log(all), nil
 }
 
-// GuestData collects what Collect leaves out about a guest: serial output, general registers and the screen. The caller has audited it.
+// GuestData collects what Collect leaves out about a guest: serial output, general registers and the screen. The caller
+// has audited it.
 func GuestData(ctx context.Context, cfg *config.Config, guest string, hasScreen bool, processes []*process.Process) hostinfo.Support {
 	ctx, cancel := context.WithTimeout(ctx, Time)
 	defer cancel()

@@ -1,7 +1,8 @@
 // Package support collects a member's part of a support bundle: version, configuration, logs and hardware.
 //
-// It needs neither quorum nor a daemon. Secrets and guest data stay out because only listed files are read, and only listed keys of logs and of the
-// configuration keep their texts. Keys, secrets files, Raft's log, disks and memory are never opened. Only GuestData reads consoles.
+// It needs neither quorum nor a daemon. Secrets and guest data stay out because only listed files are read, and only
+// listed keys of logs and of the configuration keep their values. Keys, secrets files, Raft's log, disks and memory are
+// never opened. Only GuestData reads consoles.
 package support
 
 import (
@@ -30,13 +31,13 @@ import (
 )
 
 const (
-	// Call is the name under which members ask each other for their parts.
+	// Call is the name of the RPC by which members request each other's parts.
 	Call = "support"
-	// Time bounds Collect. What a hung disk or program has not delivered by then is reported as missing.
+	// Timeout bounds Collect. What a hung disk or command has not delivered by then is reported as missing.
 	Time = 20 * time.Second
-	// MemberBytes bounds a member's files.
+	// MaxMemberBytes limits the total size of a member's files.
 	MemberBytes = 16 << 20
-	// Events is how many of a member's newest events are collected.
+	// MaxEvents is how many of a member's newest events are collected.
 	Events = 5000
 
 	fileBytes       = 2 << 20
@@ -50,7 +51,7 @@ type source struct {
 	read func(context.Context) (string, error)
 }
 
-// Collect gathers this machine's part. recentLog is the daemon's log from its memory, or nil.
+// Collect gathers this member's part. recentLog is the daemon's in-memory log, or nil.
 func Collect(ctx context.Context, cfg *config.Config, version string, recentLog []byte, processes []*process.Process) hostinfo.Support {
 	ctx, cancel := context.WithTimeout(ctx, Time)
 	defer cancel()
@@ -81,7 +82,8 @@ func Collect(ctx context.Context, cfg *config.Config, version string, recentLog 
 	return part
 }
 
-// gather reads all sources at once, so that one that hangs costs no other. Later ones are left out when the part is full.
+// gather reads all sources concurrently, so that a hung one delays no other. Later sources are left out once the part
+// is full.
 func gather(ctx context.Context, sources []source) (part hostinfo.Support) {
 	type result struct {
 		text string
@@ -140,7 +142,7 @@ func excerpt(path string, choose func(string) string) func(context.Context) (str
 	}
 }
 
-// events returns the newest events, and what it has read in spite of damage.
+// events returns the newest events. If the log is damaged, it returns what it could read along with the error.
 func events(ctx context.Context, path string) (string, error) {
 	var lines []byte
 	var failed error
@@ -183,7 +185,7 @@ func interfaces(context.Context) (string, error) {
 	var out strings.Builder
 	for _, l := range links {
 		a := l.Attrs()
-		addresses, _ := netlink.AddrList(l, netlink.FAMILY_ALL) // it may just have gone
+		addresses, _ := netlink.AddrList(l, netlink.FAMILY_ALL) // the interface may just have disappeared
 		fmt.Fprintf(&out, "%d: %s %s %s mtu %d master %d parent %d %s %q %v\n", a.Index, a.Name, l.Type(), a.OperState, a.MTU, a.MasterIndex, a.ParentIndex, a.HardwareAddr, a.Alias, addresses)
 	}
 	return out.String(), err
@@ -191,7 +193,8 @@ func interfaces(context.Context) (string, error) {
 
 const guestLogDir = "guests/"
 
-// guestLogs are the logs of guests' processes, newest first. A guest's serial console is in another directory.
+// guestLogs returns the logs of guests' processes, newest first, and how many older ones it omitted. A guest's serial
+// console is in another directory.
 func guestLogs(dir string) (logs []source, older int) {
 	entries, _ := os.ReadDir(dir) // a witness has none
 	var files []os.FileInfo

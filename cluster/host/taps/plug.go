@@ -12,10 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// frameHeader is the size of what stands before each frame of a guest's tap: struct virtio_net_hdr_v1.
+// frameHeader is the size of the header before each frame on a guest's tap: struct virtio_net_hdr_v1.
 const frameHeader = 12
 
-// Open makes the tap of a network card that is plugged into a running guest, and opens its queues. The guest's process is shut in, and can't.
+// Open creates the tap of a hot-plugged NIC and opens its queues, which the guest's confined process can't do itself.
 func Open(cfg *config.Config, a raftstate.Assignment, number int, n raftstate.NetSpec) (queues []*os.File, err error) {
 	name, pairs := Name(a.Guest, number), n.QueuePairs(a.Spec.CPUs)
 	if err := prepareTap(name, cfg.Bridge(n.Bridge), n, pairs); err != nil {
@@ -60,7 +60,7 @@ func openQueue(name string, flags uint16) (*os.File, error) {
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// RemoveFrom deletes a guest's taps from that of a network card on.
+// RemoveFrom deletes a guest's taps for the NICs from number on.
 func RemoveFrom(guest string, number int) error {
 	var errs []error
 	for i := number; i < raftstate.MaxNets; i++ {

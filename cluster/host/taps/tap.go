@@ -1,7 +1,7 @@
-// Package taps makes the taps by which guests are on the bridges of a host, and takes them away.
+// Package taps creates and removes the taps that connect guests to a host's bridges.
 //
-// A tap outlives the processes that open it: the guest's next one finds it where it was. What a tap joins stays the host's. A bridge keeps
-// its address and its MTU, whatever guests come and go.
+// A tap outlives the processes that open it, so the guest's next process finds it in place. The bridges remain the
+// host's: each keeps its MAC address and MTU as guests come and go.
 package taps
 
 import (
@@ -23,20 +23,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// defaultMTU is what a guest takes that is told no MTU, in bytes.
+// defaultMTU is the MTU, in bytes, of a guest that is given none.
 const defaultMTU = 1500
 
-// ownPorts is how the names of all taps begin.
+// namePrefix starts the names of all taps.
 const ownPorts = "px"
 
-// Name is what a network card's tap is called on every host. It is short enough for Linux.
+// Name returns the name of a NIC's tap. It is the same on every host, and short enough for Linux.
 func Name(guest string, nic int) string {
 	h := fnv.New64a()
 	h.Write([]byte(guest))
 	return fmt.Sprintf(ownPorts+"%010x%d", h.Sum64()&0xff_ffff_ffff, nic)
 }
 
-// Prepare makes a guest's taps, puts them on their bridges, and returns their names.
+// Prepare creates a guest's taps, attaches them to their bridges, and returns their names.
 func Prepare(cfg *config.Config, a raftstate.Assignment) ([]string, error) {
 	var names []string
 	for i, n := range a.Spec.Nets {
@@ -49,7 +49,7 @@ func Prepare(cfg *config.Config, a raftstate.Assignment) ([]string, error) {
 	return names, nil
 }
 
-// FindBridge finds the bridge for a network card. The error says why the card can't be on it.
+// FindBridge returns the bridge for a NIC, or an error if the NIC can't use it.
 func FindBridge(bridge string, n raftstate.NetSpec) (netlink.Link, error) {
 	alias := n.Bridge
 	br, err := netlink.LinkByName(bridge)
@@ -69,13 +69,13 @@ func FindBridge(bridge string, n raftstate.NetSpec) (netlink.Link, error) {
 	return br, nil
 }
 
-// prepareTap makes a tap and puts it on its bridge.
+// prepareTap creates a tap and attaches it to its bridge.
 func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 	br, err := FindBridge(bridge, n)
 	if err != nil {
 		return err
 	}
-	// Where a new port is silent at first the daemon keeps a queue of the tap, too (OpenIdleQueue).
+	// If the spanning tree blocks new ports at first, the daemon holds a queue of the tap too (OpenIdleQueue).
 	wait, err := uplink.SpanningTree(br)
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 		if err := Leave(tap); err != nil {
 			return err
 		}
-		return setUp(tap) // what the guest sends gets lost. One that is off would be a broken card
+		return setUp(tap) // the guest's frames are dropped; a tap that is down would look like a broken NIC
 	}
 	if tap.Attrs().MasterIndex != br.Attrs().Index {
 		err = Join(tap, br, n.MAC)
@@ -108,8 +108,9 @@ func prepareTap(name, bridge string, n raftstate.NetSpec, queues int) error {
 	return FitVLAN(tap, br, n.VLAN)
 }
 
-// FitMTU gives a tap the MTU of the other ports of its bridge. A bridge whose MTU nobody has set takes the least of its ports', and a
-// smaller tap would have the host and everybody else on it send smaller packets. told is the MTU that the guest is told, or 0.
+// FitMTU gives a tap the MTU of the other ports of its bridge. A bridge without an explicit MTU takes the smallest of
+// its ports', so a smaller tap would make the host and all others on it send smaller packets. guestMTU is the MTU
+// advertised to the guest, or 0.
 func FitMTU(tap, bridge netlink.Link, links []netlink.Link, told int) error {
 	others := 0
 	for _, l := range links {
@@ -127,7 +128,7 @@ func FitMTU(tap, bridge netlink.Link, links []netlink.Link, told int) error {
 	return nil
 }
 
-// Join puts a tap on a bridge. guest is the address of the guest's card.
+// Join attaches a tap to a bridge. guest is the MAC address of the guest's NIC.
 func Join(tap, bridge netlink.Link, guest string) error {
 	mac, err := tapMAC(guest)
 	if err == nil {
@@ -142,7 +143,7 @@ func Join(tap, bridge netlink.Link, guest string) error {
 	return setUp(tap)
 }
 
-// Leave takes a tap off its bridge.
+// Leave detaches a tap from its bridge.
 func Leave(tap netlink.Link) error {
 	if tap.Attrs().MasterIndex == 0 {
 		return nil
@@ -160,8 +161,8 @@ func setUp(tap netlink.Link) error {
 	return nil
 }
 
-// YieldAddress gives a tap that is on its bridge the address that it should have. Before level 2: it may have a random one. Where the bridge
-// has taken that for its own, the bridge keeps it for good, because the host's neighbours know it by that address.
+// EnsureMAC gives an attached tap its proper MAC address; before level 2 it may have a random one. If the bridge has
+// adopted the old address, it is pinned there, because the host's neighbours know the host by it.
 func YieldAddress(tap, bridge netlink.Link, guest string) error {
 	mac, err := tapMAC(guest)
 	have := tap.Attrs().HardwareAddr
@@ -169,7 +170,7 @@ func YieldAddress(tap, bridge netlink.Link, guest string) error {
 		return err
 	}
 	if bytes.Equal(have, bridge.Attrs().HardwareAddr) {
-		if err := netlink.LinkSetHardwareAddr(bridge, have); err != nil { // what was set does not change with the ports
+		if err := netlink.LinkSetHardwareAddr(bridge, have); err != nil { // an explicit address does not change with the ports
 			return fmt.Errorf("pin the MAC address of the bridge %s: %w", bridge.Attrs().Name, err)
 		}
 	}
@@ -179,15 +180,15 @@ func YieldAddress(tap, bridge netlink.Link, guest string) error {
 	return nil
 }
 
-// tapMAC is the address of a tap, made from that of the guest's card. It is higher than those of most cables: a bridge without an address of
-// its own takes the least of its ports', and would change it with each guest if a tap had that.
+// tapMAC derives a tap's MAC address from that of the guest's NIC. It is higher than those of most physical NICs: a
+// bridge without its own address takes the lowest of its ports', and would otherwise change it with each guest.
 func tapMAC(guest string) (net.HardwareAddr, error) {
 	mac, err := net.ParseMAC(guest)
 	if err != nil {
 		return nil, err
 	}
 	const high, other = 0xfe, 0xfa
-	if mac[0] == high { // the guest's own
+	if mac[0] == high { // it must differ from the guest's
 		mac[0] = other
 	} else {
 		mac[0] = high
@@ -195,8 +196,8 @@ func tapMAC(guest string) (net.HardwareAddr, error) {
 	return mac, nil
 }
 
-// findTap finds a tap or makes it. One of the other kind, with several queues in place of one or the other way round, is made anew: an earlier
-// version has left it behind.
+// findTap returns a tap, creating it if needed. It recreates one of the wrong kind (single-queue or multi-queue), which
+// an earlier version has left.
 func findTap(name string, multi bool) (netlink.Link, error) {
 	tap, err := netlink.LinkByName(name)
 	if old, ok := tap.(*netlink.Tuntap); ok && err == nil && old.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 != multi {
@@ -211,7 +212,7 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 			Mode:      netlink.TUNTAP_MODE_TAP,
 			Flags:     netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_ONE_QUEUE,
 		}
-		if multi { // how many is decided by who opens it
+		if multi { // the process that opens it chooses the number
 			t.Flags = netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE
 			t.Queues = 1
 		}
@@ -229,11 +230,12 @@ func findTap(name string, multi bool) (netlink.Link, error) {
 	return tap, nil
 }
 
-// OpenIdleQueue opens a queue of a tap into which no frames go. While somebody holds it the tap has a carrier, and its port forwards.
+// OpenIdleQueue opens a detached queue of a tap, which receives no frames. While it is open the tap has a carrier, and
+// its port forwards.
 func OpenIdleQueue(name string, index int) (*os.File, error) {
 	t := &netlink.Tuntap{
 		LinkAttrs: netlink.LinkAttrs{Name: name}, Mode: netlink.TUNTAP_MODE_TAP, Queues: 1, NonPersist: true,
-		Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE, // as its process opens it
+		Flags: netlink.TUNTAP_NO_PI | netlink.TUNTAP_VNET_HDR | netlink.TUNTAP_MULTI_QUEUE, // the same flags as its process uses
 	}
 	if err := netlink.LinkAdd(t); err != nil {
 		return nil, err
@@ -241,7 +243,7 @@ func OpenIdleQueue(name string, index int) (*os.File, error) {
 	queue := t.Fds[0]
 	request, err := unix.NewIfreq(name)
 	if err == nil && t.Attrs().Index != index {
-		err = errors.New("it has just been deleted") // and was made anew by this; it goes away again
+		err = errors.New("it has just been deleted") // LinkAdd recreated it, and it disappears on Close
 	}
 	if err == nil {
 		request.SetUint16(unix.IFF_DETACH_QUEUE)

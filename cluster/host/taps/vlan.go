@@ -11,14 +11,15 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
-// vlanAlias begins the alias of a tap whose NIC has a VLAN. It tells a later daemon that the port's VLAN membership was not set by hand.
+// vlanAlias starts the alias of a tap whose NIC has a VLAN. It shows a later daemon that the port's VLAN membership was
+// not set by hand.
 const vlanAlias = "VLAN "
 
 // HasVLAN reports whether a tap was last set up for a NIC with a VLAN.
 func HasVLAN(tap netlink.Link) bool { return strings.HasPrefix(tap.Attrs().Alias, vlanAlias) }
 
-// FitVLAN sets up the bridge port of a NIC with a VLAN, or undoes that. The guest's process adds and removes the tags, so a plain bridge needs
-// nothing. On one that filters VLANs, the port becomes a tagged member of that VLAN alone.
+// FitVLAN sets up the bridge port of a NIC with a VLAN, or undoes that. The guest's process adds and removes the tags,
+// so a plain bridge needs nothing. On one that filters VLANs, the port becomes a tagged member of that VLAN alone.
 func FitVLAN(tap, bridge netlink.Link, vlan int) error {
 	if vlan == 0 && !HasVLAN(tap) {
 		return nil
@@ -37,7 +38,7 @@ func FitVLAN(tap, bridge netlink.Link, vlan int) error {
 	return nil
 }
 
-// Disconnect takes the tap of a guest's NIC off its bridge.
+// Disconnect detaches the tap of a guest's NIC from its bridge.
 func Disconnect(guest string, nic int) error {
 	tap, err := netlink.LinkByName(Name(guest, nic))
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
