@@ -1,5 +1,5 @@
-// Package peers is how a member speaks with the others. It asks them and gives them orders (Client), knows what they say of themselves (Reports)
-// and where the replicas of its guests listen (RemoteProcesses).
+// Package peers handles a member's communication with the others. Client sends them queries and commands, Reports
+// caches what they report about themselves, and RemoteProcesses tracks where the replicas of this host's guests listen.
 package peers
 
 import (
@@ -11,16 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Client reaches other members by their names. What they can be asked is in the daemon's calls.
+// Client calls other members by name. The daemon registers the available calls.
 type Client struct {
 	node *consensus.Node
 	wire *rpc.Client
 }
 
-// New makes a client of the members that the node knows.
+// New returns a client for the members that node knows.
 func New(node *consensus.Node, client *rpc.Client) *Client { return &Client{node, client} }
 
-// Ask puts a question to a member. A question changes nothing there, so it is put again if a kept connection turns out to be dead.
+// Ask sends a query to a member. A query changes nothing there, so it is retried if a pooled connection turns out to be
+// dead.
 func (c *Client) Ask(ctx context.Context, member, what string, in, out any) error {
 	at, err := c.at(member)
 	if err != nil {
@@ -29,8 +30,8 @@ func (c *Client) Ask(ctx context.Context, member, what string, in, out any) erro
 	return c.wire.Ask(ctx, at, what, in, out)
 }
 
-// Tell gives a member an order, once. An error that wraps rpc.ErrNotSent says that the order did not get there, a *rpc.RPCError is the
-// member's answer. After any other error nobody knows whether the order was carried out.
+// Tell sends a command to a member, at most once. An error that wraps rpc.ErrNotSent means that it did not arrive, and
+// a *rpc.RPCError is the member's response. After any other error it is unknown whether the command was carried out.
 func (c *Client) Tell(ctx context.Context, member, what string, in, out any) error {
 	at, err := c.at(member)
 	if err != nil {

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// waitCalm is how long a question waits for news at most.
+	// normalWait is the longest that a long poll waits for a change.
 	waitCalm = 2500 * time.Millisecond
-	// waitUrgent is the same while a guest lacks its replica. So a host that is lost is soon passed over.
+	// urgentWait replaces normalWait while a guest lacks its replica, so that a lost host is soon passed over.
 	waitUrgent = 500 * time.Millisecond
-	// pollUrgent is the pause then after a question that has failed, or that was answered without a wait.
+	// urgentRetryDelay is the delay in that case after a request that failed, or was answered without waiting.
 	pollUrgent = 250 * time.Millisecond
 )
 
-// interest is what a host wants to hear of another member.
+// interest is what a host wants to learn from another member.
 type interest struct {
 	guests []string
-	terms  []raftstate.Term // of the guests: what was said in an earlier one is of little use
+	terms  []raftstate.Term // of the guests; a report from an earlier term is of little use
 	urgent bool             // one of them runs here without a replica
 }
 
@@ -30,8 +30,9 @@ func (i interest) equal(o interest) bool {
 	return i.urgent == o.urgent && slices.Equal(i.guests, o.guests) && slices.Equal(i.terms, o.terms)
 }
 
-// interests are those of a host in the others, by the guests that list it. The two hosts of a protected guest follow each other. Until it is protected,
-// all of its hosts do: any of them may become its replica, or be passed over.
+// interests returns a host's interests in other hosts, given the guests that list it. The two hosts of a protected
+// guest follow each other. Until it is protected, all of its hosts do: any of them may become its replica, or be passed
+// over.
 func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]interest {
 	all := map[string]interest{}
 	for a := range guests {
@@ -53,21 +54,23 @@ func interests(self string, guests iter.Seq[*raftstate.Assignment]) map[string]i
 	return all
 }
 
-// interests are those of this member. Whether a guest is protected depends on the voters as well, whom an overseer hears anyway.
+// interests returns this member's interests. A guest's protection also depends on the voters, which an overseer polls
+// anyway.
 func (r *Reports) interests() map[string]interest {
 	all := interests(r.Name, r.client.node.GuestsOf(r.Name))
 	if some := r.client.node.Overseers(); !slices.Contains(some, r.Name) {
 		for _, name := range some {
 			if _, shares := all[name]; !shares {
-				all[name] = interest{} // for its signs of life
+				all[name] = interest{} // only for its liveness
 			}
 		}
 	}
 	return all
 }
 
-// follow has a member tell of some guests, whenever there is news and from time to time, until ctx or wanted ends. told gets the news, or nil when
-// the member does not answer. A question that is under way when wanted ends is left to its answer: to break it off would cost the connection.
+// follow long-polls a member for reports on some guests, until ctx or wanted ends. The member responds on every change,
+// and periodically. notify gets each changed report, or nil if the member does not respond. A request in flight when
+// wanted ends runs to completion, because cancelling it would cost the connection.
 func (r *Reports) follow(ctx, wanted context.Context, member string, i interest, told func(*HostInfo)) {
 	q, pause := Question{Part: true, Guests: i.guests, Wait: min(r.Standby/4, waitCalm)}, min(r.Standby/4, AnswerTime)
 	if i.urgent {

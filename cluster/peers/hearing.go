@@ -14,22 +14,23 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// hearing is what the members have said last. By it a daemon that restarts, or an answer that is slow, is no loss: a member counts as
-// silent once it has not answered for Timeouts.Standby, which is when a voter loses its vote.
+// reportCache holds the members' latest reports, so that a daemon restart or a slow response does not count as a loss.
+// A member counts as silent once it has not responded for Timeouts.Standby, which is also when a voter loses its vote.
 type hearing struct {
 	mu      sync.Mutex
-	words   map[string]word      // the whole ones, by member
-	parts   map[stream]*word     // those that are about some guests
-	last    map[string]time.Time // of either kind, by member
-	failed  map[string]time.Time // when the last question to a member was put that it has not answered
+	words   map[string]word      // full reports, by member
+	parts   map[stream]*word     // reports that cover only some guests
+	last    map[string]time.Time // time of the last report of either kind, by member
+	failed  map[string]time.Time // when the last unanswered request to a member was sent
 	changes map[string]change
 	missed  map[stream]missed
 }
 
-// stream is a guest and one of its hosts.
+// guestHost is a guest and one of its hosts.
 type stream struct{ guest, host string }
 
-// missed is why there was none, and when that was heard last. It counts for missedFor times as long as it took to count.
+// streamFailure is why a primary had no stream to a host, and when that was last reported. It stays valid for
+// streamFailureFactor times the time that it took to count.
 type missed struct {
 	why string
 	at  time.Time
@@ -39,7 +40,7 @@ const missedFor = 6
 
 type word struct {
 	info  HostInfo
-	asked time.Time // it may have said this as early as then
+	asked time.Time // when it was requested; the report may be that old
 	// processes are those in info, by guest.
 	processes map[string][]health.Process
 }
@@ -52,7 +53,7 @@ func sorted(all []ProcessInfo) map[string][]health.Process {
 	return guests
 }
 
-// change is the last change of a guest's term, as this member has heard of it.
+// change is the last change of a guest's term that this member has seen.
 type change struct {
 	term raftstate.Term
 	at   time.Time
@@ -76,7 +77,7 @@ func (h *hearing) heard(info HostInfo, asked time.Time) {
 	keepLater(h.last, info.Name, asked)
 }
 
-// heardOf takes a word that tells of some guests, and nothing of the others.
+// storePartial stores a report that covers only the given guests.
 func (h *hearing) heardOf(info HostInfo, guests []string, asked time.Time) {
 	w := &word{info, asked, sorted(info.Processes)}
 	h.mu.Lock()
@@ -89,7 +90,7 @@ func (h *hearing) heardOf(info HostInfo, guests []string, asked time.Time) {
 	keepLater(h.last, info.Name, asked)
 }
 
-// unheard notes a question that a member has not answered, and returns when the one before it was put.
+// recordFailure records an unanswered request, and returns when the previous unanswered one was sent.
 func (h *hearing) unheard(member string, asked time.Time) (before time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,7 +105,7 @@ func keepLater(times map[string]time.Time, member string, at time.Time) {
 	}
 }
 
-// of is the last word of a member that tells of a guest. The lock is held.
+// latestFor returns a member's latest report that covers a guest. The caller holds mu.
 func (h *hearing) of(guest, member string) word {
 	w := h.words[member]
 	if part := h.parts[stream{guest, member}]; part != nil && part.asked.After(w.asked) {
@@ -119,7 +120,7 @@ func (h *hearing) whole(member string) word {
 	return h.words[member]
 }
 
-// forget drops what was said before a time, except for when that was.
+// forget drops the reports from before a time, but keeps when they were received.
 func (h *hearing) forget(before time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -131,28 +132,28 @@ func (h *hearing) forget(before time.Time) {
 	}
 }
 
-// since says whether a member was asked after a time, and has answered: of these guests, if any are named.
+// respondedSince reports whether a member has answered a request sent after at, with reports on all the given guests.
 func (h *hearing) since(member string, at time.Time, guests ...string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.last[member].After(at) && !slices.ContainsFunc(guests, func(guest string) bool { return !h.of(guest, member).asked.After(at) })
 }
 
-// answers says whether a member has answered the last question that is settled.
+// responding reports whether a member answered the last completed request.
 func (h *hearing) answers(member string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.last[member].After(h.failed[member])
 }
 
-// fails says whether a member has failed to answer the last question that is settled, and was asked it after a time.
+// failing reports whether a member failed to answer the last completed request, and that was sent after since.
 func (h *hearing) fails(member string, since time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.failed[member].After(since) && !h.last[member].After(h.failed[member])
 }
 
-// lost says whether a member was asked since a time, and has not answered in all of it.
+// lost reports whether a member has been queried since a time, and has not responded at all in that period.
 func (h *hearing) lost(member string, since time.Time) bool {
 	return h.fails(member, since) && !h.since(member, since)
 }
@@ -170,7 +171,7 @@ func (h *hearing) changed(a raftstate.Assignment, exists bool, now time.Time) {
 	}
 }
 
-// anyRuns says whether some guest is meant to have processes.
+// anyRuns reports whether any guest should have processes.
 func (h *hearing) anyRuns() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -182,7 +183,7 @@ func (h *hearing) anyRuns() bool {
 	return false
 }
 
-// hosts are those of a guest and the voters, as far as they have answered since a time, with what they said of the guest.
+// hosts returns the guest's hosts and the voters that have responded since a time, with their reports on the guest.
 func (h *hearing) hosts(a raftstate.Assignment, voters []string, since time.Time) map[string]health.Host {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -200,13 +201,13 @@ func (h *hearing) hosts(a raftstate.Assignment, voters []string, since time.Time
 				Missing: w.info.Missing[a.Guest],
 			}
 		} else if !h.last[name].Before(since) {
-			all[name] = health.Host{Older: true} // it has told of other guests
+			all[name] = health.Host{Older: true} // it has reported only on other guests
 		}
 	}
 	return all
 }
 
-// concerned are the hosts whose words decide how a guest is.
+// involvedHosts returns the hosts whose reports determine a guest's health.
 func concerned(a *raftstate.Assignment) []string {
 	hosts := slices.Clip(a.Spec.Hosts)
 	for _, name := range append(a.Suspended.ImageHosts(), a.Primary.Host, a.Replica.Host, a.CurrentDisk.Host) {
@@ -217,8 +218,8 @@ func concerned(a *raftstate.Assignment) []string {
 	return hosts
 }
 
-// unable says why a host can't hold a copy of a guest, where that has been so for some time; "": it can, or is about to try again. Either the host says
-// so itself, or the guest's primary does not reach it.
+// unable returns why a host can't hold a guest's replica, if that has persisted for timeout. It returns "" if the host
+// can, or is about to retry. Either the host reports the problem itself, or the guest's primary can't reach it.
 func (h *hearing) unable(a raftstate.Assignment, host string, patience time.Duration, now time.Time) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -230,7 +231,8 @@ func (h *hearing) unable(a raftstate.Assignment, host string, patience time.Dura
 		h.missed[about] = missed{why, now}
 		return why
 	}
-	// A primary that calls another host tells no more of this one. The other one has some time to take the stream.
+	// A primary that dials another host no longer reports on this one. Give the other host some time to accept the
+	// stream.
 	if m := h.missed[about]; now.Sub(m.at) < missedFor*patience {
 		return m.why
 	}
@@ -238,7 +240,7 @@ func (h *hearing) unable(a raftstate.Assignment, host string, patience time.Dura
 	return ""
 }
 
-// lacks is what a host says that it lacks for a copy of a guest.
+// replicaProblem returns what a host reports that it lacks for a guest's replica.
 func (w word) lacks(guest string, patience time.Duration) string {
 	if there := w.processes[guest]; len(there) > 0 {
 		if s := there[0].Status; s != nil {
@@ -252,7 +254,7 @@ func (w word) lacks(guest string, patience time.Duration) string {
 	return ""
 }
 
-// misses is why a guest's primary has no stream to a host that it calls.
+// streamError returns why a guest's primary has no stream to a host that it dials.
 func (w word) misses(a raftstate.Assignment, host string, patience time.Duration) string {
 	for _, p := range w.processes[a.Guest] {
 		if p.ProcessID != a.Primary || p.Status == nil {
@@ -267,12 +269,12 @@ func (w word) misses(a raftstate.Assignment, host string, patience time.Duration
 	return ""
 }
 
-// lasts says of something that the member has told that it had held for so long, by the member's own clock.
+// hasLasted reports whether a condition had held for long at the time of the report, by the member's own clock.
 func (w word) lasts(since ipc.Moment, long time.Duration) bool {
 	return !since.IsZero() && time.Unix(0, w.info.Wall).Sub(since.Time) >= long
 }
 
-// silent are the members that have not answered since a time, with when they answered last.
+// silent returns the members that have not responded since a time, with the time of their last response.
 func (h *hearing) silent(since time.Time) map[string]ipc.Moment {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -285,8 +287,8 @@ func (h *hearing) silent(since time.Time) map[string]ipc.Moment {
 	return all
 }
 
-// hindrances are reasons for which a guest could not go on, or would be of no use, on a host that says this of itself. They count against
-// "protected" where that is its replica's host.
+// obstacles returns the reasons, according to a host's report, why a guest could not continue there or would be
+// useless. They count against "protected" if that is its replica's host.
 func hindrances(a raftstate.Assignment, host HostInfo) (all []health.Reason) {
 	if host.Ending {
 		all = append(all, health.Reason{Code: health.HostEnds, Host: host.Name, Text: host.Name + " is shutting down", Remedy: "switch it on again"})
@@ -294,20 +296,21 @@ func hindrances(a raftstate.Assignment, host HostInfo) (all []health.Reason) {
 	return append(all, host.CutOff(a)...)
 }
 
-// SeenFrom adds the failed tests of a guest's networks that only its primary's host knows of, as after a restart of this host's daemon.
+// SeenFrom adds the failed tests of a guest's networks that only its primary's host knows of, as after a restart of
+// this host's daemon.
 func (host HostInfo) SeenFrom(primary HostInfo, a raftstate.Assignment) HostInfo {
 	for _, nic := range a.Spec.Connected() {
 		name := nic.Network()
 		if n, r := host.Networks[name], primary.Networks[name].Peers[host.Name]; r.Fails() && n.Peers[primary.Name] == "" {
 			n.Peers = map[string]diagnosis.Reach{primary.Name: r.Reversed()}
-			host.Networks = maps.Collect(maps.All(host.Networks)) // a copy that is not nil
+			host.Networks = maps.Collect(maps.All(host.Networks)) // a non-nil copy
 			host.Networks[name] = n
 		}
 	}
 	return host
 }
 
-// CutOff says by which of its networks a guest would reach nobody on the host.
+// CutOff returns a Reason for each of a guest's networks in which it would have no connectivity on the host.
 func (host HostInfo) CutOff(a raftstate.Assignment) (all []health.Reason) {
 	for _, n := range a.Spec.Connected() {
 		if i := host.Networks[n.Network()]; i.State == fencing.Lost {

@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Health decides how a guest is, by what the members have said so far. All has them say it anew.
+// Health evaluates a guest from the cached reports. Call All to refresh them.
 func (r *Reports) Health(a raftstate.Assignment) health.Health { return r.Judge()(a) }
 
-// Judge is Health for many guests at one moment.
+// Evaluator returns a function like Health, for evaluating many guests at one point in time.
 func (r *Reports) Judge() func(raftstate.Assignment) health.Health {
 	voters, since := r.client.node.VoterNames(), time.Now().Add(-r.Standby)
 	silent, fenced := r.Silent(), fencedHosts(r.client.node.Out())
@@ -33,7 +33,8 @@ func (r *Reports) Judge() func(raftstate.Assignment) health.Health {
 	}
 }
 
-// fencedHosts are those that take no guest even where that is the last resort, and why. They may answer until their power is gone.
+// fencedHosts returns the hosts that accept no guest even as a last resort, with the reason. They may respond until
+// their power is cut.
 func fencedHosts(out []raftstate.Out) map[string]health.Reason {
 	all := map[string]health.Reason{}
 	for _, o := range out {
@@ -46,33 +47,35 @@ func fencedHosts(out []raftstate.Out) map[string]health.Reason {
 	return all
 }
 
-// Silent are the members that have not answered for so long that they count as lost, with when they answered last.
+// Silent returns the members that have not responded for so long that they count as lost, with the time of their last
+// response.
 func (r *Reports) Silent() map[string]ipc.Moment {
 	since := time.Now().Add(-r.Standby)
 	all := r.heard.silent(since)
-	if !r.Oversees() { // of those that it has not asked it knows nothing
+	if !r.Oversees() { // it knows nothing about members that it has not queried
 		maps.DeleteFunc(all, func(member string, _ ipc.Moment) bool { return !r.heard.lost(member, since) })
 	}
 	return all
 }
 
-// Unresponsive reports whether a member was asked lately, and has not answered. Silent also has those that nobody has asked, as in a cluster
-// where no guest runs.
+// Unresponsive reports whether a member was queried recently and has not responded. Silent also includes members that
+// were not queried, as in a cluster where no guest runs.
 func (r *Reports) Unresponsive(member string) bool {
 	return r.heard.fails(member, time.Now().Add(-r.Standby))
 }
 
-// Hears says whether a member has answered so lately that it does not count as lost.
+// Responsive reports whether a member has responded recently enough not to count as lost.
 func (r *Reports) Hears(member string) bool { return r.heard.since(member, time.Now().Add(-r.Standby)) }
 
-// Unable says why a host can't hold a copy of a guest: by its own words, or because the guest's primary does not reach it. That has to have been so for
-// as long as a silent host is waited for; before that, and for a host that can, the answer is "".
+// Unable returns why a host can't hold a guest's replica, by its own report or because the guest's primary can't reach
+// it. The problem must have lasted as long as a silent host is waited for. Until then, and for a host that can, the
+// result is "".
 func (r *Reports) Unable(a raftstate.Assignment, host string) string {
 	return r.heard.unable(a, host, r.Standby, time.Now())
 }
 
-// Listen has an overseer ask the members from time to time while a guest runs. So a short silence can be told from a long one, even if people look at the
-// cluster only now and then. What it learns of guests that run here goes into the event log.
+// Run polls the members periodically while any guest runs. That distinguishes a short silence from a long one, even if
+// users view the cluster only now and then. It logs what it learns about the guests that run here in the event log.
 func (r *Reports) Listen(ctx context.Context) {
 	every := r.Standby / 4
 	known := map[string]*health.Record{}
@@ -85,8 +88,8 @@ func (r *Reports) Listen(ctx context.Context) {
 	}
 }
 
-// record notes in the event log why guests that run here are without protection, once that has lasted, and when they have it again. It
-// returns the records of these guests, for the next time.
+// record logs why guests that run here are unprotected, once that has persisted, and when they are protected again. It
+// returns those guests' records for the next call.
 func (r *Reports) record(known map[string]*health.Record) map[string]*health.Record {
 	judge, all := r.Judge(), map[string]*health.Record{}
 	for a := range r.client.node.GuestsOf(r.Name) {

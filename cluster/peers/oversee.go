@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Oversees says whether this member follows all hosts and guests: it is one of consensus.Node.Overseers, or none of those answers it. Any other
-// follows its own guests, and asks the rest of the cluster when somebody looks.
+// Oversees reports whether this member follows all hosts and guests: it is one of consensus.Node.Overseers, or none of
+// those responds to it. Any other member follows only its own guests, and queries the rest of the cluster on demand.
 func (r *Reports) Oversees() bool {
 	some := r.client.node.Overseers()
 	if some == nil || slices.Contains(some, r.Name) {
@@ -23,7 +23,7 @@ func (r *Reports) Oversees() bool {
 	return !slices.ContainsFunc(some, func(name string) bool { return !r.heard.lost(name, since) })
 }
 
-// Followed are the guests of which this member knows at any time how they are.
+// Followed returns the guests whose health this member always knows.
 func (r *Reports) Followed() iter.Seq[*raftstate.Assignment] {
 	if r.Oversees() {
 		return r.client.node.EachGuest()
@@ -37,8 +37,8 @@ func (r *Reports) Followed() iter.Seq[*raftstate.Assignment] {
 	}
 }
 
-// AskOverseer passes a question on that takes all hosts or guests to answer. It reports false if this member has to answer it itself: it oversees,
-// or has got no answer.
+// AskOverseer forwards a query that needs all hosts or guests to an overseer. It returns false if this member has to
+// answer it itself, because it is an overseer or got no response.
 func (r *Reports) AskOverseer(ctx context.Context, what string, in, out any) bool {
 	if r.Oversees() {
 		return false
@@ -51,15 +51,15 @@ func (r *Reports) AskOverseer(ctx context.Context, what string, in, out any) boo
 	})
 }
 
-// RelayedCall is the question for what another member has said last.
+// RelayedCall is the name of the RPC that requests another member's last known report.
 const RelayedCall = "hearsay"
 
 type relayedReports struct {
 	Info HostInfo      `json:"info"`
-	Age  time.Duration `json:"age"` // 0: it was never heard
+	Age  time.Duration `json:"age"` // 0 if no report was ever received
 }
 
-// AnswerRelayed answers HearsayCall.
+// AnswerRelayed handles RelayedCall.
 func (r *Reports) AnswerRelayed(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var member string
 	if err := json.Unmarshal(body, &member); err != nil {
@@ -72,11 +72,11 @@ func (r *Reports) AnswerRelayed(_ context.Context, _ pki.Peer, body []byte) (any
 	return relayedReports{w.info.steady(), time.Since(w.asked)}, nil
 }
 
-// relayedTime bounds the wait for it: somebody waits for a status.
+// relayTimeout limits the wait for a relayed report, because a user is waiting for a status.
 const relayedTime = 300 * time.Millisecond
 
-// borrow takes from an overseer what a member has said last that does not answer now. Without that, whoever has not followed the member could not
-// tell a daemon that restarts from a host that is lost, nor say since when it is.
+// fetchRelayed gets the last report of an unresponsive member from an overseer. Without it, a member that has not
+// followed that one could not distinguish a restarting daemon from a lost host, nor know since when it is lost.
 func (r *Reports) borrow(ctx context.Context, member string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), relayedTime)
 	defer cancel()

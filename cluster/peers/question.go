@@ -8,32 +8,33 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// Call is the question with which a member has another one tell of itself.
+// Call is the name of the RPC that requests a member's HostInfo.
 const Call = "host"
 
-// Question is the body of the Call. Its zero value asks for everything.
+// Query is the body of Call. The zero value requests everything.
 type Question struct {
-	// Part asks for what is about Guests alone, and for how the host is for them.
+	// Part requests only what concerns Guests, and the host's state as it affects them.
 	Part   bool     `json:"part,omitempty"`
 	Guests []string `json:"guests,omitempty"`
-	// Wait asks for a part without figures, once it is another than the version Known or after about that time.
+	// Wait makes this a long poll for a partial report without counters. The response comes when the version differs
+	// from Known, or after about that time.
 	Wait  time.Duration `json:"wait,omitempty"`
 	Known string        `json:"known,omitempty"`
-	// Untimed leaves out how long the phases of checkpoints take: that is half of an answer, and only people look at it.
+	// Untimed omits the timings of checkpoint phases, which are half of a response and only for display.
 	Untimed bool `json:"untimed,omitempty"`
-	// SnapshotsOf asks only for all snapshots of this guest.
+	// SnapshotsOf requests only the snapshots of this guest, but all of them.
 	SnapshotsOf string `json:"snapshots_of,omitempty"`
 }
 
-// Part marks an answer that is no more than a Question has asked for.
+// Part marks a report that holds only what a Query requested.
 type Part struct {
-	// Version changes with all that is in it. If it is the one that was known, the answer has nothing else but the member's name and clock.
+	// Version changes with the content. If it equals Query.Known, the report holds only the member's name and clock.
 	Version string `json:"version,omitempty"`
-	// After is how long after the question had come it was so. That may be a little before.
+	// After is the time from the request's arrival to the report's snapshot. It may be slightly negative.
 	After time.Duration `json:"after,omitempty"`
 }
 
-// about is the part that tells of some guests. It shares memory with the whole.
+// forGuests returns the partial report for some guests. It shares memory with h.
 func (h HostInfo) about(guests []string) HostInfo {
 	other := func(guest string) bool { return !slices.Contains(guests, guest) }
 	h.Processes = slices.DeleteFunc(slices.Clone(h.Processes), func(p ProcessInfo) bool { return other(p.Guest) })
@@ -55,7 +56,8 @@ func only[V any](byGuest map[string]V, guests []string) map[string]V {
 	return some
 }
 
-// steady is what decides how guests are and who becomes their replica. It stays the same while nothing happens.
+// steady returns the part that determines guests' health and the choice of their replicas. It stays the same while
+// nothing happens.
 func (h HostInfo) steady() HostInfo {
 	s := HostInfo{Name: h.Name, Role: h.Role, Notes: h.Notes, NotesSince: h.NotesSince, Forced: h.Forced, Inconsistent: h.Inconsistent, Missing: h.Missing, Ending: h.Ending, LogFull: h.LogFull, Networks: h.Networks, Cards: h.Cards}
 	for _, p := range h.Processes {
@@ -64,7 +66,7 @@ func (h HostInfo) steady() HostInfo {
 	return s
 }
 
-// untimed is what Question.Untimed asks for.
+// untimed returns the report that Query.Untimed requests.
 func (h HostInfo) untimed() HostInfo {
 	h.Processes = slices.Clone(h.Processes)
 	for i, p := range h.Processes {

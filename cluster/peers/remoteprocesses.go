@@ -15,26 +15,27 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// votersEvery is how often it is looked who votes. Of guests' changes Nudge tells.
+// votersInterval is how often the set of voters is checked. Changes of guests are signalled by Wake.
 const votersEvery = 2 * time.Second
 
-// RemoteProcesses know the processes of other hosts, as far as this host's primaries need them, and those that may become primaries.
+// RemoteProcesses tracks the processes of other hosts, as far as this host's current and prospective primaries need
+// them.
 type RemoteProcesses struct {
 	reports     *Reports
 	supervisors *supervisor.Host // of this host's guests
 	wake        chan struct{}
 
 	mu     sync.Mutex
-	hosts  map[string]HostInfo // the last answers, about the guests that they share with this host
-	silent map[string]bool     // hosts that have not answered the last question
+	hosts  map[string]HostInfo // the last reports, about the guests that they share with this host
+	silent map[string]bool     // hosts that did not answer the last request
 }
 
-// NewRemoteProcesses makes RemoteProcesses. They tell the supervisors when there is news.
+// NewRemoteProcesses returns a RemoteProcesses that wakes the supervisors when a report changes.
 func NewRemoteProcesses(r *Reports, supervisors *supervisor.Host) *RemoteProcesses {
 	return &RemoteProcesses{reports: r, supervisors: supervisors, wake: make(chan struct{}, 1), hosts: map[string]HostInfo{}, silent: map[string]bool{}}
 }
 
-// Nudge has the hosts asked at once, because a guest's assignment has changed.
+// Wake makes Run query the hosts at once, because a guest's assignment has changed.
 func (t *RemoteProcesses) Nudge() {
 	select {
 	case t.wake <- struct{}{}:
@@ -42,7 +43,8 @@ func (t *RemoteProcesses) Nudge() {
 	}
 }
 
-// RemotePeer is where the would-be or the named replica of a guest listens; zero: nowhere. barred says which hosts may not have one now.
+// RemotePeer returns the guest's assigned or prospective replica, or the zero value if there is none. ineligible
+// reports which hosts may not get a replica now.
 func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, barred func(host string) bool) ipc.Peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -54,8 +56,9 @@ func (t *RemoteProcesses) RemotePeer(a raftstate.Assignment, barred func(host st
 	return p
 }
 
-// peer chooses among the processes that could be the replica. One that is being filled goes on. A host that has fallen silent or is not reached comes
-// last: what it said of its processes may be long past. Among equals the order of the guest's hosts decides.
+// choosePeer chooses among the processes that could be the replica. One that is already synchronizing is preferred. A
+// host that is silent or unreachable comes last, because its report may be stale. Ties go by the order of the guest's
+// hosts.
 func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(host string) bool) (best ipc.Peer) {
 	const (
 		none = iota
@@ -90,10 +93,10 @@ func twin(a raftstate.Assignment, hosts map[string]HostInfo, away, barred func(h
 	return best
 }
 
-// IsFilled says of a process that it gets the guest's memory and disks just now, to become its replica.
+// IsSyncing reports whether a process is receiving the guest's memory and disks to become its replica.
 func IsFilled(s ipc.Status) bool { return s.Role == ipc.RoleReplica && s.Mode == health.Syncing }
 
-// sharesLinks reports whether checkpoints of another guest than that one leave or reach the host.
+// sharesLinks reports whether checkpoints of any other guest leave or reach the host.
 func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) bool {
 	for o := range guests {
 		if o.Guest != guest && o.Runs() && len(o.Spec.Hosts) > 1 && slices.Contains(o.Spec.Hosts, host) {
@@ -103,7 +106,7 @@ func sharesLinks(guests iter.Seq[*raftstate.Assignment], guest, host string) boo
 	return false
 }
 
-// LeadOut names, for each network of guests, another host on which a cable is or was on its bridge.
+// UplinkHosts returns, for each guest network, another host whose bridge has or had an uplink.
 func (t *RemoteProcesses) LeadOut() map[string]string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,8 +155,8 @@ func (t *RemoteProcesses) Run(ctx context.Context) {
 	}
 }
 
-// told takes news of a host, unless that is followed for other things by now. If it does not answer, the last that was known stands: a dial tells
-// whether it is so.
+// update stores a host's report, unless the interest in that host has changed since. If the host did not respond, its
+// last report stays: dialing shows whether that is still true.
 func (t *RemoteProcesses) told(lasts context.Context, host string, i interest, news *HostInfo) {
 	t.mu.Lock()
 	if lasts.Err() == nil && len(i.guests) > 0 {
@@ -165,7 +168,8 @@ func (t *RemoteProcesses) told(lasts context.Context, host string, i interest, n
 	t.supervisors.NudgeBusy(i.guests)
 }
 
-// forgetOthers forgets the processes of hosts that share no guest with this one any more. Where their cables were still counts.
+// forgetOthers forgets the processes of hosts that no longer share a guest with this one. It keeps their networks, for
+// UplinkHosts.
 func (t *RemoteProcesses) forgetOthers(wanted map[string]interest) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -176,7 +180,8 @@ func (t *RemoteProcesses) forgetOthers(wanted map[string]interest) {
 	}
 }
 
-// Crowd is for the processes of a host whose processors are all busy. If guests run there, it marks the replicas that would take processors from them.
+// MarkCPUBusy is for the processes of a host whose CPUs are all busy. If guests run there, it marks the replicas that
+// would take CPUs from them.
 func Crowd(all []ProcessInfo) {
 	if !slices.ContainsFunc(all, func(p ProcessInfo) bool { return p.Status != nil && p.Status.Role == ipc.RolePrimary }) {
 		return

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// AnswerTime is how long a member may usually take to say what runs there.
+// ResponseTimeout is the usual time limit for a member's report.
 const AnswerTime = 2 * time.Second
 
 // Deps holds the dependencies that the daemon provides.
@@ -30,34 +30,34 @@ type Deps struct {
 	Paths    *pathmtu.Paths
 	// Standby is how long a member may be silent before it counts as lost. A voter loses its vote after the same time.
 	Standby time.Duration
-	// Own is what this member says of itself.
+	// Own returns this member's own report.
 	Own func() HostInfo
 	// Snapshots returns all snapshots of a guest on this host.
 	Snapshots func(guest string) []hostinfo.Snapshot
-	// Told hears of whatever a member, this one included, has just said; nil: nobody does.
+	// OnReport is called with each new full report, including this member's. It may be nil.
 	Told func(HostInfo)
 }
 
-// Reports are what the members, this one included, have said of themselves.
+// Reports fetches and caches the members' reports about themselves, including this member's.
 type Reports struct {
 	Deps
 	client *Client
 	heard  *hearing
 	latest *latest
-	all    atomic.Pointer[time.Time] // when all members were asked last
+	all    atomic.Pointer[time.Time] // when all members were last queried
 }
 
-// NewReports makes Reports in which nobody has said anything yet.
+// NewReports returns an empty Reports.
 func NewReports(c *Client, p Deps) *Reports {
 	return &Reports{Deps: p, client: c, heard: newHearing(), latest: newLatest()}
 }
 
-// Of asks one member.
+// Of fetches one member's report.
 func (r *Reports) Of(ctx context.Context, member string, timeout time.Duration) (HostInfo, error) {
 	return r.of(ctx, member, Question{}, timeout)
 }
 
-// of puts a question that does not wait, and remembers the answer.
+// fetch sends a query that is not a long poll, and caches the response.
 func (r *Reports) of(ctx context.Context, member string, q Question, timeout time.Duration) (HostInfo, error) {
 	if member == r.Name {
 		return r.Own(), nil
@@ -72,13 +72,13 @@ func (r *Reports) of(ctx context.Context, member string, q Question, timeout tim
 		r.hear(info, asked)
 	}
 	if info.Wall != 0 {
-		trip := time.Since(asked) // by the clock that nobody sets
+		trip := time.Since(asked) // by the monotonic clock
 		info.Ahead = time.Unix(0, info.Wall).Sub(asked.Add(trip / 2).Round(0))
 	}
 	return info, nil
 }
 
-// put puts a question to another member, and says when.
+// query sends q to another member, and also returns when it was sent.
 func (r *Reports) put(ctx context.Context, member string, q Question, timeout time.Duration) (info HostInfo, asked time.Time, err error) {
 	at, err := r.client.at(member)
 	if err != nil {
@@ -94,7 +94,7 @@ func (r *Reports) put(ctx context.Context, member string, q Question, timeout ti
 	if errors.Is(err, context.DeadlineExceeded) {
 		r.Paths.Silent(rpc.Split(at))
 	}
-	// Whoever keeps asking goes by his own ears.
+	// A member that queries regularly relies on its own observations.
 	if !errors.Is(err, context.Canceled) && asked.Sub(r.heard.unheard(member, asked)) > r.Standby/2 && q.Wait == 0 {
 		r.borrow(ctx, member)
 	}
@@ -108,7 +108,7 @@ func (r *Reports) hear(info HostInfo, asked time.Time) {
 	}
 }
 
-// All asks all members. Those that did not answer are missing.
+// All fetches the reports of all members. Those that don't respond are omitted.
 func (r *Reports) All(ctx context.Context, timeout time.Duration) map[string]HostInfo {
 	return r.askAll(ctx, Question{}, timeout)
 }
@@ -118,19 +118,21 @@ func (r *Reports) askAll(ctx context.Context, q Question, timeout time.Duration)
 	return r.each(ctx, r.members(), func(string) Question { return q }, timeout)
 }
 
-// About is All for what the members know of one guest.
+// About is like All, for what the members know about one guest.
 func (r *Reports) About(ctx context.Context, guest string, timeout time.Duration) map[string]HostInfo {
 	return r.each(ctx, r.members(), func(string) Question { return Question{Part: true, Guests: []string{guest}} }, timeout)
 }
 
-// Around is About for the members that decide how the guest is: its hosts and the voters. Others may still have old copies and snapshots of it.
+// Around is like About, for the members that determine the guest's health: its hosts and the voters. Others may still
+// have old copies and snapshots of it.
 func (r *Reports) Around(ctx context.Context, a raftstate.Assignment, timeout time.Duration) map[string]HostInfo {
 	members := slices.Concat(concerned(&a), r.client.node.VoterNames())
 	slices.Sort(members)
 	return r.each(ctx, slices.Compact(members), func(string) Question { return Question{Part: true, Guests: []string{a.Guest}} }, timeout)
 }
 
-// Poll is About for some members and a caller in a hurry. A member that misses the timeout is left out, but is not recorded as silent.
+// Poll is like About, for some members and a caller in a hurry. A member that misses the timeout is omitted, but is not
+// recorded as silent.
 func (r *Reports) Poll(ctx context.Context, members []string, guest string, timeout time.Duration) map[string]HostInfo {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -145,7 +147,7 @@ func (r *Reports) members() (names []string) {
 	return names
 }
 
-// each asks members side by side, and this one in any case.
+// each queries members concurrently. The result always includes this member.
 func (r *Reports) each(ctx context.Context, members []string, question func(member string) Question, timeout time.Duration) map[string]HostInfo {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -170,14 +172,15 @@ func (r *Reports) each(ctx context.Context, members []string, question func(memb
 	return all
 }
 
-// Refresh has the members tell of the guests that this one follows, unless they did a moment ago.
+// Refresh fetches reports on the guests that this member follows, unless all members were queried recently.
 func (r *Reports) Refresh(ctx context.Context) {
 	if at := r.all.Load(); at == nil || time.Since(*at) > r.Standby/2 {
 		r.round(ctx)
 	}
 }
 
-// round has an overseer ask all members. Another one asks those that have not told it yet what it wants to hear, and that it does not miss already.
+// round makes an overseer query all members. Any other member queries only those from which it lacks a recent report of
+// interest, and that are not already failing.
 func (r *Reports) round(ctx context.Context) {
 	timeout := min(r.Standby/4, AnswerTime)
 	if r.Oversees() {
@@ -194,7 +197,7 @@ func (r *Reports) round(ctx context.Context) {
 	r.each(ctx, untold, func(member string) Question { return Question{Part: true, Guests: wanted[member].guests} }, timeout)
 }
 
-// Changed notes a guest's assignment that Raft has applied. What a member said before counts less from then on.
+// Changed records an assignment that Raft has applied. Earlier reports count as stale for that guest from then on.
 func (r *Reports) Changed(a raftstate.Assignment, exists bool) {
 	r.heard.changed(a, exists, time.Now())
 	r.latest.mu.Lock()
@@ -202,7 +205,7 @@ func (r *Reports) Changed(a raftstate.Assignment, exists bool) {
 	r.latest.wake()
 }
 
-// learnCopy remembers that somebody has a copy of the CA's key, as another member has shown.
+// learnCopy records another member's proof that a backup of the CA's key exists.
 func (r *Reports) learnCopy(c *Certificate) {
 	if c == nil || c.Copy == nil {
 		return

@@ -7,49 +7,52 @@ import (
 )
 
 const (
-	// glance is how long Soon waits for a member.
+	// quickWait is how long AllQuick waits for a member.
 	glance = 200 * time.Millisecond
-	// soonTime is how long a member may take to answer until Soon leaves it out.
+	// quickTimeout is how long a member may take to respond before AllQuick omits it.
 	soonTime = 700 * time.Millisecond
-	// recent is how old an answer may be that stands for one that is late. Whoever has not been asked for so long is waited for.
+	// maxQuickAge is how old a response may be to stand in for a late one. A member that has not been queried for that
+	// long is waited for.
 	recent = 5 * time.Second
 )
 
-// latest is what members have answered to Soon, and who waits for something to happen.
+// latest holds the members' responses to AllQuick, and signals changes.
 type latest struct {
 	mu      sync.Mutex
 	of      map[string]*lately
 	changed chan struct{} // closed by the next change
 }
 
-// recent is what one member has answered.
+// memberState is one member's latest response.
 type lately struct {
 	info    HostInfo
-	answers bool          // to the last question that is settled
-	settled time.Time     // when that was
-	asking  chan struct{} // closed when the answer is there, or does not come; nil: it is not asked now
-	asked   time.Time     // when that began
+	answers bool          // to the last completed request
+	settled time.Time     // when that completed
+	asking  chan struct{} // closed when the request in flight completes; nil if there is none
+	asked   time.Time     // when that request was sent
 }
 
 func newLatest() *latest {
 	return &latest{of: map[string]*lately{}, changed: make(chan struct{})}
 }
 
-// Changes is closed as soon as a guest's assignment changes, or a member falls silent or answers again. The next change closes another one.
+// Changes returns a channel that is closed as soon as a guest's assignment changes, or a member falls silent or
+// responds again. Call it again for the next change.
 func (r *Reports) Changes() <-chan struct{} {
 	r.latest.mu.Lock()
 	defer r.latest.mu.Unlock()
 	return r.latest.changed
 }
 
-// wake tells whoever waits for a change. The lock is held.
+// wake signals a change. The caller holds mu.
 func (l *latest) wake() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
-// Soon is All for those who look again and again, and who must not wait for a member that is silent: exactly then they want to see what happens.
-// A member that takes longer than a moment is there with what it said last, until it has been silent for soonTime. Then it is missing.
+// AllQuick is like All, for callers that poll and must not wait for a silent member, since that is just when they want
+// to see what happens. A member that takes longer than quickWait appears with its last report, until it has been silent
+// for quickTimeout. Then it is omitted.
 func (r *Reports) Soon(ctx context.Context) map[string]HostInfo {
 	own := r.Own()
 	r.hear(own, time.Now())
@@ -83,8 +86,8 @@ func (r *Reports) Soon(ctx context.Context) map[string]HostInfo {
 	return all
 }
 
-// ask asks a member unless that is under way, and says how long to wait for it. The question outlives whoever has put it: others wait for the
-// answer, too.
+// startQuery queries a member unless a request is in flight, and returns how long to wait for it. The request outlives
+// its caller, because others wait for the response too.
 func (r *Reports) ask(member string) (answer <-chan struct{}, patience time.Duration) {
 	l := r.latest
 	l.mu.Lock()
@@ -118,7 +121,7 @@ func (r *Reports) ask(member string) (answer <-chan struct{}, patience time.Dura
 	return there, patience
 }
 
-// falls waits until a member is known to be silent, by those who look at the cluster just now, or until ctx ends.
+// awaitSilent waits until a recent AllQuick has found a member silent, or until ctx ends.
 func (r *Reports) falls(ctx context.Context, member string) {
 	for {
 		r.latest.mu.Lock()
@@ -136,7 +139,7 @@ func (r *Reports) falls(ctx context.Context, member string) {
 	}
 }
 
-// Ask puts a question to a member, and gives up as soon as it is known to be silent.
+// Ask sends a query to a member, and gives up as soon as the member is known to be silent.
 func (r *Reports) Ask(ctx context.Context, member, what string, in, out any) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

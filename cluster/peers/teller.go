@@ -16,15 +16,16 @@ import (
 )
 
 const (
-	// waitMax bounds Question.Wait.
+	// maxWait limits Query.Wait.
 	waitMax = 20 * time.Second
-	// lookSoon is how often a member looks for news for somebody who waits only for a short time: a guest lacks its replica.
+	// urgentSampleInterval is how often a member checks for changes during a short long poll, which means that a guest
+	// lacks its replica.
 	lookSoon = 100 * time.Millisecond
 )
 
-// Teller answers the Call. However many wait for news, it looks at its host once for all of them.
+// Responder handles Call. All concurrent long polls share its samples of the host.
 type Teller struct {
-	// Snapshots is Parts.Snapshots.
+	// Snapshots is Deps.Snapshots.
 	Snapshots func(guest string) []hostinfo.Snapshot
 
 	own  func() HostInfo
@@ -34,7 +35,7 @@ type Teller struct {
 	last *telling
 }
 
-// telling is the steady part of what a member says at a moment, with sums that tell whether something has changed.
+// snapshot is the steady part of a member's report at one time, with hashes that reveal changes.
 type telling struct {
 	info   HostInfo
 	at     time.Time
@@ -43,13 +44,13 @@ type telling struct {
 	guests map[string]uint64
 }
 
-// NewTeller makes the Teller of a member. own is what that says of itself.
+// NewResponder returns a member's Responder. own returns that member's report.
 func NewTeller(own func() HostInfo) *Teller { return &Teller{own: own, seed: maphash.MakeSeed()} }
 
-// Answer answers the Call.
+// Answer handles Call.
 func (t *Teller) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q Question
-	// A text in its place only fills the packets with which a way is tested (package pathmtu).
+	// A string body is only padding, to test the path MTU (package pathmtu).
 	if err := json.Unmarshal(body, &q); err != nil && !bytes.HasPrefix(body, []byte(`"`)) {
 		return nil, fmt.Errorf("invalid query: %w", err)
 	}
@@ -66,7 +67,7 @@ func (t *Teller) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, erro
 	return t.own(), nil
 }
 
-// news waits for a change, or until it is time for a sign of life.
+// longPoll waits for a change, or until it is time for a keepalive.
 func (t *Teller) news(ctx context.Context, q Question) (HostInfo, error) {
 	came, wait := time.Now(), min(q.Wait, waitMax)
 	every := wait / 2
@@ -75,7 +76,7 @@ func (t *Teller) news(ctx context.Context, q Question) (HostInfo, error) {
 	}
 	age := every
 	if q.Known == "" {
-		age = 0 // something has just changed for the asker
+		age = 0 // something has just changed for the requester
 	}
 	for ; ; age = every {
 		now := t.look(age)
@@ -94,7 +95,7 @@ func (t *Teller) news(ctx context.Context, q Question) (HostInfo, error) {
 	}
 }
 
-// look returns a telling that is younger than an age.
+// sample returns a snapshot that is younger than age.
 func (t *Teller) look(age time.Duration) *telling {
 	since := time.Now().Add(-age)
 	t.mu.Lock()
@@ -106,7 +107,7 @@ func (t *Teller) look(age time.Duration) *telling {
 	own := t.own()
 	now.info, now.wall = own.steady(), own.Wall
 	sum := func(of ...any) uint64 {
-		b, _ := json.Marshal(of) // of what goes into an answer as well
+		b, _ := json.Marshal(of) // these values are also marshalled in every response
 		return maphash.Bytes(t.seed, b)
 	}
 	now.host = sum(own.Ending, own.Networks)

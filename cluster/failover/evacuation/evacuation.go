@@ -1,14 +1,15 @@
-// Package evacuation has the guests of a host leave it before its daemon ends, or the whole machine.
+// Package evacuation moves the guests off a host before its daemon stops or the host shuts down.
 //
-// Who calls whom. The daemon makes one Evacuation.
+// The daemon has one Evacuation. Its entry points are:
 //
-//	the end of the daemon         -> Leave
-//	the API's host-shutdown       -> ShutDown
-//	whoever switches a guest over -> Bars: can the replica's host take it? Then SwitchOver
+//	the daemon stops        -> Leave
+//	the API's host-shutdown -> ShutDown
+//	any switchover          -> MoveBlocker, to check the replica's host, and then SwitchOver
 //
-// Invariants. A guest goes to its replica by a switchover, so it is protected all the way. A guest that can't go stays when only the daemon
-// ends. When the machine ends, the replica of one that is slow to go takes over; one without a replica shuts down as if its power button was
-// pressed, and stays wanted. A mirrored guest is never killed: it shuts down, and restarts on its mirror.
+// A guest moves to its replica by a switchover, so it stays protected throughout. If only the daemon stops, a guest
+// that can't move stays. If the host shuts down, a guest whose switchover is too slow fails over, and one without a
+// replica is shut down by its power button but keeps its desired state. A mirrored guest is never killed: it shuts
+// down, and restarts on its mirror.
 package evacuation
 
 import (
@@ -41,9 +42,9 @@ import (
 )
 
 const (
-	switchAgain = 3 * time.Second // a switchover that has not come about is ordered again
+	switchAgain = 3 * time.Second // a switchover that has not happened is requested again
 	look        = 20 * time.Millisecond
-	asks        = 3 // questions to a host, because a connection that was kept may have died unnoticed
+	asks        = 3 // per query to a host, because a pooled connection may have died unnoticed
 )
 
 // Deps holds the dependencies that the daemon provides.
@@ -58,34 +59,34 @@ type Deps struct {
 	Supervisors *supervisor.Host
 	Quarantine  *quarantine.Quarantine
 
-	// Ask returns what a host's daemon says of itself now, or an error if there is no answer.
+	// Ask returns a host's current report, or an error if its daemon does not respond.
 	Ask func(ctx context.Context, host string) (peers.HostInfo, error)
 }
 
-// Evacuation is the end of a host's guests on that host.
+// Evacuation moves or stops the guests of this host.
 type Evacuation struct {
 	p     Deps
 	begun atomic.Bool
 
-	once     sync.Once // ShutDown
+	once     sync.Once // for ShutDown
 	done     chan struct{}
 	mu       sync.Mutex
-	outcomes map[string]string // what has become of the guests since ShutDown, for people
+	outcomes map[string]string // what happened to each guest since ShutDown, for display
 
 	switchovers []*Switchover // in progress
 }
 
-// New makes an evacuation that has not begun.
+// New returns an Evacuation that has not started.
 func New(p Deps) *Evacuation {
 	return &Evacuation{p: p, done: make(chan struct{}), outcomes: map[string]string{}}
 }
 
-// Begun reports whether this host gives its guests away, and should get none.
+// Started reports whether this host is moving its guests away, and should receive none.
 func (e *Evacuation) Begun() bool { return e.begun.Load() }
 
-// Leave gives the guests that this host runs to their replicas before the daemon ends, if the configuration says so, and within its time. A guest
-// that can't be given away stays: its process goes on without the daemon. If the whole machine shuts down nothing can stay, and Leave is
-// ShutDown.
+// Leave switches this host's guests over to their replicas before the daemon stops, if that is configured, and within
+// the configured time. A guest that can't move stays, and its process continues without the daemon. If the whole host
+// is shutting down nothing can stay, and Leave calls ShutDown.
 func (e *Evacuation) Leave() {
 	if e.p.Role != pki.RoleHost {
 		return
@@ -105,7 +106,7 @@ func (e *Evacuation) Leave() {
 	e.withdrawAll()
 }
 
-// giveAll gives all guests away that can go, if the configuration says so.
+// moveAll switches over all guests that can move, if that is configured.
 func (e *Evacuation) giveAll(ctx context.Context) {
 	if e.p.Config.Shutdown.Guests != config.ShutdownSwitchover || !e.p.Node.Current() {
 		return
@@ -130,7 +131,7 @@ func (e *Evacuation) giveAll(ctx context.Context) {
 	wg.Wait()
 }
 
-// giveAway switches one guest over.
+// moveGuest switches one guest over.
 func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error {
 	for {
 		if why := e.Bars(ctx, a, e.purpose()); why != "" {
@@ -156,7 +157,7 @@ func (e *Evacuation) giveAway(ctx context.Context, a raftstate.Assignment) error
 	}
 }
 
-// giveMirrored moves a mirrored guest live, if its memory is copied by the deadline of ctx.
+// moveMirrored moves a mirrored guest live, if its memory is copied by the deadline of ctx.
 func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) error {
 	err := errTooSlow
 	if deadline, _ := ctx.Deadline(); !e.Forecasts()[a.Guest].Restarts() {
@@ -172,7 +173,7 @@ func (e *Evacuation) giveMirrored(ctx context.Context, a raftstate.Assignment) e
 	return nil
 }
 
-// purpose is what guests go to other hosts for.
+// purpose returns why guests are moving to other hosts.
 func (e *Evacuation) purpose() eligibility.Purpose {
 	if e.p.Supervisors.ShutsDown() {
 		return eligibility.LastResort
@@ -180,19 +181,20 @@ func (e *Evacuation) purpose() eligibility.Purpose {
 	return eligibility.Departure
 }
 
-// Bars says why a guest can't go to its replica for a purpose, or "". Two hosts that are both about to end don't pass their guests to and fro.
+// MoveBlocker returns why a guest can't move to its replica for the given purpose, or "". Two hosts that are both
+// stopping don't pass their guests back and forth.
 func (e *Evacuation) Bars(ctx context.Context, a raftstate.Assignment, purpose eligibility.Purpose) string {
 	if a.Mode != raftstate.Protected {
 		return fmt.Sprintf("it is %s", a.Mode)
 	}
 	if why := e.p.Quarantine.Bars(a, a.Replica.Host, purpose); why != "" {
-		return why // the host need not be asked
+		return why // no need to query the host
 	}
 	p := e.Place(ctx, a, a.Replica.Host)
 	return p.Bars(purpose)
 }
 
-// Place is what is known of a host as the place of a guest, by the host's own word too.
+// Place returns what is known about a host as a location for a guest, including the host's own report.
 func (e *Evacuation) Place(ctx context.Context, a raftstate.Assignment, host string) eligibility.Place {
 	says, err := e.ask(ctx, host)
 	untested := func(n raftstate.NetSpec) bool { return says.Networks[n.Network()].Peers[a.Primary.Host] == "" }
@@ -226,7 +228,7 @@ func (e *Evacuation) ask(ctx context.Context, host string) (says peers.HostInfo,
 	return says, err
 }
 
-// settle waits until a process that was the primary has taken note: it hears it from this daemon alone.
+// awaitDemotion waits until a former primary has learned its new role, which it can do only from this daemon.
 func (e *Evacuation) settle(ctx context.Context, p raftstate.ProcessID) {
 	for _, k := range e.p.Supervisors.Supervisors() {
 		o := k.Process(p)
@@ -238,7 +240,8 @@ func (e *Evacuation) settle(ctx context.Context, p raftstate.ProcessID) {
 	}
 }
 
-// awaitMirror waits until a guest in mirror mode is mirrored again after its switchover. The replica here learns that term only from this daemon.
+// awaitMirror waits until a guest in mirror mode is mirrored again after its switchover. The replica here learns that
+// term only from this daemon.
 func (e *Evacuation) awaitMirror(ctx context.Context, guest string) {
 	ctx, cancel := context.WithTimeout(ctx, switchAgain)
 	defer cancel()

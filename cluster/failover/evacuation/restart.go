@@ -35,7 +35,7 @@ func (s *Switchover) restart(a raftstate.Assignment) error {
 
 func (s *Switchover) reason() string { return cmp.Or(s.request.Why, "an operator requested it") }
 
-// followShutdown keeps the guest mirrored until it is off. A task that has not asked for the restart only waits.
+// followShutdown keeps the guest mirrored until it is off. A task that did not request the restart only waits.
 func (s *Switchover) followShutdown(a raftstate.Assignment) error {
 	s.task.Commit(shuttingDown)
 	s.progress(0, 0, "shutting it down to restart on "+a.Replica.Host)
@@ -59,7 +59,7 @@ func memoryLeft(p *process.Process, s *ipc.Status) uint64 {
 	return min(used.MemoryBytes, s.SyncTotal-min(s.SyncDone, s.SyncTotal))
 }
 
-// Forecasts says what a shutdown would do with each mirrored guest that runs here.
+// Forecasts returns what a shutdown would do with each mirrored guest that runs here.
 func (e *Evacuation) Forecasts() map[string]switchover.Forecast {
 	all := map[string]switchover.Forecast{}
 	for _, p := range e.p.Supervisors.Processes() {
@@ -70,7 +70,8 @@ func (e *Evacuation) Forecasts() map[string]switchover.Forecast {
 	return all
 }
 
-// restartOnMirror is for a mirrored guest that could not move live before its host shuts down. It returns the guest's fate, or "" if it is still here.
+// restartOnMirror handles a mirrored guest that could not move live before its host shuts down. It returns the outcome,
+// or "" if the guest is still here.
 func (e *Evacuation) restartOnMirror(k *supervisor.Supervisor, p *process.Process) string {
 	a, _ := e.p.Node.Guest(k.Guest)
 	if !losesMemory(a, p) || !e.p.Node.Current() || e.Bars(e.p.Tasks.Context(), a, e.purpose()) != "" {
@@ -88,12 +89,12 @@ func (e *Evacuation) restartOnMirror(k *supervisor.Supervisor, p *process.Proces
 	return cmp.Or(k.Forced(), "it has shut down") + ", and restarts on " + a.Primary.Host
 }
 
-// losesMemory reports that the end of a guest's process would be a power cut to it, now or in a moment.
+// losesMemory reports whether killing a guest's process would be a power cut to the guest, now or very soon.
 func losesMemory(a raftstate.Assignment, p *process.Process) bool {
 	return a.Mirrored || a.Spec.Mode == raftstate.Mirror && p.Follows(ipc.OrderMemory)
 }
 
-// moved is the fate of a guest that no longer runs here.
+// movedText describes the outcome for a guest that no longer runs here.
 func moved(a raftstate.Assignment) string {
 	switch {
 	case !a.Runs():

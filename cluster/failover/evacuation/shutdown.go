@@ -24,21 +24,23 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// When a host shuts down, no process of a guest may be left on it, because it would be killed. Protected guests go to their replicas. Others have
-// their power button pressed: their replica's host shuts down as well, for example. Guests that started after others end before them. All stay
-// wanted, and start again when the hosts are back.
+// When a host shuts down, no guest process may be left on it, because it would be killed. Protected guests move to
+// their replicas. The others, for example those whose replica's host shuts down too, have their power button pressed.
+// Guests that started after others stop before them. All keep their desired state, and start again when the hosts are
+// back.
 //
-// A host without guests waits for other hosts that shut down, because their guests may need its vote and its copy. Then it gives its replicas up
-// while the network is still there. So the guests of hosts that stay go on alone at once.
+// A host without guests waits for other hosts that are shutting down, because their guests may need its vote and its
+// replicas. Then it gives up its replicas while the network is still up, so that the guests of the remaining hosts go
+// solo at once.
 
 const (
 	endLook    = 100 * time.Millisecond
-	endLookFar = 500 * time.Millisecond // at other hosts
-	// takeoverTime is how long a replica may take to become the primary once its guest's process has been ended.
+	endLookFar = 500 * time.Millisecond // for polling other hosts
+	// failoverTimeout is how long a replica may take to become the primary after the primary's process was killed.
 	takeoverTime = 30 * time.Second
 )
 
-// CheckShutDown says why there is nothing to end.
+// CheckShutDown returns an error if this member is not a host, and so has no guests.
 func (e *Evacuation) CheckShutDown() error {
 	if e.p.Role != pki.RoleHost {
 		return errdefs.ErrNoGuests
@@ -46,8 +48,9 @@ func (e *Evacuation) CheckShutDown() error {
 	return nil
 }
 
-// ShutDown ends all that guests have on this host, because the machine is about to be switched off. This daemon starts none again. ShutDown
-// returns when that is done or ctx ends, and says what has become of the guests that ran here. A second call joins the first.
+// ShutDown moves or stops all guest processes on this host, because it is about to power off. This daemon starts none
+// again. ShutDown returns when that is done or ctx ends, with the outcome for each guest that ran here. A second call
+// joins the first.
 func (e *Evacuation) ShutDown(ctx context.Context, operator string) (map[string]string, error) {
 	if err := e.CheckShutDown(); err != nil {
 		return nil, err
@@ -77,13 +80,14 @@ func (e *Evacuation) ShutDown(ctx context.Context, operator string) (map[string]
 	return maps.Clone(e.outcomes), err
 }
 
-// endGuests returns when no process of a guest is left on this host, but for those that can't be ended: nobody could switch the host off else.
+// evacuateAll returns when no guest process is left on this host. It ignores unkillable ones, or the host could never
+// be switched off.
 func (e *Evacuation) endGuests() {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var mu sync.Mutex
-	under := map[string]bool{} // guests whose end is under way
-	bye := false               // the replicas here are given up
+	under := map[string]bool{} // guests that are being evacuated
+	bye := false
 	for throttle.Sleep(e.p.Tasks.Context(), endLook) {
 		left, busy := false, false
 		for _, k := range e.p.Supervisors.Supervisors() {
@@ -120,10 +124,11 @@ func (e *Evacuation) endGuests() {
 	}
 }
 
-// endGuest gives the guest that runs in p to its replica, or has it shut down, and returns when p does not run it any more.
+// evacuateGuest moves the guest that runs in p to its replica, or shuts it down. It returns when p no longer runs the
+// guest.
 func (e *Evacuation) endGuest(k *supervisor.Supervisor, p *process.Process) {
 	select {
-	case <-p.Done(): // what has become of the guest is told, and the supervisor is about to forget the process
+	case <-p.Done(): // the outcome is already reported, and the supervisor is about to forget the process
 		return
 	default:
 	}
@@ -138,7 +143,7 @@ func (e *Evacuation) endGuest(k *supervisor.Supervisor, p *process.Process) {
 	if result := e.restartOnMirror(k, p); result != "" {
 		a, _ := e.p.Node.Guest(k.Guest)
 		e.outcome(k.Guest, a.Term, fmt.Sprintf("%s: %v", result, err))
-		for k.Runner() == p && !p.Unkillable() && throttle.Sleep(e.p.Tasks.Context(), look) { // or its fate would be told again
+		for k.Runner() == p && !p.Unkillable() && throttle.Sleep(e.p.Tasks.Context(), look) { // or its outcome would be reported again
 		}
 		return
 	}
@@ -170,8 +175,9 @@ func (e *Evacuation) endGuest(k *supervisor.Supervisor, p *process.Process) {
 	e.outcome(k.Guest, a.Term, fmt.Sprintf("%s. It could not go on elsewhere: %v", result, err))
 }
 
-// leaveToReplica ends a guest's process if the replica takes over then, as it would at a loss of power, and returns the guest's assignment after that. It
-// is for a guest whose switchover has not come about in time: shut down, the guest would be off until its host is back.
+// forceFailover kills a guest's process if the replica will then take over, as after a power failure, and returns the
+// new assignment. It is for a guest whose switchover has timed out: if shut down instead, the guest would be off until
+// its host is back.
 func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a raftstate.Assignment, ok bool) {
 	ctx, cancel := context.WithTimeout(e.p.Tasks.Context(), takeoverTime)
 	defer cancel()
@@ -192,13 +198,14 @@ func (e *Evacuation) leaveToReplica(guest string, p *process.Process) (a raftsta
 	}
 }
 
-// mayTakeOver says whether a guest has a replica for the case that p, which runs it, ends. mode is what p says of itself: this daemon may not have
-// heard from the cluster since its start, and what it knows be long past. A process that is about to go on alone must not be ended either.
+// canFailOver reports whether a replica would take over if p, which runs the guest, exited. mode is p's own reported
+// mode, because this daemon may not have reached the cluster since it started, and a may be stale. A process that is
+// about to go solo must not be killed either.
 func mayTakeOver(a raftstate.Assignment, p raftstate.ProcessID, mode string) bool {
 	return a.Desired == raftstate.DesiredRunning && a.Mode == raftstate.Protected && a.Primary == p && (health.CanFailOver(mode) || mode == health.Switching)
 }
 
-// notePlannedEnd keeps the failover or start that follows the end of a process from becoming an incident.
+// recordPlannedExit keeps the failover or start that follows a process's exit from becoming an incident.
 func (e *Evacuation) notePlannedEnd(p *process.Process) {
 	e.p.Records.Note(audit.Incident, p.Guest, 0, incident.Detail{Mark: incident.MarkShutdown, Process: p.ProcessID.String()}.Map())
 }
@@ -211,7 +218,8 @@ func (e *Evacuation) outcome(guest string, term raftstate.Term, what string) {
 	e.p.Records.Note(audit.RoleChange, guest, term, map[string]any{"what": "the host shuts down: " + what})
 }
 
-// moveOut gives a guest to its replica. It waits while the replica is being filled, and while the daemon beside the replica is being restarted.
+// moveOut moves a guest to its replica. It waits while the replica is synchronizing, and while the replica's daemon
+// restarts.
 func (e *Evacuation) moveOut(ctx context.Context, guest string) error {
 	for {
 		a, exists := e.p.Node.Guest(guest)
@@ -235,7 +243,7 @@ func (e *Evacuation) moveOut(ctx context.Context, guest string) error {
 	}
 }
 
-// isFilled reports whether the guest's replica is being filled, on a host that stays.
+// replicaSyncing reports whether the guest's replica is synchronizing, and another of its hosts could take the guest.
 func (e *Evacuation) isFilled(ctx context.Context, a raftstate.Assignment) bool {
 	p := e.p.Supervisors.Supervisor(a.Guest).Process(a.Primary)
 	if p == nil {
@@ -251,7 +259,7 @@ func (e *Evacuation) isFilled(ctx context.Context, a raftstate.Assignment) bool 
 	})
 }
 
-// awaitFollowers waits until the guests have ended that have started after this one, as far as they end at all.
+// awaitDependents waits for the guests that start after this one to stop, if their hosts are shutting down.
 func (e *Evacuation) awaitFollowers(guest string) {
 	for {
 		waits := ""
@@ -271,7 +279,8 @@ func (e *Evacuation) awaitFollowers(guest string) {
 	}
 }
 
-// ends reports whether a host shuts down, and still sees to its guests. A host that does not answer does neither.
+// isShuttingDown reports whether a host is shutting down and still handling its guests. It is false for a host that
+// does not respond.
 func (e *Evacuation) ends(host string) bool {
 	if host == e.p.Config.Name {
 		return e.p.Supervisors.ShutsDown()
@@ -280,7 +289,7 @@ func (e *Evacuation) ends(host string) bool {
 	return err == nil && says.Ending
 }
 
-// othersEnd reports whether guests still run on another host that shuts down.
+// othersShuttingDown reports whether guests still run on another host that is shutting down.
 func (e *Evacuation) othersEnd() bool {
 	asked := map[string]bool{}
 	for _, a := range e.p.Node.Guests() {

@@ -28,7 +28,7 @@ const (
 	stepEvery = 500 * time.Millisecond
 	// memoryLease is how long a memory copy outlives a daemon that crashes or hangs.
 	memoryLease = 20 * time.Second
-	// restartLease is how long a later daemon still starts a guest again that this one has told to shut down.
+	// restartLease is how long a later daemon still restarts a guest that this one has told to shut down.
 	restartLease = time.Hour
 	// unsureLimit is how long a copy continues while its reason or target can't be confirmed.
 	unsureLimit = time.Minute
@@ -36,7 +36,7 @@ const (
 	switchLimit = 30 * time.Second
 )
 
-// Why a switchover does not complete.
+// Errors with which a switchover ends.
 var (
 	ErrReplicaLost = errors.New("the replica was lost before it took over")
 	ErrRestarted   = errors.New("the guest failed over before its memory was copied, and restarts on its mirror")
@@ -51,13 +51,13 @@ var (
 
 // Request asks for a guest of this host to move to its replica.
 type Request struct {
-	Task    string          // the task's ID; empty: a new one
-	Why     string          // empty: an operator wants it
+	Task    string          // the task's ID; empty for a new one
+	Why     string          // empty if an operator requested it
 	Fault   raftstate.Cause // set if Why is a fault of this host, which makes the move an incident
 	Purpose eligibility.Purpose
-	// Check returns an error once the reason no longer holds; nil: it always does.
+	// Check returns an error once the reason no longer holds. If it is nil, the reason always holds.
 	Check func(a raftstate.Assignment, target peers.HostInfo) error
-	// Unstoppable says why users can't cancel the task; empty: they can.
+	// Unstoppable is why users can't cancel the task, or empty if they can.
 	Unstoppable string
 	// Restart shuts the guest down and boots it on the replica's host. Fallback does so if the memory copy exceeds its Budget.
 	Restart, Fallback bool
@@ -80,12 +80,12 @@ type Switchover struct {
 	began     time.Time
 	confirmed time.Time // when reason and target last held
 	copying   time.Time // when the task last waited for anything but the process's final step
-	ordered   time.Time // when ipc.OrderSwitchover was last sent
+	ordered   time.Time // when ipc.CommandSwitchover was last sent
 	committed bool      // it can't be withdrawn any more
-	prepared  bool      // ipc.OrderRestart was sent
+	prepared  bool      // ipc.CommandRestart was sent
 }
 
-// Result does not block.
+// Result reports whether the switchover is over, and its error. It does not block.
 func (s *Switchover) Result() (over bool, err error) {
 	select {
 	case <-s.done:
@@ -95,7 +95,8 @@ func (s *Switchover) Result() (over bool, err error) {
 	}
 }
 
-// SwitchOver begins a switchover, which outlives ctx. It returns nil for a guest that is never mirrored: that one moves at once, without a task.
+// SwitchOver begins a switchover, which outlives ctx. It returns nil for a guest that is never mirrored: that one moves
+// at once, without a task.
 func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*Switchover, error) {
 	a, _ := e.p.Node.Guest(guest)
 	k := e.p.Supervisors.Supervisor(guest)
@@ -129,7 +130,7 @@ func (e *Evacuation) SwitchOver(ctx context.Context, guest string, r Request) (*
 	return s, nil
 }
 
-// await runs a switchover to its end. If only the daemon stops, the end of ctx withdraws it.
+// await runs a switchover to completion. If only the daemon is stopping, the end of ctx withdraws it.
 func (e *Evacuation) await(ctx context.Context, guest string, r Request) error {
 	r.Task, r.Purpose = origin.NewOrder(), e.purpose()
 	if r.Why = "the daemon of " + e.p.Config.Name + " is stopping"; r.Purpose == eligibility.LastResort {
@@ -153,7 +154,7 @@ func (e *Evacuation) running() []*Switchover {
 	return slices.Clone(e.switchovers)
 }
 
-// cancel ends all of a guest's switchovers that users may end, since a repeated command has a task of its own.
+// cancel cancels all of a guest's switchovers that users may cancel, since a repeated command has its own task.
 func (e *Evacuation) cancel(p *process.Process) {
 	for _, s := range e.running() {
 		if s.process == p && s.request.Unstoppable == "" {
@@ -162,7 +163,7 @@ func (e *Evacuation) cancel(p *process.Process) {
 	}
 }
 
-// withdrawAll ends the switchovers before the daemon does, and waits for those that are committed.
+// withdrawAll cancels the switchovers before the daemon stops, and waits for those that are committed.
 func (e *Evacuation) withdrawAll() {
 	all := e.running()
 	for _, s := range all {
@@ -198,7 +199,7 @@ func (s *Switchover) lease(order string, d time.Duration) {
 
 func (s *Switchover) handsOver() bool { return s.sup.HandsOver(s.process.ProcessID) }
 
-// run steps at intervals, and at once in a new term.
+// run calls step periodically, and at once in a new term.
 func (s *Switchover) run(ctx context.Context) error {
 	var stepped time.Time
 	var term raftstate.Term
@@ -308,7 +309,7 @@ func (s *Switchover) progress(done, of uint64, text string) {
 // followCopy reports the memory copy, and applies its budget.
 func (s *Switchover) followCopy(a raftstate.Assignment) error {
 	_, status, _ := s.process.Said()
-	s.copying, s.committed = time.Now(), s.copy.Latched // an order that came too early has lapsed
+	s.copying, s.committed = time.Now(), s.copy.Latched // a command that came too early has lapsed
 	s.copy.Observe(time.Since(s.began), status.SyncDone, memoryLeft(s.process, &status))
 	s.progress(status.SyncDone, status.SyncTotal, "copying its memory to "+a.Replica.Host+status.Sync.Pace())
 	if !s.copy.Exceeds(s.request.Budget) {
@@ -321,7 +322,7 @@ func (s *Switchover) followCopy(a raftstate.Assignment) error {
 	return nil
 }
 
-// order has the process exchange the roles.
+// sendSwitchover commands the process to exchange roles.
 func (s *Switchover) order(ctx context.Context, a raftstate.Assignment) error {
 	if time.Since(s.ordered) < switchAgain {
 		return nil

@@ -29,11 +29,12 @@ const (
 	ingressHandle = 0xffff << 16
 )
 
-// injector makes any interface receive frames. It is a tap on no bridge, whose tc filter redirects them. The kernel removes both with the file.
+// injector makes any interface receive frames. It is a tap on no bridge, whose tc filter redirects them. The kernel
+// removes both with the file.
 type injector struct {
 	mu       sync.Mutex
-	tap      *netlink.Tuntap // nil: closed
-	target   int             // of the filter; 0: there is none
+	tap      *netlink.Tuntap // nil while closed
+	target   int             // of the filter; 0 if there is none
 	failure  error
 	failedAt time.Time
 }
@@ -93,7 +94,7 @@ func (j *injector) redirect(target int) error {
 	return nil
 }
 
-// inject has an interface receive frames. One that the kernel rejects does not stop the others.
+// inject makes an interface receive frames. A frame that the kernel rejects does not stop the others.
 func (j *injector) inject(target int, frames []frame) (err error) {
 	for {
 		n := min(len(frames), burstFrames)

@@ -1,8 +1,10 @@
-// Package netreplay saves the frames that reach a replica's host during a failover, and delivers them when the guest runs there.
+// Package netreplay saves the frames that reach a replica's host during a failover, and delivers them when the guest
+// runs there.
 //
-// A switch floods a guest's frames once the primary's port is down. The replica's bridge drops them, because it has learned the guest's address
-// on its uplink. So a packet socket on each bridge port keeps copies. After the failover they are received on the same port again, where tc,
-// netfilter and the bridge treat them like any other frame. The bridge and its ports are not reconfigured, and nothing outlives the daemon.
+// A switch floods a guest's frames once the primary's port is down. The replica's bridge drops them, because it has
+// learned the guest's address on its uplink. So a packet socket on each bridge port keeps copies. After the failover
+// they are received on the same port again, where tc, netfilter and the bridge treat them like any other frame. The
+// bridge and its ports are not reconfigured, and nothing outlives the daemon.
 package netreplay
 
 import (
@@ -28,7 +30,7 @@ import (
 	"github.com/pollux-ha/pollux/fencing/uplink"
 )
 
-// refreshEvery is how often the bridges are checked for new ports.
+// refreshInterval is how often the bridges are checked for new ports.
 const refreshEvery = time.Second
 
 type address [6]byte
@@ -38,7 +40,7 @@ type nic struct {
 	mac         address
 }
 
-// guest is one whose frames are captured.
+// guest is a guest whose frames are captured.
 type guest struct {
 	nics      []nic
 	seen      time.Duration // when its replica was last here
@@ -63,7 +65,7 @@ func New(cfg *config.Config, log *zap.Logger) *Buffer {
 	return &Buffer{cfg: cfg, log: log, wake: make(chan struct{}, 1)}
 }
 
-// Refresh tells Run that an assignment has changed. It does not block.
+// Refresh notifies Run that an assignment has changed. It does not block.
 func (b *Buffer) Refresh() {
 	select {
 	case b.wake <- struct{}{}:

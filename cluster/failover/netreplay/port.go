@@ -16,8 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// Other guests on this host send frames to the primary all the time. To bound the cost, a port reads at most one batch per readEvery, and
-// the kernel drops the copies that don't fit into the socket.
+// Other guests on this host send frames to the primary all the time. To bound the cost, a port reads at most one batch
+// per readInterval, and the kernel drops the copies that don't fit into the socket.
 const (
 	readEvery   = 20 * time.Millisecond
 	socketBytes = 512 << 10 // the kernel doubles it for its overhead
@@ -63,7 +63,8 @@ func openPort(index int, macs []address) (*port, error) {
 	return p, nil
 }
 
-// setFilter selects frames by the last four bytes of their destination. It skips those with a firewall mark, which a copy would lack.
+// setFilter selects frames by the last four bytes of their destination. It skips those with a firewall mark, which a
+// copy would lack.
 func (p *port) setFilter(macs []address) error {
 	macs = slices.SortedFunc(slices.Values(macs), func(a, b address) int { return bytes.Compare(a[:], b[:]) })
 	if slices.Equal(macs, p.macs) {
@@ -122,7 +123,8 @@ func (p *port) read(fd uintptr) bool {
 	return true
 }
 
-// bootTime converts the kernel's timestamps, which are wall-clock times. Preemption between the two clocks makes a reading too early.
+// bootTime returns the wall-clock time of the boot, for converting the kernel's timestamps. It takes the latest of
+// three readings, because preemption between the two clocks makes one too early.
 func bootTime() (latest time.Time) {
 	for range 3 {
 		if t := time.Now().Add(-fencing.Boot()); t.After(latest) {

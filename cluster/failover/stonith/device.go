@@ -9,30 +9,31 @@ import (
 	"github.com/pollux-ha/pollux/fencing/fenceagent"
 )
 
-// open prepares a host's devices. It reads their secrets each time, because a password may have changed. Levels that can't be used are left out,
-// and the error says why.
+// open prepares a host's devices. It reads their secrets each time, because a password may have changed. Unusable
+// levels are omitted, and described by the error.
 func open(c config.FenceDevice) (fenceagent.Levels, error) {
 	l, err := c.Open(fenceagent.ReadSecrets)
 	err = errors.Join(err, l.Check())
 	return slices.DeleteFunc(l, func(b fenceagent.Bank) bool { return fenceagent.Levels{b}.Check() != nil }), err
 }
 
-// known returns a host's devices without their secrets.
+// withoutSecrets returns a host's devices without their secrets.
 func known(c config.FenceDevice) fenceagent.Levels {
 	l, _ := c.Open(func(string) (map[string]string, error) { return nil, nil })
 	return l
 }
 
-// agents names a host's fence agents.
+// agents returns the names of a host's fence agents.
 func agents(c config.FenceDevice) string { return known(c).Name() }
 
-// device is how a host is powered off, from the configuration.
+// device is the configured way to power off a host.
 type device config.FenceDevice
 
-// reboots reports that the host is to be switched on again.
+// reboots reports whether the host should be powered on again.
 func (c device) reboots() bool { return c.Action == config.FenceActionReboot }
 
-// cutsPower reports whether the devices control the host's power. Others cut it off from a network or a disk, and it may go on running.
+// cutsPower reports whether the devices control the host's power. Others cut it off from a network or a disk, and it
+// may keep running.
 func (c device) cutsPower() bool { return known(config.FenceDevice(c)).CutPower() }
 
 func (c device) Cut(ctx context.Context) error {

@@ -21,16 +21,17 @@ import (
 
 const (
 	pollEvery = 500 * time.Millisecond
-	// permitWithin limits how long the cluster is asked for permission. It refuses until the loser's other guests have been taken over.
+	// permitTimeout limits how long the cluster is asked for permission. It refuses until the loser's other guests have
+	// failed over.
 	permitWithin = time.Minute
-	// releaseWithin limits the attempts to let a host in again after an operator's order.
+	// releaseTimeout limits the attempts to readmit a host after an operator's request.
 	releaseWithin = time.Minute
 )
 
-// Loser is a former primary whose guest was taken over.
+// Loser is a former primary whose guest has failed over.
 type Loser struct {
 	Guest     string
-	Term      raftstate.Term // of the takeover
+	Term      raftstate.Term // of the failover
 	ProcessID raftstate.ProcessID
 }
 
@@ -45,7 +46,7 @@ type Fencer struct {
 	active map[string][]Loser // by host
 }
 
-// New makes a fencer. It logs which configured devices can't be used, before anybody needs them.
+// New returns a Fencer. It logs the configured devices that are unusable, before they are needed.
 func New(p Deps) *Fencer {
 	f := &Fencer{p: p, devices: map[string]device{}, active: map[string][]Loser{}}
 	for host, c := range p.Config.Hosts {
@@ -57,7 +58,7 @@ func New(p Deps) *Fencer {
 	return f
 }
 
-// Lost is told that this host has taken over a guest. It does not block.
+// Lost notifies the Fencer that this host has taken over a guest. It does not block.
 func (f *Fencer) Lost(l Loser) {
 	host := l.ProcessID.Host
 	device, ok := f.devices[host]
@@ -68,14 +69,14 @@ func (f *Fencer) Lost(l Loser) {
 	defer f.mu.Unlock()
 	f.active[host] = append(f.active[host], l)
 	if len(f.active[host]) > 1 {
-		return // a fencing of this host is under way
+		return // this host is already being fenced
 	}
 	if !f.p.Tasks.Begin(func() { f.run(f.p.Tasks.Context(), host, device) }) {
 		delete(f.active, host)
 	}
 }
 
-// losers lists the former primaries on a host whose fencing is under way.
+// losers returns the former primaries on a host that is being fenced.
 func (f *Fencer) losers(host string) []Loser {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,19 +107,19 @@ func (f *Fencer) run(ctx context.Context, host string, device device) {
 				tell(hostinfo.FenceNeedless, "its daemon reports that it has stopped")
 				return
 			}
-			continue // another guest was taken over from this host
+			continue // another guest has failed over from that host
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		f.shoot(ctx, host, device, begun, why, tell)
-		f.finished(host, math.MaxInt) // the shot covers losers that were added meanwhile
+		f.finished(host, math.MaxInt) // the fencing covers losers that were added meanwhile
 		return
 	}
 }
 
-// needed waits for the losers to stop. It reports that a fencing is needed when their daemon has been silent for the configured patience, or
-// when it answers and the losers still run after the time in which it should have killed them. why says which.
+// needed waits for the losers to stop. Fencing is needed if their daemon has been silent for the configured patience,
+// or if it responds but the losers still run after it should have killed them. why describes which.
 func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bool) {
 	patience := f.p.Config.Patience.D()
 	limit := patience + 2*f.p.Grace // the loser's daemon kills it earlier
@@ -142,7 +143,8 @@ func (f *Fencer) needed(ctx context.Context, host string) (why string, needed bo
 	}
 }
 
-// holdout asks a host's daemon which loser still runs its guest. It returns "" if none does, and an error if there is no answer.
+// runningLoser asks a host's daemon whether a loser still runs its guest, and describes the first. It returns "" if
+// none does, and an error if there is no response.
 func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
 	acting, err := f.p.Acting(ctx, host)
 	if err != nil {
@@ -156,10 +158,10 @@ func (f *Fencer) holdout(ctx context.Context, host string) (string, error) {
 	return "", nil
 }
 
-// shoot powers a host off that has lost its guests since begun. Guests of one host may have gone to several others, and each of these wants it off. The
-// second must not cut its power again while it boots.
+// fence powers off a host that has lost its guests since begun. They may have moved to several hosts, each of which
+// wants it off. The second must not cut its power again while it boots.
 func (f *Fencer) shoot(ctx context.Context, host string, device device, begun time.Time, why string, tell func(hostinfo.FenceStage, string)) {
-	asked := false // the cluster may have given permission, and then it keeps the host out until release
+	asked := false // the cluster may have given permission, and then quarantines the host until release
 	defer func() {
 		if asked {
 			f.release(ctx, host)
@@ -208,18 +210,18 @@ func (f *Fencer) shoot(ctx context.Context, host string, device device, begun ti
 	}
 }
 
-// permit asks the cluster for permission to power a host off. The cluster keeps the host out until release. refused is the cluster's reason
-// against it.
+// permit asks the cluster for permission to power a host off. The cluster then quarantines the host until release.
+// refused is the reason for a rejection.
 func (f *Fencer) permit(ctx context.Context, host, reason string) (refused string, err error) {
 	v, err := f.p.Propose(ctx, f.command(raftstate.KeepOut, host, reason))
 	return v.Reason, err
 }
 
-// release lets a host in again after a fencing. It tries until the cluster has answered or ctx ends.
+// release readmits a host after fencing. It retries until the cluster has answered or ctx ends.
 func (f *Fencer) release(ctx context.Context, host string) {
 	for {
 		_, err := f.p.Propose(ctx, f.command(raftstate.Readmit, host, "the fencing has ended"))
-		if err == nil || !throttle.Sleep(ctx, pollEvery) { // a refusal is no error: an operator has let the host in already
+		if err == nil || !throttle.Sleep(ctx, pollEvery) { // a rejection is not an error: an operator has already readmitted the host
 			return
 		}
 	}
@@ -229,7 +231,7 @@ func (f *Fencer) command(kind raftstate.Kind, host, reason string) raftstate.Com
 	return raftstate.Command{Kind: kind, ID: rand.Text(), Out: raftstate.OutFencing, By: raftstate.ProcessID{Host: f.p.Host}, Other: raftstate.ProcessID{Host: host}, Reason: reason}
 }
 
-// tell logs a stage, also in the event log, and keeps it for the reports.
+// report logs a stage, also in the event log, and stores it for Info.
 func (f *Fencer) tell(host string, stage hostinfo.FenceStage, l Loser, detail string) {
 	f.reports.note(hostinfo.FenceReport{Host: host, Stage: string(stage), Guest: l.Guest, Time: time.Now(), Detail: detail})
 	f.p.Log.Warn("fencing", zap.String("host", host), zap.String("stage", string(stage)), zap.String("guest", l.Guest), zap.String("detail", detail))
@@ -240,8 +242,8 @@ func (f *Fencer) tell(host string, stage hostinfo.FenceStage, l Loser, detail st
 	f.p.Records.Note(audit.Fence, l.Guest, l.Term, event)
 }
 
-// EndLeftovers lets hosts in again that an earlier daemon of this host was fencing when it ended. Whether they were powered off is unknown. out
-// lists the hosts that are kept out.
+// ReleaseLeftovers readmits the hosts that an earlier daemon of this host was fencing when it stopped. Whether they
+// were powered off is unknown. out lists the quarantined hosts.
 func (f *Fencer) EndLeftovers(out []raftstate.Out) {
 	for _, o := range out {
 		if o.Kind != raftstate.OutFencing || o.By != f.p.Host || len(f.losers(o.Host)) > 0 {

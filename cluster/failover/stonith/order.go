@@ -18,16 +18,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Order is what an operator wants of a host's fence device.
+// Request is an operator's request to a host's fence device.
 type Order struct {
 	Host string
-	Off  bool // power the host off, and not only ask for its state
+	Off  bool // power the host off, instead of only querying its state
 	// EvenPrimary extends Off to a host that is the primary of a guest.
 	EvenPrimary bool
 	Operator    string
 }
 
-// Check returns an error if an order can't be carried out.
+// Check returns an error if a request can't be carried out.
 func (f *Fencer) Check(o Order) error {
 	if _, ok := f.devices[o.Host]; !ok {
 		return fmt.Errorf("%w: %s has no fence device for %q in its configuration (fencing.hosts)", errdefs.ErrRefused, f.p.Host, o.Host)
@@ -43,7 +43,8 @@ func (f *Fencer) Check(o Order) error {
 	return nil
 }
 
-// Test asks a host's fence device for its state. With Off it powers the host off first, and returns an error unless the device confirms it.
+// Test asks a host's fence device for its state. With Off it powers the host off first, and returns an error unless the
+// device confirms it.
 func (f *Fencer) Test(ctx context.Context, o Order) (hostinfo.FenceDevice, error) {
 	info := f.DeviceInfo(o.Host)
 	if err := f.Check(o); err != nil {
@@ -67,7 +68,8 @@ func (f *Fencer) Test(ctx context.Context, o Order) (hostinfo.FenceDevice, error
 	return info, nil
 }
 
-// cut powers a host off, and returns once its devices confirm it. The cluster has to permit it, unless the order is for a primary, too.
+// cut powers a host off, and returns once its devices confirm it. It needs the cluster's permission unless EvenPrimary
+// is set.
 func (f *Fencer) cut(ctx context.Context, device fenceagent.Levels, o Order) error {
 	if err := f.p.Operators.Record(ctx, o.Operator, "", "power off a host", map[string]any{"target": o.Host, "agent": device.Name(), "even_primary": o.EvenPrimary}); err != nil {
 		return err
@@ -106,7 +108,7 @@ func (f *Fencer) cut(ctx context.Context, device fenceagent.Levels, o Order) err
 	return nil
 }
 
-// endRestartDelays records that the primaries of mirrored guests have ended with their host's power.
+// endRestartDelays records that the primaries of mirrored guests have died with their host's power.
 func (f *Fencer) endRestartDelays(ctx context.Context, guests []raftstate.Assignment, o Order) {
 	for _, a := range guests {
 		if !a.Mirrored || a.Primary.Host != o.Host {
@@ -122,7 +124,8 @@ func (f *Fencer) endRestartDelays(ctx context.Context, guests []raftstate.Assign
 
 func confirmedOff(host string) string { return "confirmed by the fence agent: " + host + " is off" }
 
-// ask asks a device whether its host is on. An answer shows that the device works, and clears the report of a fencing that failed.
+// powerStatus asks a device whether its host is on. A response shows that the device works, and clears the report of a
+// failed fencing.
 func (f *Fencer) ask(ctx context.Context, host string, device fenceagent.Levels) (fenceagent.Power, error) {
 	is, err := device.Status(ctx)
 	if err == nil && !device.CutPower() {
@@ -135,8 +138,8 @@ func (f *Fencer) ask(ctx context.Context, host string, device fenceagent.Levels)
 	return is, err
 }
 
-// Word returns the reason that is logged when an operator declares a host off. If this host has a device that controls the other one's power, Word
-// asks it, and refuses if the host is on.
+// ConfirmOff returns the reason to log when an operator declares a host off. If this host has a device that controls
+// that host's power, ConfirmOff queries it, and returns an error if the host is on.
 func (f *Fencer) Word(ctx context.Context, host string) (string, error) {
 	word := "confirmed by the operator: " + host + " is off"
 	if d, ok := f.devices[host]; !ok || !d.cutsPower() {
@@ -160,7 +163,7 @@ func (f *Fencer) DeviceInfo(host string) hostinfo.FenceDevice {
 	return hostinfo.FenceDevice{Host: host, Agent: agents(c), Action: c.Action}
 }
 
-// Info describes this host's fencing, and the hosts that the cluster keeps out.
+// Info describes this host's fencing, and the quarantined hosts.
 func (f *Fencer) Info() hostinfo.Fencing {
 	info := hostinfo.Fencing{
 		When: string(f.p.Config.When), Devices: []hostinfo.FenceDevice{}, Reports: f.reports.list(), KeptOut: append([]raftstate.Out{}, f.p.Out()...),

@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	// probeEvery is how often fence devices are asked whether they answer. Many management controllers take a few sessions only.
+	// probeInterval is how often fence devices are probed. Many management controllers allow only a few sessions.
 	probeEvery = 5 * time.Minute
-	// A device that has not answered is asked again soon, and is silent if it does not answer then either: controllers miss a question now and then.
+	// probeRetryDelay precedes a second attempt, after which a device counts as unresponsive. Controllers miss a
+	// request now and then.
 	probeAgain   = 20 * time.Second
 	probeTimeout = time.Minute
 	probeFirst   = time.Minute // after the daemon's start
 )
 
-// probes are the devices that did not answer when they were asked last.
+// probes tracks the devices that failed their last probe.
 type probes struct {
 	mu     sync.Mutex
 	silent map[string]silence // by host
@@ -26,10 +27,10 @@ type probes struct {
 
 type silence struct {
 	since time.Time
-	why   string // in the agent's own words
+	why   string // the agent's error message
 }
 
-// Probe asks the fence devices from time to time, until ctx ends: a device that nobody can reach is found before it is needed.
+// Probe queries the fence devices periodically until ctx ends, so that an unreachable one is found before it is needed.
 func (f *Fencer) Probe(ctx context.Context) {
 	for ok := throttle.Sleep(ctx, probeFirst); ok; ok = throttle.Sleep(ctx, probeEvery) {
 		for host, c := range f.p.Config.Hosts {
@@ -45,7 +46,7 @@ func (f *Fencer) Probe(ctx context.Context) {
 	}
 }
 
-// probe asks a device for its host's power, and returns why there is no answer.
+// probe queries a device for its host's power state. It returns the error text, or "" on success.
 func (f *Fencer) probe(ctx context.Context, c config.FenceDevice) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -77,7 +78,7 @@ func (p *probes) note(host, why string, now time.Time) {
 	p.silent[host] = s
 }
 
-// of returns since when a host's device has not answered, and why; zero: it has.
+// failure returns since when and why a host's device has not responded, or the zero value if it has.
 func (p *probes) of(host string) silence {
 	p.mu.Lock()
 	defer p.mu.Unlock()

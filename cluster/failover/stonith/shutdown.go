@@ -15,10 +15,11 @@ type systemd struct {
 	command string
 }
 
-// systemdTimeout is generous: a machine that shuts down is busy, and without the answer its guests are not moved.
+// systemdTimeout is generous: a host that is shutting down is busy, and without the answer its guests are not moved.
 const systemdTimeout = 30 * time.Second
 
-// ShutsDown reports whether the whole machine is shutting down, or only this daemon is being stopped. It returns an error if that is unknown.
+// ShutsDown reports whether the whole machine is shutting down, or only this daemon is being stopped. It returns an
+// error if that is unknown.
 func ShutsDown(ctx context.Context) (bool, error) {
 	return systemd{"/run/systemd/system", "systemctl"}.stops(ctx)
 }

@@ -1,14 +1,15 @@
-// Package stonith switches other hosts off after they have lost a guest, and has the kernel reset this host when it hangs.
+// Package stonith powers off other hosts after they have lost a guest, and makes the kernel reset this host when it
+// hangs.
 //
-// Who calls whom. The daemon makes one Fencer and, on a host, one Watchdog.
+// Every daemon has one Fencer, and a host's daemon also has one Watchdog. The entry points are:
 //
-//	an applied takeover   -> Fencer.Lost, which asks the loser's daemon, then the cluster, then the fence agents
-//	an operator's order   -> Fencer.Check and Test; Word, if he says that a host is off
-//	each guest's supervisor   -> Watchdog.Turn
-//	the end of the daemon -> ShutsDown: does the whole machine end?
+//	an applied failover     -> Fencer.Lost, which asks the loser's daemon, the cluster, then the fence agents
+//	an operator's request   -> Fencer.Check and Test; ConfirmOff, if the operator declares a host off
+//	each guest's supervisor -> Watchdog.Turn
+//	the daemon stops        -> ShutsDown, to learn whether the whole host is shutting down
 //
-// Invariants. A fencing follows a committed takeover and the cluster's permission, and nothing waits for it: two voices are kept apart by Raft
-// alone. A host counts as off only when its devices confirm it. Nobody but Watchdog.Run waits for the watchdog's device.
+// Fencing follows a committed failover and the cluster's permission, and nothing waits for it: Raft alone prevents
+// split brain. A host counts as off only when its devices confirm it. Only Watchdog.Run blocks on the watchdog device.
 package stonith
 
 import (
@@ -30,25 +31,27 @@ import (
 
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
-	Host    string // the daemon's own
+	Host    string // this daemon's host
 	Config  config.Fencing
 	Log     *zap.Logger
 	Records *eventqueue.Recorder
 	Tasks   *taskgroup.Group
-	// Operators records an order to power a host off.
+	// Operators records requests to power a host off.
 	Operators *operations.Log
-	Watchdog  *Watchdog // this host's; nil: none
+	Watchdog  *Watchdog // this host's, or nil
 	// Grace is the time after which a daemon kills a process that has lost its guest.
 	Grace time.Duration
 
-	// Guests and Out list the cluster's guests and the hosts that are kept out, as this member's log has them.
+	// Guests and Out list the cluster's guests and the quarantined hosts, according to this member's log.
 	Guests func() []raftstate.Assignment
 	Out    func() []raftstate.Out
 	// Propose submits a command to Raft and returns the verdict.
 	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
-	// Acting asks a host's daemon which processes there may still run their guests. It returns an error if there is no answer.
+	// Acting asks a host's daemon which processes there may still run their guests. It returns an error if there is no
+	// response.
 	Acting func(ctx context.Context, host string) ([]raftstate.ProcessID, error)
-	// Fenced asks the other hosts which of them has switched a host off during the last while. It returns "" if none has, or none answers.
+	// Fenced asks the other hosts which of them has powered host off within the given time. It returns "" if none has,
+	// or none responds.
 	Fenced func(ctx context.Context, host string, during time.Duration) string
 }
 
@@ -76,7 +79,8 @@ func (r *reports) clear(host string) {
 	}
 }
 
-// SwitchedOff lists the hosts whose last fencing by this one has ended with their power confirmed off, and how many seconds ago.
+// SwitchedOff returns the hosts whose last fencing by this host ended with their power confirmed off, and how many
+// seconds ago.
 func (f *Fencer) SwitchedOff() map[string]float64 {
 	all := map[string]float64{}
 	for _, r := range f.reports.list() {

@@ -16,8 +16,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/cached"
 )
 
-// Watchdog is the kernel's watchdog. It resets this host when the loop of a guest's supervisor hangs. A write to its device can block for as long as
-// a management controller takes, so only Run writes. The methods of a nil Watchdog do nothing.
+// Watchdog is the kernel's watchdog. It resets this host when the loop of a guest's supervisor hangs. A write to its
+// device can block for as long as a management controller takes, so only Run writes. The methods of a nil Watchdog do
+// nothing.
 type Watchdog struct {
 	dog    *watchdog.Dog
 	path   string // of the device
@@ -25,7 +26,7 @@ type Watchdog struct {
 	state  *cached.Value[watchdog.State]
 
 	wake chan struct{} // capacity 1
-	once sync.Once     // takeUp
+	once sync.Once     // for adopt
 
 	mu    sync.Mutex
 	turns map[string]turn // the newest of each supervisor, by guest
@@ -36,10 +37,10 @@ type turn struct {
 	word any
 }
 
-// farewell limits how long Close waits for the device.
+// closeTimeout limits how long Close waits for the device.
 const farewell = 5 * time.Second
 
-// NewWatchdog makes the watchdog that the configuration names. It returns nil if there is none.
+// NewWatchdog returns the configured watchdog, or nil if there is none.
 func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder) *Watchdog {
 	path := c.Fencing.Watchdog
 	if path == "" {
@@ -56,8 +57,9 @@ func NewWatchdog(c *config.Config, log *zap.Logger, events *eventqueue.Recorder)
 	return &Watchdog{dog: dog, path: path, sysDir: c.SysDir, state: cached.New(dog.State), wake: make(chan struct{}, 1), turns: map[string]turn{}}
 }
 
-// Turn notes that the loop of a guest's supervisor has completed a turn. duty says that the guest needs the watchdog. word is the newest sign of
-// life from the guest's process; a turn counts only if it has changed. Turn does not block.
+// Turn records that the loop of a guest's supervisor has completed a pass. needed is true if the guest needs the
+// watchdog. signOfLife is the newest one from the guest's process; a pass counts only if it has changed. Turn does not
+// block.
 func (w *Watchdog) Turn(guest string, duty bool, word any) {
 	if w == nil {
 		return
@@ -71,7 +73,7 @@ func (w *Watchdog) Turn(guest string, duty bool, word any) {
 	}
 }
 
-// pass gives the device's driver the turns since the last time.
+// flushTurns passes the turns since its last call to the device's driver.
 func (w *Watchdog) pass() {
 	w.mu.Lock()
 	all := w.turns
@@ -82,7 +84,7 @@ func (w *Watchdog) pass() {
 	}
 }
 
-// takeUp sees to a watchdog that an earlier daemon may have left armed.
+// adopt takes over a watchdog that an earlier daemon may have left armed.
 func (w *Watchdog) takeUp() {
 	w.once.Do(func() {
 		if watchdog.MayRun(w.sysDir, w.path) {
@@ -91,8 +93,8 @@ func (w *Watchdog) takeUp() {
 	})
 }
 
-// Run feeds the device until ctx ends. It also takes care of a watchdog that an earlier daemon has left armed, or that can't be disarmed. It may
-// return late, when the device hangs.
+// Run feeds the device until ctx ends. It also handles a watchdog that an earlier daemon has left armed, or that can't
+// be disarmed. It may return late if the device hangs.
 func (w *Watchdog) Run(ctx context.Context) {
 	if w == nil {
 		return
@@ -112,8 +114,8 @@ func (w *Watchdog) Run(ctx context.Context) {
 	}
 }
 
-// Close disarms the watchdog, also one that an earlier daemon has left armed where this one has not come to Run. It gives up if the device does not
-// answer.
+// Close disarms the watchdog, including one that an earlier daemon left armed if Run was never called. It gives up if
+// the device does not respond.
 func (w *Watchdog) Close() {
 	if w == nil {
 		return
@@ -130,7 +132,7 @@ func (w *Watchdog) Close() {
 	}
 }
 
-// Info describes the watchdog by the device's last answer.
+// Info describes the watchdog's last known state.
 func (w *Watchdog) Info() hostinfo.Watchdog {
 	if w == nil {
 		return hostinfo.Watchdog{}

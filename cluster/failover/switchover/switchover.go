@@ -15,24 +15,26 @@ const bestRate = 1250e6
 // Budget is the time that a memory copy may take. The zero value is unlimited.
 type Budget struct {
 	Limit time.Duration
-	// Trial is when a copy is given up early, if its speed so far would not meet the Limit.
+	// Trial is the time after which a copy is abandoned early, if its speed so far would not meet the Limit.
 	Trial time.Duration
 }
 
-// Within lets a copy use all of a limit, because the guest serves its clients meanwhile.
+// Within returns a budget that lets a copy use all of limit, because the guest serves its clients meanwhile.
 func Within(limit time.Duration) Budget {
 	limit = max(limit, 1)
 	return Budget{Limit: limit, Trial: limit}
 }
 
-// Outage is the budget of a guest that can't serve its clients. A fault shorter than its restart delay never restarts it.
+// Outage returns the budget of a guest that can't serve its clients. A fault shorter than its restart delay never
+// restarts it.
 func Outage(s raftstate.Spec) Budget {
 	return Budget{Limit: 3 * s.RestartDelay(), Trial: s.RestartDelay()}
 }
 
-// Copy follows the progress of a memory copy, which may have begun before the switchover.
+// Copy tracks the progress of a memory copy, which may have begun before the switchover.
 type Copy struct {
-	// Latched says that the process switches over by itself after the copy, as one of 0.4.0 does. Only a stalled copy is given up then.
+	// Latched is true if the process switches over by itself after the copy, as in version 0.4.0. Only a stalled copy
+	// is then abandoned.
 	Latched bool
 
 	seen              bool
@@ -40,7 +42,7 @@ type Copy struct {
 	elapsed, advanced time.Duration
 }
 
-// Observe takes the bytes copied and the bytes left, at a time since the switchover began.
+// Observe records the bytes copied and the bytes left, at a time since the switchover began.
 func (c *Copy) Observe(elapsed time.Duration, done, left uint64) {
 	if c.seen && done > c.done {
 		c.gain, c.advanced = c.gain+done-c.done, elapsed
@@ -48,7 +50,7 @@ func (c *Copy) Observe(elapsed time.Duration, done, left uint64) {
 	c.seen, c.done, c.left, c.elapsed = true, done, left, elapsed
 }
 
-// Exceeds reports that the copy should be given up.
+// Exceeds reports whether the copy should be abandoned.
 func (c *Copy) Exceeds(b Budget) bool {
 	switch {
 	case b.Limit == 0 || c.elapsed < b.Trial:
@@ -65,7 +67,7 @@ type Forecast struct {
 	Within time.Duration `json:"within_ns"`
 }
 
-// Restarts reports that the copy is not even tried.
+// Restarts reports whether the copy is too large to be attempted.
 func (f Forecast) Restarts() bool { return float64(f.Bytes) > bestRate*f.Within.Seconds() }
 
 // Text completes a sentence whose subject is the guest.
