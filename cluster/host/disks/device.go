@@ -77,7 +77,7 @@ func alone(cfg *config.Config, d *blockdev.Device) error {
 // wipefsTimeout limits the inspection of a device's content.
 const lookTime = 30 * time.Second
 
-// checkEmpty returns an error if wipefs finds a signature on the device, which a replica's disk would overwrite.
+// checkDeviceEmpty returns an error if wipefs finds a signature on the device, which a replica's disk would overwrite.
 func blank(ctx context.Context, d *blockdev.Device) error {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -101,7 +101,8 @@ func blank(ctx context.Context, d *blockdev.Device) error {
 	return nil
 }
 
-// checkBlank checks that the devices into which a replica is about to be synchronized for the first time are empty.
+// checkReplicaDevices checks that the devices into which a replica is about to be synchronized for the first time are
+// empty.
 func checkBlank(ctx context.Context, cfg *config.Config, a raftstate.Assignment) error {
 	for i, disk := range a.Spec.AllDisks() {
 		path := Path(cfg.GuestDir(a.Guest), a.Spec, i)
