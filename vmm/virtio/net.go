@@ -290,6 +290,9 @@ func (n *Net) transmit(pair int, c *chain) uint32 {
 		return 0
 	}
 	frame := n.tx[:c.read(n.p.RAM(), 0, n.tx)]
+	if uint64(len(frame)) < c.readable { // a damaged page was not repaired
+		return 0
+	}
 	h := netio.ParseHeader(frame)
 	h.Flags &= netio.NeedsChecksum // the others are for received frames
 	h.Buffers = uint16(pair)

@@ -28,7 +28,7 @@ func (n *Net) command(c *chain) uint32 {
 	answer := byte(ctrlErr)
 	if c.readable >= 2 && c.readable <= ctrlMax {
 		data := make([]byte, c.readable)
-		if n.obey(data[0], data[1], data[2:c.read(n.p.RAM(), 0, data)]) {
+		if c.read(n.p.RAM(), 0, data) == len(data) && n.obey(data[0], data[1], data[2:]) {
 			answer = ctrlOK
 		}
 	}
