@@ -110,7 +110,7 @@ func (t *Teller) look(age time.Duration) *telling {
 		b, _ := json.Marshal(of) // these values are also marshalled in every response
 		return maphash.Bytes(t.seed, b)
 	}
-	now.host = sum(own.Ending, own.Networks)
+	now.host = sum(own.Ending, own.LogFull, own.Networks)
 	for _, p := range now.info.Processes {
 		now.guests[p.Guest] += sum(p)
 	}

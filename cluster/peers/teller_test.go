@@ -86,6 +86,7 @@ func TestAQuestionWaitsForNews(t *testing.T) {
 		"its card is silent":           {func(h *HostInfo) { h.Cards = map[string][]diagnosis.Card{"g": {{Reason: "off"}}} }, true},
 		"a network is lost":            {func(h *HostInfo) { h.Networks = map[string]diagnosis.Network{"lan": {State: fencing.Lost}} }, true},
 		"the host shuts down":          {func(h *HostInfo) { h.Ending = true }, true},
+		"its Raft log is full":         {func(h *HostInfo) { h.LogFull = true }, true},
 	} {
 		for wait, within := range map[time.Duration]time.Duration{waitCalm: waitCalm / 2, waitUrgent: lookSoon} {
 			synctest.Test(t, func(t *testing.T) {
