@@ -104,6 +104,9 @@ func (p *Process) dropOrders(orders []ipc.Message) {
 	for _, m := range orders {
 		if m.File != nil {
 			m.File.Close()
+			if m.Order.Kind == ipc.OrderDump {
+				go p.abortDump() // p.mu may be held
+			}
 		}
 		backsUp = backsUp || m.Order != nil && m.Order.Kind == ipc.OrderBackup
 	}

@@ -95,6 +95,20 @@ func (p *Process) dumped(d *ipc.Dump) *ipc.Dump {
 	return d
 }
 
+// abortDump ends a dump whose command never reached the process.
+func (p *Process) abortDump() {
+	p.mu.Lock()
+	d := p.dump
+	p.dump = dump{}
+	if p.status != nil {
+		s := *p.status
+		s.Dump = &ipc.Dump{Path: d.path, Done: true, Error: "the guest's process did not receive the command"}
+		p.status = &s
+	}
+	p.mu.Unlock()
+	p.removeDump(d)
+}
+
 // removeDump removes the file of a failed dump, if the path still refers to it. The directory may belong to a user, who
 // may have redirected the name.
 func (p *Process) removeDump(d dump) {

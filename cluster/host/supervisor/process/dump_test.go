@@ -106,3 +106,20 @@ func TestADumpOnceMore(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUndeliveredDumpDoesNotBlockTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &Process{log: zap.NewNop(), poke: make(chan struct{}, 1), hello: &ipc.Hello{TakesFiles: true}, status: &ipc.Status{}}
+		o := ipc.Order{Kind: ipc.OrderDump, Path: filepath.Join(t.TempDir(), "dump")}
+		for i := range 2 {
+			if err := p.Dump(o, hostfile.Targets{}); err != nil {
+				t.Fatal(err)
+			}
+			p.dropOrders(p.orders[i:])
+			synctest.Wait()
+			if _, s, _ := p.Said(); !s.Dump.Done || s.Dump.Error == "" {
+				t.Errorf("the dump is reported as %+v", s.Dump)
+			}
+		}
+	})
+}
