@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,7 +115,7 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 			if i := slices.IndexFunc(g.Processes, func(p console.Process) bool { return p.Host == host && p.Status != nil }); i >= 0 {
 				b := g.Processes[i].Status.BackupInto(dir)
 				switch {
-				case b == nil && p.taskSucceeded(ctx, guest, begun.Task):
+				case b == nil && p.findTask(ctx, guest, begun.Task).State == tasks.Done:
 					return &ipc.Backup{Done: true}, nil
 				case b == nil:
 					return nil, fmt.Errorf("the guest's process on %s exited before the backup completed: run the command again", host)
@@ -128,8 +129,11 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 		if slices.Contains([]int{exitNoSuchGuest, exitForbidden}, exitCode(err)) {
 			return nil, err
 		}
-		if p.taskSucceeded(ctx, guest, begun.Task) { // a replica move that waited for the backup ends the process at once
+		switch t := p.findTask(ctx, guest, begun.Task); t.State {
+		case tasks.Done: // a replica move that waited for the backup ends the process at once
 			return &ipc.Backup{Done: true}, nil
+		case tasks.Failed:
+			return &ipc.Backup{Done: true, Error: cmp.Or(t.Detail, err.Error())}, nil
 		}
 		if time.Since(heard) > backupSilence {
 			return nil, fmt.Errorf("no backup status from %s for %v: if the guest's process there has exited, run the command again: %w", host, backupSilence, err)
@@ -137,10 +141,12 @@ func (p *program) backedUp(ctx context.Context, guest string, begun *console.Bac
 	}
 }
 
-func (p *program) taskSucceeded(ctx context.Context, guest, id string) bool {
-	if id == "" { // the daemon is of an earlier version
-		return false
+// findTask returns the zero Task if the task is unknown, as with a daemon of an earlier version.
+func (p *program) findTask(ctx context.Context, guest, id string) console.Task {
+	if all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest}); err == nil && id != "" {
+		if i := slices.IndexFunc(all.Tasks, func(t console.Task) bool { return t.ID == id }); i >= 0 {
+			return all.Tasks[i]
+		}
 	}
-	all, err := p.client().Tasks(ctx, console.TasksQuery{Guest: guest})
-	return err == nil && slices.ContainsFunc(all.Tasks, func(t console.Task) bool { return t.ID == id && t.State == tasks.Done })
+	return console.Task{}
 }
