@@ -31,7 +31,7 @@ const (
 	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
 
 	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, hangs, or is another storage's
-	DiskReplaced       = "disk-replaced"       // a disk file is not the copy that its host last used
+	DiskReplaced       = "disk-replaced"       // a disk file is missing, or not the copy that its host last used
 	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move, or a disk is outside all configured storage
 	VolumesUnowned     = "volumes-unowned"     // a storage has files that no guest or snapshot owns
 

@@ -54,7 +54,11 @@ func TestAlarmsFollowAStorage(t *testing.T) {
 	if want("without the generation", alarms.DiskReplaced); !w.Replaced("g") || w.Replaced("other") {
 		t.Error("the wrong guest's disk counts as replaced")
 	}
-	must(volume.Restamp(link))
+	must(volume.Restamp(link), os.Rename(v.Path(), v.Path()+".away"))
+	if w.probe("bulk").last = w.measure("bulk"); !w.Replaced("g") {
+		t.Error("a missing file does not count as replaced")
+	}
+	must(os.Rename(v.Path()+".away", v.Path()))
 	if want("after a resync"); w.Replaced("g") {
 		t.Error("the disk still counts as replaced")
 	}

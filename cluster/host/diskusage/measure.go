@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,7 +27,7 @@ type measurement struct {
 	dir      string
 	device   uint64
 	troubles []alarms.Trouble // of single disks
-	replaced []string         // guests with a disk file that does not show its generation
+	replaced []string         // guests with a disk file that is missing or does not show its generation
 }
 
 func (w *Watch) blank(name string) measurement {
@@ -127,6 +128,9 @@ func (m *measurement) disksOf(cfg *config.Config, a *raftstate.Assignment) (use 
 		if owns && !d.ReadOnly {
 			_ = disks.StampExisting(path) // it is tried again, at the latest by the guest's next process
 		}
+		if hosted && !reconcile.Superseded(*a, cfg.Name) { // otherwise nothing depends on this copy, and a resync replaces it
+			m.verify(a.Guest, number, path)
+		}
 		info, err := os.Stat(path)
 		if err != nil {
 			continue
@@ -137,9 +141,6 @@ func (m *measurement) disksOf(cfg *config.Config, a *raftstate.Assignment) (use 
 			continue
 		}
 		use.ProvisionedBytes += d.SizeBytes
-		if !reconcile.Superseded(*a, cfg.Name) { // otherwise nothing depends on this copy, and a resync replaces it
-			m.verify(a.Guest, number, path)
-		}
 		if d.StorageName() != m.Name && (owns || m.Name == raftstate.DefaultStorage) && disks.LeftByMoves(filepath.Dir(path)) == nil {
 			m.misplace(a.Guest, number, d, "on storage "+m.Name)
 		}
@@ -147,9 +148,9 @@ func (m *measurement) disksOf(cfg *config.Config, a *raftstate.Assignment) (use 
 	return use
 }
 
-// verify goes by the path, so it also finds what a process can't: another file in the place of the one that it has open.
+// verify goes by the path, so it also finds what a process can't: the file that it has open was deleted or replaced.
 func (m *measurement) verify(guest string, number int, path string) {
-	if err := volume.Verify(path); errors.Is(err, volume.ErrMismatch) {
+	if err := volume.Verify(path); errors.Is(err, volume.ErrMismatch) || errors.Is(err, fs.ErrNotExist) {
 		subject := fmt.Sprintf("disk %d of guest %s", number, guest)
 		m.replaced = append(m.replaced, guest)
 		m.troubles = append(m.troubles, alarms.Trouble{Code: alarms.DiskReplaced, Subject: subject, Text: subject + ": " + textfmt.Text(err.Error())})
