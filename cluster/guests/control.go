@@ -59,7 +59,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 		return c.p.worked(c.Starter(a))
 	}
 	if a.Suspended.Stands() {
-		return fmt.Errorf("%w: the guest is suspended, and any host with its memory resumes it without a loss. It boots only after `pollux guest discard-memory %s`",
+		return fmt.Errorf("%w: the guest is suspended, and resumes without a loss on any host that has its memory and disks. It boots only after `pollux guest discard-memory %s`",
 			errdefs.ErrRefused, textfmt.Shell(name))
 	}
 	if !slices.Contains(a.Spec.Hosts, o.Host) {

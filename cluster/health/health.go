@@ -469,8 +469,13 @@ func (f *Facts) down(state string) []Reason {
 		all = append(all, f.noMajority(""))
 	}
 	if s := a.Suspended; s.Stands() {
-		if !slices.ContainsFunc(s.ImageHosts(), f.answers) {
+		switch i := slices.IndexFunc(s.ImageHosts(), f.answers); {
+		case i < 0:
 			all = append(all, f.unreachedMemory())
+		case state == Lost:
+			r := f.missingReason(s.ImageHosts()[i])
+			r.Remedy += fmt.Sprintf("run `pollux guest discard-memory %s`, and then choose a disk copy or a backup", textfmt.Shell(a.Guest))
+			all = append(all, r)
 		}
 		return all
 	}

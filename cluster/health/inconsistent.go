@@ -7,10 +7,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Inconsistent describes a disk copy that a sync has partly overwritten.
+// Inconsistent describes a disk copy whose blocks are from different times, for example during a sync.
 type Inconsistent struct {
 	// Previous is the time of the state to which it can be rolled back, or zero if none was kept.
 	Previous ipc.Moment `json:"previous,omitzero"`
+	// ChangedInUse is true if the copy was rolled back while it was open. Mounting other storage can't repair that.
+	ChangedInUse bool `json:"changed_in_use,omitempty"`
 }
 
 // unusable reports whether the copy is inconsistent and can't be rolled back. i may be nil.

@@ -17,7 +17,7 @@ func TestInconsistentSecondCopy(t *testing.T) {
 		{at, "b keeps its disk copy of " + at.String(), "wrote after " + at.String()},
 		{ipc.Moment{}, "no usable second copy on b", "the disk copy on b is inconsistent"},
 	} {
-		resync := func(f *Facts) { f.Hosts["b"] = Host{Inconsistent: &Inconsistent{c.previous}} }
+		resync := func(f *Facts) { f.Hosts["b"] = Host{Inconsistent: &Inconsistent{Previous: c.previous}} }
 		if got := Judge(facts(assigned(solo), resync)).Detail; !strings.Contains(got, c.detail) {
 			t.Errorf("during the resync: %s", got)
 		}

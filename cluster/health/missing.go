@@ -29,13 +29,26 @@ func (f *Facts) missingCopy(host string) Reason {
 	}); i >= 0 {
 		from = f.Guest.Spec.Hosts[i]
 	}
-	r := Reason{
-		Code: NoDisk, Host: host, Since: f.Hosts[host].NoteSince, Text: fmt.Sprintf("its current disk copy is not on %s any more: %s", host, f.Hosts[host].Missing),
-		Remedy: fmt.Sprintf("mount the right storage on %s: the guest then starts automatically. If that is impossible, restore a backup", host),
+	r := f.missingReason(host)
+	r.Remedy += "restore a backup"
+	flags := "--accept-loss REASON"
+	if f.Hosts[from].Inconsistent.unusable() {
+		flags += " --accept-inconsistent"
 	}
-	if !f.Hosts[from].Inconsistent.unusable() {
-		r.Remedy += fmt.Sprintf(", or start it from the disk of %s with `%s --accept-loss REASON`: %s",
-			from, textfmt.Shell("pollux", "guest", "start", f.Guest.Guest, "--host", from), f.loss(from))
+	r.Remedy += fmt.Sprintf(", or start it from the disk of %s with `%s %s`: %s",
+		from, textfmt.Shell("pollux", "guest", "start", f.Guest.Guest, "--host", from), flags, f.loss(from))
+	return r
+}
+
+// missingReason returns the Reason for a host's missing copy. The caller appends the last resort to its Remedy.
+func (f *Facts) missingReason(host string) Reason {
+	h := f.Hosts[host]
+	r := Reason{Code: NoDisk, Host: host, Since: h.NoteSince, Text: fmt.Sprintf("its current disk copy is not on %s any more: %s", host, h.Missing)}
+	if h.Inconsistent == nil || !h.Inconsistent.ChangedInUse {
+		r.Remedy = fmt.Sprintf("mount the right storage on %s: the guest then starts automatically. If that is impossible, ", host)
 	}
 	return r
 }
+
+// canResumeOn reports whether a host with a suspended guest's memory responds, and still has the disks that go with it.
+func (f *Facts) canResumeOn(host string) bool { return f.answers(host) && f.Hosts[host].Missing == "" }

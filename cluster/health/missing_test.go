@@ -25,3 +25,25 @@ func TestAMissingCopyIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestACopyThatChangedInUseCannotReturn(t *testing.T) {
+	h := Judge(facts(assigned(solo), silence("b"), func(f *Facts) {
+		f.Guest.Gone = []raftstate.ProcessID{f.Guest.Primary}
+		f.Hosts["a"] = Host{Missing: "it was rolled back", Inconsistent: &Inconsistent{ChangedInUse: true}}
+	}))
+	if got := h.Sentence(); h.State != Lost || strings.Contains(got, "mount") || !strings.Contains(got, "--host a --accept-loss REASON --accept-inconsistent") {
+		t.Errorf("%s: %s", h.State, got)
+	}
+}
+
+func TestASuspendedGuestWithoutItsDiskIsLost(t *testing.T) {
+	for state, hosts := range map[string][]string{Lost: {"a"}, Starting: {"a", "b"}} {
+		h := Judge(facts(assigned(solo), func(f *Facts) {
+			f.Guest.Mode, f.Guest.Suspended = raftstate.Stopped, raftstate.Suspension{Term: f.Guest.Term, Hosts: hosts}
+			f.Hosts["a"] = Host{Missing: "it is from January"}
+		}))
+		if got := h.Sentence(); h.State != state || strings.Contains(got, "discard-memory") != (state == Lost) {
+			t.Errorf("with the memory on %v: %s: %s", hosts, h.State, got)
+		}
+	}
+}

@@ -29,8 +29,10 @@ func (f *Facts) suspendedState() string {
 		return Suspended
 	case !f.majority(""):
 		return Unknown
-	case slices.ContainsFunc(s.ImageHosts(), f.answers):
+	case slices.ContainsFunc(s.ImageHosts(), f.canResumeOn):
 		return Starting
+	case slices.ContainsFunc(s.ImageHosts(), f.answers):
+		return Lost
 	}
 	return Down
 }

@@ -42,7 +42,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 	rank := map[string]int{"": 0, "current": 1, "outdated": 2, "inconsistent": 3}
 	var worst reconcile.Disk
 	added, missing := ^raftstate.Term(0), false // for disks that were added later and have no copy here
-	first := true
+	first, changedInUse := true, false
 	var absent string // reconcile.Disk.Missing
 	var own []string  // the guest's writable disks, without the firmware's
 	for i, d := range a.Spec.AllDisks() {
@@ -62,7 +62,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 		if _, is := a.Spec.DiskNumber(i); is {
 			own = append(own, path)
 		}
-		lost, absent = lost || v.Lost, cmp.Or(absent, v.Missing)
+		lost, absent, changedInUse = lost || v.Lost, cmp.Or(absent, v.Missing), changedInUse || v.ChangedInUse
 		if first || rank[v.State] > rank[worst.State] {
 			v.Term = min(v.Term, orMax(first, worst.Term))
 			worst = v
@@ -75,7 +75,7 @@ func Read(cfg *config.Config, a raftstate.Assignment) reconcile.Disk {
 		// The guest was about to run here with that disk, or has done so. A missing file then means data loss.
 		worst.Term, lost = added, lost || missing
 	}
-	worst.Lost, worst.Made, worst.Missing = lost, raftstate.Term(made), absent
+	worst.Lost, worst.Made, worst.Missing, worst.ChangedInUse = lost, raftstate.Term(made), absent, changedInUse
 	if absent != "" && !volume.Together(own) {
 		worst.State = "inconsistent" // the disks are from different points in time
 	}
@@ -166,7 +166,7 @@ func readMark(disk string) reconcile.Disk {
 	d := reconcile.Disk{State: m.State, Term: m.Term}
 	if err := volume.Verify(disk); errors.Is(err, volume.ErrMismatch) {
 		if d.Missing = err.Error(); errors.Is(err, volume.ErrChangedInUse) {
-			d.State = "inconsistent"
+			d.State, d.ChangedInUse = "inconsistent", true
 		}
 	} else if err != nil {
 		return reconcile.Disk{Unread: err.Error()}

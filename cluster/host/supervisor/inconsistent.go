@@ -21,7 +21,7 @@ func (k *Supervisor) Missing() string {
 func (k *Supervisor) noteDisk(d reconcile.Disk) {
 	var i *health.Inconsistent
 	if d.State == "inconsistent" {
-		i = &health.Inconsistent{}
+		i = &health.Inconsistent{ChangedInUse: d.ChangedInUse}
 		if d.Previous != 0 {
 			i.Previous = ipc.At(time.Unix(d.Previous, 0))
 		}

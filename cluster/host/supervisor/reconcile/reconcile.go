@@ -72,6 +72,8 @@ type Disk struct {
 	// Missing is why a linked disk file is not the copy that the markers describe: it is gone, or has another
 	// generation. That copy may return.
 	Missing string
+	// ChangedInUse is true if it can't, because the file was rolled back while a process was writing to it.
+	ChangedInUse bool
 	// Recreated is the term in which the guest's directory was recreated on a host that may have held one of its disks
 	// before, or 0. Markers of that term and earlier ones may have been lost with the old directory.
 	Made raftstate.Term
