@@ -85,6 +85,7 @@ func explain(err error, file []byte) error {
 var lookalikes = map[rune]string{
 	'\u00a0': "a no-break space: type a space", '\u202f': "a no-break space: type a space", '\u200b': "a zero-width space: delete it", '\ufeff': "a zero-width space: delete it",
 	'\u201c': "a typographic quotation mark: type \"", '\u201d': "a typographic quotation mark: type \"", '\u201e': "a typographic quotation mark: type \"",
+	0:        "a zero byte: save the file as UTF-8",
 	'\u2018': "a typographic quotation mark: type '", '\u2019': "a typographic quotation mark: type '",
 }
 

@@ -55,4 +55,7 @@ func TestByteOrderMarks(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+	if _, err := Parse(little[2:]); err == nil || !strings.Contains(err.Error(), "save the file as UTF-8") {
+		t.Errorf("UTF-16 without a mark: %v", err)
+	}
 }

@@ -38,7 +38,7 @@ func readValue(cmd *cobra.Command, path, what string) (string, error) {
 	}
 	text, err := readInput(cmd, path, what)
 	if !utf8.Valid(text) || bytes.ContainsRune(text, 0) {
-		return "", usagef("%s is neither UTF-8 nor UTF-16 text: save the file as UTF-8", what)
+		return "", usagef("%s is not text in a supported encoding: save the file as UTF-8", what)
 	}
 	return string(text), err
 }

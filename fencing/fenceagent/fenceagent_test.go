@@ -251,4 +251,12 @@ func TestSecretsInOtherEncodings(t *testing.T) {
 			t.Errorf("%q: %q, %v", saved, got, err)
 		}
 	}
+	for _, saved := range []string{"k\x00=\x00v\x00", "k=v\rl=w\r", "k=v\n\ufeffl=w"} {
+		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ReadSecrets(path); err == nil || !strings.Contains(err.Error(), "save the file as UTF-8") {
+			t.Errorf("%q: %q, %v", saved, got, err)
+		}
+	}
 }

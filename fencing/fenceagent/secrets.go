@@ -35,6 +35,9 @@ func ReadSecrets(path string) (map[string]string, error) {
 	secrets := map[string]string{}
 	for i, line := range strings.Split(string(b), "\n") {
 		line = strings.TrimSuffix(line, "\r")
+		if strings.ContainsAny(line, "\x00\r\ufeff") {
+			return nil, fmt.Errorf("%s, line %d: unexpected control character: save the file as UTF-8, with Unix or Windows line endings", path, i+1)
+		}
 		if t := strings.TrimSpace(line); t == "" || t[0] == '#' {
 			continue
 		}

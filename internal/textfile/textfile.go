@@ -1,4 +1,4 @@
-// Package textfile reads the text files that people supply, in the Unicode encodings that their editors and shells write.
+// Package textfile reads text files that users supply: UTF-8, or UTF-16 with a byte order mark.
 package textfile
 
 import (
@@ -9,9 +9,8 @@ import (
 	"os"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/encoding/unicode/utf32"
+	"golang.org/x/text/transform"
 )
 
 // BOM is the byte order mark in UTF-8. Excel reads a CSV file without it in the system's code page.
@@ -41,35 +40,15 @@ func Read(r io.Reader, limit int) ([]byte, error) {
 		return nil, fmt.Errorf("it has more than %d bytes: is it the right file?", limit)
 	}
 	text := Decode(b)
-	if wideEncoding(b) != nil && bytes.ContainsRune(text, utf8.RuneError) {
+	if replacement := []byte(string(utf8.RuneError)); bytes.Contains(text, replacement) && !bytes.Contains(b, replacement) {
 		return nil, errors.New("it is truncated or mixes encodings: save it as UTF-8")
 	}
 	return text, nil
 }
 
-// Decode converts UTF-16 and UTF-32 to UTF-8, and removes byte order marks, including those of concatenated files. If all lines end in
-// a bare CR, they get LF instead. Legacy code pages can't be told apart, so their bytes are left for the caller to judge.
+// Decode removes a byte order mark, and converts the text to UTF-8 if the mark is that of UTF-16. Other bytes are left
+// for the caller to validate.
 func Decode(b []byte) []byte {
-	if e := wideEncoding(b); e != nil {
-		b, _ = e.NewDecoder().Bytes(b) // invalid input becomes U+FFFD
-	}
-	b = bytes.TrimLeft(b, BOM)
-	if utf8.Valid(b) && !bytes.ContainsRune(b, '\n') {
-		b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
-	}
-	return bytes.ReplaceAll(b, []byte("\n"+BOM), []byte("\n"))
-}
-
-// wideEncoding detects UTF-32 by its byte order mark, and UTF-16 by that or by the zero bytes of two Latin characters.
-func wideEncoding(b []byte) encoding.Encoding {
-	starts := func(mark string) bool { return bytes.HasPrefix(b, []byte(mark)) }
-	switch {
-	case starts("\xff\xfe\x00\x00"), starts("\x00\x00\xfe\xff"):
-		return utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case starts("\xff\xfe"), len(b) > 3 && b[0] != 0 && b[1] == 0 && b[3] == 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	case starts("\xfe\xff"), len(b) > 3 && b[0] == 0 && b[1] != 0 && b[2] == 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	}
-	return nil
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // invalid UTF-16 becomes U+FFFD
+	return text
 }

@@ -7,10 +7,9 @@ import (
 
 func TestRead(t *testing.T) {
 	for saved, want := range map[string]string{
-		"": "", "aü\r\n": "aü\r\n", BOM + "aü": "aü", BOM + BOM + "a\n" + BOM + "b": "a\nb", "a\rb\r": "a\nb\n",
-		"\xff\xfea\x00\xfc\x00": "aü", "\xfe\xff\x00a\x00\xfc": "aü", "a\x00\xfc\x00": "aü", "\x00a\x00\xfc": "aü",
-		"\xff\xfe\x3d\xd8\x11\xdd": "🔑", "\xff\xfe\x00\x00\xfc\x00\x00\x00": "ü", "\x00\x00\xfe\xff\x00\x00\x00\xfc": "ü",
-		"\xfca\r": "\xfca\r", "twelve bytes": "twelve bytes",
+		"": "", "aü\r\n": "aü\r\n", BOM + "aü": "aü", "a\ufffd": "a\ufffd",
+		"\xff\xfea\x00\xfc\x00": "aü", "\xfe\xff\x00a\x00\xfc": "aü", "\xff\xfe\x3d\xd8\x11\xdd": "🔑",
+		"\xfca\r": "\xfca\r", "a\x00b\x00": "a\x00b\x00", "twelve bytes": "twelve bytes",
 	} {
 		if got, err := Read(strings.NewReader(saved), 12); err != nil || string(got) != want {
 			t.Errorf("%q: %q, %v; want %q", saved, got, err, want)

@@ -402,7 +402,7 @@ func FuzzImages(f *testing.F) {
 			t.Fatalf("%+v of %d bytes", c, len(b))
 		}
 		oddities(bytes.NewReader(b), int64(len(b)))
-		manifest(b)
+		_, _ = manifest(b)
 		if c.format == QCOW2 && err == nil {
 			_ = qcow2Packed(t.Context(), bytes.NewReader(b), int64(len(b)))
 		}

@@ -1,7 +1,6 @@
 package diskimage
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/sha1"
@@ -72,11 +71,14 @@ var (
 )
 
 // manifest reads the digests of an archive's files (DSP0243, section 6.3), by their names.
-func manifest(b []byte) map[string]digest {
+func manifest(b []byte) (map[string]digest, error) {
+	if b = textfile.Decode(b); bytes.ContainsRune(b, 0) {
+		return nil, errors.New("the manifest is not text in a supported encoding: save it as UTF-8")
+	}
 	algorithms := map[int]func() hash.Hash{40: sha1.New, 64: sha256.New, 96: sha512.New384, 128: sha512.New}
 	out := map[string]digest{}
-	for s := bufio.NewScanner(bytes.NewReader(textfile.Decode(b))); s.Scan(); {
-		line := strings.TrimSpace(s.Text())
+	for line := range strings.FieldsFuncSeq(string(b), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		line = strings.TrimSpace(line)
 		name, sum := "", ""
 		if m := manifestLine.FindStringSubmatch(line); m != nil {
 			name, sum = m[2], m[3]
@@ -90,7 +92,7 @@ func manifest(b []byte) map[string]digest {
 			}
 		}
 	}
-	return out
+	return out, nil
 }
 
 // listed finds what the manifest in a file of its own says of the image, as it lies beside an OVF that was
@@ -112,8 +114,9 @@ func (s *source) listed(path string) error {
 			return err
 		}
 	}
-	s.claim(manifest(b), names...)
-	return nil
+	digests, err := manifest(b)
+	s.claim(digests, names...)
+	return err
 }
 
 // check reads r to its end and compares.

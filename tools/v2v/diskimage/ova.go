@@ -74,8 +74,12 @@ func (s *source) list() (*archive, error) {
 			if err != nil {
 				return nil, err
 			}
+			digests, err := manifest(b)
+			if err != nil {
+				return nil, err
+			}
 			a.digests = map[string]digest{}
-			for name, d := range manifest(b) {
+			for name, d := range digests {
 				a.digests[path.Join(path.Dir(m.name), name)] = d
 			}
 		}

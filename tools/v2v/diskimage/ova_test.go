@@ -232,8 +232,12 @@ func readFile(t testing.TB, path string) []byte {
 	return b
 }
 
-func TestManifestWithAByteOrderMark(t *testing.T) {
-	if _, listed := manifest([]byte("\ufeffSHA1(a.img)= " + strings.Repeat("0", 40)))["a.img"]; !listed {
-		t.Error("the first checksum is ignored")
+func TestManifestEncodings(t *testing.T) {
+	sum := strings.Repeat("0", 40)
+	if digests, err := manifest([]byte("\ufeffSHA1(a.img)= " + sum + "\rSHA1(b.img)= " + sum)); err != nil || digests["a.img"].sum != sum || digests["b.img"].sum != sum {
+		t.Errorf("a checksum is ignored: %v, %v", digests, err)
+	}
+	if _, err := manifest([]byte("S\x00H\x00A\x001\x00")); err == nil {
+		t.Error("UTF-16 without a byte order mark is accepted, so the image would not be verified")
 	}
 }

@@ -273,7 +273,6 @@ func TestEncodings(t *testing.T) {
 		"UTF-16":                    wide(binary.LittleEndian, true, strings.ReplaceAll(text, ">", ">\r\n")),
 		"UTF-16 that says UTF-8":    wide(binary.LittleEndian, true, fmt.Sprintf(says, "UTF-8")+text),
 		"UTF-16, big end first":     wide(binary.BigEndian, true, text),
-		"UTF-16 without a mark":     wide(binary.LittleEndian, false, text),
 		"UTF-8 that says otherwise": []byte(fmt.Sprintf(says, "windows-1252") + text),
 		"windows-1252 that says so": []byte(fmt.Sprintf(says, "windows-1252") + western),
 		"windows-1252":              []byte(western),
@@ -288,8 +287,13 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%s: %v", name, d.Left)
 		}
 	}
-	if _, err := Parse([]byte(fmt.Sprintf(says, "klingon")+western), Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), "save it as UTF-8") {
-		t.Errorf("an unknown encoding: %v", err)
+	for name, b := range map[string][]byte{
+		"an unknown encoding":   []byte(fmt.Sprintf(says, "klingon") + western),
+		"UTF-16 without a mark": wide(binary.LittleEndian, false, text),
+	} {
+		if _, err := Parse(b, Options{}); !errors.Is(err, ErrDescription) || !strings.Contains(err.Error(), "save it as UTF-8") {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
@@ -20,6 +21,9 @@ var declared = regexp.MustCompile(`(?i)^\s*(?:<\?xml[^>]{0,200}?\sencoding\s*=\s
 // UTF-16, and leaves the declaration inside as it was. guessed is the encoding that the text has most likely, where nothing tells.
 func decode(b []byte) (text []byte, guessed string, err error) {
 	b = textfile.Decode(b)
+	if bytes.ContainsRune(b, 0) {
+		return nil, "", fmt.Errorf("%w: it contains zero bytes: save it as UTF-8", ErrDescription)
+	}
 	name, from := "", encoding.Encoding(nil)
 	switch label := declared.FindSubmatch(b); {
 	case utf8.Valid(b):
