@@ -1,8 +1,8 @@
-// Package blockdev tells what the kernel knows of a block device of this host: how large it is, which one it is, and who uses it.
+// Package blockdev reads a block device's size, identity and users from sysfs. It never opens the device.
 //
-// Names such as /dev/sdb and numbers such as 8:16 belong to whichever device was found first after the last boot. So a device is known by
-// what goes with it: the UUID of a logical volume or an array, the number that a drive's maker has given it, the place of a partition on its
-// drive. Nothing here opens a device.
+// Names such as /dev/sdb and numbers such as 8:16 depend on the order of discovery at boot. A device is therefore
+// identified by something persistent: the UUID of a logical volume or array, a drive's WWID or serial number, or a
+// partition's start on its drive.
 package blockdev
 
 import (
@@ -24,18 +24,19 @@ import (
 
 // Device is a block device.
 type Device struct {
-	Path string // under which it was looked for
+	Path string // the path that was looked up
 	Size int64  // bytes
-	// ID is the same for as long as it is the same device, whatever it is called; "": nothing tells it from others.
+	// ID identifies the device under any name. It is "" if the device has no persistent identity.
 	ID   string
-	name string // lasting, that somebody has chosen; "": none
-	dir  string // the kernel's in /sys
+	name string // persistent name chosen by an administrator, or ""
+	dir  string // its directory in /sys
 }
 
-// sectorBytes is the unit in which the kernel counts, whatever the device's own is.
+// sectorBytes is the unit of sizes in sysfs, regardless of the device's sector size.
 const sectorBytes = 512
 
-// Find returns the block device to which path leads; nil: there is something else, or nothing. A link that leads nowhere is an error.
+// Find returns the block device at path, or nil if path is something else or does not exist. A dangling link is an
+// error.
 func Find(path string) (*Device, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +51,7 @@ func Find(path string) (*Device, error) {
 	return Of(path, info)
 }
 
-// Of returns the device that a file is; nil: it is none.
+// Of returns the device for a file's status, or nil if the file is not a block device.
 func Of(path string, info fs.FileInfo) (*Device, error) {
 	n, ok := number(info)
 	if !ok {
@@ -63,7 +64,8 @@ func Of(path string, info fs.FileInfo) (*Device, error) {
 	return describe(path, dir)
 }
 
-// number is what the kernel calls a block device until the next boot, such as "8:16". ok: the file is one.
+// deviceNumber returns a block device's major and minor number, such as "8:16", which is valid until the next boot. ok
+// is false for other files.
 func number(info fs.FileInfo) (text string, ok bool) {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok || info.Mode()&fs.ModeDevice == 0 || info.Mode()&fs.ModeCharDevice != 0 {
@@ -84,16 +86,16 @@ func describe(path, dir string) (*Device, error) {
 	return d, nil
 }
 
-// Node is the kernel's name for the device until the next boot, such as /dev/sdb.
+// Node returns the kernel's name for the device, such as /dev/sdb, which is valid until the next boot.
 func (d *Device) Node() string { return "/dev/" + filepath.Base(d.dir) }
 
-// Is says whether a file is this device, under whatever name.
+// Is reports whether a file is this device, under any name.
 func (d *Device) Is(info fs.FileInfo) bool {
 	n, ok := number(info)
 	return ok && n == d.attribute("dev")
 }
 
-// Fits says why the device can't be a disk of so many bytes; nil: it can, as far as the kernel tells.
+// CheckFits returns an error if sysfs shows that the device can't hold a disk of the given size.
 func (d *Device) Fits(bytes int64, readOnly bool) error {
 	switch {
 	case d.Size < bytes:
@@ -106,7 +108,7 @@ func (d *Device) Fits(bytes int64, readOnly bool) error {
 	return nil
 }
 
-// Free says by whom the device is used; nil: by nobody but processes that have it open.
+// CheckUnused returns an error if the device is in use. It does not detect processes that have it open.
 func (d *Device) Free() error {
 	if users := d.Users(); users != "" {
 		return fmt.Errorf("%s points to %s, which is in use: %s. Nothing was written to it. Choose another device, or free this one", d.Path, d.Node(), users)
@@ -114,7 +116,8 @@ func (d *Device) Free() error {
 	return nil
 }
 
-// Same says why a disk copy is not on what it was on when id was noted; "": on a file. now is nil for a file.
+// CheckSame returns an error if a disk copy is no longer on the device recorded as id. For a regular file, id is "" and
+// now is nil.
 func Same(path, id string, now *Device) error {
 	var is, was string
 	switch {
@@ -134,15 +137,15 @@ func Same(path, id string, now *Device) error {
 		"To use the new location, remove %s.mark: the other host resynchronizes it, and a guest without another copy needs a start with --accept-loss", path, is, was, path)
 }
 
-// attribute reads one of the kernel's attributes of the device; "": there is none.
+// attribute reads a sysfs attribute of the device, or returns "" if it is missing.
 func (d *Device) attribute(name string) string { return attribute(d.dir, name) }
 
 func attribute(dir, name string) string {
-	b, _ := os.ReadFile(filepath.Join(dir, name)) // not every device has every one
+	b, _ := os.ReadFile(filepath.Join(dir, name)) // not every device has every attribute
 	return strings.TrimSpace(string(b))
 }
 
-// identity is what tells a device from all others.
+// identity returns the persistent ID of the device with this sysfs directory, or "".
 func identity(dir string) string {
 	if attribute(dir, "partition") != "" {
 		drive := identity(filepath.Dir(dir))
@@ -160,7 +163,7 @@ func identity(dir string) string {
 		{"cid", "device/cid"},         // memory cards
 		{"file", "loop/backing_file"}, // loop devices
 	} {
-		// Some makers fill theirs up with blanks.
+		// Some vendors pad the value with spaces.
 		if id := strings.Join(strings.Fields(attribute(dir, a.name)), " "); id != "" {
 			return a.kind + " " + id
 		}
@@ -168,8 +171,8 @@ func identity(dir string) string {
 	return ""
 }
 
-// Everywhere is what the device is known by on every host that sees it, as on a storage network; "": nobody can tell. Numbers that only
-// emulated or cheap drives have may belong to several.
+// GlobalID returns the ID that the device has on every host that sees it, as on a SAN, or "" if it has none. Serial
+// numbers do not count, because emulated and cheap drives may share them.
 func (d *Device) Everywhere() string {
 	var drives []string
 	for _, id := range drivesOf(d.dir) {
@@ -184,7 +187,7 @@ func (d *Device) Everywhere() string {
 	return strings.Join(append([]string{identity(d.dir)}, slices.Compact(drives)...), " on ")
 }
 
-// drivesOf are the identities of the drives under a device.
+// drivesOf returns the IDs of the drives that underlie a device.
 func drivesOf(dir string) (ids []string) {
 	if attribute(dir, "partition") != "" {
 		return drivesOf(filepath.Dir(dir))
@@ -201,7 +204,8 @@ func drivesOf(dir string) (ids []string) {
 	return ids
 }
 
-// lastingName is the name that somebody has chosen for a device without an identity, such as that of a ZFS volume. The kernel's own is none.
+// stableName returns the name that an administrator chose for a device without an ID, such as a ZFS volume. It returns
+// "" for the kernel's own name.
 func lastingName(path, kernel string) string {
 	if to, err := os.Readlink(path); err == nil {
 		if !filepath.IsAbs(to) {
@@ -215,7 +219,7 @@ func lastingName(path, kernel string) string {
 	return "name " + path
 }
 
-// ZeroesItself says that the device can make a range zero without being sent zeros.
+// SupportsWriteZeroes reports whether the device can zero a range without being sent the data.
 func (d *Device) ZeroesItself() bool {
 	n, err := strconv.ParseUint(d.queue("write_zeroes_max_bytes"), 10, 64)
 	return err == nil && n > 0
@@ -229,13 +233,14 @@ func (d *Device) queue(name string) string {
 	return d.attribute("queue/" + name)
 }
 
-// Count is the kernel's count of what is written to a device. It can be read on when /sys is out of reach.
+// WriteCounter is the kernel's count of the sectors written to a device. It stays readable when /sys is no longer
+// accessible.
 type Count struct {
-	since string // when it began, and for which device
+	since string // identifies the boot and the device
 	stat  *os.File
 }
 
-// Count opens the device's count; nil: the kernel does not count.
+// WriteCounter opens the device's counter, or returns nil if the kernel keeps none.
 func (d *Device) Count() *Count {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil || d.queue("iostats") != "1" {
@@ -248,7 +253,8 @@ func (d *Device) Count() *Count {
 	return &Count{strings.Join([]string{strings.TrimSpace(string(boot)), d.attribute("dev"), d.attribute("diskseq")}, " "), f}
 }
 
-// Text changes whenever anybody writes to the device, and with every boot; "": it can't be read.
+// Text returns a value that changes with every write to the device and with every boot, or "" if the counter is
+// unreadable.
 func (c *Count) Text() string {
 	if c == nil {
 		return ""
@@ -272,7 +278,7 @@ func (c *Count) Touched() bool {
 	return c != nil && strings.Trim(strings.TrimPrefix(c.Text(), c.since), " 0") != ""
 }
 
-// Close closes the count.
+// Close closes the counter.
 func (c *Count) Close() error {
 	if c == nil {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Users says, for people, who uses the device, a part of it or the drive that it is a part of; "": nobody, as far as the kernel tells. A process
-// that has it open is not told.
+// Users describes what uses the device, its partitions, or the drive that it is a partition of. It returns "" if the
+// kernel shows no user. Processes that have it open are not detected.
 func (d *Device) Users() string {
 	users := d.users()
 	parts, _ := filepath.Glob(filepath.Join(d.dir, "*", "partition"))
@@ -29,12 +29,12 @@ func (d *Device) Users() string {
 	return strings.Join(slices.Compact(users), "; ")
 }
 
-// users are those of the very device.
+// users describes what uses this device itself.
 func (d *Device) users() []string {
 	return slices.Concat(d.mounts("/proc/self/mountinfo"), d.swap("/proc/swaps"), holders(d.dir))
 }
 
-// holders describes the devices that are made of one.
+// holders describes the devices that are built on the one in dir.
 func holders(dir string) (all []string) {
 	names, _ := os.ReadDir(filepath.Join(dir, "holders"))
 	for _, h := range names {
@@ -43,7 +43,7 @@ func holders(dir string) (all []string) {
 	return all
 }
 
-// holder describes a device that is made of this one.
+// holder describes a device that is built on this one.
 func holder(dir, name string) string {
 	known := attribute(dir, "dm/name")
 	switch uuid := attribute(dir, "dm/uuid"); {
@@ -59,7 +59,7 @@ func holder(dir, name string) string {
 	return "it is a part of " + name
 }
 
-// mounts lists where a device is mounted.
+// mounts describes where the device is mounted.
 func (d *Device) mounts(table string) (at []string) {
 	f, err := os.Open(table)
 	if err != nil {
@@ -67,7 +67,8 @@ func (d *Device) mounts(table string) (at []string) {
 	}
 	defer f.Close()
 	for s := bufio.NewScanner(f); s.Scan(); {
-		// proc_pid_mountinfo(5): "36 35 8:16 / /srv rw - ext4 /dev/sdb rw". Btrfs has numbers of its own there.
+		// proc_pid_mountinfo(5): "36 35 8:16 / /srv rw - ext4 /dev/sdb rw". Btrfs reports anonymous device numbers
+		// there.
 		left, right, _ := strings.Cut(s.Text(), " - ")
 		l, r := strings.Fields(left), strings.Fields(right)
 		if len(l) > 4 && len(r) > 1 && (l[2] == d.attribute("dev") || d.named(r[1])) {
@@ -77,7 +78,7 @@ func (d *Device) mounts(table string) (at []string) {
 	return at
 }
 
-// swap says whether the host swaps to a device.
+// swap describes the device's use as swap space, if any.
 func (d *Device) swap(table string) []string {
 	b, _ := os.ReadFile(table)
 	for line := range strings.Lines(string(b)) {
@@ -88,7 +89,7 @@ func (d *Device) swap(table string) []string {
 	return nil
 }
 
-// named says whether a path leads to the device.
+// isPath reports whether path resolves to the device.
 func (d *Device) named(path string) bool {
 	if !strings.HasPrefix(path, "/dev/") {
 		return false
@@ -97,7 +98,7 @@ func (d *Device) named(path string) bool {
 	return err == nil && d.Is(info)
 }
 
-// unescape undoes what the kernel does to blanks in names.
+// unescape decodes the kernel's octal escapes in a path.
 func unescape(s string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
 }

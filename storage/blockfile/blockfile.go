@@ -1,6 +1,6 @@
-// Package blockfile does to a raw disk image what io.WriterAt can't: it gives space back, zeroes
-// ranges without writing them, and finds holes. It serves regular files and block devices alike:
-// fallocate(2) means the same on both, and unlike BLKDISCARD it promises zeros.
+// Package blockfile provides the operations on a raw disk image that io.WriterAt lacks: releasing space, zeroing ranges
+// without writing them, and finding holes. It works on regular files and block devices alike: fallocate(2) means the
+// same on both, and unlike BLKDISCARD it guarantees zeros.
 package blockfile
 
 import (
@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Zero makes n bytes at offset read as zeros, exactly those, without writing them. With unmap their
-// space goes back to the file system or the device; without it they stay allocated, so that a later
-// write can't run out of space. An error that is errors.ErrUnsupported says that the storage has no such
-// operation and nothing has changed; after any other error each of the bytes is what it was or zero.
+// Zero makes exactly n bytes at offset read as zeros, without writing them. With unmap their space is released.
+// Otherwise they stay allocated, so that a later write can't run out of space. errors.ErrUnsupported means that the
+// storage lacks the operation and nothing has changed. After any other error each byte is either unchanged or zero.
 func Zero(f *os.File, offset, n int64, unmap bool) error {
 	mode := uint32(unix.FALLOC_FL_KEEP_SIZE)
 	if unmap {
@@ -38,12 +37,12 @@ func Zero(f *os.File, offset, n int64, unmap bool) error {
 	}
 }
 
-// NoRoom says that a file could not grow: the storage is sound, and somebody can make room.
+// IsNoSpace reports whether err means that the storage is full or over quota, as opposed to faulty.
 func NoRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 var zeros [256 << 10]byte
 
-// WriteZeros writes n zero bytes at offset and says how many of them have been written.
+// WriteZeros writes n zero bytes at offset, and returns how many it has written.
 func WriteZeros(w io.WriterAt, offset, n int64) (int64, error) {
 	for done := int64(0); done < n; {
 		k, err := w.WriteAt(zeros[:min(n-done, int64(len(zeros)))], offset+done)
@@ -54,11 +53,11 @@ func WriteZeros(w io.WriterAt, offset, n int64) (int64, error) {
 	return n, nil
 }
 
-// IsZero says whether all bytes of p are zero.
+// IsZero reports whether all bytes of p are zero.
 func IsZero(p []byte) bool {
 	for len(p) > 0 {
 		n := min(len(p), len(zeros))
-		if string(p[:n]) != string(zeros[:n]) { // a comparison without copies
+		if string(p[:n]) != string(zeros[:n]) { // does not copy
 			return false
 		}
 		p = p[n:]
@@ -66,12 +65,12 @@ func IsZero(p []byte) bool {
 	return true
 }
 
-// NextData is the offset of the first byte at or after offset that may not be zero, as far as the file
-// system tells: offset itself where it knows nothing of holes, size where only a hole follows. It moves
-// the file's own offset, which nobody here uses.
+// NextData returns the offset of the first byte at or after offset that may be nonzero. That is offset itself if the
+// file system does not report holes, and size if only a hole follows. It moves the file offset, which callers must not
+// rely on.
 //
-// It can be wrong about what was written since the last Sync: where the space was allocated before, or is being allocated,
-// ext4 and XFS look for data in the page cache, and miss a page that the kernel moves just then.
+// It can miss data written since the last Sync: in space that was preallocated or is being allocated, ext4 and XFS
+// search the page cache, and miss a page that the kernel is migrating.
 func NextData(f *os.File, offset, size int64) int64 {
 	at, err := f.Seek(offset, unix.SEEK_DATA)
 	switch {
@@ -83,8 +82,8 @@ func NextData(f *os.File, offset, size int64) int64 {
 	return offset
 }
 
-// NextHole is the offset of the first hole at or after offset, size where there is none. As NextData it goes
-// by what the file system tells.
+// NextHole returns the offset of the first hole at or after offset, or size if there is none. Like NextData, it relies
+// on the file system.
 func NextHole(f *os.File, offset, size int64) int64 {
 	at, err := f.Seek(offset, unix.SEEK_HOLE)
 	if err != nil {
@@ -93,8 +92,7 @@ func NextHole(f *os.File, offset, size int64) int64 {
 	return min(max(at, offset), size)
 }
 
-// Sync makes what was written and zeroed durable, with as much of the metadata as is needed to read it
-// back.
+// Sync makes writes and zeroed ranges durable, with the metadata needed to read them back.
 func Sync(f *os.File) error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))

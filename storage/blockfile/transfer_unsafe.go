@@ -13,7 +13,8 @@ import (
 // occupy all Ps, which limits its depth and stalls every other goroutine. So calls beyond one per CPU hand their P off at once.
 var transfers atomic.Int32
 
-// minPlain spares the few workers that serve the page cache the cost of a handoff.
+// minPlain is how many concurrent calls never hand off their P, which saves that cost for the few workers that serve
+// the page cache.
 const minPlain = 4
 
 // ReadAt is f.ReadAt for many concurrent callers.
@@ -21,7 +22,8 @@ func ReadAt(f *os.File, p []byte, offset int64) (int, error) {
 	return transfer(f, "read", syscall.SYS_PREAD64, p, offset, io.EOF)
 }
 
-// WriteAt is f.WriteAt for many concurrent callers. Unlike that, it counts the bytes that have landed before an error.
+// WriteAt is f.WriteAt for many concurrent callers. Unlike f.WriteAt, it counts the bytes that were written before an
+// error.
 func WriteAt(f *os.File, p []byte, offset int64) (int, error) {
 	return transfer(f, "write", syscall.SYS_PWRITE64, p, offset, io.ErrShortWrite)
 }

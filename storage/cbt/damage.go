@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Kind says what is wrong with a range. The values are stored, and sent to the other host.
+// Kind is the type of damage in a range. The values are stored, and sent to the other host.
 type Kind uint8
 
 // The kinds of Damage.
 const (
-	Corrupt    Kind = iota + 1 // the block contradicts its checksum
-	Conflict                   // the copies differ, and no checksum contradicts either
-	Unreadable                 // a resync had to leave the range out
+	Corrupt    Kind = iota + 1 // the block does not match its checksum
+	Conflict                   // the copies differ, and no checksum shows which is wrong
+	Unreadable                 // a resync had to skip the range
 	Lost                       // this copy was made from a Corrupt or Unreadable one, or was Corrupt and has no checksum any more
 )
 
@@ -60,7 +60,7 @@ func DifferingParts(a, b []byte) (parts uint64) {
 	return parts
 }
 
-// overwriteDamage notes a write. It needs t.mu.
+// overwriteDamage records a write. The caller holds t.mu.
 func (t *Tracker) overwriteDamage(offset, n int64) {
 	for i, d := range t.damage {
 		if d.Kind == Lost && d.Overlaps(offset, n) {
@@ -71,7 +71,8 @@ func (t *Tracker) overwriteDamage(offset, n int64) {
 	t.damage = slices.DeleteFunc(t.damage, func(d Damage) bool { return d.Overwritten() || offset <= d.Offset && d.Offset+d.Bytes <= offset+n })
 }
 
-// loseChecksums keeps Corrupt blocks in [first, end) listed, although their next checksum will match. It needs t.mu.
+// loseChecksums keeps Corrupt blocks in [first, end) listed, although their next checksum will match. The caller holds
+// t.mu.
 func (t *Tracker) loseChecksums(first, end int64) {
 	for i, d := range t.damage {
 		if block := d.Offset / BlockBytes; d.Kind == Corrupt && first <= block && block < end {
@@ -92,7 +93,7 @@ const ReplacedFile = "replaced.tar"
 // MaxDamage is how many ranges of a disk are listed.
 const MaxDamage = 64
 
-// scrubState is stored behind the header.
+// scrubState is stored after the header.
 type scrubState struct {
 	Position Position
 	Damage   [MaxDamage]Damage
@@ -101,17 +102,17 @@ type scrubState struct {
 // Position is where the scrub of a disk continues.
 type Position struct {
 	Offset int64
-	Time   int64 // Unix time in ns at which it got there
+	Time   int64 // when the scrub reached Offset, in Unix ns
 }
 
-// Position returns what Advance was told last, by this process or an earlier one.
+// Position returns the last position passed to Advance, by this process or an earlier one.
 func (t *Tracker) Position() Position {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.position
 }
 
-// Advance notes the scrub's progress, and stores it once a minute. Reaching the end counts as a full comparison.
+// Advance records the scrub's progress, and stores it once a minute. Reaching the end counts as a full comparison.
 func (t *Tracker) Advance(offset int64, end bool) {
 	t.io.Lock()
 	defer t.io.Unlock()
@@ -164,7 +165,7 @@ func (t *Tracker) editDamage(edit func()) {
 	t.writeScrubState()
 }
 
-// writeScrubState needs t.io. It does not sync: the other host has the position and the damage too.
+// writeScrubState does not sync, because the other host has the position and the damage too. The caller holds t.io.
 func (t *Tracker) writeScrubState() {
 	t.mu.Lock()
 	state := scrubState{Position: t.position}

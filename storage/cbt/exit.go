@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The record of changes (replica/writeintent) has two times at these offsets.
+// Offsets of two timestamps in the write-intent record (replica/writeintent).
 const (
-	exitAt    = 512       // of NoteExit
-	stampedAt = 4096 + 16 // at which a process last said that it writes to the disks
+	exitAt    = 512       // written by RecordExit
+	stampedAt = 4096 + 16 // when a process last recorded that it was writing to the disks
 )
 
-// NoteExit writes into a record of changes that no process of its guest has outlived a time. If one was killed, this tells its
-// last writes from an administrator's, which void the record and the checksums. An earlier note stays until a process has
-// written again, because a repair may have followed it.
+// RecordExit stores in a write-intent record a time by which all of its guest's processes had exited. If one was
+// killed, this distinguishes its last writes from an administrator's, which invalidate the record and the checksums. An
+// earlier time is kept until a process has written again, because a repair may have followed it.
 func NoteExit(record string, at time.Time) error {
 	f, err := openRecord(record)
 	if err != nil {
@@ -34,7 +34,7 @@ func NoteExit(record string, at time.Time) error {
 	return errors.Join(err, f.Sync())
 }
 
-// openRecord opens a record of changes for the daemon's notes. One that has never had a base counts as missing.
+// openRecord opens a write-intent record for the daemon to annotate. One that has never had a base counts as missing.
 func openRecord(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -47,7 +47,7 @@ func openRecord(path string) (*os.File, error) {
 	return f, nil
 }
 
-// LastExit returns the time of NoteExit, or one long ago.
+// LastExit returns the time stored by RecordExit, or the Unix epoch.
 func LastExit(record io.ReaderAt) time.Time { return readTime(record, exitAt) }
 
 func readTime(record io.ReaderAt, offset int64) time.Time {

@@ -41,11 +41,11 @@ func (f *cacheFile) Close() error {
 	return errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.File.Close())
 }
 
-// OpenFile opens or creates the cache file of a disk, and locks it. An empty file is a cache that is not enabled.
-// It must be called with root's rights, because a confined process may not leave files in its guest's directory.
+// OpenFile opens or creates the cache file of a disk, and locks it. An empty file is a cache that is not enabled. It
+// must be called as root, because a sandboxed process may not create files in its guest's directory.
 func OpenFile(disk string) (*os.File, error) {
 	f, err := openLocked(disk + Suffix)
-	if err != nil && os.Remove(disk+Suffix) == nil { // a backup that hangs on its target may still have the file
+	if err != nil && os.Remove(disk+Suffix) == nil { // a backup that hangs on its target may still hold the lock
 		if err = durable.SyncDir(filepath.Dir(disk)); err == nil {
 			f, err = openLocked(disk + Suffix)
 		}
@@ -69,7 +69,7 @@ func openLocked(path string) (*os.File, error) {
 	return f, nil
 }
 
-// readRecord reads a struct, and reports whether its CRC is right.
+// readRecord reads a struct, and reports whether its CRC is valid.
 func (f *cacheFile) readRecord(record any, offset int64) bool {
 	n := binary.Size(record)
 	b := make([]byte, n+4)
@@ -101,7 +101,7 @@ func (f *cacheFile) closedWith(h header) (s Stamp) {
 	return s
 }
 
-// commit makes the entries durable, and then a header that vouches for them.
+// commit makes the entries durable, and then the header that declares them valid.
 func (f *cacheFile) commit(h header) error {
 	if err := f.Sync(); err != nil {
 		return err
@@ -112,8 +112,8 @@ func (f *cacheFile) commit(h header) error {
 	return f.Sync()
 }
 
-// settle fixes the content that a crash has left. Entries beyond the file's end would reappear when it grows, and unsynced ones can
-// look like a hole. Writes to the disk would invalidate neither.
+// settle makes the content left by a crash definite. Otherwise entries beyond the file's end would reappear when it
+// grows, and unsynced ones could look like a hole. Writes to the disk would invalidate neither.
 func (f *cacheFile) settle() error {
 	info, err := f.Stat()
 	if err != nil {
@@ -122,7 +122,7 @@ func (f *cacheFile) settle() error {
 	return errors.Join(f.Truncate(info.Size()), f.Sync())
 }
 
-// segments returns those that may have entries.
+// segments returns the segments that may have entries.
 func (f *cacheFile) segments() (map[int64]bool, error) {
 	if err := f.settle(); err != nil {
 		return nil, err

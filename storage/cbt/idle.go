@@ -6,10 +6,10 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// OpenIdle opens the cache of a disk that nobody writes to. The file stays valid if the host fails before Close.
+// OpenIdle opens the cache of a disk that is not being written. The file stays valid if the host fails before Close.
 //
-// A cache that a crash has left open is not touched, and the tracker can't be enabled: only a data plane can recover it,
-// with the record of changes.
+// A cache that a crash has left open is not touched, and the tracker can't be enabled: only a guest process can recover
+// it, using the write-intent record.
 func OpenIdle(disk string, stamp Stamp) *Tracker {
 	t := &Tracker{idle: true}
 	f, err := OpenFile(disk)
@@ -28,7 +28,8 @@ func OpenIdle(disk string, stamp Stamp) *Tracker {
 // Restamp keeps a cache valid after Pollux has replaced or renamed the disk's file without changing its content.
 func Restamp(disk string, before, after Stamp) { OpenIdle(disk, before).Close(after) }
 
-// NoteCorrupt is a Pass.Repair for a disk without a replica to ask. It lists the block, whose checksum will identify a good copy.
+// RecordCorrupt is a Pass.Repair for a disk without a replica. It lists the block as damaged; its checksum will
+// identify a good copy.
 func (t *Tracker) NoteCorrupt(block int64, data []byte, _ Sum) bool {
 	t.AddDamage(Damage{Offset: block * BlockBytes, Bytes: int64(len(data)), Kind: Corrupt, Own: xxh3.Hash(data)})
 	return false

@@ -11,11 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// movesAt is where the record of changes (replica/writeintent) has the notes of NoteMove.
+// movesAt is the offset of Moves in the write-intent record (replica/writeintent).
 const movesAt = 1024
 
-// Moves maps the files that disks were moved to back to the originals, newest first. The record of changes identifies a
-// disk by inode and ctime. Without this a move would void it, and with it the checksums that a crash has left open.
+// Moves maps the files that disks were moved to back to the originals, newest first. The write-intent record identifies
+// a disk by inode and ctime, so a move would otherwise invalidate it, and with it the checksums that a crash has left
+// open.
 type Moves [64]move
 
 type move struct {
@@ -28,10 +29,10 @@ type move struct {
 	}
 }
 
-// NameHash identifies a disk by its file name, in notes of moves and in undo logs.
+// NameHash identifies a disk by its file name, in Moves and in undo logs.
 func NameHash(disk string) uint64 { return xxh3.HashString(filepath.Base(disk)) }
 
-// ReadMoves returns the notes in a record of changes.
+// ReadMoves returns the moves stored in a write-intent record.
 func ReadMoves(record *os.File) *Moves {
 	m := new(Moves)
 	(&cacheFile{record}).readRecord(m, movesAt)
@@ -53,7 +54,8 @@ func (m *Moves) Resolve(disk string, st *unix.Stat_t) {
 	}
 }
 
-// NoteMove durably notes in a record of changes that a finished copy is about to replace a disk. Both files are valid then.
+// RecordMove durably stores in a write-intent record that a finished copy is about to replace a disk. Both files are
+// then valid.
 func NoteMove(record, disk, copied string) error {
 	f, err := openRecord(record)
 	if errors.Is(err, fs.ErrNotExist) {

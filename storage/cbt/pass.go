@@ -34,11 +34,13 @@ type Target interface {
 	Zeros(offset, n int64) error
 }
 
-// Pass reads a disk once, and caches the checksums of what it reads: Plan, Fix, then Copy. It belongs to one goroutine.
+// Pass reads a disk once, and caches the checksums of what it reads. Call Plan, Checkpoint, then Copy, all from one
+// goroutine.
 type Pass struct {
-	// ReadBytes counts what was read, and Mismatches the blocks that contradict their checksum and were not repaired.
+	// ReadBytes counts what was read, and Mismatches the blocks that do not match their checksum and were not repaired.
 	ReadBytes, Mismatches int64
-	// Repair, if set, gets each block that contradicts its checksum. It may replace the data, and reports whether that is good.
+	// Repair, if set, is called for each block that does not match its checksum. It may replace the data, and reports
+	// whether it is now good.
 	Repair func(block int64, data []byte, want Sum) bool
 
 	t              *Tracker
@@ -47,8 +49,8 @@ type Pass struct {
 	compare        bool
 	skipUnreadable bool
 
-	written Bitmap // since NewPass or the last Fix; guarded by t.mu
-	zeroed  Bitmap // likewise; kept apart, so that trimming a hole does not make the pass read it
+	written Bitmap // since NewPass or the last Checkpoint; guarded by t.mu
+	zeroed  Bitmap // likewise; separate, so that trimming a hole does not make the pass read it
 	read    Bitmap // the blocks to read
 	covered Bitmap // these, and those that match the baseline; the rest is zero
 }
@@ -150,8 +152,8 @@ func (p *Pass) Plan(ctx context.Context, baseline Baseline) error {
 	})
 }
 
-// Fix adds the blocks that were written since NewPass or the last Fix to those to read. What Copy reads must be no older
-// than the last Fix, and may differ from the disk at that time only in the blocks of a later Written.
+// Checkpoint adds the blocks written since NewPass or the last Checkpoint to those to read. What Copy reads must be no
+// older than the last Checkpoint, and may differ from the disk at that time only in the blocks of a later Written.
 func (p *Pass) Fix() {
 	p.t.mu.Lock()
 	written, zeroed := p.written, p.zeroed
@@ -161,7 +163,8 @@ func (p *Pass) Fix() {
 	p.read.addCommon(&zeroed, &p.covered)
 }
 
-// Written returns the blocks written since the last Fix, and adds them to those to read. They will not be cached.
+// Written returns the blocks written since the last Checkpoint, and adds them to those to read. They will not be
+// cached.
 func (p *Pass) Written() *Bitmap {
 	var written Bitmap
 	p.t.mu.Lock()
@@ -173,7 +176,7 @@ func (p *Pass) Written() *Bitmap {
 	return &written
 }
 
-// Needed returns the blocks that Copy reads. Plan, Fix and Written change them.
+// Needed returns the blocks that Copy reads. Plan, Checkpoint and Written change them.
 func (p *Pass) Needed() *Bitmap { return &p.read }
 
 // Copy reads the needed blocks in ascending order, and sends them and the ranges that are zero to a target.
@@ -239,7 +242,7 @@ func (p *Pass) readAll(ctx context.Context, blocks *Bitmap, from io.ReaderAt, wa
 	return context.Cause(ctx)
 }
 
-// completed notes that the pass has covered the entire disk.
+// completed records that the pass has covered the entire disk.
 func (p *Pass) completed() {
 	if p.compare {
 		p.t.io.Lock()
@@ -262,7 +265,7 @@ func (p *Pass) Sums(ctx context.Context, segment int64, into *Sums, pace func())
 	})
 }
 
-// Refresh fills the cache for the entire disk.
+// Refresh computes the missing checksums of the entire disk.
 func (p *Pass) Refresh(ctx context.Context, pace func()) error {
 	sums := new(Sums)
 	err := p.eachSegment(ctx, func(segment int64) error {

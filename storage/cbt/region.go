@@ -2,10 +2,11 @@ package cbt
 
 import "slices"
 
-// RegionBytes is the most that a Region describes.
+// RegionBytes is the maximum size of a Region.
 const RegionBytes = 64 * BlockBytes
 
-// Region holds the checksums and the damage of a range, to be stored with a copy of its data. The zero value knows nothing.
+// Region holds the checksums and the damage of a range, to be stored with a copy of its data. In the zero value all
+// checksums are unknown.
 type Region struct {
 	Entries [RegionBytes / BlockBytes * SumBytes]byte
 	Damage  [MaxDamage]Damage

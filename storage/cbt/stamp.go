@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockdev"
 )
 
-// Stamp changes whenever anybody writes to a disk or replaces it. It is zero if that can't be determined.
+// Stamp changes whenever a disk is written to or replaced. It is zero if that can't be determined.
 type Stamp struct {
 	Exact Sum // of the inode, size and ctime, or of a block device's write counter
 	// File and Content recognize a copy that has kept the size and the modification time, as on another storage.
@@ -30,7 +30,8 @@ func StampOf(disk *os.File, writes *blockdev.Count) Stamp {
 	return s
 }
 
-// matches reports whether a disk that had the stamp s is unchanged. In the same file only the ctime counts, which nobody can reset.
+// matches reports whether a disk that had the stamp s is unchanged. For the same file only the ctime counts, because it
+// can't be reset.
 func (s Stamp) matches(now Stamp) bool {
 	return s.Exact == now.Exact || s.Content != Sum{} && s.Content == now.Content && s.File != now.File
 }

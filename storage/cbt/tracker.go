@@ -34,16 +34,17 @@ type Tracker struct {
 	position  Position
 	damage    []Damage
 	restoring int64         // the block that Restore writes
-	restored  chan struct{} // closed when it is done; nil: it is not running
+	restored  chan struct{} // closed when it is done; nil if it is not running
 }
 
-// Recovery is what the record of changes knows: the byte ranges that were written since a base.
+// Recovery holds the byte ranges that were written since a base, according to the write-intent record.
 type Recovery struct {
-	Base    [16]byte // zero: it knows nothing
+	Base    [16]byte // zero if the record has no base
 	Written iter.Seq2[int64, int64]
 }
 
-// Open takes over a file from OpenFile, or nil, before anybody writes to the disk. It empties a cache that it can't trust.
+// Open takes ownership of a file from OpenFile, or nil. Call it before the disk is written to. It empties a cache that
+// it can't trust.
 func (t *Tracker) Open(f *os.File, stamp Stamp, r Recovery) {
 	info, err := f.Stat()
 	if err != nil {
@@ -55,7 +56,7 @@ func (t *Tracker) Open(f *os.File, stamp Stamp, r Recovery) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.file = (&cacheFile{f}); info.Size() > 0 && !t.load(t.file, stamp, r) && f.Truncate(0) == nil {
-		_ = f.Sync() // content that comes back fails the same checks again
+		_ = f.Sync() // if the old content reappears, it fails the same checks again
 	}
 }
 
@@ -176,8 +177,8 @@ func (t *Tracker) markStale(first, end int64) {
 	}
 }
 
-// Save makes the cache durable, and valid for a base of the record of changes. The record must already be noting writes
-// for that base.
+// Save makes the cache durable, and valid for a base of the write-intent record. The record must already be tracking
+// writes for that base.
 func (t *Tracker) Save(base [16]byte) {
 	t.io.Lock()
 	defer t.io.Unlock()
@@ -198,7 +199,7 @@ func (t *Tracker) save() {
 	}
 }
 
-// Close closes the file. With the stamp of a durable disk that nobody writes to any more, it saves the cache first.
+// Close closes the file. Given the stamp of a durable disk that is no longer being written, it saves the cache first.
 func (t *Tracker) Close(stamp Stamp) {
 	t.io.Lock()
 	defer t.io.Unlock()

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// ErrChanged says that a block has been written since its checksum was looked up.
+// ErrChanged means that a block has been written since its checksum was looked up.
 var ErrChanged = errors.New("the block has changed")
 
 // Verify reads the data in a byte range, checks it against the cached checksums, and caches the missing ones. It skips

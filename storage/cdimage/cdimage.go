@@ -1,5 +1,5 @@
-// Package cdimage tells images of CDs and DVDs from other files. The cluster asks before it takes an order, and the machine before a guest
-// sees the image.
+// Package cdimage recognizes images of CDs and DVDs. The cluster checks an image before it accepts an operation, and
+// the VMM before the guest sees it.
 package cdimage
 
 import (
@@ -14,7 +14,7 @@ const Block = 2048
 // firstDescriptor is where the volume descriptors begin, in bytes (ECMA-119, 6.2.1; ECMA-167, part 2, 9.1).
 const firstDescriptor = 16 * Block
 
-// Check says why a file of size bytes is no image of a CD or DVD.
+// Check returns an error if a file of size bytes is not a CD or DVD image.
 func Check(file io.ReaderAt, size int64) error {
 	none := errors.New("it is not a CD or DVD image: it has neither ISO 9660 nor UDF")
 	if size < firstDescriptor+Block {

@@ -1,5 +1,5 @@
-// Package durable makes names survive a loss of power: a file that was fsynced may still be gone where its
-// directory, or one above it, was not.
+// Package durable makes files and directory entries survive a power loss. A file that was fsynced can still be lost if
+// its directory, or one above it, was not.
 package durable
 
 import (
@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncDir makes the names in a directory durable.
+// SyncDir makes a directory's entries durable.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -25,8 +25,8 @@ func SyncDir(dir string) error {
 	return nil
 }
 
-// MkdirAll is os.MkdirAll; when it returns, what it has made survives a loss of power. The name of a directory that
-// was there is made durable too: who made it may not have come so far.
+// MkdirAll is like os.MkdirAll, but durable. It also syncs the entry of an existing directory, whose creator may have
+// crashed before doing so.
 func MkdirAll(dir string, perm fs.FileMode) error {
 	dir = filepath.Clean(dir)
 	parent := filepath.Dir(dir)
@@ -48,22 +48,22 @@ func MkdirAll(dir string, perm fs.FileMode) error {
 	}
 	err := SyncDir(parent)
 	if errors.Is(err, fs.ErrPermission) {
-		return nil // not ours to write to, so neither was the making of dir
+		return nil // we have no access to the parent, so we did not create dir
 	}
 	return err
 }
 
-// WriteFile replaces a file as a whole: after a loss of power it is the old one or the new one, and the
-// new one once WriteFile has returned.
+// WriteFile replaces a file atomically. After a power loss it has the old or the new content, and the new one if
+// WriteFile had returned.
 func WriteFile(path string, data []byte, perm fs.FileMode) error {
-	// renameio syncs the file before the rename; the rename itself needs the directory.
+	// renameio syncs the file before the rename, but not the directory after it.
 	if err := renameio.WriteFile(path, data, perm); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return SyncDir(filepath.Dir(path))
 }
 
-// Unused is the first of name(1), name(2) and so on that nothing has.
+// Unused returns the first of name(1), name(2) and so on that does not exist.
 func Unused(name func(n int) string) (string, error) {
 	for n := 1; ; n++ {
 		path := name(n)
@@ -87,5 +87,5 @@ func Rename(from, to string) error {
 	return SyncDir(filepath.Dir(from))
 }
 
-// NoRoom says that a file could not grow: the disk is sound, and somebody can make room.
+// IsNoSpace reports whether err means that the disk is full or over quota, as opposed to faulty.
 func NoRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

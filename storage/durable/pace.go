@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Pace notices operations on disks that take long, also while they are under way. Its zero value is ready.
+// LatencyMonitor detects slow disk operations, including those still in progress. Its zero value is ready to use.
 type Pace struct {
-	// Hold, where set, goes ahead of each operation and counts as part of it. Tests have disks hang with it.
+	// Hook, if set, runs before each operation and counts as part of it. Tests use it to simulate a hung disk.
 	Hold func(file string)
 
-	now func() time.Time // nil: time.Now
+	now func() time.Time // nil for time.Now
 
 	mu    sync.Mutex
 	under map[*operation]struct{}
-	worst map[string]time.Duration // by file, of those that have ended since the last Slow
+	worst map[string]time.Duration // by file, of the operations that ended since the last Slow
 }
 
 type operation struct {
@@ -51,7 +51,7 @@ func (p *Pace) Do(file string, fn func() error) error {
 	return fn()
 }
 
-// Hangs says whether an operation on a file is under way for at least that long.
+// Hangs reports whether an operation on a file has been in progress for at least bound.
 func (p *Pace) Hangs(file string, bound time.Duration) bool {
 	now := p.time()
 	p.mu.Lock()
@@ -64,7 +64,7 @@ func (p *Pace) Hangs(file string, bound time.Duration) bool {
 	return false
 }
 
-// Slow returns, by file, the longest operation of at least that long since it was asked last.
+// Slow returns, by file, the longest operation that took at least bound since the last call.
 func (p *Pace) Slow(bound time.Duration) map[string]time.Duration {
 	now := p.time()
 	p.mu.Lock()

@@ -11,14 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spareSuffix names the file to which the next content goes.
+// spareSuffix is the suffix of the file that receives the next content.
 const spareSuffix = ".next"
 
 // inlineLimit is the size from which Btrfs no longer stores a file in its metadata, where every overwrite needs free space.
 const inlineLimit = 4096
 
-// Rewrite is WriteFile for a small file that has to be written on a full disk, too. It keeps a second file beside it: the two
-// change places, so that only the first call needs room. On Btrfs it pads data with spaces, so the format must allow that, as JSON does.
+// Rewrite is WriteFile for a small file that must be writable on a full disk. It keeps a spare file and exchanges the
+// two, so that only the first call needs disk space. On Btrfs it pads data with spaces, so the format must allow that,
+// as JSON does.
 func Rewrite(path string, data []byte, perm fs.FileMode) error {
 	spare := path + spareSuffix
 	if onBtrfs(filepath.Dir(path)) {
@@ -38,13 +39,13 @@ func Rewrite(path string, data []byte, perm fs.FileMode) error {
 	if err := WriteFile(path, data, perm); err != nil {
 		return err
 	}
-	if errors.Is(err, fs.ErrNotExist) { // else the file system can't exchange names, or fails
-		_ = os.WriteFile(spare, data, perm) // without it the next call needs room
+	if errors.Is(err, fs.ErrNotExist) { // otherwise the file system can't exchange names, or is failing
+		_ = os.WriteFile(spare, data, perm) // without it the next call needs space
 	}
 	return nil
 }
 
-// exchange writes the spare file, durably, and has the two change places.
+// exchange durably writes the spare file, and exchanges the two names.
 func exchange(path, spare string, data []byte) error {
 	f, err := os.OpenFile(spare, os.O_WRONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {

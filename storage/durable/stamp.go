@@ -8,10 +8,11 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Stamp is a text that is another one once anybody has written to a disk of so many bytes. goOn is asked now and then, and its error ends the work.
+// Stamp returns a string that changes whenever a disk of size bytes is written to. progress is called periodically, and
+// its error aborts the work.
 //
-// A file has the time of its last change, which a copy with `cp -a` keeps. A block device has none, and that of a file whose space is allocated changes
-// whenever a guest's process opens it: these are read whole.
+// For a file, the stamp has the modification time, which `cp -a` preserves. A block device has none, and that of a
+// preallocated file changes whenever a guest's process opens it, so these are hashed in full.
 func Stamp(f *os.File, size int64, allocated bool, goOn func() error) (string, error) {
 	info, err := f.Stat()
 	if err != nil {

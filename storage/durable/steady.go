@@ -2,10 +2,10 @@ package durable
 
 import "os"
 
-// steadyBytes is how much of a large file waits in the host's cache at most: guests' flushes would wait behind it.
+// maxUnsyncedBytes limits a large file's dirty data in the page cache, behind which guests' flushes would wait.
 const steadyBytes = 32 << 20
 
-// Steady writes a large file, and makes it durable as it goes. The end of it is left to the caller.
+// SyncingWriter writes a large file, and syncs it periodically. The caller must sync the end.
 type Steady struct {
 	File            *os.File
 	Written, synced int64

@@ -32,7 +32,7 @@ func (w *Writeback) Wrote(f *os.File, n int) error {
 // Flusher is a Writeback that also flushes the device's write cache, which a guest's next flush would otherwise have to
 // do. The zero value is ready.
 type Flusher struct {
-	// Batch is the least number of bytes between two flushes.
+	// Batch is the minimum number of bytes between two flushes.
 	Batch int
 
 	writeback Writeback

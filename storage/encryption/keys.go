@@ -1,5 +1,6 @@
-// Package encryption reads and writes age files (age-encryption.org/v1) with X25519 keys. All cryptography is filippo.io/age's.
-// Each file names its key in an extra header stanza, which age ignores, so that a missing key can be told from damage.
+// Package encryption reads and writes age files (age-encryption.org/v1) with X25519 keys. All cryptography is
+// filippo.io/age's. Each file names its key in an extra header stanza, which age ignores, so that a missing key can be
+// distinguished from damage.
 package encryption
 
 import (

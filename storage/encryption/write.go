@@ -44,7 +44,7 @@ func (p PublicKey) Write(to io.Writer, write func(io.Writer) error) error {
 // ErrOutOfOrder is returned for a part of a File that has been written already.
 var ErrOutOfOrder = errors.New("an encrypted file must be written in ascending order")
 
-// File stands in for an os.File that is written at ascending offsets and then synced once.
+// File replaces an os.File that is written at ascending offsets and then synced once.
 type File struct {
 	file   WriteSyncer
 	stream io.WriteCloser

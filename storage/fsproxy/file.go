@@ -16,7 +16,8 @@ const (
 	readaheadStreams   = 8
 )
 
-// remoteFile collects consecutive writes until any other operation on it. As on NFS, their error may be reported only by Sync or Close.
+// remoteFile collects consecutive writes until any other operation on it. As on NFS, their error may be reported only
+// by Sync or Close.
 type remoteFile struct {
 	handle
 	readOnly bool
@@ -129,7 +130,7 @@ type readahead struct {
 type stream struct {
 	file       *remoteFile
 	next       int64  // offset
-	ahead, buf []byte // what follows from there
+	ahead, buf []byte // the data from next on, and its backing array
 }
 
 // read reports whether it has filled p. It leaves errors to a direct read, because they may lie beyond p.

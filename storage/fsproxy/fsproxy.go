@@ -3,8 +3,8 @@
 // process can't exit while one of its threads waits for the server.
 //
 // There is one helper per process, started on demand. Each Open is a session with its own connection, on which
-// operations run one at a time. A session that has failed stays failed, so nothing is written or deleted on the strength
-// of an operation that got no answer.
+// operations run one at a time. A session that has failed stays failed, so nothing is written or deleted based on an
+// operation that got no response.
 package fsproxy
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// ErrUnavailable is the error of a failed session. It says nothing about the files.
+// ErrUnavailable is the error of a failed session. It implies nothing about the files.
 var ErrUnavailable = errors.New("the file system does not respond")
 
 // Dir is an os.Root in this process or in the helper. What it has opened stays usable after Close.
@@ -38,7 +38,7 @@ type Dir interface {
 	Chtimes(name string, atime, mtime time.Time) error
 	FS() fs.FS
 	Close() error
-	// Err wraps ErrUnavailable once the session has failed. Check it before taking other errors for damage.
+	// Err wraps ErrUnavailable once the session has failed. Check it before treating other errors as damage.
 	Err() error
 }
 
@@ -75,7 +75,7 @@ func (d localDir) OpenFile(name string, flag int, perm fs.FileMode) (File, error
 	return f, nil
 }
 
-// SyncDir makes the names in a directory durable, if the file system supports that.
+// SyncDir makes a directory's entries durable, if the file system supports that.
 func SyncDir(root Dir, name string) error {
 	dir, err := root.Open(name)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 type server struct {
 	dirs  map[int64]*os.Root
 	files map[int64]*servedFile
-	last  int64 // handle
+	last  int64 // the last handle issued
 	data  []byte
 }
 
@@ -31,7 +31,8 @@ type servedFile struct {
 	flusher   durable.Flusher
 }
 
-// serve closes the connection last, which tells the client that nothing of the session is stuck any more.
+// serve handles one session. It closes the connection last, which signals to the client that no operation is stuck any
+// more.
 func serve(conn *net.UnixConn) {
 	defer conn.Close()
 	s := server{dirs: map[int64]*os.Root{}, files: map[int64]*servedFile{}}
@@ -62,7 +63,7 @@ func (s *server) close() {
 		if f.temporary {
 			opened, _ := f.Stat()
 			if named, err := f.dir.Lstat(f.name); err == nil && os.SameFile(opened, named) {
-				_ = f.dir.Remove(f.name) // nobody is left to tell
+				_ = f.dir.Remove(f.name) // the client is gone, so errors are ignored
 			}
 		}
 		f.Close()

@@ -37,7 +37,7 @@ type session struct {
 
 	mu      sync.Mutex // held during an operation
 	codec   *codec
-	handles int // that are open
+	handles int // open handles
 	err     error
 }
 
@@ -115,7 +115,7 @@ func (s *session) roundTrip(q *request, r *response, out, in []byte) error {
 	default:
 		s.setTimeout(timeout)
 	}
-	if s.ctx.Err() != nil { // afterwards, or a concurrent cancellation could be overwritten
+	if s.ctx.Err() != nil { // checked afterwards, or a concurrent cancellation could be overwritten
 		s.setTimeout(gracePeriod)
 	}
 	q.DataBytes = len(out)
@@ -129,7 +129,7 @@ func (s *session) roundTrip(q *request, r *response, out, in []byte) error {
 	return err
 }
 
-// fail abandons the session. The cause is not wrapped: callers would take io.EOF for the end of a file.
+// fail abandons the session. The cause is not wrapped, because callers would mistake io.EOF for the end of a file.
 func (s *session) fail(cause error) {
 	err := ErrUnavailable
 	if !errors.Is(cause, os.ErrDeadlineExceeded) {

@@ -1,7 +1,8 @@
-// Package hostfile opens files of a host whose names somebody else has chosen: what a guest boots from, and what its memory is dumped to.
+// Package hostfile opens host files whose paths come from users: what a guest boots from, and what its memory is dumped
+// to.
 //
-// Both are done as root, for people who may not be root there. So a file is judged by where it really lies, whatever links have led to it,
-// and the very file that was judged is the one that is read or written: nothing can be put in its place in between.
+// Both run as root on behalf of users who may not be root on the host. So a file is checked by its real location, after
+// resolving all links, and it is the checked descriptor that is read or written: the file can't be swapped in between.
 package hostfile
 
 import (
@@ -20,8 +21,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// ErrForbidden says that a file is there, or could be, and that the host does not let guests have it.
-// It is also a errdefs.ErrRefused: the request is at fault, not the host.
+// ErrForbidden means that the host's rules do not allow a path. It wraps errdefs.ErrRefused: the request is at fault,
+// not the host.
 var ErrForbidden error = forbiddenError{}
 
 type forbiddenError struct{}
@@ -29,16 +30,16 @@ type forbiddenError struct{}
 func (forbiddenError) Error() string { return "this host does not allow that file" }
 func (forbiddenError) Unwrap() error { return errdefs.ErrRefused }
 
-// Rules say which files a guest may boot from. The zero value allows all.
+// Rules restrict the files that a guest may boot from. The zero value allows all.
 type Rules struct {
-	// Dirs are the directories that the files must lie in, at any depth. None: Public decides.
+	// Dirs are the directories that must contain the files, at any depth. If it is empty, Public applies.
 	Dirs []string `json:"dirs,omitempty"`
-	// Public allows only what every user of the host may read. It counts where there are no Dirs.
+	// Public allows only world-readable files. It applies only without Dirs.
 	Public bool `json:"public,omitempty"`
-	// State is the directory in which Pollux keeps its state, and Own the guest's own directory in it.
+	// State is Pollux's state directory, and Own the guest's directory in it.
 	State string `json:"state,omitempty"`
 	Own   string `json:"own,omitempty"`
-	// Closed are further files and directories that no guest gets anything of, whatever Dirs say.
+	// Closed lists further files and directories that are forbidden, regardless of Dirs.
 	Closed []string `json:"closed,omitempty"`
 	// Aliases map names to files that the daemon itself has chosen. No rule applies to those.
 	Aliases map[string]string `json:"aliases,omitempty"`
@@ -49,7 +50,7 @@ func (r Rules) Open(path string) (*os.File, error) {
 	if file, ok := r.Aliases[path]; ok {
 		return os.Open(file)
 	}
-	// O_PATH touches nothing: to open a device, or a pipe without a writer, may do more than one wants.
+	// O_PATH has no side effects, unlike opening a device or a pipe without a writer.
 	place, err := open(path, unix.O_PATH)
 	if err != nil {
 		return nil, err
@@ -76,7 +77,7 @@ func (r Rules) Open(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Read reads a file of at most so many bytes.
+// Read reads a file of at most limit bytes.
 func (r Rules) Read(path string, most uint64) ([]byte, error) {
 	f, err := r.Open(path)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r Rules) Read(path string, most uint64) ([]byte, error) {
 	return b, nil
 }
 
-// Check says why a guest may not boot from a file; nil where it may.
+// Check returns an error if a guest may not boot from a file.
 func (r Rules) Check(path string) error {
 	f, err := r.Open(path)
 	if err != nil {
@@ -124,8 +125,8 @@ func (r Rules) check(at location, info fs.FileInfo) error {
 	return nil
 }
 
-// ofPollux says whether a file is a part of the product's state other than the guest's own. Directories that somebody has made there for
-// other things are like any other.
+// isPolluxState reports whether a file belongs to Pollux's state, other than the guest's own. Unrelated directories
+// that an administrator has created there do not count.
 func (r Rules) ofPollux(at location) bool {
 	if r.State == "" || !at.in(r.State) || r.Own != "" && at.in(r.Own) {
 		return false
@@ -135,20 +136,22 @@ func (r Rules) ofPollux(at location) bool {
 		strings.HasPrefix(part, "raft") || strings.HasPrefix(part, "former-") || strings.HasPrefix(part, "pki.")
 }
 
-// Targets say where a guest's memory may be written to.
+// Targets restrict where a guest's memory may be written to.
 type Targets struct {
-	// Dirs are the directories that may take new files, at any depth. None: all but those of the system, and hidden ones.
+	// Dirs are the directories in which files may be created, at any depth. If it is empty, all but system and hidden
+	// directories are allowed.
 	Dirs []string
-	// Closed are directories that take none, whatever Dirs say.
+	// Closed lists directories that are forbidden, regardless of Dirs.
 	Closed []string
 }
 
-// system are the directories whose files a machine runs, or obeys. A file that somebody else has named and filled belongs into none of them.
+// systemDirs hold executables and configuration. A file whose name and content a user controls must not be created in
+// them.
 var system = []string{
 	"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/proc", "/run", "/sbin", "/snap", "/sys", "/usr", "/var/cache", "/var/lib", "/var/spool",
 }
 
-// Create makes a new file that only root can read. It never opens one that is there.
+// Create creates a file that only root can read. It never opens an existing one.
 func (t Targets) Create(path string) (*os.File, error) {
 	dir, err := t.enter(path)
 	if err != nil {
@@ -162,7 +165,7 @@ func (t Targets) Create(path string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// Check says why no file can be made there, as far as its directory is concerned.
+// Check returns an error if the file's directory is missing or not allowed.
 func (t Targets) Check(path string) error {
 	dir, err := t.enter(path)
 	if err != nil {
@@ -171,7 +174,7 @@ func (t Targets) Check(path string) error {
 	return dir.Close()
 }
 
-// OpenDir opens a directory in which files may be made. Nothing outside of it can be reached from there, whatever links it has.
+// OpenDir opens a directory in which files may be created. Links in it can't lead outside.
 func (t Targets) OpenDir(path string) (*os.Root, error) {
 	dir, err := t.enter(filepath.Join(path, "file"))
 	if err != nil {
@@ -185,7 +188,7 @@ func (t Targets) OpenDir(path string) (*os.Root, error) {
 	return root, nil
 }
 
-// enter opens the directory of a file that may be made.
+// openParent checks and opens the directory of a file that is to be created.
 func (t Targets) enter(path string) (*os.File, error) {
 	dir, err := open(filepath.Dir(path), unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
@@ -232,10 +235,10 @@ func open(path string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// descriptor is a path that leads to an open file, wherever that is now.
+// fdPath returns a path that refers to an open file, even if that has been moved.
 func descriptor(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
-// location is a path without links, with the directories that it leads through: the innermost first.
+// location is a resolved path with its parent directories, innermost first.
 type location struct {
 	path string
 	dirs []fs.FileInfo
@@ -243,7 +246,7 @@ type location struct {
 
 func (l location) String() string { return l.path }
 
-// find says where an open file lies.
+// locate returns the location of an open file.
 func find(f *os.File) (location, error) {
 	path, err := os.Readlink(descriptor(f))
 	if err != nil {
@@ -258,7 +261,7 @@ func find(f *os.File) (location, error) {
 func newLocation(path string) location {
 	l := location{path: path}
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
-		// One that can't be looked at is nobody's, and not public.
+		// A directory that can't be inspected matches nothing, and is not public.
 		info, _ := os.Stat(dir)
 		l.dirs = append(l.dirs, info)
 		if dir == filepath.Dir(dir) {
@@ -267,7 +270,8 @@ func newLocation(path string) location {
 	}
 }
 
-// in says whether the file lies in a directory, at any depth. Directories are compared, not names: they may be mounted in several places.
+// in reports whether the file is in a directory, at any depth. It compares inodes, not names, because a directory may
+// be mounted in several places.
 func (l location) in(dir string) bool { return l.depth(dir) >= 0 }
 
 func (l location) depth(dir string) int {
@@ -278,7 +282,7 @@ func (l location) depth(dir string) int {
 	return slices.IndexFunc(l.dirs, func(d fs.FileInfo) bool { return d != nil && os.SameFile(d, info) })
 }
 
-// below is the first part of the way from a directory to the file, and whether that is a directory itself.
+// below returns the first path component from dir to the file, and whether that is a directory.
 func (l location) below(dir string) (part string, deeper bool) {
 	n := l.depth(dir)
 	if n <= 0 {
@@ -287,7 +291,7 @@ func (l location) below(dir string) (part string, deeper bool) {
 	return l.dirs[n-1].Name(), true
 }
 
-// public says whether every user may read the file.
+// public reports whether every user may read the file.
 func (l location) public(file fs.FileInfo) bool {
 	return file.Mode()&0o004 != 0 && !slices.ContainsFunc(l.dirs, func(d fs.FileInfo) bool { return d == nil || d.Mode()&0o001 == 0 })
 }

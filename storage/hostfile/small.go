@@ -10,14 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// smallMax is more than any file has that ReadSmall is for, in bytes.
+// maxSmallBytes exceeds the size of every file that ReadSmall is meant for.
 const smallMax = 64 << 10
 
-// ErrNoFile says that something else than a file is where one should be.
+// ErrNoFile means that a path is not a regular file.
 var ErrNoFile = errors.New("is not a file")
 
-// ReadSmall reads a file from a directory that a guest's own process writes to. Whoever has that process in his hand must not be able to have
-// the reader, which is root, follow a link, wait for a pipe or read for ever.
+// ReadSmall reads a file from a directory that a guest's process can write to. A compromised process must not be able
+// to make the reader, which is root, follow a link, block on a pipe or read endlessly.
 func ReadSmall(path string) ([]byte, fs.FileInfo, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ENXIO) { // a link; a socket

@@ -26,7 +26,8 @@ const (
 	pieceBytes   = 1 << 30
 )
 
-// Supported reports whether a path is on XFS or Btrfs. Others, such as ZFS and NFS, accept some clone calls and fail or shorten others.
+// Supported reports whether a path is on XFS or Btrfs. Others, such as ZFS and NFS, accept some clone calls and fail or
+// shorten others.
 func Supported(path string) bool {
 	var fs unix.Statfs_t
 	return unix.Statfs(path, &fs) == nil && supports(&fs)
@@ -42,7 +43,7 @@ func supports(fs *unix.Statfs_t) bool {
 	return fs.Type == unix.XFS_SUPER_MAGIC || fs.Type == unix.BTRFS_SUPER_MAGIC
 }
 
-// Check returns why a file can't be cloned into a directory.
+// Check returns an error if a file can't be cloned into a directory.
 func Check(src *os.File, dir string) error {
 	info, err := src.Stat()
 	switch {
@@ -149,7 +150,7 @@ func Copy(dst, src *os.File, offset, end int64) error {
 	return err
 }
 
-// File makes an empty file a clone of one that nobody writes to, cut or extended to a size. It does not sync.
+// File makes an empty file a clone of one that is not being written, truncated or extended to size. It does not sync.
 func File(ctx context.Context, dst, src *os.File, size int64, progress func(offset int64)) error {
 	info, err := src.Stat()
 	if err != nil {
@@ -167,15 +168,15 @@ func File(ctx context.Context, dst, src *os.File, size int64, progress func(offs
 	return context.Cause(ctx)
 }
 
-// Release closes a writable file. If that is the end of the file, its blocks are first freed piece by piece: freeing a
-// fragmented file at once delays the fsyncs of others.
+// Release closes a writable file. If that deletes the file, its blocks are first freed piece by piece: freeing a
+// fragmented file at once delays other files' fsyncs.
 func Release(f *os.File) {
 	defer f.Close()
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil || st.Nlink > 0 {
 		return
 	}
-	for _, lease := range []int{unix.F_WRLCK, unix.F_UNLCK} { // granted only if nobody else has the file open
+	for _, lease := range []int{unix.F_WRLCK, unix.F_UNLCK} { // granted only if the file is not open elsewhere
 		if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, lease); err != nil {
 			return
 		}

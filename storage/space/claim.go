@@ -23,7 +23,8 @@ const (
 	maxClaims = 1024
 )
 
-// Claim is the space that a running job has yet to write to one file system. Its methods are safe for concurrent use, except Close.
+// Claim is the space that a running job has yet to write to one file system. Its methods are safe for concurrent use,
+// except Close.
 type Claim struct {
 	path     string
 	dir, top *os.File
@@ -85,7 +86,7 @@ func (c *Claim) Close() {
 	c.dir.Close()
 }
 
-// Budget includes all claims but this one.
+// Budget returns the file system's budget, counting all claims but this one.
 func (c *Claim) Budget() (Budget, error) {
 	b, err := OfFile(c.dir)
 	b.Path, b.Device, b.ClaimedBytes = c.path, c.device, ClaimedOn(c.top)
@@ -131,7 +132,8 @@ func (c *Claim) Check() error {
 	return cmp.Or(err, b.Exhausted())
 }
 
-// ClaimedOn adds up the claims of those who see a directory as the top of its file system. In a sandbox that is a bind mount.
+// ClaimedOn adds up the claims that were made on a directory as the top of its file system. In a sandbox that is a bind
+// mount.
 func ClaimedOn(top *os.File) (bytes uint64) {
 	ranges := [][2]int64{{slotSize, (slots + 1) * slotSize}}
 	for i := 0; i < len(ranges) && i < 2*maxClaims; i++ {

@@ -1,5 +1,5 @@
-// Package space is the budget for the free space of a file system. Each kind of writer stops at a limit of its own, so
-// that running guests are the last to run out:
+// Package space budgets the free space of a file system. Each kind of writer stops at its own limit, so that running
+// guests are the last to run out:
 //
 //	Reserve      jobs: imports, uploads, snapshots, restores, disk moves, scratch files. They also count each other's Claims
 //	SharedLimit  guests that overwrite blocks which they share with snapshots or clones
@@ -21,13 +21,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Reserve is what jobs leave free on a file system of a size.
+// Reserve returns how many bytes jobs leave free on a file system of the given size.
 func Reserve(total uint64) uint64 { return min(max(total/20, 128<<20), total/5, 10<<30) }
 
-// SharedLimit is what copy-on-write leaves free.
+// SharedLimit returns how many bytes copy-on-write leaves free.
 func SharedLimit(total uint64) uint64 { return Reserve(total) / 2 }
 
-// Floor is what only guests and the cluster's own logs may use.
+// Floor returns how many bytes only guests and the cluster's own logs may use.
 func Floor(total uint64) uint64 { return min(SharedLimit(total), 1<<30) }
 
 // Budget is the state of the file system of Path. Members send it to each other.
@@ -59,7 +59,7 @@ func OfFile(f *os.File) (Budget, error) {
 	return Budget{Path: f.Name(), FreeBytes: st.Bavail * uint64(st.Bsize), TotalBytes: st.Blocks * uint64(st.Bsize)}, nil
 }
 
-// Allocated is the space that a regular file takes, or 0.
+// Allocated returns the disk space that a regular file uses, or 0 for other files.
 func Allocated(info fs.FileInfo) uint64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && info.Mode().IsRegular() {
 		return uint64(st.Blocks) * 512
@@ -82,18 +82,18 @@ func Used(path string) map[uint64]uint64 {
 	return used
 }
 
-// Above is the free space beyond a limit.
+// Above returns the free space beyond a limit.
 func (b Budget) Above(limit func(total uint64) uint64) uint64 {
 	return b.FreeBytes - min(b.FreeBytes, limit(b.TotalBytes))
 }
 
-// Available is what a new job may write.
+// Available returns how many bytes a new job may write.
 func (b Budget) Available() uint64 { return b.Above(Reserve) - min(b.Above(Reserve), b.ClaimedBytes) }
 
-// Takes returns why a new job can't write so many bytes.
+// CheckFits returns an error if a new job can't write that many bytes.
 func (b Budget) Takes(bytes uint64) error { return b.Leaves(bytes, Reserve(b.TotalBytes)) }
 
-// Leaves is Takes with another reserve.
+// CheckFitsWithReserve is CheckFits with another reserve.
 func (b Budget) Leaves(bytes, reserve uint64) error {
 	if b.FreeBytes >= bytes && b.FreeBytes-bytes >= reserve+b.ClaimedBytes {
 		return nil
@@ -101,7 +101,7 @@ func (b Budget) Leaves(bytes, reserve uint64) error {
 	return shortage{b, bytes, reserve}
 }
 
-// Exhausted returns why running jobs have to stop.
+// Exhausted returns an error if running jobs have to stop.
 func (b Budget) Exhausted() error {
 	b.ClaimedBytes = 0
 	return b.Takes(0)
@@ -138,7 +138,7 @@ type Need struct {
 // Needs has one Need for each file system of one host.
 type Needs []Need
 
-// With returns the sum.
+// With returns the sum of the needs, by file system.
 func (n Needs) With(more ...Need) Needs {
 	n = slices.Clone(n)
 	for _, m := range more {
@@ -151,7 +151,7 @@ func (n Needs) With(more ...Need) Needs {
 	return n
 }
 
-// Check returns the first need that its budget does not cover.
+// Check returns an error for the first need that its budget does not cover.
 func (n Needs) Check() (err error) {
 	for _, need := range n {
 		err = cmp.Or(err, need.Takes(need.Bytes))
@@ -159,7 +159,7 @@ func (n Needs) Check() (err error) {
 	return err
 }
 
-// Largest is the need with the most bytes.
+// Largest returns the need with the most bytes.
 func (n Needs) Largest() Need {
 	if len(n) == 0 {
 		return Need{}

@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// PartPath returns where a disk's part is, if it has one. A disk that was moved off named storage has it in the guest's directory.
+// PartPath returns where a disk's part is, if it has one. A disk that was moved off named storage has it in the guest's
+// directory.
 func PartPath(disk string) string {
 	if v, owns := volume.Of(disk); owns {
 		disk = v.Path()
@@ -65,7 +66,7 @@ func (l *Log) OpenPart(disk *os.File, create bool) error {
 // inPart reports whether a disk's regions are in a part.
 func (h Header) inPart(disk int) bool { return h.apart>>disk&1 != 0 }
 
-// ownSize is how much of a disk the log's own file has room for.
+// ownSize returns how much of a disk the log's own file has space for.
 func (h Header) ownSize(disk int) int64 {
 	if h.inPart(disk) {
 		return 0

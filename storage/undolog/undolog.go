@@ -8,7 +8,8 @@
 //	then   checksums  a cbt.Region in 4096 bytes for each region; not in a log of version 0.5.0
 //	then   content    of all disks in order, each from a multiple of reflink.Align on
 //
-// A reflink can't cross file systems, so a disk on named storage has a part: a log with the same ID and only that disk, beside its volume.
+// A reflink can't cross file systems, so a disk on named storage has a part: a log with the same ID and only that disk,
+// beside its volume.
 package undolog
 
 import (
@@ -44,9 +45,9 @@ const (
 	maxBytes  = 1 << 50 // of a disk
 )
 
-// Header says what a log restores.
+// Header describes what a log restores.
 type Header struct {
-	ID    uint64 // 0: the log is empty
+	ID    uint64 // 0 if the log is empty
 	Time  time.Time
 	Sizes []int64 // 0 for a disk with nothing to keep
 
@@ -57,7 +58,7 @@ type Header struct {
 // Disk describes a disk to Begin.
 type Disk struct {
 	Path string
-	Size int64 // 0: it has nothing to keep
+	Size int64 // 0 if there is nothing to keep
 }
 
 type storedHeader struct {
@@ -95,7 +96,8 @@ func (s *storedHeader) header() Header {
 	return h
 }
 
-// Fits reports whether what the log has for a disk can be restored to d: the file has the same name, has not shrunk, and has its part.
+// Fits reports whether what the log has for a disk can be restored to d: the file has the same name, has not shrunk,
+// and has its part.
 func (l *Log) Fits(disk int, d Disk) bool {
 	size := l.Size(disk)
 	if size == 0 {
@@ -111,7 +113,7 @@ type Log struct {
 	f      *os.File
 	first  []int64 // each disk's first bit
 	dataAt []int64 // where each disk's content begins
-	sumsAt int64   // 0: it has no checksums
+	sumsAt int64   // 0 if the log has no checksums
 	saved  []byte
 	dirty  map[int64]bool  // bytes of saved that Sync has yet to write
 	parts  map[uint64]*Log // by cbt.NameHash
@@ -120,7 +122,7 @@ type Log struct {
 	hurry   context.CancelFunc // ends the pauses of freeing
 }
 
-// Open reads a log, and takes the file over unless it fails.
+// Open reads a log, and takes ownership of the file unless it fails.
 func Open(f *os.File) (*Log, error) {
 	l := &Log{f: f, parts: map[uint64]*Log{}, hurry: func() {}}
 	h, err := ReadHeader(f)
@@ -189,7 +191,7 @@ func (l *Log) writeHeader(b []byte) error {
 	return errors.Join(err, l.f.Sync())
 }
 
-// Size is a disk's previous size, which is 0 if it was added later.
+// Size returns a disk's previous size, which is 0 if it was added later.
 func (l *Log) Size(disk int) int64 {
 	if disk >= len(l.Sizes) {
 		return 0
@@ -262,7 +264,7 @@ func (l *Log) Restore(disk int, to *os.File, offset, n int64) (*cbt.Region, erro
 	return sums, err
 }
 
-// copyRange shares blocks where it can. Unlike the clone ioctl, it is allowed in a confined process.
+// copyRange shares blocks where it can. Unlike the clone ioctl, it is allowed in a sandboxed process.
 func copyRange(dst *os.File, to int64, src *os.File, from, n int64) error {
 	for end := from + n; from < end; {
 		switch copied, err := unix.CopyFileRange(int(src.Fd()), &from, int(dst.Fd()), &to, int(end-from), 0); {

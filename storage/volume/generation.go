@@ -19,20 +19,22 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// A linked disk file can go back in time, or be replaced, without the records about it in the state directory. Two small files bind them:
+// A linked disk file can go back in time, or be replaced, without the records about it in the state directory. Two
+// small files bind them:
 //
 //	STATE/guests/ehr/disk1.raw.gen                     the record: the generation that the disk must show
 //	STORAGE/guests/ehr/disk1.5f0c9a1e77b2d403.raw.gen  the stamp: the generation that it has
 //
-// A generation is a random name, so two copies that diverge never reach the same one. The stamp is written first and also names the
-// generation before it, so a crash between the two writes is no mismatch. Each file is one sector of JSON, which is overwritten in place.
+// A generation is a random name, so two copies that diverge never reach the same one. The stamp is written first and
+// also names the generation before it, so a crash between the two writes is no mismatch. Each file is one sector of
+// JSON, which is overwritten in place.
 
 // GenerationSuffix is appended to the path of a link for its record, and to that of its target for the stamp.
 const GenerationSuffix = ".gen"
 
 const (
 	sectorBytes = 512
-	// timeSlack allows for programs and file systems that round the modification time of a copied file.
+	// timeSlack allows for tools and file systems that round the modification time of a copied file.
 	timeSlack = 2 * time.Second
 )
 
@@ -47,7 +49,7 @@ var (
 type Owner struct {
 	Cluster string `json:"cluster,omitempty"`
 	Host    string `json:"host,omitempty"`
-	// Created tells the guest from others of its name.
+	// Created distinguishes the guest from others of its name.
 	Created uint64 `json:"created,omitempty"`
 }
 
@@ -146,7 +148,8 @@ func target(link string) string {
 	return to
 }
 
-// fileKey names a link's target in a record, which holds for no other target. A volume keeps its key when its storage gets another path.
+// fileKey names a link's target in a record, which holds for no other target. A volume keeps its key when its storage
+// gets another path.
 func fileKey(link string) string {
 	name := readOwnLink(link)
 	if v, owns := Of(link); owns {
@@ -165,7 +168,8 @@ func readRecord(link string) (s stamp, exists bool, err error) {
 	return s, err == nil && !empty && (s.File == "" || s.File == fileKey(link)), err
 }
 
-// Verify returns an error that wraps ErrMismatch if a link's file does not show the recorded generation. Without a record it returns nil.
+// Verify returns an error that wraps ErrMismatch if a link's file does not show the recorded generation. Without a
+// record it returns nil.
 func Verify(link string) error { return verifyAt(link, target(link)) }
 
 func verifyAt(link, path string) error {
@@ -189,7 +193,8 @@ func verifyAt(link, path string) error {
 	}
 }
 
-// Together reports whether disks are in one directory, and so go back in time together. Otherwise a mismatch leaves them from different times.
+// Together reports whether disks are in one directory, and so go back in time together. Otherwise a mismatch leaves
+// them from different times.
 func Together(disks []string) bool {
 	dir := func(disk string) string { return filepath.Dir(cmp.Or(target(disk), disk)) }
 	return !slices.ContainsFunc(disks, func(disk string) bool { return dir(disk) != dir(disks[0]) })
@@ -223,7 +228,8 @@ func closeAll(files []*os.File) (err error) {
 // GenerationFiles is how many files OpenGeneration returns.
 const GenerationFiles = 2
 
-// OpenGeneration returns the files for NewGeneration, or nil if the link has no record. A confined process can't call it.
+// OpenGeneration returns the files for NewGeneration, or nil if the link has no record. A sandboxed process can't call
+// it.
 func OpenGeneration(link string) ([]*os.File, error) {
 	if _, exists, err := readRecord(link); !exists {
 		return nil, err
@@ -231,9 +237,10 @@ func OpenGeneration(link string) ([]*os.File, error) {
 	return openGeneration(link)
 }
 
-// Stamp gives the file behind a link its first generation, unless it has a record already. Files that are not behind a link need none, because
-// they are beside their records, and block devices have no place for one. If an owner is given, it is stored too, and no process may have the disk open.
-// On a full file system it does nothing, because a fully allocated disk can still be used there.
+// Stamp gives the file behind a link its first generation, unless it has a record already. Files that are not behind a
+// link need none, because they are beside their records, and block devices have no place for one. If an owner is given,
+// it is stored too, and no process may have the disk open. On a full file system it does nothing, because a fully
+// allocated disk can still be used there.
 func Stamp(link string, owner Owner) error {
 	err := restamp(link, owner, func() (bool, error) {
 		record, exists, err := readRecord(link)
@@ -245,7 +252,7 @@ func Stamp(link string, owner Owner) error {
 	return err
 }
 
-// Restamp is Stamp for a file that the caller has just filled. It replaces any earlier generation.
+// Restamp is Stamp for a file that the caller has just written. It replaces any earlier generation.
 func Restamp(link string) error {
 	if target(link) == "" {
 		_ = os.Remove(link + GenerationSuffix) // if it was a link before

@@ -53,8 +53,8 @@ func (g *Generation) Accept() error {
 }
 
 // Check returns an error that wraps ErrChangedInUse if the stamp is no longer the one that was written. It records that
-// durably, so that Check, Advance and Verify fail from then on, whatever happens to the stamp. Other errors say nothing
-// about the disk.
+// durably, so that Check, Advance and Verify fail from then on, whatever happens to the stamp. Other errors imply
+// nothing about the disk.
 func (g *Generation) Check() error {
 	if g == nil {
 		return nil

@@ -32,7 +32,8 @@ var ErrGone = errors.New("its storage is gone")
 // ErrForgotten means that a storage was given up, and has no usable directory again.
 var ErrForgotten = errors.New("it was given up")
 
-// Identity says which storage a directory is. A copy of the directory has the same one, so only a Generation shows whether a disk is current.
+// Identity identifies a storage directory. A copy of the directory has the same one, so only a Generation shows whether
+// a disk is current.
 type Identity struct {
 	ID   string `json:"id"`
 	Host string `json:"host"`
@@ -78,7 +79,7 @@ func isMountPoint(root string) (bool, error) {
 func CheckMounted(root string) error {
 	mounted, err := isMountPoint(root)
 	if err != nil {
-		// Not wrapped: callers take fs.ErrNotExist for a volume that is gone.
+		// Not wrapped, because callers treat fs.ErrNotExist as a deleted volume.
 		return errors.New(root + " is not available (" + err.Error() + "): mount its file system")
 	}
 	marker := filepath.Join(root, Marker)
@@ -107,7 +108,8 @@ func readRegistry(stateDir string) (byName map[string]registration, err error) {
 	return byName, err
 }
 
-// Available returns an error if the volume that a link owns can't be used now. The error wraps ErrGone if its storage is not expected back.
+// Available returns an error if the volume that a link owns can't be used now. The error wraps ErrGone if its storage
+// is not expected back.
 func Available(link string) error {
 	v, owns := Of(link)
 	if !owns {
@@ -237,8 +239,8 @@ func (r Registry) checkDirectory(name string, known registration) (Identity, err
 	return id, nil
 }
 
-// Register is Check that also gives a new directory its Identity, and records it. If the storage's path has changed, it calls relocate
-// before the volumes at the old path count as gone.
+// Register is Check that also gives a new directory its Identity, and records it. If the storage's path has changed, it
+// calls relocate before the volumes at the old path count as gone.
 func (r Registry) Register(name string, relocate func()) (Identity, error) {
 	id, err := r.Check(name)
 	if err != nil {

@@ -5,7 +5,8 @@
 // A volume's name is never reused, so renaming its link is as atomic as renaming a file. The link is created first and
 // removed last, so a crash leaves no volume without an owner. Links that an operator has made own nothing.
 //
-// A path proves nothing about what is mounted there. A storage directory therefore has an Identity, and a linked disk file has a Generation.
+// A path proves nothing about what is mounted there. A storage directory therefore has an Identity, and a linked disk
+// file has a Generation.
 package volume
 
 import (
@@ -123,7 +124,8 @@ func (v Volume) Link(link string) error {
 	return durable.Rename(next, link)
 }
 
-// Remove deletes a file or link, and the volume that it owns. It fails and keeps the link while the volume is unavailable, unless its storage is gone.
+// Remove deletes a file or link, and the volume that it owns. It fails and keeps the link while the volume is
+// unavailable, unless its storage is gone.
 func Remove(path string) error {
 	if v, owns := Of(path); owns {
 		err := Available(path)
@@ -156,7 +158,7 @@ func (v Volume) remove() error {
 // In returns the volumes that the entries of a directory own, by link.
 func In(dir string) map[string]Volume {
 	all := map[string]Volume{}
-	entries, _ := os.ReadDir(dir) // whoever goes on to use it gets the error
+	entries, _ := os.ReadDir(dir) // later accesses report the error
 	for _, e := range entries {
 		if link := filepath.Join(dir, e.Name()); e.Type() == fs.ModeSymlink {
 			if v, owns := Of(link); owns {
@@ -178,7 +180,8 @@ func RemoveAll(dir string) (err error) {
 	return os.RemoveAll(dir)
 }
 
-// SetAside moves the volumes of a directory to a folder of Deleted, where an operator can tell them from those in use.
+// SetAside moves the volumes of a directory to a folder of Deleted, where an operator can distinguish them from those
+// in use.
 func SetAside(dir, folder string) (err error) {
 	for link, v := range In(dir) {
 		err = errors.Join(err, v.rename(link, Volume{v.Root, Deleted, folder, v.Name}))
@@ -204,8 +207,9 @@ func (v Volume) rename(link string, to Volume) error {
 	return to.Link(link)
 }
 
-// Relocate repairs the links in a directory after a storage directory has got another path, which is among roots. It follows only copies that
-// have the recorded generation. A file that still exists at the old path is left only if idle is true: then no process of the guest may be starting.
+// Relocate repairs the links in a directory after a storage directory has got another path, which is among roots. It
+// follows only copies that have the recorded generation. A file that still exists at the old path is left only if idle
+// is true: then no process of the guest may be starting.
 func Relocate(dir string, roots []string, idle bool) (err error) {
 	for link, v := range In(dir) {
 		if slices.Contains(roots, v.Root) {

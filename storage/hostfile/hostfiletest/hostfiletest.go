@@ -1,4 +1,4 @@
-// Package hostfiletest brings a test to where no file can be opened.
+// Package hostfiletest simulates the exhaustion of file descriptors.
 package hostfiletest
 
 import (
@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WithoutDescriptors runs fn while this process can open nothing more.
+// WithoutDescriptors runs fn while this process can open no more files.
 func WithoutDescriptors(t *testing.T, fn func()) {
 	t.Helper()
 	var limit unix.Rlimit
