@@ -1,10 +1,12 @@
-// Package ahci models a SATA controller with two CD drives or a hard disk, for which firmware and all systems have drivers.
+// Package ahci models a SATA controller with two CD drives or a hard disk, for which firmware and all operating systems
+// have drivers.
 //
-// Sources: Serial ATA AHCI 1.3.1, whose sections are named where they apply; Serial ATA 2.6 (frames); ATA8-ACS (the packet feature set); ACS-2 (disks);
-// SCSI Multi-Media Commands 5. What Windows expects is from the published sources of its driver, storahci.
+// Sources: Serial ATA AHCI 1.3.1, whose sections are cited where they apply; Serial ATA 2.6 (frames, or FISes);
+// ATA8-ACS (the packet feature set); ACS-2 (disks); SCSI Multi-Media Commands 5. What Windows expects is from the
+// published sources of its driver, storahci.
 //
-// Everything is guarded by the device lock, constructors included. What a guest writes into registers and command lists is taken as
-// hostile. The controller has no messages, only its interrupt line: a level is not lost at a checkpoint.
+// The device lock guards everything, including constructors. Registers and command lists are untrusted input. The
+// controller has no MSI, only a level-triggered line, so a checkpoint cannot lose an interrupt.
 package ahci
 
 import (
@@ -18,10 +20,10 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Drives is how many the controller has, each on a port of its own.
+// Drives is the number of CD drives, each on its own port.
 const Drives = 2
 
-// The controller's own registers (section 3.1).
+// Generic host control registers (section 3.1).
 const (
 	barIndex = 5
 	barSize  = 0x1000
@@ -35,7 +37,7 @@ const (
 	portSize  = 0x80
 
 	slots = 32
-	// Addresses of 64 bits, command list override, 1.5 Gbit/s, nothing but AHCI, PIO in several blocks.
+	// 64-bit addressing, command list override, 1.5 Gbit/s, AHCI mode only, multi-block PIO.
 	capabilities = 1<<31 | 1<<24 | 1<<20 | 1<<18 | 1<<15 | (slots-1)<<8
 	capableOfNCQ = 1 << 30
 	version      = 0x0001_0300
@@ -51,14 +53,14 @@ var le = binary.LittleEndian
 type Controller struct {
 	p          platform.Platform
 	fn         *pci.Function
-	active     bool // Activate came after the last Suspend
+	active     bool // true between Activate and Suspend
 	interrupts bool // GHC.IE
 	id         string
 	ports      []port
 }
 
-// New makes the controller, with these media in its drives (nil: none), and puts it on the bus. It begins suspended. failed is told of reads that
-// failed, without the device lock; the guest is told, too.
+// New creates a suspended controller with the given media in its drives (nil for none), and attaches it to the bus.
+// failed is called for failed reads, without the device lock. The guest gets an error too.
 func New(p platform.Platform, h *pci.Host, media [Drives]*diskio.Medium, failed func(diskio.Error)) (*Controller, error) {
 	c := &Controller{p: p, id: "ahci", ports: make([]port, Drives)}
 	for i, m := range media {
@@ -83,24 +85,24 @@ func (c *Controller) attach(h *pci.Host, slot int) error {
 	return nil
 }
 
-// Slot is the controller's slot on PCI bus 0.
+// Slot returns the controller's slot on PCI bus 0.
 func (c *Controller) Slot() int { return c.fn.Slot() }
 
-// SetMedium puts a medium into a drive, instead of the one that is there; nil: none. Nothing new is read from the one before when it
-// returns, but a read may be under way.
+// SetMedium replaces the medium in a drive, or removes it if m is nil. After it returns no new read of the old medium
+// starts, but one may still be in progress.
 func (c *Controller) SetMedium(drive int, m *diskio.Medium) error {
 	if drive < 0 || drive >= len(c.ports) {
 		return fmt.Errorf("the guest has no drive %d", drive)
 	}
 	p := &c.ports[drive]
-	if p.medium = m; c.active { // else Activate will see it
+	if p.medium = m; c.active { // otherwise Activate picks it up
 		p.activate()
 	}
 	return nil
 }
 
-// mastered stops ports that have commands when the controller may not begin transfers any more: whoever allows them again may have put
-// something else into that memory.
+// busMasterChanged halts ports with outstanding commands when bus mastering is disabled: by the time it is enabled
+// again, the guest may have reused their memory.
 func (c *Controller) mastered(on bool) {
 	for i := range c.ports {
 		if p := &c.ports[i]; on {
@@ -112,7 +114,7 @@ func (c *Controller) mastered(on bool) {
 	}
 }
 
-// asking has a bit for each port that asks for an interrupt.
+// pendingPorts returns a bit for each port with a pending interrupt.
 func (c *Controller) asking() (ports uint32) {
 	for i := range c.ports {
 		if p := &c.ports[i]; p.events&p.wanted != 0 {
@@ -124,7 +126,7 @@ func (c *Controller) asking() (ports uint32) {
 
 func (c *Controller) driveLine() { c.fn.SetINTx(c.interrupts && c.asking() != 0) }
 
-// portAt is the port whose registers are at an offset; nil: none.
+// portAt returns the port whose registers are at an offset, or nil.
 func (c *Controller) portAt(off uint64) *port {
 	if off < firstPort || off >= firstPort+uint64(len(c.ports))*portSize {
 		return nil
@@ -189,7 +191,7 @@ func (c *Controller) Suspend() {
 	}
 }
 
-// Drain waits for the reads that are under way. The device lock is NOT held; Suspend comes before it.
+// Drain waits for the reads in progress. Call it after Suspend, without the device lock.
 func (c *Controller) Drain() {
 	for i := range c.ports {
 		c.ports[i].queue.Drain()
@@ -211,7 +213,7 @@ func (c *Controller) StateID() string { return c.id }
 // StateVersion implements platform.Stateful.
 func (c *Controller) StateVersion() uint16 { return 1 }
 
-// SaveState implements platform.Stateful. A read that is under way is in it as a slot that is issued: Activate begins it anew.
+// SaveState implements platform.Stateful. A read in progress is saved as an issued slot, which Activate restarts.
 func (c *Controller) SaveState(b []byte) []byte {
 	b = codec.AppendBool(c.fn.Save(b), c.interrupts)
 	for i := range c.ports {
@@ -224,7 +226,7 @@ func (c *Controller) SaveState(b []byte) []byte {
 	return b
 }
 
-// RestoreState implements platform.Stateful. A controller that was active is suspended by it.
+// RestoreState implements platform.Stateful. It suspends an active controller.
 func (c *Controller) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	function, interrupts := c.fn.Load(r), r.Bool()

@@ -6,11 +6,11 @@ import "fmt"
 const (
 	statusError = 0x01
 	statusData  = 0x08
-	statusReady = 0x50 // with "seek complete", for which old drivers wait
+	statusReady = 0x50 // includes "seek complete", which old drivers wait for
 	statusBusy  = 0x80
 
 	faultAborted = 0x04
-	faultPassed  = 0x01 // after a reset: the diagnosis has found nothing
+	faultPassed  = 0x01 // after a reset: diagnostics passed
 
 	ataReset          = 0x08
 	ataDiagnose       = 0x90
@@ -23,21 +23,21 @@ const (
 	ataFlush          = 0xe7
 	ataSetFeatures    = 0xef
 
-	packetByDMA = 0x01 // in the features
-	packetDone  = 0x03 // in the count: the status goes to the host
+	packetByDMA = 0x01 // in the features register
+	packetDone  = 0x03 // in the count register: status phase, to the host
 )
 
-// What the drives say of themselves.
+// The drives' identification strings.
 const (
 	vendor   = "Pollux"
 	product  = "DVD-ROM"
 	revision = "1"
 )
 
-// execute begins the current command, and ends it unless it reads the medium.
+// execute starts the current command, and completes it unless it reads the medium.
 func (p *port) execute() {
 	f := &p.current.frame
-	if f[1]&frameIsCommand == 0 { // a reset by software, in two frames (section 10.4.1)
+	if f[1]&frameIsCommand == 0 { // a software reset, in two frames (section 10.4.1)
 		if p.end(statusBusy, 0); f[15]&controlReset == 0 {
 			p.resetDrive()
 		}
@@ -62,15 +62,15 @@ func (p *port) execute() {
 		p.drive.reset()
 		p.answer(0, faultPassed, signature&0xff, signature>>8)
 	case ataCheckPower:
-		p.answer(statusReady, 0, 0xff, 0) // it is active
-	case ataSetFeatures, ataStandby, ataIdle, ataSleep, ataFlush: // there is no wire to be timed, no motor and no cache
+		p.answer(statusReady, 0, 0xff, 0) // active
+	case ataSetFeatures, ataStandby, ataIdle, ataSleep, ataFlush: // no-ops: there is no wire timing, motor or cache
 		p.answer(statusReady, 0, 0, 0)
-	default: // with the signature, by which a driver that has asked for a disk's identity learns what this is
+	default: // abort with the signature, from which a driver that sent IDENTIFY DEVICE learns that this is an ATAPI device
 		p.answer(statusReady|statusError, faultAborted, signature&0xff, signature>>8)
 	}
 }
 
-// endPacket ends a packet command.
+// endPacket completes a packet command.
 func (p *port) endPacket(s sense) {
 	if p.drive.sense = s; s != good {
 		p.answer(statusReady|statusError, s.key<<4, packetDone, 0)
@@ -82,7 +82,7 @@ func (p *port) endPacket(s sense) {
 	p.answer(statusReady, 0, packetDone, 0)
 }
 
-// resetDrive has the drive send its signature, without an interrupt.
+// resetDrive resets the drive and sends its signature, without an interrupt.
 func (p *port) resetDrive() {
 	p.drive.reset()
 	p.status, p.fault = 0, faultPassed
@@ -93,18 +93,18 @@ func (p *port) resetDrive() {
 	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 2: p.status, 3: faultPassed, 4: byte(s >> 8), 5: byte(s >> 16), 6: byte(s >> 24), 12: byte(s)})
 }
 
-// identity is the answer to IDENTIFY PACKET DEVICE.
+// identity returns the response to IDENTIFY PACKET DEVICE.
 func identity(number int) []byte {
 	return identityPage(map[int]uint16{
 		0:  0x85c0, // a CD drive with a removable medium and packets of 12 bytes
 		49: 0x0b00, // DMA, logical addresses, IORDY
 		50: 0x4000,
 		53: 0x0006,                                                 // the words 64 to 70 and 88 are valid
-		63: 0x0007, 64: 0x0003, 65: 120, 66: 120, 67: 120, 68: 120, // all modes of parallel ATA, and their cycles in ns
+		63: 0x0007, 64: 0x0003, 65: 120, 66: 120, 67: 120, 68: 120, // all parallel ATA modes, and their cycle times in ns
 		76: 0x0002,                                                 // SATA at 1.5 Gbit/s
 		80: 0x00f0,                                                 // ATA/ATAPI-4 to 7
-		82: 0x0218, 83: 0x4000, 84: 0x4000, 85: 0x0218, 87: 0x4000, // DEVICE RESET, packets and power management, all switched on
-		88: 0x203f, // Ultra DMA 0 to 5, and the last one is chosen
+		82: 0x0218, 83: 0x4000, 84: 0x4000, 85: 0x0218, 87: 0x4000, // DEVICE RESET, packets and power management, all enabled
+		88: 0x203f, // Ultra DMA 0 to 5, with 5 selected
 	}, fmt.Sprintf("cdrom%d", number), vendor+" "+product)
 }
 

@@ -8,22 +8,23 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// A command in guest memory (section 4.2), and the frames by which a drive answers (Serial ATA, section 10.3).
+// The layout of a command in guest memory (section 4.2), and of the frames with which a drive responds (Serial ATA,
+// section 10.3).
 const (
 	headerSize  = 32
-	headerCount = 4 // where the number of bytes goes that were transferred
+	headerCount = 4 // offset of the transferred byte count
 	tablePacket = 0x40
 	tableList   = 0x80
 	regionSize  = 16
 	regionBytes = 1<<22 - 1
-	// maxRegions is more than a driver uses: Linux has 168, Windows about 260, and firmware one for each 4 MiB.
+	// maxRegions exceeds what drivers use: Linux 168, Windows about 260, and firmware one for each 4 MiB.
 	maxRegions = 4096
 
 	frameSize       = 20
 	frameToDevice   = 0x27
 	frameToHost     = 0x34
 	framePIO        = 0x5f
-	receivedPIO     = 0x20 // where frames of that type go
+	receivedPIO     = 0x20 // offsets in the received FIS area, by frame type
 	receivedToHost  = 0x40
 	frameIsCommand  = 0x80
 	frameInterrupts = 0x40
@@ -31,22 +32,22 @@ const (
 	controlReset    = 0x04
 )
 
-// command is the one of a slot.
+// command is the command in a slot.
 type command struct {
 	header  uint64 // its address
 	frame   [frameSize]byte
 	packet  [12]byte
-	regions []memory.Segment // where data go
-	room    uint64           // bytes in them
-	moved   uint64           // bytes that have arrived there
-	offset  int64            // of a transfer: where it goes on in the medium
-	left    int64            // and how many bytes it lacks
+	regions []memory.Segment // the PRDT: where the data goes
+	room    uint64           // total size of regions
+	moved   uint64           // bytes transferred so far
+	offset  int64            // next offset in the medium
+	left    int64            // bytes remaining
 
-	access                // of a disk
-	trim   []diskio.Range // that are left
+	access                // disks only
+	trim   []diskio.Range // ranges remaining
 }
 
-// run executes the commands that are issued, one after the other, until one has to wait for the medium.
+// run executes the issued commands in turn, until one has to wait for the medium.
 func (p *port) run() {
 	for p.c.active && p.c.fn.Master() && p.issued != 0 && !p.halted && !p.busy {
 		p.slot = (p.slot + uint8(bits.TrailingZeros32(bits.RotateLeft32(p.issued, -int(p.slot))))) % slots
@@ -59,7 +60,7 @@ func (p *port) run() {
 	p.c.driveLine()
 }
 
-// fetch reads a command from guest memory; false: there is none that makes sense.
+// fetch reads a command from guest memory, and reports whether it is valid.
 func (c *command) fetch(ram *memory.RAM, header uint64) bool {
 	*c = command{header: header, regions: c.regions[:0]}
 	var h [16]byte
@@ -85,7 +86,8 @@ func (c *command) fetch(ram *memory.RAM, header uint64) bool {
 
 func (p *port) busError() { p.events, p.halted = p.events|eventBusError, true }
 
-// transfer gives the guest data. What finds no room is dropped without an overflow error, for which Windows would reset the port.
+// transfer copies data to the guest. Excess data is dropped without an overflow error, for which Windows would reset
+// the port.
 func (p *port) transfer(data []byte) {
 	p.current.deliver(p.c.p.RAM(), data)
 }
@@ -96,7 +98,7 @@ func (c *command) deliver(ram *memory.RAM, data []byte) (whole bool) {
 	return n == len(data)
 }
 
-// post puts a frame where the driver wants those of its type. Like a write on a bus, one to where there is no memory is lost.
+// post writes a frame to the received FIS area. As on a real bus, a write to unmapped memory is lost.
 func (p *port) post(at uint64, frame [frameSize]byte) { p.postBytes(at, frame[:]) }
 
 func (p *port) postBytes(at uint64, frame []byte) {
@@ -105,7 +107,7 @@ func (p *port) postBytes(at uint64, frame []byte) {
 	}
 }
 
-// announcePIO is the frame before data that do not come by DMA. It has the status after them.
+// postPIOSetup posts the PIO Setup frame that precedes non-DMA data. after is the status once the data is transferred.
 func (p *port) announcePIO(after uint8) {
 	f := [frameSize]byte{0: framePIO, 1: frameInterrupts | frameDataIn, 2: statusReady | statusData, 15: after}
 	le.PutUint16(f[16:], uint16(min(p.current.moved, 0xfffe)))
@@ -113,21 +115,22 @@ func (p *port) announcePIO(after uint8) {
 	p.events |= eventPIO
 }
 
-// answer ends the command with the device's registers. count and lba are those of a task file.
+// complete ends the command with a Register frame. count and lba are the task file's.
 func (p *port) answer(status, fault, count uint8, lba uint32) {
 	p.post(receivedToHost, [frameSize]byte{0: frameToHost, 1: frameInterrupts, 2: status, 3: fault, 4: byte(lba), 5: byte(lba >> 8), 6: byte(lba >> 16), 12: count})
 	p.end(status, fault)
-	p.events |= eventRegisters // also after an error: SeaBIOS before 1.16.3 does not look at TFES
+	p.events |= eventRegisters // also after an error: SeaBIOS before 1.16.3 ignores TFES
 }
 
-// answerPIO ends the command with the last of its data.
+// completePIO ends the command with its final data.
 func (p *port) answerPIO(data []byte) {
 	p.transfer(data)
 	p.announcePIO(statusReady)
 	p.end(statusReady, 0)
 }
 
-// end frees the command's slot. After an error the slot stays issued, and the port names it: that is how Windows finds the command.
+// end frees the command's slot. After an error the slot stays issued and PxCMD names it, which is how Windows finds the
+// command.
 func (p *port) end(status, fault uint8) {
 	p.status, p.fault, p.busy = status, fault, false
 	if p.c.p.RAM().Write(p.current.header+headerCount, le.AppendUint32(nil, uint32(p.current.moved))) != nil {
@@ -139,7 +142,7 @@ func (p *port) end(status, fault uint8) {
 	}
 }
 
-// readBlocks begins a read. Firmware asks for 128 MiB at once, so it goes in pieces.
+// readBlocks starts a read. It proceeds in pieces, because firmware requests 128 MiB at once.
 func (p *port) readBlocks(e extent) {
 	c := &p.current
 	c.offset, c.left = int64(e.first)*cdimage.Block, int64(e.blocks)*cdimage.Block
@@ -158,7 +161,7 @@ func (p *port) readPiece() {
 	p.queue.Wake()
 }
 
-// hasRead takes the piece that was under way, unless it was abandoned.
+// finishRead delivers the piece that was being read, unless it was abandoned.
 func (p *port) hasRead(done []*diskio.Request) {
 	for _, r := range done {
 		if r.Failed {
@@ -176,7 +179,7 @@ func (p *port) hasRead(done []*diskio.Request) {
 	}
 }
 
-// unreadable ends a read that has failed, or takes too long.
+// failRead ends a read that has failed or timed out.
 func (p *port) unreadable() {
 	p.endPacket(readError)
 	p.run()

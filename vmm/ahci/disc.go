@@ -2,13 +2,13 @@ package ahci
 
 import "github.com/pollux-ha/pollux/storage/cdimage"
 
-// disc is a medium of so many blocks, with one session and one track of data; 0: the drive is empty.
+// disc is the number of blocks of a medium with one session and one data track, or 0 if the drive is empty.
 type disc uint32
 
 const (
 	framesASecond = 75
 	leadIn        = 2 * framesASecond
-	// cdBlocks is what a CD of 80 minutes holds. A larger image is a DVD's.
+	// cdBlocks is the capacity of an 80-minute CD. A larger image is a DVD.
 	cdBlocks = 80 * 60 * framesASecond
 
 	profileCD  = 0x08
@@ -27,7 +27,7 @@ func (m disc) profile() uint16 {
 	return profileDVD
 }
 
-// execute answers the commands that need a medium, and refuses all others.
+// execute handles the commands that need a medium, and rejects all others.
 func (m disc) execute(c [12]byte) (data []byte, read extent, s sense) {
 	first := be.Uint32(c[2:])
 	switch c[0] {
@@ -39,7 +39,7 @@ func (m disc) execute(c [12]byte) (data []byte, read extent, s sense) {
 	case opRead12:
 		read = extent{first, be.Uint32(c[6:])}
 	case opReadCD:
-		const userData = 0x10 // an image has nothing else of a sector
+		const userData = 0x10 // an image holds no other part of a sector
 		if read = (extent{first, be.Uint32(c[5:]) & 0xff_ffff}); c[9] != userData || c[10] != 0 {
 			s = invalidField
 		}
@@ -67,7 +67,7 @@ func (m disc) execute(c [12]byte) (data []byte, read extent, s sense) {
 	return data, read, good
 }
 
-// address is a block's number, or its time on a CD: minutes, seconds and frames.
+// address encodes a block as an LBA, or as a time on a CD: minutes, seconds and frames.
 func address(block uint32, asTime bool) []byte {
 	if !asTime {
 		return be.AppendUint32(nil, block)
@@ -76,12 +76,12 @@ func address(block uint32, asTime bool) []byte {
 	return []byte{0, byte(frames / framesASecond / 60), byte(frames / framesASecond % 60), byte(frames % framesASecond)}
 }
 
-// contents answers READ TOC.
+// readTOC handles READ TOC.
 func (m disc) contents(c [12]byte) ([]byte, sense) {
 	const tracks, sessions, raw = 0, 1, 2
 	asTime, format, from := c[1]&2 != 0, c[2]&0xf, c[6]
 	if format == tracks {
-		format = c[9] >> 6 // where the first drives had it, and Windows and Linux still put it
+		format = c[9] >> 6 // the legacy position, which Windows and Linux still use
 	}
 	b := []byte{0, 0, 1, 1} // the first and the last track or session
 	track := func(number byte, block uint32) {
@@ -107,7 +107,7 @@ func (m disc) contents(c [12]byte) ([]byte, sense) {
 	return counted(b), good
 }
 
-// structure answers READ DISC STRUCTURE: a DVD has one layer, and no protection or region.
+// structure handles READ DISC STRUCTURE. A DVD has one layer, and no protection or region.
 func (m disc) structure(c [12]byte) ([]byte, sense) {
 	const physical, copyright, firstSector = 0, 1, 0x30000
 	switch {
@@ -116,7 +116,7 @@ func (m disc) structure(c [12]byte) ([]byte, sense) {
 	case c[1]&0xf != 0 || c[6] != 0:
 	case c[7] == physical:
 		b := make([]byte, 4+cdimage.Block)
-		b[4], b[5], b[6] = 1, 0x0f, 1 // DVD-ROM of version 1, at any rate, embossed
+		b[4], b[5], b[6] = 1, 0x0f, 1 // DVD-ROM version 1, no maximum rate, embossed
 		be.PutUint32(b[8:], firstSector)
 		be.PutUint32(b[12:], uint32(min(firstSector+uint64(m)-1, 0xff_ffff)))
 		return counted(b), good
@@ -126,7 +126,7 @@ func (m disc) structure(c [12]byte) ([]byte, sense) {
 	return nil, invalidField
 }
 
-// configuration answers GET CONFIGURATION, by which Windows learns what the drive can do with the medium.
+// configuration handles GET CONFIGURATION, from which Windows learns what the drive can do with the medium.
 func (m disc) configuration(c [12]byte) ([]byte, sense) {
 	const all, current, one = 0, 1, 2
 	which, from := c[1]&3, be.Uint16(c[2:])
@@ -149,7 +149,7 @@ func (m disc) configuration(c [12]byte) ([]byte, sense) {
 	}{
 		{0x00, always, []byte{0, profileDVD, dvd, 0, 0, profileCD, cd, 0}},
 		{0x01, always, []byte{0, 0, 0, 2}},                        // core: the interface is ATAPI
-		{0x02, always, []byte{0, 0, 0, 0}},                        // morphing: events are asked for
+		{0x02, always, []byte{0, 0, 0, 0}},                        // morphing: events are polled
 		{0x03, always, []byte{0x29, 0, 0, 0}},                     // a tray that ejects and locks
 		{0x10, cd | dvd, []byte{0, 0, 8, 0, 0, 1 + 15*dvd, 1, 0}}, // any block of 2,048 bytes can be read
 		{0x1e, cd, []byte{0, 0, 0, 0}},                            // CDs

@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Disk is a controller with one port and a hard disk. Like a virtio or NVMe disk it takes one PCI slot, so changing a disk's bus moves no
-// other device.
+// Disk is a controller with one port and a hard disk. Like a virtio or NVMe disk it takes one PCI slot, so changing a
+// disk's bus moves no other device.
 type Disk struct {
 	*Controller
 	*diskio.Queue
@@ -23,9 +23,11 @@ type disk struct {
 	queued [slots]command // by tag
 }
 
-// diskState is what a checkpoint holds. Commands in flight stay in guest memory until they complete, and Activate reads them again.
+// diskState is what a checkpoint holds. Commands in flight stay in guest memory until they complete, and Activate reads
+// them again.
 type diskState struct {
-	// sectors is fixed by the first command after power-on. Linux disables an ATA disk whose size has changed when it revalidates it.
+	// sectors is fixed by the first command after power-on. Linux disables an ATA disk whose size has changed when it
+	// revalidates it.
 	sectors      uint64
 	active       uint32 // PxSACT
 	accepted     uint32 // the queued commands in flight
@@ -35,7 +37,7 @@ type diskState struct {
 	errorLog     [14]byte // the start of the NCQ command error log
 }
 
-// NewDisk makes a disk and puts it on the bus. It begins suspended.
+// NewDisk creates a suspended disk and attaches it to the bus.
 func NewDisk(p platform.Platform, h *pci.Host, config diskio.Config) (*Disk, error) {
 	config, err := config.Checked()
 	if err != nil {
@@ -52,13 +54,13 @@ func NewDisk(p platform.Platform, h *pci.Host, config diskio.Config) (*Disk, err
 	return &Disk{c, port.queue}, nil
 }
 
-// Drain is that of the diskio.Queue.
+// Drain drains the diskio.Queue.
 func (d *Disk) Drain() { d.Queue.Drain() }
 
 // Grow does nothing, because ATA cannot announce a new size. The guest sees it after its next reset.
 func (d *Disk) Grow() {}
 
-// Close leaves the file open. Drain comes before it.
+// Close leaves the file open. Call Drain first.
 func (d *Disk) Close() error {
 	d.active = false
 	return nil

@@ -140,7 +140,8 @@ func withChecksum(page []byte) []byte {
 	return page
 }
 
-// identity is the answer to IDENTIFY DEVICE. It does not promise zeros after TRIM, which does nothing on storage without holes.
+// identity returns the response to IDENTIFY DEVICE. It does not promise zeros after TRIM, which does nothing on storage
+// without holes.
 func (d *disk) identity() []byte {
 	cylinders := min(d.sectors/(heads*trackSectors), 16383)
 	words := map[int]uint16{

@@ -32,7 +32,7 @@ const (
 	opReadCD        = 0xbe
 )
 
-// sense says why a command has failed.
+// sense is the SCSI sense data of a failed command.
 type sense struct{ key, code, qualifier uint8 }
 
 var (
@@ -50,32 +50,33 @@ var (
 
 var be = binary.BigEndian
 
-// extent is blocks of the medium.
+// extent is a range of blocks on the medium.
 type extent struct{ first, blocks uint32 }
 
-// drive is what a CD drive remembers. It does no I/O.
+// drive is the state of a CD drive. It does no I/O.
 type drive struct {
-	known  diskio.MediumID // what is in it, as far as the guest can know
+	known  diskio.MediumID // the medium that the guest was last notified of
 	sense  sense           // of the last command
-	locked bool            // against the guest's own wish to eject; an operator does not ask
-	// A change is told twice, for drivers differ: by an error of the next command, and to whoever asks for events.
+	locked bool            // prevents the guest from ejecting, but not an operator
+	// A media change is signaled in two ways, because drivers differ: by a unit attention on the next command, and as a
+	// polled event.
 	attention, event bool
 }
 
-// insert notes what is in the drive.
+// insert records the medium in the drive.
 func (d *drive) insert(id diskio.MediumID) {
 	if id != d.known {
 		d.known, d.attention, d.event = id, id != diskio.MediumID{}, true
 	}
 }
 
-// reset does not forget a change that the guest has not heard of.
+// reset keeps a media change that the guest has not seen yet.
 func (d *drive) reset() { d.sense, d.locked = good, false }
 
-// execute answers a packet with data, with blocks that are to be read, or with an error. size is that of the medium, in bytes.
+// execute handles a packet, and returns data, blocks to read, or an error. size is the medium's, in bytes.
 func (d *drive) execute(c [12]byte, size int64) (data []byte, read extent, s sense) {
 	m := disc(min(size/cdimage.Block, math.MaxUint32))
-	most := int(be.Uint16(c[7:])) // where most commands say how many bytes they take
+	most := int(be.Uint16(c[7:])) // its position in most commands
 	switch c[0] {
 	case opRequestSense:
 		data, most = []byte{0: 0x70, 2: d.sense.key, 7: 10, 12: d.sense.code, 13: d.sense.qualifier, 17: 0}, int(c[4])
@@ -100,7 +101,7 @@ func (d *drive) execute(c [12]byte, size int64) (data []byte, read extent, s sen
 	return data[:min(len(data), most)], read, s
 }
 
-// attended executes the commands that fail once after a change of the medium.
+// executeAfterAttention handles the commands that fail once after a media change.
 func (d *drive) attended(c [12]byte, m disc) (data []byte, read extent, s sense) {
 	switch c[0] {
 	case opLock:
@@ -118,7 +119,8 @@ func (d *drive) attended(c [12]byte, m disc) (data []byte, read extent, s sense)
 	return data, read, s
 }
 
-// startStop has a medium that the guest ejects come back at once. What is in a drive is the operator's word, and stays true.
+// startStop reinserts a medium that the guest ejects at once, because the operator's setting determines what is in a
+// drive.
 func (d *drive) startStop(c [12]byte, m disc) sense {
 	const eject = 2 // with no power condition
 	switch {
@@ -136,13 +138,13 @@ func inquiry(c [12]byte) ([]byte, sense) {
 	switch vital := c[1]&1 != 0; {
 	case c[2] != 0:
 		return nil, invalidField
-	case vital: // the list of pages has only itself
+	case vital: // the list of supported pages contains only itself
 		return []byte{cdDrive, 0, 0, 1, 0}, good
 	}
 	return fmt.Appendf([]byte{cdDrive, removable, 0, 0x22, 31, 0, 0, 0}, "%-8s%-16s%-4s", vendor, product, revision), good
 }
 
-// events answers GET EVENT STATUS NOTIFICATION, by which Windows and Linux ask every few seconds.
+// events handles GET EVENT STATUS NOTIFICATION, which Windows and Linux poll every few seconds.
 func (d *drive) events(c [12]byte, m disc) ([]byte, sense) {
 	const (
 		polled, mediaClass, noEvent = 1, 4, 0x80
@@ -159,13 +161,13 @@ func (d *drive) events(c [12]byte, m disc) ([]byte, sense) {
 	if m != 0 {
 		event, b[5] = inserted, present
 	}
-	if d.event && be.Uint16(c[7:]) > 4 { // else nobody would hear of it
+	if d.event && be.Uint16(c[7:]) > 4 { // otherwise the event would be truncated and lost
 		b[4], d.event = event, false
 	}
 	return b, good
 }
 
-// modes answers MODE SENSE. No parameter can be changed.
+// modes handles MODE SENSE. No parameter is changeable.
 func (d *drive) modes(c [12]byte, m disc) ([]byte, sense) {
 	const (
 		recoveryPage, abilitiesPage, allPages = 0x01, 0x2a, 0x3f
@@ -201,7 +203,7 @@ func (d *drive) modes(c [12]byte, m disc) ([]byte, sense) {
 	return counted(b), good
 }
 
-// counted puts into the first two bytes how many follow.
+// withLength sets the first two bytes to the number of bytes that follow.
 func counted(b []byte) []byte {
 	be.PutUint16(b, uint16(len(b)-2))
 	return b

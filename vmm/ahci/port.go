@@ -32,33 +32,33 @@ const (
 	allEvents       = 0x7dc0_007f
 
 	cmdStart     = 1 << 0
-	cmdPowered   = 3 << 1 // spun up and switched on, as they always are
+	cmdPowered   = 3 << 1 // spun up and powered on, always
 	cmdOverride  = 1 << 3
 	cmdReceive   = 1 << 4
 	cmdSlotShift = 8
 	cmdReceiving = 1 << 14
 	cmdRunning   = 1 << 15
-	cmdWritable  = cmdStart | cmdReceive | 3<<24 // that the device is ATAPI, and its lamp
+	cmdWritable  = cmdStart | cmdReceive | 3<<24 // also the ATAPI and LED bits
 
 	controlWritable = 0xfff
 	detectMask      = 0xf
 	detectReset     = 1
 	detectOffline   = 4
-	linkUp          = 0x113 // active, at 1.5 Gbit/s, with a device that talks
+	linkUp          = 0x113 // active, at 1.5 Gbit/s, with communication established
 
 	signature     = 0xeb14_0101 // of a device with the packet feature set
 	diskSignature = 0x0000_0101
 )
 
-// registers are what a checkpoint holds of a port.
+// registers are the part of a port that a checkpoint holds.
 type registers struct {
-	list, frames   uint64 // addresses of the command list, and of where received frames go
+	list, frames   uint64 // addresses of the command list and the received FIS area
 	events, wanted uint32 // PxIS and PxIE
 	command        uint32
 	control        uint32
 	issued         uint32 // PxCI
 	status, fault  uint8  // the device's status and error registers
-	slot           uint8  // of the command that is executed, or was last
+	slot           uint8  // of the current or last command
 	halted         bool   // by an error, until the driver stops the port (section 6.2.2)
 }
 
@@ -67,13 +67,13 @@ type port struct {
 	registers
 	c      *Controller
 	number int
-	disk   *disk // nil: it has a CD drive
+	disk   *disk // nil for a CD drive
 	drive  drive
-	medium *diskio.Medium // that is in the drive on this host; nil: none
+	medium *diskio.Medium // the medium in the drive on this host, or nil
 	queue  *diskio.Queue
 
 	current command
-	busy    bool // current waits for the file
+	busy    bool // current is waiting for I/O
 }
 
 func (p *port) init(c *Controller, number int, m *diskio.Medium, failed func(diskio.Error)) {
@@ -93,14 +93,15 @@ func (p *port) powerOn() {
 	p.reset()
 }
 
-// reset is a port's part in a reset of the controller, which leaves the addresses.
+// reset resets the port as part of a controller reset, which keeps the addresses.
 func (p *port) reset() {
 	p.stop()
 	p.registers = registers{list: p.list, frames: p.frames}
 	p.resetDrive()
 }
 
-// activate has the drive read the medium that is in it now. If the guest knows another one it is told, by the next command or the one in flight.
+// activate makes the drive use its current medium. If the guest has seen another one, the next command or the one in
+// flight signals the change.
 func (p *port) activate() {
 	p.abandon()
 	p.queue.Resume()
@@ -113,13 +114,13 @@ func (p *port) activate() {
 	p.run()
 }
 
-// abandon ends all I/O without completing it. Activate begins it again.
+// abandon ends all I/O without completing it. Activate restarts it.
 func (p *port) abandon() {
 	p.queue.Abandon()
 	p.busy = false
 }
 
-// cancel is abandon for good.
+// cancel is like abandon, but the I/O is not restarted.
 func (p *port) cancel() {
 	if p.busy {
 		p.status = statusReady
@@ -165,7 +166,7 @@ func (p *port) read(off uint64) uint32 {
 		}
 	case pxSSTS:
 		if detect := p.control & detectMask; detect == detectReset || detect == detectOffline {
-			return detect // there is a device that does not talk; or the port is offline
+			return detect // device present without communication, or port offline
 		}
 		return linkUp
 	case pxSCTL:
@@ -216,7 +217,7 @@ func (p *port) write(off uint64, v uint32) {
 	}
 }
 
-// stop forgets all commands. Nothing of a read that is under way arrives in guest memory.
+// stop discards all commands. No data of a read in progress reaches guest memory.
 func (p *port) stop() {
 	if p.cancel(); p.disk != nil {
 		p.disk.active = 0

@@ -7,8 +7,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// ACPI tables (ACPI specification 6.3, chapter 5). They tell of a machine that is in ACPI mode from the
-// start (no SMI command port), with the fixed hardware of the ACPI 1.0 kind at platform.PMBase.
+// ACPI tables (ACPI specification 6.3, chapter 5). They describe a machine that starts in ACPI mode (no SMI command
+// port), with ACPI 1.0 fixed hardware at platform.PMBase.
 
 const (
 	oemID      = "POLLUX"
@@ -27,21 +27,21 @@ const (
 	rsdpXSDT   = 24
 )
 
-// ACPIConfig is what the tables depend on.
+// ACPIConfig holds the parameters of the tables.
 type ACPIConfig struct {
 	CPUs int
-	ECAM uint64 // where the PCI Express configuration space lies
-	// HighBase and HighEnd bound what PCI devices use above 4 GiB; equal: nothing.
+	ECAM uint64 // address of the PCI Express configuration space
+	// HighBase and HighEnd bound the PCI window above 4 GiB. They are equal if there is none.
 	HighBase, HighEnd uint64
-	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	// FirstSlot is the first PCI slot for hot plug, or 0 if there is none.
 	FirstSlot int
-	// SlotNumbers are the _SUN of the PCI slots from 1 on, below FirstSlot; 0: none.
+	// SlotNumbers are the _SUN values of the PCI slots from 1 up to FirstSlot; 0 for none.
 	SlotNumbers []uint32
-	// TPM says that the machine has one.
+	// TPM is true if the machine has a TPM.
 	TPM bool
-	// PS2 says that there are a keyboard and a mouse.
+	// PS2 is true if it has a keyboard and a mouse.
 	PS2 bool
-	// VGA says that there is a VGA BIOS.
+	// VGA is true if it has a VGA BIOS.
 	VGA bool
 	// PCIMemoryEnd and GenerationPage replace those of package platform unless they are 0.
 	PCIMemoryEnd   uint64
@@ -82,7 +82,7 @@ func ACPITables(c ACPIConfig) *ACPISet {
 	return s
 }
 
-// acpiTables is all tables as one block that goes to acpiBase; the RSDP is its first part.
+// acpiTables returns all tables as one block for acpiBase, starting with the RSDP.
 func acpiTables(cpus, firstSlot int) ([]byte, error) {
 	const rsdpRoom = (rsdpSize + ACPIAlign - 1) / ACPIAlign * ACPIAlign
 	s := ACPITables(ACPIConfig{CPUs: cpus, ECAM: platform.ECAMBase, FirstSlot: firstSlot})
@@ -95,7 +95,7 @@ func acpiTables(cpus, firstSlot int) ([]byte, error) {
 	return b, nil
 }
 
-// table puts the common header (5.2.6) before a body.
+// table prepends the common header (5.2.6) to a body.
 func table(signature string, revision byte, body []byte) []byte {
 	le := binary.LittleEndian
 	b := []byte(signature)
@@ -110,7 +110,7 @@ func table(signature string, revision byte, body []byte) []byte {
 	return b
 }
 
-// checksum is the byte that makes the sum of all bytes zero.
+// checksum returns the byte that makes the sum of all bytes zero.
 func checksum(b []byte) byte {
 	var sum byte
 	for _, c := range b {
@@ -119,7 +119,7 @@ func checksum(b []byte) byte {
 	return -sum
 }
 
-// rsdp is the root pointer (5.2.5.3). There is no RSDT: revision 2 says that the XSDT counts.
+// rsdp builds the root pointer (5.2.5.3). There is no RSDT, because revision 2 uses the XSDT.
 func rsdp(xsdt uint64) []byte {
 	le := binary.LittleEndian
 	b := make([]byte, rsdpSize)
@@ -133,7 +133,7 @@ func rsdp(xsdt uint64) []byte {
 	return b
 }
 
-// facs is the firmware control structure (5.2.10), which has no header of the common kind.
+// facs builds the firmware control structure (5.2.10), which lacks the common header.
 func facs() []byte {
 	b := make([]byte, facsSize)
 	copy(b, "FACS")
@@ -142,7 +142,7 @@ func facs() []byte {
 	return b
 }
 
-// fadt is the fixed description table (5.2.9), version 6.3.
+// fadt builds the fixed description table (5.2.9), version 6.3.
 func fadt(facs, dsdt uint64, c ACPIConfig) []byte {
 	const (
 		pm1Event, pm1EventLen     = platform.PMBase + platform.PM1EventOffset, 4
@@ -151,7 +151,7 @@ func fadt(facs, dsdt uint64, c ACPIConfig) []byte {
 		gpe0, gpe0Len             = platform.PMBase + platform.GPE0Offset, 4
 
 		profileEnterpriseServer = 4
-		noCState                = 0xffff // a latency beyond what the specification allows: not there
+		noCState                = 0xffff // a latency above the specified limit means unsupported
 
 		archLegacyDevices = 1 << 0
 		arch8042          = 1 << 1
@@ -236,7 +236,7 @@ func madt(cpus int) []byte {
 	return table("APIC", 4, b)
 }
 
-// mcfg tells where the PCI Express configuration space lies (PCI Firmware Specification 3.2, 4.1.2).
+// mcfg builds the table that locates the PCI Express configuration space (PCI Firmware Specification 3.2, 4.1.2).
 func mcfg(ecam uint64) []byte {
 	le := binary.LittleEndian
 	b := make([]byte, 8)

@@ -2,15 +2,15 @@ package boot
 
 import "encoding/binary"
 
-// ACPISet is a machine's ACPI tables before anybody has decided where in RAM they lie. Firmware patches
-// them itself (package firmware hands it the lists); without firmware place does.
+// ACPISet holds a machine's ACPI tables before they have an address. Firmware relocates them itself, using the lists
+// that package firmware passes to it. Without firmware, place does.
 type ACPISet struct {
 	RSDP   []byte
-	Tables []byte // all others, from here on aligned as they need it
-	// Pointers are the fields that hold addresses of tables. What stands there counts from the start of Tables.
+	Tables []byte // all other tables, aligned relative to the start
+	// Pointers are the fields that hold addresses of tables, initially as offsets into Tables.
 	Pointers []ACPIPointer
-	// Checksums are those that the pointers have a part in, in the order in which they are to be computed.
-	// Their bytes are zero.
+	// Checksums are those that cover pointers, in the order in which they must be computed. Their bytes are initially
+	// zero.
 	Checksums []ACPIChecksum
 }
 
@@ -19,7 +19,7 @@ const ACPIAlign = 64
 
 // ACPIPointer is a field of Size bytes at Offset.
 type ACPIPointer struct {
-	InRSDP       bool // the offset is one of the RSDP, else of Tables
+	InRSDP       bool // Offset is into RSDP instead of Tables
 	Offset, Size int
 }
 
@@ -29,7 +29,7 @@ type ACPIChecksum struct {
 	At, Start, Length int
 }
 
-// add puts a table at the end and returns its offset.
+// add appends a table and returns its offset.
 func (s *ACPISet) add(table []byte, align int) int {
 	for len(s.Tables)%align != 0 {
 		s.Tables = append(s.Tables, 0)
@@ -39,7 +39,7 @@ func (s *ACPISet) add(table []byte, align int) int {
 	return at
 }
 
-// place patches the set for Tables at the address base.
+// place relocates the set for Tables at the address base.
 func (s *ACPISet) place(base uint64) {
 	part := func(rsdp bool) []byte {
 		if rsdp {

@@ -141,7 +141,7 @@ const (
 	spaceWritable    = 1           // memory: not cached
 )
 
-// wordSpace is a stretch of bus numbers or ports that a bridge hands down.
+// wordSpace describes a range of bus numbers or ports that a bridge forwards.
 func wordSpace(kind, flags byte, first, last uint16) []byte {
 	b := []byte{0x88, 13, 0, kind, spaceFixed, flags}
 	for _, v := range []uint16{0, first, last, 0, last - first + 1} {
@@ -150,7 +150,7 @@ func wordSpace(kind, flags byte, first, last uint16) []byte {
 	return b
 }
 
-// dwordMemory is a stretch of memory that a bridge hands down.
+// dwordMemory describes a range of memory that a bridge forwards.
 func dwordMemory(first, last uint32) []byte {
 	b := []byte{0x87, 23, 0, spaceMemory, spaceFixed, spaceWritable}
 	for _, v := range []uint32{0, first, last, 0, last - first + 1} {
@@ -159,7 +159,7 @@ func dwordMemory(first, last uint32) []byte {
 	return b
 }
 
-// qwordMemory is the same above 4 GiB.
+// qwordMemory is dwordMemory above 4 GiB.
 func qwordMemory(first, last uint64) []byte {
 	b := []byte{0x8a, 43, 0, spaceMemory, spaceFixed, spaceWritable}
 	for _, v := range []uint64{0, first, last, 0, last - first + 1} {
@@ -168,7 +168,7 @@ func qwordMemory(first, last uint64) []byte {
 	return b
 }
 
-// ports is a device's own I/O range, decoded in 16 bits.
+// ports describes a device's I/O range, with 16-bit decoding.
 func ports(first uint16, n byte) []byte {
 	b := []byte{0x47, 1}
 	b = binary.LittleEndian.AppendUint16(b, first)
@@ -176,14 +176,14 @@ func ports(first uint16, n byte) []byte {
 	return append(b, 1, n)
 }
 
-// memory32 is a device's own memory.
+// memory32 describes a device's fixed memory range.
 func memory32(base, size uint32) []byte {
 	b := []byte{0x86, 9, 0, 1}
 	b = binary.LittleEndian.AppendUint32(b, base)
 	return binary.LittleEndian.AppendUint32(b, size)
 }
 
-// irq is an ISA interrupt, edge-triggered.
+// irq describes an edge-triggered ISA interrupt.
 func irq(n int) []byte {
 	return binary.LittleEndian.AppendUint16([]byte{0x22}, 1<<n)
 }

@@ -1,12 +1,12 @@
-// Package boot puts a kernel into a guest's RAM the way a firmware or boot loader would, and says in
-// which state the first vCPU enters it. It takes two kinds of kernel:
+// Package boot loads a kernel into a guest's RAM as a boot loader would, and returns the state in which the first vCPU
+// enters it. It supports two kinds of kernel:
 //
 //   - an ELF image with a PVH note (Xen's direct boot ABI, xen/docs/misc/pvh.pandoc): our own ledger
 //     guest, and uncompressed Linux kernels;
 //   - a Linux bzImage, by the 64-bit boot protocol (Linux, Documentation/arch/x86/boot.rst).
 //
-// Both get the same ACPI tables and the same memory map. The package touches nothing but the RAM that
-// it is given: no KVM, no files. Kernels and initrds are treated as hostile.
+// Both get the same ACPI tables and memory map. The package touches only the RAM that it is given, and neither KVM nor
+// files. Kernels and initrds are untrusted input.
 package boot
 
 import (
@@ -18,31 +18,29 @@ import (
 	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
-// Params says what to boot.
+// Params describes what to boot.
 type Params struct {
 	Kernel  []byte // ELF with a PVH note, or bzImage
-	Initrd  []byte // empty: none
+	Initrd  []byte // may be empty
 	Cmdline string
 	CPUs    int // vCPUs, APIC IDs 0 to CPUs-1
-	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	// FirstSlot is the first PCI slot for hot plug, or 0 if there is none.
 	FirstSlot int
-	// Identity is what the machine says of itself.
+	// Identity is the machine's SMBIOS identity.
 	Identity smbios.Identity
 }
 
-// MaxCPUs is the number of vCPUs that the tables have room for.
+// MaxCPUs is the number of vCPUs that the tables can describe.
 const MaxCPUs = 64
 
 var (
-	// ErrKernel says that the kernel image can't be booted: it is none, damaged, or of a kind that
-	// lacks the entry point that Pollux uses.
+	// ErrKernel means that the image is not a kernel, is damaged, or lacks the entry point that Pollux uses.
 	ErrKernel = errors.New("kernel image can't be booted")
-	// ErrNoRoom says that kernel, initrd or command line do not fit into the guest's memory.
+	// ErrNoSpace means that the kernel, initrd or command line does not fit into the guest's memory.
 	ErrNoRoom = errors.New("does not fit into the guest's memory")
 )
 
-// Entry is the state in which vCPU 0 starts. Registers that it does not name are zero; the other vCPUs
-// wait for INIT and SIPI.
+// Entry is the state in which vCPU 0 starts. All other registers are zero, and the other vCPUs wait for INIT and SIPI.
 type Entry struct {
 	Mode               Mode
 	RIP, RSP, RSI, RBX uint64
@@ -54,7 +52,7 @@ type Entry struct {
 	GDT, IDT           Table
 }
 
-// Mode is the CPU mode of an Entry, for logs: the control registers say the same.
+// Mode names the CPU mode of an Entry, for logs. The control registers determine it.
 type Mode string
 
 const (
@@ -84,9 +82,9 @@ type Table struct {
 	Limit uint16
 }
 
-// Load writes the kernel, the initrd, the command line, the ACPI tables and the boot information into
-// ram and returns the state of the first vCPU. Errors wrap ErrKernel or ErrNoRoom where the image or
-// its size is at fault, and say what the operator can do; ram is then partly written and must not run.
+// Load writes the kernel, the initrd, the command line, the ACPI tables and the boot information into ram, and returns
+// the state of the first vCPU. Errors wrap ErrKernel or ErrNoSpace if the image or its size is at fault, and include a
+// remedy. After an error ram is partly written, and the guest must not run.
 func Load(ram *memory.RAM, p Params) (Entry, error) {
 	if p.CPUs < 1 || p.CPUs > MaxCPUs {
 		return Entry{}, fmt.Errorf("%d vCPUs: must be between 1 and %d", p.CPUs, MaxCPUs)
@@ -100,7 +98,7 @@ func Load(ram *memory.RAM, p Params) (Entry, error) {
 	return loadBzImage(ram, p)
 }
 
-// Check says why a kernel image can't be booted on any machine. Its errors wrap ErrKernel.
+// Check returns an error that wraps ErrKernel if an image can't be booted on any machine.
 func Check(kernel []byte) (err error) {
 	switch {
 	case len(kernel) == 0:

@@ -90,8 +90,8 @@ func parseBzImage(k []byte) (*setupHeader, error) {
 		initrdMax:  uint64(le.Uint32(k[hdrInitrdMax:])),
 		cmdlineMax: int(min(le.Uint32(k[hdrCmdlineSize:]), maxCmdline)),
 	}
-	// The size that the header gives counts in 16 bytes; anything behind it (a signature) is not loaded.
-	// A file that is shorter was cut off.
+	// The header gives the size in units of 16 bytes. A longer file has a signature appended, and a shorter one is
+	// truncated.
 	if size := uint64(le.Uint32(k[0x1f4:])) * 16; size > uint64(len(h.payload))+15 {
 		return nil, fmt.Errorf("%w: the bzImage has %d bytes of code, its header says %d: it is truncated, copy it again",
 			ErrKernel, len(h.payload), size)
@@ -102,8 +102,8 @@ func parseBzImage(k []byte) (*setupHeader, error) {
 	return h, nil
 }
 
-// loadBzImage boots by the 64-bit boot protocol: long mode, RSI points to the zero page. The kernel is
-// loaded where it prefers to be; it decompresses itself to there in any case.
+// loadBzImage uses the 64-bit boot protocol: long mode, with RSI pointing to the zero page. The kernel is loaded at its
+// preferred address, to which it decompresses itself in any case.
 func loadBzImage(ram *memory.RAM, p Params) (Entry, error) {
 	h, err := parseBzImage(p.Kernel)
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 	rflagsFixed = 1 << 1
 )
 
-// Selectors: the Linux boot protocol wants __BOOT_CS and __BOOT_DS at these.
+// Selectors that the Linux boot protocol requires for __BOOT_CS and __BOOT_DS.
 const (
 	selCode = 0x10
 	selData = 0x18
@@ -42,15 +42,15 @@ func flatData() Segment {
 	return Segment{Limit: 0xffff_ffff, Selector: selData, Type: 3, Present: 1, DB: 1, S: 1, G: 1}
 }
 
-// busyTSS is what VM entry insists on; the kernel loads its own before it uses one.
+// busyTSS returns a task register that passes the VM entry checks. The kernel loads its own before it uses one.
 func busyTSS() Segment {
 	return Segment{Limit: 0x67, Selector: selTSS, Type: 0xb, Present: 1}
 }
 
 func noLDT() Segment { return Segment{Type: 2, Unusable: 1} }
 
-// ResetVector is the state of a processor after power-on (Intel SDM volume 3, table 10-1): it begins 16 bytes
-// below 4 GiB, in firmware.
+// ResetVector returns the state of a CPU after power-on (Intel SDM volume 3, table 10-1). Execution begins in firmware,
+// 16 bytes below 4 GiB.
 func ResetVector() Entry {
 	const limit = 0xffff
 	data := Segment{Limit: limit, Type: 3, Present: 1, S: 1}
@@ -62,7 +62,7 @@ func ResetVector() Entry {
 	}
 }
 
-// descriptor packs a segment as it stands in a GDT (Intel SDM volume 3, 3.4.5).
+// descriptor encodes a segment as a GDT entry (Intel SDM volume 3, 3.4.5).
 func (s Segment) descriptor() uint64 {
 	limit := uint64(s.Limit)
 	if s.G != 0 {
@@ -74,8 +74,8 @@ func (s Segment) descriptor() uint64 {
 		(s.Base>>24&0xff)<<56
 }
 
-// entry writes the GDT and fills the parts of an Entry that both modes share: interrupts off, flat
-// segments, an empty IDT.
+// entry writes the GDT and sets the parts of an Entry that both modes share: interrupts off, flat segments, an empty
+// IDT.
 func entry(ram *memory.RAM, mode Mode) (Entry, error) {
 	e := Entry{
 		Mode: mode, RFLAGS: rflagsFixed, RSP: stackTop, CR0: cr0PE | cr0ET,

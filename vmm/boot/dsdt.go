@@ -7,18 +7,18 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// lastBus is the number of the last PCI bus. Bus 0 is all there is, and Linux looks into every slot of every
-// bus that the tables name.
+// lastBus is the number of the last PCI bus. Only bus 0 exists, and Linux scans every slot of every bus that the tables
+// declare.
 const lastBus = 0
 
-// dsdt is the definition block: what the machine has that can't be found by looking. A controller
-// without a keyboard is not declared, so that nobody waits for it.
+// dsdt builds the definition block, which declares the devices that can't be enumerated. A PS/2 controller without a
+// keyboard is omitted, so that the guest does not wait for it.
 func dsdt(c ACPIConfig) []byte {
 	off := integer(platform.SleepTypeS5)
 	return concat(
 		named(`\_S5`, packageOf(off, off, integer(0), integer(0))),
 		scope(`\_SB`, append(processors(c.CPUs), hostBridge(c), motherboard(c.ECAM), panicPort(), generation(cmp.Or(c.GenerationPage, platform.GenerationPage)))...),
-		// The handler of the event by which a changed generation ID is told: an edge, nothing to ask.
+		// The handler of the event that signals a changed generation ID. It is an edge, with no status to query.
 		scope(`\_GPE`, method(fmt.Sprintf("_E%02X", platform.GPEGeneration), 0,
 			op(amlNotify, nameString(`\_SB.VGEN`), integer(0x80))), hotPlugEvent(c.FirstSlot)),
 	)
@@ -42,7 +42,7 @@ func hostBridge(c ACPIConfig) []byte {
 		wordSpace(spaceIO, spaceEntireRange, 0, pciConfig-1),
 		wordSpace(spaceIO, spaceEntireRange, pciConfig+8, 0xffff),
 	}
-	// Memory: what the configuration space leaves of it.
+	// The memory windows on both sides of the configuration space.
 	resource = append(resource, memoryWindow(platform.PCIMemoryBase, min(c.ECAM, platform.PCIMemoryEnd))...)
 	resource = append(resource, memoryWindow(c.ECAM+platform.ECAMSize, cmp.Or(c.PCIMemoryEnd, platform.PCIMemoryEnd))...)
 	if c.HighBase < c.HighEnd {
@@ -70,7 +70,7 @@ func hostBridge(c ACPIConfig) []byte {
 	)
 }
 
-// ps2 declares keyboard and mouse, if they are there. The controller's ports count as the keyboard's.
+// ps2 declares the keyboard and mouse, if present. The controller's ports count as the keyboard's.
 func ps2(there bool) []byte {
 	if !there {
 		return nil
@@ -91,8 +91,8 @@ func memoryWindow(base, end uint64) [][]byte {
 	return [][]byte{dwordMemory(uint32(base), uint32(end-1))}
 }
 
-// interruptPins is the routing table (6.2.13): INTA# of each slot, hard-wired to the IOAPIC. Devices use the
-// pin only for drivers that can't do MSI-X.
+// interruptPins builds the routing table (6.2.13): INTA# of each slot, hard-wired to the IOAPIC. Devices use the pin
+// only for drivers without MSI-X.
 func interruptPins() []byte {
 	const slots, allFunctions, intA = 32, 0xffff, 0
 	var entries [][]byte
@@ -103,8 +103,8 @@ func interruptPins() []byte {
 	return packageOf(entries...)
 }
 
-// osc answers what of PCI Express the operating system may control (PCI Firmware Specification 3.2,
-// 4.5): the capability structures, and nothing else, for there is no root port, and hot plug goes by ACPI.
+// osc builds the method that grants PCI Express controls to the operating system (PCI Firmware Specification 3.2, 4.5).
+// It grants only the capability structures, because there is no root port and hot plug uses ACPI.
 func osc() []byte {
 	const (
 		unrecognizedUUID = 1 << 2
@@ -123,7 +123,7 @@ func osc() []byte {
 		op(amlReturn, arg3))
 }
 
-// motherboard reserves the PCI Express configuration space, which no BAR may take.
+// motherboard reserves the PCI Express configuration space, so that no BAR is placed there.
 func motherboard(ecam uint64) []byte {
 	return device("MBRD",
 		named("_HID", eisaID("PNP0C02")),
@@ -131,15 +131,15 @@ func motherboard(ecam uint64) []byte {
 		named("_CRS", resources(memory32(uint32(ecam), platform.ECAMSize))))
 }
 
-// panicPort is pvpanic (QEMU, docs/specs/pvpanic.rst).
+// panicPort declares pvpanic (QEMU, docs/specs/pvpanic.rst).
 func panicPort() []byte {
 	return device("PVPN",
 		named("_HID", text("QEMU0001")),
 		named("_CRS", resources(ports(platform.PanicPort, 1))))
 }
 
-// generation tells where the VM generation ID lies (Microsoft, Virtual Machine Generation ID, 2012: _CID and
-// _DDN are given there; Linux looks for the first name, which is short enough for ACPI).
+// generation declares the address of the VM generation ID (Microsoft, Virtual Machine Generation ID, 2012, which
+// specifies _CID and _DDN). Linux matches the first name, which is short enough for ACPI.
 func generation(page uint32) []byte {
 	return device("VGEN",
 		named("_HID", text("PLLX0001")),

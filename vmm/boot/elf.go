@@ -31,7 +31,7 @@ type image struct {
 	entry    uint32    // of the PVH note
 }
 
-// loadELF boots by the PVH note: 32-bit protected mode, EBX points to the start info.
+// loadELF uses the PVH entry point: 32-bit protected mode, with EBX pointing to the start info.
 func loadELF(ram *memory.RAM, p Params) (Entry, error) {
 	img, err := parseELF(p.Kernel)
 	if err != nil {
@@ -130,8 +130,8 @@ type programHeader struct {
 	offset, addr, file, inMem uint64
 }
 
-// parseELF reads an x86 ELF executable of either class. It checks everything against the image's own
-// bounds; what the RAM holds is the caller's matter.
+// parseELF parses an x86 ELF executable of either class. It checks everything against the image's own bounds. The
+// caller must check that the segments fit into RAM.
 func parseELF(k []byte) (*image, error) {
 	headers, err := programHeaders(k)
 	if err != nil {
@@ -231,7 +231,7 @@ func programHeaders(k []byte) ([]programHeader, error) {
 	return hs, nil
 }
 
-// pvhEntry looks for the PVH note in the content of a PT_NOTE segment.
+// pvhEntry searches the content of a PT_NOTE segment for the PVH note.
 func pvhEntry(b []byte) (uint32, bool) {
 	le := binary.LittleEndian
 	if len(b) > maxNoteBytes {

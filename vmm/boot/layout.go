@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
-// Where things lie below 1 MiB, guest-physical. Kernels go above.
+// Guest-physical addresses below 1 MiB. Kernels are loaded above.
 const (
 	biosDataEBDA   = 0x40E // u16: segment of the extended BIOS data area
 	biosDataMemory = 0x413 // u16: KiB of memory below it
@@ -22,9 +22,9 @@ const (
 	pageTableBase = 0x9000 // PML4, PDPT and four page directories: 6 pages
 	cmdlineBase   = 0x20000
 	ebdaBase      = 0x9_FC00 // from here to 1 MiB belongs to the firmware
-	acpiBase      = 0xE_0000 // RSDP first: where kernels that were not told look for it
+	acpiBase      = 0xE_0000 // RSDP first, where kernels scan for it
 	acpiEnd       = smbiosBase
-	smbiosBase    = 0xF_0000 // the entry point first: from here on kernels look for it
+	smbiosBase    = 0xF_0000 // entry point first, where kernels scan for it
 	smbiosEnd     = platform.GenerationPage
 	kernelMin     = 0x10_0000
 
@@ -43,8 +43,8 @@ type e820Entry struct {
 	kind       uint32
 }
 
-// e820 is the memory map: the RAM as it is, and as reserved what the kernel must not give to PCI
-// devices. It is in ascending order and free of overlaps.
+// e820 returns the memory map: the RAM, and as reserved the ranges that the kernel must not assign to PCI devices. It
+// is in ascending order and free of overlaps.
 func e820(ram *memory.RAM) []e820Entry {
 	low := lowEnd(ram)
 	m := []e820Entry{
@@ -64,10 +64,10 @@ func e820(ram *memory.RAM) []e820Entry {
 	return m
 }
 
-// lowEnd is the end of the RAM that begins at address 0.
+// lowEnd returns the end of the RAM that begins at address 0.
 func lowEnd(ram *memory.RAM) uint64 { return ram.Regions()[0].Size }
 
-// loadCommon writes what both boot ways share and returns the address of the RSDP.
+// loadCommon writes what both boot protocols share, and returns the address of the RSDP.
 func loadCommon(ram *memory.RAM, p Params, cmdlineMax int) (rsdp uint64, err error) {
 	if lowEnd(ram) < kernelMin {
 		return 0, fmt.Errorf("%w: %d bytes of memory, a PC has at least 1 MiB", ErrNoRoom, ram.Size())
@@ -107,7 +107,8 @@ func loadCommon(ram *memory.RAM, p Params, cmdlineMax int) (rsdp uint64, err err
 	return acpiBase, nil
 }
 
-// Identify builds the tables by which the machine tells who it is and what it has. Without firmware their place is after the entry point.
+// Identify builds the SMBIOS tables, which describe the machine's identity and resources. Without firmware they follow
+// the entry point.
 func Identify(ram *memory.RAM, cpus int, identity smbios.Identity, uefi bool) (entry, table []byte) {
 	m := smbios.Machine{Identity: identity, CPUs: cpus, UEFI: uefi}
 	for _, r := range ram.Regions() {
@@ -116,8 +117,8 @@ func Identify(ram *memory.RAM, cpus int, identity smbios.Identity, uefi bool) (e
 	return m.Tables(smbiosBase + smbios.EntryBytes)
 }
 
-// placeInitrd writes the initrd as high as it goes below limit (exclusive) and the end of low RAM, and
-// above floor, the end of the kernel. It returns its address, 0 where there is none.
+// placeInitrd writes the initrd as high as possible below limit (exclusive) and the end of low RAM, and above floor,
+// the end of the kernel. It returns the address, or 0 if there is no initrd.
 func placeInitrd(ram *memory.RAM, initrd []byte, floor, limit uint64) (uint64, error) {
 	if len(initrd) == 0 {
 		return 0, nil

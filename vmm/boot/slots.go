@@ -12,8 +12,8 @@ const (
 	ejectRequest = 3
 )
 
-// hotPlug is what the host bridge has for its slots from first on (ACPI 6.5, 6.3); 0: it has none. The slots before are not declared: systemd
-// names a network card by its slot's number as soon as there is one, ens1 instead of enp0s1.
+// hotPlug declares the host bridge's hot-pluggable slots from first on (ACPI 6.5, 6.3), or none if first is 0. Earlier
+// slots are not declared, because systemd names a NIC by its slot number if it has one: ens1 instead of enp0s1.
 func hotPlug(first int) []byte {
 	if first == 0 {
 		return nil
@@ -45,7 +45,7 @@ func numberedSlots(numbers []uint32) (aml []byte) {
 	return aml
 }
 
-// hotPlugEvent is the handler of the event by which the guest hears of these slots.
+// hotPlugEvent builds the handler of the event that notifies the guest of changes in these slots.
 func hotPlugEvent(first int) []byte {
 	if first == 0 {
 		return nil
@@ -53,7 +53,7 @@ func hotPlugEvent(first int) []byte {
 	return method(fmt.Sprintf("_E%02X", platform.GPESlots), 0, nameString(`\_SB.PCI0.TELL`))
 }
 
-// portRegisters declares registers of 32 bits that lie one behind the other (19.6.100, 19.6.48).
+// portRegisters declares consecutive 32-bit registers (19.6.100, 19.6.48).
 func portRegisters(region string, port uint32, names ...string) []byte {
 	const systemIO, dwordAccess, writeAsZeros = 1, 3, 2 << 5
 	fields := [][]byte{nameString(region), {dwordAccess | writeAsZeros}}

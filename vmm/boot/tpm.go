@@ -6,7 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// tpm2 tells how the TPM is driven (TCG ACPI Specification, revision 3 of the table). The log of what was measured is the firmware's, which hands it over itself.
+// tpm2 builds the table that describes the TPM's interface (TCG ACPI Specification, table revision 3). The firmware
+// hands over the measurement log itself.
 func tpm2() []byte {
 	const commandResponseBuffer = 7
 	le := binary.LittleEndian
@@ -16,7 +17,7 @@ func tpm2() []byte {
 	return table("TPM2", 3, b)
 }
 
-// tpmDevice declares the TPM, by the name that the drivers of Windows and Linux look for. It has no interrupt.
+// tpmDevice declares the TPM, with the ID that the drivers of Windows and Linux match. It has no interrupt.
 func tpmDevice() []byte {
 	return table("SSDT", 2, scope(`\_SB`, device("TPM",
 		named("_HID", text("MSFT0101")),

@@ -2,14 +2,14 @@ package cpu
 
 import "strings"
 
-// Bit is where CPUID tells of a feature.
+// Bit is the position of a feature in CPUID.
 type Bit struct {
 	Function, Index uint32
 	Register        int // 0 to 3: EAX, EBX, ECX, EDX
 	Mask            uint32
 }
 
-// registers says where each word of features comes from.
+// registers maps each feature word to its CPUID register.
 var registers = [words]Bit{
 	w1ECX: {Function: 1, Register: 2}, w1EDX: {Function: 1, Register: 3},
 	w7EBX: {Function: 7, Register: 1}, w7ECX: {Function: 7, Register: 2}, w7EDX: {Function: 7, Register: 3},
@@ -21,7 +21,7 @@ var registers = [words]Bit{
 	wKVM: {Function: 0x4000_0001, Register: 0},
 }
 
-// allBits are all features of the vocabulary by their names, also those that guests are not shown.
+// allBits maps the names of all features to their bits, including those hidden from guests.
 var allBits = func() map[string]Bit {
 	all := map[string]Bit{}
 	for w, text := range vocabulary {
@@ -36,11 +36,11 @@ var allBits = func() map[string]Bit {
 	return all
 }()
 
-// FindBit finds a feature by its name, also one that guests are not shown.
+// FindBit finds a feature by name, even if it is hidden from guests.
 func FindBit(name string) (Bit, bool) {
 	b, ok := allBits[name]
 	return b, ok
 }
 
-// Register is one of the four that CPUID answers with, as Bit numbers them.
+// Register returns one of the leaf's four registers, numbered as in Bit.
 func (l *Leaf) Register(n int) *uint32 { return [...]*uint32{&l.EAX, &l.EBX, &l.ECX, &l.EDX}[n] }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// word numbers the registers of CPUID that hold features. New ones go to the end: texts count them.
+// word numbers the CPUID registers that hold features. Append new ones, because a model's text lists them by position.
 type word int
 
 const (
@@ -20,7 +20,7 @@ const (
 	w72EDX // leaf 7, index 2
 	wD1EAX // leaf 0xd, index 1
 	w81ECX // leaf 0x80000001
-	w81EDX // without what AMD repeats from leaf 1
+	w81EDX // without the bits that AMD repeats from leaf 1
 	w87EDX // leaf 0x80000007
 	w88EBX // leaf 0x80000008
 	w21EAX // leaf 0x80000021
@@ -29,16 +29,15 @@ const (
 	words
 )
 
-// Features are the CPUID bits that a guest may be shown.
+// Features is a set of CPUID bits that may be exposed to a guest.
 type Features [words]uint32
 
-// vocabulary names the bits of each word from bit 0 on, as Linux names them in /proc/cpuinfo where it
-// does (Intel SDM volume 2, CPUID; AMD APM volume 3, appendix E; Documentation/virt/kvm/x86/cpuid.rst).
+// featureNames names the bits of each word from bit 0 on, using the names of /proc/cpuinfo where it has one (Intel SDM
+// volume 2, CPUID; AMD APM volume 3, appendix E; Documentation/virt/kvm/x86/cpuid.rst).
 //
-// "-" is a bit without a meaning, or one that this program does not know. A "!" marks what guests are
-// not shown: its state is not in a checkpoint (nested virtualization, performance counters, tracing, AMX,
-// shadow stacks), the operating system sets it or the topology does, or it tells of the host's firmware
-// and power management.
+// "-" is a reserved or unknown bit. "!" marks a feature that is hidden from guests: its state is not in a checkpoint
+// (nested virtualization, performance counters, tracing, AMX, shadow stacks), the operating system or the topology sets
+// it, or it describes the host's firmware and power management.
 var vocabulary = [words]string{
 	w1ECX: "sse3 pclmulqdq !dtes64 !monitor !ds_cpl !vmx !smx !est !tm2 ssse3 !cid !sdbg fma cx16 !xtpr !pdcm " +
 		"- pcid !dca sse4_1 sse4_2 x2apic movbe popcnt tsc_deadline_timer aes xsave !osxsave avx f16c rdrand hypervisor",
@@ -69,7 +68,7 @@ var vocabulary = [words]string{
 		"!kvm_hc_map_gpa !kvm_migration_control - - - - - - kvmclock_stable - - - - - - -",
 }
 
-// place is where a feature's bit is.
+// position locates a feature's bit.
 type place struct {
 	word word
 	bit  int
@@ -77,7 +76,7 @@ type place struct {
 
 var names, places, known = index()
 
-// index reads the vocabulary. known is what a guest may be shown.
+// index parses featureNames. known holds the features that may be exposed.
 func index() (names [words][32]string, places map[string]place, known Features) {
 	places = map[string]place{}
 	for w, text := range vocabulary {
@@ -100,7 +99,7 @@ func index() (names [words][32]string, places map[string]place, known Features) 
 	return names, places, known
 }
 
-// of makes a set out of names, separated by spaces.
+// featureSet builds a set from space-separated names.
 func of(list string) Features {
 	var f Features
 	for _, name := range strings.Fields(list) {
@@ -113,13 +112,13 @@ func of(list string) Features {
 	return f
 }
 
-// Has says whether a feature is in the set, by its name.
+// Has reports whether the named feature is in the set.
 func (f Features) Has(name string) bool {
 	p, ok := places[name]
 	return ok && f[p.word]&(1<<p.bit) != 0
 }
 
-// And is what is in both.
+// And returns the intersection.
 func (f Features) And(g Features) Features {
 	for w := range f {
 		f[w] &= g[w]
@@ -127,7 +126,7 @@ func (f Features) And(g Features) Features {
 	return f
 }
 
-// Or is what is in either.
+// Or returns the union.
 func (f Features) Or(g Features) Features {
 	for w := range f {
 		f[w] |= g[w]
@@ -135,7 +134,7 @@ func (f Features) Or(g Features) Features {
 	return f
 }
 
-// Without is what is in f and not in g.
+// Without returns the features of f that are not in g.
 func (f Features) Without(g Features) Features {
 	for w := range f {
 		f[w] &^= g[w]
@@ -143,7 +142,7 @@ func (f Features) Without(g Features) Features {
 	return f
 }
 
-// IsEmpty says that there is nothing in it.
+// IsEmpty reports whether the set is empty.
 func (f Features) IsEmpty() bool { return f == Features{} }
 
 // Names lists the set in the order of the bits.
@@ -164,8 +163,8 @@ func (f Features) Names() []string {
 
 func (f Features) String() string { return strings.Join(f.Names(), " ") }
 
-// follows lists what makes no sense without another feature. Operating systems check some of it and
-// complain, and instructions of the second need what the first one stands for.
+// dependencies lists the features that require another one. Operating systems check some of these and complain, and the
+// dependent instructions need the required feature's state.
 var follows = []struct{ needs, features string }{
 	{"xsave", "avx xsaveopt xsavec xgetbv1 xsaves pku"},
 	{"avx", "avx2 fma fma4 xop f16c vaes vpclmulqdq avx_vnni avx_ifma avx_vnni_int8 avx_vnni_int16 avx_ne_convert sha512 sm3 sm4"},
@@ -179,7 +178,7 @@ var follows = []struct{ needs, features string }{
 	{"kvmclock2", "kvmclock_stable"},
 }
 
-// followers are the features of each rule as a set.
+// dependents holds the features of each dependency as a set.
 var followers = func() (sets []Features) {
 	for _, rule := range follows {
 		sets = append(sets, of(rule.features))
@@ -187,7 +186,7 @@ var followers = func() (sets []Features) {
 	return sets
 }()
 
-// consistent drops what makes no sense without something that is missing.
+// consistent drops the features whose requirements are missing.
 func (f Features) consistent() Features {
 	for i, rule := range follows {
 		if !f.Has(rule.needs) {

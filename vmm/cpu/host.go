@@ -7,34 +7,34 @@ import (
 	"strings"
 )
 
-// Host is what one machine's processor and kernel can give to guests: a model that has all of it, and what
-// is needed to know whether another model runs there.
+// Host is what one machine's CPU and kernel can offer to guests: a model with all its features, and the facts needed to
+// check whether another model runs there.
 type Host struct {
-	Name string // in the cluster; not a part of the text
+	Name string // in the cluster; not part of the text
 	Model
-	TSCScaling bool   // a guest's time stamp counter can have another rate than the host's
-	MSRs       MSRSet // the registers that KVM reads and sets
-	// For people, and to notice that a machine has become another one:
-	MSRList   uint32 // a digest of all the registers that KVM lists
+	TSCScaling bool   // a guest's TSC can run at another frequency than the host's
+	MSRs       MSRSet // the MSRs that KVM can read and write
+	// For display, and to detect that the machine has changed:
+	MSRList   uint32 // a digest of all MSRs that KVM lists
 	Kernel    string // its release
-	Microcode string // as /proc/cpuinfo has it
+	Microcode string // as in /proc/cpuinfo
 }
 
-// Leaf is what CPUID answers to one question.
+// Leaf is the result of CPUID for one function and index.
 type Leaf struct {
 	Function, Index    uint32
-	Indexed            bool // the answer depends on Index
+	Indexed            bool // the result depends on Index
 	EAX, EBX, ECX, EDX uint32
 }
 
-// Facts are what FromLeaves needs beside CPUID.
+// Facts are the inputs of FromLeaves besides CPUID.
 type Facts struct {
-	Brand       string // of /proc/cpuinfo: KVM does not tell it
-	ArchCaps    uint64 // MSR 0x10a as KVM gives it to guests
+	Brand       string // from /proc/cpuinfo, because KVM does not report it
+	ArchCaps    uint64 // MSR 0x10a as KVM exposes it to guests
 	TSCKHz      int
 	TSCScaling  bool
-	TSCDeadline bool // KVM_CAP_TSC_DEADLINE_TIMER: older kernels do not say it in CPUID
-	HyperV      bool // KVM has all of Hyper-V's interface that guests are shown
+	TSCDeadline bool // KVM_CAP_TSC_DEADLINE_TIMER; older kernels do not report it in CPUID
+	HyperV      bool // KVM supports all of the Hyper-V interface that guests get
 	Events      Events
 	MSRs        MSRSet
 	MSRList     uint32
@@ -42,7 +42,7 @@ type Facts struct {
 	Microcode   string
 }
 
-// FromLeaves reads what KVM_GET_SUPPORTED_CPUID says.
+// FromLeaves builds a Host from the result of KVM_GET_SUPPORTED_CPUID.
 func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 	at := func(function, index uint32) Leaf {
 		for _, l := range leaves {
@@ -89,14 +89,14 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 		m.Features = m.Features.Or(of("tsc_deadline_timer"))
 	}
 	if m.isAMD() {
-		// Some kernels give it to guests on AMD as well; no AMD processor has it, and some guests mind.
+		// Some kernels expose it on AMD too. No AMD CPU has it, and some guests misbehave.
 		m.Features = m.Features.Without(of("arch_capabilities"))
 	}
 	m.components(at)
 	m.caches(at)
 	m.settle()
 	if f.MSRs != nil {
-		// ArchCaps stays as it is. Before level 2: a host may look there for all that a guest of its own was shown.
+		// ArchCaps stays unmasked: before level 2, a host may check it for every bit that its own guests were given.
 		h.Model = h.Guests()
 		h.ArchCaps = f.ArchCaps
 		h.settle()
@@ -104,8 +104,8 @@ func FromLeaves(leaves []Leaf, f Facts) (Host, error) {
 	return h, nil
 }
 
-// Guests is what the host can give to guests: its model without the features whose registers its KVM does not save
-// and restore. Before level 2: a host may name such features among its own.
+// GuestModel returns what the host can offer to guests: its model without the features whose MSRs its KVM can't save
+// and restore. Before level 2, a host may list such features.
 func (h *Host) Guests() Model {
 	m := h.Model
 	m.Features = m.Features.Without(h.MSRs.homeless(m.Features))
@@ -173,7 +173,7 @@ func cleanBrand(s string) string {
 	return strings.TrimSpace(s[:min(len(s), 47)])
 }
 
-// Check says why the host can't run a guest of this model; nil: it can.
+// Check returns an error if the host can't run a guest of this model.
 func (h *Host) Check(m *Model) error {
 	var wrong []string
 	say := func(format string, a ...any) { wrong = append(wrong, fmt.Sprintf(format, a...)) }
@@ -226,8 +226,7 @@ func (h *Host) Check(m *Model) error {
 	return errors.New(strings.Join(wrong, "; "))
 }
 
-// SameRate says whether two rates of a time stamp counter are the same to KVM: they differ by no more than
-// 250 parts in a million.
+// SameRate reports whether KVM treats two TSC frequencies as equal: they differ by at most 250 ppm.
 func SameRate(a, b int) bool {
 	d := a - b
 	if d < 0 {

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Hyper-V's interface gives Windows a clock and timers that cost no exit to this program, and cheap ways for its processors to signal each
-// other. KVM does the work. The numbers are those of Microsoft's Hypervisor Top Level Functional Specification, "Feature and Interface
-// Discovery".
+// The Hyper-V interface gives Windows a clock and timers that need no exit to the VMM, and cheap inter-processor
+// interrupts. KVM implements it. The numbers are from Microsoft's Hypervisor Top Level Functional Specification,
+// "Feature and Interface Discovery".
 
-// What leaf 0x40000003 offers in EAX: groups of registers. The time for which a vCPU has run (bit 0) is not among them. KVM takes it from
-// whichever thread asks, so it would jump whenever another thread than the vCPU's own saves or restores it.
+// Leaf 0x40000003 EAX: the available groups of MSRs. The vCPU run time (bit 0) is left out. KVM takes it from the
+// calling thread, so it would jump whenever a thread other than the vCPU's saves or restores it.
 const (
 	hvReferenceCounter = 1 << 1
 	hvSynIC            = 1 << 2
@@ -22,30 +22,30 @@ const (
 	hvFrequencyMSRs    = 1 << 11
 )
 
-// What it offers in EDX. The registers for crashes (bit 10) are not among them: Windows would write no dump.
+// Leaf 0x40000003 EDX. The crash MSRs (bit 10) are left out, because with them Windows would write no dump.
 const (
 	hvXMMInput     = 1 << 4
 	hvFrequencies  = 1 << 8
 	hvDirectTimers = 1 << 19
 )
 
-// What leaf 0x40000004 recommends in EAX.
+// Leaf 0x40000004 EAX: recommendations.
 const (
 	hvRemoteTLBFlush = 1 << 2
 	hvAPICByMSRs     = 1 << 3
-	hvRelaxedTiming  = 1 << 5 // no watchdog takes a takeover for a processor that hangs
-	hvNoAutoEOI      = 1 << 9 // with automatic EOI, KVM gives up the processor's virtual APIC
+	hvRelaxedTiming  = 1 << 5 // no watchdog mistakes a failover for a hung CPU
+	hvNoAutoEOI      = 1 << 9 // with automatic EOI, KVM disables APIC virtualization
 	hvClusterIPI     = 1 << 10
 	hvProcessorSets  = 1 << 11 // for more than 64 vCPUs
 )
 
-// hyperVLeaves stand in the place of KVM's for a guest with n vCPUs.
+// hyperVLeaves returns the leaves that replace KVM's for a guest with n vCPUs.
 func hyperVLeaves(n int) []Leaf {
 	const (
 		first     = 0x4000_0000
 		signature = "Microsoft Hv"
 		build     = 14393 // of Windows Server 2016, whose version is 10.0
-		spins     = 0xfff // tries of a spinlock, after which a vCPU gives way to others
+		spins     = 0xfff // spinlock attempts before a vCPU yields
 	)
 	most := uint32(max(n, 64))
 	return []Leaf{
@@ -62,7 +62,7 @@ func hyperVLeaves(n int) []Leaf {
 	}
 }
 
-// Registers of Hyper-V's interface with a treatment of their own. The first three are the same for all vCPUs of a machine.
+// Hyper-V MSRs that need special handling. The first three are shared by all vCPUs of a machine.
 const (
 	MSRHyperVGuestID      = 0x4000_0000
 	MSRHyperVHypercall    = 0x4000_0001
@@ -70,8 +70,9 @@ const (
 	MSRHyperVAssistPage   = 0x4000_0073
 )
 
-// HyperVMSRs are what a checkpoint carries beside MSRs where the guest has Hyper-V's interface. The others that it offers can only be read,
-// are the LAPIC's, or are actions. A timer that has expired and was not delivered is still enabled, and fires where it is restored.
+// HyperVMSRs are the MSRs that a checkpoint carries in addition to MSRs if the guest has the Hyper-V interface. Its
+// other MSRs are read-only, belong to the LAPIC, or trigger actions. A timer that has expired but was not delivered is
+// still enabled, and fires when it is restored.
 var HyperVMSRs = func() []MSR {
 	list := []MSR{
 		{Index: MSRHyperVGuestID, Name: "HV_GUEST_OS_ID"}, {Index: MSRHyperVHypercall, Name: "HV_HYPERCALL"},
@@ -89,19 +90,20 @@ var HyperVMSRs = func() []MSR {
 	return list
 }()
 
-// OffersHyperV says whether the host can give a guest Hyper-V's interface. It tells that by its registers, because earlier versions read any
-// number there, and no further word in its text.
+// OffersHyperV reports whether the host can give a guest the Hyper-V interface. That is encoded in its MSR set, because
+// earlier versions accept any MSR there, but no additional field in its text.
 func (h *Host) OffersHyperV() bool {
 	return !slices.ContainsFunc(HyperVMSRs, func(r MSR) bool { return !h.MSRs.Has(r.Index) })
 }
 
-// withHyperV gives the model Hyper-V's interface in the place of KVM's. Both keep the end of an interrupt in one field of KVM's, and Linux
-// would take KVM's if it saw both.
+// withHyperV replaces KVM's paravirtual interface with Hyper-V's. KVM keeps the paravirtual EOI of both in one field,
+// and Linux would choose KVM's if it saw both.
 func (m *Model) withHyperV() {
 	m.HyperV = true
 	m.Features[wKVM] = 0
 	if !m.Features.Has("xsaves") {
-		// Windows Server 2016 with several processors does not boot with XSAVEC alone (Linux, kvm_hv_xsaves_xsavec_maybe_warn).
+		// Windows Server 2016 with several CPUs does not boot with XSAVEC alone (Linux,
+		// kvm_hv_xsaves_xsavec_maybe_warn).
 		m.Features = m.Features.Without(of("xsavec"))
 	}
 }

@@ -2,7 +2,7 @@ package cpu
 
 import "math/bits"
 
-// apicBusHz is the rate of the LAPIC timer that KVM emulates.
+// apicBusHz is the frequency of the LAPIC timer that KVM emulates.
 const apicBusHz = 1_000_000_000
 
 const (
@@ -13,12 +13,12 @@ const (
 	edx1HTT   = 1 << 28
 	ecx8CmpLg = 1 << 1
 	eax6ARAT  = 1 << 2
-	// What AMD repeats in leaf 0x80000001 EDX of leaf 1 EDX.
+	// The bits of leaf 1 EDX that AMD repeats in leaf 0x80000001 EDX.
 	amdRepeated = 0x0183_f3ff
 )
 
-// Leaves is what CPUID tells vCPU id of n: the model, one socket of n cores without threads, and the rate
-// of the time stamp counter, so that nobody has to measure it.
+// Leaves returns the CPUID leaves of vCPU id out of n: the model, one socket of n cores without threads, and the TSC
+// frequency, so that the guest need not calibrate it.
 func (m *Model) Leaves(id, n int) []Leaf {
 	width := bits.Len(uint(n - 1)) // bits of an APIC ID that number cores
 	f := &m.Features
@@ -42,7 +42,7 @@ func (m *Model) Leaves(id, n int) []Leaf {
 	}
 	out := []Leaf{vendor(Leaf{Function: 0, EAX: maxBasic}), one}
 	if !m.isAMD() {
-		out = append(out, Leaf{Function: 2, EAX: 0x00ff_0001}) // descriptor 0xff: leaf 4 tells of the caches
+		out = append(out, Leaf{Function: 2, EAX: 0x00ff_0001}) // descriptor 0xff: leaf 4 describes the caches
 		out = append(out, m.cacheLeaves(4, n, width)...)
 	}
 	out = append(out, Leaf{Function: 6, EAX: eax6ARAT})
@@ -82,7 +82,7 @@ func (m *Model) Leaves(id, n int) []Leaf {
 	if m.isAMD() {
 		if f.Has("topoext") {
 			out = append(out, m.cacheLeaves(0x8000_001d, n, width)...)
-			// A core of its own for each vCPU (EBX), all of them on one node (ECX).
+			// Each vCPU has its own core (EBX), and all are on one node (ECX).
 			out = append(out, Leaf{Function: 0x8000_001e, EAX: uint32(id), EBX: uint32(id)})
 		}
 		out = append(out, Leaf{Function: amdMax, EAX: f[w21EAX], ECX: f[w21ECX]})
@@ -90,7 +90,7 @@ func (m *Model) Leaves(id, n int) []Leaf {
 	return out
 }
 
-// sevenLeaves are leaf 7's, as many as say something.
+// sevenLeaves returns the subleaves of leaf 7, which announces only those that are not empty.
 func (m *Model) sevenLeaves() []Leaf {
 	f := &m.Features
 	last := uint32(0)
@@ -107,7 +107,7 @@ func (m *Model) sevenLeaves() []Leaf {
 	}
 }
 
-// topology is leaf 0xb: level 0 threads, level 1 cores. Leaf 0x1f would say the same and is not shown.
+// topology returns leaf 0xb: level 0 threads, level 1 cores. Leaf 0x1f would be identical and is not exposed.
 func topology(id, n, width int) []Leaf {
 	const smt, core = 1 << 8, 2 << 8
 	return []Leaf{
@@ -117,7 +117,7 @@ func topology(id, n, width int) []Leaf {
 	}
 }
 
-// xsaveLeaves are leaf 0xd's. KVM puts the sizes for the guest's XCR0 of the moment into index 0 and 1.
+// xsaveLeaves returns the subleaves of leaf 0xd. KVM updates the sizes in indexes 0 and 1 for the guest's current XCR0.
 func (m *Model) xsaveLeaves() []Leaf {
 	if !m.Features.Has("xsave") {
 		return nil
@@ -145,8 +145,8 @@ func (m *Model) xsaveLeaves() []Leaf {
 	return out
 }
 
-// kvmLeaves tell the guest that it runs on KVM, and the rates of its clocks
-// (Documentation/virt/kvm/x86/cpuid.rst; leaf 0x40000010 is VMware's convention).
+// kvmLeaves returns the leaves that identify KVM and give the clock frequencies (Documentation/virt/kvm/x86/cpuid.rst;
+// leaf 0x40000010 is VMware's convention).
 func (m *Model) kvmLeaves() []Leaf {
 	const signature = "KVMKVMKVM"
 	out := []Leaf{
@@ -159,8 +159,8 @@ func (m *Model) kvmLeaves() []Leaf {
 	return out
 }
 
-// cacheLeaves are leaf 4 of Intel and 0x8000001d of AMD, which have one layout but for the upper bits of
-// EAX. The third level is shared by all vCPUs, the others by none.
+// cacheLeaves returns Intel's leaf 4 or AMD's 0x8000001d, whose layouts differ only in the upper bits of EAX. All vCPUs
+// share the third level, and the others are private.
 func (m *Model) cacheLeaves(function uint32, n, width int) []Leaf {
 	const selfInitializing = 1 << 8
 	var out []Leaf
@@ -176,7 +176,7 @@ func (m *Model) cacheLeaves(function uint32, n, width int) []Leaf {
 				l.EAX |= uint32(n-1) << 14
 			}
 		} else {
-			// APIC IDs are counted, not processors: powers of two.
+			// These fields count APIC IDs, not CPUs, so they are powers of two.
 			if c.Level >= 3 {
 				l.EAX |= uint32(1<<width-1) << 14
 			}
@@ -187,8 +187,8 @@ func (m *Model) cacheLeaves(function uint32, n, width int) []Leaf {
 	return append(out, Leaf{Function: function, Index: uint32(len(out)), Indexed: true})
 }
 
-// oldCacheLeaves are 0x80000005 and 0x80000006, which some programs still read (AMD APM volume 3,
-// E.4.4): Intel has the second level's alone.
+// legacyCacheLeaves returns 0x80000005 and 0x80000006, which some software still reads (AMD APM volume 3, E.4.4). Intel
+// describes only the second level there.
 func (m *Model) oldCacheLeaves() []Leaf {
 	const tlb = 0xff40_ff40 // 64 entries, fully associative
 	var five, six Leaf
@@ -213,7 +213,7 @@ func (m *Model) oldCacheLeaves() []Leaf {
 	return []Leaf{five, six}
 }
 
-// ways is the associativity as leaf 0x80000006 has it; 9 refers to 0x8000001d.
+// ways encodes the associativity for leaf 0x80000006. 9 refers to 0x8000001d.
 func ways(n int) uint32 {
 	for code, ways := range map[uint32]int{1: 1, 2: 2, 4: 4, 6: 8, 8: 16, 0xa: 32, 0xb: 48, 0xc: 64, 0xd: 96, 0xe: 128} {
 		if n == ways {
@@ -223,7 +223,7 @@ func ways(n int) uint32 {
 	return 9
 }
 
-// textRegister is four characters of a text as a register; zero beyond its end.
+// textRegister packs four characters of a string into a register, padded with zeros.
 func textRegister(s string, at int) (r uint32) {
 	for i := range 4 {
 		if at+i < len(s) {
@@ -233,8 +233,8 @@ func textRegister(s string, at int) (r uint32) {
 	return r
 }
 
-// ratio is the fraction with a numerator of at most limit that is next to a/b, by continued
-// fractions. Guests multiply the numerator with the crystal's kHz in 32 bits, hence the limit.
+// ratio approximates a/b by continued fractions, with a numerator below limit. The limit is needed because guests
+// multiply the numerator by the crystal's kHz in 32 bits.
 func ratio(a, b, limit uint64) (num, den uint32) {
 	p0, q0, p1, q1 := uint64(0), uint64(1), uint64(1), uint64(0)
 	for b != 0 {

@@ -2,8 +2,8 @@ package cpu
 
 import "fmt"
 
-// levels are the x86-64 micro-architecture levels (x86-64 psABI, section 3.1.1), each in addition to
-// those before. Index 0 is x86-64-v1.
+// levels holds the features that each x86-64 microarchitecture level adds (x86-64 psABI, section 3.1.1). Index 0 is
+// x86-64-v1.
 var levels = [...]Features{
 	of("cmov cx8 fpu fxsr mmx syscall sse sse2 lm"),
 	of("cx16 lahf_lm popcnt sse3 sse4_1 sse4_2 ssse3"),
@@ -11,9 +11,9 @@ var levels = [...]Features{
 	of("avx512f avx512bw avx512cd avx512dq avx512vl"),
 }
 
-// companions are what a guest of a level is shown beside it, where all hosts have it: what operating
-// systems run on, instructions for cryptography, and the remedies against speculative execution. A level
-// that hid those would be a weaker guest than its hosts.
+// optional holds the features that a guest of a level also gets if all hosts have them: those that operating systems
+// rely on, cryptographic instructions, and speculative execution mitigations. Hiding them would make the guest less
+// secure than its hosts.
 var companions = [...]Features{
 	of(`vme de pse tsc msr pae mce apic sep mtrr pge mca pat pse36 clflush ss nx pdpe1gb rdtscp hypervisor x2apic
 		tsc_deadline_timer tsc_adjust invtsc cr8_legacy misalignsse mmxext fxsr_opt 3dnowprefetch topoext
@@ -28,7 +28,7 @@ var companions = [...]Features{
 	{},
 }
 
-// upTo are the features of levels 1 to n, with their companions in the second set.
+// upTo returns the required and the optional features of levels 1 to n.
 func upTo(n int) (must, may Features) {
 	for i := range n {
 		must, may = must.Or(levels[i]), may.Or(companions[i])
@@ -36,7 +36,7 @@ func upTo(n int) (must, may Features) {
 	return must, may
 }
 
-// Level is the highest micro-architecture level that the features reach; 0: not even the first.
+// Level returns the highest microarchitecture level that the features satisfy, or 0.
 func (f Features) Level() int {
 	for i, l := range levels {
 		if !l.Without(f).IsEmpty() {
@@ -46,7 +46,7 @@ func (f Features) Level() int {
 	return len(levels)
 }
 
-// LevelName is what a level is called, for people.
+// LevelName returns the display name of a level.
 func LevelName(n int) string {
 	if n == 0 {
 		return "below x86-64-v1"

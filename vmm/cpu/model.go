@@ -8,30 +8,31 @@ import (
 	"strings"
 )
 
-// Model is a processor as a guest sees it.
+// Model is a CPU as a guest sees it.
 type Model struct {
 	Vendor    string // the 12 characters of CPUID leaf 0
 	Signature uint32 // family, model and stepping: EAX of leaf 1
-	Brand     string // for people, at most 47 characters
+	Brand     string // display name, at most 47 characters
 	Features  Features
 	XSAVE     []Component // by ID
-	// ArchCaps is MSR 0x10a, which tells of weaknesses that a processor does not have; 0 unless the
-	// feature arch_capabilities is shown.
+	// ArchCaps is MSR 0x10a, which lists the vulnerabilities that a CPU does not have. It is 0 unless the feature
+	// arch_capabilities is exposed.
 	ArchCaps uint64
 
-	PhysBits      int // of a physical address
-	GuestPhysBits int // of those that nested paging can map; at most PhysBits
+	PhysBits      int // width of a physical address
+	GuestPhysBits int // width that nested paging can map; at most PhysBits
 	LinearBits    int // 48, or 57 with la57
 
 	Caches []Cache // by level and type
-	TSCKHz int     // rate of the time stamp counter; 0: unknown
+	TSCKHz int     // TSC frequency; 0 if unknown
 	Events Events
 
-	// HyperV says that the guest sees Hyper-V's interface, and none of KVM's own. No host's model has it: see Host.OffersHyperV.
+	// HyperV is true if the guest sees the Hyper-V interface instead of KVM's. It is never set in a host's model: see
+	// Host.OffersHyperV.
 	HyperV bool
 }
 
-// Cache is one cache of a processor (CPUID leaf 4; on AMD 0x8000001d).
+// Cache is one cache of a CPU (CPUID leaf 4; on AMD 0x8000001d).
 type Cache struct {
 	Level, Type            int // type 1: data, 2: instructions, 3: both
 	Ways, Partitions, Sets int
@@ -39,11 +40,11 @@ type Cache struct {
 	Flags                  uint32 // EDX: write-back behaviour, inclusiveness, indexing
 }
 
-// Bytes is its size.
+// Bytes returns its size.
 func (c Cache) Bytes() int { return c.Ways * c.Partitions * c.Sets * c.LineBytes }
 
-// Events are what KVM can tell of an event that a vCPU was about to take (KVM_CAP_EXCEPTION_PAYLOAD,
-// KVM_CAP_X86_TRIPLE_FAULT_EVENT). Both hosts have to speak of events in the same way.
+// Events are the kinds of pending vCPU events that KVM can report (KVM_CAP_EXCEPTION_PAYLOAD,
+// KVM_CAP_X86_TRIPLE_FAULT_EVENT). Both hosts must represent events in the same way.
 type Events uint8
 
 const (
@@ -51,7 +52,7 @@ const (
 	TripleFault
 )
 
-// String names them, for people.
+// String lists them for display.
 func (e Events) String() string {
 	var list []string
 	if e&ExceptionPayload != 0 {
@@ -70,7 +71,7 @@ const (
 	Hygon = "HygonGenuine"
 )
 
-// isAMD says whether leaves are laid out as AMD's are.
+// isAMD reports whether the leaves have AMD's layout.
 func (m *Model) isAMD() bool { return m.Vendor == AMD || m.Vendor == Hygon }
 
 // Family, ModelNumber and Stepping decode the signature (Intel SDM volume 2, CPUID, leaf 1).
@@ -88,14 +89,14 @@ func (m *Model) ModelNumber() int {
 
 func (m *Model) Stepping() int { return int(m.Signature & 0xf) }
 
-// Digest is equal for equal models.
+// Digest returns a hash that is equal for equal models.
 func (m *Model) Digest() uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(m.Text()))
 	return h.Sum64()
 }
 
-// common is the processor that both can be. Their vendors are the same.
+// common returns the intersection of two models of the same vendor.
 func common(a, b *Model) Model {
 	m := Model{
 		Vendor: a.Vendor, Signature: older(a, b), Features: a.Features.And(b.Features),
@@ -122,8 +123,8 @@ func common(a, b *Model) Model {
 	return m
 }
 
-// older is the signature of the older generation: guests work around its errata, and what they know
-// of the newer one may not hold on the older.
+// older returns the signature of the older generation: guests work around its errata, and their assumptions about the
+// newer one may not hold on it.
 func older(a, b *Model) uint32 {
 	c := cmp.Or(cmp.Compare(a.Family(), b.Family()), cmp.Compare(a.ModelNumber(), b.ModelNumber()), cmp.Compare(a.Stepping(), b.Stepping()), cmp.Compare(a.Signature, b.Signature))
 	if c <= 0 {
@@ -141,7 +142,7 @@ func smaller(a, b Cache) Cache {
 	return b
 }
 
-// brand is a brand string for a processor that is none.
+// brand returns a brand string for a synthetic CPU.
 func brand(vendor, what string) string {
 	maker := map[string]string{Intel: "Intel", AMD: "AMD", Hygon: "Hygon"}[vendor]
 	if maker == "" {

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// MSR is a model-specific register whose value is a part of a vCPU's state (Intel SDM volume 4; AMD APM
-// volume 2, appendix A; Documentation/virt/kvm/x86/msr.rst).
+// MSR is a model-specific register that is part of a vCPU's state (Intel SDM volume 4; AMD APM volume 2, appendix A;
+// Documentation/virt/kvm/x86/msr.rst).
 type MSR struct {
 	Index uint32
 	Name  string
-	// Needs are features, of which one makes the register necessary. "" is one that every guest has;
-	// "-" is one that is saved where KVM has it.
+	// Needs lists features, any of which makes the register necessary. "" means that every guest needs it, and "-" that
+	// it is saved if KVM has it.
 	Needs string
-	// Default is the value of a guest that has never touched it: a host that lacks the register takes that.
+	// Default is the value in a guest that has never written it. A host that lacks the register accepts that value.
 	Default uint64
-	// Unlisted registers are not in KVM_GET_MSR_INDEX_LIST, at least not of all kernels, although KVM reads
-	// and sets them.
+	// Unlisted registers are missing from KVM_GET_MSR_INDEX_LIST in some or all kernels, although KVM can read and
+	// write them.
 	Unlisted bool
 }
 
-// Registers with a treatment of their own.
+// MSRs that need special handling.
 const (
 	MSRTSC         = 0x10
 	MSRTSCAdjust   = 0x3b
@@ -34,24 +34,26 @@ const (
 	MSRSystemTime  = 0x4b56_4d01
 )
 
-// MiscEnable is what MSRMiscEnable has in a processor that is switched on: fast string operations (bit 0), without
-// which Linux on Intel gives up its fast ways to copy and clear memory, and neither branch trace storage (11) nor
-// precise event sampling (12), which no guest has. KVM begins without the first, and older ones without the others.
+// MiscEnable is the power-on value of MSRMiscEnable: fast strings (bit 0), without which Linux on Intel disables its
+// fast copy and clear routines, and neither branch trace storage (11) nor precise event sampling (12), which no guest
+// has. KVM starts without the first bit, and older versions without the others.
 const MiscEnable = 1<<0 | 1<<11 | 1<<12
 
-// MCEBanks is the number of machine check banks of a guest. KVM's default of 32 would be 128 registers
-// in each checkpoint.
+// MCEBanks is the number of machine check banks of a guest. KVM's default of 32 would add 128 registers to each
+// checkpoint.
 const MCEBanks = 2
 
-// MSRs are all that a checkpoint of any guest carries, in the order in which they are restored. Not among them are
-// those that only say what the host is like, performance counters, debug stores and tracing, shadow stacks, AMX and nested
-// virtualization's, which guests are not shown; AMD's records of the last branch, which the next branch
-// replaces and most kernels can't set; and kvmclock's wall time: to set its register has KVM write
-// into guest memory, once, where a guest that has booted anew may have something else by now.
+// MSRs lists all MSRs that a checkpoint may carry, in the order in which they are restored. It omits:
 //
-// SYSENTER and SYSCALL's come first; steal time, PV EOI and kvmclock follow what they depend on, the LAPIC
-// and the APIC base, which are restored before all MSRs. The last two are set when the guest starts: the time stamp
-// counter and its timer.
+//   - those that only describe the host;
+//   - those of features hidden from guests: performance counters, debug stores, tracing, shadow stacks, AMX and
+//     nested virtualization;
+//   - AMD's last branch records, which the next branch overwrites and most kernels can't set;
+//   - kvmclock's wall clock: setting it makes KVM write to guest memory once, where a guest that has rebooted may now
+//     have other data.
+//
+// Those of SYSENTER and SYSCALL come first. Steal time, PV EOI and kvmclock depend on the LAPIC and the APIC base,
+// which are restored before all MSRs. The last two, the TSC and its deadline timer, are set when the guest starts.
 var MSRs = func() []MSR {
 	list := []MSR{
 		{Index: 0x174, Name: "SYSENTER_CS"}, {Index: 0x175, Name: "SYSENTER_ESP"}, {Index: 0x176, Name: "SYSENTER_EIP"},
@@ -69,12 +71,12 @@ var MSRs = func() []MSR {
 		{Index: 0xce, Name: "PLATFORM_INFO", Needs: "-", Default: 1 << 31},
 		{Index: 0x140, Name: "MISC_FEATURES_ENABLES", Needs: "-"},
 		{Index: MSRMiscEnable, Name: "MISC_ENABLE"},
-		{Index: 0x1d9, Name: "DEBUGCTL", Needs: "-"}, // older kernels complain in their log when it is set
+		{Index: 0x1d9, Name: "DEBUGCTL", Needs: "-"}, // older kernels log a warning when it is set
 		{Index: 0x1fc, Name: "POWER_CTL", Needs: "-"},
 		{Index: 0x9e, Name: "SMBASE", Needs: "-", Default: 0x30000},
 		{Index: 0x34, Name: "SMI_COUNT", Needs: "-"},
 		{Index: 0xc001_0015, Name: "HWCR", Needs: "-", Default: 1 << 24},
-		// LFENCE serializes (bit 1), whatever this says. Newer kernels keep its value once a vCPU has run.
+		// LFENCE serializes regardless of bit 1. Newer kernels keep the value once a vCPU has run.
 		{Index: 0xc001_1029, Name: "DE_CFG", Needs: "-", Default: 1 << 1, Unlisted: true},
 		{Index: 0xda0, Name: "XSS", Needs: "xsaves", Unlisted: true}, // listed from Linux 6.18 on
 		{Index: 0x17a, Name: "MCG_STATUS", Needs: "mca"}, {Index: 0x17b, Name: "MCG_CTL", Needs: "-"},
@@ -97,7 +99,7 @@ var MSRs = func() []MSR {
 		mtrr(MSRMTRRBase0+2*i, fmt.Sprintf("BASE%d", i))
 		mtrr(MSRMTRRMask0+2*i, fmt.Sprintf("MASK%d", i))
 	}
-	mtrr(MSRMTRRType, "DEF_TYPE") // the last of them: it switches them on
+	mtrr(MSRMTRRType, "DEF_TYPE") // last, because it enables the others
 	return append(list,
 		MSR{Index: MSRSystemTime, Name: "KVM_SYSTEM_TIME", Needs: "kvmclock kvmclock2"},
 		MSR{Index: 0x4b56_4d03, Name: "KVM_STEAL_TIME", Needs: "kvm_steal_time"},
@@ -120,7 +122,7 @@ func FindMSR(index uint32) (MSR, bool) {
 	return MSR{}, false
 }
 
-// necessary says whether a guest with these features can't do without the register.
+// necessary reports whether a guest with these features requires the register.
 func (r MSR) necessary(f Features) bool {
 	switch r.Needs {
 	case "":
@@ -136,26 +138,26 @@ func (r MSR) necessary(f Features) bool {
 	return false
 }
 
-// WantedBy says whether a checkpoint of a guest with these features holds the register, where KVM has it.
+// WantedBy reports whether a checkpoint of a guest with these features holds the register, if KVM has it.
 func (r MSR) WantedBy(f Features) bool { return r.Needs == "-" || r.necessary(f) }
 
-// MSRSet is a set of registers by their index, ascending.
+// MSRSet is a sorted set of MSR indexes.
 type MSRSet []uint32
 
-// Add puts a register in.
+// Add adds a register.
 func (s *MSRSet) Add(index uint32) {
 	if i, found := slices.BinarySearch(*s, index); !found {
 		*s = slices.Insert(*s, i, index)
 	}
 }
 
-// Has says whether a register is in the set.
+// Has reports whether a register is in the set.
 func (s MSRSet) Has(index uint32) bool {
 	_, found := slices.BinarySearch(s, index)
 	return found
 }
 
-// lacking lists the registers that a guest with these features needs and the set does not have.
+// missing lists the registers that a guest with these features needs and the set lacks.
 func (s MSRSet) lacking(f Features) []string {
 	var list []string
 	for _, r := range MSRs {
@@ -166,7 +168,7 @@ func (s MSRSet) lacking(f Features) []string {
 	return list
 }
 
-// homeless are those of the features that need a register which is not in the set.
+// unsupported returns the features that need a register which is not in the set.
 func (s MSRSet) homeless(f Features) Features {
 	var list Features
 	for _, r := range MSRs {

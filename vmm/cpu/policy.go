@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// Policy is how a guest's model is chosen.
+// Policy determines how a guest's model is chosen.
 type Policy string
 
 const (
-	Pair   Policy = "pair" // what all of the guest's hosts have
-	HostP  Policy = "host" // all that the host has on which the guest starts
+	Pair   Policy = "pair" // the features that all of the guest's hosts have
+	HostP  Policy = "host" // all features of the host on which the guest starts
 	Level2 Policy = "x86-64-v2"
 	Level3 Policy = "x86-64-v3"
 	Level4 Policy = "x86-64-v4"
 )
 
-// Policies lists them, the default first.
+// Policies lists all policies, the default first.
 var Policies = []Policy{Pair, HostP, Level2, Level3, Level4}
 
-// ParsePolicy reads a policy's name; "" is Pair.
+// ParsePolicy parses a policy's name. "" means Pair.
 func ParsePolicy(s string) (Policy, error) {
 	if s == "" {
 		return Pair, nil
@@ -48,14 +48,14 @@ func (p Policy) level() int {
 	return 0
 }
 
-// ErrRefused says that there is no model of that kind for these hosts.
+// ErrRefused means that no model of that policy fits these hosts.
 var ErrRefused = errors.New("no CPU model fits")
 
-// For computes the model of a guest that may run on these hosts, the first of which starts it. Its
-// errors wrap ErrRefused and say which host lacks what.
+// For computes the model of a guest that may run on these hosts, the first of which starts it. Its errors wrap
+// ErrRefused and name what each host lacks.
 func For(p Policy, hosts []Host) (Model, error) { return Choose(p, false, hosts) }
 
-// Choose is For, and gives the model Hyper-V's interface if that is asked for.
+// Choose is like For, and adds the Hyper-V interface if hyperV is true.
 func Choose(p Policy, hyperV bool, hosts []Host) (Model, error) {
 	if len(hosts) == 0 {
 		return Model{}, fmt.Errorf("%w: no host is named", ErrRefused)
@@ -75,7 +75,7 @@ func Choose(p Policy, hyperV bool, hosts []Host) (Model, error) {
 		}
 		all = common(&all, &h.Model)
 		if !h.TSCScaling && h.TSCKHz > 0 && (khz == 0 || h.TSCKHz < khz) {
-			khz = h.TSCKHz // who can't scale decides
+			khz = h.TSCKHz // a host that can't scale determines the frequency
 		}
 	}
 	if khz == 0 {

@@ -11,24 +11,23 @@ import (
 // MaxText bounds the text of a model or a host, in bytes.
 const MaxText = 2048
 
-// ErrText says that a text is none of a model, or of a later version of this program.
+// ErrText means that a text does not describe a model, or was written by a later version.
 var ErrText = errors.New("CPU model")
 
-// The first word of a text. Versions that know nothing of Hyper-V's interface say of the second one that it is of another version.
+// The first field of a text. Versions without Hyper-V support reject the second one as being of another version.
 const (
 	textVersion   = "cpu1"
 	hyperVVersion = "cpu1+hyperv"
 )
 
-// Text is the model in one line of "key=value" words. All numbers are hexadecimal but those of rates and
-// widths:
+// Text encodes the model as one line of "key=value" fields. All numbers are hexadecimal, except frequencies and widths:
 //
 //	cpu1 vendor=AuthenticAMD sig=830f10 features=<16 words of 8 digits, separated by dots>
 //	xsave=2:100:240,9:8:a80 archcaps=0 bits=48.48.48 caches=11.8.1.40.40.0,… tsc=2596132 events=3
 //	brand=AMD EPYC processor
 //
-// xsave: component:size:offset, with an "a" where it is aligned. bits: physical, mapped by nested paging,
-// linear. caches: level and type, ways, partitions, sets, line, flags. The brand is the rest of the line.
+// xsave: component:size:offset, with an "a" if it is aligned. bits: physical, mapped by nested paging, linear. caches:
+// level and type, ways, partitions, sets, line, flags. The brand is the rest of the line.
 func (m *Model) Text() string {
 	var b strings.Builder
 	m.text(&b)
@@ -59,7 +58,7 @@ func (m *Model) text(b *strings.Builder) {
 		m.PhysBits, m.GuestPhysBits, m.LinearBits, strings.Join(caches, ","), m.TSCKHz, uint8(m.Events))
 }
 
-// Text is the host in one line: its model, and in front of the brand
+// Text encodes the host as one line: its model, with these fields before the brand:
 //
 //	scaling=1 msrs=10,174-176,… msrlist=<digest> microcode=0x830107c kernel=6.12.0
 func (h *Host) Text() string {
@@ -73,7 +72,7 @@ func (h *Host) Text() string {
 	return b.String()
 }
 
-// word1 makes one short word of what other programs said.
+// sanitizeField turns an external string into one short field.
 func word1(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {
@@ -84,7 +83,7 @@ func word1(s string) string {
 	return s[:min(len(s), 64)]
 }
 
-// ParseModel reads a model's text.
+// ParseModel parses a model's text.
 func ParseModel(s string) (Model, error) {
 	p := newParser(s)
 	var m Model
@@ -93,7 +92,7 @@ func ParseModel(s string) (Model, error) {
 	return m, p.done(m.Text)
 }
 
-// ParseHost reads a host's text.
+// ParseHost parses a host's text.
 func ParseHost(s string) (Host, error) {
 	p := newParser(s)
 	var h Host
@@ -125,7 +124,7 @@ func ParseHost(s string) (Host, error) {
 	return h, p.done(h.Text)
 }
 
-// parser takes a text apart, word by word in their order. The first error stays.
+// parser reads the fields of a text in order. It keeps the first error.
 type parser struct {
 	all, rest string
 	hyperV    bool
@@ -152,7 +151,7 @@ func (p *parser) fail(format string, a ...any) {
 	}
 }
 
-// value takes the next word, which has this key.
+// value consumes the next field, which must have this key.
 func (p *parser) value(key string) string {
 	if p.err != nil {
 		return ""
@@ -189,7 +188,7 @@ func (p *parser) number(s string, base, size int) uint64 {
 	return n
 }
 
-// fields splits a value into so many parts.
+// fields splits a value into exactly n parts.
 func (p *parser) fields(s, by string, n int) []string {
 	f := strings.Split(s, by)
 	if len(f) != n {
@@ -246,7 +245,8 @@ func (p *parser) model(m *Model) {
 	m.Events = Events(p.number(p.value("events"), 16, 8))
 }
 
-// done says whether the text was right: a text that is not what would be written again hides something.
+// done returns the first error. A text must be canonical: if encoding the result gives another text, information was
+// lost.
 func (p *parser) done(again func() string) error {
 	if p.err == nil && again() != p.all {
 		p.fail("it is not in the form in which models are written")

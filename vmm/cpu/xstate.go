@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// Component is a part of the XSAVE area beyond x87 and SSE: where the processor's XSAVE puts it (CPUID leaf
-// 0xd). A guest that saw one place could not run where it is another. AMD's protection keys lie at 0x980 and Intel's at
-// 0xa80; two processors of one vendor that disagree are not known.
+// Component is a part of the XSAVE area beyond x87 and SSE, with its position (CPUID leaf 0xd). A guest that has seen
+// one position can't run on a CPU with another. AMD's protection keys are at 0x980 and Intel's at 0xa80. No two CPUs of
+// one vendor are known to differ.
 type Component struct {
 	ID     int    // bit in XCR0
 	Size   uint32 // bytes
@@ -16,19 +16,19 @@ type Component struct {
 	Align  bool   // to 64 bytes, in the compacted format
 }
 
-// Components that a guest may use. MPX, processor trace, shadow stacks and AMX are not among them.
+// Components that a guest may use. MPX, processor trace, shadow stacks and AMX are excluded.
 const (
 	xAVX       = 2
 	xOpmask    = 5
 	xZMMHi256  = 6
 	xHi16ZMM   = 7
 	xPKRU      = 9
-	xLegacy    = 3 // XCR0 of x87 and SSE, which have fixed places
+	xLegacy    = 3 // XCR0 bits of x87 and SSE, which have fixed positions
 	xLegacyEnd = 576
-	xHeader    = 512 // where an area names the components in it (XSTATE_BV, u64)
+	xHeader    = 512 // offset of XSTATE_BV (u64), which lists the components in an area
 )
 
-// xuse says what needs some components. The three of AVX-512 come together or not at all.
+// componentUse ties components to the feature that needs them. The three of AVX-512 are all present or all absent.
 type xuse struct {
 	ids     []int
 	feature string
@@ -48,7 +48,7 @@ func (c Component) String() string {
 	return s
 }
 
-// XCR0 are the components as bits of that register.
+// XCR0 returns the components as bits of that register.
 func (m *Model) XCR0() uint64 {
 	if !m.Features.Has("xsave") {
 		return 0
@@ -60,7 +60,7 @@ func (m *Model) XCR0() uint64 {
 	return x
 }
 
-// xsaveSize is the size of an area with all components in the standard format, in bytes.
+// xsaveSize returns the size of an area with all components in the standard format, in bytes.
 func (m *Model) xsaveSize() uint32 {
 	n := uint32(xLegacyEnd)
 	for _, c := range m.XSAVE {
@@ -69,16 +69,16 @@ func (m *Model) xsaveSize() uint32 {
 	return n
 }
 
-// TrimXSAVE clears in an area, which is in the standard format, what a guest on this processor does not have. Some kernels
-// (Linux before 5.17) tell of protection keys that only the host sees, and others refuse what has them.
+// TrimXSAVE clears the components that the model lacks from an area in the standard format. Linux before 5.17 reports
+// protection keys that only the host has, and other kernels reject an area with them.
 func (m *Model) TrimXSAVE(area []byte) {
 	components := area[xHeader:]
 	binary.LittleEndian.PutUint64(components, binary.LittleEndian.Uint64(components)&(m.XCR0()|xLegacy))
 	clear(area[min(int(m.xsaveSize()), len(area)):])
 }
 
-// settle makes the parts of a model agree: a feature without its components goes, and so does a component
-// that nothing needs, and what hangs on other features that are not there.
+// normalize makes a model consistent. It drops features whose components or required features are missing, and
+// components that no feature needs.
 func (m *Model) settle() {
 	m.Features = m.Features.consistent()
 	has := func(id int) bool {

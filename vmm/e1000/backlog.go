@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// backlog holds received frames until the guest can take them. While it has any, later ones wait in the tap. It is not in checkpoints.
+// backlog holds received frames until the guest can take them. While it has any, later ones wait in the tap. It is not
+// in checkpoints.
 type backlog struct {
 	tap       netio.Tap
 	poll      platform.Registration
@@ -43,7 +44,7 @@ func (b *backlog) OnReceive(fn func(frame []byte)) { b.onReceive = fn }
 // SetFed switches a suspended NIC between its tap and Feed.
 func (b *backlog) SetFed(on bool) { b.fed = on }
 
-// Unread are the frames that wait for room.
+// Unread returns the frames that are waiting for receive descriptors.
 func (b *backlog) Unread() (frames [][]byte) {
 	for _, f := range b.frames {
 		frames = append(frames, f.data)

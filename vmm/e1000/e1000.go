@@ -1,10 +1,11 @@
-// Package e1000 models Intel's 82574L Ethernet controller, which QEMU, VMware and Linux call e1000e. Windows since Server 2008 R2 and RHEL 6
-// to 9 include its driver. The older 82540EM has no supported driver from RHEL 8 on.
+// Package e1000 models Intel's 82574L Ethernet controller, which QEMU, VMware and Linux call e1000e. Windows since
+// Server 2008 R2 and RHEL 6 to 9 include its driver. The older 82540EM has no supported driver from RHEL 8 on.
 //
 // Source: Intel 82574 GbE Controller Family Datasheet, whose register names are used here.
 //
-// The model has no timers and no MSI, only a level-triggered line, so a checkpoint cannot lose an interrupt. It offloads checksums, TCP
-// segmentation and VLAN tags when it transmits. Received frames all go to queue 0, without an RSS hash or a checksum verdict.
+// The model has no timers and no MSI, only a level-triggered line, so a checkpoint cannot lose an interrupt. It
+// offloads checksums, TCP segmentation and VLAN tags when it transmits. Received frames all go to queue 0, without an
+// RSS hash or a checksum verdict.
 //
 // The device lock guards everything but the netio.Port. Registers and descriptors are untrusted input.
 package e1000
@@ -39,8 +40,8 @@ type NIC struct {
 	fn        *pci.Function
 	index     int
 	permanent [6]byte
-	active    bool // Activate came after the last Suspend
-	cable     bool // what SetLink has said
+	active    bool // true between Activate and Suspend
+	cable     bool // the link state from SetLink
 	resuming  bool // a goroutine is about to continue transmitting
 	tx, rx    []byte
 	reported  []uint64 // scratch for transmitPacket
@@ -52,11 +53,12 @@ type state struct {
 	phy      [32]uint16
 	contexts [txQueues]offloadContext
 	linkUp   bool
-	// negotiated holds back the link interrupt after auto-negotiation until it is unmasked. Drivers expect it to come seconds later.
+	// negotiated holds back the link interrupt after auto-negotiation until it is unmasked. Drivers expect it to come
+	// seconds later.
 	negotiated bool
 }
 
-// New makes a NIC and puts it on the bus. It begins suspended.
+// New creates a suspended NIC and attaches it to the bus.
 func New(p platform.Platform, h *pci.Host, c netio.Config) (*NIC, error) {
 	n := &NIC{p: p, index: c.Index, cable: true, tx: make([]byte, platform.MaxFrameBytes)}
 	if err := n.Open(c); err != nil {
@@ -75,10 +77,10 @@ func New(p platform.Platform, h *pci.Host, c netio.Config) (*NIC, error) {
 	return n, nil
 }
 
-// Slot is the NIC's slot on PCI bus 0.
+// Slot returns the NIC's slot on PCI bus 0.
 func (n *NIC) Slot() int { return n.fn.Slot() }
 
-// running says whether the NIC may touch guest memory.
+// running reports whether the NIC may access guest memory.
 func (n *NIC) running() bool { return n.active && n.mastering() }
 
 func (n *NIC) mastering() bool { return n.fn.Master() && *n.reg(regCTRL)&ctrlMasterDisable == 0 }
@@ -89,7 +91,7 @@ func (n *NIC) serve() {
 	n.deliverBacklog()
 }
 
-// SetLink says whether the wire has a carrier.
+// SetLink sets whether the link has a carrier.
 func (n *NIC) SetLink(up bool) {
 	n.cable = up
 	n.followCable()

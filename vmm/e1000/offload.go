@@ -2,7 +2,7 @@ package e1000
 
 import "github.com/pollux-ha/pollux/vmm/netio"
 
-// offloadContext is a queue's last context descriptor. It says where the checksums are, and how large segments may be.
+// offloadContext is a queue's last context descriptor. It gives the checksum positions and the segment size.
 type offloadContext [descriptorBytes]byte
 
 // apply inserts a packet's checksums. Segmentation is left to the host, by the header that it returns.

@@ -1,6 +1,6 @@
 package e1000
 
-// A ring's registers, from that of its base address.
+// Offsets of a ring's registers from its base address register.
 const (
 	ringBaseHigh = 0x04
 	ringLength   = 0x08
@@ -14,9 +14,9 @@ const (
 // ring is a checked view of these registers. Head and tail count units of descriptorBytes, also where a descriptor takes two.
 type ring struct {
 	base        uint64
-	units, size uint32 // of a descriptor; descriptors in all
+	units, size uint32 // units per descriptor; number of descriptors
 	head        *uint32
-	owned       uint32 // descriptors from the head on; 0 if the registers make no sense
+	owned       uint32 // descriptors from the head on; 0 if the registers are invalid
 }
 
 func (n *NIC) ring(at, stride uint64) ring {
@@ -28,12 +28,12 @@ func (n *NIC) ring(at, stride uint64) ring {
 	return r
 }
 
-// after is the position i descriptors after the head.
+// after returns the position i descriptors after the head.
 func (r *ring) after(i uint32) uint32 { return (*r.head/r.units + i) % r.size * r.units }
 
 func (r *ring) address(i uint32) uint64 { return r.base + uint64(r.after(i))*descriptorBytes }
 
 func (r *ring) advance(count uint32) { *r.head, r.owned = r.after(count), r.owned-count }
 
-// dma writes to guest memory. As on a bus, a write to where there is none is lost.
+// dma writes to guest memory. As on a real bus, a write to unmapped memory is lost.
 func (n *NIC) dma(address uint64, data []byte) { _ = n.p.RAM().Write(address, data) }

@@ -14,7 +14,7 @@ var (
 	txCounters = counters{[2]uint64{0x4080, 0x40d4}, [2]uint64{0x4090, 0x40c8}, 0x40f4, 0x40f0}
 )
 
-// count adds packets to one destination, of so many bytes in all without their CRCs.
+// count adds packets to one destination. bytes is their total size without CRCs.
 func (s *state) count(c *counters, to [6]byte, packets, bytes int) {
 	for i, at := range c.octets {
 		*s.reg(c.packets[i]) += uint32(packets)

@@ -113,7 +113,7 @@ func (n *NIC) completeTransmit(r *ring, descriptors uint32) {
 	n.raise(causes)
 }
 
-// send applies the offloads that a packet's first and last descriptors ask for. frame begins with room for its header.
+// send applies the offloads that a packet's first and last descriptors request. frame begins with space for its header.
 func (n *NIC) send(frame []byte, first, last *txDescriptor, context *offloadContext) {
 	h, ok := context.apply(frame[netio.HeaderBytes:], first, last)
 	if !ok {

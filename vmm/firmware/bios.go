@@ -12,17 +12,17 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Where Debian's package seabios has the BIOS, and the VGA BIOS that draws on a Framebuffer.
+// Paths of the BIOS, and of the VGA BIOS that draws on a Framebuffer, in Debian's package seabios.
 const (
 	DefaultBIOS    = "/usr/share/seabios/bios-256k.bin"
 	DefaultVGABIOS = "/usr/share/seabios/vgabios-ramfb.bin"
 )
 
-// ErrNoBIOS says that there is no BIOS to boot.
+// ErrNoBIOS means that there is no BIOS to boot.
 var ErrNoBIOS = errors.New("the BIOS is missing")
 
-// A BIOS lies in the code part of the flash memory, so that it is mirrored and backed up as UEFI firmware is: biosMagic, the size of the
-// VGA BIOS u32, the VGA BIOS, and at the end the BIOS itself. The variables are unused.
+// A BIOS is stored in the code part of the flash memory, so that it is mirrored and backed up like UEFI firmware:
+// biosMagic, the size of the VGA BIOS as u32, the VGA BIOS, and at the end the BIOS itself. The variables are unused.
 const (
 	biosMagic  = "Pollux BIOS\x01"
 	vgaAt      = len(biosMagic) + 4
@@ -31,7 +31,7 @@ const (
 	shadowBase = 1<<20 - biosSize
 )
 
-// ReadBIOS reads SeaBIOS and its VGA BIOS. Empty names stand for Debian's.
+// ReadBIOS reads SeaBIOS and its VGA BIOS. An empty path means Debian's.
 func ReadBIOS(biosPath, vgaPath string) (*Image, error) {
 	biosPath, vgaPath = cmp.Or(biosPath, DefaultBIOS), cmp.Or(vgaPath, DefaultVGABIOS)
 	bios, err := os.ReadFile(biosPath)
@@ -54,14 +54,14 @@ func ReadBIOS(biosPath, vgaPath string) (*Image, error) {
 	return &Image{Code: code}, nil
 }
 
-// HoldsBIOS says whether a file of flash memory has a BIOS to boot with.
+// HoldsBIOS reports whether a flash file contains a BIOS.
 func HoldsBIOS(f BlockFile) bool {
 	var start [len(biosMagic)]byte
 	_, err := f.ReadAt(start[:], VarsSize)
 	return err == nil && string(start[:]) == biosMagic
 }
 
-// PrepareBIOS is Prepare for an image of ReadBIOS. Without one the file's own BIOS boots.
+// PrepareBIOS is Prepare for an image from ReadBIOS. If i is nil, the BIOS in the file boots.
 func (f *Flash) PrepareBIOS(i *Image) error {
 	if _, err := f.file.ReadAt(f.array, 0); err != nil {
 		return fmt.Errorf("read the BIOS: %w", err)
@@ -77,7 +77,7 @@ func (f *Flash) PrepareBIOS(i *Image) error {
 	return nil
 }
 
-// ShadowBIOS copies the BIOS to the end of the first MiB, where a PC's chipset shows it after a reset.
+// ShadowBIOS copies the BIOS to the end of the first MiB, where a PC's chipset maps it after a reset.
 func (f *Flash) ShadowBIOS(ram *memory.RAM) error {
 	bios := make([]byte, biosSize)
 	if _, err := f.file.ReadAt(bios, platform.FlashSize-biosSize); err != nil {
@@ -86,7 +86,8 @@ func (f *Flash) ShadowBIOS(ram *memory.RAM) error {
 	return ram.Write(shadowBase, bios)
 }
 
-// VGABIOS is the file from which SeaBIOS loads its VGA BIOS. It is that of the flash memory, so both hosts give the same.
+// VGABIOS returns the file from which SeaBIOS loads its VGA BIOS. It is read from the flash memory, so it is the same
+// on both hosts.
 func (f *Flash) VGABIOS() File {
 	return File{Name: "vgaroms/vgabios-ramfb.bin", Data: func() []byte {
 		code := f.array[VarsSize:]
@@ -94,12 +95,12 @@ func (f *Flash) VGABIOS() File {
 	}}
 }
 
-// SerialConsole is the file that has SeaBIOS use the serial port as its screen and keyboard.
+// SerialConsole returns the file that makes SeaBIOS use the serial port as its screen and keyboard.
 func SerialConsole() File {
 	port := binary.LittleEndian.AppendUint16(nil, platform.SerialBase)
 	return File{Name: "etc/sercon-port", Data: func() []byte { return port }}
 }
 
-// BIOSGenerationPage is where a machine with a BIOS has its VM generation ID, because platform.GenerationPage lies within the BIOS:
-// the last page of the RAM below 4 GiB.
+// BIOSGenerationPage returns the address of the VM generation ID on a machine with a BIOS: the last page of the RAM
+// below 4 GiB. platform.GenerationPage would be inside the BIOS.
 func BIOSGenerationPage(ram *memory.RAM) uint64 { return ram.Regions()[0].Size - memory.PageSize }

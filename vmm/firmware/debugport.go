@@ -14,18 +14,19 @@ import (
 
 const (
 	debugPort  = 0x402
-	debugMagic = 0xe9 // what tells firmware that somebody listens
+	debugMagic = 0xe9 // signals to the firmware that the port exists
 	debugLine  = 512
 	debugBytes = 16 << 10
 )
 
-// DebugPort keeps the newest output of SeaBIOS, or of a debug build of OVMF. The guest can't read it back, so it is not part of a checkpoint.
+// DebugPort keeps the newest output of SeaBIOS, or of a debug build of OVMF. The guest can't read it back, so it is not
+// part of a checkpoint.
 type DebugPort struct {
 	mu      sync.Mutex // not the device lock, which may be what hangs
 	ring    [debugBytes]byte
 	written int
 
-	log  *zap.Logger // nil: debug level is off
+	log  *zap.Logger // nil unless the debug level is enabled
 	line []byte
 }
 

@@ -9,30 +9,30 @@ import (
 	"github.com/pollux-ha/pollux/vmm/smbios"
 )
 
-// Machine is what firmware is told of the machine.
+// Machine describes the machine to the firmware.
 type Machine struct {
 	RAM  *memory.RAM
 	CPUs int
-	// FirstSlot is the first PCI slot for hot plug; 0: there is none.
+	// FirstSlot is the first PCI slot for hot plug, or 0 if there is none.
 	FirstSlot int
 	// SlotNumbers are those of boot.ACPIConfig.
 	SlotNumbers []uint32
-	// BIOS says that the firmware is SeaBIOS.
+	// BIOS is true if the firmware is SeaBIOS.
 	BIOS bool
-	// TPM says that there is one.
+	// TPM is true if the machine has a TPM.
 	TPM bool
-	// PS2 says that there are a keyboard and a mouse.
+	// PS2 is true if it has a keyboard and a mouse.
 	PS2 bool
-	// Identity is what the machine says of itself.
+	// Identity is the machine's SMBIOS identity.
 	Identity smbios.Identity
-	// ECAM says where the guest's firmware has put the PCI Express configuration space. The tables follow
-	// it: firmware asks for them after it has set up the chipset.
+	// ECAM returns where the guest's firmware has put the PCI Express configuration space. The tables can use it,
+	// because firmware reads them after it has set up the chipset.
 	ECAM func() (base uint64, ok bool)
-	// HighWindow says what PCI devices use above 4 GiB.
+	// HighWindow returns the range that PCI devices use above 4 GiB.
 	HighWindow func() (base, end uint64)
 }
 
-// Files are the items that firmware looks for.
+// Files returns the fw_cfg files that the firmware reads.
 func (m Machine) Files() []File {
 	fixed := func(name string, data []byte) File { return File{name, func() []byte { return data }} }
 	tables := func() *boot.ACPISet {
@@ -52,12 +52,12 @@ func (m Machine) Files() []File {
 	entry, identity := boot.Identify(m.RAM, m.CPUs, m.Identity, !m.BIOS)
 	return []File{
 		fixed("etc/e820", m.e820()),
-		// S0 and S5; the type of S5 is that of \_S5. Firmware that finds S3 missing reserves nothing for it.
+		// S0 and S5, the latter with the sleep type of \_S5. Without S3 the firmware reserves no memory for it.
 		fixed("etc/system-states", []byte{systemState, 0, 0, 0, 0, systemState | platform.SleepTypeS5}),
 		{fileRSDP, func() []byte { return tables().RSDP }},
 		{fileTables, func() []byte { return m.padded(tables().Tables) }},
 		{fileLoader, func() []byte { return loaderScript(tables()) }},
-		// Firmware places these itself, and takes none but both.
+		// The firmware places these itself, and needs both.
 		fixed("etc/smbios/smbios-anchor", entry),
 		fixed("etc/smbios/smbios-tables", identity),
 	}
@@ -66,8 +66,8 @@ func (m Machine) Files() []File {
 // biosTablesBytes is more than the tables of the largest machine need.
 const biosTablesBytes = 16 << 10
 
-// padded gives the tables a constant size for SeaBIOS, which reads the size before it places the BARs that they describe. OVMF reads it
-// afterwards, and measures the file into the TPM, so its file must stay as it is.
+// padded gives the tables a constant size for SeaBIOS, which reads the size before it places the BARs that they
+// describe. OVMF reads it afterwards, and measures the file into the TPM, so its file must stay as it is.
 func (m Machine) padded(tables []byte) []byte {
 	if !m.BIOS {
 		return tables
@@ -75,9 +75,9 @@ func (m Machine) padded(tables []byte) []byte {
 	return append(tables, make([]byte, max(0, biosTablesBytes-len(tables)))...)
 }
 
-const systemState = 1 << 7 // the state is there
+const systemState = 1 << 7 // the state is supported
 
-// e820 is the RAM: address u64, length u64, type u32 each.
+// e820 returns the RAM map, each entry with address u64, length u64 and type u32.
 func (m Machine) e820() []byte {
 	const ram, reserved = 1, 2
 	var b []byte

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform"
 )
 
-// Sizes of the flash memory's two parts, in bytes, as OVMF's build with 4 MiB has them.
+// Sizes of the flash memory's two parts in OVMF's 4 MiB build, in bytes.
 const (
 	VarsSize = 0x8_4000 // variables, from platform.FlashBase on
 	CodeSize = platform.FlashSize - VarsSize
@@ -35,10 +35,10 @@ const (
 	idMaker  = 0x89
 	idDevice = 0x18
 
-	blockSize = 4096 // what an erasure erases: OVMF's idea of it, and that of its variable store
+	blockSize = 4096 // the erase block size that OVMF and its variable store assume
 )
 
-// mode is what the flash memory answers a read with.
+// mode determines what a read of the flash memory returns.
 type mode uint8
 
 const (
@@ -49,7 +49,7 @@ const (
 	modes
 )
 
-// BlockFile is where the flash memory's contents live: the first platform.FlashSize bytes of a mirrored disk.
+// BlockFile stores the flash memory's contents: the first platform.FlashSize bytes of a mirrored disk.
 type BlockFile interface {
 	io.ReaderAt
 	io.WriterAt
@@ -61,39 +61,39 @@ type BlockFile interface {
 type FlashConfig struct {
 	File BlockFile
 	Disk int // its number, as in Output.DiskWritten
-	// Failed hears of each access to the file that fails: "write" or "flush", and which bytes of it. The
-	// guest is told by its status register, which firmware does not look at. The device lock is held.
+	// Failed is called, with the device lock held, for each failed access to the file: "write" or "flush", and the byte
+	// range. The guest sees the error in the status register, which firmware ignores.
 	Failed func(op string, offset, bytes int64, err error)
 }
 
-// Flash is the flash memory below 4 GiB: variables, which the guest can write, and firmware code, which it
-// can't. All of it is memory that the guest reads and runs without an exit; what it writes comes here.
+// Flash is the flash memory below 4 GiB: variables, which the guest can write, and firmware code, which it can't. The
+// guest reads and executes all of it without an exit, and only its writes trap.
 //
-// What the guest programs reaches the file when it turns to something else, at the latest when it goes
-// back to reading, and is durable then. Until then up to blockSize bytes are part of the device's state.
+// Programmed bytes reach the file with the guest's next other command, at the latest when it returns to read mode, and
+// are durable then. Until then up to blockSize bytes are part of the device's state.
 type Flash struct {
 	p      platform.Platform
 	file   BlockFile
 	disk   int
 	failed func(op string, offset, bytes int64, err error)
 
-	view  []byte // what the guest reads: array, or in other modes the answer, over and over
+	view  []byte // what the guest reads: array, or in other modes the repeated response
 	array []byte // the contents
 
 	mode    mode
 	status  byte
-	pending byte // the first half of a command of two bytes, or 0
+	pending byte // the first byte of a two-byte command, or 0
 
-	at     uint32 // where the bytes that are programmed and not in the file begin
+	at     uint32 // offset of the programmed bytes that are not in the file yet
 	bytes  []byte
-	unsafe bool // something in the file is not durable
+	unsafe bool // the file has writes that are not durable
 
 	shown answer // what the view of the variables holds
 
 	keepsCode, hasCode bool // see KeepCode
 }
 
-// NewFlash makes the flash memory. It is empty until Activate.
+// NewFlash creates the flash memory. It is empty until Activate.
 func NewFlash(p platform.Platform, c FlashConfig) (*Flash, error) {
 	if size := c.File.Size(); size < platform.FlashSize {
 		return nil, fmt.Errorf("the firmware's file has %d bytes, flash memory has %d", size, platform.FlashSize)
@@ -112,10 +112,10 @@ func NewFlash(p platform.Platform, c FlashConfig) (*Flash, error) {
 	return f, nil
 }
 
-// Memory is what the guest finds at platform.FlashBase. It must not be able to write there without an exit.
+// Memory returns the memory to map at platform.FlashBase. The mapping must trap the guest's writes.
 func (f *Flash) Memory() []byte { return f.view }
 
-// Close frees the memory. No machine has it mapped any more.
+// Close frees the memory, which must no longer be mapped into a machine.
 func (f *Flash) Close() error {
 	if f.view == nil {
 		return nil
@@ -125,7 +125,7 @@ func (f *Flash) Close() error {
 	return err
 }
 
-// Activate implements platform.Activator: the contents are what the file holds and what had not reached it.
+// Activate implements platform.Activator. It loads the file's contents, plus the bytes that had not reached it.
 func (f *Flash) Activate() error {
 	fresh := f.array
 	if f.hasCode {
@@ -141,25 +141,25 @@ func (f *Flash) Activate() error {
 	return nil
 }
 
-// KeepCode has the activations after the next one read the variables alone, or ends that. It is for a machine that is loaded again and again with states
-// of one guest: only a cold boot changes the code.
+// KeepCode sets whether activations after the next one read only the variables. It is for a machine that is loaded
+// repeatedly with states of one guest, whose code changes only at a cold boot.
 func (f *Flash) KeepCode(on bool) { f.keepsCode, f.hasCode = on, false }
 
-// Reset implements platform.Resetter. What has been programmed stays, as in any flash memory.
+// Reset implements platform.Resetter. Programmed data persists, as in real flash memory.
 func (f *Flash) Reset() {
 	f.settle()
 	f.mode, f.pending, f.status = modeArray, 0, statusReady
 	f.show()
 }
 
-// flashBus takes the guest's accesses. Reads come here only by way of an instruction that KVM emulates.
+// flashBus handles the guest's accesses. Reads arrive only from instructions that KVM emulates.
 type flashBus Flash
 
 func (b *flashBus) Read(off uint64, data []byte) { copy(data, b.view[off:]) }
 
 func (b *flashBus) Write(off uint64, data []byte) {
 	f := (*Flash)(b)
-	for i, v := range data { // a device of 8 bits on the bus
+	for i, v := range data { // the device is 8 bits wide
 		if at := uint32(off) + uint32(i); at < VarsSize {
 			f.write(at, v)
 		}
@@ -192,21 +192,21 @@ func (f *Flash) command(v byte) {
 	case cmdReadStatus:
 		f.mode = modeStatus
 	case cmdClearStatus:
-		// A real device keeps its ready bit. QEMU's does not, and OVMF knows flash memory by that.
+		// A real device keeps its ready bit. QEMU's does not, and OVMF detects flash memory by that.
 		f.mode, f.status = modeArray, 0
 	case cmdReadID:
 		f.mode = modeID
 	case cmdQuery:
 		f.mode = modeQuery
-	default: // cmdReadArray, and whatever is no command
+	default: // cmdReadArray, and invalid commands
 		f.mode = modeArray
 		f.settle()
 	}
 	f.flush()
 }
 
-// program clears the bits of one byte that v has clear. A real device would not set any, firmware
-// erases before it programs; QEMU's sets them, and what runs on that must run here.
+// program writes one byte. A real device can only clear bits, so firmware erases first. But QEMU's also sets them, and
+// whatever runs there must run here.
 func (f *Flash) program(at uint32, v byte) {
 	if n := uint32(len(f.bytes)); n == blockSize || n > 0 && at != f.at+n {
 		f.flush()
@@ -231,10 +231,10 @@ func (f *Flash) erase(at uint32) {
 	f.status |= statusReady
 }
 
-// Forget drops what was programmed and has not reached the file, as a power cut does.
+// Forget drops the programmed bytes that have not reached the file, as a power cut does.
 func (f *Flash) Forget() { f.at, f.bytes, f.unsafe, f.hasCode = 0, f.bytes[:0], false, false }
 
-// flush takes what has been programmed to the file.
+// flush writes the programmed bytes to the file.
 func (f *Flash) flush() {
 	if len(f.bytes) > 0 {
 		f.store(f.at, f.bytes)
@@ -242,8 +242,8 @@ func (f *Flash) flush() {
 	}
 }
 
-// store writes to the file and reports it. What a broken disk does not take is reported all the same: the
-// twin's copy is to have what the guest sees.
+// store writes to the file and reports the write for replication, even if it fails: the replica's copy must have what
+// the guest sees.
 func (f *Flash) store(at uint32, data []byte) {
 	if _, err := f.file.WriteAt(data, int64(at)); err != nil {
 		f.status |= statusProgramError
@@ -253,7 +253,7 @@ func (f *Flash) store(at uint32, data []byte) {
 	f.p.Output().DiskWritten(f.disk, int64(at), append([]byte(nil), data...))
 }
 
-// settle makes durable all that the guest has written.
+// sync makes all of the guest's writes durable.
 func (f *Flash) settle() {
 	f.flush()
 	if !f.unsafe {
@@ -266,11 +266,11 @@ func (f *Flash) settle() {
 	}
 }
 
-// copyPiece is what CopyRange reports at once, in bytes.
+// copyPiece is how many bytes CopyRange reports at once.
 const copyPiece = 256 << 10
 
-// CopyRange reports n bytes at offset through Output.DiskWritten, in order with the guest's own writes.
-// The device lock is held.
+// CopyRange reports n bytes at offset through Output.DiskWritten, in order with the guest's own writes. The caller
+// holds the device lock.
 func (f *Flash) CopyRange(offset, n int64) error {
 	if size := int64(platform.FlashSize); offset < 0 || n < 0 || offset > size || n > size-offset {
 		return fmt.Errorf("copy %d bytes at %d of the firmware, which has %d", n, offset, size)

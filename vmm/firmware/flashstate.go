@@ -12,16 +12,15 @@ func (f *Flash) StateID() string { return "flash" }
 // StateVersion implements platform.Stateful.
 func (f *Flash) StateVersion() uint16 { return 1 }
 
-// SaveState appends mode u8, status u8, the command that waits for its second byte u8, and what is not in
-// the file: offset u32, counted bytes. The contents are a mirrored disk.
+// SaveState appends mode u8, status u8, the command that awaits its second byte u8, and the bytes that are not in the
+// file: offset u32, length-prefixed data. The contents themselves are on a mirrored disk.
 func (f *Flash) SaveState(b []byte) []byte {
 	b = append(b, byte(f.mode), f.status, f.pending)
 	b = binary.LittleEndian.AppendUint32(b, f.at)
 	return codec.AppendBytes(b, f.bytes)
 }
 
-// RestoreState implements platform.Stateful. The contents are read by Activate, when the disk is that of
-// the checkpoint.
+// RestoreState implements platform.Stateful. Activate reads the contents, once the disk matches the checkpoint.
 func (f *Flash) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	m, status, pending := mode(r.U8()), r.U8(), r.U8()

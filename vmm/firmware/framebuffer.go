@@ -14,20 +14,22 @@ const (
 	formatXRGB      = 0x34325258 // "XR24": four bytes a pixel, blue first
 )
 
-// Framebuffer is QEMU's ramfb: a picture in the guest's own memory, which is mirrored like the rest of it. The firmware says in a file of the
-// configuration device where it lies, and systems go on drawing there without a driver.
+// Framebuffer is QEMU's ramfb: a framebuffer in guest RAM, which is mirrored like the rest of it. The firmware writes
+// its address to a fw_cfg file, and operating systems keep drawing there without a driver.
 type Framebuffer struct {
-	// file has address u64, format u32, flags u32, width u32, height u32, stride u32; big-endian. It may hold anything.
+	// file has address u64, format u32, flags u32, width u32, height u32 and stride u32, all big-endian. It is
+	// untrusted.
 	file [28]byte
 }
 
-// Mode is where a picture lies.
+// Mode is the address and geometry of a framebuffer.
 type Mode struct {
 	Address               uint64
 	Width, Height, Stride int // Stride is in bytes
 }
 
-// Attach adds it to the configuration device. Since somebody can see it, the firmware then waits three seconds for the key of its menu.
+// Attach adds the framebuffer to the configuration device. It also enables the boot menu, for whose key the firmware
+// waits three seconds.
 func (f *Framebuffer) Attach(c *Config) {
 	c.writable = uint16(keyFirstFile + len(c.files))
 	c.files = append(slices.Clone(c.files), File{fileFramebuffer, func() []byte { return f.file[:] }})
@@ -35,7 +37,7 @@ func (f *Framebuffer) Attach(c *Config) {
 	c.items[keyBootMenu] = func() []byte { return []byte{1, 0} }
 }
 
-// Mode is the one that the guest has set; false: none that makes sense.
+// Mode returns the mode that the guest has set, and whether it is valid.
 func (f *Framebuffer) Mode() (Mode, bool) {
 	field := func(at int) int { return int(binary.BigEndian.Uint32(f.file[at:])) }
 	m := Mode{Address: binary.BigEndian.Uint64(f.file[:]), Width: field(16), Height: field(20), Stride: field(24)}

@@ -15,7 +15,7 @@ const (
 	cfgData     = 1
 	cfgDMAHigh  = 4
 	cfgDMALow   = 8
-	cfgDMAMagic = "QEMU CFG" // what reading the address gives
+	cfgDMAMagic = "QEMU CFG" // returned by reads of the address
 
 	keySignature = 0x00
 	keyID        = 0x01
@@ -34,7 +34,7 @@ const (
 	dmaWrite  = 1 << 4
 
 	dmaRequestSize = 16
-	// dmaMax bounds a transfer, in bytes: the device lock is held for it. No file is as large.
+	// maxDMABytes bounds a transfer, which holds the device lock. No file is as large.
 	dmaMax   = 16 << 20
 	dmaPiece = 64 << 10
 
@@ -44,17 +44,17 @@ const (
 // File is a named item of the configuration device.
 type File struct {
 	Name string
-	// Data is asked each time that the guest selects the file. What it returns depends on nothing but the
-	// machine's configuration and its restored state: a replica goes on reading where the primary was.
+	// Data is called each time that the guest selects the file. Its result must depend only on the machine's
+	// configuration and restored state, because a replica continues reading where the primary was.
 	Data func() []byte
 }
 
-// Config is the firmware configuration device. The guest can write into one of its items at most.
+// Config is the firmware configuration device. At most one of its items is writable.
 type Config struct {
 	p     platform.Platform
 	items map[uint16]func() []byte
 	files []File
-	// writable is the item into whose bytes the guest may write; 0: none.
+	// writable is the item that the guest may write to, or 0.
 	writable uint16
 
 	selector uint16
@@ -63,7 +63,7 @@ type Config struct {
 	data     []byte // the selected item
 }
 
-// NewConfig makes the device for a machine with so many vCPUs and maps its ports.
+// NewConfig creates the device for a machine with the given number of vCPUs, and maps its ports.
 func NewConfig(p platform.Platform, cpus int, files []File) (*Config, error) {
 	c := &Config{p: p, items: map[uint16]func() []byte{}, files: files}
 	constant := func(key uint16, data []byte) { c.items[key] = func() []byte { return data } }
@@ -86,8 +86,8 @@ func NewConfig(p platform.Platform, cpus int, files []File) (*Config, error) {
 	return c, nil
 }
 
-// directory lists the files: their number u32, then for each its size u32, selector u16, two bytes of
-// nothing and its name; big-endian.
+// directory lists the files: their count u32, then for each its size u32, selector u16, two reserved bytes and its
+// name, all big-endian.
 func directory(files []File) []byte {
 	be := binary.BigEndian
 	b := be.AppendUint32(nil, uint32(len(files)))
@@ -108,7 +108,7 @@ func (c *Config) selectItem(key uint16) {
 	}
 }
 
-// take fills p with the item's next bytes: zeros beyond its end.
+// readNext fills p with the item's next bytes, and with zeros beyond its end.
 func (c *Config) take(p []byte) {
 	n := 0
 	if c.offset < uint32(len(c.data)) {
@@ -118,14 +118,14 @@ func (c *Config) take(p []byte) {
 	c.skip(uint32(len(p)))
 }
 
-// skip moves on by n bytes, at most to where an item could end.
+// skip advances by n bytes, saturating beyond the end of any item.
 func (c *Config) skip(n uint32) {
 	if c.offset += n; c.offset < n || c.offset > 1<<31 {
 		c.offset = 1 << 31
 	}
 }
 
-// transfer does what the request at addr says.
+// transfer executes the DMA request at addr.
 func (c *Config) transfer(addr uint64) {
 	ram := c.p.RAM()
 	var r [dmaRequestSize]byte
@@ -151,7 +151,7 @@ func (c *Config) transfer(addr uint64) {
 		c.skip(length)
 	}
 	be.PutUint32(r[:4], result)
-	_ = ram.Write(addr, r[:4]) // it was there a moment ago
+	_ = ram.Write(addr, r[:4]) // the same address was just read
 }
 
 func (c *Config) read(to uint64, length uint32) bool {
@@ -171,7 +171,7 @@ func (c *Config) read(to uint64, length uint32) bool {
 	return true
 }
 
-// write changes the selected item, which does not grow by it.
+// write modifies the selected item, which cannot grow.
 func (c *Config) write(from uint64, length uint32) bool {
 	if c.writable == 0 || c.selector != c.writable || uint64(c.offset)+uint64(length) > uint64(len(c.data)) {
 		return false
@@ -214,7 +214,7 @@ func (c *Config) Reset() {
 	c.selectItem(0)
 }
 
-// Activate implements platform.Activator: the selected item may hang on other devices' state.
+// Activate implements platform.Activator. It reloads the selected item, which may depend on other devices' state.
 func (c *Config) Activate() error {
 	offset := c.offset
 	c.selectItem(c.selector)

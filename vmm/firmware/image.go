@@ -7,25 +7,25 @@ import (
 	"os"
 )
 
-// Where Debian's package ovmf has its build with 4 MiB of flash memory, without secure boot's key
-// enrolment and without system management mode.
+// Paths of the 4 MiB build in Debian's package ovmf, which has no enrolled Secure Boot keys and no system management
+// mode.
 const (
 	DefaultCode = "/usr/share/OVMF/OVMF_CODE_4M.fd"
 	DefaultVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
-// ErrMissing says that there is no firmware to boot.
+// ErrMissing means that there is no firmware to boot.
 var ErrMissing = errors.New("UEFI firmware is missing")
 
-// Image is firmware as its package has it.
+// Image is firmware as packaged.
 type Image struct {
 	Code []byte // CodeSize bytes
-	Vars []byte // VarsSize bytes: what a new guest's variables are
+	Vars []byte // VarsSize bytes: a new guest's variables
 
-	secure bool // CheckSecureBoot has found nothing
+	secure bool // CheckSecureBoot has passed
 }
 
-// ReadImage reads the two files. Empty names stand for Debian's.
+// ReadImage reads the two files. An empty path means Debian's.
 func ReadImage(code, vars string) (*Image, error) {
 	if code == "" {
 		code = DefaultCode
@@ -55,12 +55,12 @@ func ReadImage(code, vars string) (*Image, error) {
 	return i, nil
 }
 
-// isVolume says whether b begins with a firmware volume (UEFI Platform Initialization 1.7, volume 3, 3.2.1).
+// isVolume reports whether b begins with a firmware volume (UEFI Platform Initialization 1.7, volume 3, 3.2.1).
 func isVolume(b []byte) bool { return bytes.HasPrefix(b[0x28:], []byte("_FVH")) }
 
-const volumeHeader = 0x38 // bytes of a volume that isVolume looks at, and a few more
+const volumeHeader = 0x38 // covers the bytes that isVolume checks
 
-// Holds says whether a file of flash memory has firmware and variables to boot with.
+// Holds reports whether a flash file contains firmware and variables.
 func Holds(f BlockFile) bool {
 	var start [volumeHeader]byte
 	for _, at := range []int64{0, VarsSize} {
@@ -71,16 +71,16 @@ func Holds(f BlockFile) bool {
 	return true
 }
 
-// Start is what a cold boot asks of the firmware.
+// BootOptions are the firmware options of a cold boot.
 type Start struct {
 	SecureBoot bool
-	// KeepCode boots the code that the file has, and not the image's.
+	// KeepCode boots the code in the file instead of the image's.
 	KeepCode bool
 }
 
-// Prepare makes the file ready for a cold boot: its code is that of the image, and where it has no variables yet
-// they are the image's. Without an image, or with one that lacks the Secure Boot that is asked for, the file's own code boots, where it has
-// some: an operator may have removed the package from a host that holds a guest's copy.
+// Prepare readies the file for a cold boot: it gets the image's code, and the image's variables if it has none yet. If
+// i is nil, or lacks the requested Secure Boot, the file's own code boots if it has any: an operator may have removed
+// the package from a host that holds a guest's copy.
 func (f *Flash) Prepare(i *Image, s Start) error {
 	if _, err := f.file.ReadAt(f.array, 0); err != nil {
 		return fmt.Errorf("read the firmware and its variables: %w", err)
@@ -105,7 +105,8 @@ func (f *Flash) Prepare(i *Image, s Start) error {
 	return nil
 }
 
-// choose is the code that boots: the image's, or the guest's own. checked says that this is known to have Secure Boot.
+// choose returns the code that boots: the image's, or the guest's own. checked is true if the latter is known to
+// support Secure Boot.
 func choose(i *Image, own []byte, checked bool, s Start) (code []byte, err error) {
 	var offered []*Image
 	keeps := isVolume(own) && (s.KeepCode || i != nil && bytes.Equal(i.Code, own))
@@ -129,10 +130,10 @@ func choose(i *Image, own []byte, checked bool, s Start) (code []byte, err error
 	return nil, err
 }
 
-// replace gives a part of the flash memory other contents.
+// replace overwrites a part of the flash memory.
 func (f *Flash) replace(at uint32, data []byte) {
 	for done := 0; done < len(data); done += blockSize {
-		// Not the blocks that stay: a loss of power may tear what is being written.
+		// Skip unchanged blocks, because a power loss may tear a block that is being written.
 		if to, block := f.array[int(at)+done:][:blockSize], data[done:][:blockSize]; !bytes.Equal(to, block) {
 			copy(to, block)
 			f.store(at+uint32(done), block)

@@ -6,8 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/vmm/boot"
 )
 
-// Files through which firmware gets ACPI tables, and commands of the script that tells it what to do with
-// them. A command has 128 bytes: its number, then its operands, little-endian, names padded with NULs to 56 bytes.
+// The files through which firmware gets the ACPI tables, and the commands of the loader script. A command has 128
+// bytes: its number, then its operands, little-endian, with names padded with NULs to 56 bytes.
 const (
 	fileRSDP   = "etc/acpi/rsdp"
 	fileTables = "etc/acpi/tables"
@@ -20,10 +20,10 @@ const (
 	loadName        = 56
 
 	zoneHigh = 1 // anywhere below 4 GiB
-	zoneFSEG = 2 // between 0xf0000 and 1 MiB, for systems that search
+	zoneFSEG = 2 // between 0xf0000 and 1 MiB, for systems that scan for it
 )
 
-// loaderScript says how to place and patch a set of tables.
+// loaderScript returns the commands that place and relocate a set of tables.
 func loaderScript(s *boot.ACPISet) []byte {
 	var script []byte
 	le := binary.LittleEndian

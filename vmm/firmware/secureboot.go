@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/ovmf"
 )
 
-// certificates are Microsoft's, from its repository secureboot_objects (PreSignedObjects, commit 06fe58a3), under the licence beside them.
-// A file's name begins with the variable that it belongs into.
+// certificates are Microsoft's, from its repository secureboot_objects (PreSignedObjects, commit 06fe58a3), under the
+// licence in their directory. A file's name begins with the variable that it belongs in.
 //
 //go:embed microsoft/*.der
 var certificates embed.FS
@@ -36,11 +36,11 @@ var (
 	kindSHA256 = parseGUID("c1c41626-504c-4092-aca9-41f936934328")
 
 	ownerMicrosoft = parseGUID("77fa9abd-0359-4d32-bd60-28f4e78f784b")
-	// ownerPollux tells the platform key that was enrolled here from one that a guest has enrolled itself.
+	// ownerPollux distinguishes the platform key that was enrolled here from one that a guest has enrolled itself.
 	ownerPollux = parseGUID("6b0f3c52-9d1e-4c7a-8a43-52e7d1b0a9c6")
 )
 
-// signatureList is a list with one entry (UEFI 2.10, 32.4.1).
+// signatureList builds a list with one entry (UEFI 2.10, 32.4.1).
 func signatureList(kind, owner guid, data []byte) []byte {
 	const header = 28
 	entry := uint32(len(owner) + len(data))
@@ -51,9 +51,9 @@ func signatureList(kind, owner guid, data []byte) []byte {
 	return slices.Concat(b, owner[:], data)
 }
 
-// certificateLists has the certificates whose files begin so.
+// certificateLists returns the certificates whose file names have a prefix.
 func certificateLists(prefix string, owner guid) (lists []byte) {
-	names, _ := fs.Glob(certificates, "microsoft/"+prefix+"-*") // they are part of the program
+	names, _ := fs.Glob(certificates, "microsoft/"+prefix+"-*") // embedded, so this cannot fail
 	for _, name := range names {
 		der, _ := certificates.ReadFile(name)
 		lists = append(lists, signatureList(kindX509, owner, der)...)
@@ -61,12 +61,13 @@ func certificateLists(prefix string, owner guid) (lists []byte) {
 	return lists
 }
 
-// setSecureBoot switches Secure Boot on or off in the variables. Keys that are there stay, with all that the guest's system has added and revoked.
+// setSecureBoot enables or disables Secure Boot in the variables. Existing keys stay, with all that the guest has added
+// and revoked.
 func (f *Flash) setSecureBoot(on bool) error {
 	vars := slices.Clone(f.array[:VarsSize])
 	s, err := openVariables(vars)
 	if err != nil {
-		if !on || isVolume(vars[spareAt:]) { // power has failed while the firmware rewrote them: it goes on from its spare copy
+		if !on || isVolume(vars[spareAt:]) { // power failed while the firmware rewrote them; it recovers from its spare copy
 			return nil
 		}
 		return err
@@ -79,13 +80,13 @@ func (f *Flash) setSecureBoot(on bool) error {
 		err = s.set(enforced, attrBoot, []byte{1})
 	case on:
 		err = errors.Join(s.set(exchangeKeys, attrSigned, certificateLists("kek", ownerMicrosoft)), s.set(allowed, attrSigned, certificateLists("db", ownerMicrosoft)))
-		if err == nil && s.get(revoked) == nil { // Windows expects the list, and fills it. No program is an empty file
+		if err == nil && s.get(revoked) == nil { // Windows expects the list to exist. The hash of an empty file revokes nothing
 			nothing := sha256.Sum256(nil)
 			err = s.set(revoked, attrSigned, signatureList(kindSHA256, ownerPollux, nothing[:]))
 		}
 		if err == nil {
 			f.replace(0, vars)
-			f.settle() // before the platform key, which says that all is there
+			f.settle() // before the platform key, which marks the enrollment as complete
 			err = errors.Join(s.set(enforced, attrBoot, []byte{1}), s.set(platformKey, attrSigned, own))
 		}
 	}
@@ -95,17 +96,17 @@ func (f *Flash) setSecureBoot(on bool) error {
 	return err
 }
 
-// ErrNoSecureBoot says that a firmware would boot anything, whatever its variables say, or would not run here at all.
+// ErrNoSecureBoot means that a firmware would boot anything regardless of its variables, or would not run here at all.
 var ErrNoSecureBoot = ovmf.ErrNoSecureBoot
 
-// bootedSecurely says that the last cold boot had Secure Boot, and has checked the code for it.
+// bootedSecurely reports whether the last cold boot had Secure Boot, and so has checked the code for it.
 func (f *Flash) bootedSecurely() bool {
 	s, err := openVariables(f.array[:VarsSize])
 	return err == nil && bytes.Equal(s.get(platformKey), certificateLists("pk", ownerPollux)) && bytes.Equal(s.get(enforced), []byte{1})
 }
 
-// CheckSecureBoot says why the code is of no use to a guest with Secure Boot. Builds differ in that, and their files' names don't tell. It takes
-// about a second, once.
+// CheckSecureBoot returns an error if the code is unsuitable for a guest with Secure Boot. Builds differ in that, and
+// their file names do not show it. It takes about a second, and caches success.
 func (i *Image) CheckSecureBoot() error {
 	if i.secure {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/vmm/platform/codec"
 )
 
-// Ports of a colour VGA, and the registers of its CRT controller that say where text lies.
+// Ports of a colour VGA, and the registers of its CRT controller that locate the text.
 const (
 	portCRTC      = 0x3d4 // index, then data
 	portVGAStatus = 0x3da
@@ -29,7 +29,7 @@ const (
 	cursorOff       = 1 << 5
 )
 
-// Places in the first MiB.
+// Addresses in the first MiB.
 const (
 	fontVector    = 4 * 0x43 // the VGA BIOS points this interrupt vector at its font
 	biosVideoMode = 0x449
@@ -46,8 +46,9 @@ type CRTC [0x19]byte
 // crtcPowerOn is 80 by 25 cells.
 var crtcPowerOn = CRTC{crtcLastColumn: 79, crtcOverflow: 1 << 1, crtcCellHeight: glyphHeight - 1, crtcCursorStart: 13, crtcLastLine: 399 & 0xff, crtcStride: 40}
 
-// TextMode is as much of a VGA as it takes to show text that a system writes straight to video memory, as Linux's console and the Windows
-// boot manager do. That memory is ordinary RAM. What goes through the VGA BIOS is drawn on the Framebuffer instead.
+// TextMode is the minimal VGA needed to show text that a guest writes directly to video memory, as Linux's console and
+// the Windows boot manager do. That memory is ordinary RAM. Output through the VGA BIOS is drawn on the Framebuffer
+// instead.
 type TextMode struct {
 	index   byte
 	crtc    CRTC
@@ -63,7 +64,7 @@ func NewTextMode(p platform.Platform) (*TextMode, error) {
 	return t, nil
 }
 
-// CRTC is a copy of the registers, which can be used without the device lock.
+// CRTC returns a copy of the registers, which can be used without the device lock.
 func (t *TextMode) CRTC() CRTC { return t.crtc }
 
 type vgaPorts TextMode
@@ -76,7 +77,7 @@ func (t *vgaPorts) Read(off uint64, data []byte) {
 			data[i] = t.index
 		case port == portCRTC+1 && int(t.index) < len(t.crtc):
 			data[i] = t.crtc[t.index]
-		case port == portVGAStatus: // programs wait for either edge
+		case port == portVGAStatus: // software polls for either edge
 			if t.retrace = !t.retrace; t.retrace {
 				data[i] = vgaRetrace
 			}
@@ -128,8 +129,8 @@ var textColours = [16]uint32{
 	0x555555, 0x5555ff, 0x55ff55, 0x55ffff, 0xff5555, 0xff55ff, 0xffff55, 0xffffff,
 }
 
-// Draw draws the text in video memory. It leaves the frame alone and reports false if the VGA BIOS has set a graphics mode, or if no
-// character is visible. ram reads whole pages of the guest's memory, all of which may hold anything.
+// Draw renders the text in video memory. It leaves the frame alone and returns false if the VGA BIOS has set a graphics
+// mode, or if no character is visible. ram reads whole pages of guest memory, which is untrusted.
 func (c CRTC) Draw(ram io.ReaderAt, f *display.Frame) (drawn bool, err error) {
 	le := binary.LittleEndian
 	low, cells := make([]byte, memory.PageSize), make([]byte, 2*textCells)

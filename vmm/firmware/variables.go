@@ -10,15 +10,15 @@ import (
 	"unicode/utf16"
 )
 
-// OVMF keeps its variables as a log in the first part of the flash memory (EDK II, VariableFormat.h). A variable that changes is appended, and
-// its earlier record is marked as deleted.
+// OVMF keeps its variables as a log in the first part of the flash memory (EDK II, VariableFormat.h). A variable that
+// changes is appended, and its earlier record is marked as deleted.
 const (
-	storeAt     = 0x48 // behind the header of the volume
+	storeAt     = 0x48 // after the volume header
 	storeHeader = 28   // GUID, size u32, format u8, state u8, padding
 	spareAt     = 0x4_2000
 
-	// A record has: mark u16, state u8, padding u8, attributes u32, count u64, time, key u32, size of the name u32, size of the data u32, GUID.
-	// The name and the data follow.
+	// A record has: mark u16, state u8, padding u8, attributes u32, count u64, time, key u32, size of the name u32,
+	// size of the data u32, GUID. The name and the data follow.
 	recordHeader = 60
 	recordMark   = 0x55aa
 	recordAlign  = 4
@@ -31,11 +31,11 @@ const (
 
 // Attributes of variables (UEFI 2.10, 8.2.1).
 const (
-	attrBoot   = 0x03            // kept without power, and seen until a system has started
-	attrSigned = attrBoot | 0x24 // also seen by the system, and changed only with a signature
+	attrBoot   = 0x03            // non-volatile, and visible until an operating system has started
+	attrSigned = attrBoot | 0x24 // also visible at run time, and changed only with a signature
 )
 
-// guid is a GUID as it lies in memory.
+// guid is a GUID in its in-memory byte order.
 type guid [16]byte
 
 func parseGUID(text string) guid {
@@ -48,13 +48,13 @@ func parseGUID(text string) guid {
 
 var signedStore = parseGUID("aaf32c78-947b-439a-a180-2e144ec37792")
 
-// variable names one.
+// variable identifies a UEFI variable.
 type variable struct {
 	vendor guid
 	name   string
 }
 
-// key is its GUID and name as a record has them.
+// key returns its GUID and name as stored in a record.
 func (v variable) key() []byte {
 	b := slices.Clone(v.vendor[:])
 	for _, c := range utf16.Encode([]rune(v.name + "\x00")) {
@@ -63,10 +63,10 @@ func (v variable) key() []byte {
 	return b
 }
 
-// record is one of the log. Its slices are parts of the flash memory.
+// record is an entry of the log. Its slices point into the flash memory.
 type record struct{ header, key, data []byte }
 
-// variables are those of a flash memory.
+// variables is the variable store of a flash memory.
 type variables struct {
 	records []record
 	free    []byte
@@ -84,7 +84,7 @@ func openVariables(vars []byte) (*variables, error) {
 	s := &variables{free: vars[storeAt+storeHeader : storeAt+size]}
 	for len(s.free) >= recordHeader && le.Uint16(s.free) == recordMark {
 		name, data := int(le.Uint32(s.free[36:])), int(le.Uint32(s.free[40:]))
-		if s.free[2] == stateUnwritten || name == 1<<32-1 || data == 1<<32-1 { // power has failed within the header
+		if s.free[2] == stateUnwritten || name == 1<<32-1 || data == 1<<32-1 { // power failed while the header was written
 			name, data = 0, 0
 		}
 		if !s.take(name, data) {
@@ -94,7 +94,7 @@ func openVariables(vars []byte) (*variables, error) {
 	return s, nil
 }
 
-// take makes a record of the first free bytes; false: there are too few.
+// appendRecord turns the first free bytes into a record. It returns false if there are too few.
 func (s *variables) take(name, data int) bool {
 	b, end := s.free, recordHeader+name+data
 	if end > len(b) {
@@ -105,7 +105,7 @@ func (s *variables) take(name, data int) bool {
 	return true
 }
 
-// live are the records that count for a variable, the oldest first.
+// live returns the valid records of a variable, oldest first.
 func (s *variables) live(v variable) (all []record) {
 	key := v.key()
 	for _, r := range s.records {
@@ -116,7 +116,7 @@ func (s *variables) live(v variable) (all []record) {
 	return all
 }
 
-// get is a variable's value within the flash memory; nil: there is none.
+// get returns a variable's value as a slice of the flash memory, or nil.
 func (s *variables) get(v variable) []byte {
 	if all := s.live(v); len(all) > 0 {
 		return all[len(all)-1].data
@@ -140,7 +140,7 @@ func (s *variables) set(v variable, attributes uint32, data []byte) error {
 	le.PutUint16(r.header, recordMark)
 	r.header[2] = stateAdded
 	le.PutUint32(r.header[4:], attributes)
-	if attributes == attrSigned { // 1 January 2010: an update has to be of a later time, and Microsoft dates all of its own in March of that year
+	if attributes == attrSigned { // 1 January 2010: an update must have a later timestamp, and Microsoft dates all of its own in March of that year
 		le.PutUint16(r.header[16:], 2010)
 		r.header[18], r.header[19] = 1, 1
 	}

@@ -1,16 +1,16 @@
 package firmware
 
-// What is read in the modes in which that is not the contents repeats itself after so many bytes.
+// responseSize is the period with which the response repeats in modes other than modeArray.
 const answerSize = 256
 
-// answer is what reads of the variables get.
+// response determines what reads of the variables return.
 type answer struct {
 	mode   mode
 	status byte // in modeStatus
 }
 
-// show makes the view of the variables what the mode says. The guest's memory stays where it is and changes
-// its contents: taking a slot away from KVM would make it forget all page tables that it has for the guest.
+// updateView makes the view of the variables match the mode. It changes the contents of the mapping instead of
+// unmapping it, because removing a memory slot makes KVM drop all of the guest's page tables.
 func (f *Flash) show() {
 	a := answer{mode: f.mode}
 	if a.mode == modeStatus {
@@ -47,15 +47,14 @@ func (a answer) bytes() (b [answerSize]byte) {
 
 const queryBase = 0x10
 
-// query is the device's answer to the common flash interface's query (JESD68, section 2): its command set
-// and geometry.
+// query is the response to the CFI query (JESD68, section 2): the device's command set and geometry.
 var query = []byte{
 	'Q', 'R', 'Y',
 	0x01, 0x00, 0x31, 0x00, // command set 1 (Intel), its own table
 	0x00, 0x00, 0x00, 0x00, // no other command set
 	0x45, 0x55, 0x00, 0x00, // supply 4.5 to 5.5 V, none for programming
 	0x07, 0x00, 0x0a, 0x00, // typical times, as exponents of 2: a byte 128 us, no buffer, a block 1 s, no chip erase
-	0x04, 0x00, 0x04, 0x00, // times 16 at most
+	0x04, 0x00, 0x04, 0x00, // maximum times: 16 times the typical ones
 	22,         // 2^22 bytes
 	0x00, 0x00, // x8
 	0x00, 0x00, // no buffer

@@ -19,13 +19,14 @@ const (
 	queueInterrupts = 1 << 1
 	notAborted      = 1
 
-	// maxListeners is how many requests for events may wait. Windows sends one that is refused again at once, for ever.
+	// maxEventRequests is how many Asynchronous Event Requests may be outstanding. Windows resends a refused one at
+	// once, endlessly.
 	maxListeners     = 4
-	namespaceNotices = 1 << 8                // among the events that can be had
-	namespaceChanged = logNamespaces<<16 | 2 // the event: a notice, and the log that tells more
+	namespaceNotices = 1 << 8                // its bit in the event configuration
+	namespaceChanged = logNamespaces<<16 | 2 // the event: a notice, and its log page
 )
 
-// Features (section 5.21.1). These are the mandatory ones, and the cache. Windows asks for all of them.
+// Features (section 5.21.1): the mandatory ones, and the write cache. Windows queries all of them.
 const (
 	featureArbitration = 0x01
 	featurePower       = 0x02
@@ -41,7 +42,7 @@ const (
 	saveFeature = 1 << 31 // in dword 10
 )
 
-// featureBits are those that each feature keeps. Only the cache and the events change what the controller does.
+// featureBits are the writable bits of each feature. Only the cache and the events affect the controller's behavior.
 var featureBits = [featureEvents + 1]uint32{
 	featureArbitration: 0xffff_ff07, featurePower: 0xe0, featureTemperature: 0xffff, featureRecovery: 0xffff, featureCache: 1,
 	featureCoalescing: 0xffff, featureAtomicity: 1, featureEvents: 0xff | namespaceNotices,
@@ -62,7 +63,7 @@ func (c *Controller) administer(cmd *command) {
 		s = c.identify(cmd)
 	case opGetLog:
 		s = c.getLog(cmd)
-	case opAbort: // what has been fetched is with the file system, which takes nothing back
+	case opAbort: // a fetched command is with the file system, which can't cancel it
 		result, s = notAborted, success
 	case opGetFeatures, opSetFeatures:
 		result, s = c.feature(cmd, cmd.opcode() == opSetFeatures)
@@ -132,7 +133,7 @@ func (c *Controller) feature(cmd *command, set bool) (result uint32, s status) {
 		return 0, notSaveable
 	case id == featureQueues && set && (v&0xffff == 0xffff || v>>16 == 0xffff):
 		return 0, invalidField
-	case id == featureQueues: // as many as there are, whatever is asked for; counted from 0
+	case id == featureQueues: // the number that exists, regardless of the request; zero-based
 		pairs := uint32(len(c.sq) - 2)
 		return pairs<<16 | pairs, success
 	case id == featureVector && int(v&0xffff) < c.msix.Vectors(): // none is coalesced
@@ -148,7 +149,8 @@ func (c *Controller) feature(cmd *command, set bool) (result uint32, s status) {
 	return c.features[id], success
 }
 
-// tellGrowth sends the event that the namespace has changed, if the driver wants it and there is room. The next one comes after it has read the log.
+// notifyGrowth sends the namespace change event, if the driver has enabled it and the queue has space. The next one is
+// sent only after the driver has read the log.
 func (c *Controller) tellGrowth() {
 	if c.grown && !c.told && c.running() && c.features[featureEvents]&namespaceNotices != 0 && len(c.listeners) > 0 && c.cq[0].hasRoom() {
 		c.complete(0, c.listeners[0], success, namespaceChanged)

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 )
 
-// What Identify and Get Log Page can be asked for (sections 5.15 and 5.14).
+// Selectors of Identify and Get Log Page (sections 5.15 and 5.14).
 const (
 	identifyNamespace  = 0
 	identifyController = 1
@@ -22,7 +22,7 @@ const (
 	model    = "Pollux"
 	revision = "1"
 
-	// Temperatures in K. Programs that watch disks complain of one that is colder than any room.
+	// Temperatures in K. Monitoring tools warn about a disk that is below room temperature.
 	temperature = 300
 	tooWarm     = 343
 	tooHot      = 373
@@ -33,7 +33,7 @@ func (c *Controller) identify(cmd *command) status {
 	switch what, n := uint8(cmd.dword(10)), cmd.namespace(); {
 	case what == identifyController:
 		data = c.aboutController()
-	case what == identifyList && n == 0: // those behind n
+	case what == identifyList && n == 0: // the namespaces after n
 		data = le.AppendUint32(nil, theNamespace)
 	case what == identifyList && n < allNamespaces-1:
 	case what > identifyNames:
@@ -50,10 +50,11 @@ func (c *Controller) identify(cmd *command) status {
 	return c.toGuest(cmd, data, pageSize)
 }
 
-// uuid is the same on each host, and another one for each disk of a guest, even where two have the same serial number: Linux would refuse the second.
+// uuid returns an ID that is the same on each host, and differs between a guest's disks even if they have the same
+// serial number. Linux would refuse a duplicate.
 func (c *Controller) uuid() []byte {
 	id := sha256.Sum256(fmt.Appendf(nil, "nvme%d %s", c.disk.Index+c.disk.IDOffset, c.disk.Serial))
-	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // of version 8
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8
 	return id[:16]
 }
 
@@ -65,9 +66,9 @@ func (c *Controller) aboutController() []byte {
 	b[72], b[77] = 6, transferOrder // commands in a burst; MDTS
 	le.PutUint32(b[80:], version)
 	le.PutUint32(b[92:], namespaceNotices)
-	b[111] = 1                         // a controller for I/O
-	b[258], b[259] = 3, maxListeners-1 // aborts and events at a time, counted from 0
-	b[260], b[261] = 1<<1|1, 1<<2      // one firmware that can't be changed; logs can be read from an offset
+	b[111] = 1                         // an I/O controller
+	b[258], b[259] = 3, maxListeners-1 // concurrent aborts and events, zero-based
+	b[260], b[261] = 1<<1|1, 1<<2      // one read-only firmware slot; logs can be read from an offset
 	le.PutUint16(b[266:], tooWarm)
 	le.PutUint16(b[268:], tooHot)
 	b[512], b[513] = 0x66, 0x44 // the sizes of entries, as powers of two
@@ -79,14 +80,14 @@ func (c *Controller) aboutController() []byte {
 	return b
 }
 
-// aboutNamespace has the physical block as the size in which it is best to write. It promises no write of more than a logical block to be atomic,
-// for the host's storage does not.
+// namespaceData reports the physical block as the preferred write size. It promises atomicity only for one logical
+// block, because the host's storage guarantees no more.
 func (c *Controller) aboutNamespace() []byte {
 	b := make([]byte, 132)
 	for _, at := range []int{0, 8, 16} { // size, capacity, use
 		le.PutUint64(b[at:], c.blocks)
 	}
-	b[24], b[33] = 1<<4, 1<<3 // the preferred sizes are valid; zeros may give their space back
+	b[24], b[33] = 1<<4, 1<<3 // the preferred sizes are valid; Write Zeroes may deallocate
 	for at := 64; at < 72; at += 2 {
 		le.PutUint16(b[at:], uint16(c.disk.PhysicalBlock/c.disk.LogicalBlock-1))
 	}
@@ -101,10 +102,10 @@ func (c *Controller) getLog(cmd *command) status {
 	log := make([]byte, pageSize)
 	id, offset := uint8(cmd.dword(10)), cmd.qword(12)
 	switch id {
-	case logErrors: // no completion says that there is more to know
+	case logErrors: // empty: no completion sets the More bit
 	case logHealth:
 		le.PutUint16(log[1:], temperature)
-		log[3], log[4] = 100, 10 // spare blocks in percent, and when they would be few
+		log[3], log[4] = 100, 10 // available spare in percent, and its threshold
 	case logFirmware:
 		log[0] = 1 // the slot in use
 		copy(log[8:], fmt.Sprintf("%-8s", revision))

@@ -23,26 +23,29 @@ const (
 	allNamespaces = 0xffff_ffff
 
 	transferOrder = 7
-	transferMax   = pageSize << transferOrder // bytes of a command's data
+	transferMax   = pageSize << transferOrder // per command
 
-	// discardPiece is how many bytes are given back at once. A driver may name the whole disk, and a drain waits for what has begun.
+	// discardPiece is how many bytes are discarded at once. A driver may discard the whole disk, and a drain waits for
+	// what has started.
 	discardPiece = 256 << 20
 )
 
-// flight is a command for I/O that has been fetched and not completed. The driver may have put another one into its place in the queue, so the
-// state has a copy. Its data and its lists of pages stay the controller's until it is completed, and are read again when it is issued again.
+// inflightCommand is an I/O command that was fetched and has not completed. The driver may have reused its queue entry,
+// so the state has a copy. Its data and PRP lists belong to the controller until it completes, and are read again when
+// it is reissued.
 type flight struct {
 	command
 	sq uint16
 
-	into []memory.Segment // where a read goes
-	// discard is what is left of a discard that was fetched on this host, and piece how many of these ranges are under way. A discard is a hint:
-	// after a takeover its space stays in use, rather than trust a list that a driver may have used again.
+	into []memory.Segment // destination of a read
+	// discard is the remainder of a discard that was fetched on this host, and piece is how many of its ranges are in
+	// progress. A discard is only a hint: after a failover it is skipped, rather than trusting a list that the driver
+	// may have reused.
 	discard []diskio.Range
 	piece   int
 }
 
-// reissue begins anew with all that is in flight.
+// reissue restarts all commands in flight.
 func (c *Controller) reissue() {
 	c.Abandon()
 	if c.shutdownFlush = false; c.status&shutdownMask == shuttingDown {
@@ -55,7 +58,7 @@ func (c *Controller) reissue() {
 	}
 }
 
-// issue hands a command to the workers, or completes one that is wrong in itself.
+// issue hands a command to the workers, or completes an invalid one with an error.
 func (c *Controller) issue(f *flight, fresh bool) {
 	r := c.Request()
 	if s := c.decode(f, r, fresh); s != success {
@@ -106,13 +109,13 @@ func (c *Controller) decode(f *flight, r *diskio.Request, fresh bool) (s status)
 		return s
 	}
 	r.Write(z.Offset, int(z.N))
-	if c.p.RAM().Gather(from, 0, r.Data) < len(r.Data) { // a damaged page that nobody could mend
+	if c.p.RAM().Gather(from, 0, r.Data) < len(r.Data) { // a damaged page that could not be repaired
 		return transferError
 	}
 	return success
 }
 
-// extent is blocks of the disk in bytes.
+// extent converts a range of blocks to bytes.
 func (c *Controller) extent(first, blocks uint64) (diskio.Range, status) {
 	if first > c.blocks || blocks > c.blocks-first {
 		return diskio.Range{}, outOfRange
@@ -121,7 +124,7 @@ func (c *Controller) extent(first, blocks uint64) (diskio.Range, status) {
 	return diskio.Range{Offset: int64(first * size), N: int64(blocks * size)}, success
 }
 
-// discarded reads the ranges of Dataset Management. All that it can say beside "deallocate" is of no use here.
+// readDiscardRanges reads the ranges of Dataset Management. Attributes other than "deallocate" are ignored.
 func (c *Controller) discarded(cmd *command) (all []diskio.Range, s status) {
 	if cmd.dword(11)&deallocate == 0 {
 		return nil, success
@@ -154,7 +157,7 @@ func (f *flight) nextPiece(r *diskio.Request) {
 	r.Op, r.Ranges = diskio.Discard, append(r.Ranges, f.discard[:f.piece]...)
 }
 
-// finish lets the guest see commands that have been executed.
+// finish completes the commands that have been executed.
 func (c *Controller) finish(done []*diskio.Request) {
 	for _, r := range done {
 		f, _ := r.Own.(*flight)

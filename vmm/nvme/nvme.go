@@ -1,12 +1,14 @@
-// Package nvme models a disk as an NVM Express controller with one namespace. Firmware, Windows and Linux have drivers for it.
+// Package nvme models a disk as an NVM Express controller with one namespace. Firmware, Windows and Linux have drivers
+// for it.
 //
-// Source: NVM Express Base Specification 1.4, whose sections are named where they apply.
+// Source: NVM Express Base Specification 1.4, whose sections are cited where they apply.
 //
-// Everything is guarded by the device lock, constructors included. Whatever a guest writes into registers and queues is taken as
-// hostile: each value is read once, checked, and then used. A diskio.Queue executes what concerns the disk's file.
+// The device lock guards everything, including constructors. Registers and queues are untrusted input: each value is
+// read once, checked, and then used. A diskio.Queue executes the I/O on the disk's file.
 //
-// A command is fetched only if its completion queue has room for it and all others in flight. So no completion ever waits, and a
-// command is in one of three places that a checkpoint holds: in its submission queue, among the flights, or in its completion queue.
+// A command is fetched only if its completion queue has space for it and all others in flight. So no completion ever
+// waits, and a command is in one of three places that a checkpoint holds: its submission queue, the in-flight list, or
+// its completion queue.
 package nvme
 
 import (
@@ -20,7 +22,7 @@ import (
 )
 
 const (
-	// The numbers of QEMU's controller: drivers know it as one without quirks in its queues.
+	// The IDs of QEMU's controller, for which drivers apply no queue quirks.
 	vendorID = 0x1b36
 	deviceID = 0x0010
 
@@ -29,13 +31,14 @@ const (
 	tableOffset = 0x2000
 	pbaOffset   = 0x3000
 
-	// leastPairs of queues for I/O: UEFI firmware makes two without asking how many there are.
+	// minQueuePairs is the minimum number of I/O queue pairs. UEFI firmware creates two without checking how many
+	// exist.
 	leastPairs = 2
 )
 
 var le = binary.LittleEndian
 
-// Controller is a disk.
+// Controller is an NVMe disk.
 type Controller struct {
 	*diskio.Queue
 	p      platform.Platform
@@ -43,14 +46,14 @@ type Controller struct {
 	fn     *pci.Function
 	msix   *pci.MSIX
 	bar    bus.Space
-	active bool // Activate came after the last Suspend
-	again  bool // a goroutine is under way that looks at the queues again
+	active bool // true between Activate and Suspend
+	again  bool // a goroutine is about to serve the queues again
 	full   bool // commands were left in their queues because the Queue was full
 	turn   int  // the submission queue that is served next
 	state
 }
 
-// New makes a disk and puts it on the bus. It begins suspended.
+// New creates a suspended disk and attaches it to the bus.
 func New(p platform.Platform, h *pci.Host, disk diskio.Config) (*Controller, error) {
 	disk, err := disk.Checked()
 	if err != nil {
@@ -88,10 +91,10 @@ func (c *Controller) attach(h *pci.Host) error {
 	return h.Place(c.disk.Slot, c.fn)
 }
 
-// Slot is the disk's slot on PCI bus 0.
+// Slot returns the disk's slot on PCI bus 0.
 func (c *Controller) Slot() int { return c.fn.Slot() }
 
-// Close gives back what the disk holds, but not its file. Drain comes before it.
+// Close releases the disk's resources, but not its file. Call Drain first.
 func (c *Controller) Close() error {
 	c.active = false
 	c.msix.Close()
@@ -100,13 +103,13 @@ func (c *Controller) Close() error {
 
 func (c *Controller) fileBlocks() uint64 { return uint64(c.Size()) / uint64(c.disk.LogicalBlock) }
 
-// running says whether the controller may touch its queues.
+// running reports whether the controller may access its queues.
 func (c *Controller) running() bool {
 	return c.active && c.fn.Master() && c.status&(statusReady|statusFatal) == statusReady
 }
 
-// mastered stops a controller that has work when it may not begin transfers any more: whoever allows them again may have put something else
-// into that memory.
+// busMasterChanged fails a controller with outstanding commands when bus mastering is disabled: by the time it is
+// enabled again, the guest may have reused their memory.
 func (c *Controller) mastered(on bool) {
 	busy := len(c.flights) > 0
 	for _, q := range c.sq {
@@ -125,16 +128,16 @@ func (c *Controller) fail() {
 	c.flights, c.shutdownFlush, c.status = nil, false, c.status&^shutdownMask|statusFatal
 }
 
-// Grow tells the guest that the disk's file has become larger, if it has.
+// Grow notifies the guest if the disk's file has become larger.
 func (c *Controller) Grow() {
-	if blocks := c.fileBlocks(); c.active && blocks > c.blocks { // else Activate will see it
+	if blocks := c.fileBlocks(); c.active && blocks > c.blocks { // otherwise Activate picks it up
 		c.blocks, c.grown = blocks, c.status&statusReady != 0
 		c.serve()
 	}
 }
 
-// Activate implements platform.Activator. It issues the commands in flight again, and interrupts once more for completions that the driver has
-// not taken: the interrupt may have been on its way at the checkpoint.
+// Activate implements platform.Activator. It reissues the commands in flight, and interrupts again for completions that
+// the driver has not consumed, because the interrupt may have been in transit at the checkpoint.
 func (c *Controller) Activate() error {
 	c.active = true
 	c.fn.Activate()

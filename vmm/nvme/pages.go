@@ -2,7 +2,8 @@ package nvme
 
 import "github.com/pollux-ha/pollux/vmm/memory"
 
-// pages says where n bytes of a command's data lie, by its physical region pages (section 4.3). All of them are in RAM.
+// pages resolves a command's physical region pages (section 4.3) to the segments for n bytes of data. All of them are
+// in RAM.
 func (c *Controller) pages(cmd *command, n uint64) (all []memory.Segment, s status) {
 	if n > transferMax {
 		return nil, invalidField
@@ -38,7 +39,7 @@ func (c *Controller) pages(cmd *command, n uint64) (all []memory.Segment, s stat
 		at := le.Uint64(e[:])
 		if list += 8; list%pageSize != 0 || n <= pageSize {
 			s = add(at, pageSize)
-		} else if list = at; at%pageSize != 0 { // the last entry of a page leads to the next list. As that is a whole page, no chain is endless
+		} else if list = at; at%pageSize != 0 { // a page's last entry points to the next list, which is a whole page, so no chain is endless
 			s = invalidOffset
 		}
 	}
@@ -52,13 +53,13 @@ func (c *Controller) fromGuest(cmd *command, n uint64) ([]byte, status) {
 		return nil, s
 	}
 	data := make([]byte, n)
-	if c.p.RAM().Gather(from, 0, data) < len(data) { // a damaged page that nobody could mend
+	if c.p.RAM().Gather(from, 0, data) < len(data) { // a damaged page that could not be repaired
 		return nil, transferError
 	}
 	return data, success
 }
 
-// toGuest answers a command with n bytes: data, and zeros after them.
+// toGuest responds to a command with n bytes: data, padded with zeros.
 func (c *Controller) toGuest(cmd *command, data []byte, n uint64) status {
 	to, s := c.pages(cmd, n)
 	if s != success {

@@ -10,7 +10,7 @@ import (
 const (
 	commandSize    = 64
 	completionSize = 16
-	// takeCommands is how many are fetched at once: the device lock is held meanwhile.
+	// fetchBatch is how many commands are fetched while holding the device lock.
 	takeCommands = 64
 )
 
@@ -24,7 +24,7 @@ func (q ring) fits(ram *memory.RAM, entry uint64) bool {
 	return q.size >= 2 && q.base%pageSize == 0 && ram.Contains(q.base, uint64(q.size)*entry)
 }
 
-// between is how many entries there are from one to another.
+// between returns the number of entries from one index to another.
 func (q ring) between(from, to uint16) uint16 { return (to + q.size - from) % q.size }
 
 func (q ring) used() uint16 { return q.between(q.head, q.tail) }
@@ -41,7 +41,7 @@ type completions struct {
 	vector     uint16
 
 	promised uint16 // entries for commands in flight
-	news     bool   // entries have come since the last interrupt
+	news     bool   // entries were added since the last interrupt
 }
 
 func (q *completions) hasRoom() bool { return q.used()+q.promised < q.size-1 }
@@ -55,12 +55,12 @@ func (c *command) namespace() uint32  { return le.Uint32(c[4:]) }
 func (c *command) dword(n int) uint32 { return le.Uint32(c[4*n:]) }
 func (c *command) qword(n int) uint64 { return le.Uint64(c[4*n:]) }
 
-// status is how a command has ended: type and code (section 4.6.1.2).
+// status is a command's completion status: type and code (section 4.6.1.2).
 type status uint16
 
 const (
 	success status = 0
-	// final says that it is of no use to try again.
+	// doNotRetry is the DNR bit.
 	final status = 1 << 14
 
 	invalidOpcode    = final | 0x001
@@ -83,7 +83,7 @@ const (
 	readError  status = 0x281
 )
 
-// serve fetches commands, from one queue after the other, and tells the driver of all that has been completed.
+// serve fetches commands from the queues in turn, and signals all completions to the driver.
 func (c *Controller) serve() {
 	before, _ := c.Held()
 	for taken, idle := 0, 0; c.running() && idle < len(c.sq); c.turn = (c.turn + 1) % len(c.sq) {
@@ -100,7 +100,8 @@ func (c *Controller) serve() {
 	c.interrupt()
 }
 
-// later serves the queues once others had a chance at the device lock: a guest that keeps adding commands must not keep a checkpoint waiting.
+// serveLater serves the queues after releasing the device lock, so that a guest that keeps adding commands can't delay
+// a checkpoint.
 func (c *Controller) later() {
 	if c.again {
 		return
@@ -114,7 +115,7 @@ func (c *Controller) later() {
 	}()
 }
 
-// refill goes on with the queues that were left alone.
+// refill resumes fetching once the disk's queue has space again.
 func (c *Controller) refill() {
 	if c.full && !c.Full() {
 		c.full = false
@@ -122,7 +123,7 @@ func (c *Controller) refill() {
 	}
 }
 
-// take fetches the next command of a queue, if there is one and it can be taken.
+// fetch takes the next command of a queue, and reports whether it did.
 func (c *Controller) take(id int) bool {
 	q := &c.sq[id]
 	if q.head == q.tail || !c.cq[q.cq].hasRoom() {
@@ -139,7 +140,7 @@ func (c *Controller) take(id int) bool {
 	}
 	q.head = (q.head + 1) % q.size
 	switch {
-	case cmd[1] != 0: // neither fused commands nor lists of segments are offered
+	case cmd[1] != 0: // fused commands and SGLs are not supported
 		c.complete(uint16(id), cmd.id(), invalidField, 0)
 	case id == 0:
 		c.administer(&cmd)
@@ -152,16 +153,17 @@ func (c *Controller) take(id int) bool {
 	return true
 }
 
-// land completes a command in flight.
+// completeInflight completes a command in flight.
 func (c *Controller) land(f *flight, s status) {
-	if i := slices.Index(c.flights, f); i >= 0 { // it is among the first, unless the controller has failed
+	if i := slices.Index(c.flights, f); i >= 0 { // it is near the front, unless the controller has failed
 		c.flights = slices.Delete(c.flights, i, i+1)
 		c.cq[c.sq[f.sq].cq].promised--
 		c.complete(f.sq, f.id(), s, 0)
 	}
 }
 
-// complete writes a command's completion, for which there is room. The phase goes last: a driver that polls takes the entry as soon as it sees that.
+// complete writes a command's completion, for which there must be space. The phase bit is written last, because a
+// polling driver consumes the entry as soon as it sees it.
 func (c *Controller) complete(sq, id uint16, s status, result uint32) {
 	q := &c.cq[c.sq[sq].cq]
 	var e [completionSize]byte
@@ -182,7 +184,8 @@ func (c *Controller) complete(sq, id uint16, s status, result uint32) {
 	}
 }
 
-// interrupt sends a message for each queue with news. Without messages the line is high while any queue has entries (section 7.5).
+// interrupt sends an MSI-X message for each queue with new entries. Without MSI-X the line is high while any queue has
+// entries (section 7.5).
 func (c *Controller) interrupt() {
 	if !c.active {
 		return

@@ -15,14 +15,14 @@ const (
 	regACQ   = 0x30
 
 	pageSize     = 4096
-	queueEntries = 256 // at most, of a queue for I/O
+	queueEntries = 256 // maximum size of an I/O queue
 	adminEntries = 4096
 	// The NVM command set; ready within 30 s; queues are contiguous; pages have 4 KiB.
 	capabilities = 1<<37 | 60<<24 | 1<<16 | (queueEntries - 1)
 	version      = 0x0001_0400
 
 	configEnable   = 1 << 0
-	configChoices  = 0x3ff0 // other command sets, pages and kinds of arbitration, of which there are none
+	configChoices  = 0x3ff0 // other command sets, page sizes and arbitration methods, none of which is supported
 	configShutdown = 3 << 14
 	configWritable = 0x00ff_fff1
 	sizesWritable  = 0x0fff_0fff
@@ -34,10 +34,11 @@ const (
 	shutdownMask = 3 << 2
 )
 
-// window is the registers and the doorbells.
+// registerWindow handles the registers and the doorbells.
 type window Controller
 
-// Read gives the admin queues' registers also while they are in use: Windows Server 2025 reads them back, and gives the disk up otherwise.
+// Read returns the admin queue registers even while they are in use. Windows Server 2025 reads them back, and otherwise
+// abandons the disk.
 func (w *window) Read(off uint64, data []byte) {
 	var b [regACQ + 8]byte
 	le.PutUint64(b[regCAP:], capabilities)
@@ -85,7 +86,7 @@ func (c *Controller) write(off uint64, v uint32) {
 	c.serve()
 }
 
-// ring takes a doorbell: the tail of a submission queue, or the head of a completion queue. One that makes no sense is ignored.
+// ringDoorbell sets the tail of a submission queue, or the head of a completion queue. An invalid value is ignored.
 func (c *Controller) ring(bell int, v uint32) {
 	id := bell / 2
 	if id >= len(c.sq) {
@@ -101,7 +102,7 @@ func (c *Controller) ring(bell int, v uint32) {
 func (c *Controller) configure(v uint32) {
 	before := c.config
 	switch on, was := v&configEnable != 0, before&configEnable != 0; {
-	case was && !on: // a reset, which leaves the registers of the admin queues (section 7.3.2)
+	case was && !on: // a reset, which keeps the admin queue registers (section 7.3.2)
 		c.Abandon()
 		fresh := newState(len(c.sq), c.blocks)
 		fresh.adminSizes, fresh.adminSQ, fresh.adminCQ = c.adminSizes, c.adminSQ, c.adminCQ
@@ -129,7 +130,7 @@ func (c *Controller) enable(config uint32) {
 	c.status = statusReady
 }
 
-// flushForShutdown makes the disk durable before the driver hears that the power may go (section 7.6.2).
+// flushForShutdown makes the disk durable before the shutdown is reported as complete (section 7.6.2).
 func (c *Controller) flushForShutdown() {
 	if !c.active || c.shutdownFlush {
 		return
@@ -139,7 +140,7 @@ func (c *Controller) flushForShutdown() {
 	c.Submit(r)
 }
 
-// flushedForShutdown takes the outcome of that.
+// flushedForShutdown handles the result of that flush.
 func (c *Controller) flushedForShutdown(failed bool) {
 	if c.shutdownFlush = false; c.status&shutdownMask != shuttingDown {
 		return

@@ -12,18 +12,18 @@ type state struct {
 	adminSQ, adminCQ                   uint64
 	features                           [len(featureBits)]uint32
 
-	blocks      uint64 // of the disk, as far as the guest can know
-	grown, told bool   // since the driver has read the log of changed namespaces; and it has got the event
+	blocks      uint64 // the disk size that the guest can see
+	grown, told bool   // since the driver read the changed namespace log; and whether it got the event
 
-	sq        []submissions // by their identifiers; the first is the admin queue
+	sq        []submissions // by ID; the first is the admin queue
 	cq        []completions
-	listeners []uint16  // requests for events, by their identifiers
+	listeners []uint16  // command IDs of outstanding Asynchronous Event Requests
 	flights   []*flight // in the order in which they were fetched
 
-	shutdownFlush bool // is under way on this host
+	shutdownFlush bool // in progress on this host
 }
 
-// newState is that of a controller that is not enabled.
+// newState returns the state of a disabled controller.
 func newState(queues int, blocks uint64) state {
 	s := state{blocks: blocks, sq: make([]submissions, queues), cq: make([]completions, queues)}
 	s.features[featureCache], s.features[featureTemperature] = 1, tooWarm
@@ -67,7 +67,7 @@ func (q ring) save(b []byte) []byte {
 	return le.AppendUint16(le.AppendUint16(le.AppendUint16(le.AppendUint64(b, q.base), q.size), q.head), q.tail)
 }
 
-// RestoreState implements platform.Stateful. A controller that was active is suspended by it.
+// RestoreState implements platform.Stateful. It suspends an active controller.
 func (c *Controller) RestoreState(_ uint16, b []byte) error {
 	r := codec.NewReader(b)
 	function, s := c.fn.Load(r), newState(len(c.sq), 0)
@@ -77,7 +77,7 @@ func (c *Controller) RestoreState(_ uint16, b []byte) error {
 		s.status&statusReady != 0 && s.config&configEnable == 0 {
 		r.Failf("configuration %#x, status %#x, admin queues %#x", s.config, s.status, s.adminSizes)
 	}
-	// The guest may not know yet that its disk has grown: Activate tells it.
+	// The guest may not know yet that its disk has grown. Activate notifies it.
 	if has := c.fileBlocks(); s.blocks > has {
 		r.Failf("disk of %d blocks, this one has %d", s.blocks, has)
 	}

@@ -1,4 +1,5 @@
-// Package qtest drives a PCI device of QEMU's through its qtest protocol, so that tests can run one register sequence on both models.
+// Package qtest drives a PCI device of QEMU's through its qtest protocol, so that tests can run one register sequence
+// on both models.
 package qtest
 
 import (

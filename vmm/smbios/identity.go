@@ -1,6 +1,8 @@
-// Package smbios builds the tables by which a machine tells its guest who it is: inventories, licences and cloud-init look there.
+// Package smbios builds the SMBIOS tables, from which inventory tools, licence checks and cloud-init read a machine's
+// identity.
 //
-// Source: DMTF DSP0134, System Management BIOS Reference Specification 3.6. The tables have the form of version 2.8, which every guest reads.
+// Source: DMTF DSP0134, System Management BIOS Reference Specification 3.6. The tables have the format of version 2.8,
+// which every guest can read.
 package smbios
 
 import (
@@ -11,16 +13,16 @@ import (
 	"strings"
 )
 
-// Identity is what a machine says of itself. Empty fields have the values of Default.
+// Identity is a machine's identification. Empty fields get default values.
 type Identity struct {
-	UUID                                                                         string // as people write it
+	UUID                                                                         string // in canonical text form
 	Manufacturer, Product, Version, Serial, SKU, Family                          string // of the system
 	BIOSVendor, BIOSVersion, BIOSDate                                            string // the date as MM/DD/YYYY
 	BoardManufacturer, BoardProduct, BoardVersion, BoardSerial, BoardAsset       string
 	ChassisManufacturer, ChassisVersion, ChassisSerial, ChassisAsset, ChassisSKU string
 }
 
-// What a machine says of itself where nobody has said anything else. A guest may have noted it: it never changes.
+// The defaults. They must never change, because a guest may have recorded them.
 const (
 	manufacturer = "Pollux"
 	product      = "Virtual Machine"
@@ -28,13 +30,13 @@ const (
 	biosDate     = "12/01/2026"
 )
 
-// UUID is a universally unique identifier in the order in which people write it.
+// UUID is a universally unique identifier, in the byte order of its text form.
 type UUID [16]byte
 
-// ErrUUID says that a text is no UUID.
+// ErrUUID means that a text is not a UUID.
 var ErrUUID = errors.New("specify a UUID like 5c1d3b0e-52a7-4a8e-9d55-0c1f6f1f7a10")
 
-// ParseUUID reads the form of RFC 9562.
+// ParseUUID parses the format of RFC 9562.
 func ParseUUID(s string) (u UUID, err error) {
 	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
 		return u, ErrUUID
@@ -50,16 +52,16 @@ func (u UUID) String() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", u[:4], u[4:6], u[6:8], u[8:10], u[10:])
 }
 
-// Swapped has the bytes of the first three fields the other way round. So they stand in the tables, and so software shows them that reads
-// tables of before version 2.6 as if they were later ones.
+// Swapped reverses the bytes of the first three fields. That is the order in the tables, and also what software shows
+// if it reads tables from before version 2.6 as later ones.
 func (u UUID) Swapped() UUID {
 	return UUID{u[3], u[2], u[1], u[0], u[5], u[4], u[7], u[6], u[8], u[9], u[10], u[11], u[12], u[13], u[14], u[15]}
 }
 
-// space is the name space of the UUIDs that Derive makes.
+// namespace is the namespace of the UUIDs from Derive.
 var space = UUID{0x1f, 0x6d, 0x27, 0x5a, 0x8b, 0x0e, 0x4c, 0x1d, 0x9a, 0x33, 0x5e, 0x70, 0xd4, 0x86, 0x02, 0xcb}
 
-// Derive makes the UUID of what has a name: the same one for the same name, always (RFC 9562, version 5).
+// Derive returns the name-based UUID of a name, which never changes (RFC 9562, version 5).
 func Derive(name string) UUID {
 	sum := sha1.Sum(append(space[:], name...))
 	u := UUID(sum[:16])

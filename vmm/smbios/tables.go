@@ -5,21 +5,21 @@ import (
 	"encoding/binary"
 )
 
-// Machine is what the tables tell of besides the identity.
+// Machine holds everything that the tables describe.
 type Machine struct {
 	Identity Identity
 	CPUs     int
-	Memory   []Range // where RAM lies
+	Memory   []Range // the RAM ranges
 	UEFI     bool
 }
 
-// Range is a stretch of guest-physical memory, in bytes.
+// Range is a range of guest-physical memory, in bytes.
 type Range struct{ Base, Size uint64 }
 
 // EntryBytes is the size of the entry point.
 const EntryBytes = 31
 
-// The structures that there are, and their handles.
+// The structure types, and their handles.
 const (
 	typeBIOS, handleBIOS         = 0, 0x0000
 	typeSystem, handleSystem     = 1, 0x0100
@@ -28,14 +28,14 @@ const (
 	typeProcessor, handleCPU     = 4, 0x0400
 	typeMemoryArray, handleArray = 16, 0x1000
 	typeMemory, handleMemory     = 17, 0x1100
-	typeMapped, handleMapped     = 19, 0x1300 // and those after it
+	typeMapped, handleMapped     = 19, 0x1300 // one handle for each range
 	typeBoot, handleBoot         = 32, 0x2000
 	typeEnd, handleEnd           = 127, 0x7f00
 )
 
-const none = 0xffff // in the place of a handle
+const none = 0xffff // no handle
 
-// structure is one structure on its way into the tables.
+// structure is an SMBIOS structure being built.
 type structure struct {
 	b       []byte // header and formatted part
 	strings []string
@@ -63,7 +63,7 @@ func (s *structure) u64(v uint64) *structure {
 	return s
 }
 
-// text adds the numbers of texts. 0 stands for an empty one.
+// text appends the indexes of strings. 0 stands for an empty one.
 func (s *structure) text(texts ...string) *structure {
 	for _, t := range texts {
 		if t == "" {
@@ -76,7 +76,7 @@ func (s *structure) text(texts ...string) *structure {
 	return s
 }
 
-// tables are structures one after the other.
+// tables is a sequence of structures.
 type tables struct {
 	b              []byte
 	count, largest int
@@ -96,7 +96,8 @@ func (t *tables) add(s *structure) {
 	t.count, t.largest = t.count+1, max(t.largest, len(t.b)-at)
 }
 
-// Tables builds the entry point, for tables that lie at an address, and the tables. Both hosts of a pair come to the same bytes.
+// Tables builds the entry point and the tables, which will be at the given address. The result is the same on both
+// hosts of a pair.
 func (m Machine) Tables(at uint32) (entry, table []byte) {
 	var t tables
 	m.system(&t)
@@ -118,7 +119,7 @@ func (m Machine) Tables(at uint32) (entry, table []byte) {
 	return e, t.b
 }
 
-// checksum is the byte that makes the sum of all bytes zero.
+// checksum returns the byte that makes the sum of all bytes zero.
 func checksum(b []byte) (sum byte) {
 	for _, c := range b {
 		sum -= c
@@ -126,7 +127,7 @@ func checksum(b []byte) (sum byte) {
 	return sum
 }
 
-// system adds what says who the machine is.
+// system adds the structures that identify the machine.
 func (m Machine) system(t *tables) {
 	const (
 		segment         = 0xe800 // a BIOS of 96 KiB, as with QEMU
@@ -141,7 +142,7 @@ func (m Machine) system(t *tables) {
 		noSecurityKnown = 2
 	)
 	i := m.Identity
-	uuid, _ := ParseUUID(i.UUID) // none: there is no number
+	uuid, _ := ParseUUID(i.UUID) // zero if there is none
 	wire := uuid.Swapped()
 	made := cmp.Or(i.Manufacturer, manufacturer)
 	flags := byte(virtual)
@@ -158,7 +159,7 @@ func (m Machine) system(t *tables) {
 		u8(safe, safe, safe, noSecurityKnown).u32(0).u8(0, 0, 0, 0).text(i.ChassisSKU))
 }
 
-// hardware adds processors and memory. A guest sees one socket.
+// hardware adds the CPUs and memory. A guest sees one socket.
 func (m Machine) hardware(t *tables) {
 	const (
 		central, unknown  = 3, 2
@@ -169,8 +170,8 @@ func (m Machine) hardware(t *tables) {
 		multiBitECC       = 6
 		noError           = 0xfffe
 		dimm, ram, synced = 9, 7, 1 << 7
-		extended          = 0x7fff     // the size is in a field of its own
-		extendedKiB       = 0x80000000 // the same
+		extended          = 0x7fff     // the size is in the extended field
+		extendedKiB       = 0x80000000 // likewise
 	)
 	cores := byte(min(m.CPUs, 255))
 	t.add(begin(typeProcessor, handleCPU).text("CPU 0").u8(central, unknown).text(manufacturer).u64(0).text(version).u8(0).u16(0, 0, 0).u8(enabled, otherUpgrade).

@@ -1,4 +1,4 @@
-// Package diskusage measures this host's storage directories and what uses them. One that hangs delays nobody for long.
+// Package diskusage measures this host's storage directories and what uses them. One that hangs delays no caller for long.
 package diskusage
 
 import (
@@ -21,7 +21,7 @@ import (
 const (
 	// Call asks a host for its storage, with the guests that use it.
 	Call = "storage"
-	// Patience is how long Measure waits for a file system.
+	// Timeout is how long Measure waits for a file system.
 	Patience = time.Second
 
 	measureEvery = 5 * time.Second
@@ -41,7 +41,7 @@ type Deps struct {
 	Changed func()
 }
 
-// Watch has the last measurements.
+// Watch caches the last measurements.
 type Watch struct {
 	p      Deps
 	mu     sync.Mutex
@@ -51,7 +51,7 @@ type Watch struct {
 type probe struct {
 	last       measurement
 	began, due time.Time
-	running    chan struct{} // closed at the end of the measurement; nil: none is running
+	running    chan struct{} // closed at the end of the measurement; nil if none is running
 	search     search
 }
 
@@ -120,7 +120,7 @@ func (w *Watch) update(p *probe, before measurement) {
 	}
 }
 
-// probe returns that of a configured storage; w.mu is held.
+// probe returns the probe of a configured storage. The caller holds w.mu.
 func (w *Watch) probe(name string) *probe {
 	return w.probes[slices.IndexFunc(w.probes, func(p *probe) bool { return p.last.Name == name })]
 }
@@ -191,7 +191,8 @@ func (w *Watch) DirOn(device uint64) string {
 	return ""
 }
 
-// Troubles are named storage that can't be used or has unowned volumes, and disks that were replaced or are on the wrong storage.
+// Troubles returns a fault for each named storage that can't be used or has unowned volumes, and for each disk that was
+// replaced or is on the wrong storage.
 func (w *Watch) Troubles() (all []alarms.Trouble) {
 	for _, m := range w.last() {
 		if m.Problem != "" && !m.Forgotten && m.Name != raftstate.DefaultStorage {

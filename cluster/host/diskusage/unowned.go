@@ -15,19 +15,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// The search for unowned volumes reads every directory of the state directory, so the pause after it is a multiple of its duration.
-// The pause is shorter while there are such volumes, whose alarm should end soon after they have gone.
+// The search for unowned volumes reads every directory of the state directory, so the pause after it is a multiple of
+// its duration. The pause is shorter while there are such volumes, whose alarm should end soon after they have gone.
 const searchPause, searchPauseInAlarm = 200, 20
 
 // search is the state of the search for one storage's unowned volumes.
 type search struct {
 	found   hostinfo.UnownedVolumes
-	began   time.Time // the search that gave found
+	began   time.Time // of the search that produced found
 	due     time.Time
 	running bool
 }
 
-// searchIfDue runs beside the measurements, which it would delay; w.mu is held.
+// searchIfDue searches in its own goroutine, so that it does not delay the measurements. The caller holds w.mu.
 func (w *Watch) searchIfDue(p *probe) {
 	if p.search.running || time.Now().Before(p.search.due) {
 		return

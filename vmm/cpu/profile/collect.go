@@ -2,10 +2,10 @@ package profile
 
 import "github.com/pollux-ha/pollux/vmm/cpu"
 
-// CPUID asks a processor for all its leaves; ask is the instruction. It leaves out what would tell one machine from
-// another of its kind: the serial number, and which of the processors answered.
+// CPUID collects all leaves of a CPU, using cpuid to execute the instruction. It omits what would identify the machine
+// or the core: the serial number and APIC IDs.
 func CPUID(ask func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.Leaf {
-	const limit = 0x80 // leaves of a range, and indexes of a leaf; today's processors have 0x29 and 63
+	const limit = 0x80 // leaves per range, and indexes per leaf; current CPUs have 0x29 and 63
 	get := func(function, index uint32) cpu.Leaf {
 		l := cpu.Leaf{Function: function, Index: index, Indexed: indexes[function] != nil}
 		l.EAX, l.EBX, l.ECX, l.EDX = ask(function, index)
@@ -16,7 +16,7 @@ func CPUID(ask func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.L
 		last := get(first, 0).EAX
 		if first == hypervisorLeaf {
 			if get(1, 0).ECX&(1<<31) == 0 {
-				continue // there is no hypervisor, and the processor answers anything
+				continue // without a hypervisor the CPU returns garbage
 			}
 			last = first // its name is enough
 		}
@@ -39,8 +39,8 @@ func CPUID(ask func(function, index uint32) (eax, ebx, ecx, edx uint32)) []cpu.L
 
 const hypervisorLeaf = 0x4000_0000
 
-// indexes says of each leaf that has indexes whether there is another one behind this: l is its answer, zero that of index 0
-// (Intel SDM volume 2, CPUID; AMD APM volume 3, appendix E).
+// indexes has a function for each leaf with subleaves that reports whether another one follows. l is the current
+// subleaf, and zero subleaf 0 (Intel SDM volume 2, CPUID; AMD APM volume 3, appendix E).
 var indexes = map[uint32]func(index uint32, zero, l cpu.Leaf) bool{
 	4: isCache, 0x8000_001d: isCache,
 	0xb: isLevel, 0x1f: isLevel, 0x8000_0026: isLevel,
@@ -55,13 +55,13 @@ func upTo(last uint32) func(uint32, cpu.Leaf, cpu.Leaf) bool {
 	return func(index uint32, _, _ cpu.Leaf) bool { return index < last }
 }
 
-// Anonymous takes out of leaves what is peculiar to one machine or to the processor of it that answered, and leaves that say nothing.
+// Anonymous removes what is specific to one machine or core from leaves, and drops empty leaves.
 func Anonymous(leaves []cpu.Leaf) []cpu.Leaf {
 	var out []cpu.Leaf
 	for _, l := range leaves {
 		switch l.Function {
 		case 1:
-			l.EBX &= 0x00ff_ffff // the number of its APIC
+			l.EBX &= 0x00ff_ffff // the APIC ID
 		case 3:
 			continue // the serial number
 		case 0xb, 0x1f, 0x8000_0026:

@@ -12,24 +12,25 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// Settings are those of a host that change what its KVM gives to guests. The zero value is a host as it is installed.
+// Settings are the host settings that change what KVM offers to guests. The zero value is a default installation.
 type Settings struct {
-	TSX            bool // tsx=on: transactions stay where the kernel could switch them off
+	TSX            bool // tsx=on: TSX stays enabled where the kernel could disable it
 	MitigationsOff bool // mitigations=off
 	IgnoreMSRs     bool // kvm.ignore_msrs=1: KVM claims to have every register
 }
 
-// Derive computes what a kernel's KVM makes of a processor: both halves of a profile.
+// Derive computes what a kernel's KVM makes of a CPU, and returns both halves of the profile.
 //
-// What no rule tells of is left out: the leaves of performance counters, tracing, SGX, AMX and SEV (0xa, 0x12, 0x14, 0x1d, 0x1e, 0x24, 0x8000000a,
-// 0x8000001f, 0x80000022), which no guest is shown, and the values of capabilities that are more than yes or no.
+// It omits what no rule covers: the leaves of performance counters, tracing, SGX, AMX and SEV (0xa, 0x12, 0x14, 0x1d,
+// 0x1e, 0x24, 0x8000000a, 0x8000001f, 0x80000022), which are hidden from guests, and the values of capabilities that
+// are not boolean.
 func Derive(p Processor, k Kernel, s Settings) *Profile {
 	d := deriving{Processor: p, Kernel: k, Settings: s, raw: map[[2]uint32]cpu.Leaf{}}
 	for _, l := range p.CPUID {
 		d.raw[[2]uint32{l.Function, l.Index}] = l
 	}
 	zero, one := d.at(0, 0), d.at(1, 0)
-	d.amd = zero.ECX != 0x6c65746e // "ntel", the end of Intel's name
+	d.amd = zero.ECX != 0x6c65746e // "ntel", the end of GenuineIntel
 	d.family, d.model = int(one.EAX>>8&0xf), int(one.EAX>>4&0xf|one.EAX>>12&0xf0)
 	if d.family == 0xf {
 		d.family += int(one.EAX >> 20 & 0xff)
@@ -44,7 +45,7 @@ func Derive(p Processor, k Kernel, s Settings) *Profile {
 	return out
 }
 
-// deriving is a processor under a kernel.
+// derivation is a CPU under a kernel.
 type deriving struct {
 	Processor
 	Kernel
@@ -62,7 +63,7 @@ func (d *deriving) at(function, index uint32) cpu.Leaf {
 	return cpu.Leaf{Function: function, Index: index, Indexed: indexes[function] != nil}
 }
 
-// rule is what a row of letters, one for each of Kernels, says of this one.
+// rule returns this kernel's letter in a row that has one for each of Kernels.
 func (d *deriving) rule(letters string) byte { return letters[d.column] }
 
 // bit finds a feature that the tables and rules name.
@@ -74,7 +75,7 @@ func bit(name string) cpu.Bit {
 	return b
 }
 
-// has says whether the processor has a feature, as it answers itself.
+// has reports whether the CPU itself has a feature.
 func (d *deriving) has(name string) bool {
 	b := bit(name)
 	l := d.at(b.Function, b.Index)
@@ -85,8 +86,8 @@ func (d *deriving) hasBug(name string) bool { return slices.Contains(d.Bugs, nam
 
 func (d *deriving) offers(name string) bool { return d.offered[bit(name)] }
 
-// vmx says whether VMX can have a secondary control switched on (Intel SDM volume 3, table 25-7). A processor of which that is not known has what
-// its generation has: all but the scaling of the time stamp counter.
+// vmx reports whether a secondary VMX control can be enabled (Intel SDM volume 3, table 25-7). If that is unknown, the
+// CPU is assumed to have those of its generation: all but TSC scaling.
 func (d *deriving) vmx(control int) bool {
 	const tscScaling = 25
 	allowed := d.register(ownVMX2)
@@ -96,13 +97,13 @@ func (d *deriving) vmx(control int) bool {
 	return allowed>>(32+control)&1 != 0
 }
 
-// dropped are features that the processor has and the kernel switches off.
+// dropped returns the features that the CPU has and the kernel disables.
 //
-// Sources: arch/x86/kernel/cpu/amd.c (fix_erratum_1386, init_spectral_chicken, check_rdseed_microcode), arch/x86/mm/init.c (invlpg_miss_ids),
-// arch/x86/kernel/cpu/tsx.c.
+// Sources: arch/x86/kernel/cpu/amd.c (fix_erratum_1386, init_spectral_chicken, check_rdseed_microcode),
+// arch/x86/mm/init.c (invlpg_miss_ids), arch/x86/kernel/cpu/tsx.c.
 func (d *deriving) dropped() []string {
 	var list []string
-	microcode, _ := strconv.ParseUint(strings.TrimPrefix(d.Microcode, "0x"), 16, 64) // unknown: an old one
+	microcode, _ := strconv.ParseUint(strings.TrimPrefix(d.Microcode, "0x"), 16, 64) // unknown counts as old
 	if d.amd && d.family == 0x17 {
 		mended := d.model == 0x31 && microcode >= 0x0830_1052 || d.model == 0x01 && microcode >= 0x0800_126e
 		if r := d.rule(".x.xxxxmm"); r == 'x' || r == 'm' && !mended {
@@ -123,7 +124,7 @@ func (d *deriving) dropped() []string {
 	return list
 }
 
-// offer computes what KVM offers: kvm_set_cpu_caps, and what its two halves for Intel and AMD add.
+// offer computes what KVM offers: kvm_set_cpu_caps, and the additions of its Intel and AMD modules.
 func (d *deriving) offer() {
 	d.offered = map[cpu.Bit]bool{}
 	for _, r := range features {
@@ -149,7 +150,7 @@ func (d *deriving) offer() {
 	}
 	take(true, strings.Join(d.dropped(), " "))
 
-	// Intel and AMD have bits of their own for the same remedies, and KVM offers both.
+	// Intel and AMD have different bits for the same mitigations, and KVM offers both.
 	ibrs, ibpb := d.has("spec_ctrl") || d.has("amd_ibrs"), d.has("spec_ctrl") || d.has("amd_ibpb")
 	stibp := d.has("intel_stibp") || d.has("amd_stibp")
 	if d.rule("........x") == 'x' {
@@ -171,8 +172,8 @@ func (d *deriving) offer() {
 	}
 
 	if d.amd && !d.has("hypervisor") {
-		// Kernels that know of a weakness say for the processors before it that they do not have it (tsa_init in arch/x86/kernel/cpu/amd.c), and for
-		// others what their microcode does without announcing it (there, init_amd).
+		// Kernels that know of a vulnerability mark older CPUs as unaffected (tsa_init in arch/x86/kernel/cpu/amd.c),
+		// and for others report what their microcode does without announcing it (init_amd in the same file).
 		give(d.family < 0x19 && d.rule("....x..xx") == 'x' || d.family > 0x19 && d.rule("....x...x") == 'x', "tsa_sq_no tsa_l1_no")
 		give(d.family == 0x17 && d.has("amd_ibpb") && d.rule("x..x..xxx") == 'x', "ibpb_brtype")
 	}
@@ -190,7 +191,7 @@ func (d *deriving) offer() {
 	give(d.vmx(2), "umip") // emulated, by exits for descriptor tables
 }
 
-// archCapabilities is kvm_get_arch_capabilities.
+// archCapabilities models kvm_get_arch_capabilities.
 func (d *deriving) archCapabilities() uint64 {
 	own := d.register(ownArchCaps)
 	v := own&d.archCaps | pschangeNo
@@ -214,7 +215,7 @@ func (d *deriving) archCapabilities() uint64 {
 	return v
 }
 
-// leaves is __do_cpuid_func for all leaves that matter.
+// leaves models __do_cpuid_func for the relevant leaves.
 func (d *deriving) leaves() []cpu.Leaf {
 	var out []cpu.Leaf
 	add := func(l cpu.Leaf) { out = append(out, l) }
@@ -307,10 +308,10 @@ func (d *deriving) leaves() []cpu.Leaf {
 // kvmFeatures is leaf 0x40000001, which is the same in all of Kernels.
 const kvmFeatures = 0x0100_7efb
 
-// amdRepeats are the features of leaf 1 that AMD shows again in leaf 0x80000001.
+// amdRepeats are the features of leaf 1 that AMD repeats in leaf 0x80000001.
 const amdRepeats = 0x0183_f3ff
 
-// widths is EAX of leaf 0x80000008.
+// widths returns EAX of leaf 0x80000008.
 func (d *deriving) widths(eax uint32) uint32 {
 	physical, linear, mapped := eax&0xff, max(eax>>8&0xff, 48), eax>>16&0xff
 	switch d.addresses {
@@ -322,7 +323,7 @@ func (d *deriving) widths(eax uint32) uint32 {
 	case widthOnly:
 		return physical | linear<<8
 	}
-	// Five levels: on Intel the nested tables' own, on AMD those of the host.
+	// Five-level paging depends on EPT on Intel, and on the host's paging on AMD.
 	if five := d.register(ownEPT)>>7&1 != 0 || d.amd && d.has("la57"); !five {
 		return physical | linear<<8 | min(physical, 48)<<16
 	}
@@ -336,7 +337,7 @@ const (
 	xUserCET, xKernCET = 1 << 11, 1 << 12
 )
 
-// components are those of the guest's XCR0 and XSS that KVM can give.
+// components returns the bits of XCR0 and XSS that KVM supports for guests.
 func (d *deriving) components() (xcr0, xss uint64) {
 	xcr0 = uint64(d.at(0xd, 0).EAX) & (3 | xAVX | xAVX512 | xPKRU)
 	if !d.offers("xsave") {
@@ -348,7 +349,7 @@ func (d *deriving) components() (xcr0, xss uint64) {
 	return xcr0, xss
 }
 
-// xsave is leaf 0xd.
+// xsave returns leaf 0xd.
 func (d *deriving) xsave() []cpu.Leaf {
 	xcr0, xss := d.components()
 	if xcr0 == 0 {
@@ -374,7 +375,7 @@ func (d *deriving) xsave() []cpu.Leaf {
 	}, parts...)
 }
 
-// capabilities is kvm_vm_ioctl_check_extension.
+// capabilities models kvm_vm_ioctl_check_extension.
 func (d *deriving) capabilities() []Capability {
 	scaling := !d.amd && d.vmx(25) || d.amd && d.at(0x8000_000a, 0).EDX&(1<<4) != 0
 	values := map[int]int{9: 288, 10: 509, 66: 288, 74: 7, 168: 3, 208: 4096}
@@ -398,7 +399,7 @@ func (d *deriving) capabilities() []Capability {
 	return list
 }
 
-// registers are the MSRs that KVM lists, gives and takes.
+// registers returns the MSRs that KVM lists, reads and writes.
 func (d *deriving) registers() []MSR {
 	there := func(what string) bool {
 		switch what {
@@ -408,7 +409,7 @@ func (d *deriving) registers() []MSR {
 			return !d.amd
 		case "svm":
 			return d.amd
-		case "speculation": // KVM tries what the processor's own register takes
+		case "speculation": // KVM probes which values the host's MSR accepts
 			return slices.ContainsFunc(strings.Fields("spec_ctrl intel_stibp ssbd amd_ibrs amd_stibp amd_ssbd"), d.has)
 		case "own:tsxctrl":
 			return d.register(ownArchCaps)&tsxCtrl != 0
@@ -433,7 +434,7 @@ func (d *deriving) registers() []MSR {
 	}
 	if d.IgnoreMSRs {
 		for _, r := range cpu.MSRs {
-			if r.Index != specCtrl { // the processor itself refuses that
+			if r.Index != specCtrl { // the CPU itself rejects that one
 				all[r.Index] = MSR{Index: r.Index, Listed: all[r.Index].Listed, Given: true, Taken: true}
 			}
 		}
@@ -443,7 +444,7 @@ func (d *deriving) registers() []MSR {
 
 const specCtrl = 0x48
 
-// span reads an index, or two with a "-" between.
+// span parses an index, or a range of two joined by "-".
 func span(w string) (from, to uint32) {
 	first, last, isSpan := strings.Cut(w, "-")
 	if !isSpan {

@@ -6,33 +6,36 @@ import (
 	"strings"
 )
 
-// Kernel is a line of Linux, as the newest release of it was that could be read. Its rules are in the tables of this file. Each row begins with a
-// letter for each of Kernels, in their order: RHEL 8, 5.10, 5.15, RHEL 9, 6.1, 6.6, 6.8, 6.12, 6.18.
+// Kernel is a Linux series, as of the newest release whose source was available. Its rules are in the tables of this
+// file. Each row begins with one letter for each of Kernels, in their order: RHEL 8, 5.10, 5.15, RHEL 9, 6.1, 6.6, 6.8,
+// 6.12, 6.18.
 type Kernel struct {
-	Name    string // for people
-	Release string // of the source that was read, as `uname -r` says it
+	Name    string // display name
+	Release string // of the source that was read, in the format of `uname -r`
 	column  int
 
-	basicLeaves    uint32 // the last that KVM has
+	basicLeaves    uint32 // the highest basic leaf that KVM supports
 	sevenIndexes   uint32 // of leaf 7
 	extendedLeaves uint32
 	addresses      addressing
 	archCaps       uint64 // bits of IA32_ARCH_CAPABILITIES that KVM passes on
 }
 
-// addressing is what KVM makes of the widths in leaf 0x80000008.
+// addressing is how KVM reports the address widths in leaf 0x80000008.
 type addressing int
 
 const (
-	mappedOnly addressing = iota // the width that nested paging can map stands for that of an address
-	widthOnly                    // the width of an address
-	both                         // each in its place
+	mappedOnly addressing = iota // the width that nested paging can map replaces the physical width
+	widthOnly                    // only the physical width
+	both                         // both, in separate fields
 )
 
-// Kernels are the lines that hospitals run: Debian 11 (5.10), Debian 12 (6.1), Debian 13 (6.12), RHEL 8 and 9, Ubuntu 22.04 (5.15) and 24.04 (6.8),
-// and the long-term kernels besides. Linux before 5.7 has no dirty log that Pollux can use; RHEL 8 has it all the same.
+// Kernels are the series that hospitals run: Debian 11 (5.10), Debian 12 (6.1), Debian 13 (6.12), RHEL 8 and 9, Ubuntu
+// 22.04 (5.15) and 24.04 (6.8), and the other long-term kernels. Linux before 5.7 has no dirty log that Pollux can use,
+// but RHEL 8 has a backport.
 //
-// Sources: arch/x86/kvm/cpuid.c (kvm_set_cpu_caps, __do_cpuid_func) and x86.c (KVM_SUPPORTED_ARCH_CAP, kvm_get_arch_capabilities) of each.
+// Sources: arch/x86/kvm/cpuid.c (kvm_set_cpu_caps, __do_cpuid_func) and x86.c (KVM_SUPPORTED_ARCH_CAP,
+// kvm_get_arch_capabilities) of each.
 var Kernels = func() []Kernel {
 	list := []Kernel{
 		{Name: "RHEL 8", Release: "4.18.0-553.66.1.el8_10", basicLeaves: 0x1f, sevenIndexes: 2, extendedLeaves: 0x8000_0021, addresses: mappedOnly, archCaps: ^fbClearCtrl},
@@ -68,11 +71,12 @@ const (
 	archCaps66  = archCaps510 | 1<<20 // BHI_NO
 )
 
-// features are what each kernel's KVM passes on of CPUID, by the names of vmm/cpu. x: what the processor and the kernel have; e: emulated, whatever
-// they have.
+// features lists the CPUID features that each kernel's KVM offers, by their names in vmm/cpu. x: offered if the CPU and
+// the kernel have it; e: always emulated.
 //
-// Sources: kvm_set_cpu_caps in arch/x86/kvm/cpuid.c, vmx_set_cpu_caps in vmx/vmx.c, svm_set_cpu_caps in svm/svm.c. What only concerns nested
-// virtualization, SGX, AMX and performance counters is here as well: guests are offered it, and Pollux has to hide it.
+// Sources: kvm_set_cpu_caps in arch/x86/kvm/cpuid.c, vmx_set_cpu_caps in vmx/vmx.c, svm_set_cpu_caps in svm/svm.c.
+// Features of nested virtualization, SGX, AMX and performance counters are included, because KVM offers them and Pollux
+// has to hide them.
 var features = table(`
 xxxxxxxxx sse3 pclmulqdq ssse3 fma cx16 pdcm pcid sse4_1 sse4_2 movbe popcnt aes xsave avx f16c rdrand
 eeeeeeeee x2apic tsc_adjust arch_capabilities
@@ -118,8 +122,8 @@ xx.xxxxxx srso_no
 
 // capabilities are those of KVM_CHECK_EXTENSION that not all of Kernels have; the others are in everyCapability.
 //
-// Sources: kvm_vm_ioctl_check_extension in arch/x86/kvm/x86.c, kvm_vm_ioctl_check_extension_generic in virt/kvm/kvm_main.c, numbers in
-// include/uapi/linux/kvm.h.
+// Sources: kvm_vm_ioctl_check_extension in arch/x86/kvm/x86.c, kvm_vm_ioctl_check_extension_generic in
+// virt/kvm/kvm_main.c, numbers in include/uapi/linux/kvm.h.
 var capabilities = table(`
 x..xxxxxx 54 127 206 208 209 212 213
 ........x 70 244
@@ -137,12 +141,14 @@ var everyCapability = []int{
 	164, 167, 168, 173, 175, 182, 183, 184, 185, 187, 188, 189, 190,
 }
 
-// registerRules are the MSRs that KVM knows of a vCPU. l: listed, given and taken back; k: given and taken back, and not listed. The second word is what
-// has to be there: a vendor's virtualization, a feature that KVM offers, or "own:" with a register of the processor.
+// registerRules lists the vCPU MSRs that KVM supports. l: listed, readable and writable; k: readable and writable, but
+// not listed. The second column is the precondition: a vendor's virtualization, a feature that KVM offers, or "own:"
+// with a host MSR.
 //
-// Sources: msrs_to_save_all (or msrs_to_save_base), emulated_msrs_all and kvm_init_msr_list in arch/x86/kvm/x86.c; kvm_get_msr_common and
-// kvm_set_msr_common there; vmx_get_msr and vmx_set_msr in vmx/vmx.c; svm_get_msr and svm_set_msr in svm/svm.c; mtrr.c. Performance counters, tracing,
-// nested virtualization's and Hyper-V's registers are left out: no checkpoint has them.
+// Sources: msrs_to_save_all (or msrs_to_save_base), emulated_msrs_all and kvm_init_msr_list in arch/x86/kvm/x86.c;
+// kvm_get_msr_common and kvm_set_msr_common there; vmx_get_msr and vmx_set_msr in vmx/vmx.c; svm_get_msr and
+// svm_set_msr in svm/svm.c; mtrr.c. The MSRs of performance counters, tracing, nested virtualization and Hyper-V are
+// left out: no checkpoint has them.
 var registerRules = table(`
 lllllllll - 10 11 12 34 3b 8b 9e ce 10a 140 174 175 176 17a 17b 1a0 1fc 277 6e0 4b564d00-4b564d07 c0000081-c0000084 c0000102 c0010015
 lllllllll rdtscp c0000103
@@ -163,8 +169,8 @@ kkkkkkkk. - da0
 l..llllll xfd 1c4 1c5
 `)
 
-// vouched are weaknesses, as /proc/cpuinfo names them, with the bit of IA32_ARCH_CAPABILITIES that KVM sets where the kernel knows that the
-// processor does not have them (kvm_get_arch_capabilities in arch/x86/kvm/x86.c).
+// unaffectedBits maps vulnerabilities, as /proc/cpuinfo names them, to the bit of IA32_ARCH_CAPABILITIES that KVM sets
+// if the kernel knows that the CPU is unaffected (kvm_get_arch_capabilities in arch/x86/kvm/x86.c).
 var vouched = table(`
 xxxxxxxxx cpu_meltdown 0
 xxxxxxxxx spec_store_bypass 4
@@ -192,7 +198,7 @@ func table(text string) []row {
 	return rows
 }
 
-// KernelOf finds the line that a release belongs to.
+// KernelOf finds the series that a release belongs to.
 func KernelOf(release string) (Kernel, bool) {
 	line := func(release string) string {
 		if _, rhel, ok := strings.Cut(release, ".el"); ok {

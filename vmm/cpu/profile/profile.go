@@ -8,35 +8,35 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// Profile is what is known of one host.
+// Profile describes one host.
 type Profile struct {
-	Notes []string // for people: where the facts come from
+	Notes []string // free text: where the data comes from
 	Processor
 	KVM KVM
 }
 
-// Processor is what a processor says of itself, without a hypervisor's word.
+// Processor is what a CPU reports about itself, without a hypervisor.
 type Processor struct {
 	Brand     string
-	Microcode string   // as /proc/cpuinfo has it
-	Bugs      []string // the kernel's names for its weaknesses, as in /proc/cpuinfo
-	TSCKHz    int      // rate of the time stamp counter; 0: unknown
-	Registers []Value  // those of Own that it has, where somebody could ask
+	Microcode string   // as in /proc/cpuinfo
+	Bugs      []string // the kernel's names for its vulnerabilities, as in /proc/cpuinfo
+	TSCKHz    int      // TSC frequency; 0 if unknown
+	Registers []Value  // those of Own that could be read
 	CPUID     []cpu.Leaf
 }
 
-// The MSRs of a processor itself that decide what KVM can give to guests (Intel SDM volume 4): the weaknesses that it does not have, and what
-// its VMX can do.
+// The host MSRs that determine what KVM can offer to guests (Intel SDM volume 4): the vulnerabilities that the CPU does
+// not have, and its VMX capabilities.
 const (
 	ownArchCaps = 0x10a // IA32_ARCH_CAPABILITIES
 	ownVMX2     = 0x48b // IA32_VMX_PROCBASED_CTLS2
 	ownEPT      = 0x48c // IA32_VMX_EPT_VPID_CAP
 )
 
-// Own lists them.
+// Own lists those MSRs.
 var Own = []uint32{ownArchCaps, ownVMX2, ownEPT}
 
-// register is one of a processor's own; 0 where it is unknown.
+// register returns the value of a host MSR, or 0 if it is unknown.
 func (p *Processor) register(index uint32) uint64 {
 	for _, r := range p.Registers {
 		if r.Index == index {
@@ -46,20 +46,20 @@ func (p *Processor) register(index uint32) uint64 {
 	return 0
 }
 
-// KVM is what a host's KVM answers. Its Kernel is empty where nothing is known of it.
+// KVM is what a host's KVM reports. Kernel is empty if nothing is known of it.
 type KVM struct {
 	Kernel       string // its release
 	Parameters   []Parameter
 	Capabilities []Capability // those that it has, by number
 	CPUID        []cpu.Leaf   // KVM_GET_SUPPORTED_CPUID
-	Features     []Value      // KVM_GET_MSR_FEATURE_INDEX_LIST, with what KVM_GET_MSRS says of each
+	Features     []Value      // KVM_GET_MSR_FEATURE_INDEX_LIST, with the values from KVM_GET_MSRS
 	MSRs         []MSR        // by index
 }
 
 // Parameter is a parameter of KVM's modules, such as kvm.ignore_msrs or kvm_intel.ept.
 type Parameter struct{ Name, Value string }
 
-// Capability is what KVM_CHECK_EXTENSION answers, where that is not 0.
+// Capability is a nonzero result of KVM_CHECK_EXTENSION.
 type Capability struct{ Number, Value int }
 
 // Value is a register with its contents.
@@ -68,16 +68,16 @@ type Value struct {
 	Value uint64
 }
 
-// MSR is how KVM treats a register of a new vCPU.
+// MSR describes how KVM handles a register of a new vCPU.
 type MSR struct {
 	Index  uint32
 	Listed bool // KVM_GET_MSR_INDEX_LIST names it
 	Given  bool // KVM_GET_MSRS reads it
-	Taken  bool // KVM_SET_MSRS takes back what was read
+	Taken  bool // KVM_SET_MSRS accepts the value that was read
 	Value  uint64
 }
 
-// Capabilities that decide what a guest can be (include/uapi/linux/kvm.h, KVM_CAP_*).
+// Capabilities that affect a guest's CPU model (include/uapi/linux/kvm.h, KVM_CAP_*).
 const (
 	capXCRs             = 56
 	capTSCControl       = 60
@@ -90,7 +90,7 @@ const (
 	capTripleFaultEvent = 218
 )
 
-// Capability is KVM's answer about one; 0 where it has none.
+// Capability returns the value of a capability, or 0 if KVM lacks it.
 func (k *KVM) Capability(number int) int {
 	for _, c := range k.Capabilities {
 		if c.Number == number {
@@ -100,7 +100,7 @@ func (k *KVM) Capability(number int) int {
 	return 0
 }
 
-// MSR finds a register. One that nobody asked for is neither listed nor given.
+// MSR finds a register. One that was not probed is neither listed nor readable.
 func (k *KVM) MSR(index uint32) MSR {
 	if i, found := slices.BinarySearchFunc(k.MSRs, index, func(r MSR, index uint32) int {
 		return int(int64(r.Index) - int64(index))
@@ -110,7 +110,7 @@ func (k *KVM) MSR(index uint32) MSR {
 	return MSR{Index: index}
 }
 
-// Host is what the program on this host would find out about it.
+// Host returns the cpu.Host that Pollux would detect on this host.
 func (p *Profile) Host(name string) (cpu.Host, error) {
 	k := &p.KVM
 	if k.Kernel == "" {

@@ -14,20 +14,20 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// What a profile may hold at most. A large server's has 20 KiB.
+// Limits of a profile. A large server's has 20 KiB.
 const (
 	MaxBytes = 256 << 10
 	maxLine  = 1 << 10
 	maxItems = 2048 // of each kind
 )
 
-// ErrText says that a text is no profile, or one of a later version of this program.
+// ErrText means that a text is not a profile, or was written by a later version.
 var ErrText = errors.New("host profile")
 
 const header = "pollux-profile 1"
 
-// Write writes a profile as text, one fact a line. Numbers of registers, leaves and their contents are
-// hexadecimal, all others decimal.
+// Write writes a profile as text, one fact per line. Register and leaf numbers and their contents are hexadecimal, all
+// others decimal.
 //
 //	pollux-profile 1
 //	# notes
@@ -35,16 +35,16 @@ const header = "pollux-profile 1"
 //	microcode 0xd0003a5
 //	bugs spectre_v1 spectre_v2 …
 //	tsc 2000000                                  kHz
-//	register 0000010a 400e06b                    an MSR of the processor itself and its value
-//	cpuid 00000001 - 000606a6 … … …              function, index, EAX, EBX, ECX, EDX, as the processor answers
+//	register 0000010a 400e06b                    a host MSR and its value
+//	cpuid 00000001 - 000606a6 … … …              function, index, EAX, EBX, ECX, EDX, from the CPU
 //	kernel 6.1.0-28-amd64
 //	parameter kvm.ignore_msrs N
 //	capability 208 2696                          number and value
-//	supported 00000001 - 000606a6 … … …          as KVM_GET_SUPPORTED_CPUID answers
+//	supported 00000001 - 000606a6 … … …          from KVM_GET_SUPPORTED_CPUID
 //	feature 0000010a 400e06b                     a feature MSR and its value
-//	msr 00000048 lgt 0                           l: listed, g: given, t: taken back; its value in a new vCPU
+//	msr 00000048 lgt 0                           l: listed, g: readable, t: writable; its value in a new vCPU
 //
-// An index of "-" says that the leaf has none.
+// An index of "-" means that the leaf has none.
 func Write(w io.Writer, p *Profile) error {
 	var b bytes.Buffer
 	line := func(words ...string) {
@@ -104,7 +104,7 @@ func leaves(line func(...string), key string, list []cpu.Leaf) {
 	}
 }
 
-// how is the letters of what is true of a register.
+// flags returns the register's letters.
 func (r MSR) how() string {
 	b := []byte("---")
 	for i, is := range []bool{r.Listed, r.Given, r.Taken} {
@@ -122,7 +122,7 @@ func (r MSR) value() string {
 	return fmt.Sprintf("%x", r.Value)
 }
 
-// printable puts a blank in the place of everything but printable ASCII.
+// printable replaces everything but printable ASCII with spaces.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -132,8 +132,8 @@ func printable(s string) string {
 	}, s)
 }
 
-// Parse reads the text of a profile. It takes what mail programs and editors make of one: other ends of
-// lines, blank lines, blanks at the end. Its errors name the line.
+// Parse parses the text of a profile. It tolerates what mail clients and editors add: CR LF, blank lines and trailing
+// spaces. Its errors name the line.
 func Parse(r io.Reader) (*Profile, error) {
 	all, err := textfile.Read(r, MaxBytes)
 	if err != nil {
@@ -165,7 +165,7 @@ func Parse(r io.Reader) (*Profile, error) {
 
 func short(s string) string { return s[:min(len(s), 40)] }
 
-// complete looks for what no single line shows.
+// validate checks the constraints that span lines.
 func (p *Profile) complete() error {
 	k := &p.KVM
 	if k.Kernel == "" && (k.Parameters != nil || k.Capabilities != nil || k.CPUID != nil || k.Features != nil || k.MSRs != nil) {
@@ -177,9 +177,9 @@ func (p *Profile) complete() error {
 	return nil
 }
 
-// line takes one fact.
+// line parses one line.
 func (p *Profile) line(s string) error {
-	if len(s) >= maxLine || s != printable(s) { // a blank may come behind a "#"
+	if len(s) >= maxLine || s != printable(s) { // a space may follow a "#"
 		return fmt.Errorf("it is longer than %d bytes, or has other characters than printable ASCII", maxLine)
 	}
 	key, rest, _ := strings.Cut(s, " ")
@@ -243,7 +243,7 @@ func once(to *string, s string) error {
 	return nil
 }
 
-// add appends to a list what is not in it yet.
+// add appends an item, and returns an error for a duplicate or if the list is full.
 func add[T any](list *[]T, v T, same func(T) bool) error {
 	if len(*list) >= maxItems {
 		return fmt.Errorf("more than %d lines of the kind", maxItems)
@@ -255,7 +255,7 @@ func add[T any](list *[]T, v T, same func(T) bool) error {
 	return nil
 }
 
-// fields are the words of a line that are still to be read. The first error stays.
+// fields holds the unread fields of a line. It keeps the first error.
 type fields struct {
 	words []string
 	err   error

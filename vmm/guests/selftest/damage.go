@@ -8,16 +8,16 @@ import (
 	"github.com/pollux-ha/pollux/vmm/memory"
 )
 
-// damage is what a run knows of pages that it has damaged. The run's mutex guards it.
+// damage tracks the pages that a run has poisoned. The run's mutex guards it.
 type damage struct {
 	waits   bool // a page is damaged
 	page    int
-	ours    map[int]bool // all that were damaged in this machine: whoever says so late must not blame the host for it
+	ours    map[int]bool // all pages poisoned in this machine, so that a late report does not blame the host
 	healed  uint64
 	skipped string // why no memory can be damaged here
 }
 
-// mended says whether no page is damaged.
+// repaired returns a function that reports whether no page is damaged.
 func (d *damage) mended(r *run) func() bool {
 	return func() bool {
 		r.mu.Lock()
@@ -26,13 +26,13 @@ func (d *damage) mended(r *run) func() bool {
 	}
 }
 
-// injectDamage damages a page that the guest reads and executes, and never writes, unless there is a damaged one still.
+// injectDamage poisons a page that the guest reads and executes but never writes, unless one is still damaged.
 func (r *run) injectDamage() error {
 	r.mu.Lock()
 	idle := !r.damage.waits && r.damage.skipped == ""
 	if idle {
 		r.damage.page = int(r.report.fixedAt/memory.PageSize + rand.Uint64N(r.report.fixedSize))
-		r.damage.waits = true // before the guest can meet it
+		r.damage.waits = true // before the guest can hit it
 		r.damage.ours[r.damage.page] = true
 	}
 	r.mu.Unlock()
@@ -47,7 +47,7 @@ func (r *run) injectDamage() error {
 	defer r.mu.Unlock()
 	r.damage.waits = false
 	switch {
-	case errors.Is(err, vmm.ErrPageDirty): // KVM counts some that are only read; another time
+	case errors.Is(err, vmm.ErrPageDirty): // KVM marks some read-only pages dirty; try another time
 		return nil
 	case errors.Is(err, memory.ErrNoPoison):
 		r.damage.skipped = err.Error()
@@ -56,7 +56,7 @@ func (r *run) injectDamage() error {
 	return err
 }
 
-// heal puts what was captured of a page in the place of a damaged one.
+// heal replaces a damaged page with its captured content.
 func (r *run) heal(m *vmm.Machine, f vmm.MemoryFault) {
 	r.healing.Lock()
 	defer r.healing.Unlock()
@@ -64,7 +64,7 @@ func (r *run) heal(m *vmm.Machine, f vmm.MemoryFault) {
 		return // it is being closed
 	}
 	if !m.StillDamaged(f.Page) {
-		return // a capture and a vCPU have both met it, and it was replaced for the other
+		return // a capture and a vCPU both hit it, and it was already replaced
 	}
 	r.mu.Lock()
 	ours := r.damage.ours[f.Page]

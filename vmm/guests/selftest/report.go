@@ -23,7 +23,7 @@ const (
 	losesXCR0
 )
 
-// What the guest counts, in its order.
+// The guest's counters, in its order.
 const (
 	countCounters = iota
 	countLocks
@@ -41,7 +41,7 @@ const (
 	counts
 )
 
-// What can be wrong, in the guest's order.
+// The kinds of failure, in the guest's order.
 const (
 	failNone = iota
 	failException
@@ -61,7 +61,7 @@ const (
 	failures
 )
 
-// report is what the guest says of itself.
+// report is the guest's status report.
 type report struct {
 	ready              bool
 	cpus               int
@@ -83,7 +83,7 @@ type cpuReport struct {
 	count         [counts]uint64
 }
 
-// words reads numbers one after the other.
+// words reads consecutive 64-bit words.
 type words []byte
 
 func (w *words) next() uint64 {
@@ -92,7 +92,7 @@ func (w *words) next() uint64 {
 	return v
 }
 
-// read takes the report out of the guest's memory, which read copies from. The guest may be running.
+// read parses the report from guest memory, using read to copy. The guest may be running.
 func (r *report) read(read func(gpa uint64, p []byte) error) error {
 	var page [memory.PageSize]byte
 	if err := read(reportAt, page[:]); err != nil {
@@ -129,7 +129,7 @@ func (r *report) read(read func(gpa uint64, p []byte) error) error {
 	return nil
 }
 
-// fewestRounds are those of the vCPU that has done the fewest.
+// fewestRounds returns the rounds of the slowest vCPU.
 func (r *report) fewestRounds() uint64 {
 	if r.cpus == 0 {
 		return 0
@@ -168,7 +168,7 @@ const (
 	checkDamage     = "damaged-memory"
 )
 
-// check is one of every Result's. Those that the guest does not count have no number (-1).
+// check describes an entry of every Result. count is -1 for those that the guest does not count.
 type check struct {
 	name, title string
 	count       int
@@ -196,7 +196,7 @@ var checks = []check{
 // timerChecks are in the order of cpuReport.extraTimers.
 var timerChecks = [3]string{checkOneShot, checkDeadline, checkPeriodic}
 
-// skipped says why the guest did not check something.
+// skipped returns why the guest did not run a check, or "".
 func (r *report) skipped(name string) string {
 	const lost = "this KVM does not see the guest set XCR0 (as with old versions of QEMU that emulate AMD processors)"
 	switch {
@@ -212,13 +212,13 @@ func (r *report) skipped(name string) string {
 	return ""
 }
 
-// tells says that a failure can be read. The guest counts it first and writes its kind last, and may be seen in between: it is told with one of
-// the next reports then, because no vCPU goes on before.
+// hasFailure reports whether a failure is readable. The guest counts a failure first and writes its kind last. If the
+// report is read in between, a later one has it, because no vCPU continues before.
 func (r *report) tells() bool {
 	return slices.ContainsFunc(r.failure[:], func(f failure) bool { return f.kind != failNone })
 }
 
-// words tells what the guest has found, and which check that belongs to.
+// describe returns the check that a failure belongs to, and its message.
 func (f failure) words() (name, text string) {
 	switch f.kind {
 	case failException:

@@ -18,12 +18,12 @@ const (
 	pausesPerMove  = 8
 	roundsPerPause = 24 // of each vCPU, at most
 	defaultTimeout = time.Minute
-	lookEvery      = 200 * time.Microsecond // at the guest's report
+	lookEvery      = 200 * time.Microsecond // for the guest's report
 	goOnRounds     = 2
 	goOnTime       = 100 * time.Millisecond
 )
 
-// errFailed ends a run: what was wrong has been noted.
+// errFailed ends a run after a failure was recorded.
 var errFailed = errors.New("a check has failed")
 
 // run is one test.
@@ -33,14 +33,14 @@ type run struct {
 	began   time.Time
 	m       *vmm.Machine // set by use
 	capture *vmm.Capture
-	paused  chan error // of each pause: how its capture went
-	stay    bool       // after the next pause
+	paused  chan error // the result of each pause's capture
+	stay    bool       // stay paused after the next pause
 	at      time.Time  // of the last capture
 	shadow  shadow
-	report  report // as of the last look
+	report  report // as of the last poll
 	rounds  [maxCPUs]uint64
-	moved   [maxCPUs]time.Time // when a vCPU was last seen to go on
-	ended   chan string        // why the machine will not go on
+	moved   [maxCPUs]time.Time // when each vCPU last made progress
+	ended   chan string        // why the machine has stopped
 
 	pauses, moves int
 
@@ -51,9 +51,9 @@ type run struct {
 	damage   damage
 }
 
-// Run runs the test. An error says that it could not be made, or wraps that of the context, which has ended it: the Result then
-// holds what was found until then. What is wrong with the guest or its host is in the Result, without an error. All that Run has
-// made is gone when it returns.
+// Run runs the test. It returns an error if the test could not be run or the context has ended, and the Result then
+// holds the findings so far. Faults of the guest or its host are in the Result, without an error. Run releases all its
+// resources before it returns.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if o.CPUs == 0 {
 		o.CPUs = 1
@@ -111,7 +111,7 @@ func (r *run) all() error {
 
 func (r *run) timeIsUp() bool { return r.o.Duration > 0 && time.Since(r.began) >= r.o.Duration }
 
-// fail notes what is wrong, and returns errFailed.
+// fail records a failure, and returns errFailed.
 func (r *run) fail(check, format string, a ...any) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +127,7 @@ func (r *run) failed() bool {
 	return len(r.failures) > 0
 }
 
-// newMachine makes a machine for the guest, with nothing in it.
+// newMachine creates an empty machine for the guest.
 func (r *run) newMachine() (*vmm.Machine, error) {
 	var m *vmm.Machine
 	ready := make(chan struct{}) // m is set
@@ -154,7 +154,7 @@ func (r *run) newMachine() (*vmm.Machine, error) {
 	return m, err
 }
 
-// use goes on with a machine, or with none.
+// use switches to a machine, or to none.
 func (r *run) use(m *vmm.Machine) {
 	r.healing.Lock()
 	defer r.healing.Unlock()
@@ -170,7 +170,7 @@ func (r *run) boot() error {
 		return err
 	}
 	r.use(m)
-	// All memory is zero, as the shadow is. What is written from here on is captured.
+	// All memory is zero, like the shadow. Writes from here on are captured.
 	for _, step := range []func() error{func() error { return m.SetDirtyLogging(true) }, m.ForgetDirty, m.Boot, m.Start} {
 		if err := step(); err != nil {
 			return err
@@ -180,14 +180,14 @@ func (r *run) boot() error {
 	return r.until("the guest starts", func() bool { return r.report.ready })
 }
 
-// goesOn begins to wait for the vCPUs anew: while they were kept from running they did not stand still.
+// resetProgress restarts the vCPUs' timeouts, because time spent paused is no stall.
 func (r *run) goesOn() {
 	for i := range r.moved {
 		r.moved[i] = time.Now()
 	}
 }
 
-// look reads the guest's report, and ends the run where it tells of failures or a vCPU stands still.
+// poll reads the guest's report, and ends the run if it has failures or a vCPU has stalled.
 func (r *run) look() error {
 	before := r.report.cpus
 	if err := r.report.read(r.m.RAM().Read); err != nil {
@@ -212,7 +212,7 @@ func (r *run) look() error {
 	return nil
 }
 
-// guestFailed notes what the guest tells.
+// guestFailed records the failures that the guest reports.
 func (r *run) guestFailed() error {
 	for _, f := range r.report.failure {
 		if f.kind != 0 {
@@ -223,7 +223,7 @@ func (r *run) guestFailed() error {
 	return errFailed
 }
 
-// until looks at the guest until cond holds.
+// until polls the guest until cond holds.
 func (r *run) until(what string, cond func() bool) error {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -247,7 +247,7 @@ func (r *run) until(what string, cond func() bool) error {
 	}
 }
 
-// pause captures the guest, once all of its vCPUs have gone on.
+// pause captures the guest, once all of its vCPUs have made progress.
 func (r *run) pause(stay bool) error {
 	var since [maxCPUs]uint64
 	for i := range since {
@@ -266,7 +266,7 @@ func (r *run) pause(stay bool) error {
 	}
 	for {
 		r.stay = stay
-		// Only what is captured for a move is ever loaded. Most of these pauses have the vCPUs stop far apart.
+		// Only the capture for a move is ever loaded. In most of these pauses the vCPUs stop far apart in time.
 		if stay && rand.IntN(4) > 0 {
 			r.m.RequestPauseInTurn(r.goOn)
 		} else {
@@ -296,12 +296,12 @@ func (r *run) pause(stay bool) error {
 	return r.check()
 }
 
-// goOn waits until some vCPU has done a few rounds more, so that a vCPU's state would be old that was saved before. Where none can, it
-// gives up soon.
+// awaitProgress waits until some vCPU has done a few more rounds, so that a vCPU state saved earlier would be stale. It
+// gives up soon if none can run.
 func (r *run) goOn() {
 	var before, now report
 	if before.read(r.m.RAM().Read) != nil {
-		return // the next look tells
+		return // the next poll reports it
 	}
 	for begun := time.Now(); time.Since(begun) < goOnTime; time.Sleep(lookEvery) {
 		if now.read(r.m.RAM().Read) != nil {
@@ -315,7 +315,7 @@ func (r *run) goOn() {
 	}
 }
 
-// check looks at what can be told only while the guest is at rest.
+// check runs the checks that need a paused guest.
 func (r *run) check() error {
 	var p report
 	if err := p.read(r.shadow.read); err != nil {
@@ -325,7 +325,8 @@ func (r *run) check() error {
 	for i, c := range p.cpu[:p.cpus] {
 		added += c.added
 		for j, extra := range c.extraTimers {
-			// A captured timer that has just gone off is restored as one that is about to: KVM does not tell which it is.
+			// A timer that had just fired at the capture is restored as about to fire, because KVM does not distinguish
+			// the two.
 			allowed := uint64(r.moves)
 			if timerChecks[j] == checkPeriodic {
 				allowed += c.periodicStops
@@ -341,7 +342,7 @@ func (r *run) check() error {
 	return nil
 }
 
-// move captures the guest some times and goes on with it in a new machine.
+// move captures the guest several times, and continues it in a new machine.
 func (r *run) move() error {
 	for range pausesPerMove - 1 {
 		if err := r.pause(false); err != nil {
@@ -382,7 +383,7 @@ func (r *run) move() error {
 	return nil
 }
 
-// close ends the machine. One that can't be stopped is left behind.
+// close closes the machine. One that can't be stopped is leaked.
 func (r *run) close() error {
 	m := r.m
 	if m == nil {

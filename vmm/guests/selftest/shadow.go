@@ -12,7 +12,7 @@ import (
 
 // shadow is a copy of the guest that is made from captures alone.
 type shadow struct {
-	sync.Mutex // a damaged page is read out while captures come in
+	sync.Mutex // a damaged page may be read while captures are applied
 	ram        []byte
 	state      []byte
 }
@@ -39,7 +39,7 @@ func (s *shadow) read(gpa uint64, p []byte) error {
 	return nil
 }
 
-// differs says how the memory of a machine at rest differs from the shadow.
+// differs returns an error if the memory of a paused machine differs from the shadow.
 func (s *shadow) differs(ram *memory.RAM) error {
 	var page [memory.PageSize]byte
 	n, first := 0, 0
@@ -51,11 +51,11 @@ func (s *shadow) differs(ram *memory.RAM) error {
 		}
 	}
 	for next := 0; next < ram.Pages(); {
-		start, end, err := ram.Populated(next, 256) // it looks at all of them each time
+		start, end, err := ram.Populated(next, 256) // each call scans that many pages
 		if err != nil {
 			return err
 		}
-		for ; next < start; next++ { // holes; to read them would fill them
+		for ; next < start; next++ { // holes, which a read would populate
 			compare(next, zeroPage[:])
 		}
 		for ; next < end; next++ {
@@ -84,6 +84,6 @@ func (s *shadow) load(m *vmm.Machine) error {
 	if err := m.LoadState(s.state); err != nil {
 		return err
 	}
-	// From here on the record of written pages begins empty, as for a replica that has become the primary.
+	// The dirty log starts empty, as on a replica that has become the primary.
 	return errors.Join(m.SetDirtyLogging(true), m.ForgetDirty())
 }
