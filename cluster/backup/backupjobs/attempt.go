@@ -20,19 +20,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 )
 
-// attempt is one of this host to make a planned backup.
+// attempt is one attempt by this host to make a planned backup.
 type attempt struct {
 	*Jobs
 	guest  raftstate.Assignment
-	plan   backupplan.Posted // as it was at the beginning
+	plan   backupplan.Posted // as of the start of the attempt
 	day    string
 	claim  backupplan.Claim
-	mount  string // of the plan's directory
+	mount  string // mount point of the plan's directory
 	cancel context.CancelCauseFunc
 	task   *operations.Task
 }
 
-// begin claims a backup and begins it. Guests that share a directory take turns: all at once would be no quicker, and would burden their disks.
+// begin claims a backup and starts it. Guests that share a directory are backed up one at a time: running them in
+// parallel would be no faster, and would load their disks.
 func (j *Jobs) begin(ctx context.Context, d due) {
 	now := time.Now().UTC()
 	t := &attempt{Jobs: j, guest: d.guest, plan: *d.state.Plan, day: d.state.Day(now)}
@@ -69,13 +70,13 @@ func (j *Jobs) writesTo(dir string) bool {
 	return false
 }
 
-// run makes the backup while work lasts, and tells the cluster what has come of it while the daemon does.
+// run makes the backup under the context work, and records the result in the cluster under ctx, the daemon's context.
 func (t *attempt) run(ctx, work context.Context) {
 	name := t.guest.Guest
 	t.note(name, "begun", map[string]any{"path": t.plan.Directory})
 	b, failure := t.chore.make(t, work)
 	if ctx.Err() != nil {
-		return // the claim stays, and whoever finds it knows that the backup broke off
+		return // the claim remains, and shows that the backup was interrupted
 	}
 	if failure != nil && work.Err() != nil {
 		failure = context.Cause(work)
@@ -90,7 +91,7 @@ func (t *attempt) run(ctx, work context.Context) {
 	}
 	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
 		switch {
-		case failure == nil && s.Last != nil && s.Last.At.Equal(b.At): // an answer of the cluster was lost
+		case failure == nil && s.Last != nil && s.Last.At.Equal(b.At): // already recorded, but the cluster's reply was lost
 		case !s.Holds(t.claim):
 			return errClaimLost
 		case failure == nil:
@@ -118,7 +119,7 @@ func (t *attempt) run(ctx, work context.Context) {
 	}
 }
 
-// make copies the guest's disks into the folder whose turn it is, and reads them back if the plan says so.
+// makeBackup copies the guest's disks into the current series folder, and verifies them if the plan requires it.
 func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 	s := t.State(&t.guest)
 	if t.mount = t.mountHere(ctx, t.plan.Directory); t.mount != "" {
@@ -138,7 +139,8 @@ func (t *attempt) make(ctx context.Context) (b backupplan.Backup, err error) {
 	switch {
 	case errors.Is(err, diskjobs.ErrCancelled):
 		return b, errStopped
-	case errors.Is(err, backupstore.ErrDamaged): // unless the folder is known for damaged, each further attempt meets the same
+	// Unless the folder is marked as damaged, every retry would fail in the same way.
+	case errors.Is(err, backupstore.ErrDamaged):
 		return b, cmp.Or(t.readBack(ctx, folder), err)
 	case err == nil && t.plan.Check:
 		return b, t.readBack(ctx, folder)
@@ -173,7 +175,7 @@ func (t *attempt) write(ctx context.Context, full bool) (b backupplan.Backup, fo
 	return b, folder, err
 }
 
-// readBack checks a folder, and has people see that.
+// verifyFolder marks the claim as being checked, so that users see it, and verifies a folder.
 func (t *attempt) readBack(ctx context.Context, folder string) error {
 	err := t.update(ctx, &t.guest, func(s *backupplan.State) error {
 		if !s.Holds(t.claim) {
@@ -191,7 +193,8 @@ func (t *attempt) readBack(ctx context.Context, folder string) error {
 	return nil
 }
 
-// prune deletes the series that the plan does not keep. The plan counts as it is now: somebody may want to keep more than hours ago.
+// prune deletes the series that the plan does not keep. It uses the current plan, because the retention may have been
+// raised during the backup.
 func (t *attempt) prune(ctx context.Context) error {
 	plan := t.State(&t.guest).Plan
 	if plan == nil || plan.Directory != t.plan.Directory || plan.Policy != t.plan.Policy {
@@ -200,11 +203,11 @@ func (t *attempt) prune(ctx context.Context) error {
 	_, err := inFolders(ctx, t, func(f backupstore.Folders) (any, error) {
 		gate := t.p.Catalog.Gate(t.guest.Guest)
 		doomed, err := expired(ctx, f, plan, func(c cut) bool { return gate.Blocks(t.deletion(c)) })
-		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // reading back takes hours, too
+		if now := t.State(&t.guest).Plan; err != nil || now == nil || now.Plan != plan.Plan || now.Policy != plan.Policy { // verification takes hours, too
 			return nil, err
 		}
 		if len(doomed) > 0 {
-			t.p.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // what was just verified
+			t.p.Catalog.Publish(ctx, t.guest.Guest, plan.Directory) // publish the verification results
 		}
 		var errs error
 		for _, old := range doomed {
@@ -221,8 +224,8 @@ func (t *attempt) prune(ctx context.Context) error {
 	return err
 }
 
-// inFolders does something with the guest's folders in the plan's directory. That is never made: where a file server is not mounted it is missing, and
-// the backups must not fill the host's own disk.
+// inFolders calls do with the guest's folders in the plan's directory. It never creates that directory: it is missing
+// if a file server is not mounted, and backups must not fill the host's own disk.
 func inFolders[T any](ctx context.Context, t *attempt, do func(backupstore.Folders) (T, error)) (T, error) {
 	return taskgroup.UnlessHung(ctx, func() (none T, err error) {
 		dir, err := t.p.Config.OpenTarget(ctx, t.plan.Directory)

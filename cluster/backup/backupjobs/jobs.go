@@ -1,9 +1,9 @@
-// Package backupjobs carries out the plans for backups, and has all members know of each good backup. What is due, and for which host, is decided in
-// package backupplan. Schedules for snapshots are carried out in the same way (snapshots.go).
+// Package backupjobs runs backup plans and records each successful backup in the cluster. Package backupplan decides
+// what is due on which host. Snapshot schedules run in the same way (snapshots.go).
 //
-// Invariants. A planned backup begins after the cluster has taken this host's claim, and is given up when the claim is gone. Old backups are deleted
-// only after the cluster knows of a new good one, and those that remain have been read back. A file system that hangs holds up the backups into its directory, and neither others nor the daemon's
-// end.
+// Invariants: A planned backup starts only after the cluster has committed this host's claim, and is aborted if the
+// claim is lost. Old backups are deleted only after a new good one is recorded and the remaining ones have been
+// verified. A hung file system blocks only the backups into its directory, not other backups or the daemon's shutdown.
 package backupjobs
 
 import (
@@ -38,16 +38,16 @@ import (
 )
 
 const (
-	// lookEvery is how often a host tries again to change a record.
+	// retryInterval is the delay before a failed update of a record is retried.
 	lookEvery = 500 * time.Millisecond
-	// postTime limits the wait for the cluster where nothing is lost by giving up.
+	// postTimeout limits the wait for a commit where giving up is harmless.
 	postTime = 10 * time.Second
 )
 
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
 	Config      *config.Config
-	Cluster     string // its identity
+	Cluster     string // cluster ID
 	Log         *zap.Logger
 	Tasks       *taskgroup.Group
 	Node        *consensus.Node
@@ -59,10 +59,10 @@ type Deps struct {
 	Catalog     *catalog.Catalog
 	Operators   *operations.Log
 	Records     *eventqueue.Recorder
-	Events      *audit.Log // for what has to be logged before it is done
+	Events      *audit.Log // for events that must be logged before the action
 }
 
-// Jobs are the backups of a member.
+// Jobs runs the backups of a member.
 type Jobs struct {
 	p     Deps
 	chore chore
@@ -72,10 +72,10 @@ type Jobs struct {
 
 	mu      sync.Mutex
 	planned map[string]*attempt // by guest
-	byHand  map[string]int      // how many of a guest are waited for
+	byHand  map[string]int      // number of running manual backups, by guest
 }
 
-// chore is what the plans of Jobs make.
+// jobKind holds what differs between backup plans and snapshot schedules.
 type chore struct {
 	planKind, recordKind string
 	read                 func(a *raftstate.Assignment, plan, record docstore.Document) backupplan.State
@@ -85,7 +85,7 @@ type chore struct {
 	note                 func(r *eventqueue.Recorder, guest, outcome string, detail map[string]any)
 }
 
-// New makes Jobs.
+// New returns the Jobs for backup plans.
 func New(p Deps) *Jobs {
 	return newJobs(p, chore{backupplan.PlanKind, backupplan.RecordKind, backupplan.Read, backupplan.Sources, (*attempt).make, (*attempt).prune, noteBackup})
 }
@@ -94,13 +94,13 @@ func newJobs(p Deps, c chore) *Jobs {
 	return &Jobs{p: p, chore: c, began: time.Now(), planned: map[string]*attempt{}, byHand: map[string]int{}}
 }
 
-// State is what the cluster knows of the backups of a guest.
+// State returns the replicated backup state of a guest.
 func (j *Jobs) State(a *raftstate.Assignment) backupplan.State {
 	s, _ := j.current(a)
 	return s
 }
 
-// current is read, corrected by the catalog.
+// current is like read, but corrects the state with the catalog.
 func (j *Jobs) current(a *raftstate.Assignment) (s backupplan.State, record docstore.Document) {
 	if s, record = j.read(a); j.chore.planKind == backupplan.PlanKind {
 		s = s.WithCatalog(j.p.Catalog.Backups(a), time.Now())
@@ -113,8 +113,8 @@ func (j *Jobs) read(a *raftstate.Assignment) (s backupplan.State, record docstor
 	return j.chore.read(a, j.p.Node.Document(j.chore.planKind, a.Guest), record), record
 }
 
-// update changes the record of a guest. It tries until that is done or ctx ends, so change may be called again: it has to leave a record as it is
-// that has the change already.
+// update changes the record of a guest, retrying until it succeeds or ctx ends. change may be called repeatedly, so it
+// must be idempotent.
 func (j *Jobs) update(ctx context.Context, a *raftstate.Assignment, change func(*backupplan.State) error) error {
 	for {
 		if now, exists := j.p.Node.Guest(a.Guest); !exists || now.Created != a.Created {
@@ -131,7 +131,7 @@ func (j *Jobs) update(ctx context.Context, a *raftstate.Assignment, change func(
 	}
 }
 
-// due is a guest that this host is to back up.
+// due is a guest whose backup is due on this host.
 type due struct {
 	guest  raftstate.Assignment
 	state  backupplan.State
@@ -147,7 +147,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 		if !exists {
 			continue
 		}
-		// Before the record is read: an attempt that ends in between must not look like one that broke off.
+		// Sample this before reading the record, so that an attempt that ends in between does not appear interrupted.
 		j.mu.Lock()
 		mine := j.planned[name]
 		f := backupplan.Facts{Self: j.p.Config.Name, Now: now, Working: mine != nil || j.byHand[name] > 0}
@@ -171,7 +171,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 		case backupplan.Wait:
 		}
 	}
-	// Whoever has waited longest goes first.
+	// Start the one that has waited longest first.
 	slices.SortStableFunc(all, func(a, b due) int { return a.state.Next(now).Compare(b.state.Next(now)) })
 	for _, d := range all {
 		j.begin(ctx, d)
@@ -179,7 +179,7 @@ func (j *Jobs) StartDue(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// guests are those that have a plan or a record: an attempt may outlive its plan.
+// guests returns the guests that have a plan or a record, since an attempt may outlive its plan.
 func (j *Jobs) guests() (names []string) {
 	for _, d := range append(j.p.Node.Documents(j.chore.planKind), j.p.Node.Documents(j.chore.recordKind)...) {
 		names = append(names, d.Name)
@@ -192,12 +192,14 @@ func (j *Jobs) alive(host string) bool {
 	return host == j.p.Config.Name || j.p.Gossip.State(host) == gossip.Alive
 }
 
-// gone is not the opposite of alive: a daemon that has only just started has not met the others yet.
+// gone reports whether a host is known to be down. It is not the opposite of alive: a daemon that has just started has
+// not reached the other members yet.
 func (j *Jobs) gone(host string) bool {
 	return !j.alive(host) && (j.p.Gossip.State(host) != gossip.Unknown || time.Since(j.began) > j.p.Config.Timeouts.Standby.D())
 }
 
-// post replaces a record, unless another host has been quicker. The next look finds out what has become of it.
+// post replaces a record, unless another host has changed it first, and reports whether it succeeded. The next poll
+// picks up the actual outcome.
 func (j *Jobs) post(ctx context.Context, old docstore.Document, r backupplan.Record) bool {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
@@ -216,7 +218,7 @@ func (j *Jobs) startTask(ctx context.Context, guest string) *operations.Task {
 	return j.p.Operators.Start(ctx, tasks.PlannedBackup.Task("backup", guest, ""))
 }
 
-// note tells the event log what has come of a plan.
+// note writes an outcome of a plan to the event log.
 func (j *Jobs) note(guest, outcome string, detail map[string]any) {
 	j.chore.note(j.p.Records, guest, outcome, detail)
 }
@@ -226,7 +228,7 @@ func noteBackup(r *eventqueue.Recorder, guest, outcome string, detail map[string
 	r.Note(audit.BackupPlan, guest, 0, detail)
 }
 
-// ByHand begins a backup on this host that somebody has ordered. All members hear of it when it is whole.
+// StartManual starts a user-requested backup on this host. It is recorded in the cluster once it is complete.
 func (j *Jobs) ByHand(ctx context.Context, o diskjobs.BackupOrder) error {
 	guest := o.Guest
 	a, err := j.p.Node.Find(guest)
@@ -251,7 +253,7 @@ func (j *Jobs) ByHand(ctx context.Context, o diskjobs.BackupOrder) error {
 		ctx := j.p.Tasks.Context()
 		b, err := j.await(ctx, o.Directory, run)
 		if task.End(err); err != nil {
-			return // whoever has ordered it hears that from the process or the job
+			return // the user gets the error from the process or the job
 		}
 		if err := j.update(ctx, &a, func(s *backupplan.State) error { s.Last = &b; return nil }); err != nil {
 			j.p.Log.Info("a backup could not be recorded", zap.String("guest", guest), zap.Error(err))
@@ -270,7 +272,7 @@ func (j *Jobs) await(ctx context.Context, dir string, run diskjobs.BackupRun) (b
 	}, err
 }
 
-// StopHere stops the backup of a guest that this host makes. A planned one is not tried again before its next time.
+// StopLocal cancels this host's backup of a guest. A planned backup is not retried before its next scheduled time.
 func (j *Jobs) StopHere(ctx context.Context, guest, by string) error {
 	j.mu.Lock()
 	mine := j.planned[guest]

@@ -22,7 +22,7 @@ func (j *Jobs) AnswerMount(ctx context.Context, _ pki.Peer, body []byte) (any, e
 	return j.mountHere(ctx, dir), nil
 }
 
-// mountHere returns the topmost directory on the same file system as dir; "" if that can't be determined.
+// localMount returns the topmost directory on the same file system as dir, or "" if that can't be determined.
 func (j *Jobs) mountHere(ctx context.Context, dir string) string {
 	mount, _ := taskgroup.UnlessHung(ctx, func() (string, error) {
 		root, err := j.p.Config.OpenTarget(ctx, dir) // which also triggers an automount
@@ -35,8 +35,8 @@ func (j *Jobs) mountHere(ctx context.Context, dir string) string {
 	return mount
 }
 
-// recordMounts notes where a plan's directory is mounted on each of the guest's hosts. A host that does not answer
-// notes it with its first backup.
+// recordMounts records the mount point of a plan's directory on each of the guest's hosts. A host that does not respond
+// records it with its first backup.
 func (j *Jobs) recordMounts(ctx context.Context, a *raftstate.Assignment, dir string) error {
 	ask, cancel := context.WithTimeout(ctx, directoryTime)
 	defer cancel()
@@ -49,7 +49,7 @@ func (j *Jobs) recordMounts(ctx context.Context, a *raftstate.Assignment, dir st
 	return j.update(ctx, a, func(s *backupplan.State) error { s.Mounts = found.Mounts; return nil })
 }
 
-// askMount is mountHere on any host.
+// queryMount returns the result of localMount on any host.
 func (j *Jobs) askMount(ctx context.Context, host, dir string) (mount string) {
 	ctx, cancel := context.WithTimeout(ctx, directoryTime)
 	defer cancel()

@@ -20,14 +20,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// DirectoryCall asks a host whether it can have backups in a directory.
+// DirectoryCall asks a host whether it can store backups in a directory.
 const DirectoryCall = "backup-directory"
 
-// directoryTime is how long a host has for its answer.
+// directoryTimeout limits a host's check of a directory.
 const directoryTime = 5 * time.Second
 
-// CheckPlan says why a guest can't have a plan, which is complete. Its hosts are asked about the directory now, while somebody is there to hear
-// the answer. Of those that are away nothing is known.
+// CheckPlan returns an error if a guest can't have the plan p, which must have passed Complete. It has the guest's
+// hosts check the directory now, while the user can still see the error. Unreachable hosts are skipped.
 func (j *Jobs) CheckPlan(ctx context.Context, a *raftstate.Assignment, p backupplan.Plan) error {
 	if err := j.mayPlan(a); err != nil {
 		return err
@@ -38,7 +38,7 @@ func (j *Jobs) CheckPlan(ctx context.Context, a *raftstate.Assignment, p backupp
 	return j.checkDirectory(ctx, a, p)
 }
 
-// mayPlan says why a guest can have no plan at all.
+// checkPlannable returns an error if a guest can't have any plan.
 func (j *Jobs) mayPlan(a *raftstate.Assignment) error {
 	if !a.Spec.KeepsState() {
 		return fmt.Errorf("%w: the guest has no writable disk", errdefs.ErrRefused)
@@ -68,12 +68,13 @@ func (j *Jobs) askDirectory(ctx context.Context, host, dir string) (why string) 
 	ctx, cancel := context.WithTimeout(ctx, 2*directoryTime)
 	defer cancel()
 	if err := j.p.Peers.Ask(ctx, host, DirectoryCall, dir, &why); err != nil {
-		return "" // it is away, too
+		return "" // unreachable hosts are skipped
 	}
 	return why
 }
 
-// AnswerDirectory tells another member why this host can't have backups in a directory; "": it can.
+// AnswerDirectory handles DirectoryCall. It returns why this host can't store backups in the directory, or "" if it
+// can.
 func (j *Jobs) AnswerDirectory(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var dir string
 	if err := json.Unmarshal(body, &dir); err != nil {
@@ -104,7 +105,7 @@ func (j *Jobs) directoryHere(ctx context.Context, dir string) string {
 	return err.Error()
 }
 
-// SetPlan gives a guest a plan that CheckPlan has nothing against, in place of the one that it has.
+// SetPlan replaces the plan of a guest. p must have passed CheckPlan.
 func (j *Jobs) SetPlan(ctx context.Context, a *raftstate.Assignment, p backupplan.Plan, operator string) error {
 	old, s := j.p.Node.Document(backupplan.PlanKind, a.Guest), j.State(a)
 	if err := j.p.Operators.Record(ctx, operator, a.Guest, "set-backup-plan", map[string]any{"plan": p, "before": s.Plan}); err != nil {
@@ -125,7 +126,7 @@ func (j *Jobs) SetPlan(ctx context.Context, a *raftstate.Assignment, p backuppla
 
 var errNoPlan = fmt.Errorf("%w: the guest has no backup plan: `pollux backup plan set` creates one", errdefs.ErrRefused)
 
-// HasPlan refuses an order about the plan of a guest that has none.
+// HasPlan returns an error if the guest has no plan.
 func (j *Jobs) HasPlan(a *raftstate.Assignment) error {
 	if j.State(a).Plan == nil {
 		return errNoPlan
@@ -133,7 +134,7 @@ func (j *Jobs) HasPlan(a *raftstate.Assignment) error {
 	return nil
 }
 
-// CheckRemove says why the plan of a guest can't be removed.
+// CheckRemove returns an error if the plan of a guest can't be removed.
 func (j *Jobs) CheckRemove(a *raftstate.Assignment) error {
 	if plan := j.State(a).Plan; plan != nil && plan.Policy != "" {
 		return fmt.Errorf("%w: the guest follows %s: change its tags, or exclude it with the policy's --except-tag", errdefs.ErrRefused, plan.Source())
@@ -141,7 +142,7 @@ func (j *Jobs) CheckRemove(a *raftstate.Assignment) error {
 	return j.HasPlan(a)
 }
 
-// RemovePlan ends the plan of a guest. Its backups stay.
+// RemovePlan removes the plan of a guest. Its backups are kept.
 func (j *Jobs) RemovePlan(ctx context.Context, a *raftstate.Assignment, operator string) error {
 	err := j.unplan(ctx, a, operator, "remove-backup-plan")
 	if err == nil {
@@ -168,7 +169,7 @@ func (j *Jobs) unplan(ctx context.Context, a *raftstate.Assignment, operator, or
 	})
 }
 
-// CheckRun says why the plan of a guest can't make a backup now.
+// CheckRun returns an error if the plan of a guest can't make a backup now.
 func (j *Jobs) CheckRun(a *raftstate.Assignment) error {
 	s := j.State(a)
 	switch {
@@ -184,7 +185,8 @@ func (j *Jobs) CheckRun(a *raftstate.Assignment) error {
 	return nil
 }
 
-// RunPlan has the plan of a guest make a backup now, beside those at its times. It does not wait for it.
+// RunPlan requests an immediate backup under the guest's plan, in addition to the scheduled ones. It does not wait for
+// the backup.
 func (j *Jobs) RunPlan(ctx context.Context, a *raftstate.Assignment, operator string) error {
 	if err := j.p.Operators.Record(ctx, operator, a.Guest, "run-backup-plan", nil); err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 
 // A policy is copied into the plan document of each guest that it covers, so hosts only ever run plans.
 
-// policies returns all, by precedence.
+// policies returns all policies, by precedence.
 func (j *Jobs) policies() (all []backupplan.PostedPolicy) {
 	for _, d := range j.p.Node.Documents(backupplan.PolicyKind) {
 		if p, err := docstore.Read[backupplan.PostedPolicy](d); err == nil {
@@ -131,7 +131,7 @@ func (j *Jobs) SetPolicy(ctx context.Context, name string, p *backupplan.PostedP
 	return err
 }
 
-// AwaitPolicies gives the leader up to postTime to update the plans of guests, so that the next request sees them.
+// AwaitPolicies gives the leader up to postTimeout to update the plans of guests, so that the next request sees them.
 func (j *Jobs) AwaitPolicies(ctx context.Context, guests ...raftstate.Assignment) {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()

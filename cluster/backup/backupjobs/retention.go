@@ -14,12 +14,12 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// freshChains is how many of the newest chains are read again before a chain is deleted, which happens once per full
-// backup. For older ones the scheduled verification counts, so that a long retention does not multiply the cost. It
-// also counts when chains are only shortened, which can follow every incremental backup.
+// freshChains is how many of the newest chains are verified again before a chain is deleted, which happens once per
+// full backup. Older ones rely on the scheduled verification, so that a long retention does not multiply the cost. So
+// does merely shortening a chain, which can follow every incremental backup.
 const freshChains = 3
 
-// cut is a folder that loses its backups after a number, or all if that is 0.
+// cut is a folder whose backups numbered above after are to be deleted. If after is 0, all of them are.
 type cut struct {
 	backupstore.Folder
 	after int
@@ -29,7 +29,7 @@ func (t *attempt) deletion(c cut) retention.Deletion {
 	return retention.Deletion{Guest: t.guest.Guest, Directory: filepath.Join(t.plan.Directory, c.Name), After: c.after, Points: c.Backups}
 }
 
-// remove logs a cut first: otherwise nobody could tell later why backups are gone.
+// remove logs a cut and then performs it, so that the event log explains every deletion.
 func (t *attempt) remove(ctx context.Context, f backupstore.Folders, c cut) error {
 	detail := map[string]any{"outcome": "deleting", "path": filepath.Join(t.plan.Directory, c.Name), "backups": max(0, c.Backups-c.after)}
 	if c.after > 0 {

@@ -17,10 +17,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Snapshots carries out the schedules for snapshots. None has a directory of its own, so a host makes one at a time.
+// Snapshots runs the snapshot schedules. They all have the same empty directory, so a host takes one snapshot at a
+// time.
 type Snapshots struct{ jobs *Jobs }
 
-// NewSnapshots makes Snapshots.
+// NewSnapshots returns a new Snapshots.
 func NewSnapshots(p Deps) *Snapshots {
 	return &Snapshots{newJobs(p, chore{
 		planKind: snapshotplan.PlanKind, recordKind: snapshotplan.RecordKind, sources: snapshotplan.Sources,
@@ -36,7 +37,7 @@ func NewSnapshots(p Deps) *Snapshots {
 		},
 		prune: func(*attempt, context.Context) error { return nil }, // each expires by itself
 		note: func(r *eventqueue.Recorder, guest, outcome string, detail map[string]any) {
-			if outcome == "failed" { // the desk tells of the rest
+			if outcome == "failed" { // the disk job manager logs the other outcomes
 				detail["what"] = "missed"
 				r.Note(audit.GuestSnapshot, guest, 0, detail)
 			}
@@ -50,13 +51,13 @@ func (s *Snapshots) StartDue(ctx context.Context) error { return s.jobs.StartDue
 // Forget removes the documents of a guest that was deleted.
 func (s *Snapshots) Forget(ctx context.Context, guest string) error { return s.jobs.Forget(ctx, guest) }
 
-// Status is that of a guest's schedule; nil: it has none.
+// Status returns the status of a guest's schedule, or nil if it has none.
 func (s *Snapshots) Status(a *raftstate.Assignment) *snapshotplan.Status {
 	return diskjobs.Schedule(s.jobs.p.Node, a).Status(a, time.Now())
 }
 
-// Set gives a guest a schedule in place of the one that it has, and says how things are then. One without times stands for none. A guest that had none
-// gets its first snapshot at once, while somebody is there to see it fail.
+// Set replaces a guest's schedule and returns the resulting status. An empty p.When removes the schedule. A guest that
+// had none gets its first snapshot at once, so that the user sees any failure.
 func (s *Snapshots) Set(ctx context.Context, guest string, p snapshotplan.Plan, operator string, dryRun bool) (*snapshotplan.Status, error) {
 	j := s.jobs
 	a, err := j.p.Node.Find(guest)

@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Locations are the directories in which this host may have backups: those of its guests' plans, and of the last
-// backup, which 0.3.0 may have made.
+// Locations returns the directories in which this host may have backups: those of its guests' plans, and that of the
+// last backup, which 0.3.0 may have made.
 func (j *Jobs) Locations() (all []catalog.Location) {
 	self := j.p.Config.Name
 	for _, name := range j.guests() {
@@ -66,7 +66,8 @@ func (t *attempt) brokenFolders() (names []string) {
 	return slices.Compact(names)
 }
 
-// StartNewSeries has the plan of a guest make a full backup: at once, but at most once a day, and otherwise at its next time.
+// StartNewSeries requests a full backup under the guest's plan. It runs immediately at most once a day, and otherwise
+// at the next scheduled time.
 func (j *Jobs) StartNewSeries(ctx context.Context, a *raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()

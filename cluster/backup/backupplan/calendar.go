@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Calendar keeps one backup for each of the last so many hours, days, weeks, months and years that have one.
+// Calendar keeps one backup for each of the last N hours, days, weeks, months and years that have one.
 type Calendar struct {
 	KeepHourly  int `json:"keep_hourly,omitempty"`
 	KeepDaily   int `json:"keep_daily,omitempty"`
@@ -26,7 +26,7 @@ type Rule struct {
 	period     func(local time.Time) int64 // ascends with time
 }
 
-// Rules returns all five, pointing into c.
+// Rules returns the five rules, whose counts point into c.
 func (c *Calendar) Rules() []Rule {
 	return []Rule{
 		{"hourly", "hours", &c.KeepHourly, func(t time.Time) int64 { return t.Unix() - int64(t.Minute()*60+t.Second()) }}, // a repeated hour is two
@@ -52,7 +52,7 @@ func (c Calendar) ShorterThan(old Calendar) bool {
 	return !slices.EqualFunc(c.Rules(), old.Rules(), func(a, b Rule) bool { return *a.Count >= *b.Count })
 }
 
-// Level is the cluster level that the calendar needs. Older members would ignore it and delete what it keeps.
+// Level returns the cluster level that the calendar needs. Older members would ignore it and delete what it keeps.
 func (c Calendar) Level() int {
 	if c == (Calendar{}) {
 		return 0
@@ -60,7 +60,7 @@ func (c Calendar) Level() int {
 	return 4
 }
 
-// CalendarText continues a description of retention: ", 7 daily, 10 yearly".
+// CalendarText returns a suffix for a description of the retention, such as ", 7 daily, 10 yearly".
 func (c Calendar) CalendarText() (text string) {
 	for _, r := range c.Rules() {
 		if *r.Count > 0 {
@@ -74,7 +74,8 @@ func (c Calendar) CalendarText() (text string) {
 type Candidate struct {
 	Time  time.Time // in the zone whose calendar applies
 	Depth int       // in its chain. A period is represented by its first backup of the lowest depth, which has the fewest ancestors
-	// Suspect backups never take the place of others, but stay as long as they would otherwise: damage may be small or a passing read error.
+	// Suspect backups never displace others, but are kept as long as they would be otherwise: the damage may be small,
+	// or a transient read error.
 	Suspect bool
 }
 
@@ -102,8 +103,8 @@ func (r Rule) keeps(backups []Candidate, withSuspects bool) (kept []int) {
 			best[period] = i
 		}
 	}
-	// A period expires when Count others have followed it. Those with earlier dates are counted apart, so that a clock
-	// that falls back displaces nothing at once, and a backup dated in the future does not stay until then.
+	// A period expires when Count others have followed it. Followers with earlier dates are counted separately, so that
+	// a clock that steps back displaces nothing at once, and a backup dated in the future is not kept until then.
 	var followers []int64
 	for _, i := range slices.Backward(slices.Sorted(maps.Values(best))) {
 		period := r.period(backups[i].Time)

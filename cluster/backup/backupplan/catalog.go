@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/restorepoint"
 )
 
-// WithCatalog returns the state according to the guest's listed backups, oldest first. The record says which backups
-// were made; the catalog says which of them are still good.
+// WithCatalog returns the state corrected by the guest's listed backups, oldest first. The record shows which backups
+// were made, and the catalog which of them are still good.
 func (s State) WithCatalog(points []restorepoint.Point, now time.Time) State {
 	if s.Last = s.lastGood(points, now); s.Plan == nil || s.Planned == nil {
 		return s

@@ -7,10 +7,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 )
 
-// Level is the cluster level that the plan needs.
+// Level returns the cluster level that the plan needs.
 func (p Plan) Level() int { return max(p.Calendar.Level(), retention.LockLevel(p.LockSeconds)) }
 
-// LockText continues a description of the retention.
+// LockText returns the suffix that describes the retention lock.
 func (p Plan) LockText() string { return retention.LockText(p.LockSeconds) }
 
 // RetentionText describes the retention: "14 recent, 10 yearly, locked for 30d".

@@ -7,17 +7,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// RetryPauses are those before each further attempt of a round. After the last one the next round is waited for.
+// RetryDelays are the delays before each retry within a round. After the last retry, the plan waits for the next round.
 var RetryPauses = []time.Duration{2 * time.Second, time.Minute, 10 * time.Minute, time.Hour}
 
-// Facts are what a host knows beside the state.
+// Facts are a host's local inputs to Decide.
 type Facts struct {
 	Self    string
 	Now     time.Time
-	Sources []string // those of the guest whose daemons are alive
-	// Working says that this daemon makes a backup of the guest.
+	Sources []string // the guest's Sources whose daemons are alive
+	// Working is true if this daemon is backing up the guest.
 	Working bool
-	// ClaimLost says that the daemon of the host that has the claim is gone.
+	// ClaimLost is true if the daemon of the host that holds the claim is gone.
 	ClaimLost bool
 }
 
@@ -26,11 +26,11 @@ type Step int
 
 const (
 	Wait     Step = iota
-	Begin         // an attempt
-	BrokeOff      // note that the attempt under way has failed: its host can't do that any more
+	Begin         // start an attempt
+	BrokeOff      // record the claimed attempt as failed, since its host no longer can
 )
 
-// Decide says what a host does about the plan of a guest.
+// Decide returns what a host must do for the plan of a guest.
 func (s *State) Decide(f Facts) Step {
 	switch {
 	case f.Working:
@@ -62,12 +62,12 @@ func (s *State) Decide(f Facts) Step {
 	return Wait
 }
 
-// due says that a new round has to begin.
+// due reports whether a new round must start.
 func (s *State) due(now time.Time) bool {
 	return s.Ordered || s.replacementDue(now) || !s.unchanged && s.times.Due(latest(now, s.Plan.Since, s.Round), now)
 }
 
-// retry is when the round's next attempt begins; zero: it has none.
+// nextRetry returns when the round's next attempt starts, or the zero time if there is none.
 func (s *State) retry() time.Time {
 	if s.Failure == nil || s.Failed < 1 || s.Failed > len(RetryPauses) {
 		return time.Time{}
@@ -75,7 +75,7 @@ func (s *State) retry() time.Time {
 	return s.Failure.At.Add(RetryPauses[s.Failed-1])
 }
 
-// latest is the last one of some moments. Those of a clock that was ahead don't count.
+// latest returns the latest of the given times, ignoring those from a clock that was ahead.
 func latest(now time.Time, moments ...time.Time) (last time.Time) {
 	for _, at := range moments {
 		if at.After(last) && !schedule.Ahead(at, now) {
@@ -87,17 +87,17 @@ func latest(now time.Time, moments ...time.Time) (last time.Time) {
 
 // Series is a folder of backups that build on each other.
 type Series struct {
-	Backups int // that are whole
+	Backups int // number of complete backups
 	Damaged bool
 }
 
-// Continues says whether the next backup goes into the newest of the series, which are given from the oldest on.
+// Continues reports whether the next backup goes into the newest series. all is sorted oldest first.
 func (p *Plan) Continues(all []Series) bool {
 	return len(all) > 0 && !all[len(all)-1].Damaged && all[len(all)-1].Backups < p.FullEvery
 }
 
-// Expired is how many of the series, from the oldest on, are deleted: those without which enough backups are left. Ages play no part, so neither
-// a wrong clock nor weeks of failures cost a backup. Of a damaged series none counts.
+// Expired returns how many of the oldest series can be deleted while Keep backups remain. Age is ignored, so neither a
+// wrong clock nor weeks of failures cost a backup. The backups of a damaged series do not count.
 func (p *Plan) Expired(all []Series) int {
 	left := 0
 	for i, s := range slices.Backward(all) {

@@ -1,8 +1,10 @@
-// Package backupplan decides about planned backups: when one is due, which host makes it, when it is tried again or overdue, and which old ones are
-// deleted. It does no I/O and has no clock: package backupjobs does what is decided here.
+// Package backupplan makes the decisions about planned backups: when one is due, which host makes it, when it is
+// retried or overdue, and which old ones are deleted. It does no I/O and has no clock; package backupjobs carries out
+// the decisions.
 //
-// A guest has two replicated documents under its name. Its Plan is what an administrator wants. Its Record is what has come of it, and is changed by
-// hosts. A host begins a planned backup only after the cluster has taken its claim into the Record, so at most one does.
+// Each guest has two replicated documents under its name. The Plan is the administrator's configuration. The Record
+// holds the results, and is updated by hosts. A host starts a planned backup only after its claim is committed in the
+// Record, so at most one host does.
 package backupplan
 
 import (
@@ -20,10 +22,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// PlanKind and RecordKind are those of the documents.
+// PlanKind and RecordKind are the kinds of the two documents.
 const PlanKind, RecordKind = "backup-plan", "backup-record"
 
-// What a plan has unless it says otherwise.
+// Defaults of a plan.
 const (
 	DefaultKeep         = 14
 	DefaultFullEvery    = 7
@@ -32,12 +34,12 @@ const (
 
 const (
 	keepMax = 10000
-	// FullEveryMax is how many backups can build on each other.
+	// MaxFullEvery is the maximum length of a backup chain.
 	FullEveryMax    = 128
 	overdueAfterMax = 31 * 24 * 3600 // seconds
 )
 
-// Plan says when a guest is backed up, where to, and how many backups are kept.
+// Plan defines when a guest is backed up, where to, and how many backups are kept.
 type Plan struct {
 	// Directory gets a folder for each series of backups. It is on the host that makes the backup.
 	Directory string `json:"directory"`
@@ -48,21 +50,21 @@ type Plan struct {
 	Calendar
 	// LockSeconds is the minimum age of its backups. Existing ones keep it whatever happens to the plan.
 	LockSeconds int64 `json:"lock_seconds,omitempty"`
-	// FullEvery is how many backups a series has. The first one has the whole disks.
+	// FullEvery is the number of backups in a series. The first one is a full backup.
 	FullEvery int `json:"full_every,omitempty"`
-	// Check has each backup read back before it counts as good.
+	// Check verifies each backup before it counts as good.
 	Check bool `json:"check,omitempty"`
 	// NoFreeze leaves the guest's file systems unfrozen.
 	NoFreeze bool `json:"no_freeze,omitempty"`
-	// Host is the only one that makes them; empty: either of the guest's.
+	// Host pins the backups to one host. If it is empty, either of the guest's hosts makes them.
 	Host string `json:"host,omitempty"`
-	// OverdueAfterSeconds is how long after its time a backup has to be whole.
+	// OverdueAfterSeconds is how long after its scheduled time a backup must be complete.
 	OverdueAfterSeconds int64 `json:"overdue_after_seconds,omitempty"`
 	// AllowUnencrypted permits unencrypted backups of a guest whose earlier ones were encrypted.
 	AllowUnencrypted bool `json:"allow_unencrypted,omitempty"`
 }
 
-// Complete gives a plan the defaults for what it leaves out, and says what is wrong with it.
+// Complete fills in the defaults and validates the plan.
 func (p Plan) Complete() (Plan, error) {
 	p.Keep, p.FullEvery, p.Zone = cmp.Or(p.Keep, DefaultKeep), cmp.Or(p.FullEvery, DefaultFullEvery), cmp.Or(p.Zone, "UTC")
 	p.OverdueAfterSeconds = cmp.Or(p.OverdueAfterSeconds, int64(DefaultOverdueAfter/time.Second))
@@ -87,7 +89,7 @@ func (p Plan) check() (s schedule.Schedule, err error) {
 	return schedule.Parse(p.When, p.Zone)
 }
 
-// CheckDirectory says why a path can't be that of a directory for backups.
+// CheckDirectory returns an error if dir is not a valid path for a backup directory.
 func CheckDirectory(dir string) error {
 	if !filepath.IsAbs(dir) || filepath.Clean(dir) != dir || names.File(dir) != nil {
 		return fmt.Errorf("%s is not a normalized absolute path of a directory on the host that writes the backup", textfmt.Shell(dir))
@@ -95,7 +97,8 @@ func CheckDirectory(dir string) error {
 	return nil
 }
 
-// Sources are the hosts that hold a whole copy of a guest: the replica's first, where a backup costs the guest nothing.
+// Sources returns the hosts that hold a complete copy of a guest's disks. The replica's host comes first, because a
+// backup there does not slow the guest.
 func Sources(a *raftstate.Assignment) []string {
 	switch {
 	case !a.Runs() && a.Desired != raftstate.DesiredStopped: // it is about to start
@@ -112,13 +115,13 @@ func Sources(a *raftstate.Assignment) []string {
 	return []string{a.Primary.Host}
 }
 
-// Posted is a plan as the document store has it.
+// Posted is a plan as stored in the document store.
 type Posted struct {
 	Plan
-	Created uint64 `json:"created"` // of the guest: a later one of its name has no plan
-	// Since is when it got its times. Those before are not made up for.
+	Created uint64 `json:"created"` // of the guest, so that a later guest of the same name has no plan
+	// Since is when the schedule was set. Earlier scheduled times are not caught up on.
 	Since time.Time `json:"since"`
-	// Policy is the one that the plan is a copy of, at PolicyVersion; empty: it is the guest's own.
+	// Policy names the policy that the plan was copied from, at PolicyVersion. It is empty for a guest's own plan.
 	Policy        string `json:"policy,omitempty"`
 	PolicyVersion uint64 `json:"policy_version,omitempty"`
 	// Adopted extends its retention to the folders of the guest's earlier plans and policies.
@@ -136,18 +139,20 @@ func (p *Posted) Source() string {
 // Needed reports whether a guest has data to back up.
 func Needed(a *raftstate.Assignment) bool { return a.Spec.KeepsState() && !a.IsTrial() }
 
-// State is what the cluster knows of the backups of a guest.
+// State is the replicated backup state of a guest.
 type State struct {
-	Plan *Posted // nil: it has none
+	Plan *Posted // nil if the guest has none
 	Record
 	times schedule.Schedule
-	// unchanged says that the guest has not run since its last planned backup. More would only push older ones out.
+	// unchanged is true if the guest has not run since its last planned backup. More backups would only displace older
+	// ones.
 	unchanged bool
-	// lost says that its last planned backup is missing.
+	// lost is true if the last planned backup is missing.
 	lost bool
 }
 
-// Read makes the state of a guest of its documents. What can't be read, or is about an earlier guest of its name, counts as absent.
+// Read builds the state of a guest from its documents. A document that is unreadable, or belongs to an earlier guest of
+// the same name, counts as absent.
 func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 	s := State{Record: Record{Created: a.Created}}
 	if record.Version != 0 {
@@ -168,7 +173,8 @@ func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 	return s
 }
 
-// Replaced is the document for a new plan. One that is set again and again, as by a tool for configurations, is due and overdue all the same.
+// Replaced returns the document for a new plan. It keeps Since if the schedule is unchanged, so that a plan that a
+// configuration tool sets repeatedly still becomes due and overdue.
 func (s *State) Replaced(p Plan, now time.Time) Posted {
 	next := Posted{Plan: p, Created: s.Created, Since: now, Adopted: s.staysAdopted("", p)}
 	if old := s.Plan; old != nil && old.When == p.When && old.Zone == p.Zone {
@@ -177,12 +183,12 @@ func (s *State) Replaced(p Plan, now time.Time) Posted {
 	return next
 }
 
-// With is the state under another plan, which is complete.
+// With returns the state under another plan, which must have passed Complete.
 func (s State) With(p Posted) State {
 	s.Plan = &p
-	s.times, _ = p.check() // Complete has said what is wrong
+	s.times, _ = p.check() // Complete has reported any error
 	return s
 }
 
-// Day is the date of a moment in the plan's zone.
+// Day returns the date of at in the plan's time zone.
 func (s *State) Day(at time.Time) string { return s.times.In(at).Format(time.DateOnly) }

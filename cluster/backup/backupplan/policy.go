@@ -15,7 +15,7 @@ import (
 const (
 	// PolicyKind is the kind of the documents that hold a PostedPolicy.
 	PolicyKind = "backup-policy"
-	// PoliciesMax limits the policies of a cluster.
+	// MaxPolicies limits the policies of a cluster.
 	PoliciesMax = 64
 	priorityMax = 1000
 )
@@ -64,14 +64,14 @@ func (p Policy) Scope() string {
 	return text
 }
 
-// PostedPolicy is a policy as the document store has it.
+// PostedPolicy is a policy as stored in the document store.
 type PostedPolicy struct {
 	Policy
 	Mounts  map[string]string `json:"mounts,omitempty"` // for the Record of each guest
 	Version uint64            `json:"-"`                // of its document
 }
 
-// Level is the cluster level that the document needs.
+// Level returns the cluster level that the document needs.
 func (p PostedPolicy) Level() int { return max(4, p.Plan.Level()) }
 
 // SortPolicies sorts by precedence: those with a tag first, then by descending priority, then by name.
@@ -81,7 +81,7 @@ func SortPolicies(all []PostedPolicy) {
 	})
 }
 
-// Under returns the plan that a guest with these tags should have under sorted policies; nil: none. It returns
+// Under returns the plan that a guest with these tags should have under the sorted policies, or nil if none. It returns
 // s.Plan itself if that is up to date, which a guest's own plan always is.
 func (s *State) Under(policies []PostedPolicy, tags []string, now time.Time) *Posted {
 	i := slices.IndexFunc(policies, func(p PostedPolicy) bool {

@@ -10,68 +10,68 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// errorMax bounds what a record keeps of an error.
+// maxErrorLength limits the error messages in a record.
 const errorMax = 1000
 
-// Record is what has come of the backups of a guest.
+// Record holds the results of a guest's backups.
 type Record struct {
 	Created uint64  `json:"created"`        // of the guest
 	Last    *Backup `json:"last,omitempty"` // planned or not; see State.WithCatalog
-	// HadCalendar says that a plan of the guest has had a Calendar. Its backups outlive that plan.
+	// HadCalendar is true if any plan of the guest has had a Calendar. The backups outlive that plan.
 	HadCalendar bool `json:"had_calendar,omitempty"`
 
-	// All that follows is about planned backups. A round is the attempts to make one of them.
+	// The remaining fields concern planned backups. A round is the series of attempts to make one backup.
 	Planned *Backup   `json:"planned,omitempty"` // the last good one
-	Round   time.Time `json:"round,omitzero"`    // when the last one began
-	Ordered bool      `json:"ordered,omitempty"` // somebody wants one now
+	Round   time.Time `json:"round,omitzero"`    // start of the last round
+	Ordered bool      `json:"ordered,omitempty"` // an immediate backup was requested
 	Claim   *Claim    `json:"claim,omitempty"`   // the attempt under way
-	Failed  int       `json:"failed,omitempty"`  // attempts of a round that is not over
+	Failed  int       `json:"failed,omitempty"`  // failed attempts of the current round
 	Failure *Failure  `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
-	// Undeleted says why old backups are still there.
+	// Undeleted is the error that prevented the deletion of old backups.
 	Undeleted string `json:"undeleted,omitempty"`
-	// NewSeries says that the next backup has to be a full one. Renewed is when damage or loss last started one.
+	// NewSeries is true if the next backup must be a full one. Renewed is when damage or loss last triggered one.
 	NewSeries bool      `json:"new_series,omitempty"`
 	Renewed   time.Time `json:"renewed,omitzero"`
 	// Mounts has, by host, the mount point that the plan's directory is expected on.
 	Mounts map[string]string `json:"mounts,omitempty"`
 }
 
-// Backup is one that is whole.
+// Backup describes a complete backup.
 type Backup struct {
-	At        time.Time `json:"at"` // it holds every write that was acknowledged before
+	At        time.Time `json:"at"` // it holds every write acknowledged before this time
 	Host      string    `json:"host"`
 	Directory string    `json:"directory"`
-	Number    int       `json:"number,omitempty"` // in the names of its images; 0: it has raw files
-	Bytes     int64     `json:"bytes"`            // that its own files take
-	Seconds   float64   `json:"seconds"`          // that the copying took
+	Number    int       `json:"number,omitempty"` // as in its image names; 0 for raw files
+	Bytes     int64     `json:"bytes"`            // size of its own files
+	Seconds   float64   `json:"seconds"`          // duration of the copy
 	Planned   bool      `json:"planned,omitempty"`
-	Checked   bool      `json:"checked,omitempty"` // it was read back
-	// Stopped says that the guest did not run, and Term which term it was in.
+	Checked   bool      `json:"checked,omitempty"` // it was verified
+	// Stopped is true if the guest was not running. Term is the guest's term at that time.
 	Stopped bool           `json:"stopped,omitempty"`
 	Term    raftstate.Term `json:"term,omitempty"`
 }
 
-// Claim says which host makes a planned backup.
+// Claim names the host that is making a planned backup.
 type Claim struct {
 	Host     string    `json:"host"`
 	Began    time.Time `json:"began"`
-	Checking bool      `json:"checking,omitempty"` // it is being read back
+	Checking bool      `json:"checking,omitempty"` // the backup is being verified
 }
 
-// Failure is an attempt that has made no good backup.
+// Failure describes a failed attempt.
 type Failure struct {
 	At    time.Time `json:"at"`
 	Host  string    `json:"host"`
 	Error string    `json:"error"`
-	InRow int       `json:"in_row"` // so many have failed, this one included
+	InRow int       `json:"in_row"` // consecutive failures, including this one
 }
 
-// Holds says that a claim is still the one that counts.
+// Holds reports whether c is still the current claim.
 func (r *Record) Holds(c Claim) bool {
 	return r.Claim != nil && r.Claim.Host == c.Host && r.Claim.Began.Equal(c.Began)
 }
 
-// Begin notes that a host makes an attempt.
+// Begin records that a host starts an attempt, and returns its claim.
 func (s *State) Begin(host string, now time.Time) Claim {
 	if s.due(now) {
 		if s.lost && !s.Ordered {
@@ -120,7 +120,7 @@ func (r *Record) SetMount(host, mount string) {
 	}
 }
 
-// Stop ends the round without a backup, as somebody has ordered.
+// Stop ends the round without a backup, after a cancellation.
 func (r *Record) Stop() { r.Claim, r.Failed, r.Ordered = nil, 0, false }
 
 // Fail ends the attempt under way.
@@ -133,14 +133,14 @@ func (r *Record) Fail(why string, now time.Time) {
 	r.Failed++
 }
 
-// Pruned notes how deleting old backups has ended.
+// Pruned records the result of deleting old backups.
 func (r *Record) Pruned(err error) {
 	if r.Undeleted = ""; err != nil {
 		r.Undeleted = textfmt.Short(err.Error(), errorMax)
 	}
 }
 
-// Unplan forgets what has come of a plan. An attempt under way comes to its end.
+// Unplan clears the results of a plan. A running attempt keeps its claim and finishes.
 func (r *Record) Unplan() {
 	*r = Record{Created: r.Created, Last: r.Last, HadCalendar: r.HadCalendar, Claim: r.Claim}
 }

@@ -28,7 +28,7 @@ type Chain struct {
 	Points []restorepoint.Point // by ascending number
 }
 
-// Verdict says what remains of a Chain.
+// Verdict describes what remains of a Chain.
 type Verdict struct {
 	All     bool             // nothing is deleted
 	Through int              // otherwise, the highest number that stays; 0: the folder is deleted
@@ -37,7 +37,7 @@ type Verdict struct {
 
 // Retain applies the retention to chains, which are in the order of their creation. The current time plays no part.
 func (p *Posted) Retain(chains []Chain) []Verdict {
-	zone, _ := schedule.Zone(p.Zone) // was checked
+	zone, _ := schedule.Zone(p.Zone) // already validated
 	var series []Series
 	var candidates []Candidate
 	for _, c := range chains {
@@ -151,7 +151,8 @@ type RetentionEffect struct {
 	Warnings []string             `json:"warnings,omitempty"`
 }
 
-// Expiring returns the points that next would delete and old would not, with the reasons that keep them now. Either plan may be nil.
+// Expiring returns the points that next would delete and old would not, with the reasons that keep them now. Either
+// plan may be nil.
 func Expiring(old, next *Posted, cluster string, points []restorepoint.Point) (lost []restorepoint.Point) {
 	before := old.Explain(cluster, points)
 	for i, b := range next.Explain(cluster, points) {

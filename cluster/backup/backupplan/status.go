@@ -2,22 +2,23 @@ package backupplan
 
 import "time"
 
-// Status is what people are told of the backups of a guest.
+// Status is the backup status of a guest as shown to users.
 type Status struct {
 	Plan    *Plan    `json:"plan,omitempty"`
 	Policy  string   `json:"policy,omitempty"` // that Plan comes from
 	Last    *Backup  `json:"last,omitempty"`   // the last good one, planned or not
 	Running *Running `json:"running,omitempty"`
-	// Next is when the plan's next attempt begins. It is past while one waits for the guest, a host or another backup.
+	// Next is when the plan's next attempt starts. It is in the past while the attempt waits for the guest, a host or
+	// another backup.
 	Next time.Time `json:"next,omitzero"`
-	// Wanted says that the plan owes a backup: it is due, under way, or will be tried again.
+	// Wanted is true if a planned backup is due, running or about to be retried.
 	Wanted bool `json:"wanted,omitempty"`
-	// Deadline is when there has to be a newer good backup, and Overdue says that it has passed.
+	// Deadline is when a newer good backup must exist. Overdue is true if it has passed.
 	Deadline time.Time `json:"deadline,omitzero"`
 	Overdue  bool      `json:"overdue,omitempty"`
 	// Failure is the plan's last attempt, unless one has succeeded since.
 	Failure *Failure `json:"failure,omitempty"`
-	// Undeleted says why the plan's old backups are still there.
+	// Undeleted is the error that prevented the deletion of the plan's old backups.
 	Undeleted string `json:"undeleted,omitempty"`
 	// Change is only in the response to setting a plan that affects existing backups.
 	Change *RetentionEffect `json:"change,omitempty"`
@@ -27,12 +28,13 @@ type Status struct {
 type Running struct {
 	Host     string `json:"host"`
 	Planned  bool   `json:"planned,omitempty"`
-	Checking bool   `json:"checking,omitempty"` // it is copied, and is being read back
-	Bytes    int64  `json:"bytes,omitempty"`    // of the disks that have been gone through, of Of
+	Checking bool   `json:"checking,omitempty"` // the copy is done and is being verified
+	Bytes    int64  `json:"bytes,omitempty"`    // disk bytes processed so far, out of Of
 	Of       int64  `json:"of,omitempty"`
 }
 
-// Status is the state at a moment; nil: there is nothing to tell. copying is what a process of the guest tells; nil: none makes a backup.
+// Status returns the status at the time now, or nil if there is nothing to report. copying is the progress reported by
+// one of the guest's processes, or nil if none is making a backup.
 func (s *State) Status(now time.Time, copying *Running) *Status {
 	t := Status{Last: s.Last, Running: copying}
 	if c := s.Claim; c != nil {
@@ -61,7 +63,7 @@ func (s *State) Status(now time.Time, copying *Running) *Status {
 	return &t
 }
 
-// Next is when the next attempt of a guest with a plan begins, or should have begun.
+// Next returns when the next attempt starts, or should have started. The guest must have a plan.
 func (s *State) Next(now time.Time) time.Time {
 	from := latest(now, s.Plan.Since, s.Round)
 	if s.Ordered || s.replacementDue(now) || from.IsZero() {
@@ -74,5 +76,6 @@ func (s *State) Next(now time.Time) time.Time {
 	return next
 }
 
-// Failing says that people have to hear of failures. One alone is what a takeover causes, and the next attempt mends it.
+// Failing reports whether users must be alerted to failures. A single failure is normal after a failover, and the next
+// attempt recovers from it.
 func (t *Status) Failing() bool { return t.Failure != nil && t.Failure.InRow > 1 }

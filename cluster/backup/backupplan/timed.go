@@ -6,7 +6,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// Timed is the state of a guest under a plan of which only the times count, as one for snapshots. p may be nil.
+// Timed returns the state of a guest under a plan of which only the schedule matters, such as a snapshot plan. p may be
+// nil.
 func Timed(a *raftstate.Assignment, p *Posted, record docstore.Document) State {
 	s := Read(a, docstore.Document{}, record)
 	if p == nil {

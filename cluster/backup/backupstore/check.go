@@ -18,21 +18,22 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// Checked is what a check has found out about an image.
+// Checked is the verification result for one image.
 type Checked struct {
 	File      string    `json:"file"`
 	Time      time.Time `json:"time"`             // when its backup was made
 	SizeBytes uint64    `json:"size_bytes"`       // of the disk
-	ReadBytes uint64    `json:"read_bytes"`       // of data that it has
-	Before    string    `json:"before,omitempty"` // the image that has what is not in this one
-	// Error says what is wrong with it; empty: the disk can be restored from it.
+	ReadBytes uint64    `json:"read_bytes"`       // bytes of data read from it
+	Before    string    `json:"before,omitempty"` // its backing file
+	// Error describes what is wrong with the image. It is empty if the disk can be restored from it.
 	Error string `json:"error,omitempty"`
-	// MissingKey is the ID of the key without which it could not be checked. Error is no sign of damage then.
+	// MissingKey is the ID of the missing key that prevented the check. Error does not indicate damage then.
 	MissingKey string `json:"missing_key,omitempty"`
 }
 
-// Check reads images back and compares all that they have with their sums. path is a directory, or an image, with which those before it are read. tell
-// hears how many bytes of about how many have been read; nil: nobody listens. What is wrong with an image stands in its result.
+// Check verifies all data of images against their checksums. path is a directory, or an image, which is verified with
+// its backing chain. progress, if not nil, receives the bytes read and the estimated total. An image's problems are
+// reported in its result.
 func Check(ctx context.Context, path string, tell func(done, total int64), keys encryption.Keys) ([]Checked, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -81,23 +82,24 @@ func Check(ctx context.Context, path string, tell func(done, total int64), keys 
 
 var errNone = errors.New("no backup from `pollux guest backup --to` was found")
 
-// check is one under way.
+// check is a running verification.
 type check struct {
 	ctx   context.Context
 	dir   fsproxy.Dir
 	keys  encryption.Keys
 	known map[string]*checkedImage
-	order []string // the names of known
+	order []string // keys of known, in order of completion
 
 	tell        func(done, total int64)
 	done, total int64
 	// maxAge is how old a recorded verification may be to stand in for reading an image.
 	maxAge time.Duration
-	// outage says that an image was unreadable despite retries. The others get none: there may be hundreds.
+	// outage is true once an image was unreadable despite retries. The others are then not retried, as there may be
+	// hundreds.
 	outage bool
 }
 
-// all reads the images of a directory.
+// all verifies the images of a directory.
 func (c *check) all(files []found) {
 	slices.SortFunc(files, func(a, b found) int { return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.number, b.number)) })
 	for _, f := range files {
@@ -106,7 +108,7 @@ func (c *check) all(files []found) {
 	c.together(files)
 }
 
-// expect counts what will be read of an image.
+// expect adds the size of an image to the estimated total.
 func (c *check) expect(name string) {
 	if info, err := c.dir.Lstat(name); err == nil {
 		c.total += info.Size()
@@ -118,13 +120,13 @@ type checkedImage struct {
 	head
 	parent     string
 	encrypted  bool
-	unreadable bool // Error is no sign of damage
-	depth      int  // so many images it consists of
+	unreadable bool // Error does not indicate damage
+	depth      int  // length of its chain
 	fileBytes  int64
-	verified   time.Time // the oldest verification among them
+	verified   time.Time // oldest verification in its chain
 }
 
-// image reads an image, after those that it builds on.
+// image verifies an image after its backing chain.
 func (c *check) image(name string) *checkedImage {
 	if i := c.known[name]; i != nil {
 		return i
@@ -153,7 +155,7 @@ func (c *check) image(name string) *checkedImage {
 	return r
 }
 
-// data compares what an image has of its disk with the sums.
+// verifyData verifies an image's data against its checksums.
 func (c *check) data(i *image, r *checkedImage) error {
 	if last := lastVerification(c.dir, i); c.maxAge == Never || time.Since(last.Time).Abs() < c.maxAge {
 		if r.verified = last.Time; last.Damage != "" {
@@ -161,7 +163,7 @@ func (c *check) data(i *image, r *checkedImage) error {
 		}
 		return nil
 	}
-	// What was written a moment ago would come from this machine's memory, whatever has arrived on the medium.
+	// Recently written data would otherwise come from the page cache instead of the medium.
 	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED)
 	err := i.verify(c.ctx, func(n int64) {
 		r.ReadBytes += uint64(n)
@@ -175,7 +177,7 @@ func (c *check) data(i *image, r *checkedImage) error {
 	return err
 }
 
-// base says of how many images a backup consists, and what is wrong with the one before.
+// checkParent returns the length of an image's chain, and any problem with its backing file.
 func (c *check) base(i *image) (depth int, err error) {
 	if i.parent == "" {
 		return 1, nil
@@ -202,7 +204,7 @@ func (c *check) base(i *image) (depth int, err error) {
 	return depth, err
 }
 
-// together finds backups that lack a disk, as when power failed while they got their names.
+// markIncomplete flags backups that lack a disk, as after a power failure while their images were being renamed.
 func (c *check) together(files []found) {
 	type backup struct {
 		guest  string

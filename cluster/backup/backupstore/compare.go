@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// IsImageName says whether a file is called like the image of a backup.
+// IsImageName reports whether a file is named like a backup image.
 func IsImageName(name string) bool { return named.MatchString(name) }
 
 // OpenWholeOf opens the backup of a guest that an image belongs to.

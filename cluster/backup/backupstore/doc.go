@@ -1,16 +1,18 @@
-// Package backupstore writes and reads the backups of a guest's disks that `pollux guest backup --to` makes: in one directory, for each disk, a series of
-// qcow2 images. The first has the whole disk, and each further one what has changed since the one before, which is its backing file. Any program that
-// knows qcow2 reads them.
+// Package backupstore writes and reads the disk backups that `pollux guest backup --to` makes. A directory holds a
+// series of qcow2 images for each disk. The first is a full image. Each later one has the changes since its
+// predecessor, which is its backing file. Any qcow2 tool can read them.
 //
-// Such an image also has a sum of each cluster of the disk, where programs that know qcow2 see free clusters. What has changed since the last backup
-// follows from the sums, so nobody has to note what a guest writes between two backups, and a check finds out whether an image is as it was written.
+// Each image also stores a checksum of every cluster of the disk, in clusters that other tools see as free. The
+// checksums show what has changed since the last backup, so the guest's writes need not be tracked between backups.
+// They also allow an image to be verified.
 //
-//	cluster 0                     header. An extension of it says what the image belongs to, and has the sum of all tables
-//	clusters of the disk          in the order in which they came
-//	a table, and two of sums      for each 512 MiB of the disk of which the image has anything: where its clusters lie, and their sums
-//	first table, reference counts as qcow2 wants them
-//	sums of the tables            one for each 512 MiB
+//	cluster 0                    header; an extension identifies the image and holds the root checksum of all tables
+//	data clusters                in the order of their arrival
+//	L2 table, 2 of checksums     for each 512 MiB of the disk that the image touches: cluster offsets and checksums
+//	L1 table, reference counts   as qcow2 specifies
+//	table checksums              one for each 512 MiB
 //
-// Invariants. An image gets its name when it is whole and durable (Set), and nobody writes to it from then on. It names the sum of the one before it, so
-// another file in that one's place is noticed. Whatever is read is compared with its sum.
+// Invariants: An image gets its final name once it is complete and durable (Set), and is never written afterwards. It
+// records the root checksum of its backing file, so a substituted file is detected. All data is checked against its
+// checksum when it is read.
 package backupstore

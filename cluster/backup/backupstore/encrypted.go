@@ -11,8 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// An encrypted image is one age file, NAME.N.qcow2.age. An age file can't be rewritten and the qcow2 header is known last, so the plaintext is
-// the image with an empty first cluster, followed by the header. Backing files are named without the suffix, as they are after decryption.
+// An encrypted image is one age file, NAME.N.qcow2.age. An age file can't be rewritten and the qcow2 header is known
+// last, so the plaintext is the image with an empty first cluster, followed by the header. Backing files are named
+// without the suffix, as they are after decryption.
 const encryptedSuffix = ".age"
 
 // IsEncryptedName reports whether a file is named like an encrypted image.
@@ -38,7 +39,7 @@ func stored(dir fsproxy.Dir, name string) string {
 	return name
 }
 
-// fileName is the name of the file for a new image.
+// fileName returns the file name for a new image.
 func fileName(image string, keys encryption.Keys) string {
 	if keys.Enabled() {
 		return image + encryptedSuffix
@@ -119,7 +120,8 @@ func (i *image) decrypt(keys encryption.Keys) error {
 	return nil
 }
 
-// verifyUnused authenticates the clusters of an encrypted image that hold neither data nor checksums. Pollux never needs them, but age would stop there.
+// verifyUnused authenticates the clusters of an encrypted image that hold neither data nor checksums. Pollux never
+// needs them, but age would stop there.
 func (i *image) verifyUnused() error {
 	if i.key == "" {
 		return nil
@@ -160,7 +162,7 @@ func CheckNoneEncrypted(dir fsproxy.Dir, guest string) error {
 // Encrypted reports whether the chain's newest image is encrypted.
 func (c *Chain) Encrypted() bool { return c.images[0].key != "" }
 
-// UseKeys has the set encrypt its images if encryption is enabled. It must be called before anything else.
+// UseKeys makes the set encrypt its images if encryption is enabled. It must be called before any other method.
 func (s *Set) UseKeys(keys func() encryption.Keys) error {
 	if s.keys, s.keysNow = keys(), keys; s.raw && s.keys.Enabled() {
 		return ErrRawEncrypted
@@ -183,10 +185,10 @@ func (s *Set) UseKeys(keys func() encryption.Keys) error {
 	return s.keys.CheckCurrent()
 }
 
-// previous is the file of a disk's last backup.
+// previous returns the file name of a disk's last backup.
 func (s *Set) previous(d *disk) string { return stored(s.dir, imageName(d.name, d.newest)) }
 
-// otherKey says why the set can't build on a chain; "" if it can. One key restores an entire chain.
+// keyMismatch returns why the set can't build on a chain, or "" if it can. A single key must restore an entire chain.
 func (s *Set) otherKey(base *Chain) string {
 	for _, i := range base.images {
 		if i.key != s.keys.Current {

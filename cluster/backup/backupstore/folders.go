@@ -22,16 +22,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// A plan keeps each series of a guest's backups in a folder of its own, so that old ones can be deleted whole. A label in the folder says whose it is.
-// Nothing is deleted but in a folder with the very label, and there only what this package has written.
+// A plan keeps each series of a guest's backups in its own folder, so that an old series can be deleted as a unit. A
+// label file in the folder identifies the owner. Files are deleted only in a folder with exactly that label, and only
+// if this package wrote them.
 const (
 	labelFile = "pollux-plan.json"
 	labelMax  = 4096
-	// damagedFile says in a folder why nothing is added to it any more.
+	// damagedFile records why no more backups are added to a folder.
 	damagedFile = "pollux-damaged.txt"
 )
 
-// Owner is a guest among all that may have backups in a directory: other clusters, and earlier guests, may have one of its name.
+// Owner identifies a guest among all that may have backups in a directory. Guests of other clusters, and earlier
+// guests, may have the same name.
 type Owner struct {
 	Cluster string `json:"cluster"`
 	Guest   string `json:"guest"`
@@ -40,30 +42,31 @@ type Owner struct {
 
 type label struct {
 	Owner
-	Folder string `json:"folder"` // its name: one that somebody has renamed or copied is theirs
+	// Folder is the folder's name. A folder that a user has renamed or copied is left alone.
+	Folder string `json:"folder"`
 	Number int    `json:"number"`
 }
 
-// Folder is one of an owner.
+// Folder is one of an owner's series folders.
 type Folder struct {
 	Name    string
-	Backups int // that have all their images, with all that these build on
+	Backups int // number of backups that have all their images and backing files
 	Damaged bool
 	Locked  bool // an encryption key is missing, so it is neither continued, counted nor deleted
-	// Unreadable is the storage's error for one of its images. The same applies then.
+	// Unreadable is the storage error for one of its images. The folder is then treated as if Locked.
 	Unreadable error
 	number     int
-	whole      map[int]bool // of those Backups, by their numbers
+	whole      map[int]bool // the numbers of those Backups
 }
 
-// Folders are those of an owner in a directory.
+// Folders gives access to an owner's folders in a directory.
 type Folders struct {
 	Dir   fsproxy.Dir
 	Owner Owner
 	Keys  encryption.Keys
 }
 
-// List returns them from the oldest on. It reads no data of disks.
+// List returns the folders, oldest first. It reads no disk data.
 func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 	entries, err := fs.ReadDir(f.Dir.FS(), ".")
 	if err != nil {
@@ -100,7 +103,7 @@ func (f Folders) List(ctx context.Context) (all []Folder, err error) {
 	return all, f.Dir.Err()
 }
 
-// Points lists the backups in a folder by number. It reads no data of disks.
+// Points lists the backups in a folder by number. It reads no disk data.
 func (f Folders) Points(ctx context.Context, name string) ([]restorepoint.Point, error) {
 	points, err := f.points(ctx, name, Never)
 	return points, cmp.Or(err, Unreadable(points))
@@ -112,7 +115,7 @@ type unreadableImage string
 func (e unreadableImage) Error() string { return string(e) }
 func (unreadableImage) Unwrap() error   { return fsproxy.ErrUnavailable }
 
-// Unreadable returns an error if one of the points is.
+// Unreadable returns an error if any of the points is unreadable.
 func Unreadable(points []restorepoint.Point) error {
 	for _, p := range points {
 		if p.Unreadable != "" {
@@ -161,19 +164,19 @@ func readLabel(dir fsproxy.Dir) (l label, err error) {
 
 var diskName = regexp.MustCompile(`^(disk[0-9]+|vars)$`)
 
-// owns says whether a series is that of a disk of the owner.
+// owns reports whether a series belongs to one of the owner's disks.
 func (f Folders) owns(series string) bool {
 	disk, is := strings.CutPrefix(series, f.Owner.Guest+"-")
 	return is && diskName.MatchString(disk)
 }
 
-// images are the files of a folder that are named like images of the owner.
+// images returns the files of a folder that are named like the owner's images.
 func (f Folders) images(dir fsproxy.Dir) ([]found, error) {
 	files, err := list(dir)
 	return slices.DeleteFunc(files, func(i found) bool { return !f.owns(i.series) }), err
 }
 
-// check finds the whole backups of a folder, and says what is wrong with the first one that is not.
+// check returns the numbers of a folder's intact backups, and the problem with the first damaged image.
 func (f Folders) check(ctx context.Context, dir fsproxy.Dir, maxAge time.Duration) (whole map[int]bool, damage, err error) {
 	files, err := f.images(dir)
 	if err != nil {
@@ -215,8 +218,8 @@ func (f Folders) Blocked(name string) bool {
 	})
 }
 
-// Add makes a folder that comes after all those that List has returned. day is for people: it stands in the name.
-// Reserved names are skipped.
+// Add creates a folder numbered after those that List has returned. day only makes the name readable. Reserved names
+// are skipped.
 func (f Folders) Add(after []Folder, day string, reserved ...string) (string, error) {
 	l := label{Owner: f.Owner}
 	if len(after) > 0 {
@@ -251,7 +254,7 @@ func (f Folders) Add(after []Folder, day string, reserved ...string) (string, er
 	return l.Folder, nil
 }
 
-// create makes a new file, whose content is durable.
+// create creates a file and syncs its content.
 func create(dir fsproxy.Dir, name string, content []byte) error {
 	file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -261,7 +264,7 @@ func create(dir fsproxy.Dir, name string, content []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// Verify reads all of a folder back. If something is wrong with it, it counts as damaged from then on.
+// Verify verifies a whole folder. If it finds damage, it marks the folder as damaged for good.
 func (f Folders) Verify(ctx context.Context, name string) error { return f.VerifyOlder(ctx, name, 0) }
 
 // VerifyOlder is Verify without the images that were verified within maxAge.
@@ -278,8 +281,8 @@ func (f Folders) VerifyOlder(ctx context.Context, name string, maxAge time.Durat
 	return errors.Join(damage, cause(create(dir, damagedFile, []byte(damage.Error()+"\n"))))
 }
 
-// Remove deletes the owner's images in a folder, the newest first: what a failure leaves can still be restored. The folder goes, too, unless somebody
-// has put other files there.
+// Remove deletes the owner's images in a folder, newest first, so that what remains after a failure can still be
+// restored. It also removes the folder, unless that contains other files.
 func (f Folders) Remove(name string) error { return f.RemoveAfter(name, 0) }
 
 // RemoveAfter shortens a folder's chain to the backups up to a number. With 0 it is Remove.
@@ -307,13 +310,13 @@ func (f Folders) RemoveAfter(name string, number int) error {
 	if err := dir.RemoveAll(verificationDir); err != nil && !errors.Is(err, fs.ErrPermission) { // WORM storage locks recent results for longer
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
-	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // which ENOTEMPTY is, too
+	if err := f.Dir.Remove(name); err != nil && !errors.Is(err, fs.ErrExist) { // ErrExist also matches ENOTEMPTY
 		return fmt.Errorf("%s: %w", name, cause(err))
 	}
 	return nil
 }
 
-// written are the files of a folder that backups of the owner have written after a number, the newest first.
+// filesAfter returns the owner's partial files in a folder, and its images numbered above after, newest first.
 func (f Folders) written(dir fsproxy.Dir, after int) (names []string, err error) {
 	entries, err := fs.ReadDir(dir.FS(), ".")
 	if err != nil {

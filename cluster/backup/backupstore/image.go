@@ -24,9 +24,9 @@ type image struct {
 	head
 	name  string
 	file  fsproxy.File
-	begin []uint64 // the first table
+	begin []uint64 // the L1 table
 	sums  []digest
-	// now is the table of at that was read last; at is -1 before.
+	// cached is the last table read, and cachedPart its index, or -1 if there is none.
 	now *table
 	at  int
 
@@ -38,7 +38,8 @@ type image struct {
 	damage    error // the last bad sector or checksum mismatch
 }
 
-// openImage opens an image of a directory, and compares its tables with their sum, but for those that table reads.
+// openImage opens an image in a directory and verifies its root checksum. The L2 tables are verified when table reads
+// them.
 func openImage(dir fsproxy.Dir, name string, keys encryption.Keys) (*image, error) {
 	i := &image{name: name}
 	if err := i.openIn(dir, keys); err != nil {
@@ -49,7 +50,7 @@ func openImage(dir fsproxy.Dir, name string, keys encryption.Keys) (*image, erro
 
 func (i *image) openIn(dir fsproxy.Dir, keys encryption.Keys) (err error) {
 	metadata := &Retrier{noWait: i.retry.noWait}
-	// A pipe would have the opening wait for somebody who writes.
+	// Without O_NONBLOCK, opening a FIFO would wait for a writer.
 	if i.file, err = retryWith(metadata, func() (fsproxy.File, error) { return dir.OpenFile(i.name, os.O_RDONLY|unix.O_NONBLOCK, 0) }); err != nil {
 		return err
 	}
@@ -101,13 +102,14 @@ func (i *image) open(keys encryption.Keys) error {
 			room -= tableBytes
 		}
 	}
-	if room < 0 { // a small file could have us read for days
+	if room < 0 { // otherwise a small file could cause days of reading
 		return fmt.Errorf("%w: it has more tables than fit in the file", ErrDamaged)
 	}
 	return nil
 }
 
-// cause leaves out the path of a file that a set or a chain has open. It may lead through /proc, and people are told the file's name.
+// cause strips the path from an error about a file that a set or a chain has open. The path may lead through /proc, and
+// messages give the file's name anyway.
 func cause(err error) error {
 	if p := (*fs.PathError)(nil); errors.As(err, &p) {
 		return p.Err
@@ -115,7 +117,7 @@ func cause(err error) error {
 	return err
 }
 
-// read reads what must be there.
+// read fills b from the offset at. A short read counts as damage.
 func (i *image) read(b []byte, at int64) error {
 	_, err := i.content.ReadAt(b, at)
 	if errors.Is(err, io.EOF) {
@@ -127,7 +129,7 @@ func (i *image) read(b []byte, at int64) error {
 	return nil
 }
 
-// table returns the table for a part of the disk; nil: the image has nothing of it.
+// table returns the table for a part of the disk, or nil if the image has none.
 func (i *image) table(part int) (*table, error) {
 	if part >= len(i.begin) || i.begin[part] == 0 {
 		return nil, nil
@@ -157,7 +159,7 @@ func (i *image) table(part int) (*table, error) {
 	return i.now, nil
 }
 
-// verify reads all that the image has, and compares it with its sums. tell hears of each cluster of data.
+// verify checks all data of the image against its checksums. It calls progress for each data cluster.
 func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 	b := make([]byte, ClusterBytes)
 	giveWay, end := cpuyield.Begin()
@@ -187,7 +189,7 @@ func (i *image) verify(ctx context.Context, tell func(bytes int64)) error {
 	return i.retry.Do(i.verifyUnused)
 }
 
-// Chain is a disk as it was at the moment of a backup: the image of that time, and all that it builds on. It is a Source.
+// Chain is a disk as of one backup: that backup's image and its backing chain. It is a Source.
 type Chain struct {
 	images []*image // the newest first
 
@@ -195,7 +197,8 @@ type Chain struct {
 	maps []*clusterMap // the most recently used first
 }
 
-// Open opens a backup: an image, and those before it, which lie beside it. The error is ErrNoBackup where the image is of somebody else.
+// Open opens an image and its backing chain, which must be in the same directory. It returns ErrNoBackup if Pollux did
+// not write the image.
 func Open(path string, keys encryption.Keys) (*Chain, error) {
 	dir, err := fsproxy.OpenLocal(filepath.Dir(path))
 	if err != nil {
@@ -205,7 +208,7 @@ func Open(path string, keys encryption.Keys) (*Chain, error) {
 	return openChain(dir, filepath.Base(path), keys)
 }
 
-// OpenIn opens a backup whose image lies in a directory, or below it.
+// OpenIn is like Open for a path relative to dir.
 func OpenIn(dir fsproxy.Dir, path string, keys encryption.Keys) (*Chain, error) {
 	folder, err := dir.OpenRoot(filepath.Dir(path))
 	if err != nil {
@@ -260,13 +263,13 @@ func (c *Chain) Close() error {
 	return err
 }
 
-// Size is that of the disk, in bytes.
+// Size returns the size of the disk in bytes.
 func (c *Chain) Size() int64 { return c.images[0].size }
 
-// Time is when the backup was made.
+// Time returns when the backup was made.
 func (c *Chain) Time() time.Time { return c.images[0].time }
 
-// Files are the images that the backup consists of, the newest first. It must be from Open.
+// Files returns the images of the chain, newest first. The chain must come from Open.
 func (c *Chain) Files() []*os.File {
 	all := make([]*os.File, len(c.images))
 	for k, i := range c.images {
@@ -275,7 +278,8 @@ func (c *Chain) Files() []*os.File {
 	return all
 }
 
-// sums is the newest table for a part of the disk, whose sums are those of all clusters there; nil: the disk has zeros there.
+// sums returns the newest table for a part of the disk, which has the checksums of all its clusters. It returns nil if
+// the part is all zeros.
 func (c *Chain) sums(part int) (*table, error) {
 	for _, i := range c.images {
 		if t, err := i.table(part); t != nil || err != nil {
@@ -285,7 +289,8 @@ func (c *Chain) sums(part int) (*table, error) {
 	return nil, nil
 }
 
-// NextData is the first place from at on where the disk may have data, or its end. With an error, it is where the search has failed.
+// NextData returns the first offset at or after at that may hold data, or the disk's size. On error, it returns the
+// offset at which the search failed.
 func (c *Chain) NextData(at int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -305,10 +310,11 @@ func (c *Chain) NextData(at int64) (int64, error) {
 	return c.Size(), nil
 }
 
-// stretchBytes bounds what DataUntil looks at, so that whoever reads a disk from its beginning to its end does not look at all of the rest each time.
+// maxScanBytes limits how far DataUntil scans, so that a sequential reader does not scan the rest of the disk on every
+// call.
 const stretchBytes = 16 << 20
 
-// DataUntil is the end of the data that begin at a place, or a place within them.
+// DataUntil returns the end of the data extent that starts at the offset at, or an offset within it.
 func (c *Chain) DataUntil(at int64) (int64, error) {
 	for end := min(at+stretchBytes, c.Size()); at < end; {
 		next, err := c.NextData(at)

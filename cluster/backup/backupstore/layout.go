@@ -13,15 +13,16 @@ const (
 	clusterBits = 16
 	// ClusterBytes is the unit in which a disk is compared with its last backup.
 	ClusterBytes = 1 << clusterBits
-	// perTable is how many clusters of a disk a table speaks of: 512 MiB.
+	// clustersPerTable is the number of disk clusters that one table maps: 512 MiB.
 	perTable = ClusterBytes / 8
 	sumBytes = 16
-	// tableBytes are those of a table with the sums behind it.
+	// tableBytes is the size of an L2 table and the checksums that follow it.
 	tableBytes = ClusterBytes + perTable*sumBytes
 
-	// MaxBytes bounds a disk. It is what a guest's disk may have.
+	// MaxBytes is the maximum size of a disk, the same as for a guest's disk.
 	MaxBytes = 64 << 40
-	// MaxChain is how many images a backup consists of at most, so that it can be read with few open files. After that many the next one is whole.
+	// MaxChain limits the images of a chain, so that reading it needs few open files. The backup after that many is a
+	// full one.
 	MaxChain = 128
 )
 
@@ -29,52 +30,52 @@ const (
 const (
 	magic        = "QFI\xfb"
 	headerBytes  = 104
-	formatIsNext = 0xe2792aca // the extension with the backing file's format
-	ownIsNext    = 0x706c7578 // ours, which others skip
-	aboutIsNext  = 0x706c7579 // ours, with the Description
-	inUse        = 1 << 63    // of an entry: nothing else refers to the cluster
-	isZero       = 1          // of an entry: the cluster has zeros, whatever the backing file has
+	formatIsNext = 0xe2792aca // header extension: the backing file's format
+	ownIsNext    = 0x706c7578 // our header extension, which other tools skip
+	aboutIsNext  = 0x706c7579 // our header extension with the Description
+	inUse        = 1 << 63    // table entry: the cluster's reference count is 1
+	isZero       = 1          // table entry: zeros, whatever the backing file has
 	place        = 0x00fffffffffffe00
 )
 
-// Our extension is the first one, so it lies at a fixed place.
+// Our extension comes first, so its offset is fixed.
 const (
 	ownAt    = headerBytes + 8
 	ownBytes = 8 + 8 + 4 + 4 + 2*sha256.Size
-	// rootAt is where the sum of all tables lies, which does not include itself.
+	// rootOffset is the offset of the root checksum, which does not cover itself.
 	rootAt = ownAt + ownBytes - sha256.Size
 )
 
 var be = binary.BigEndian
 
 var (
-	// ErrNoBackup says that a file has none of the sums of a backup.
+	// ErrNoBackup means that a file lacks the checksums of a backup image.
 	ErrNoBackup = errors.New("it is not an image from `pollux guest backup --to`")
-	// ErrDamaged says that an image is not as it was written.
+	// ErrDamaged means that an image differs from what was written.
 	ErrDamaged = errors.New("it is damaged")
 )
 
 type digest [sha256.Size]byte
 
-// head is what the first cluster of an image says.
+// head is the decoded first cluster of an image.
 type head struct {
 	size   int64  // of the disk
-	before string // the name of the image that has what is not in this one; "": there is none
-	// first, counts and sums are where the first table, the table of reference counts and the sums of tables lie.
+	before string // name of the backing file; "" if there is none
+	// Offsets of the L1 table, the refcount table and the table checksums.
 	first, counts, sums int64
 	countClusters       int
 	time                time.Time
-	disks               int    // that were copied as of the same moment
-	of                  digest // of the image before
-	root                digest // of the tables, and of this
-	about               string // the Description of the guest, as JSON; "": none
+	disks               int    // number of disks in the same backup
+	of                  digest // root checksum of the backing file
+	root                digest // checksum of the tables and this header
+	about               string // the guest's Description; "" if there is none
 }
 
 func tables(size int64) int {
 	return int((size + perTable*ClusterBytes - 1) / (perTable * ClusterBytes))
 }
 
-// encode makes the first cluster, but for the root.
+// encode returns the first cluster, without the root checksum.
 func (h head) encode() []byte {
 	b := make([]byte, headerBytes, ClusterBytes)
 	copy(b, magic)
@@ -115,7 +116,7 @@ func (h head) encode() []byte {
 	return b[:ClusterBytes]
 }
 
-// decode reads the first cluster of an image. What encode would have written otherwise is damage.
+// decode parses the first cluster of an image. Any difference from what encode would write counts as damage.
 func decode(b []byte) (h head, err error) {
 	if string(b[:len(magic)]) != magic || be.Uint32(b[headerBytes:]) != ownIsNext || be.Uint32(b[headerBytes+4:]) != ownBytes {
 		return h, ErrNoBackup
@@ -145,7 +146,7 @@ func decode(b []byte) (h head, err error) {
 	return h, nil
 }
 
-// rootOf is the sum of a header, of the first table and of the sums of the others.
+// rootOf returns the root checksum, which covers the header, the L1 table and the checksums of the L2 tables.
 func rootOf(header, first, sums []byte) (d digest) {
 	s := sha256.New()
 	s.Write(header[:rootAt])
@@ -156,8 +157,8 @@ func rootOf(header, first, sums []byte) (d digest) {
 	return d
 }
 
-// table says of 512 MiB of a disk where their clusters lie in an image, and which sums they have. The sums are also of clusters that only an image
-// before this one has. Zeros have the sum zero.
+// table is the L2 table for 512 MiB of a disk, followed by the checksums of those clusters. The checksums also cover
+// clusters that only backing files hold. A cluster of zeros has the checksum zero.
 type table [tableBytes]byte
 
 func (t *table) entry(k int64) uint64       { return be.Uint64(t[k*8:]) }
@@ -166,7 +167,7 @@ func (t *table) sum(k int64) []byte         { return t[ClusterBytes+k*sumBytes:]
 
 var zeros [ClusterBytes]byte
 
-// sumOf is the sum of a cluster.
+// sumOf returns the checksum of a cluster.
 func sumOf(data []byte) (s [sumBytes]byte) {
 	if bytes.Equal(data, zeros[:len(data)]) {
 		return s

@@ -23,11 +23,12 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// Backups travel to another site as they are, image by image. There they get into Folders, too, but only after they were checked: until then they lie
-// in the directory incoming, under their sums. An image that has its name is never written to or replaced.
+// Backups are sent to another site unchanged, image by image. There they are also stored in Folders, but only after
+// verification. Until then they are in the directory incoming, named by their checksums. An image that has its final
+// name is never modified or replaced.
 const (
 	incoming = "incoming"
-	// MaxImages bounds those of a Parcel, and MaxSeries the folders of a guest at another site.
+	// MaxImages limits the images of a Manifest, and MaxSeries the folders of a guest at another site.
 	MaxImages = 64
 	MaxSeries = 1000
 
@@ -35,30 +36,31 @@ const (
 	diskNameMax  = 16
 )
 
-// Parcel names the images of one backup.
+// Manifest lists the images of one backup.
 type Parcel struct {
 	Guest  string  `json:"guest"`
-	Series string  `json:"series"` // the beginning of the sum of the series' first image
+	Series string  `json:"series"` // prefix of the checksum of the series' first image
 	Number int     `json:"number"`
 	Images []Piece `json:"images"`
 }
 
-// Piece is an image of a Parcel.
+// ManifestImage is one image of a Manifest.
 type Piece struct {
 	Disk  string `json:"disk"`
 	Bytes int64  `json:"bytes"` // of the image, without encryption
-	Sum   string `json:"sum"`   // of its tables, which have the sums of its data
+	Sum   string `json:"sum"`   // root checksum, which covers the data through the tables
 }
 
-// File is the name of an image in its folder.
+// File returns the name of an image in its folder.
 func (p Parcel) File(i Piece) string { return imageName(p.Guest+"-"+i.Disk, p.Number) }
 
-// waiting is the path of an image in transit. Disks with equal content have equal sums.
+// incomingPath returns the path of an image in transit. It includes the disk's name, because disks with equal content
+// have equal checksums.
 func (i Piece) waiting() string { return incoming + "/" + i.Sum + "." + i.Disk }
 
 func (i *image) sum() string { return hex.EncodeToString(i.root[:]) }
 
-// Pack describes a backup in a folder.
+// NewManifest describes a backup in a folder.
 func Pack(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (Parcel, error) {
 	p := Parcel{Guest: guest, Number: number}
 	first, err := pieces(dir, guest, 1, keys)
@@ -83,7 +85,8 @@ func pieces(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (al
 	return all, nil
 }
 
-// ReadImage reads the plaintext of an image. It keeps no file open: a chain that its plan deletes frees its space at once, and on NFS leaves no folder behind.
+// ReadImage reads the plaintext of an image. It keeps no file open: a chain that its plan deletes frees its space at
+// once, and on NFS leaves no folder behind.
 func (p Parcel) ReadImage(dir fsproxy.Dir, piece Piece, data []byte, at int64, keys encryption.Keys) (err error) {
 	i := image{name: stored(dir, p.File(piece))}
 	if i.file, err = dir.Open(i.name); err != nil {
@@ -101,7 +104,7 @@ func (p Parcel) ReadImage(dir fsproxy.Dir, piece Piece, data []byte, at int64, k
 
 var hexDigits = regexp.MustCompile(`^[0-9a-f]*$`)
 
-// Check says what is wrong with the form of a parcel. Its texts become parts of paths.
+// Check validates a manifest, whose strings become parts of paths.
 func (p Parcel) Check() error {
 	switch {
 	case len(p.Series) != seriesDigits || !hexDigits.MatchString(p.Series):
@@ -126,17 +129,18 @@ func (p Parcel) Check() error {
 	return names.Guest(p.Guest)
 }
 
-// Delivery is a Parcel on its way into Folders.
+// Transfer is a backup that is being received into Folders.
 type Delivery struct {
 	Parcel
-	// Has is how many backups of its series are whole here. Have is how many bytes of each image are here; nil: those before it have to come first.
+	// Has is the number of complete backups of its series at this site. Have is the number of bytes received of each
+	// image, or nil if earlier backups must arrive first.
 	Has  int
 	Have []int64
 
-	folder string // "": the series has none yet
+	folder string // "" if the series has none yet
 }
 
-// Missing is how many bytes have yet to come.
+// Missing returns the number of bytes still to be received.
 func (d *Delivery) Missing() (n int64) {
 	for k, have := range d.Have {
 		n += d.Images[k].Bytes - have
@@ -144,7 +148,8 @@ func (d *Delivery) Missing() (n int64) {
 	return n
 }
 
-// Expect finds out how much of a parcel is here. If it is the next one of its series, what has arrived of another one is thrown away.
+// Expect determines how much of a backup has been received. If it is the next one of its series, the partial data of
+// any other backup is discarded.
 func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	folders, err := f.List(ctx)
 	if err = cmp.Or(err, f.Keys.CheckCurrent()); err != nil {
@@ -184,21 +189,21 @@ func (f Folders) Expect(ctx context.Context, p Parcel) (*Delivery, error) {
 	if p.Number <= d.Has {
 		return d, nil
 	}
-	if complete { // all its images are here, and yet it does not count
+	if complete { // all its images are stored, yet it is not intact
 		return nil, fmt.Errorf("backup %d in %s: %w, so the plan must take a new full backup", p.Number, d.folder, ErrDamaged)
 	}
 	return d, f.keepOnly(p.Images)
 }
 
-// ErrMismatch says that a series can't be continued, because the stored image differs from the sender's.
+// ErrMismatch means that a series can't be continued, because the stored image differs from the sender's.
 var ErrMismatch = errors.New("does not match the backup of that number that is here, and copies are never replaced: the plan must take a new full backup")
 
-// ErrLocked says that a series can't be continued without its key.
+// ErrLocked means that a series can't be continued without its key.
 var ErrLocked = errors.New("needs an encryption key that the receiving site lacks: the plan must take a new full backup")
 
 func errOther(file string) error { return fmt.Errorf("%s %w", file, ErrMismatch) }
 
-// named says whether an image has its name already. Another one of that name is an error.
+// isStored reports whether an image already has its final name. A different image of that name is an error.
 func (f Folders) named(d *Delivery, p Piece) (bool, error) {
 	if d.folder == "" {
 		return false, nil
@@ -216,7 +221,7 @@ func (f Folders) named(d *Delivery, p Piece) (bool, error) {
 	return err == nil, err
 }
 
-// keepOnly removes all other images that have not got their names.
+// keepOnly removes all incoming files except those of the given images.
 func (f Folders) keepOnly(images []Piece) error {
 	if err := f.Dir.MkdirAll(incoming, 0o700); err != nil {
 		return cause(err)
@@ -233,7 +238,7 @@ func (f Folders) keepOnly(images []Piece) error {
 
 var errOffset = errors.New("the data does not continue at the expected offset")
 
-// Append makes the next bytes of an image durable. It takes nothing but what is missing, and that in order.
+// Append durably stores the next bytes of an image. It accepts only missing data, in order.
 func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
 	k := 0
 	for k < len(d.Have) && (d.Images[k].Sum != sum || d.Have[k] == d.Images[k].Bytes) { // images with equal sums arrive one after the other
@@ -255,7 +260,7 @@ func (f Folders) Append(d *Delivery, sum string, at int64, data []byte) error {
 	return cause(err)
 }
 
-// Inspect reads all of a delivery of which nothing is missing. With ErrDamaged it is of no use, and was thrown away.
+// Inspect verifies a fully received transfer. If it returns ErrDamaged, the received data has been discarded.
 func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
 	var about *string
 	for _, p := range d.Images {
@@ -277,7 +282,7 @@ func (f Folders) Inspect(ctx context.Context, d *Delivery) error {
 	return nil
 }
 
-// inspect reads one image, and returns what it says of its guest.
+// inspect verifies one image, and returns its description of the guest.
 func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about string, err error) {
 	name := fileName(p.waiting(), f.Keys)
 	if named, err := f.named(d, p); err != nil {
@@ -303,7 +308,7 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 		}
 	}
 	fsproxy.Fadvise(i.file, 0, 0, unix.FADV_DONTNEED) // read the medium, not the page cache
-	// Tables that name the same cluster again and again could have us read for days.
+	// Tables that refer to the same cluster repeatedly could cause days of reading.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	left := p.Bytes
@@ -318,7 +323,8 @@ func (f Folders) inspect(ctx context.Context, d *Delivery, p Piece) (about strin
 	return i.about, err
 }
 
-// checkBase returns an error unless an image builds on one of its disk in a whole backup of its series.
+// checkBase returns an error unless an image's backing file is the same disk's image in a complete backup of the
+// series.
 func (f Folders) checkBase(d *Delivery, p Piece, i *image) error {
 	for before := (Parcel{Guest: d.Guest, Number: d.Has}); before.Number > 0; before.Number-- {
 		if before.File(p) == i.before {
@@ -331,7 +337,8 @@ func (f Folders) checkBase(d *Delivery, p Piece, i *image) error {
 	return fmt.Errorf("%w: it depends on an image that is missing", ErrDamaged)
 }
 
-// Admit gives the images of an inspected delivery their names. If it breaks off, the same parcel can be expected, inspected and admitted again.
+// Admit gives the images of an inspected transfer their final names. If it is interrupted, Expect, Inspect and Admit
+// can be repeated for the same manifest.
 func (f Folders) Admit(ctx context.Context, d *Delivery) error {
 	if d.folder == "" {
 		all, err := f.List(ctx)
@@ -345,7 +352,7 @@ func (f Folders) Admit(ctx context.Context, d *Delivery) error {
 	for _, p := range d.Images {
 		named, err := f.named(d, p)
 		if err == nil && !named {
-			now := time.Now() // it has arrived now, however long ago its last byte has
+			now := time.Now() // the arrival time is now, not that of the last byte
 			from := fileName(p.waiting(), f.Keys)
 			err = cmp.Or(f.Dir.Chtimes(from, now, now), f.Dir.Rename(from, fileName(d.folder+"/"+d.File(p), f.Keys)))
 		}

@@ -10,13 +10,14 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// Held returns the copies without known damage, oldest first. It reads no data of disks.
+// Held returns the copies without known damage, oldest first. It reads no disk data.
 func (f Folders) Held(ctx context.Context) ([]site.Arrival, error) {
 	all, err := f.Copies(ctx, nil)
 	return slices.DeleteFunc(all, func(h site.Arrival) bool { return h.Damage != "" }), err
 }
 
-// Copies returns all copies, oldest first. In the folders that maxAge names, it reads back the images whose last verification is older.
+// Copies returns all copies, oldest first. In the folders that maxAge names, it verifies the images whose last
+// verification is older.
 func (f Folders) Copies(ctx context.Context, maxAge map[string]time.Duration) (all []site.Arrival, err error) {
 	folders, err := f.List(ctx)
 	if err != nil {
@@ -67,7 +68,7 @@ func (f Folders) points(ctx context.Context, folder string, maxAge time.Duration
 	return Verify(ctx, dir, folder, f.Owner.Guest, maxAge, nil, f.Keys)
 }
 
-// arrival is when the last image of a copy was admitted.
+// arrival returns when the last image of a copy was admitted.
 func (f Folders) arrival(p restorepoint.Point) (last time.Time, err error) {
 	for disk := range p.Hardware.DiskBytes {
 		info, err := f.Dir.Lstat(stored(f.Dir, p.Directory+"/"+imageName(p.Guest+"-"+disk, p.Number)))
@@ -81,7 +82,8 @@ func (f Folders) arrival(p restorepoint.Point) (last time.Time, err error) {
 	return last, nil
 }
 
-// recordInspection counts the inspection of an admitted delivery as its first verification. Without the record it is read again.
+// recordInspection records the inspection of an admitted transfer as its first verification. Without the record it
+// would be read again.
 func (f Folders) recordInspection(d *Delivery) {
 	dir, _, err := f.open(d.folder)
 	if err != nil {

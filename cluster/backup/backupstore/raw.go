@@ -50,5 +50,5 @@ func (d *disk) writeRaw(data []byte, off int64) error {
 	return nil
 }
 
-// PartialName is the name of a series' next image, or of a raw file, while it is written.
+// PartialName returns the temporary name of a series' next image, or of a raw file, while it is written.
 func PartialName(name string) string { return name + partial }

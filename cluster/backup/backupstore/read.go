@@ -16,7 +16,7 @@ type clusterMap struct {
 	err      error // why some are unknown
 }
 
-// location says where a cluster is stored. Without an image it is all zeros, unless its offset is unknownOffset.
+// location is where a cluster is stored. Without an image it is all zeros, unless its offset is unknownOffset.
 type location struct {
 	image  *image
 	offset int64
@@ -64,7 +64,7 @@ func (c *Chain) mergeTables(part int) *clusterMap {
 	return m
 }
 
-// readClusters reads whole clusters from number n on. Neighbors in a file are read together.
+// readClusters reads whole clusters, starting at cluster n. Clusters that are adjacent in a file are read together.
 func (c *Chain) readClusters(n int64, to []byte) error {
 	for len(to) > 0 {
 		m := c.clusterMap(int(n / perTable))
@@ -112,12 +112,12 @@ func (i *image) readData(run []location, to []byte) error {
 	return nil
 }
 
-// ReadAt reads from the disk. An error says which image is damaged.
+// ReadAt reads from the disk. An error names the damaged image.
 func (c *Chain) ReadAt(p []byte, off int64) (int, error) {
 	return ReadAligned(p, off, c.Size(), func(data []byte, off int64) error { return c.readClusters(off/ClusterBytes, data) })
 }
 
-// ReadAligned implements io.ReaderAt for a disk of a size, with a function that reads only whole clusters.
+// ReadAligned implements io.ReaderAt for a disk of the given size, using a function that reads only whole clusters.
 func ReadAligned(p []byte, off, size int64, read func(data []byte, off int64) error) (n int, err error) {
 	if off < 0 {
 		return 0, fmt.Errorf("read at offset %d", off)

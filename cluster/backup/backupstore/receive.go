@@ -12,8 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// Receive writes a backup of which a guest's process tells (ipc.BackupDisk), until it has nothing more to say. It has ended then, or the backup is whole,
-// or it was told why there is none.
+// Receive writes the backup that a guest's process streams (ipc.BackupDisk), until the stream ends. By then the process
+// has exited, the backup is complete, or the process has been sent the error.
 func Receive(set *Set, conn *os.File) error {
 	defer set.Close()
 	defer conn.Close()
@@ -74,7 +74,7 @@ func Receive(set *Set, conn *os.File) error {
 
 // end handles the end of a disk in the stream.
 func (s *Set) end(h ipc.StreamHeader) (note string, err error) {
-	if h.Offset > 0 && s.about == "" { // a process of an earlier version does not say
+	if h.Offset > 0 && s.about == "" { // older processes send no time
 		s.date(time.Unix(h.Offset, 0))
 	}
 	if err := s.past(uint64(h.Bytes)); err != nil {
@@ -110,10 +110,10 @@ func (s *Set) answerBaseline(r *ipc.BackupReader, h ipc.StreamHeader) error {
 	return r.AnswerSums(sums[:])
 }
 
-// Memory takes the image of a guest's memory, which is of the same moment as the disks.
+// Memory receives the image of a guest's memory, taken at the same point in time as the disks.
 type Memory interface {
 	io.Writer
-	// Moment says that it has just been, and for how long the guest has stood still.
+	// Moment is called just after the point in time, with the duration of the guest's pause.
 	Moment(pause time.Duration)
 }
 

@@ -10,31 +10,33 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// The first backup of a series has the whole disks, most of which the other site may have already: in an earlier copy, or in the guest's old disks.
-// So its images travel as recipes, which name clusters by their places and sums. The receiver takes from what it has each cluster that has that very
-// sum, and is sent the others. The image that comes of it is the sender's, byte for byte, and is inspected like any other.
+// The first backup of a series is a full one, but the other site may already have most of its data, in an earlier copy
+// or in the guest's old disks. Its images are therefore sent as deltas, which identify clusters by position and
+// checksum. The receiver reuses each local cluster whose checksum matches, and is sent the others. The resulting image
+// is byte for byte the sender's, and is inspected like any other.
 const (
-	// RecipeMax is how many clusters a recipe names at most, and RecipeBytes what they take of it then.
+	// MaxDeltaClusters limits the clusters of a delta. DeltaHeaderBytes is the encoded size of a cluster list of that
+	// length.
 	RecipeMax   = 256
 	RecipeBytes = 2 + RecipeMax*ingredientBytes
 
 	ingredientBytes = 1 + 4 + sumBytes
 )
 
-// Recipe stands for the bytes of an image from some place on, which lies in its first cluster.
+// Delta encodes the bytes of an image from some offset on, which lies within the delta's first cluster.
 type Recipe struct {
 	Clusters []Ingredient
-	Data     []byte // of those that are Sent, one after the other. It may end anywhere
+	Data     []byte // of the Sent clusters, concatenated; may end anywhere
 }
 
-// Ingredient is a cluster of an image's file.
+// DeltaCluster describes one cluster of an image file.
 type Ingredient struct {
 	Sent   bool
 	Number uint32         // of the disk's cluster that it holds
-	Sum    [sumBytes]byte // zero: it holds none, but tables
+	Sum    [sumBytes]byte // zero if it holds metadata instead
 }
 
-// Encode is the recipe as it travels.
+// Encode returns the wire format of the delta.
 func (r Recipe) Encode() []byte {
 	b := be.AppendUint16(make([]byte, 0, RecipeBytes+len(r.Data)), uint16(len(r.Clusters)))
 	for _, c := range r.Clusters {
@@ -47,7 +49,7 @@ func (r Recipe) Encode() []byte {
 	return append(b, r.Data...)
 }
 
-// DecodeRecipe reads what Encode has made.
+// DecodeDelta parses the result of Encode.
 func DecodeRecipe(b []byte) (r Recipe, err error) {
 	n := 0
 	if len(b) >= 2 {
@@ -63,13 +65,13 @@ func DecodeRecipe(b []byte) (r Recipe, err error) {
 	return r, nil
 }
 
-// Follow makes the bytes of the image from at on, as far as nothing is missing. seeds are disks that may have the same in the same place. lacks says of
-// each cluster whether it has to be sent.
+// Apply reconstructs the image from the offset at up to the first missing byte. seeds are disks that may have the same
+// data at the same position. lacks reports for each cluster whether it must be sent.
 func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool) {
 	b, sent, stuck := make([]byte, ClusterBytes), r.Data, at < 0
 	for _, c := range r.Clusters {
 		has := !c.Sent && c.Sum != [sumBytes]byte{} && slices.ContainsFunc(seeds, func(seed io.ReaderAt) bool {
-			n, _ := seed.ReadAt(b, int64(c.Number)*ClusterBytes) // the sum decides: a seed may be shorter, or damaged
+			n, _ := seed.ReadAt(b, int64(c.Number)*ClusterBytes) // the checksum decides: a seed may be shorter, or damaged
 			clear(b[n:])
 			return sumOf(b) == c.Sum
 		})
@@ -88,22 +90,22 @@ func (r Recipe) Follow(at int64, seeds []io.ReaderAt) (data []byte, lacks []bool
 	return data, lacks
 }
 
-// Cookbook writes the recipes of one image. It keeps no file open between them.
+// DeltaEncoder produces the deltas of one image. It keeps no file open between them.
 type Cookbook struct {
 	dir   fsproxy.Dir
 	keys  encryption.Keys
 	name  string
 	bytes int64
-	runs  []run  // by their places in the file
-	lacks []bool // what the receiver has said of the clusters from At on
-	// At is how much of the image the receiver has.
+	runs  []run  // sorted by position in the file
+	lacks []bool // the receiver's answers for the clusters from At on
+	// At is the number of bytes of the image that the receiver has.
 	At int64
 }
 
-// run is so many clusters that follow each other both in an image's file and on its disk.
+// run is a range of clusters that is contiguous both in an image file and on its disk.
 type run struct{ inFile, onDisk, clusters int64 }
 
-// NewCookbook reads where the clusters of a parcel's image lie, of which the receiver has at bytes.
+// NewDeltaEncoder reads the cluster layout of a manifest's image, of which the receiver has at bytes.
 func NewCookbook(dir fsproxy.Dir, p Parcel, piece Piece, at int64, keys encryption.Keys) (*Cookbook, error) {
 	c := &Cookbook{dir: dir, keys: keys, name: stored(dir, p.File(piece)), bytes: piece.Bytes, At: at}
 	i, err := openImage(dir, c.name, keys)
@@ -132,7 +134,8 @@ func NewCookbook(dir fsproxy.Dir, p Parcel, piece Piece, at int64, keys encrypti
 	return c, nil
 }
 
-// Next is the recipe from At on, with up to room bytes that the receiver is known to lack. Where nothing is known it only asks.
+// Next returns the delta from At on, with up to maxData bytes that the receiver is known to lack. If that is not known
+// yet, the delta only lists the clusters.
 func (c *Cookbook) Next(room int) (r Recipe, err error) {
 	i, err := openImage(c.dir, c.name, c.keys)
 	if err != nil {
@@ -161,7 +164,7 @@ func (c *Cookbook) Next(room int) (r Recipe, err error) {
 	return r, nil
 }
 
-// ingredient names a cluster of the file.
+// deltaCluster describes a cluster of the file.
 func (c *Cookbook) ingredient(i *image, inFile int64) (Ingredient, error) {
 	k, _ := slices.BinarySearchFunc(c.runs, inFile, func(r run, n int64) int { return cmp.Compare(r.inFile+r.clusters-1, n) })
 	if k == len(c.runs) || c.runs[k].inFile > inFile {
@@ -175,7 +178,8 @@ func (c *Cookbook) ingredient(i *image, inFile int64) (Ingredient, error) {
 	return Ingredient{Number: uint32(n), Sum: [sumBytes]byte(t.sum(n % perTable))}, nil
 }
 
-// Heard takes what has come of following a recipe: so many bytes were made, and what is lacking. An answer that leads nowhere is an error.
+// Advance processes the receiver's answer to a delta: it has reconstructed made bytes, and lacks the given clusters. An
+// answer that is inconsistent or allows no progress is an error.
 func (c *Cookbook) Heard(r Recipe, made int64, lacks []bool) error {
 	passed := (c.At+made)/ClusterBytes - c.At/ClusterBytes
 	if len(lacks) != len(r.Clusters) || made < 0 || made > c.bytes-c.At || passed > int64(len(lacks)) || made == 0 && (r.Clusters[0].Sent || !lacks[0]) {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// retryTime is how long an I/O error is retried. It is shorter than the time a host has to answer a request.
+	// retryTimeout is how long an I/O error is retried. It is shorter than the time a host has to answer a request.
 	retryTime  = 15 * time.Second
 	retryPause = 500 * time.Millisecond
 )
@@ -25,17 +25,17 @@ var definite = []unix.Errno{
 	unix.ENOSPC, unix.EDQUOT, unix.EROFS, unix.EXDEV, unix.EOPNOTSUPP,
 }
 
-// IsUnreadable reports whether an error is a failure of the storage, which says nothing about the files on it.
+// IsUnreadable reports whether an error is a failure of the storage, which implies nothing about the files on it.
 func IsUnreadable(err error) bool {
 	var errno unix.Errno
 	return errors.Is(err, fsproxy.ErrUnavailable) || !errors.Is(err, ErrDamaged) && errors.As(err, &errno) && !slices.Contains(definite, errno)
 }
 
-// Retrier repeats the failed reads of a file, to tell damage from an outage. It is safe for concurrent use.
+// Retrier retries the failed reads of a file, to distinguish damage from an outage. It is safe for concurrent use.
 type Retrier struct {
-	File fsproxy.File // nil: no I/O error counts as damage
+	File fsproxy.File // if nil, no I/O error counts as damage
 
-	noWait     bool // the storage has just failed for retryTime
+	noWait     bool // the storage has just failed for retryTimeout
 	badSectors atomic.Bool
 }
 
@@ -48,7 +48,7 @@ func retryWith[T any](r *Retrier, op func() (T, error)) (result T, err error) {
 }
 
 // Do calls read until it succeeds or its failure is repeatable. Bad data is read twice. An I/O error is retried for
-// retryTime, and then returned as fsproxy.ErrUnavailable, or as ErrDamaged if it is a bad sector.
+// retryTimeout, and then returned as fsproxy.ErrUnavailable, or as ErrDamaged if it is a bad sector.
 func (r *Retrier) Do(read func() error) error {
 	var deadline time.Time
 	for reread, responded := false, false; ; {

@@ -21,7 +21,7 @@ type Salvage struct {
 	lost []hostinfo.LostRange // sorted, with gaps between them
 }
 
-// IsDamage tells bad data and bad sectors from other failures, such as a lost connection.
+// IsDamage reports whether err is bad data or a bad sector, as opposed to a failure such as a lost connection.
 func IsDamage(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, unix.EIO) || errors.Is(err, unix.EBADMSG) || errors.Is(err, unix.EUCLEAN)
 }

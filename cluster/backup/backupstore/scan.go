@@ -54,7 +54,7 @@ func Scan(ctx context.Context, dir fsproxy.Dir, path, guest string, keys encrypt
 // Never is the maximum age with which Verify reads no data.
 const Never time.Duration = math.MaxInt64
 
-// Verify reads back a guest's images in one directory, except those that were verified within maxAge, and lists its
+// Verify verifies a guest's images in one directory, except those that were verified within maxAge, and lists its
 // backups. progress may be nil.
 func Verify(ctx context.Context, dir fsproxy.Dir, path, guest string, maxAge time.Duration, progress func(done, total int64), keys encryption.Keys) ([]restorepoint.Point, error) {
 	files, err := Folders{Owner: Owner{Guest: guest}}.images(dir)
@@ -137,13 +137,13 @@ func (h head) description() (d Description) {
 	return d
 }
 
-// id is the restore point ID of the image's backup. A copy in another directory has a different one.
+// id returns the restore point ID of the image's backup. A copy in another directory has a different one.
 func (h head) id(path string) string {
 	sum := sha256.Sum256([]byte(path + "\x00" + cmp.Or(h.about, string(h.root[:]))))
 	return hex.EncodeToString(sum[:6])
 }
 
-// ID is the backup's restore point ID. path is the directory that it was opened in.
+// ID returns the backup's restore point ID. path is the directory that it was opened in.
 func (w *Whole) ID(path string) string {
 	return w.Disks[slices.Min(slices.Collect(maps.Keys(w.Disks)))].images[0].id(path)
 }

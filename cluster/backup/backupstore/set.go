@@ -19,32 +19,34 @@ import (
 	"github.com/pollux-ha/pollux/storage/reflink"
 )
 
-// suffix is that of an image, behind its number, and partial that of one which is being written.
+// suffix follows the number in an image's name. partial is the suffix of an image that is being written.
 const suffix, partial = ".qcow2", ".partial"
 
 var named = regexp.MustCompile(`^(.+)\.([1-9][0-9]{0,8})` + regexp.QuoteMeta(suffix) + `(?:` + regexp.QuoteMeta(encryptedSuffix) + `)?$`)
 
-// Set is one backup under way: an image for each of a guest's disks. They get their names when all are whole.
+// Set is a backup in progress, with an image for each of a guest's disks. The images get their final names once all are
+// complete.
 type Set struct {
 	dir    fsproxy.Dir
 	number int
-	disks  []*disk   // nil: that one is left out
-	left   int       // so many are not whole yet
-	about  string    // Describe
-	asOf   time.Time // the time in all of its images; zero: none has ended yet
+	disks  []*disk   // nil for a disk that is left out
+	left   int       // number of incomplete images
+	about  string    // see Describe
+	asOf   time.Time // the timestamp of all its images; zero until it is known
 	raw    bool      // see BeginRaw
 	named  bool      // all images have their final names
 	// Confirm is called once, when all data has arrived and before any image is finished. An error discards the backup.
-	// Stored is called when the backup is complete, before the process is told so. Both may be nil.
+	// Stored is called when the backup is complete, before the process is notified. Both may be nil.
 	Confirm func(epoch uint64) error
 	Stored  func()
 	// Check is called before each message of the stream. An error aborts the backup. It may be nil.
 	Check func() error
 	// Warnings are added to the note of the complete backup.
 	Warnings []string
-	// Near is called when the moment of the backup is near (ipc.StreamNear), and Past whenever a disk ends, which is after it. nil: nobody cares.
+	// Near is called just before the backup's point in time (ipc.StreamNear). Past is called after that point, whenever
+	// a disk ends. Both may be nil.
 	Near, Past func()
-	// Memory takes the guest's memory, where that was asked for.
+	// Memory receives the guest's memory, if that was requested.
 	Memory Memory
 
 	keys    encryption.Keys        // when the backup began
@@ -57,20 +59,20 @@ type Set struct {
 
 type disk struct {
 	name   string // of the series
-	newest int    // the number of its last image; 0: there is none
+	newest int    // number of its last image; 0 if there is none
 	file   fsproxy.File
 	writer *writer
-	why    string // the image is a full copy though there are others
-	whole  bool   // nobody writes to it any more
-	bytes  int64  // of the image, once it is whole
+	why    string // why the image is a full one although earlier ones exist
+	whole  bool   // no more writes are accepted
+	bytes  int64  // of the image, once it is finished
 	rawEnd int64  // end of the data written to a raw file
 
 	writeback fsproxy.Flusher
 	source    *CloneSource // see BeginReflink
 }
 
-// Begin prepares the next backup of a guest in a directory. names are those of its series, by disk; "": that disk is left out. The directory is the
-// set's from now on.
+// Begin prepares the next backup of a guest in a directory. names has the series name of each disk, or "" to leave that
+// disk out. The set takes ownership of dir.
 func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 	s := &Set{dir: dir, disks: make([]*disk, len(names))}
 	defer func() {
@@ -89,7 +91,7 @@ func Begin(dir fsproxy.Dir, names []string) (_ *Set, err error) {
 		s.disks[i] = d
 		s.left++
 	}
-	// Only now, because somebody else may just have made one.
+	// List only after locking, because another backup may just have finished.
 	found, err := list(dir)
 	if err != nil {
 		return nil, err
@@ -114,7 +116,7 @@ func sameGuest(a, b string) bool {
 	return a == b || i >= 0 && diskName.MatchString(a[i+1:]) && Folders{Owner: Owner{Guest: a[:i]}}.owns(b)
 }
 
-// lock makes an empty file that nobody else writes to. What a backup has left there that broke off is gone.
+// lock creates an empty, exclusively locked file. It discards what an interrupted backup has left there.
 func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
 	for range 100 {
 		f, err := dir.OpenFile(name, os.O_RDWR|os.O_CREATE|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0o600)
@@ -134,7 +136,7 @@ func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
 			f.Close()
 			return nil, err
 		}
-		// Whoever had the lock may have given the file its name by now, and it must stay as it is.
+		// The previous lock holder may have renamed the file to its final name, and then it must not be truncated.
 		if now, err := dir.Lstat(name); err == nil && fsproxy.SameFile(now, mine) {
 			if err := f.Truncate(0); err != nil {
 				f.Close()
@@ -148,7 +150,7 @@ func lock(dir fsproxy.Dir, name string) (fsproxy.File, error) {
 	return nil, fmt.Errorf("another program keeps replacing %s", name)
 }
 
-// found is an image of a directory, by its name.
+// found is an image in a directory, with its parsed name.
 type found struct {
 	name, series string
 	number       int
@@ -175,10 +177,10 @@ func list(dir fsproxy.Dir) (all []found, err error) {
 	return all, nil
 }
 
-// ErrUnknown says that the set has no such disk, or not such a place on it.
+// ErrUnknown means that the set has no such disk, or that the range is outside it.
 var ErrUnknown = errors.New("the backup has no such disk, or it is smaller")
 
-// Resize begins the image of a disk. It is a full copy unless there is one that it can build on.
+// Resize starts the image of a disk. It is a full image unless there is a usable chain to build on.
 func (s *Set) Resize(number int, size int64) error {
 	if number < 0 || number >= len(s.disks) || s.disks[number] == nil || s.disks[number].writer != nil || size <= 0 || size > MaxBytes {
 		return ErrUnknown
@@ -233,7 +235,7 @@ func (d *disk) wrap(err error) error {
 	return nil
 }
 
-// WriteAt takes data of a disk.
+// WriteAt writes data of a disk.
 func (s *Set) WriteAt(number int, data []byte, off int64) error {
 	d, err := s.disk(number, off, int64(len(data)))
 	if err != nil {
@@ -247,7 +249,7 @@ func (s *Set) WriteAt(number int, data []byte, off int64) error {
 	return d.wrap(cmp.Or(err, d.writeback.Wrote(d.file, len(data))))
 }
 
-// Zero takes a stretch of zeros of a disk.
+// Zero writes a range of zeros of a disk.
 func (s *Set) Zero(number int, off, bytes int64) error {
 	d, err := s.disk(number, off, bytes)
 	if err != nil || s.raw {
@@ -259,14 +261,16 @@ func (s *Set) Zero(number int, off, bytes int64) error {
 	return d.wrap(d.writer.Zero(off, bytes))
 }
 
-// date gives the backup the earliest time that it hears of. Making an image durable can take minutes, in which the guest writes on.
+// date sets the backup's time to the earliest one passed to it. Syncing an image can take minutes, during which the
+// guest keeps writing.
 func (s *Set) date(t time.Time) {
 	if s.asOf.IsZero() || t.Before(s.asOf) {
 		s.asOf = t
 	}
 }
 
-// Finish makes the image of a disk durable. With the last one all get their names, and note says what they are.
+// Finish makes the image of a disk durable. After the last disk it gives all images their final names, and note
+// describes them.
 func (s *Set) Finish(number int) (note string, err error) {
 	d, err := s.disk(number, 0, 0)
 	if err != nil {
@@ -301,7 +305,7 @@ func (s *Set) Finish(number int) (note string, err error) {
 	return s.name()
 }
 
-// name gives all images their names.
+// finalize gives all images their final names.
 func (s *Set) name() (string, error) {
 	if s.keysNow != nil && !s.keys.Enabled() && s.keysNow().Enabled() {
 		return "", errors.New("encryption was enabled during the backup: run it again")
@@ -325,7 +329,7 @@ func (s *Set) name() (string, error) {
 		done = append(done, name)
 	}
 	for _, d := range s.disks {
-		if d != nil { // whoever reads the image asks whether somebody writes to it
+		if d != nil { // readers use the lock to detect a writer
 			_ = fsproxy.Flock(d.file, unix.LOCK_UN)
 		}
 	}
@@ -338,7 +342,7 @@ func (s *Set) name() (string, error) {
 	return strings.Join(append(notes, s.Warnings...), "\n"), nil
 }
 
-// Made is the number of a backup that is whole, and the size of its images.
+// Made returns the number of a complete backup, and the size of its images.
 func (s *Set) Made() (number int, bytes int64) {
 	for _, d := range s.disks {
 		if d != nil {
@@ -348,7 +352,8 @@ func (s *Set) Made() (number int, bytes int64) {
 	return s.number, bytes
 }
 
-// rename gives a file a name that none has. Where there are no locks, another host may have made a backup meanwhile.
+// rename renames a file unless the target exists. On a file system without locks, another host may have made a backup
+// meanwhile.
 func (s *Set) rename(from, to string) error {
 	if _, err := s.dir.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fmt.Errorf("another backup has created %s meanwhile", to))
@@ -356,7 +361,7 @@ func (s *Set) rename(from, to string) error {
 	return s.dir.Rename(from, to)
 }
 
-// note says what an image is.
+// note describes an image for the user.
 func (d *disk) note(name string) string {
 	text := fmt.Sprintf("%s: %d MiB", name, (d.writer.clusters*ClusterBytes+1<<20-1)>>20)
 	if d.writer.base == nil {
@@ -373,7 +378,7 @@ func (d *disk) note(name string) string {
 	return text
 }
 
-// Close ends the set. Files that have not got their names are removed.
+// Close releases the set, and removes the files that do not have their final names.
 func (s *Set) Close() error {
 	var errs error
 	for _, d := range s.disks {
@@ -383,7 +388,7 @@ func (s *Set) Close() error {
 		if d.writer != nil && d.writer.base != nil {
 			errs = errors.Join(errs, d.writer.base.Close())
 		}
-		// The name is this set's for as long as the file is open.
+		// The name belongs to this set as long as the file is open.
 		if mine, err := d.file.Stat(); err == nil {
 			if now, err := s.dir.Lstat(d.name + partial); err == nil && fsproxy.SameFile(now, mine) {
 				errs = errors.Join(errs, s.dir.Remove(d.name+partial))

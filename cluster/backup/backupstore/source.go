@@ -12,16 +12,18 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// Source is a disk that nobody writes to: a Chain, or a Raw file. It is safe for concurrent use.
+// Source is a disk that is not being written: a Chain or a Raw file. It is safe for concurrent use.
 type Source interface {
 	io.ReaderAt
 	Size() int64
-	// NextData is the first place from at on where the disk may have data, or its end. DataUntil is the end of such data, or a place within them.
+	// NextData returns the first offset at or after at that may hold data, or the disk's size. DataUntil returns the
+	// end of that extent, or an offset within it.
 	NextData(at int64) (int64, error)
 	DataUntil(at int64) (int64, error)
 }
 
-// stretches calls f for each stretch of a disk that may have data, in order. They consist of whole clusters, but for the disk's last one.
+// forEachExtent calls f for each extent of a disk that may hold data, in order. Extents are aligned to clusters, except
+// at the disk's end.
 func stretches(ctx context.Context, s Source, f func(from, end int64) error) error {
 	for at := int64(0); at < s.Size(); {
 		if ctx.Err() != nil {
@@ -43,20 +45,21 @@ func stretches(ctx context.Context, s Source, f func(from, end int64) error) err
 	return nil
 }
 
-// DataBytes is about how much room a disk takes.
+// DataBytes estimates the space that a disk's data takes.
 func DataBytes(ctx context.Context, s Source) (n int64, err error) {
 	err = stretches(ctx, s, func(from, end int64) error { n += end - from; return nil })
 	return n, err
 }
 
-// Raw is a disk in a file or on a block device, all of which is durable: before that a file system may report a hole where there are data.
+// Raw is a disk in a file or on a block device. It must be fully synced, or the file system may report a hole where
+// there is data.
 type Raw struct {
-	File  fsproxy.File // nil: the disk has nothing but zeros
-	Bytes int64        // behind the end of the file there are zeros
-	Retry *Retrier     // nil: a failed read is not repeated
+	File  fsproxy.File // nil if the disk is all zeros
+	Bytes int64        // reads beyond the end of the file return zeros
+	Retry *Retrier     // if nil, failed reads are not retried
 }
 
-// StoredRaw is a Raw for a file of a restore point, whose failed reads are retried.
+// StoredRaw returns a Raw for a file of a restore point, whose failed reads are retried.
 func StoredRaw(f fsproxy.File, size int64) Raw { return Raw{f, size, &Retrier{File: f}} }
 
 // Local returns the file if it is open in this process, or nil.
@@ -65,7 +68,7 @@ func (r Raw) Local() *os.File {
 	return f
 }
 
-// Size is that of the disk, in bytes.
+// Size returns the size of the disk in bytes.
 func (r Raw) Size() int64 { return r.Bytes }
 
 // ReadAt reads from the disk.
@@ -81,7 +84,7 @@ func (r Raw) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// NextData is the first place from at on where the disk may have data, or its end.
+// NextData returns the first offset at or after at that may hold data, or the disk's size.
 func (r Raw) NextData(at int64) (int64, error) {
 	if r.File == nil {
 		return r.Bytes, nil
@@ -89,10 +92,10 @@ func (r Raw) NextData(at int64) (int64, error) {
 	return r.seek(at, unix.SEEK_DATA, at)
 }
 
-// DataUntil is the end of the data that begin at a place.
+// DataUntil returns the end of the data extent that starts at the offset at.
 func (r Raw) DataUntil(at int64) (int64, error) { return r.seek(at, unix.SEEK_HOLE, r.Bytes) }
 
-// seek looks for data or a hole. unknown is the answer where the storage has no holes.
+// seek finds the next data or hole. It returns unknown if the storage does not support holes.
 func (r Raw) seek(at int64, whence int, unknown int64) (int64, error) {
 	switch to, err := r.File.Seek(at, whence); {
 	case errors.Is(err, unix.ENXIO):

@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// An age file can't be resumed, so a site that encrypts collects an incoming image in a spool file, and converts that when it is complete:
+// An age file can't be resumed, so a site that encrypts collects an incoming image in a spool file, and converts that
+// when it is complete:
 //
 //	u64 bytes of the image, u64 bytes of records    updated after each record is durable
 //	records: u32 length, an age file                one for each request
@@ -37,7 +38,7 @@ func spoolPosition(spool fsproxy.File) (image, end int64, err error) {
 	return image, end, nil
 }
 
-// received returns how many bytes of an incoming image are here.
+// received returns how many bytes of an incoming image have been received.
 func (f Folders) received(p Piece) int64 {
 	info, err := f.Dir.Lstat(fileName(p.waiting(), f.Keys))
 	switch {
@@ -57,7 +58,7 @@ func (f Folders) received(p Piece) int64 {
 	return min(n, p.Bytes)
 }
 
-// incomingFile is the file that an image's bytes are appended to.
+// incomingFile returns the file that an image's bytes are appended to.
 func (f Folders) incomingFile(p Piece) string {
 	if f.Keys.Enabled() {
 		return p.waiting() + spoolSuffix

@@ -10,7 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/cbt"
 )
 
-// markSuspect notes in the images that the disks were damaged. It comes before the first disk is finished.
+// markSuspect records in the images that the source disks were damaged. It must be called before the first disk is
+// finished.
 func (s *Set) markSuspect(what string) error {
 	what = textfmt.Short(what, damageMax)
 	s.suspect = what

@@ -18,8 +18,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// The result of an image's last verification is stored beside it, in a file of this folder, so that every host and a
-// later cluster know it. Images themselves never change. Where the file can't be replaced (WORM storage), further
+// verificationDir is the subfolder that holds the result of each image's last verification, so that every host and any
+// later cluster can read it. Images themselves never change. Where a result can't be replaced (WORM storage), further
 // results go into numbered files, and the last one counts.
 const verificationDir = ".pollux-verified"
 
@@ -65,7 +65,8 @@ func lastVerification(dir fsproxy.Dir, i *image) (v verification) {
 	return v
 }
 
-// recordVerification stores a result if it can: the directory may be read-only or full. An image without a record is verified again.
+// recordVerification stores a result if it can: the directory may be read-only or full. An image without a record is
+// verified again.
 func recordVerification(dir fsproxy.Dir, i *image, damage error) verification {
 	v := verification{Sum: i.sum(), Time: time.Now().UTC()}
 	if damage != nil {
@@ -92,8 +93,8 @@ func recordVerification(dir fsproxy.Dir, i *image, damage error) verification {
 	return v
 }
 
-// AvoidDamaged keeps the set from building on listed points that are damaged: the directory, which is at path, may
-// not have taken their verification results.
+// AvoidDamaged keeps the set from building on points that the catalog lists as damaged, because their verification
+// results may not have been stored in the directory. path is that directory.
 func (s *Set) AvoidDamaged(path string, listed []restorepoint.Point) {
 	s.path, s.damaged = path, map[string]string{}
 	for _, p := range listed {

@@ -25,8 +25,8 @@ type pendingRead struct {
 	done   chan error
 }
 
-// Walk passes on each cluster of a disk that has anything but zeros, in order. tell hears how far it has come.
-// Both run on the calling goroutine, while others read, decrypt and verify.
+// Walk calls to for each nonzero cluster of a disk, in order, and progress with the offset reached. Both run on the
+// calling goroutine, while others read, decrypt and verify.
 func Walk(ctx context.Context, s Source, to func(data []byte, off int64) error, tell func(at int64)) error {
 	readers := min(runtime.GOMAXPROCS(0), maxReaders)
 	if _, isRaw := s.(Raw); isRaw { // there is nothing to compute

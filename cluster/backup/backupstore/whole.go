@@ -20,24 +20,24 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// aboutMax bounds a Description, in bytes. It stands in the first cluster of each image.
+// maxDescriptionBytes limits a Description, which is stored in the first cluster of each image.
 const aboutMax = 48 << 10
 
-// Description is what a guest was made of at the time of a backup: enough for a cluster that has never seen it.
+// Description is a guest's configuration at the time of a backup. It suffices to recreate the guest in another cluster.
 type Description struct {
 	Spec raftstate.Spec `json:"spec"`
-	UUID string         `json:"uuid"` // that the guest has seen
+	UUID string         `json:"uuid"` // as seen by the guest
 	// Settings are those outside the spec, and Stopped is raftstate.Assignment.StoppedByOperator. 0.5.0 stored neither.
 	Settings settings.Settings `json:"settings,omitzero"`
 	Stopped  bool              `json:"stopped,omitempty"`
 	// Backup is random, and the same in all images of one backup.
 	Backup string `json:"backup"`
-	// Suspect says which data was already damaged on the host.
+	// Suspect describes the data that was already damaged on the host.
 	Suspect string `json:"suspect,omitempty"`
 	restorepoint.Capture
 }
 
-// Describe has the images of the set say what their guest is made of. It comes before the first disk is finished.
+// Describe sets the description that the images store. It must be called before the first disk is finished.
 func (s *Set) Describe(d Description) error {
 	d.Backup = rand.Text()
 	b, err := json.Marshal(d)
@@ -53,7 +53,7 @@ func (s *Set) Describe(d Description) error {
 	return nil
 }
 
-// ErrOtherGuest says that a directory holds backups of a different guest with the same name.
+// ErrOtherGuest means that a directory holds backups of a different guest with the same name.
 var ErrOtherGuest = errors.New("the directory holds backups of another guest with this name")
 
 // CheckOwner refuses to continue the series of another guest.
@@ -74,15 +74,16 @@ func (s *Set) CheckOwner(o restorepoint.Owner) error {
 	return nil
 }
 
-// Whole is one backup of a guest with all of its disks.
+// Backup is an open backup of a guest with all of its disks.
 type Whole struct {
 	Number      int
 	Time        time.Time
-	Description *Description      // nil: the backup is older than descriptions
+	Description *Description      // nil if the backup predates descriptions
 	Disks       map[string]*Chain // by their names: disk0, disk1, vars
 }
 
-// OpenWhole opens a guest's backup of a number in a directory; 0: the newest. It fails unless all disks are there that were copied together.
+// OpenBackup opens a guest's backup with the given number, or the newest if number is 0. It fails unless all of the
+// backup's disks are present.
 func OpenWhole(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) (_ *Whole, err error) {
 	files, err := list(dir)
 	if err != nil {
@@ -116,11 +117,11 @@ func OpenWhole(dir fsproxy.Dir, guest string, number int, keys encryption.Keys) 
 	return w, nil
 }
 
-// Newest finds the backup of a guest that is of the latest moment, in a directory or in a plan's folders there, whoever has made it. Its images are
-// named by their disks, and below dir. What can't be read is passed over.
+// Newest finds a guest's most recent backup in dir or in its series folders, whatever their owner. It returns the image
+// paths relative to dir, by disk name. Unreadable backups are skipped.
 func Newest(dir fsproxy.Dir, guest string, keys encryption.Keys) (images map[string]string) {
 	var newest time.Time
-	folders, _ := fs.Glob(dir.FS(), guest+".*") // no guest's name is a pattern
+	folders, _ := fs.Glob(dir.FS(), guest+".*") // guest names have no glob characters
 	for _, name := range append(folders, ".") {
 		folder, err := dir.OpenRoot(name)
 		if err != nil {
@@ -177,5 +178,5 @@ func (w *Whole) Close() (err error) {
 	return err
 }
 
-// Whole says whether all images of the set have their names.
+// Complete reports whether all images of the set have their final names.
 func (s *Set) Whole() bool { return s.named }

@@ -11,23 +11,23 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// writer writes one image. What it is given in any order replaces what the disk had there, at first what the image before has. It has to hear of the
-// whole disk, zeros included.
+// writer writes one image. Writes may come in any order, and replace the disk's previous content, which is initially
+// that of the base. The caller must supply the whole disk, zeros included.
 type writer struct {
 	file  imageFile
 	size  int64
-	base  *Chain // nil: the image has the whole disk
+	base  *Chain // nil for a full image
 	begin []uint64
 	sums  []digest
-	end   int64 // of the file: the next cluster
-	// now is the table for the part at, which is not written yet if it has changed.
+	end   int64 // end of the file, where the next cluster goes
+	// current is the table of currentPart. dirty is true if it has unwritten changes.
 	now     table
 	at      int
 	changed bool
-	// clusters are those of the disk that the image has. damage is what is wrong with the images before it.
+	// clusters counts the data clusters in the image. damage is the error from reading the base's checksums.
 	clusters int64
 	damage   error
-	about    string // for its head
+	about    string // for the header
 	buf      [ClusterBytes]byte
 }
 
@@ -36,7 +36,7 @@ func newWriter(f fsproxy.File, size int64, base *Chain) *writer {
 	return &writer{file: f, size: size, base: base, begin: make([]uint64, n), sums: make([]digest, n), end: ClusterBytes, at: -1}
 }
 
-// take makes a cluster's table the one at hand.
+// loadTable makes the table of cluster n the current one.
 func (w *writer) take(n int64) error {
 	part := int(n / perTable)
 	if w.at == part {
@@ -60,7 +60,8 @@ func (w *writer) take(n int64) error {
 	return nil
 }
 
-// known takes over the sums of the image before. Where they can't be had no cluster seems to be as it was, so that all are written.
+// inheritSums copies the checksums from the base. If they are unreadable, it sets them to match no cluster, so that all
+// are written.
 func (w *writer) known(part int) {
 	t, err := w.base.sums(part)
 	switch {
@@ -74,7 +75,7 @@ func (w *writer) known(part int) {
 	}
 }
 
-// put writes the table at hand.
+// flushTable writes the current table if it is dirty.
 func (w *writer) put() error {
 	if !w.changed {
 		return nil
@@ -91,7 +92,7 @@ func (w *writer) put() error {
 	return nil
 }
 
-// WriteAt takes data of the disk.
+// WriteAt writes data of the disk.
 func (w *writer) WriteAt(data []byte, off int64) error {
 	b := w.buf[:]
 	for len(data) > 0 {
@@ -105,7 +106,7 @@ func (w *writer) WriteAt(data []byte, off int64) error {
 				return err
 			}
 		} else {
-			clear(b[k:]) // behind the disk's end
+			clear(b[k:]) // beyond the disk's end
 		}
 		copy(b[within:], data[:k])
 		if err := w.set(n%perTable, b, sumOf(b)); err != nil {
@@ -116,7 +117,7 @@ func (w *writer) WriteAt(data []byte, off int64) error {
 	return nil
 }
 
-// Zero takes a stretch of zeros, which begins with a cluster and ends with one, or with the disk.
+// Zero writes a range of zeros. It must start at a cluster boundary, and end at one or at the disk's end.
 func (w *writer) Zero(off, bytes int64) error {
 	for n, end := off/ClusterBytes, (off+bytes+ClusterBytes-1)/ClusterBytes; n < end; n++ {
 		if n%perTable == 0 && w.empty(int(n/perTable)) {
@@ -139,7 +140,7 @@ func (w *writer) empty(part int) bool {
 		(w.base == nil || !slices.ContainsFunc(w.base.images, func(i *image) bool { return part < len(i.begin) && i.begin[part] != 0 }))
 }
 
-// cluster reads what a cluster of the table at hand holds.
+// readCluster reads a cluster of the current table.
 func (w *writer) cluster(n int64, to []byte) error {
 	switch e := w.now.entry(n % perTable); {
 	case e&place != 0:
@@ -152,7 +153,7 @@ func (w *writer) cluster(n int64, to []byte) error {
 	return nil
 }
 
-// set gives a cluster of the table at hand its content, which has the given sum, unless it has that already.
+// setCluster stores data, whose checksum is sum, in a cluster of the current table, unless it is unchanged.
 func (w *writer) set(k int64, data []byte, sum [sumBytes]byte) error {
 	if string(sum[:]) == string(w.now.sum(k)) {
 		return nil
@@ -177,7 +178,7 @@ func (w *writer) set(k int64, data []byte, sum [sumBytes]byte) error {
 	return nil
 }
 
-// finish writes the rest, and makes the image durable. disks is how many are copied as of the same moment.
+// finish writes the metadata and syncs the image. disks is the number of disks in the same backup.
 func (w *writer) finish(now time.Time, disks int) error {
 	if err := w.put(); err != nil {
 		return err
@@ -214,8 +215,8 @@ func (w *writer) finish(now time.Time, disks int) error {
 
 func clusters(bytes int64) int64 { return (bytes + ClusterBytes - 1) / ClusterBytes }
 
-// count writes the reference counts of all clusters up to their own end: a table at the given place, and blocks of counts. All clusters are used once,
-// but for those with sums, which are free to others.
+// writeRefcounts writes the refcount table at the offset at, followed by the refcount blocks, which cover all clusters
+// up to their own end. Every cluster has a count of 1, except that checksum clusters appear free to other tools.
 func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
 	const perBlock = ClusterBytes / 2
 	before, table, blocks := at/ClusterBytes, int64(1), int64(1)
@@ -258,7 +259,7 @@ func (w *writer) count(at int64) (tableClusters int, end int64, err error) {
 	return int(table), at + (table+blocks)*ClusterBytes, nil
 }
 
-// fits says why an image can't build on those before it; "": it can.
+// unusableBase returns why an image can't build on base, or "" if it can.
 func fits(base *Chain, size int64) string {
 	switch {
 	case base.Size() > size:

@@ -1,6 +1,6 @@
-// Package catalog keeps the list of restore points in Raft, so that every member knows them, also while their host is down.
-// The files remain the source of truth: each host scans its directories (scan.go) and reads the data back (verify.go).
-// Every deletion passes through delete.go.
+// Package catalog keeps the list of restore points in Raft, so that every member knows them, even while their host is
+// down. The files remain the source of truth: each host scans its directories (scan.go) and verifies the data
+// (verify.go). Every deletion passes through delete.go.
 //
 // A file system that hangs delays other directories by one timeout, and does not delay the daemon's shutdown.
 package catalog
@@ -28,7 +28,7 @@ import (
 // Deps holds the dependencies that the daemon provides.
 type Deps struct {
 	Config  *config.Config
-	Cluster string // its ID
+	Cluster string // cluster ID
 	Log     *zap.Logger
 	Node    *consensus.Node
 	Keyring *keyring.Keyring
@@ -36,7 +36,7 @@ type Deps struct {
 	Records *eventqueue.Recorder
 }
 
-// Location is a directory in which this host looks for restore points of a guest.
+// Location is a directory that this host scans for restore points of a guest.
 type Location struct {
 	Guest, Directory string
 	Site             string             // that sent the copies in it
@@ -63,7 +63,7 @@ type Catalog struct {
 	stale   map[string][]string // guests to scan again, with directories that may not be listed yet
 }
 
-// New makes a Catalog.
+// New returns a Catalog.
 func New(p Deps) *Catalog {
 	return &Catalog{p: p, wakeScan: make(chan struct{}, 1), wakeVerify: make(chan struct{}, 1), stale: map[string][]string{}, backups: map[string]ownBackups{}}
 }
@@ -141,7 +141,7 @@ func (c *Catalog) Faults() (damaged, lost, unreadable map[string][]restorepoint.
 	return damaged, lost, unreadable
 }
 
-// monitored is Judge for the points that can raise alarms.
+// monitored is Evaluate for the points that can raise alarms.
 func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []restorepoint.Point) {
 	_, exists := c.p.Node.Guest(guest)
 	for _, p := range c.Judge(guest, points) {
@@ -154,7 +154,7 @@ func (c *Catalog) monitored(guest string, points []restorepoint.Point) (kept []r
 	return kept
 }
 
-// Judge sets the status of a guest's points and sorts them, in place.
+// Evaluate sets the status of a guest's points and sorts them, in place.
 func (c *Catalog) Judge(guest string, points []restorepoint.Point) []restorepoint.Point {
 	a, exists := c.p.Node.Guest(guest)
 	owner := c.Owner(a)

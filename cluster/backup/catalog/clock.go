@@ -10,7 +10,7 @@ import (
 
 // The retention clock measures the ages of restore points. It is a document that members advance only by time that they
 // have measured on their monotonic clock since its last change. So it never runs ahead, whatever is done to system
-// clocks, and it stands still while the whole cluster is off.
+// clocks, and it stops while the whole cluster is off.
 const (
 	clockKind = "retention-clock"
 	// tickInterval is the most that the clock loses when a daemon restarts.

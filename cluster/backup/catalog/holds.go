@@ -14,7 +14,7 @@ import (
 const (
 	holdKind   = "retention-hold"
 	noticeKind = "retention-notices"
-	// The newest noticesMax notices fit into one document.
+	// The newest maxNotices notices fit into one document.
 	noticesMax, noticeBytes = 16, 400
 )
 
@@ -22,7 +22,7 @@ func (c *Catalog) holdDocument(guest string) docstore.Document {
 	return c.p.Node.Document(holdKind, cmp.Or(guest, "*"))
 }
 
-// Hold returns the hold that was placed on a guest, or with "" on the cluster; nil: none.
+// Hold returns the hold on a guest, or on the cluster if guest is "". It returns nil if there is none.
 func (c *Catalog) Hold(guest string) *retention.Hold {
 	d := c.holdDocument(guest)
 	if d.Version == 0 {

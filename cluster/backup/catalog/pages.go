@@ -35,7 +35,7 @@ const (
 	updateAttempts = 10
 )
 
-// ErrFull says that no more points can be listed.
+// ErrFull means that no more points can be listed.
 var ErrFull = errors.New("the list of restore points is full, so new ones can only be restored with --from: keep fewer backups")
 
 // The options are constant, so neither constructor fails.

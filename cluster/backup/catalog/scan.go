@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// pollInterval is how often a host looks for work, and scanInterval how often it scans directories that it has not changed.
+	// pollInterval is how often a host checks for work, and scanInterval how often it scans directories that it has not
+	// changed.
 	pollInterval = 5 * time.Second
 	scanInterval = 10 * time.Minute
 	// scanTurn is how long a guest's scan delays the next one, which may be on another file server.
@@ -302,7 +303,7 @@ func (c *Catalog) read(ctx context.Context, l Location, do reader) ([]restorepoi
 	return points, cmp.Or(context.Cause(ctx), err)
 }
 
-// describe adds to a point what its images don't say.
+// describe adds to a point what its images don't record.
 func (l Location) describe(p *restorepoint.Point) {
 	if l.Site != "" {
 		p.Kind, p.Site = restorepoint.SiteCopy, l.Site

@@ -31,7 +31,7 @@ func (c *Catalog) usedHere() []string {
 	return slices.Compact(slices.Sorted(slices.Values(c.readers)))
 }
 
-// PublishUse tells the other hosts which directories are in use here, if that has changed.
+// PublishUse publishes the directories that are in use on this host, if they have changed.
 func (c *Catalog) PublishUse(ctx context.Context) error {
 	d, dirs := c.p.Node.Document(useKind, c.p.Config.Name), c.usedHere()
 	switch published, _ := docstore.Read[[]string](d); {

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// verifyLoop reads back the points that are due, one directory at a time.
+// verifyLoop verifies the points that are due, one directory at a time.
 func (c *Catalog) verifyLoop(ctx context.Context) {
 	type backoff struct {
 		until time.Time

@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// BackupOrder asks this host for a backup into a directory.
+// BackupRequest asks this host for a backup into a directory.
 type BackupOrder struct {
 	Guest, Directory string
 	Raw              bool // raw files instead of the next images of a series
@@ -36,7 +36,7 @@ type BackupResult struct {
 	restorepoint.Capture
 	Number int // 0 for raw files
 	Bytes  int64
-	// Stopped says that the guest was stopped or suspended.
+	// Stopped is true if the guest was stopped or suspended.
 	Stopped bool
 }
 
@@ -147,7 +147,7 @@ func (d *Manager) beginTarget(ctx context.Context, dir fsproxy.Dir, o BackupOrde
 	return set, nil
 }
 
-// checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the order allows it.
+// checkUnencrypted refuses an unencrypted backup of a guest that has had encrypted ones, unless the request allows it.
 func (d *Manager) checkUnencrypted(ctx context.Context, o BackupOrder, a *raftstate.Assignment) error {
 	if o.AllowUnencrypted || d.p.Keyring.Keys().Enabled() {
 		return nil

@@ -33,7 +33,7 @@ type capture struct {
 	job     *process.BackupJob
 	conn    *os.File
 	set     *backupstore.Set
-	freeze  *freeze // nil: file systems are left alone
+	freeze  *freeze // nil if file systems are not frozen
 	track   bool    // use changed block tracking
 	reflink bool    // the set is from backupstore.BeginReflink
 
@@ -174,8 +174,8 @@ func (c *capture) receive(ctx context.Context, check func() error) error {
 		_ = c.conn.SetDeadline(time.Unix(1, 0))
 	})()
 	err := backupstore.Receive(c.set, c.conn)
-	c.set.Past() // also where the copy has broken off
-	// The process takes no other order for a copy before it has told of this one's end.
+	c.set.Past() // also if the copy was interrupted
+	// The process accepts no other copy command before it has reported the end of this one.
 	wait, end := context.WithTimeout(c.d.p.Tasks.Context(), whyTime)
 	defer end()
 	why := c.job.Wait(wait)

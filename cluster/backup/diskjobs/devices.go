@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// DeviceWarnings says how to get back the firmware and devices of the point. Its system may have no boot loader or drivers for today's.
+// DeviceWarnings explains how to get back the firmware and devices of the restore point. Its operating system may lack
+// a boot loader or drivers for the current ones.
 func (f Found) DeviceWarnings(now raftstate.Spec) []string {
 	if f.Description == nil {
 		return nil

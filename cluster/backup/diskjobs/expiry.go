@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// tendEvery is how often a host looks for expired snapshots.
+	// expiryInterval is how often a host checks for expired snapshots.
 	tendEvery = time.Second
 	// recheckPerPoint spaces out the checks of a guest whose expired snapshots are kept, since each sorts all its points.
 	recheckPerPoint = 20 * time.Millisecond
@@ -32,7 +32,6 @@ const (
 	setAside = "put aside with its deleted guest"
 )
 
-// forget deletes a snapshot.
 func (d *Manager) forget(ctx context.Context, o Order) error {
 	n, err := d.find(o.Guest, o.From.Snapshot)
 	if err != nil {
@@ -59,7 +58,7 @@ func (d *Manager) remove(ctx context.Context, n hostinfo.Snapshot, why string) e
 	})
 }
 
-// tend applies the retention to this host's snapshots, and puts those of deleted guests aside.
+// expiryLoop applies the retention to this host's snapshots, and sets those of deleted guests aside.
 func (d *Manager) tend() {
 	ctx, next := d.p.Tasks.Context(), map[string]time.Time{}
 	for said, pause := "", tendEvery; throttle.Sleep(ctx, pause); {
@@ -84,7 +83,7 @@ func (d *Manager) tend() {
 	}
 }
 
-// tendGuest returns how many points it had to examine.
+// expireGuest applies the retention to one guest's snapshots, and returns how many points it had to examine.
 func (d *Manager) tendGuest(ctx context.Context, guest string, entries []*snapshotstore.Entry) (points int, errs error) {
 	a, exists := d.p.Node.Guest(guest)
 	schedule, now := Schedule(d.p.Node, &a), d.p.Config.Now()

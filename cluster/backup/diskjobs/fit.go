@@ -26,7 +26,7 @@ const (
 	MaxKeep = hostinfo.MaxKeep
 )
 
-// Check says what is wrong with the form of an order. Its names become parts of paths.
+// Check validates a request, whose names become parts of paths.
 func (o Order) Check() error {
 	var errs []error
 	for _, guest := range slices.Compact([]string{o.From.Guest, o.Guest}) {
@@ -64,10 +64,10 @@ func (o Order) Check() error {
 	return nil
 }
 
-// Found is what an Origin holds on a host.
+// Found describes what an Origin holds on a host.
 type Found struct {
 	Backup      int                      `json:"backup,omitempty"` // its number
-	Time        time.Time                `json:"time,omitzero"`    // zero: the guest's present disks
+	Time        time.Time                `json:"time,omitzero"`    // zero for the guest's current disks
 	Description *backupstore.Description `json:"description,omitempty"`
 	Disks       map[string]uint64        `json:"disks,omitempty"` // their sizes, by disks.Name
 	DataBytes   uint64                   `json:"data_bytes,omitempty"`
@@ -76,14 +76,15 @@ type Found struct {
 	Named   space.Needs       `json:"named,omitempty"`
 	// Warnings are for the operator.
 	Warnings []string `json:"warnings,omitempty"`
-	// Reflink says that the disks can be cloned. DataBytes then counts only what is still copied.
+	// Reflink is true if the disks can be cloned. DataBytes then counts only what is still copied.
 	Reflink bool `json:"reflink,omitempty"`
-	// FullCopyReason says why a guest's present disks can't.
+	// FullCopyReason explains why a guest's current disks can't be cloned.
 	FullCopyReason string `json:"full_copy_reason,omitempty"`
-	// Memory says that it is a snapshot with the guest's memory, and MemoryBytes what that takes; 0: it can't be read.
+	// Memory is true for a snapshot with the guest's memory. MemoryBytes is the space that this takes, or 0 if it can't
+	// be read.
 	Memory      bool   `json:"memory,omitempty"`
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
-	// Restores and Snapshots are the room that the host has for each.
+	// Restores and Snapshots are the host's space budgets for each.
 	Restores  space.Budget `json:"restores"`
 	Snapshots space.Budget `json:"snapshots"`
 
@@ -92,13 +93,14 @@ type Found struct {
 	Points []restorepoint.Point `json:"points,omitempty"`
 	// KnowsPoints is always set. Until level 6: without it, a member does not use restore points on this host.
 	KnowsPoints bool `json:"knows_points,omitempty"`
-	// Index is that of the Raft log after an Import.
+	// Index is the Raft log index after an Import.
 	Index uint64 `json:"index,omitempty"`
 	// Undo is the progress of a subjob.
 	Undo hostinfo.DiskJob `json:"undo,omitzero"`
 }
 
-// Fits says why a guest can't get these disks. notes say what is different from what one may expect.
+// CheckFit returns an error if these disks can't be restored onto a guest. notes lists differences that may surprise
+// the user.
 func (f Found) Fits(s raftstate.Spec) (notes []string, err error) {
 	if notes, err = f.fitsDisks(s); err != nil {
 		return nil, err
@@ -118,12 +120,13 @@ func (f Found) Fits(s raftstate.Spec) (notes []string, err error) {
 	return notes, nil
 }
 
-// Needs is the space that a copy of these disks takes, with so much saved memory. home is Restores or Snapshots.
+// Needs returns the space that a copy of these disks takes, with memory bytes of saved memory. home is Restores or
+// Snapshots.
 func (f Found) Needs(home space.Budget, memory uint64) space.Needs {
 	return space.Needs{{Budget: home, Bytes: f.DataBytes + memory}}.With(f.Named...)
 }
 
-// SnapshotNeeds is the most that a snapshot of these disks takes.
+// SnapshotNeeds returns the maximum space that a snapshot of these disks takes.
 func (f Found) SnapshotNeeds(o Order, s raftstate.Spec) space.Needs {
 	if o.Memory {
 		return f.Needs(f.Snapshots, s.MemoryBytes)
@@ -131,10 +134,10 @@ func (f Found) SnapshotNeeds(o Order, s raftstate.Spec) space.Needs {
 	return f.Needs(f.Snapshots, 0)
 }
 
-// disksAlone is the way out where a snapshot's memory is of no use.
+// disksOnlyHint is the advice for a snapshot whose memory is unusable.
 const disksAlone = "use `--disks-only` to restore only the snapshot's disks, which are crash-consistent"
 
-// FitsMemory says why a guest can't go on from this memory.
+// CheckMemoryFit returns an error if a guest can't resume from this memory.
 func (f Found) FitsMemory(s raftstate.Spec) error {
 	if f.MemoryBytes == 0 || f.Description == nil {
 		return errors.New("the snapshot's memory can't be read: " + disksAlone)
@@ -145,7 +148,7 @@ func (f Found) FitsMemory(s raftstate.Spec) error {
 	return nil
 }
 
-// MayKeepMemory says why a host can't make a snapshot with a guest's memory.
+// CheckMemorySnapshot returns an error if a host can't take a snapshot with the guest's memory.
 func MayKeepMemory(a raftstate.Assignment, host string) error {
 	switch {
 	case !a.Runs():
@@ -163,15 +166,16 @@ func logical(d raftstate.DiskSpec) uint32 {
 	return size
 }
 
-// Newcomer is what an operator wants of a guest that is made of a Found.
+// NewGuestOptions are the operator's options for a guest that is created from a Found.
 type Newcomer struct {
-	// Same says that it is the same machine to the world, with its UUID and addresses.
+	// Same keeps the identity of the original, including its UUID and MAC addresses.
 	Same   bool
 	Hosts  []string // the first has its disks
-	Bridge string   // of all its cards; "": those of the original
+	Bridge string   // for all its NICs; "" keeps those of the original
 }
 
-// Spec is that of a new guest for these disks. mayFollow says whether it can start after a guest.
+// Spec returns the spec of a new guest for these disks. mayFollow reports whether a guest may remain in its StartAfter
+// list.
 func (f Found) Spec(n Newcomer, mayFollow func(guest string) bool) (raftstate.Spec, error) {
 	if f.Description == nil {
 		return raftstate.Spec{}, errors.New("the backup is too old to contain the guest's configuration: create the guest with `pollux guest create`, and restore onto it")
@@ -202,7 +206,7 @@ func (f Found) Spec(n Newcomer, mayFollow func(guest string) bool) (raftstate.Sp
 	return s, nil
 }
 
-// Busy says that something has to wait for a job.
+// Busy returns the error for an operation that must wait for a job.
 func Busy(j hostinfo.DiskJob) error {
 	return fmt.Errorf("a %s of %s is in progress on %s: wait for it, or run `pollux guest cancel %s`", j.Kind, j.Guest, j.Host, textfmt.Shell(j.Guest))
 }

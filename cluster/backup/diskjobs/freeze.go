@@ -10,18 +10,19 @@ import (
 )
 
 const (
-	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTime is a backstop beyond the agent client's own limits.
+	// freezeLimit is when a guest's process thaws its file systems if this daemon does not. agentTimeout is a backstop
+	// beyond the agent client's own limits.
 	freezeLimit = 30 * time.Second
 	agentTime   = qga.SetupTime + qga.Patience + time.Minute
 )
 
-// freeze has a guest's agent freeze its file systems around the moment of a backup or snapshot, which comes at the start of the copy.
-// A nil freeze does nothing.
+// freeze has a guest's agent freeze its file systems around the point in time of a backup or snapshot, which is at the
+// start of the copy. A nil freeze does nothing.
 type freeze struct {
 	d               *Manager
 	guest, operator string
-	frozen          bool  // by this one
-	whole           bool  // they stayed frozen until the moment was over
+	frozen          bool  // this freeze has frozen them
+	whole           bool  // they stayed frozen until after the point in time
 	err             error // why not
 }
 
@@ -39,7 +40,7 @@ func (f *freeze) order(command string, limit time.Duration) (answer string, err 
 	return string(r.Answer), err
 }
 
-// still says why the file systems are not frozen.
+// checkFrozen returns an error unless the file systems are frozen.
 func (f *freeze) still() error {
 	state, err := f.order("freeze-status", 0)
 	if err == nil && state != `"frozen"` {
@@ -55,7 +56,8 @@ func (f *freeze) begin(a raftstate.Assignment) {
 	if _, f.err = f.order("freeze", freezeLimit); f.err != nil {
 		return
 	}
-	// A replica acknowledges an epoch before it has passed it to its disks. This answer comes with a later epoch, so the freeze's own is there.
+	// A replica acknowledges an epoch before it writes it to its disks. This reply arrives with a later epoch, so by
+	// then the freeze's epoch has been written.
 	f.frozen, f.err = true, f.still()
 }
 

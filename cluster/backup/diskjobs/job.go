@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// remembered is for how long a job is told of after its end.
+	// keepFinished is how long a job is still reported after it has ended.
 	remembered = time.Hour
-	// watchEvery is how often a job looks whether it still makes sense, and whether there is room.
+	// watchInterval is how often a job checks its preconditions and the free space.
 	watchEvery = 100 * time.Millisecond
 )
 
-// job is a hostinfo.DiskJob under way.
+// job is a running hostinfo.DiskJob.
 type job struct {
 	Order
 	stop context.CancelCauseFunc
@@ -39,12 +39,12 @@ type job struct {
 func (j *job) set(change func(*hostinfo.DiskJob)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.told.Done { // what was left behind on a file system that hung may wake up
+	if !j.told.Done { // a goroutine abandoned on a hung file system may resume
 		change(&j.told)
 	}
 }
 
-// step says what the job does from now on.
+// step sets the description of the job's current step.
 func (j *job) step(text string) { j.enter("", text) }
 
 // enter begins a step that other members act on.
@@ -52,12 +52,12 @@ func (j *job) enter(phase hostinfo.Phase, text string) {
 	j.set(func(t *hostinfo.DiskJob) { t.Phase, t.Step, t.Bytes, t.OfBytes = phase, text, 0, 0 })
 }
 
-// tell says how far the step is.
+// setProgress sets the progress of the current step.
 func (j *job) tell(done, all int64) {
 	j.set(func(t *hostinfo.DiskJob) { t.Bytes, t.OfBytes = done, all })
 }
 
-// commit is the point from which the job can't be cancelled. An error says that it was.
+// commit makes the job uncancellable. It returns an error if the job was already cancelled.
 func (j *job) commit(ctx context.Context) (err error) {
 	j.set(func(t *hostinfo.DiskJob) {
 		err = context.Cause(ctx)
@@ -66,7 +66,7 @@ func (j *job) commit(ctx context.Context) (err error) {
 	return err
 }
 
-// Jobs are those of this host that are under way or have ended lately.
+// Jobs returns this host's running and recently finished jobs.
 func (d *Manager) Jobs() (all []hostinfo.DiskJob) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -83,14 +83,14 @@ func (d *Manager) Jobs() (all []hostinfo.DiskJob) {
 	return all
 }
 
-// now is how the job is.
+// currentStatus returns a copy of the job's status.
 func (j *job) now() hostinfo.DiskJob {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.told
 }
 
-// begin has a job done beside the order. A guest has one at a time.
+// begin starts a job in the background. A guest has at most one job at a time.
 func (d *Manager) begin(request context.Context, o Order, work func(context.Context, *job) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,7 +113,7 @@ func (d *Manager) begin(request context.Context, o Order, work func(context.Cont
 	return nil
 }
 
-// end tells what has come of a job.
+// end logs and publishes the result of a job.
 func (d *Manager) end(j *job, err error) {
 	if err != nil && d.p.Tasks.Context().Err() != nil {
 		err = errdefs.ErrEnding
@@ -162,7 +162,7 @@ func (d *Manager) cancel(ctx context.Context, guest, by string) error {
 	return err
 }
 
-// watch stops a job when there is something against it, until the function that it returns is called.
+// watch calls check periodically and stops the job if it fails, until end is called.
 func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 	ctx, end = context.WithCancel(ctx)
 	go func() {
@@ -180,7 +180,7 @@ func (j *job) watch(ctx context.Context, against func() error) (end func()) {
 	return end
 }
 
-// fault records what nobody has asked for, and somebody should know.
+// fault logs a background failure that the operator should know of.
 func (d *Manager) fault(what string, err error) {
 	d.p.Logger.Error(what, zap.Error(err))
 	d.p.Records.Note(audit.Fault, "", 0, map[string]any{"what": what, "reason": err.Error()})

@@ -1,12 +1,14 @@
-// Package diskjobs has a host restore a guest's disks, clone a guest, and make and delete snapshots. All of these copy the disks of one moment:
+// Package diskjobs runs a host's jobs that restore a guest's disks, clone a guest, and create and delete snapshots.
+// Each copies the disks as of one point in time:
 //
-//	from   a backup in a directory, a snapshot, a guest that is stopped, a guest that runs (by a backup that is thrown away afterwards)
-//	to     a guest that is stopped, a new guest (restore.go), a snapshot (snapshot.go), a backup (backup.go)
+//	from   a backup in a directory, a snapshot, a stopped guest, or a running guest (through a temporary backup)
+//	to     a stopped guest, a new guest (restore.go), a snapshot (snapshot.go), or a backup (backup.go)
 //
-// Each is a job that goes on beside the order. Which host does it, and with which new guest, package guests decides.
+// Jobs run in the background. Package guests chooses the host and defines the new guest.
 //
-// Invariants. A guest's disks are touched only after the cluster has decided for the new ones, which are whole and durable by then
-// (disks.Staged). No job leaves a lock: the next daemon ends what was decided, and throws the rest away. A job stops before its file system is full.
+// Invariants: A guest's disks are changed only after the cluster has committed to the new ones, which are complete and
+// durable by then (disks.Staged). No job leaves a lock behind: the next daemon finishes what was committed and discards
+// the rest. A job stops before its file system is full.
 package diskjobs
 
 import (
@@ -39,22 +41,22 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// Call is what members call each other with.
+// Call is the name of the RPC between members.
 const Call = "disk-job"
 
-// What an Order wants beside the jobs of package hostinfo.
+// Kinds of Request besides the jobs of package hostinfo.
 const (
-	Look   = "look"            // what the origin holds; nothing changes
-	Cancel = "cancel-disk-job" // the guest's job
+	Look   = "look"            // describe the origin; changes nothing
+	Cancel = "cancel-disk-job" // cancel the guest's job
 	Forget = "delete-snapshot"
 	Import = "scan-backups" // add the backups in a directory to the restore points
 )
 
-// Origin says which disks of a guest are meant. Without Directory and Snapshot they are those that it has now.
+// Origin identifies the source disks. Without Directory and Snapshot, they are the guest's current disks.
 type Origin struct {
 	Guest     string `json:"guest"`
 	Directory string `json:"directory,omitempty"`
-	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0: the newest
+	Backup    int    `json:"backup,omitempty"` // its number in Directory; 0 for the newest
 	Snapshot  string `json:"snapshot,omitempty"`
 	// Point is the ID that the backup or snapshot must have: another one may have taken its place.
 	Point string `json:"point,omitempty"`
@@ -62,55 +64,56 @@ type Origin struct {
 	Salvage bool `json:"salvage,omitempty"`
 }
 
-// Order is an operator's, to the host that has to carry it out.
+// Request is an operator's request to the host that must carry it out.
 type Order struct {
 	Kind string `json:"kind"`
 	ID   string `json:"id,omitempty"` // of the job
 	From Origin `json:"from"`
-	// Guest gets the disks, or the snapshot. Created and Term say how the operator has found it.
+	// Guest gets the disks, or the snapshot. Created and Term are as the operator saw them.
 	Guest   string         `json:"guest"`
 	Created uint64         `json:"created,omitempty"`
 	Term    raftstate.Term `json:"term,omitempty"`
-	// Spec is that of a guest that is made when its disks are whole.
+	// Spec is that of a guest that is created once its disks are complete.
 	Spec     *raftstate.Spec `json:"spec,omitempty"`
 	Isolated bool            `json:"isolated,omitempty"`
 	Start    bool            `json:"start,omitempty"`
 	// Settings and StartAfter are for a guest that is recreated. Spec.StartAfter has only guests that exist.
 	Settings   settings.Settings `json:"settings,omitzero"`
 	StartAfter []string          `json:"start_after,omitempty"`
-	// Snapshot is the name of a new one, and the next three are about it.
+	// Snapshot is the name of a new snapshot. The next three fields are its options.
 	Snapshot string        `json:"snapshot,omitempty"`
 	Note     string        `json:"note,omitempty"`
 	Keep     time.Duration `json:"keep,omitempty"`
 	NoFreeze bool          `json:"no_freeze,omitempty"`
-	// Memory has a snapshot keep the guest's memory, and a revert bring it back.
+	// Memory makes a snapshot include the guest's memory, and a revert restore it.
 	Memory   bool `json:"memory,omitempty"`
-	planned  bool // by the guest's schedule, which this host follows
+	planned  bool // made by the guest's schedule on this host
 	frequent bool // see snapshotstore.Frequent
 
-	// UndoHost keeps the disks that a restore replaces; "": none does.
+	// UndoHost keeps the disks that a restore replaces. If it is empty, they are not kept.
 	UndoHost  string      `json:"undo_host,omitempty"`
 	UndoNeeds space.Needs `json:"undo_needs,omitempty"`
 	// NewHosts replace the guest's hosts, which don't include the restoring one.
 	NewHosts []string `json:"new_hosts,omitempty"`
-	// Storage is that of a new guest's disks, or where Disk moves to on MoveHosts.
+	// Storage is where a new guest's disks go, or where Disk moves to on MoveHosts.
 	Storage   string   `json:"storage,omitempty"`
 	Disk      int      `json:"disk,omitempty"`
 	MoveHosts []string `json:"move_hosts,omitempty"`
 	// Needs is the space that the job claims. UsesReserve exempts a restore that frees space from the budget.
 	Needs       space.Needs `json:"needs,omitempty"`
 	UsesReserve bool        `json:"uses_reserve,omitempty"`
-	// List has a Look return only Found.Points.
+	// List makes an Inspect return only Found.Points.
 	List   bool   `json:"list,omitempty"`
 	target string // directory of a backup
 	undo   bool   // the snapshot is an undo point
 	held   bool   // a restore on this host holds the guest already
-	// Index is what the host's own log must have come to: the guest may just have been made, changed or stopped.
+	// Index is the log index that the host must have applied first, because the guest may just have been created,
+	// changed or stopped.
 	Index    uint64 `json:"index,omitempty"`
 	Operator string `json:"operator,omitempty"`
 }
 
-// Detail is what the event log has of the order.
+// Detail returns the request's details for the event log.
 func (o Order) Detail() map[string]any {
 	detail := map[string]any{"from": o.From}
 	if o.Spec != nil {
@@ -141,7 +144,7 @@ func (o Order) Detail() map[string]any {
 type Deps struct {
 	Config      *config.Config
 	Role        pki.Role // the daemon's own
-	Cluster     string   // its ID
+	Cluster     string   // cluster ID
 	Logger      *zap.Logger
 	Tasks       *taskgroup.Group
 	Node        *consensus.Node
@@ -156,7 +159,7 @@ type Deps struct {
 	Signatures  *operations.Signatures
 }
 
-// Manager takes orders for all hosts, and carries out those for this one.
+// Manager routes requests to any host, and executes those for this host.
 type Manager struct {
 	p     Deps
 	store *snapshotstore.Store
@@ -166,7 +169,8 @@ type Manager struct {
 	subjobs map[string]subjob // likewise
 }
 
-// New makes a Manager, which takes up what an earlier daemon has left. That comes before any guest's process is started.
+// New returns a Manager that has resumed what an earlier daemon left unfinished. It must be called before any guest's
+// process is started.
 func New(p Deps) *Manager {
 	d := &Manager{p: p, jobs: map[string]*job{}, subjobs: map[string]subjob{}}
 	var err error
@@ -182,7 +186,7 @@ func New(p Deps) *Manager {
 
 var jobCall = operations.Call[Order]{Name: Call, Roles: func(Order) []auth.Role { return []auth.Role{auth.Administrator} }}
 
-// Give brings an order to a host. It returns when a job has begun. Of Look, the answer is what was found.
+// Send delivers a request to a host. It returns once a job has started. For Inspect it returns what was found.
 func (d *Manager) Give(ctx context.Context, host string, o Order) (f Found, err error) {
 	if host == d.p.Config.Name {
 		return d.obey(ctx, o)
@@ -198,7 +202,7 @@ func (d *Manager) Give(ctx context.Context, host string, o Order) (f Found, err 
 	return f, err
 }
 
-// Answer carries out an order that another member passes on.
+// Answer executes a request that another member has forwarded.
 func (d *Manager) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	o, g, err := jobCall.Receive(d.p.Signatures, from, body)
 	if err != nil {

@@ -41,8 +41,9 @@ func (f Found) savedDisks() (all []savedDisk) {
 	return all
 }
 
-// is reports whether the guest's disk n is this very disk. Before level 6 a new disk got the ID of a removed one, so one that was
-// added after the guest's creation has to agree in more. A guest that was created by a restore has lost its disks' Since.
+// is reports whether the guest's disk n is the same disk. Before level 6 a new disk got the ID of a removed one, so a
+// disk that was added after the guest's creation must match in more than its ID. A guest that was created by a restore
+// has lost its disks' Since.
 func (d savedDisk) is(s raftstate.Spec, n int) bool {
 	now := s.Disks[n]
 	if d.id != s.DiskID(n) || now.Slot == 0 || !d.described {
@@ -53,8 +54,9 @@ func (d savedDisk) is(s raftstate.Spec, n int) bool {
 
 // match returns the saved disk for each disk number of a guest that has one, and the saved disks that have no place.
 //
-// A saved disk goes to the same disk. If that was removed, it takes a disk that the point does not have: one with its serial
-// number, or else the next one if both have default serial numbers. So it never appears under a name that was chosen for another disk.
+// A saved disk goes to the same disk. If that was removed, it takes a disk that the point does not have: one with its
+// serial number, or else the next one if both have default serial numbers. So it never appears under a name that was
+// chosen for another disk.
 func (f Found) match(s raftstate.Spec) (sources map[int]savedDisk, left []savedDisk) {
 	sources, left = map[int]savedDisk{}, f.savedDisks()
 	for _, suits := range []func(d savedDisk, n int) bool{
@@ -77,7 +79,7 @@ func (f Found) match(s raftstate.Spec) (sources map[int]savedDisk, left []savedD
 	return sources, left
 }
 
-// sourceName returns the name of the saved disk that goes to disk i of s.AllDisks; "": there is none.
+// sourceName returns the name of the saved disk that goes to disk i of s.AllDisks, or "" if there is none.
 func (f Found) sourceName(s raftstate.Spec, i int) string {
 	n, own := s.DiskNumber(i)
 	if !own {
@@ -90,7 +92,7 @@ func (f Found) sourceName(s raftstate.Spec, i int) string {
 	return ""
 }
 
-// fitsDisks is Fits for all disks but the firmware's.
+// fitsDisks is CheckFit for all disks but the firmware's.
 func (f Found) fitsDisks(s raftstate.Spec) (notes []string, err error) {
 	sources, left := f.match(s)
 	if len(left) > 0 {

@@ -15,11 +15,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// blocksRoom is what a fork may keep of the disks, in bytes. It needs them only while their last changes are copied.
+// diskBufferBytes is how much disk data a fork may buffer. It needs that only while the disks' last changes are copied.
 const blocksRoom = 256 << 20
 
-// forkRoom is how much a fork may keep of what a guest overwrites, on a host that can spare so much memory. A guest that runs alone is copied whole
-// beside that.
+// forkBufferBytes returns how much overwritten data a fork may buffer on a host with spare bytes of free memory. For a
+// guest that is not protected, a full copy of its memory is needed in addition.
 func forkRoom(a raftstate.Assignment, spare uint64) (int64, error) {
 	size := a.Spec.MemoryBytes
 	copied, least := uint64(0), size/8
@@ -32,7 +32,7 @@ func forkRoom(a raftstate.Assignment, spare uint64) (int64, error) {
 	return int64(min(spare, size+blocksRoom) - copied), nil
 }
 
-// memory is that of a snapshot that is being made. It is a backupstore.Memory.
+// memory receives the guest's memory for a snapshot in progress. It is a backupstore.Memory.
 type memory struct {
 	*snapshotstore.NewMemory
 	room int64
@@ -45,7 +45,7 @@ func (m *memory) Moment(pause time.Duration) {
 	m.j.enter(hostinfo.CopyMemory, "copies the memory")
 }
 
-// backUpWithMemory is backUp with the guest's memory of the same moment, of which n is told.
+// backUpWithMemory is like backUp, but also saves the guest's memory as of the same point in time. It fills in n.
 func (d *Manager) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
 	if err := MayKeepMemory(a, d.p.Config.Name); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (d *Manager) backUpWithMemory(ctx context.Context, j *job, a raftstate.Assi
 	return errors.Join(unchanged(), m.Finish())
 }
 
-// spareMemory is what this host can spare, in bytes. One that does not say has enough.
+// spareMemory returns how many bytes of memory this host can spare. If that is unknown, it is assumed to be enough.
 func (d *Manager) spareMemory() uint64 {
 	if spare, known := sensors.ReadMemory("/proc").Without(d.p.Supervisors.ReservedMemory("")).Spare(); known {
 		return spare
@@ -90,7 +90,7 @@ func (d *Manager) spareMemory() uint64 {
 	return 1 << 62
 }
 
-// stageMemory writes the memory of a snapshot beside the disks of a revert.
+// stageMemory stages the memory of a snapshot along with the disks of a revert.
 func (d *Manager) stageMemory(ctx context.Context, j *job, s raftstate.Spec, from *opened, staged *disks.Staged) error {
 	if err := from.FitsMemory(s); err != nil {
 		return err

@@ -25,19 +25,19 @@ import (
 // A disk move has a subjob on each host. All of them copy, then the job changes the guest's spec, and each host switches
 // to its copy when it sees that. A host that fails in between keeps its old file, which is just as good.
 
-// Orders for one host's part of a disk move.
+// Requests for one host's part of a disk move.
 const (
 	CheckMove = "check-disk-move" // Found.Named is empty if the host has nothing to move
 	copyDisk  = "copy-disk"
 	abortMove = "abort-disk-move"
 )
 
-// MoveCommand is what the cluster has to accept for a disk move.
+// MoveCommand returns the Raft command that commits a disk move.
 func (o Order) MoveCommand() raftstate.Command {
 	return raftstate.Command{Kind: raftstate.SetStorage, Guest: o.Guest, Term: o.Term, Disk: o.Disk, Storage: o.Storage, Operator: o.Operator}
 }
 
-// movable returns the guest if it is still as the operator found it.
+// movable returns the guest if it is still as the operator saw it.
 func (d *Manager) movable(o Order) (raftstate.Assignment, error) {
 	a, _, err := d.target(o)
 	if _, why := a.Preview(o.MoveCommand()); err == nil && why != "" {
@@ -68,7 +68,7 @@ func (d *Manager) checkMove(o Order) (f Found, err error) {
 	return f, nil
 }
 
-// moveDisk is the job.
+// moveDisk runs the job that coordinates a disk move.
 func (d *Manager) moveDisk(ctx context.Context, j *job) error {
 	j.step(fmt.Sprintf("copying disk %d to storage %s", j.Disk, j.Storage))
 	err := d.awaitMoves(ctx, j, func(s hostinfo.DiskJob) bool { return s.Final || s.Done })
@@ -99,7 +99,7 @@ type moverAnswer struct {
 	err error
 }
 
-// askMovers sends an order to all hosts of a move in parallel.
+// askMovers sends a request to all hosts of a move in parallel.
 func (d *Manager) askMovers(ctx context.Context, j *job, kind string) []moverAnswer {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -137,7 +137,7 @@ func (d *Manager) awaitMoves(ctx context.Context, j *job, reached func(hostinfo.
 	}
 }
 
-// moveHere is the subjob. It holds the guest for as long as it touches the disk, even if that hangs.
+// moveLocal runs the subjob. It holds the guest for as long as it accesses the disk, even if that hangs.
 func (d *Manager) moveHere(ctx context.Context, j *job) error {
 	release, err := d.hold(ctx, j, j.Guest)
 	if err != nil {
@@ -183,7 +183,7 @@ func (d *Manager) copyAndSwitch(ctx context.Context, j *job, m *disks.Move) erro
 	return err
 }
 
-// StorageChanged follows a storage directory that has become available or unavailable.
+// StorageChanged handles a storage directory that has become available or unavailable.
 func (d *Manager) StorageChanged() {
 	d.recoverVolumes(false)
 	for _, e := range d.store.All() {
@@ -191,8 +191,8 @@ func (d *Manager) StorageChanged() {
 	}
 }
 
-// recoverVolumes follows storage directories whose path has changed, and removes what interrupted moves have left.
-// starting says that the daemon has started no process yet.
+// recoverVolumes updates the links to storage directories whose path has changed, and removes what interrupted moves
+// have left. starting is true if the daemon has not started any process yet.
 func (d *Manager) recoverVolumes(starting bool) {
 	cfg := d.p.Config
 	roots := cfg.StorageRoots()
@@ -206,7 +206,7 @@ func (d *Manager) recoverVolumes(starting bool) {
 	for _, e := range guests {
 		dir := cfg.GuestDir(e.Name())
 		if err = errors.Join(err, volume.Relocate(dir, roots, starting)); disks.LeftByMoves(dir) != nil {
-			go d.cleanMoves(e.Name()) // nobody waits for it: the storage may hang
+			go d.cleanMoves(e.Name()) // not awaited, because the storage may hang
 		}
 	}
 	if err != nil {

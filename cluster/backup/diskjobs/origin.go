@@ -22,24 +22,25 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// countTime is for how long the data of disks are counted. Of very large ones fewer are found than there are: the job stops when the room runs out.
+// countTimeout limits the time spent on measuring the data of disks. Very large disks are therefore underestimated, and
+// the job stops if space runs out.
 const countTime = 10 * time.Second
 
-// opened are the disks of an Origin.
+// openedDisks holds the open disks of an Origin.
 type opened struct {
 	Found
 	disks     map[string]backupstore.Source // by disks.Name
-	memory    *snapshotstore.Memory         // nil: none
-	snapshot  *snapshotstore.Reflink        // nil unless the disks are those of one
+	memory    *snapshotstore.Memory         // nil if there is none
+	snapshot  *snapshotstore.Reflink        // nil unless the disks are those of a reflink snapshot
 	encrypted bool
 	close     func()
-	guest     raftstate.Assignment // whose present disks they are
-	// path is the directory of a backup or snapshot, in which recordDamage notes what reading has run into.
+	guest     raftstate.Assignment // set if these are a guest's current disks
+	// path is the directory of a backup or snapshot. recordDamage records there the damage that reads have found.
 	path         string
 	recordDamage func() bool
 }
 
-// each does something with all disks, and tells how far all of it is.
+// each calls do for every writable disk, and reports the overall progress to j.
 func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.Source, tell func(at int64)) error) error {
 	var done, all int64
 	for _, d := range o.disks {
@@ -61,7 +62,7 @@ func (o *opened) each(j *job, s raftstate.Spec, do func(i int, from backupstore.
 	return nil
 }
 
-// copyTo writes the disks into a set, and closes that.
+// copyTo writes the disks into a set, and closes the set.
 func (o *opened) copyTo(ctx context.Context, j *job, set *backupstore.Set) error {
 	defer set.Close()
 	if err := set.Describe(*o.Description); err != nil {
@@ -87,7 +88,7 @@ func (d *Manager) list(ctx context.Context, from Origin) (Found, error) {
 	return Found{Points: points, KnowsPoints: true}, nil
 }
 
-// look finds out what an origin holds.
+// inspect describes what an origin holds.
 func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
 	from := order.From
 	f, err := taskgroup.UnlessHung(ctx, func() (f Found, err error) {
@@ -129,7 +130,7 @@ func (d *Manager) look(ctx context.Context, order Order) (Found, error) {
 	return f, err
 }
 
-// open opens the disks of an origin. The guest's present ones are of one moment only while it is held (holdStopped).
+// open opens the disks of an origin. A guest's current disks are consistent only while it is held (holdStopped).
 func (d *Manager) open(from Origin) (*opened, error) {
 	o, err := d.openByName(from)
 	if err == nil && from.Point != "" && o.Point != from.Point {
@@ -177,7 +178,7 @@ func (d *Manager) find(guest, name string) (hostinfo.Snapshot, error) {
 	return hostinfo.Snapshot{}, fmt.Errorf("%w: %s has no snapshot %s of the guest", errdefs.ErrRefused, d.p.Config.Name, textfmt.Shell(name))
 }
 
-// openSnapshot opens one of this host's. Its disks are of use also where its memory can't be read.
+// openSnapshot opens a snapshot on this host. Its disks are usable even if its memory can't be read.
 func (d *Manager) openSnapshot(n hostinfo.Snapshot) (*opened, error) {
 	o, err := openOwn(d.store.Path(n), n.Guest)
 	if err != nil || !n.Memory {
@@ -199,7 +200,7 @@ func openOwn(path, guest string) (*opened, error) {
 	}
 	o, err := openBackup(dir, path, guest, 0, encryption.Keys{})
 	if err == nil {
-		o.Backup = 0 // its number says nothing
+		o.Backup = 0 // the number is meaningless here
 	}
 	return o, err
 }
@@ -232,7 +233,7 @@ func (o *opened) add(name string, disk backupstore.Source) {
 	o.disks[name], o.Disks[name] = disk, uint64(disk.Size())
 }
 
-// openPresent opens this host's copy of a guest's disks.
+// openCurrent opens this host's copy of a guest's disks.
 func (d *Manager) openPresent(a raftstate.Assignment) (*opened, error) {
 	if !a.Runs() {
 		if why := (reconcile.View{Host: d.p.Config.Name, Guest: a, Disk: disks.Read(d.p.Config, a)}).Bars(); why != "" {
@@ -267,7 +268,7 @@ func (d *Manager) openPresent(a raftstate.Assignment) (*opened, error) {
 	return o, nil
 }
 
-// hold keeps a guest that does not run from starting on this host, and waits until its last process here has ended.
+// hold keeps a stopped guest from starting on this host, and waits until its last process here has exited.
 func (d *Manager) hold(ctx context.Context, j *job, guest string) (release func(), err error) {
 	if j.held {
 		return func() {}, nil
@@ -292,7 +293,7 @@ func (d *Manager) hold(ctx context.Context, j *job, guest string) (release func(
 
 var errStarted = errors.New("the guest was started meanwhile")
 
-// holdStopped opens the disks of a guest that is stopped. It does not start on this host until they are closed.
+// holdStopped opens the disks of a stopped guest, which can't start on this host until they are closed.
 func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *opened, err error) {
 	release, err := d.hold(ctx, j, guest)
 	if err != nil {
@@ -321,7 +322,7 @@ func (d *Manager) holdStopped(ctx context.Context, j *job, guest string) (o *ope
 	return o, nil
 }
 
-// take opens the disks of a job's origin as of one moment.
+// openSource opens the disks of a job's origin as of one point in time.
 func (d *Manager) take(ctx context.Context, j *job) (*opened, error) {
 	if j.From.Directory != "" || j.From.Snapshot != "" {
 		return d.open(j.From)

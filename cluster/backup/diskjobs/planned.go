@@ -15,13 +15,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Schedule is what a member knows of a guest's planned snapshots.
+// Schedule returns this member's view of a guest's snapshot schedule.
 func Schedule(node *consensus.Node, a *raftstate.Assignment) snapshotplan.State {
 	return snapshotplan.Read(a, node.Document(snapshotplan.PlanKind, a.Guest), node.Document(snapshotplan.RecordKind, a.Guest))
 }
 
-// MakePlanned makes the snapshot that a guest's schedule wants of this host, as a job like any other, and returns when that is over. The error is
-// ErrCancelled if somebody has stopped it, or taken the schedule back.
+// MakePlanned takes a scheduled snapshot on this host as an ordinary job, and waits for it. It returns ErrCancelled if
+// the job was cancelled or the schedule removed.
 func (d *Manager) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n hostinfo.Snapshot, err error) {
 	p := Schedule(d.p.Node, a).Plan
 	if p == nil {
@@ -34,7 +34,8 @@ func (d *Manager) MakePlanned(ctx context.Context, a *raftstate.Assignment) (n h
 	if p.Memory && a.Mirrored {
 		o.Note = "disks only: the guest was mirrored"
 	}
-	f, err := d.look(ctx, o) // finding out by writing would take the guests' disk space again and again
+	// Check first: finding out by writing would use up the guests' disk space on every attempt.
+	f, err := d.look(ctx, o)
 	if err == nil {
 		o.Needs = f.SnapshotNeeds(o, a.Spec)
 		err = o.Needs.Check()
@@ -90,5 +91,5 @@ func (d *Manager) CheckSchedule(ctx context.Context, a *raftstate.Assignment, p 
 	return d.p.Node.CheckLevel(reflinkLevel)
 }
 
-// ErrCancelled ends a job that somebody has stopped.
+// ErrCancelled is the error of a cancelled job.
 var ErrCancelled = errors.New("it was cancelled")

@@ -71,7 +71,7 @@ func (d *Manager) checkReflink(o *opened) error {
 	return nil
 }
 
-// beginCapture begins the files for a running guest in a directory of the daemon's own, as reflinks if possible.
+// beginCapture creates the files for a running guest in one of the daemon's own directories, as reflinks if possible.
 func (d *Manager) beginCapture(c *capture, dir string) (set *backupstore.Set, release func(), err error) {
 	a := c.began
 	from, err := d.openPresent(a)

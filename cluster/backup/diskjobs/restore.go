@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// againAfter is the pause before a restore that is whole asks the cluster again, or tries again to put its disks in their place.
+	// retryDelay is the delay before a fully staged restore retries its proposal or the installation of its disks.
 	againAfter = time.Second
-	// askTime is how long the cluster has for one answer.
+	// callTimeout limits the wait for one reply from the cluster.
 	askTime = 10 * time.Second
 )
 
-// restore gives a guest the disks of an origin. A guest that is new is made when they are whole.
+// restore gives a guest the disks of an origin. A new guest is created once they are complete.
 func (d *Manager) restore(ctx context.Context, j *job) error {
 	release, err := d.hold(ctx, j, j.Guest)
 	if err != nil {
@@ -65,7 +65,7 @@ func (d *Manager) restore(ctx context.Context, j *job) error {
 	end()
 	unclaim()
 	if err == nil || ctx.Err() != nil {
-		err = j.commit(ctx) // which says why it was stopped
+		err = j.commit(ctx) // which returns why it was stopped
 	}
 	if err == nil {
 		err = staged.Seal()
@@ -77,10 +77,10 @@ func (d *Manager) restore(ctx context.Context, j *job) error {
 	return d.finish(j, staged)
 }
 
-// unchanged says that a restore has failed in time.
+// unchanged annotates the error of a restore that failed before it changed anything.
 func unchanged(err error) error { return fmt.Errorf("%w; nothing was changed", err) }
 
-// target is the guest that an order is for, and the command that gives it its disks.
+// target returns the guest that a request is for, and the Raft command that gives it its disks.
 func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, err error) {
 	host := d.p.Config.Name
 	c = raftstate.Command{Kind: raftstate.RestoreDisks, Guest: o.Guest, ID: o.ID, Term: o.Term, Operator: o.Operator}
@@ -112,7 +112,7 @@ func (d *Manager) target(o Order) (a raftstate.Assignment, c raftstate.Command, 
 	return a, c, nil
 }
 
-// stage writes all disks of a guest beside those that it has.
+// stage writes all new disks of a guest to the staging area.
 func (d *Manager) stage(ctx context.Context, j *job, s raftstate.Spec, staged *disks.Staged) error {
 	from, err := d.take(ctx, j)
 	if err != nil {
@@ -187,8 +187,8 @@ func (d *Manager) propose(ctx context.Context, s *disks.Staged) (raftstate.Verdi
 	return v, cmp.Or(err, d.p.Node.WaitApplied(ctx, v.Index))
 }
 
-// finish asks the cluster whether it wants disks that are whole, and puts them in their place if it does. It does not give up: the guest may have
-// neither its old disks nor the new ones yet. If the daemon ends, the next one goes on (resume).
+// finish proposes the staged disks, and installs them if the cluster accepts. It never gives up, because the guest may
+// have neither its old disks nor the new ones yet. If the daemon exits, the next one continues (resume).
 func (d *Manager) finish(j *job, s *disks.Staged) error {
 	ctx := d.p.Tasks.Context()
 	j.step("waiting for the cluster to commit")
@@ -235,13 +235,13 @@ func (d *Manager) finish(j *job, s *disks.Staged) error {
 	}
 }
 
-// resume goes on with the restores whose disks were whole when the last daemon ended, and says that the others have failed.
+// resume continues the restores that were fully staged when the last daemon exited, and reports the others as failed.
 func (d *Manager) resume() {
 	all, err := disks.Left(d.p.Config)
 	if err != nil {
 		d.fault("an interrupted restore can't be resumed", err)
 	}
-	// A guest has one job, and it must be the one that has something to do.
+	// A guest can have only one job, so start the one with staged files first.
 	slices.SortStableFunc(all, func(a, b *disks.Staged) int { return len(b.Files) - len(a.Files) })
 	for _, s := range all {
 		c := s.Command

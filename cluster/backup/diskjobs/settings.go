@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// settingsRefusals is how often the cluster may refuse a setting. A concurrent change passes, a full document store does not.
+// maxSettingsRejections is how often the cluster may reject a setting. A conflict with a concurrent change is
+// transient, but a full document store is not.
 const settingsRefusals = 5
 
 // describe returns what a restore point records about a guest.
@@ -35,7 +36,8 @@ func (d *Manager) withStartOrder(c *raftstate.Command, after []string) {
 	c.Spec = &spec
 }
 
-// restoreSettings gives a recreated guest its settings. It runs again after a crash, and keeps what an operator has set meanwhile.
+// restoreSettings gives a recreated guest its settings. It runs again after a crash, and keeps what an operator has set
+// meanwhile.
 func (d *Manager) restoreSettings(ctx context.Context, s *disks.Staged) {
 	for refusals := 0; ; {
 		err := d.postSettings(ctx, s)

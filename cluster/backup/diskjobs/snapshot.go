@@ -17,16 +17,16 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// whyTime is how long a process has to say how a copy has ended.
+// resultTimeout limits the wait for a process to report the result of a copy.
 const whyTime = 10 * time.Second
 
-// Snapshots are those in this host's status.
+// Snapshots returns the snapshots for this host's status.
 func (d *Manager) Snapshots() []hostinfo.Snapshot { return d.store.Report() }
 
-// Shelved are all snapshots on this host. The result is read-only.
+// Entries returns all snapshots on this host. The result is read-only.
 func (d *Manager) Shelved() []*snapshotstore.Entry { return d.store.All() }
 
-// AllSnapshots are those of one guest on this host.
+// AllSnapshots returns the snapshots of one guest on this host.
 func (d *Manager) AllSnapshots(guest string) (all []hostinfo.Snapshot) {
 	for _, e := range d.store.All() {
 		if e.Guest == guest {
@@ -40,7 +40,8 @@ func (d *Manager) snapshotsOf(a raftstate.Assignment) []hostinfo.Snapshot {
 	return hostinfo.SnapshotsOf(d.AllSnapshots(a.Guest), a.Guest, a.Created)
 }
 
-// MayAdd says why a host can't get a snapshot of a name from a guest that has others. See snapshotstore.Frequent.
+// CheckAdd returns an error if host can't store a new snapshot with this name, given the guest's other snapshots. See
+// snapshotstore.Frequent.
 func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error {
 	here, limit := 0, snapshotstore.Most
 	if frequent {
@@ -60,7 +61,7 @@ func MayAdd(others []hostinfo.Snapshot, host, name string, frequent bool) error 
 	return nil
 }
 
-// snapshot keeps a guest's disks as they are now, and its memory if that is wanted.
+// snapshot saves a guest's current disks, and its memory if requested.
 func (d *Manager) snapshot(ctx context.Context, j *job) error {
 	a, err := d.p.Node.Find(j.Guest)
 	if err != nil {
@@ -101,7 +102,8 @@ func (d *Manager) snapshot(ctx context.Context, j *job) error {
 func (d *Manager) writeSnapshot(ctx context.Context, j *job, a raftstate.Assignment, dir string, n *hostinfo.Snapshot) (err error) {
 	var c restorepoint.Capture
 	switch {
-	case j.Memory: // without a freeze: nothing is lost that the guest has not written yet, and it would come back frozen
+	// No freeze: unwritten data is saved with the memory, and the guest would be restored frozen.
+	case j.Memory:
 		return d.backUpWithMemory(ctx, j, a, dir, n)
 	case a.Runs():
 		f := d.newFreeze(a.Guest, j.Operator, j.NoFreeze)
@@ -115,7 +117,7 @@ func (d *Manager) writeSnapshot(ctx context.Context, j *job, a raftstate.Assignm
 	return err
 }
 
-// locations are those of this host's snapshots.
+// locations returns the catalog locations of this host's snapshots.
 func (d *Manager) locations() (all []catalog.Location) {
 	entries := d.store.All()
 	all = slices.Grow(all, len(entries))
@@ -125,7 +127,7 @@ func (d *Manager) locations() (all []catalog.Location) {
 	return all
 }
 
-// beginSet begins the backup of a guest in an empty directory of the daemon's own.
+// beginSet starts the backup of a guest in an empty directory that the daemon owns.
 func (d *Manager) beginSet(dir string, a raftstate.Assignment) (*backupstore.Set, error) {
 	if err := d.placeSnapshot(dir, a, ".qcow2", backupstore.PartialName); err != nil {
 		return nil, err
@@ -137,7 +139,7 @@ func (d *Manager) beginSet(dir string, a raftstate.Assignment) (*backupstore.Set
 	return backupstore.Begin(root, supervisor.Series(a.Guest, a.Spec))
 }
 
-// backUpStopped writes a backup of a guest that is stopped into a directory.
+// backUpStopped writes a backup of a stopped guest into a directory.
 func (d *Manager) backUpStopped(ctx context.Context, j *job, dir string) (none restorepoint.Capture, err error) {
 	from, err := d.holdStopped(ctx, j, j.Guest)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// full says that a job must not write any more into a directory, or to the volumes in it.
+// checkSpace returns an error if a job must stop writing into a directory, or to the volumes in it.
 func full(dir string) error {
 	dirs := map[string]bool{dir: true}
 	for _, v := range volume.In(dir) {
@@ -65,7 +65,7 @@ func (j *job) claim(ctx context.Context, needs space.Needs, path string) (releas
 	return release, nil
 }
 
-// routeTo has copies of the disks go to the storage of a spec.
+// routeTo directs copies of the disks to the storage that a spec names.
 func (o *opened) routeTo(s raftstate.Spec) {
 	o.Storage = map[string]string{}
 	for i, d := range s.AllDisks() {
@@ -75,8 +75,8 @@ func (o *opened) routeTo(s raftstate.Spec) {
 	}
 }
 
-// route chooses the storage for the guest of an order. A new guest gets the default in place of a name that this host
-// lacks, so that a restore at another site does not fail for that.
+// route chooses the storage for the guest of a request. A new guest gets the default in place of a storage that this
+// host lacks, so that a restore at another site does not fail for that reason.
 func (d *Manager) route(from *opened, o Order) {
 	if a, exists := d.p.Node.Guest(o.Guest); exists || from.Description == nil {
 		from.routeTo(a.Spec)
@@ -94,7 +94,7 @@ func (d *Manager) route(from *opened, o Order) {
 	from.routeTo(s)
 }
 
-// count adds what the copy of a disk takes to the storage that it goes to.
+// count adds the size of a disk's copy to the needs of its target storage.
 func (d *Manager) count(f *Found, disk string, bytes uint64) error {
 	if f.Storage[disk] == "" {
 		f.DataBytes += bytes

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// subjobLease is how long a job and its subjob go on without hearing from each other.
+// subjobLease is how long a job and its subjob continue without contact.
 const subjobLease = 30 * time.Second
 
 // subjob is one host's part of a job that may run on another: an undo point, or the move of its copy of a disk. It is not listed.

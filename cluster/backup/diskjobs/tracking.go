@@ -46,7 +46,7 @@ func (d *Manager) refreshHere(guest string) {
 	}
 }
 
-// noteDamage makes a snapshot of a stopped guest say that its disks were damaged.
+// noteDamage records any known damage of a stopped guest's disks in the snapshot's description.
 func (o *opened) noteDamage() {
 	for _, disk := range o.disks {
 		if raw, _ := disk.(backupstore.Raw); o.Description.Suspect == "" {
@@ -55,7 +55,7 @@ func (o *opened) noteDamage() {
 	}
 }
 
-// copyTracked writes the disks of a stopped guest into a backup, and closes that.
+// copyTracked writes the disks of a stopped guest into a backup, and closes the set.
 func (d *Manager) copyTracked(ctx context.Context, j *job, from *opened, set *backupstore.Set) error {
 	defer set.Close()
 	if err := set.Describe(*from.Description); err != nil {

@@ -21,7 +21,7 @@ const (
 	UndoRetention = 24 * time.Hour
 )
 
-// Orders between the two hosts. Both are idempotent.
+// Requests between the two hosts. Both are idempotent.
 const (
 	saveUndo    = "save-undo"
 	discardUndo = "discard-undo"
@@ -56,15 +56,15 @@ func (d *Manager) discardUndo(ctx context.Context, o Order) error {
 	return nil
 }
 
-// askUndoHost sends an order about the undo point of a restore.
+// askUndoHost sends a request about the undo point of a restore.
 func (d *Manager) askUndoHost(ctx context.Context, j *job, kind string) (Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
 	return d.Give(ctx, j.UndoHost, Order{Kind: kind, ID: j.ID, Guest: j.Guest, From: Origin{Guest: j.Guest}, Operator: j.Operator, Needs: j.UndoNeeds, held: true})
 }
 
-// awaitUndo has the undo point of a restore written, and stops the restore if that fails. staged says whether the
-// job's progress is free to show that of the undo point.
+// awaitUndo has the undo point of a restore written, and stops the restore if that fails. Once staged is true, the
+// job's progress shows that of the undo point.
 func (d *Manager) awaitUndo(ctx context.Context, j *job, staged *atomic.Bool) {
 	for heard := time.Now(); ; {
 		f, err := d.askUndoHost(ctx, j, saveUndo)

@@ -1,8 +1,9 @@
-// Package exports connects a reader on this host with a moment of a guest's disks, which the guest's replica keeps for as long as the connection lasts.
-// The daemon passes the bytes on and understands none of them. Points does the same for restore points and their files.
+// Package exports connects a reader on this host to a point-in-time view of a guest's disks, which the guest's replica
+// keeps while the connection lasts. The daemon only relays the bytes. Points gives similar access to restore points and
+// their files.
 //
-// Invariants. An export begins only after the event log has it, and only while the host has memory to spare. Nothing is kept of it but in the
-// replica's process, whose status tells of it.
+// Invariants: An export starts only after it is in the event log, and only while the host has memory to spare. All its
+// state is in the replica's process, whose status reports it.
 package exports
 
 import (
@@ -30,20 +31,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Defaults and limits of an export's room, in bytes, and of its time.
+// Defaults and limits of an export's buffer, in bytes, and of its duration.
 const (
 	DefaultRoom, minRoom, maxRoom = 1 << 30, 1 << 20, 1 << 40
 	DefaultTime, MaxTime          = 12 * time.Hour, 7 * 24 * time.Hour
 )
 
 const (
-	// memoryEvery is how often the host's memory is looked at.
 	memoryEvery = 100 * time.Millisecond
-	// grace is for how long after its time an export waits for a replica that hangs.
+	// grace is how long after its time limit an export waits for a hung replica.
 	grace = 30 * time.Second
 )
 
-// Exports are this host's.
+// Exports manages the exports of this host.
 type Exports struct {
 	Host        string
 	Node        *consensus.Node
@@ -53,7 +53,7 @@ type Exports struct {
 	RefreshTracking func(guest string)
 }
 
-// Limits fills in the defaults for what is 0, and says what is wrong.
+// Limits replaces zero values with the defaults, and validates the limits.
 func Limits(roomBytes, seconds int64) (ipc.ForkLimits, error) {
 	l := ipc.ForkLimits{RoomBytes: cmp.Or(roomBytes, DefaultRoom), Time: cmp.Or(time.Duration(seconds)*time.Second, DefaultTime)}
 	switch {
@@ -65,7 +65,7 @@ func Limits(roomBytes, seconds int64) (ipc.ForkLimits, error) {
 	return l, nil
 }
 
-// check says why a host can't export a guest's disks.
+// check returns an error if a host can't export a guest's disks.
 func check(host string, a raftstate.Assignment, l ipc.ForkLimits, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
 	case !a.Spec.KeepsState():
@@ -80,9 +80,9 @@ func check(host string, a raftstate.Assignment, l ipc.ForkLimits, memory diagnos
 	return nil
 }
 
-// Export is one that has begun. Carry or Close has to follow.
+// Export is a started export. The caller must call Relay or Close.
 type Export struct {
-	// Disks are the names of all that the guest has; "": that one is read-only.
+	// Disks has the names of all the guest's disks, with "" for read-only ones.
 	Disks []string
 
 	replica *process.Process
@@ -92,7 +92,7 @@ type Export struct {
 	after   func()
 }
 
-// Check says why Begin would be refused.
+// Check returns the error with which Begin would be refused.
 func (e *Exports) Check(guest string, l ipc.ForkLimits) error {
 	a, err := e.Node.Find(guest)
 	if err == nil {
@@ -104,7 +104,7 @@ func (e *Exports) Check(guest string, l ipc.ForkLimits) error {
 	return err
 }
 
-// Begin has a guest's replica keep its disks as they are now.
+// Begin has a guest's replica preserve the current state of its disks.
 func (e *Exports) Begin(ctx context.Context, guest string, l ipc.ForkLimits, operator string) (*Export, error) {
 	a, err := e.Node.Find(guest)
 	if err != nil {
@@ -134,7 +134,7 @@ func (x *Export) Close() {
 	x.socket.Close()
 }
 
-// Carry connects the reader with the replica, until one of them or ctx has ended. It closes both.
+// Relay connects the reader to the replica until either side or ctx ends. It closes both.
 func (x *Export) Carry(ctx context.Context, reader net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, x.time+grace)
 	defer cancel()
@@ -145,7 +145,8 @@ func (x *Export) Carry(ctx context.Context, reader net.Conn) {
 		cancel()
 	})
 	both.Go(func() {
-		// A replica that has gone has left its reason, which the reader is still to hear. So only the reader's end counts here.
+		// A replica that has closed the export has sent a reason, which the reader must still receive. So only the
+		// reader's EOF counts here.
 		_, _ = io.Copy(x.socket, reader)
 		_, _ = io.Copy(io.Discard, reader)
 		x.task.End(x.task.Err())

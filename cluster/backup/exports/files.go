@@ -25,12 +25,12 @@ const (
 	// MaxPath limits a path in a restore point, in bytes.
 	MaxPath = 4096
 
-	// pollTime is how long a ReadCall waits for data.
+	// pollTimeout is how long a ReadCall waits for data.
 	pollTime = 10 * time.Second
 	callTime = pollTime + 30*time.Second
 )
 
-// Format says what a FileRequest returns.
+// Format selects what a FileRequest returns.
 type Format string
 
 // The values of Format.

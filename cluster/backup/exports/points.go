@@ -17,7 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// Points opens restore points without restoring them. Other processes read the images; the daemon only keeps them from being deleted.
+// Points opens restore points without restoring them. Other processes read the images; the daemon only keeps them from
+// being deleted.
 type Points struct {
 	Config     *config.Config
 	Tasks      *taskgroup.Group
@@ -31,7 +32,7 @@ type Points struct {
 	sessions []*session
 }
 
-// Source tells another process on this host how to open a restore point.
+// Source is what another process on this host needs to open a restore point.
 type Source struct {
 	Point   restorepoint.Point
 	Targets hostfile.Targets

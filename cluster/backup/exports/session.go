@@ -27,7 +27,7 @@ const (
 
 	maxSessions   = 4
 	sessionMemory = 1 << 30
-	// idleTime ends a session without requests, and stallTime one whose response is not produced or not fetched.
+	// idleTimeout ends a session without requests, and stallTimeout one whose response is not produced or not fetched.
 	idleTime, stallTime = 5 * time.Minute, 10 * time.Minute
 )
 
@@ -110,7 +110,7 @@ func (p *Points) supervise(s *session) {
 
 func (s *session) run(program []string) {
 	if len(program) == 0 {
-		program = []string{"/proc/self/exe"} // this very version, also after an upgrade
+		program = []string{"/proc/self/exe"} // the running version, even after an upgrade
 	}
 	runtime.LockOSThread() // the signal is sent when this thread ends
 	defer runtime.UnlockOSThread()
@@ -149,7 +149,7 @@ func (s *session) relay(to *gob.Encoder, from *gob.Decoder) error {
 	}
 }
 
-// next returns the next chunk of a stream, or an empty one after pollTime.
+// next returns the next chunk of a stream, or an empty one after pollTimeout.
 func (p *Points) next(ctx context.Context, q readRequest, member string) (Chunk, error) {
 	p.mu.Lock()
 	i := slices.IndexFunc(p.sessions, func(s *session) bool { return s.stream == q.Stream && s.member == member })

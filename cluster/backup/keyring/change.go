@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// Purpose says why keys are given to the cluster.
+// Purpose is the reason for giving keys to the cluster.
 type Purpose int
 
 // The values of Purpose.

@@ -1,7 +1,8 @@
 // Package keyring keeps the keys that encrypt backups, site copies and memory files.
 //
-// Raft replicates only public keys, so its log and the witness hold no secret. Each host stores the secrets in its state directory, and fetches
-// those that it lacks from other hosts. A secret is durable on one host before its public key is proposed, and is never deleted.
+// Raft replicates only public keys, so its log and the witness hold no secret. Each host stores the secrets in its
+// state directory, and fetches those that it lacks from other hosts. A secret is durable on one host before its public
+// key is proposed, and is never deleted.
 package keyring
 
 import (
@@ -47,7 +48,7 @@ type Deps struct {
 	Supervisors *supervisor.Host
 }
 
-// Keyring is that of one member.
+// Keyring holds the keys of one member.
 type Keyring struct {
 	p       Deps
 	writing sync.Mutex

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Kind says how a restore point was made.
+// Kind is how a restore point was made.
 type Kind string
 
 // The kinds of restore points.
@@ -20,7 +20,7 @@ const (
 	Undo     Kind = "undo" // the disks that a restore replaced
 )
 
-// Status says whether a point can be restored now.
+// Status is whether a point can be restored now.
 type Status string
 
 // The values of Status.
@@ -66,7 +66,7 @@ type Point struct {
 	Hardware Hardware `json:"hardware"`
 	Memory   bool     `json:"memory,omitempty"` // it includes the guest's memory
 	Parent   string   `json:"parent,omitempty"` // ID of the point that it is an increment of
-	// Reflink says that it is a reflink snapshot, whose files are Directory/GUEST-DISK.raw.
+	// Reflink is true for a reflink snapshot, whose files are Directory/GUEST-DISK.raw.
 	Reflink bool `json:"reflink,omitempty"`
 
 	// Hosts can read its images, which are Directory/GUEST-DISK.Number.qcow2.
@@ -81,19 +81,20 @@ type Point struct {
 
 	// Expires is when a snapshot is deleted. Other points have it only once their deletion has begun.
 	Expires time.Time `json:"expires,omitzero"`
-	// Verified is when all its data, with that of its parents, was last read back.
+	// Verified is when all its data, including that of its parents, was last verified.
 	Verified     time.Time `json:"verified,omitzero"`
 	Damage       string    `json:"damage,omitempty"`
 	MissingSince time.Time `json:"missing_since,omitzero"`
-	// FromDamaged says that Damage is that of the disks from which the point was made. See Suspect.
+	// FromDamaged is true if Damage is that of the disks from which the point was made. See Suspect.
 	FromDamaged bool `json:"from_damaged,omitempty"`
-	// Unmounted says that the named storage with a snapshot's files is not mounted.
+	// Unmounted is true if the named storage with a snapshot's files is not mounted.
 	Unmounted bool `json:"unmounted,omitempty"`
 	// Unreadable is the error of its storage. It stays until a verification succeeds.
 	Unreadable string `json:"unreadable,omitempty"`
 	// Recorded is Verified according to the files at the last scan. It lags behind on storage that takes no new results.
 	Recorded time.Time `json:"recorded,omitzero"`
-	// Encrypted says that its images and those of its parents are. MissingKey is the ID of a key that its host lacks.
+	// Encrypted is true if its images and those of its parents are encrypted. MissingKey is the ID of a key that its
+	// host lacks.
 	Encrypted  bool   `json:"encrypted,omitempty"`
 	MissingKey string `json:"missing_key,omitempty"`
 	// AgeFrom is its creation on the retention clock, which never jumps. It is not deleted for LockSeconds after that.
@@ -103,7 +104,7 @@ type Point struct {
 	LockedUntil time.Time `json:"locked_until,omitzero"`
 	// Status is set in listings, and is not stored.
 	Status Status `json:"status,omitempty"`
-	// Retention says why it is kept, or that it has expired. It is not stored either.
+	// Retention lists why it is kept, or that it has expired. It is not stored either.
 	Retention []string `json:"retention,omitempty"`
 }
 
@@ -152,7 +153,7 @@ func (p Point) Suspect() bool {
 // MarkSuspect records that an otherwise good point was made from damaged disks.
 func (p *Point) MarkSuspect(why string) { p.Damage, p.FromDamaged = SourceDamage+": "+why, true }
 
-// Location says where the point is stored.
+// Location describes where the point is stored.
 func (p Point) Location() string {
 	hosts := strings.Join(p.Hosts, ",")
 	switch {

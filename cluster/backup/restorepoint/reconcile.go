@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// VerifyInterval is how often stored points are read back.
+	// VerifyInterval is how often stored points are verified.
 	VerifyInterval = 7 * 24 * time.Hour
 	// MissingRetention is how long a missing point stays listed. Its file server may come back.
 	MissingRetention = 7 * 24 * time.Hour
@@ -17,7 +17,7 @@ const (
 	deletionTimeout = time.Hour
 )
 
-// NeedsVerification reports whether the point is due to be read back. A time in the future is from a wrong clock.
+// NeedsVerification reports whether the point is due for verification. A time in the future is from a wrong clock.
 func (p Point) NeedsVerification(now time.Time) bool {
 	return p.MissingSince.IsZero() && !p.Unmounted && !p.Offsite && p.MissingKey == "" && (p.Unreadable != "" || now.Sub(p.Verified).Abs() > VerifyInterval)
 }
@@ -31,11 +31,11 @@ func (p Point) In(dir string) bool {
 type Scan struct {
 	Host, Directory string
 	Found           []Point
-	// Unmounted says that nothing could be found, because the storage of a snapshot is not mounted.
+	// Unmounted is true if nothing could be found because the storage of a snapshot is not mounted.
 	Unmounted bool
 	// Unreadable is the error of the storage, if that has prevented the scan.
 	Unreadable string
-	// Adopt says whether to list a point that is not listed yet.
+	// Adopt reports whether to add a point that is not listed yet.
 	Adopt func(Point) bool
 }
 
@@ -117,7 +117,7 @@ func (p Point) seen(f Point, host string, now time.Time) Point {
 	return f
 }
 
-// outdates reports whether the listed verification result is newer than one that a scan has found beside the images.
+// outdates reports whether the listed verification result is newer than the one that a scan has found in the directory.
 func (p Point) outdates(recorded time.Time) bool {
 	unrecorded := !p.Verified.Equal(p.Recorded)
 	return recorded.IsZero() || unrecorded && (recorded.Equal(p.Recorded) || p.Damage != "" && recorded.Before(p.Verified))

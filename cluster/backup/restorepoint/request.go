@@ -15,7 +15,7 @@ type Request struct {
 	Number    int // in Directory
 	At        time.Time
 	Host      string // consider only the points of this host
-	// UnknownOwner says that the guest does not exist, so no point has the status OtherGuest.
+	// UnknownOwner is true if the guest does not exist, so that no point has the status OtherGuest.
 	UnknownOwner bool
 }
 
@@ -26,7 +26,7 @@ func (r Request) Select(all []Point) (p Point, warnings []string, err error) {
 		return p, nil, r.notFound(all)
 	}
 	for i, p := range points {
-		if p.Status == Unavailable && p.Unreadable != "" && !p.Unmounted { // its storage may be back: reading it tells
+		if p.Status == Unavailable && p.Unreadable != "" && !p.Unmounted { // its storage may be back, which only reading shows
 			points[i].Status = Good
 		}
 	}
@@ -40,7 +40,7 @@ func (r Request) Select(all []Point) (p Point, warnings []string, err error) {
 	}
 	if r.ID != "" || r.Number != 0 || len(own) == 0 {
 		switch p.Status {
-		case Good, OtherGuest: // the images say whose they are
+		case Good, OtherGuest: // the images identify their owner
 			return p, nil, nil
 		case Damaged: // the restore checks all that it reads, and may not need the damaged part
 			return p, []string{p.Problem()}, nil

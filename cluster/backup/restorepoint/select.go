@@ -16,8 +16,8 @@ type Owner struct {
 	Created uint64 // Raft index at which the guest was created
 }
 
-// Owns reports whether a point that bears the guest's name was taken of this guest, whose UUID may have been changed since.
-// A point without a UUID can't be told apart, and is accepted.
+// Owns reports whether a point that bears the guest's name was taken of this guest, whose UUID may have been changed
+// since. A point without a UUID can't be attributed, and is accepted.
 func (o Owner) Owns(uuid string, c Capture) bool {
 	return uuid == "" || strings.EqualFold(uuid, o.UUID) || c.Cluster != "" && c.Cluster == o.Cluster && c.Index >= o.Created
 }
@@ -32,8 +32,8 @@ func (o Owner) Since(points []Point) (since time.Time) {
 	return since
 }
 
-// Forked reports whether another cluster made a backup after this guest had points of its own. That cluster runs a copy with the same UUID,
-// such as a test restore. Its earlier backups are the history from which this guest was recreated.
+// Forked reports whether another cluster made a backup after this guest had points of its own. That cluster runs a copy
+// with the same UUID, such as a test restore. Its earlier backups are the history from which this guest was recreated.
 func (o Owner) Forked(p Point, since time.Time) bool {
 	return p.Kind == Backup && p.Cluster != "" && p.Cluster != o.Cluster && !since.IsZero() && p.Time.After(since)
 }
@@ -94,7 +94,7 @@ func Newest(points []Point, at time.Time) (Point, error) {
 	return Point{}, fmt.Errorf("%s, and no older restore point is usable", newest.Problem())
 }
 
-// Problem says why the point can't be restored; "" if it can.
+// Problem returns why the point can't be restored, or "" if it can.
 func (p Point) Problem() string {
 	switch p.Status {
 	case Damaged:

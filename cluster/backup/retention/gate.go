@@ -114,7 +114,7 @@ func replaces(o, p restorepoint.Point) bool {
 	return o.Status == restorepoint.Good && (o.Kind == p.Kind || o.Kind == restorepoint.Backup)
 }
 
-// Age is how much time has certainly passed since a point was made. It is unknown below Level.
+// Age returns how much time has certainly passed since a point was made. It is unknown below Level.
 func (g *Gate) Age(p restorepoint.Point) (age time.Duration, known bool) {
 	return g.Now.Sub(p.AgeFrom), !p.AgeFrom.IsZero()
 }
@@ -129,7 +129,7 @@ func (g *Gate) lockLeft(p restorepoint.Point) time.Duration {
 
 func (g *Gate) locked(p restorepoint.Point) bool { return g.lockLeft(p) > 0 }
 
-// Lock returns the point with a lock of at least so many seconds. A lock is removed only when it has run out.
+// Lock returns the point with a lock of at least the given seconds. A lock is removed only when it has expired.
 func (g *Gate) Lock(p restorepoint.Point, seconds int64) restorepoint.Point {
 	p.LockSeconds = max(p.LockSeconds, seconds)
 	if !g.locked(p) {

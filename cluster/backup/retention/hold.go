@@ -15,7 +15,7 @@ type Hold struct {
 	Since  time.Time `json:"since"`
 }
 
-// Level is the cluster level that the document needs.
+// Level returns the cluster level that the document needs.
 func (Hold) Level() int { return Level }
 
 // Scope names what is held.
@@ -29,7 +29,7 @@ func (h Hold) Scope() string {
 // Text describes the hold.
 func (h Hold) Text() string { return "the restore points of " + h.Scope() + " are on hold" }
 
-// Remedy says how the hold ends.
+// Remedy explains how to release the hold.
 func (h Hold) Remedy() string {
 	if h.Guest == "" {
 		return "none is deleted until you run `pollux backup release --all`"
@@ -37,7 +37,7 @@ func (h Hold) Remedy() string {
 	return fmt.Sprintf("none is deleted until you run `pollux backup release %s`", textfmt.Shell(h.Guest))
 }
 
-// Notice says that somebody has shortened a retention or released a hold. It is an alarm for NoticeTime.
+// Notice records that a user has shortened a retention or released a hold. It raises an alarm for NoticeTime.
 type Notice struct {
 	At    time.Time `json:"at"` // on the retention clock, and unique
 	Guest string    `json:"guest,omitempty"`

@@ -41,7 +41,7 @@ func ShareLocks(points []restorepoint.Point) {
 	}
 }
 
-// LockLevel is the cluster level that settings with this lock need.
+// LockLevel returns the cluster level that settings with this lock need.
 func LockLevel(seconds int64) int {
 	if seconds == 0 {
 		return 0
@@ -49,7 +49,7 @@ func LockLevel(seconds int64) int {
 	return Level
 }
 
-// LockText continues a description of retention: ", locked for 30d".
+// LockText returns a suffix for a description of the retention, such as ", locked for 30d".
 func LockText(seconds int64) string {
 	if seconds == 0 {
 		return ""

@@ -20,7 +20,7 @@ import (
 // Settings are those of one guest. A nil field is not set.
 type Settings struct {
 	BackupPlan *backupplan.Plan `json:"backup_plan,omitempty"`
-	// BackupPolicy names the policy that BackupPlan is a copy of; empty: the plan is the guest's own.
+	// BackupPolicy names the policy that BackupPlan is a copy of. It is empty for a guest's own plan.
 	BackupPolicy string                  `json:"backup_policy,omitempty"`
 	Labels       *labels.Labels          `json:"labels,omitempty"`
 	Objective    *availability.Objective `json:"objective,omitempty"`
@@ -56,8 +56,8 @@ type Document struct {
 	Body any
 }
 
-// Documents returns what gives the settings to the guest that was created at a log index. The leader posts the plans of
-// policies. A guest's own plan comes before the tags, so that no policy applies in between.
+// Documents returns the documents that give these settings to the guest with the creation index created. The leader
+// posts the plans of policies. A guest's own plan comes before the tags, so that no policy applies in between.
 func (s Settings) Documents(created uint64, now time.Time) (all []Document) {
 	if s.BackupPlan != nil && s.BackupPolicy == "" {
 		all = append(all, Document{backupplan.PlanKind, backupplan.Posted{Plan: *s.BackupPlan, Created: created, Since: now}})
@@ -82,8 +82,8 @@ func (s Settings) Documents(created uint64, now time.Time) (all []Document) {
 	return all
 }
 
-// Valid returns the settings that an operator could give to a guest, and why it leaves out the others. Whoever can
-// write a backup chooses its settings.
+// Valid returns the settings that an operator could give to a guest, and an error for each of the others. They are
+// untrusted: anyone who can write a backup controls them.
 func (s Settings) Valid(guest string, spec raftstate.Spec) (_ Settings, invalid []error) {
 	keepValid(&s.BackupPlan, "backup plan", &invalid, backupplan.Plan.Complete)
 	keepValid(&s.Labels, "tags and note", &invalid, func(l labels.Labels) (labels.Labels, error) { return l.With(labels.Change{}) })

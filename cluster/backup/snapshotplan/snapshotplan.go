@@ -1,5 +1,5 @@
-// Package snapshotplan is what is special about snapshots by a schedule. When one is due, which host claims it and when it is tried again is decided
-// as for backups, in package backupplan. It does no I/O and has no clock.
+// Package snapshotplan holds the rules specific to scheduled snapshots. Package backupplan decides, as for backups,
+// when one is due, which host claims it and when it is retried. The package does no I/O and has no clock.
 package snapshotplan
 
 import (
@@ -16,19 +16,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// PlanKind and RecordKind are those of a guest's documents. The record is a backupplan.Record, whose Directory is a snapshot's name.
+// PlanKind and RecordKind are the kinds of a guest's documents. The record is a backupplan.Record, in which Directory
+// holds a snapshot's name.
 const PlanKind, RecordKind = "snapshot-plan", "snapshot-record"
 
 const (
-	// Most is how many full copies a plan may keep. The rest of what a host takes is for those that people make.
+	// MaxFullCopies is how many full copies a plan may keep. The rest of a host's limit is left for manual snapshots.
 	Most = 24
 	// MostReflinks is the limit for reflink snapshots without memory.
 	MostReflinks = 1000
-	// patience is how long after its time a snapshot has to be whole.
+	// overdueAfter is how long after its scheduled time a snapshot must be complete.
 	patience = backupplan.DefaultOverdueAfter
 )
 
-// Plan says when a guest gets a snapshot, and for how long that is kept.
+// Plan defines when a guest gets a snapshot, and how long that is kept.
 type Plan struct {
 	When        string `json:"when"`           // like "daily 02:00" or "every 6h"
 	Zone        string `json:"zone,omitempty"` // of When; empty: UTC
@@ -39,13 +40,13 @@ type Plan struct {
 	LockSeconds int64 `json:"lock_seconds,omitempty"`
 }
 
-// Level is the cluster level that the plan needs.
+// Level returns the cluster level that the plan needs.
 func (p Plan) Level() int { return retention.LockLevel(p.LockSeconds) }
 
-// Keep is for how long each snapshot stays.
+// Keep returns how long each snapshot is kept.
 func (p Plan) Keep() time.Duration { return time.Duration(p.KeepSeconds) * time.Second }
 
-// Complete gives a plan the defaults for what it leaves out, and says what is wrong with it.
+// Complete fills in the defaults and validates the plan.
 func (p Plan) Complete() (Plan, error) {
 	p.Zone = cmp.Or(p.Zone, "UTC")
 	if _, err := schedule.Parse(p.When, p.Zone); err != nil {
@@ -68,7 +69,8 @@ func (p Plan) Complete() (Plan, error) {
 
 // KeepsMoreThan reports whether a valid plan ever has more than n unexpired snapshots.
 func (p Plan) KeepsMoreThan(n int) bool {
-	// In UTC: an hour of daylight saving may cost one more. A schedule has fewer times in a week than are looked at.
+	// This uses UTC, so a daylight saving change may add one snapshot. The sample covers more than a week of any
+	// schedule.
 	times, _ := schedule.Parse(p.When, "UTC")
 	all := []time.Time{times.Next(time.Unix(0, 0))}
 	for len(all) < n+500 {
@@ -82,7 +84,7 @@ func (p Plan) KeepsMoreThan(n int) bool {
 	return false
 }
 
-// Words are the plan for people.
+// Summary describes the plan for users.
 func (p Plan) Words() string {
 	what, keep := "disks", retention.FormatSeconds(p.KeepSeconds)+retention.LockText(p.LockSeconds)
 	if p.Memory {
@@ -91,19 +93,20 @@ func (p Plan) Words() string {
 	return fmt.Sprintf("%s (%s), %s, each kept for %s", p.When, p.Zone, what, keep)
 }
 
-// TakesMemory says whether the plan's snapshot of a guest gets its memory now. One that is meant to have a replica is not made to stand still while it
-// lacks that: it has trouble enough.
+// TakesMemory reports whether a snapshot taken now includes the guest's memory. A guest that should have a replica but
+// lacks one is already degraded, and is spared the pause.
 func (p Plan) TakesMemory(a *raftstate.Assignment) bool {
 	return p.Memory && (a.FaultTolerant() || len(a.Spec.Hosts) == 1)
 }
 
-// NamePrefix begins every Name.
+// NamePrefix is the prefix of every Name.
 const NamePrefix = "planned-"
 
-// Name is that of a plan's snapshot.
+// Name returns the name of a scheduled snapshot.
 func Name(at time.Time) string { return NamePrefix + at.UTC().Format("20060102-150405") }
 
-// Sources are the hosts that may make a guest's next one. Only one does: a second would be filled when the first is full.
+// Sources returns the hosts that may take a guest's next snapshot. There is at most one, because a fallback host would
+// be filled up as soon as the first is full.
 func Sources(a *raftstate.Assignment) []string {
 	if !a.Runs() {
 		return nil
@@ -111,20 +114,21 @@ func Sources(a *raftstate.Assignment) []string {
 	return backupplan.Sources(a)[:1]
 }
 
-// Posted is a plan as the document store has it. Created and Since are as in backupplan.Posted.
+// Posted is a plan as stored in the document store. Created and Since are as in backupplan.Posted.
 type Posted struct {
 	Plan
 	Created uint64    `json:"created"`
 	Since   time.Time `json:"since"`
 }
 
-// State is what the cluster knows of a guest's planned snapshots.
+// State is the replicated state of a guest's scheduled snapshots.
 type State struct {
-	Plan   *Plan // nil: it has none
+	Plan   *Plan // nil if the guest has none
 	Rounds backupplan.State
 }
 
-// Read makes the state of a guest of its documents. What can't be read, or is about an earlier guest of its name, counts as absent.
+// Read builds the state of a guest from its documents. A document that is unreadable, or belongs to an earlier guest of
+// the same name, counts as absent.
 func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 	if plan.Version != 0 {
 		if p, err := docstore.Read[Posted](plan); err == nil && p.Created == a.Created {
@@ -136,7 +140,7 @@ func Read(a *raftstate.Assignment, plan, record docstore.Document) State {
 	return State{Rounds: backupplan.Timed(a, nil, record)}
 }
 
-// State is that of a guest under this plan.
+// State returns the state of a guest under this plan.
 func (p Posted) State(a *raftstate.Assignment, record docstore.Document) State {
 	return State{&p.Plan, backupplan.Timed(a, &backupplan.Posted{Plan: p.times(), Created: p.Created, Since: p.Since}, record)}
 }
@@ -145,30 +149,33 @@ func (p Plan) times() backupplan.Plan {
 	return backupplan.Plan{When: p.When, Zone: p.Zone, OverdueAfterSeconds: int64(patience / time.Second)}
 }
 
-// Replaced is the document for a new plan.
+// Replaced returns the document for a new plan.
 func (s State) Replaced(p Plan, now time.Time) Posted {
 	next := s.Rounds.Replaced(p.times(), now)
 	return Posted{p, next.Created, next.Since}
 }
 
-// Spares says that a snapshot stays beyond its time: it is the plan's newest, or may be. Neither weeks of failures nor a stop leave a guest with none.
+// Protects reports whether a snapshot is kept beyond its expiry because it is, or may be, the plan's newest. So neither
+// weeks of failures nor a stop leave a guest without one.
 func (s State) Spares(n hostinfo.Snapshot) bool {
 	last, claim := s.Rounds.Planned, s.Rounds.Claim
 	return s.Plan != nil && n.Planned && (last != nil && last.Host == n.Host && last.Directory == n.Name || claim != nil && claim.Host == n.Host && !n.Time.Before(claim.Began))
 }
 
-// Status is what people are told of a guest's schedule for snapshots.
+// Status is the status of a guest's snapshot schedule as shown to users.
 type Status struct {
 	Plan Plan      `json:"plan"`
-	Last time.Time `json:"last,omitzero"` // the moment of its newest snapshot
-	// Next is when its next attempt begins. It is past while one waits for the guest, a host or another copy.
+	Last time.Time `json:"last,omitzero"` // the time of its newest snapshot
+	// Next is when its next attempt starts. It is in the past while the attempt waits for the guest, a host or another
+	// copy.
 	Next    time.Time           `json:"next"`
 	Failure *backupplan.Failure `json:"failure,omitempty"` // the last attempt, unless one has succeeded since
-	// Missed says that attempts keep failing, or that none has come to an end for hours. A guest that does not run misses none.
+	// Missed is true if attempts keep failing, or none has finished for hours. It is false for a guest that is not
+	// running.
 	Missed bool `json:"missed,omitempty"`
 }
 
-// Status is the state at a moment; nil: the guest has no plan.
+// Status returns the status at the time now, or nil if the guest has no plan.
 func (s State) Status(a *raftstate.Assignment, now time.Time) *Status {
 	if s.Plan == nil {
 		return nil
@@ -178,7 +185,7 @@ func (s State) Status(a *raftstate.Assignment, now time.Time) *Status {
 	if last := s.Rounds.Planned; last != nil {
 		t.Last = last.At
 	}
-	// After a long stop one is overdue at once, and has its time.
+	// After a long stop a snapshot is overdue at once, so a running attempt gets time to finish.
 	t.Missed = a.Runs() && (r.Failing() || r.Overdue && (claim == nil || now.Sub(claim.Began) > patience))
 	return t
 }

@@ -18,10 +18,11 @@ import (
 	"github.com/pollux-ha/pollux/storage/fsproxy"
 )
 
-// Only a guest's process reads the image of a memory, and checks it. The sum beside it tells of damage before a revert has given anything up.
+// Only a guest's process parses and checks a memory image. The checksum file reveals damage before a revert has
+// discarded anything.
 const memoryFile, sumFile = "memory.img", "memory.sum"
 
-// NewMemory is the image of a guest's memory that is being written.
+// MemoryWriter writes the image of a guest's memory.
 type NewMemory struct {
 	file     durable.Steady
 	sum      *xxh3.Hasher // of the file, so that verification needs no key
@@ -29,7 +30,8 @@ type NewMemory struct {
 	received bool
 }
 
-// BeginMemory begins one in a directory of Shelf.Begin. It is encrypted unless key is "". Close has to follow.
+// BeginMemory creates a memory image in a directory from Store.Begin. It is encrypted unless key is "". The caller must
+// call Close.
 func BeginMemory(dir string, key encryption.PublicKey) (*NewMemory, error) {
 	f, err := os.OpenFile(filepath.Join(dir, memoryFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -47,7 +49,7 @@ func (m *NewMemory) Write(p []byte) (int, error) {
 	return m.stream.Write(p)
 }
 
-// Finish makes it durable.
+// Finish makes the image durable.
 func (m *NewMemory) Finish() error {
 	if !m.received {
 		return errors.New("the guest's process did not send its memory")
@@ -63,14 +65,14 @@ func (m *NewMemory) Close() error { return m.file.File.Close() }
 
 func sumText(h *xxh3.Hasher) []byte { return fmt.Appendf(nil, "xxh3 %x\n", h.Sum128().Bytes()) }
 
-// Memory is the image of a snapshot. It can be read also when that has been deleted.
+// Memory is the open memory image of a snapshot. It stays readable if the snapshot is deleted.
 type Memory struct {
 	Bytes int64
 	file  *os.File
 	sum   []byte
 }
 
-// OpenMemory opens the image in a snapshot's directory. Close has to follow.
+// OpenMemory opens the image in a snapshot's directory. The caller must call Close.
 func OpenMemory(dir string) (*Memory, error) {
 	sum, err := os.ReadFile(filepath.Join(dir, sumFile))
 	if err != nil {
@@ -100,7 +102,7 @@ func (m *Memory) Restore(ctx context.Context, to io.Writer, keys encryption.Keys
 
 var errMemoryDamaged = errors.New("its file is damaged")
 
-// CopyTo copies all of it, and fails if that is not what was written.
+// CopyTo copies the whole image, and fails if its checksum does not match.
 func (m *Memory) CopyTo(ctx context.Context, to io.Writer, tell func(done, all int64)) error {
 	const piece = 1 << 20
 	sum, buf, file := xxh3.New(), make([]byte, piece), backupstore.StoredRaw(m.file, m.Bytes)
@@ -125,7 +127,7 @@ func (m *Memory) Close() error { return m.file.Close() }
 // damageFile holds the reason why VerifyMemory has failed.
 const damageFile = "memory.damaged"
 
-// VerifyMemory reads back the memory image of a snapshot, and records the result for MemoryDamage.
+// VerifyMemory verifies the memory image of a snapshot, and records the result for MemoryDamage.
 func VerifyMemory(ctx context.Context, dir string, progress func(done, all int64)) error {
 	m, err := backupstore.Retry(func() (*Memory, error) { return OpenMemory(dir) })
 	if err == nil {

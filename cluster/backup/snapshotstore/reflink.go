@@ -166,7 +166,7 @@ func (r *Reflink) Close() {
 	}
 }
 
-// ID is the snapshot's restore point ID. path is its directory.
+// ID returns the snapshot's restore point ID. path is its directory.
 func (r *Reflink) ID(path string) string {
 	sum := sha256.Sum256([]byte(path + "\x00" + r.Description.Backup))
 	return hex.EncodeToString(sum[:6])

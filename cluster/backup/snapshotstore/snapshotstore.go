@@ -1,13 +1,15 @@
-// Package snapshotstore keeps the snapshots of guests on this host. A snapshot is a directory with one whole backup (package backups):
+// Package snapshotstore stores the snapshots of guests on this host. A snapshot is a directory with one full backup
+// (package backupstore):
 //
-//	snapshots/ehr.17/before-upgrade/   17 tells the guest from others of its name
+//	snapshots/ehr.17/before-upgrade/   17 distinguishes guests of the same name
 //	    snapshot.json  ehr-disk0.1.qcow2  ehr-vars.1.qcow2
 //	    memory.img  memory.sum         if it has the guest's memory
 //
-// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images. The files of disks on
-// named storage are links to volumes there.
+// A reflink snapshot has reflink.json and raw files, such as ehr-disk0.raw, in place of the images. The files of disks
+// on named storage are links to volumes there.
 //
-// Invariants. No snapshot needs another one's files, or the guest's. Its directory has its name only while it is whole and durable.
+// Invariants: No snapshot depends on another one's files, or the guest's. Its directory has its final name only while
+// it is complete and durable.
 package snapshotstore
 
 import (
@@ -35,9 +37,9 @@ import (
 )
 
 const (
-	// Most is how many snapshots of a guest a host keeps, besides MostFrequent that are Frequent.
+	// MaxSnapshots is how many snapshots of a guest a host keeps, in addition to MaxFrequent that are Frequent.
 	Most, MostFrequent = 32, 1100
-	// reported is how many Frequent snapshots of a guest are in the host's status.
+	// maxReported is how many Frequent snapshots of a guest are in the host's status.
 	reported = 6
 )
 
@@ -54,23 +56,23 @@ type Entry struct {
 
 const (
 	noteFile = "snapshot.json"
-	// partial begins the name of a directory that is being written or removed. No guest's name has a dot.
+	// partial is the prefix of a directory that is being written or removed. No guest's name has a dot.
 	partial = ".partial"
 	// removeWait is how long Discard waits for the space. Freeing a fragmented file can take minutes.
 	removeWait = 3 * time.Second
 )
 
-// Store has the snapshots of a host.
+// Store holds the snapshots of a host.
 type Store struct {
 	host, dir, deleted string
 
-	mu     sync.Mutex          // never held during I/O: whoever asks the host how it is, asks for the list
+	mu     sync.Mutex          // never held during I/O, because every status request needs the list
 	all    []*Entry            // by guest and time; replaced on every change
 	report []hostinfo.Snapshot // nil: not computed yet
 }
 
-// Open finds the snapshots in a host's state directory, and removes what was left half done. An error names those that can't be read; the shelf has
-// the others.
+// Open finds the snapshots in a host's state directory, and removes unfinished ones. An error names the unreadable
+// snapshots; the returned Store has the others.
 func Open(host, stateDir string) (*Store, error) {
 	s := &Store{host: host, dir: filepath.Join(stateDir, "snapshots"), deleted: filepath.Join(stateDir, "deleted")}
 	guests, err := os.ReadDir(s.dir)
@@ -133,15 +135,15 @@ func (s *Store) drop(n hostinfo.Snapshot) {
 	s.all, s.report = slices.DeleteFunc(slices.Clone(s.all), func(e *Entry) bool { return e.Dir == dir }), nil
 }
 
-// Dir is where all snapshots lie.
+// Dir returns the directory that contains all snapshots.
 func (s *Store) Dir() string { return s.dir }
 
-// Path is the directory of a snapshot.
+// Path returns the directory of a snapshot.
 func (s *Store) Path(n hostinfo.Snapshot) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s.%d", n.Guest, n.Created), n.Name)
 }
 
-// All are the snapshots of all guests, by guest and time. The result is read-only.
+// All returns the snapshots of all guests, sorted by guest and time. The result is read-only.
 func (s *Store) All() []*Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,7 +186,7 @@ func (s *Store) Begin() (dir string, err error) {
 	return dir, nil
 }
 
-// Keep makes a snapshot of the durable backup in a directory of Begin, and returns it with the room that it takes.
+// Keep turns the durable backup in a directory from Begin into a snapshot, and returns it with its sizes set.
 func (s *Store) Keep(dir string, n hostinfo.Snapshot) (hostinfo.Snapshot, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -245,7 +247,7 @@ func (s *Store) Extend(e *Entry, expires time.Time) error {
 	return nil
 }
 
-// Delete removes a snapshot. Whoever has opened it can read it to its end.
+// Delete removes a snapshot. A reader that has it open can still read all of it.
 func (s *Store) Delete(n hostinfo.Snapshot) error {
 	to := filepath.Join(s.dir, partial+rand.Text())
 	if err := s.move(n, to); err != nil {
@@ -254,7 +256,7 @@ func (s *Store) Delete(n hostinfo.Snapshot) error {
 	return Discard(to)
 }
 
-// Discard removes a directory that is not on the shelf. Its space may be freed later.
+// Discard removes a directory that is not listed in a Store. Its space may be freed later.
 func Discard(dir string) error {
 	removed := make(chan error, 1)
 	go func() { removed <- remove(dir) }()
@@ -281,8 +283,8 @@ func remove(dir string) error {
 	return volume.RemoveAll(dir)
 }
 
-// SetAside moves the snapshot of a deleted guest to that guest's disks, where it stays until an operator removes it. Its memory is erased: no
-// other guest can go on from it, and it has this one's secrets.
+// SetAside moves the snapshot of a deleted guest next to that guest's disks, where it stays until an operator removes
+// it. Its memory is erased: no other guest can resume from it, and it holds this guest's secrets.
 func (s *Store) SetAside(n hostinfo.Snapshot) error {
 	for _, name := range []string{memoryFile, sumFile} {
 		if err := os.Remove(filepath.Join(s.Path(n), name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -299,7 +301,8 @@ func (s *Store) SetAside(n hostinfo.Snapshot) error {
 	return volume.SetAside(filepath.Join(dir, n.Name), filepath.Base(dir))
 }
 
-// move takes a snapshot off the shelf. Somebody may have removed it by hand.
+// move renames a snapshot's directory and removes it from the store. The directory may already have been removed
+// manually.
 func (s *Store) move(n hostinfo.Snapshot, to string) error {
 	if err := volume.CheckIn(s.Path(n)); err != nil { // its volumes would be left behind
 		return err
