@@ -18,9 +18,9 @@ func (r *Register) bridges() netmap.Bridges {
 	return peers.Bridges(r.p.Reports.All(context.Background(), peers.AnswerTime))
 }
 
-// checkAddresses refuses a guest that would have the MAC address of another one on the same bridge, in any VLAN: switches send frames to whichever of the
-// two has spoken last, so that a copy of a machine takes the connections of the original away. Guests that exist stay as they are.
-// It calls bridges only if an address occurs twice.
+// checkAddresses refuses a guest that would have the MAC address of another one on the same bridge, in any VLAN.
+// Switches send frames to whichever of the two transmitted last, so a copy would steal the original's connections.
+// Existing guests are not affected. It calls bridges only if an address occurs twice.
 func checkAddresses(name string, nets []raftstate.NetSpec, guests []raftstate.Assignment, bridges func() netmap.Bridges) error {
 	bridges = sync.OnceValue(bridges)
 	for _, a := range guests {

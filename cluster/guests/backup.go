@@ -9,8 +9,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// CheckBackup says which host would back a guest up into a directory, or why none can. host is the wanted one; "": that of the replica,
-// where it costs the guest nothing, and without one the primary's.
+// CheckBackup returns the host that would back up a guest into a directory, or an error if none can. host is the
+// requested one. If it is "", the replica's host is used, where a backup does not slow the guest, or else the
+// primary's.
 func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	a, err := c.p.Node.Find(name)
 	if err != nil {
@@ -28,7 +29,7 @@ func (c *Control) CheckBackup(name, dir, host string) (string, error) {
 	return copyOn(a, host, c.p.tells)
 }
 
-// copyOn is the host whose copy of a guest is read: the wanted one, or the best.
+// sourceHost returns the host whose copy of a guest is read: the requested one, or else the best.
 func copyOn(a raftstate.Assignment, host string, alive func(host string) bool) (string, error) {
 	if host == "" && a.SecondDisk() != "" {
 		return a.Booter(alive), nil

@@ -19,31 +19,31 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// minBalloon is what a guest is left with at least, in bytes: any stock kernel lives in it.
+// minBalloon is the minimum memory that ballooning leaves a guest, in bytes. Any stock kernel runs in it.
 const minBalloon = 64 << 20
 
-// replicaOrderTime limits how long a stop waits for the replica's host to take the order.
+// replicaStopTimeout limits how long a stop waits for the replica's host to accept the request.
 const replicaOrderTime = 3 * time.Second
 
-// Control starts, stops and resets guests, and has them change hosts with their replicas.
+// Control starts, stops and resets guests, and switches them over to their replicas.
 type Control struct{ p Deps }
 
-// NewControl makes a Control.
+// NewControl returns a Control.
 func NewControl(p Deps) *Control { return &Control{p} }
 
-// StartOptions go with Start.
+// StartOptions are the options of Start.
 type StartOptions struct {
 	Host     string
 	Loss     string
 	HostsOff []string
-	// Inconsistent extends Loss to a copy whose blocks are of different moments.
+	// Inconsistent extends Loss to a copy whose blocks are from different points in time.
 	Inconsistent bool
 	Operator     string
-	// InTurn has the guest wait for those that it starts after, as after a power cut.
+	// InTurn makes the guest wait for those that it starts after, as after a power cut.
 	InTurn bool
 }
 
-// CheckStart says why an order to start makes no sense.
+// CheckStart returns an error if a guest can't be started with these options.
 func (c *Control) CheckStart(name string, o StartOptions) error {
 	a, err := c.p.Node.Find(name)
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Control) CheckStart(name string, o StartOptions) error {
 	return nil
 }
 
-// worked refuses to start a guest on a host that is in maintenance, and may be switched off at any moment.
+// checkNotInMaintenance refuses to start a guest on a host that is in maintenance, and may be switched off at any time.
 func (p *Deps) worked(host string) error {
 	if m, is := p.Quarantine.Maintenance(host); is {
 		return fmt.Errorf("%w: the guest would start on %s, and %s", errdefs.ErrRefused, host, m.Text())
@@ -84,7 +84,7 @@ func (p *Deps) worked(host string) error {
 	return nil
 }
 
-// Start wants the guest to run; it does not wait until it does.
+// Start sets the guest's desired state to running. It does not wait until the guest runs.
 func (c *Control) Start(ctx context.Context, name string, o StartOptions) error {
 	if err := c.CheckStart(name, o); err != nil {
 		return err
@@ -115,7 +115,7 @@ func (c *Control) Start(ctx context.Context, name string, o StartOptions) error 
 	return c.p.give(ctx, o.Host, dispatch.Order{Kind: dispatch.Start, Guest: name, Loss: o.Loss, Inconsistent: o.Inconsistent, Operator: o.Operator, Index: v.Index})
 }
 
-// declareOff records the operator's word that hosts are off.
+// declareOff records the operator's assertion that hosts are off.
 func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) error {
 	a, err := c.p.Node.Find(name)
 	if err != nil {
@@ -137,7 +137,7 @@ func (c *Control) declareOff(ctx context.Context, name string, o StartOptions) e
 	return nil
 }
 
-// Stop wants the guest to stop: by its power button, and by force after a while (0: the default).
+// Stop shuts the guest down with its power button, and forces it off after the given time (0 for the default).
 func (c *Control) Stop(ctx context.Context, name string, force bool, after time.Duration, operator string) error {
 	if _, err := c.p.Node.Find(name); err != nil {
 		return err
@@ -176,7 +176,7 @@ func (c *Control) StopBlocked(a raftstate.Assignment) error {
 	return fmt.Errorf("%w: the guest's host %s is not responding. The stop is recorded, and completes when %s is back", errdefs.ErrUnreachable, host, host)
 }
 
-// CheckSwitchover says why the roles can't be exchanged.
+// CheckSwitchover returns an error if the roles can't be exchanged.
 func (c *Control) CheckSwitchover(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	if err == nil && a.Mode != raftstate.Protected {
@@ -199,7 +199,7 @@ func (c *Control) CheckSwitchover(ctx context.Context, name string) (raftstate.A
 	return a, fmt.Errorf("%w: the guest stays where it is: %s", errdefs.ErrRefused, why)
 }
 
-// CheckProtect says why a guest can't get a replica.
+// CheckProtect returns an error if a guest can't get a replica.
 func (c *Control) CheckProtect(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	switch {
@@ -214,7 +214,7 @@ func (c *Control) CheckProtect(ctx context.Context, name string) (raftstate.Assi
 	return a, err
 }
 
-// Protect asks anew for a replica. The daemons do that by themselves; this shortens their pauses.
+// Protect requests a replica now. The daemons retry by themselves; this only skips their backoff.
 func (c *Control) Protect(ctx context.Context, name, operator string) error {
 	a, err := c.CheckProtect(ctx, name)
 	if err != nil {
@@ -225,13 +225,14 @@ func (c *Control) Protect(ctx context.Context, name, operator string) error {
 	}
 	for _, h := range a.Spec.Hosts {
 		if h != a.Primary.Host && c.p.tells(h) {
-			_ = c.p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.Protect, Guest: name}) // who can't be told tries it by itself
+			_ = c.p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.Protect, Guest: name}) // a host that misses this retries by itself
 		}
 	}
 	return nil
 }
 
-// Await waits until a guest's assignment is so. errdefs.ErrTimeout: it is not, and says what it waits for.
+// Await waits until ok accepts a guest's assignment. If ctx ends first, it returns errdefs.ErrTimeout with what the
+// guest is waiting for.
 func (c *Control) Await(ctx context.Context, name string, ok func(raftstate.Assignment) bool) error {
 	for {
 		a, err := c.p.Node.Find(name)
@@ -249,19 +250,20 @@ func (c *Control) Await(ctx context.Context, name string, ok func(raftstate.Assi
 	}
 }
 
-// why says, in the words of the status, what keeps a guest from being where it should be.
+// waitReason returns the status text that explains why a guest is not in its desired state.
 func (c *Control) why(a raftstate.Assignment) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	c.p.Reports.Around(ctx, a, time.Second)
 	h := c.p.Reports.Health(a)
-	if s := cmp.Or(h.Sentence(), h.Detail); s != "" { // a guest that takes its time to stop needs nothing, but its host says what it does
+	// A guest that is slow to stop is healthy, but its host reports what it is doing.
+	if s := cmp.Or(h.Sentence(), h.Detail); s != "" {
 		return ": " + s
 	}
 	return ""
 }
 
-// CheckDump says why a guest's memory can't be written to a file.
+// CheckDump returns an error if a guest's memory can't be written to the file.
 func (c *Control) CheckDump(name, path string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.FindRunning(name)
 	if err == nil && (!filepath.IsAbs(path) || filepath.Clean(path) != path) {
@@ -273,7 +275,7 @@ func (c *Control) CheckDump(name, path string) (raftstate.Assignment, error) {
 	return a, err
 }
 
-// CheckBalloon says why a guest can't be asked to keep only so many bytes of its memory.
+// CheckBalloon returns an error if a guest can't be ballooned to keep bytes of memory.
 func (c *Control) CheckBalloon(name string, keep uint64) (raftstate.Assignment, error) {
 	a, err := c.p.Node.FindRunning(name)
 	if err != nil {

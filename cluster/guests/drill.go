@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// CheckDrillPlan completes a plan for a guest's drills, or says what is wrong with it. One without a schedule stands for none, and comes back as nil.
+// CheckDrillPlan validates and completes a plan for a guest's drills. It returns nil for a plan without a schedule,
+// which means none.
 func (c *Control) CheckDrillPlan(name string, p drill.Plan) (*drill.Plan, error) {
 	a, err := c.p.Node.Find(name)
 	if err != nil || p.Schedule == "" {
@@ -27,7 +28,7 @@ func (c *Control) CheckDrillPlan(name string, p drill.Plan) (*drill.Plan, error)
 	return &p, nil
 }
 
-// PlanDrills stores a plan of CheckDrillPlan. nil removes the guest's.
+// PlanDrills stores a plan returned by CheckDrillPlan. nil removes the guest's plan.
 func (c *Control) PlanDrills(ctx context.Context, name string, plan *drill.Plan, operator string) error {
 	old := c.p.Node.Document(drill.PlanKind, name)
 	var body any

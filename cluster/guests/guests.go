@@ -1,11 +1,12 @@
-// Package guests does what operators order about guests.
+// Package guests implements the operator's operations on guests.
 //
-//	Register  makes and deletes guests, and changes their settings
-//	Control   starts, stops and resets them, and has them change hosts with their replicas
-//	Places    gives a guest other hosts, and moves its replica there
+//	Registry    creates and deletes guests, and changes their settings
+//	Control     starts, stops and resets them, and switches them over to their replicas
+//	Relocator   changes a guest's hosts, and moves its replica
 //
-// Invariants. What an order changes is a command to the cluster, or an order to the host that runs the guest: nothing is kept here. An order is in
-// the event log before it is carried out; only a stop does not wait for that. Each order that can be refused has a Check, which changes nothing.
+// Invariants: The package keeps no state. Every change is a Raft command, or a request to the host that runs the guest.
+// An operation is in the event log before it runs; only a stop does not wait for that. Each operation that can be
+// refused has a Check method, which changes nothing.
 package guests
 
 import (
@@ -31,7 +32,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placement/quarantine"
 )
 
-// waitEvery is how often this member's log is looked at by whoever waits for a change.
+// pollInterval is how often this member's state is polled while waiting for a change.
 const waitEvery = 20 * time.Millisecond
 
 // Deps holds the dependencies that the daemon provides.
@@ -53,12 +54,12 @@ type Deps struct {
 	Records     *eventqueue.Recorder
 }
 
-// tells says whether it makes sense to tell a host something now.
+// reachable reports whether a host is this one, or is alive according to gossip.
 func (p *Deps) tells(host string) bool {
 	return host == p.Config.Name || p.Gossip.State(host) == gossip.Alive
 }
 
-// give brings an operator's order to the host that has to carry it out.
+// send delivers an operator's request to the host that must execute it.
 func (p *Deps) give(ctx context.Context, host string, o dispatch.Order) error {
 	o.Operator = operations.Name(o.Operator)
 	if err := p.Orders.Give(ctx, host, o); err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// CheckHardware says why a guest can't have other hardware. The answer is the guest as it would be. Warnings are those of hosting.CheckFit, and what
-// would wait.
+// CheckHardware validates a hardware change, and returns the guest as it would be. The warnings are those of
+// admission's CheckFit, and the changes that would stay pending.
 func (r *Register) CheckHardware(ctx context.Context, guest string, h raftstate.Hardware) (with raftstate.Assignment, warnings []string, err error) {
 	if with, warnings, err = r.checkHardware(ctx, guest, h); err != nil {
 		return with, nil, err
@@ -108,7 +108,7 @@ func diskWarnings(before, after raftstate.Spec) (warnings []string) {
 	return warnings
 }
 
-// refusedField finds the part of a change that the state machine refuses by itself; "": there is none.
+// refusedField returns the field of a change that the state machine rejects on its own, or "" if there is none.
 func refusedField(a raftstate.Assignment, h raftstate.Hardware) (field string) {
 	try := func(name string, part raftstate.Hardware) {
 		part.TakeBack = h.TakeBack
@@ -131,8 +131,8 @@ func refusedField(a raftstate.Assignment, h raftstate.Hardware) (field string) {
 	return field
 }
 
-// more has of a guest's spec only what the guest gets more of, or other networks. Whether its hosts can give it the rest is not asked: it has that
-// already.
+// addedResources returns a spec with only the resources that grow and the networks that change. The rest needs no
+// admission check, because the guest already has it.
 func more(before, s raftstate.Spec) raftstate.Spec {
 	m := raftstate.Spec{Hosts: s.Hosts}
 	if s.MemoryBytes > before.MemoryBytes {
@@ -158,8 +158,9 @@ func more(before, s raftstate.Spec) raftstate.Spec {
 	return m
 }
 
-// SetHardware gives a guest other hardware. What a guest that runs can be given holds at once, on both hosts, and it waits a while
-// for disks and cards to come or go. The rest waits until it has stopped.
+// SetHardware changes a guest's hardware. What a running guest can accept takes effect at once on both hosts, and
+// SetHardware waits a while for disks and NICs to be plugged or unplugged. The rest stays pending until the guest has
+// stopped.
 func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Hardware, operator string) (warnings []string, err error) {
 	with, warnings, err := r.checkHardware(ctx, guest, h)
 	if err != nil {
@@ -189,7 +190,7 @@ func (r *Register) SetHardware(ctx context.Context, guest string, h raftstate.Ha
 	return append(warnings, admission.Waits(with)...), nil
 }
 
-// hardware is what the event log has of a guest's: all that a change can have concerned.
+// hardwareDetail returns, for the event log, the parts of a guest's hardware that a change can affect.
 func hardware(s raftstate.Spec, change raftstate.Hardware) map[string]any {
 	sizes := make([]uint64, len(s.Disks))
 	for i, d := range s.Disks {

@@ -10,12 +10,12 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Labels are a guest's tags and its note.
+// Labels returns a guest's tags and note.
 func (r *Register) Labels(a *raftstate.Assignment) labels.Labels {
 	return labels.Of(r.p.Node.Document(labels.Kind, a.Guest), a.Created)
 }
 
-// CheckLabels says why the cluster has no room for a guest's labels.
+// CheckLabels returns an error if the document store has no space for a guest's labels.
 func (r *Register) CheckLabels(a *raftstate.Assignment, next labels.Labels) error {
 	body, err := json.Marshal(labels.Body{Created: a.Created, Labels: next})
 	if err == nil {
@@ -27,7 +27,7 @@ func (r *Register) CheckLabels(a *raftstate.Assignment, next labels.Labels) erro
 	return nil
 }
 
-// SetLabels replaces the labels that a guest has in a document. It is refused if somebody else has changed them since that was read.
+// SetLabels replaces a guest's labels. It fails if the document old has changed since it was read.
 func (r *Register) SetLabels(ctx context.Context, a *raftstate.Assignment, old docstore.Document, next labels.Labels, operator string) error {
 	was := labels.Of(old, a.Created)
 	if was.Equal(next) {
@@ -43,7 +43,7 @@ func (r *Register) SetLabels(ctx context.Context, a *raftstate.Assignment, old d
 	return r.p.Node.Post(ctx, old, body, operations.Name(operator))
 }
 
-// ForgetLabels removes those of a guest that was deleted.
+// DeleteLabels removes the labels of a deleted guest.
 func (r *Register) ForgetLabels(ctx context.Context, guest string) error {
 	if old := r.p.Node.Document(labels.Kind, guest); old.Version != 0 {
 		return r.p.Node.Post(ctx, old, nil, "")

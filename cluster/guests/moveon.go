@@ -13,12 +13,13 @@ import (
 
 const (
 	moveOnEvery = 2 * time.Second
-	// moveOnAgain is the pause after a guest that could not let go of its replica.
+	// evacuateRetryDelay is the delay before a guest that could not release its replica is tried again.
 	moveOnAgain = time.Minute
 )
 
-// MoveOn has guests that run here change their replicas' host where that one is in maintenance and another of their hosts can take over. One guest
-// at a time: its disks are copied ahead, and it is without protection until the new replica has been filled. It returns when ctx ends.
+// EvacuateReplicas moves the replicas of guests that run here off hosts in maintenance, if another of their hosts can
+// take them. It handles one guest at a time: its disks are preseeded, and it is unprotected until the new replica has
+// synced. It returns when ctx ends.
 func (s *Places) MoveOn(ctx context.Context) {
 	tried := map[string]time.Time{}
 	for throttle.Sleep(ctx, moveOnEvery) {
@@ -43,17 +44,18 @@ func (s *Places) moveOn(ctx context.Context, a raftstate.Assignment) error {
 	case ok:
 		return s.post(ctx, d, &m)
 	case m.To == "" && a.Spec.KeepsState():
-		return nil // no host can have the replica any more
+		return nil // no host can take the replica any more
 	}
 	return s.letGo(ctx, a)
 }
 
-// hasThirdHost says that a guest runs here whose replica could move on.
+// hasThirdHost reports whether a guest runs here and has another host to which its replica could move.
 func (s *Places) hasThirdHost(a *raftstate.Assignment) bool {
 	return a.Runs() && a.Primary.Host == s.p.Config.Name && a.Desired == raftstate.DesiredRunning && !a.IsTrial() && len(a.Spec.Hosts) >= 3
 }
 
-// lacksReplica says that the replica of such a guest is being filled, or that nobody can hold one: no other guest gives up its own meanwhile.
+// lacksReplica reports whether such a guest is unprotected, because its replica is syncing or no host can hold one. No
+// other guest releases its replica meanwhile.
 func (s *Places) lacksReplica() bool {
 	for a := range s.p.Node.GuestsOf(s.p.Config.Name) {
 		if s.hasThirdHost(a) && a.Mode != raftstate.Protected {
@@ -63,7 +65,7 @@ func (s *Places) lacksReplica() bool {
 	return false
 }
 
-// nextOn finds the next guest whose replica should move on.
+// nextToEvacuate finds the next guest whose replica should move.
 func (s *Places) nextOn(ctx context.Context, tried map[string]time.Time) (next raftstate.Assignment, ok bool) {
 	if !s.p.Node.Current() {
 		return next, false
@@ -74,7 +76,7 @@ func (s *Places) nextOn(ctx context.Context, tried map[string]time.Time) (next r
 		}
 		m, known := replicamove.Of(s.p.Node.Document(replicamove.Kind, a.Guest), a)
 		if a.Mode != raftstate.Protected || known && m.GivenUp == "" && m.ForMaintenance() {
-			return next, false // that one has its turn
+			return next, false // that guest goes first
 		}
 		if _, is := s.p.Quarantine.Maintenance(a.Replica.Host); !is || ok || known || time.Since(tried[a.Guest]) < moveOnAgain {
 			continue

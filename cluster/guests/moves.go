@@ -20,19 +20,19 @@ import (
 )
 
 const (
-	// moveEvery is how often a move is looked at.
+	// moveInterval is how often a move is checked.
 	moveEvery = 250 * time.Millisecond
-	// moveTimeout is how long a move may get nowhere: a host restarts in less. One that was given up is told of for as long, and is not tried again meanwhile
-	// unless somebody orders it.
+	// moveTimeout is how long a move may make no progress; a host reboots in less. An abandoned move is reported for
+	// the same time, and is not retried meanwhile unless an operator requests it.
 	moveTimeout = 10 * time.Minute
-	// givenUpMax bounds the reason in a document, in characters.
+	// maxReasonLength limits the reason in a document, in characters.
 	givenUpMax = 1000
 )
 
 // Move is the move of a guest's replica to another host.
 type Move = replicamove.Move
 
-// Moving is the move of a guest's replica that is under way.
+// Moving returns the move of a guest's replica that is in progress, if any.
 func (s *Places) Moving(name string) (Move, bool) {
 	d := s.p.Node.Document(replicamove.Kind, name)
 	if d.Version == 0 {
@@ -43,10 +43,11 @@ func (s *Places) Moving(name string) (Move, bool) {
 	return m, exists && ok && m.GivenUp == ""
 }
 
-// AwaitHosts returns when a guest has the hosts that Set has given it, however long its disks are copied, or says why it will not have them.
+// AwaitHosts waits until a guest has the hosts passed to Set, however long copying its disks takes. It returns an error
+// if the guest will not get them.
 func (s *Places) AwaitHosts(ctx context.Context, name string, hosts []string) error {
 	for {
-		// The document first: it is removed after the hosts are set.
+		// Read the document first, because it is removed after the hosts are set.
 		d := s.p.Node.Document(replicamove.Kind, name)
 		a, err := s.p.Node.Find(name)
 		if err != nil {
@@ -66,7 +67,8 @@ func (s *Places) AwaitHosts(ctx context.Context, name string, hosts []string) er
 	}
 }
 
-// ahead is the move by which a guest's replica gets to one of some hosts with its disks copied ahead. False: it has to be let go at once.
+// planPreseed returns the move that takes a guest's replica to one of hosts, with its disks preseeded. If ok is false,
+// the replica must be released at once.
 func (s *Places) ahead(ctx context.Context, a raftstate.Assignment, hosts, before []string) (m Move, ok bool) {
 	m = Move{Created: a.Created, From: a.Replica.Host, Hosts: hosts, Before: before}
 	if a.Mode != raftstate.Protected || len(a.Gone) > 0 || !a.Spec.KeepsState() || raftstate.CheckHosts(m.During()) != nil {
@@ -76,11 +78,12 @@ func (s *Places) ahead(ctx context.Context, a raftstate.Assignment, hosts, befor
 		return m, false
 	}
 	info, err := s.p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
-	// A primary's host that does not answer is no reason to give up protection sooner: if its process turns out to be old, it lets go by itself.
+	// An unresponsive primary host is no reason to give up protection sooner: if its process turns out to be too old to
+	// preseed, the replica is released then.
 	return m, err != nil || slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool { return p.ProcessID == a.Primary && p.CopiesAhead })
 }
 
-// successor is the host that gets a guest's next replica; "": none can.
+// successor returns the host for a guest's next replica, or "" if none is eligible.
 func (s *Places) successor(ctx context.Context, a raftstate.Assignment, hosts []string) string {
 	for _, h := range hosts {
 		if h != a.Primary.Host && h != a.Replica.Host && s.p.Hosts.Bars(ctx, a, h) == "" {
@@ -90,7 +93,8 @@ func (s *Places) successor(ctx context.Context, a raftstate.Assignment, hosts []
 	return ""
 }
 
-// post changes the document of a guest's move; nil removes it. The event log has the order, so the entry names nobody.
+// post replaces the document of a guest's move, or removes it if m is nil. The entry names no operator, because the
+// event log has the operation.
 func (s *Places) post(ctx context.Context, d docstore.Document, m *Move) error {
 	if m != nil {
 		return s.p.Node.Post(ctx, d, m, "")
@@ -99,21 +103,21 @@ func (s *Places) post(ctx context.Context, d docstore.Document, m *Move) error {
 		return nil
 	}
 	err := s.p.Node.Post(ctx, d, nil, "")
-	if s.p.Node.Document(d.Kind, d.Name).Version == 0 { // somebody else may have been quicker
+	if s.p.Node.Document(d.Kind, d.Name).Version == 0 { // it may have been removed concurrently
 		return nil
 	}
 	return err
 }
 
-// headway is when a move has last got anywhere.
+// moveProgress tracks when a move last made progress.
 type headway struct {
 	version uint64 // of its document
 	at      time.Time
-	copy    ipc.Ahead // as it was then
-	barred  time.Time // since when the new host is unfit for the rest; zero: it is not
+	copy    ipc.Ahead // status at that time
+	barred  time.Time // since when the new host is ineligible; zero if it is eligible
 }
 
-// stuck takes what the primary says now, and returns for how long there has been no headway.
+// stalledFor records the primary's current status, and returns how long there has been no progress.
 func (h *headway) stuck(now time.Time, version uint64, c *ipc.Ahead) time.Duration {
 	if h.version != version {
 		*h = headway{version: version, at: now}
@@ -124,7 +128,8 @@ func (h *headway) stuck(now time.Time, version uint64, c *ipc.Ahead) time.Durati
 	return now.Sub(h.at)
 }
 
-// CarryOutMoves takes the steps of the moves that are this host's to take, until ctx ends. It keeps nothing that the next daemon would miss.
+// RunMoves advances the moves that this host is responsible for, until ctx ends. It keeps no state that the next daemon
+// would need.
 func (s *Places) CarryOutMoves(ctx context.Context) {
 	known := map[string]*headway{}
 	for throttle.Sleep(ctx, moveEvery) {
@@ -156,10 +161,12 @@ func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) erro
 	a, exists := s.p.Node.Guest(d.Name)
 	m, ok := replicamove.Of(d, &a)
 	if ok && m.To == self && m.GivenUp == "" {
-		s.p.Supervisors.Supervisor(d.Name).Nudge() // it rests while others protect the guest, and no document wakes it
+		// The supervisor idles while other hosts protect the guest, and documents do not wake it.
+		s.p.Supervisors.Supervisor(d.Name).Nudge()
 	}
 	if exists && (a.Runs() && a.Primary.Host != self || !slices.Contains(a.Spec.Hosts, self)) {
-		return nil // it is the primary's host's; without a primary, that of any of the guest's hosts
+		// The primary's host drives the move. Without a primary, any of the guest's hosts does.
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, hostsTime)
 	defer cancel()
@@ -181,7 +188,7 @@ func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) erro
 	}
 	step, why := replicamove.Next(a, m, f)
 	if step == replicamove.Finish && a.Runs() && a.Replica.Host != m.To {
-		// Hours may have passed since the new host was asked.
+		// Hours may have passed since the new host was checked.
 		if why = s.p.Hosts.Bars(ctx, a, m.To); why != "" {
 			step, h.barred = replicamove.Wait, cmp.Or(h.barred, time.Now())
 			if time.Since(h.barred) > s.patience {
@@ -218,13 +225,13 @@ func (s *Places) step(ctx context.Context, d docstore.Document, h *headway) erro
 	return nil
 }
 
-// mover stands for the operator in the steps of a move: the event log has who has ordered it.
+// moveOperator is the operator name in the steps of a move. The event log shows who requested it.
 const mover = "move"
 
-// finish lets the old replica go, and gives the guest its hosts.
+// finish releases the old replica, and sets the guest's new hosts.
 func (s *Places) finish(ctx context.Context, a raftstate.Assignment, d docstore.Document, m Move) (err error) {
 	if s.p.Node.Document(d.Kind, d.Name).Version != d.Version {
-		return nil // it was called off while the new host was asked
+		return nil // it was cancelled while the new host was being checked
 	}
 	if m.ForMaintenance() {
 		err = s.letGo(ctx, a)
@@ -237,7 +244,7 @@ func (s *Places) finish(ctx context.Context, a raftstate.Assignment, d docstore.
 	return s.post(ctx, d, nil)
 }
 
-// facts asks the guest's process here and the new host. trouble is what would be to blame if the move got nowhere.
+// facts queries the guest's local process and the new host. problem is the likely cause if the move stalls.
 func (s *Places) facts(ctx context.Context, a raftstate.Assignment, m Move) (f replicamove.Facts, taker ipc.Peer, trouble string) {
 	_, f.Maintenance = s.p.Quarantine.Maintenance(m.From)
 	f.Others = m.ForMaintenance() && s.lacksReplica()

@@ -21,29 +21,29 @@ import (
 )
 
 const (
-	// hostsTime is how long a change of a guest's hosts may take, markTime how long a new primary has to mark its disk, and releaseTime
-	// to let go of its replica before that is ended for it.
+	// setHostsTimeout limits a change of a guest's hosts. markTimeout is how long a new primary has to mark its disk.
+	// releaseTimeout is how long a primary has to release its replica before that is killed.
 	hostsTime   = 20 * time.Second
 	markTime    = 5 * time.Second
 	releaseTime = 3 * time.Second
 )
 
-// Places gives guests other hosts, also while they run.
+// Relocator changes the hosts of guests, including running ones.
 type Places struct {
 	p        Deps
 	give     func(ctx context.Context, host string, o dispatch.Order) error
 	mirrors  func(context.Context, raftstate.Assignment) bool
-	release  time.Duration // releaseTime
-	limit    time.Duration // hostsTime
-	patience time.Duration // movePatience
+	release  time.Duration // releaseTimeout
+	limit    time.Duration // setHostsTimeout
+	patience time.Duration // moveTimeout
 }
 
-// NewPlaces makes a Places.
+// NewRelocator returns a Relocator.
 func NewPlaces(p Deps) *Places {
 	return &Places{p: p, give: p.Orders.Give, mirrors: p.mirrors, release: releaseTime, limit: hostsTime, patience: moveTimeout}
 }
 
-// Check says why a guest can't have these hosts, or how it would be with them.
+// Check returns a guest's assignment as it would be with these hosts, or an error if it can't have them.
 func (s *Places) Check(ctx context.Context, name string, hosts []string) (raftstate.Assignment, error) {
 	a, err := s.marked(ctx, name)
 	if err != nil {
@@ -77,8 +77,8 @@ func (s *Places) Check(ctx context.Context, name string, hosts []string) (raftst
 	return a, nil
 }
 
-// marked is a guest's assignment once its primary has marked its disk as the current one, which it does within moments of a takeover or
-// a switchover.
+// awaitMarked returns a guest's assignment once its primary has marked its disk as the current one, which happens
+// shortly after a failover or a switchover.
 func (s *Places) marked(ctx context.Context, name string) (raftstate.Assignment, error) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
@@ -90,7 +90,7 @@ func (s *Places) marked(ctx context.Context, name string) (raftstate.Assignment,
 	}
 }
 
-// Released is the assignment as it is once the primary has let go of its replica.
+// Released returns the assignment as it will be once the primary has released its replica.
 func Released(a raftstate.Assignment) raftstate.Assignment {
 	if a.Mode == raftstate.Protected && !a.IsGone(a.Primary) {
 		a.Mode, a.Replica = raftstate.Solo, raftstate.ProcessID{}
@@ -98,8 +98,9 @@ func Released(a raftstate.Assignment) raftstate.Assignment {
 	return a
 }
 
-// Set gives a guest other hosts, and calls off a move to yet others. Where its replica's host leaves, Set only begins a move (Moving, AwaitHosts). If the
-// disks can't be copied ahead, the replica is let go at once, and the guest goes on without protection until a new host has been filled.
+// Set changes a guest's hosts, and cancels any move to other ones. If the replica's host is removed, Set only starts a
+// move (Moving, AwaitHosts). If the disks can't be preseeded, the replica is released at once, and the guest runs
+// unprotected until a new replica has synced.
 func (s *Places) Set(ctx context.Context, name string, hosts []string, operator string) error {
 	before, err := s.p.Node.Find(name)
 	if err != nil {
@@ -150,7 +151,7 @@ func (s *Places) Set(ctx context.Context, name string, hosts []string, operator 
 	return nil
 }
 
-// change gives a guest hosts at once, and lets go of a replica that is on none of them.
+// change sets a guest's hosts at once, releasing a replica that is on none of them.
 func (s *Places) change(ctx context.Context, name string, hosts []string, operator string) error {
 	for {
 		a, err := s.p.Node.Find(name)
@@ -167,7 +168,7 @@ func (s *Places) change(ctx context.Context, name string, hosts []string, operat
 		if !errors.Is(err, errdefs.ErrRefused) {
 			return err
 		}
-		// It may have been protected again, or taken over, or its new primary's disk is about to be marked.
+		// The guest may have been protected again or failed over, or its new primary's disk is about to be marked.
 		now, exists := s.p.Node.Guest(name)
 		if exists && now.Term == a.Term && len(now.Unproven) == 0 && now.Mode != raftstate.Protected || !throttle.Sleep(ctx, waitEvery) {
 			return err
@@ -175,7 +176,7 @@ func (s *Places) change(ctx context.Context, name string, hosts []string, operat
 	}
 }
 
-// CheckRenew says why a guest can't get a new process for its replica, which runs the program that is installed now.
+// CheckRenew returns an error if a guest's replica can't be replaced with a process of the installed version.
 func (s *Places) CheckRenew(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := s.p.Node.FindRunning(name)
 	switch {
@@ -192,8 +193,8 @@ func (s *Places) CheckRenew(ctx context.Context, name string) (raftstate.Assignm
 	return a, err
 }
 
-// Renew has a guest's replica replaced by one of the installed version. The guest is without protection until that has been filled, for which
-// Renew does not wait. The process of the version before ends because it is outdated (package plan).
+// Renew replaces a guest's replica with one of the installed version. The guest is unprotected until that has synced,
+// which Renew does not wait for. The old process ends because it is outdated (package reconcile).
 func (s *Places) Renew(ctx context.Context, name, operator string) (was raftstate.Assignment, err error) {
 	if was, err = s.CheckRenew(ctx, name); err != nil {
 		return was, err
@@ -204,9 +205,11 @@ func (s *Places) Renew(ctx context.Context, name, operator string) (was raftstat
 	return was, s.letGo(ctx, was)
 }
 
-// letGo has the primary go on without its replica. It asks for that itself: until it is committed the replica may take over.
+// releaseReplica makes the primary continue without its replica. The primary proposes that itself, because the replica
+// may take over until it is committed.
 //
-// A host refuses an order when it knows already that the guest has moved on. This member may learn of that a moment later.
+// A host rejects the request if it already knows that the guest's roles have changed. This member may learn of that
+// slightly later.
 func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, s.limit)
 	defer cancel()
@@ -222,8 +225,8 @@ func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 			return fmt.Errorf("%w: %s accepted the request to continue without %s, and may still complete it: check `pollux guest status %s`, and run the command again",
 				errdefs.ErrTimeout, a.Primary.Host, a.Replica.Host, textfmt.Shell(a.Guest))
 		}
-		// Before level 2: a primary may not know the order. It goes on alone as well when its replica's process ends; but who is not sure that the
-		// primary lives must not end what may have to take over.
+		// Before level 2, a primary may not support the command. It also goes solo when its replica's process exits.
+		// But the replica may have to take over, so it is killed only if the primary is known to be alive.
 		if !ended && s.mirrors(ctx, a) {
 			kill := ipc.ProcessFault{Kind: ipc.ProcessKilled}
 			ended = s.give(ctx, a.Replica.Host, dispatch.Order{Kind: ipc.OrderProcessFault, Guest: a.Guest, ProcessFault: &kill}) == nil
@@ -232,7 +235,7 @@ func (s *Places) letGo(ctx context.Context, a raftstate.Assignment) error {
 	return nil
 }
 
-// mirrors says whether a guest's primary lives, and mirrors it in this very term.
+// replicating reports whether a guest's primary is alive and protected in the same term.
 func (p *Deps) mirrors(ctx context.Context, a raftstate.Assignment) bool {
 	info, err := p.Reports.Of(ctx, a.Primary.Host, peers.AnswerTime)
 	return err == nil && slices.ContainsFunc(info.Processes, func(p peers.ProcessInfo) bool {
@@ -240,7 +243,8 @@ func (p *Deps) mirrors(ctx context.Context, a raftstate.Assignment) bool {
 	})
 }
 
-// moves waits until a guest is in another term, other than by a mode change.
+// awaitRoleChange waits until a guest is in another term, other than by a mode change, and reports whether that
+// happened in time.
 func (s *Places) moves(ctx context.Context, a raftstate.Assignment) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.release)
 	defer cancel()

@@ -17,13 +17,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Register makes and deletes guests, and changes their settings.
+// Registry creates and deletes guests, and changes their settings.
 type Register struct{ p Deps }
 
-// NewRegister makes a Register.
+// NewRegistry returns a Registry.
 func NewRegister(p Deps) *Register { return &Register{p} }
 
-// CheckCreate says why a guest can't be made.
+// CheckCreate returns an error if a guest can't be created.
 func (r *Register) CheckCreate(name string, spec raftstate.Spec) error {
 	if err := errors.Join(errdefs.At("name", names.Guest(name)), spec.Validate(), r.checkBridges(spec)); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -60,7 +60,7 @@ func (r *Register) checkUntagged(nics []raftstate.NetSpec, changes []raftstate.C
 	return nil
 }
 
-// hosts are the names of all hosts.
+// hosts returns the sorted names of all hosts.
 func (r *Register) hosts() (all []string) {
 	for _, m := range r.p.Node.Members() {
 		if m.Role == pki.RoleHost {
@@ -71,8 +71,8 @@ func (r *Register) hosts() (all []string) {
 	return all
 }
 
-// checkBridges says which network cards of a new guest ask for what can't be a bridge here. A witness can't tell: only hosts map names to
-// bridges.
+// checkBridges returns an error for each NIC whose network does not map to a valid bridge name here. A witness can't
+// check that, because only hosts map names to bridges.
 func (r *Register) checkBridges(spec raftstate.Spec) error {
 	if r.p.Role != pki.RoleHost {
 		return nil
@@ -80,7 +80,7 @@ func (r *Register) checkBridges(spec raftstate.Spec) error {
 	var errs []error
 	for i, n := range spec.Nets {
 		if names.Network(n.Bridge) != nil {
-			continue // Spec.Validate says so
+			continue // Spec.Validate reports it
 		}
 		if err := names.Interface(r.p.Config.Bridge(n.Bridge)); err != nil {
 			errs = append(errs, errdefs.At(raftstate.NetField(i, "bridge"), fmt.Errorf("NIC %d: bridge: %w; or map it to a bridge under [bridges] in the configuration of each host", i, err)))
@@ -89,7 +89,8 @@ func (r *Register) checkBridges(spec raftstate.Spec) error {
 	return errors.Join(errs...)
 }
 
-// CheckCommit completes CheckCreate once the spec is final: the cluster has to support it, and the guest can't start on a host in maintenance.
+// CheckCommit completes CheckCreate once the spec is final: the cluster has to support it, and the guest can't start on
+// a host in maintenance.
 func (r *Register) CheckCommit(ctx context.Context, name string, spec raftstate.Spec, start bool) error {
 	if err := r.p.Node.CheckCommand(raftstate.Command{Spec: &spec}); err != nil || !start {
 		return err
@@ -99,7 +100,7 @@ func (r *Register) CheckCommit(ctx context.Context, name string, spec raftstate.
 	return r.p.worked(spec.Hosts[0])
 }
 
-// Create makes a guest.
+// Create creates a guest.
 func (r *Register) Create(ctx context.Context, name string, spec raftstate.Spec, start bool, operator string) error {
 	if err := r.CheckCreate(name, spec); err != nil {
 		return err
@@ -127,8 +128,9 @@ func (r *Register) Create(ctx context.Context, name string, spec raftstate.Spec,
 	return err
 }
 
-// startNow tells a guest's hosts that an operator has ordered this very guest to start, so that it waits for no other. Where it was meant to run
-// already, and did not, somebody may have mended what kept it from that: it is tried again at once.
+// startNow notifies a guest's hosts that an operator has explicitly started it, so that it does not wait for other
+// guests. again is true if it was already meant to run but did not. The cause may have been fixed, so the start is
+// retried at once.
 func (p *Deps) startNow(ctx context.Context, guest string, index uint64, again bool) {
 	a, _ := p.Node.Guest(guest)
 	if len(a.Spec.StartAfter) == 0 && !again {
@@ -136,12 +138,12 @@ func (p *Deps) startNow(ctx context.Context, guest string, index uint64, again b
 	}
 	for _, h := range a.Spec.Hosts {
 		if p.tells(h) {
-			_ = p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.StartNow, Guest: guest, Index: index}) // there it waits, as after a power cut
+			_ = p.Orders.Give(ctx, h, dispatch.Order{Kind: dispatch.StartNow, Guest: guest, Index: index}) // on failure it waits there, as after a power cut
 		}
 	}
 }
 
-// CheckDelete says why a guest can't be deleted.
+// CheckDelete returns an error if a guest can't be deleted.
 func (r *Register) CheckDelete(name string) (raftstate.Assignment, error) {
 	a, err := r.p.Node.Find(name)
 	switch {
@@ -159,7 +161,7 @@ func (r *Register) CheckDelete(name string) (raftstate.Assignment, error) {
 	return a, err
 }
 
-// Delete forgets a guest that is stopped, or whose hosts are lost.
+// Delete deletes a guest that is stopped, or whose hosts are lost.
 func (r *Register) Delete(ctx context.Context, name, operator string) error {
 	a, err := r.CheckDelete(name)
 	if err != nil {

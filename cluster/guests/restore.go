@@ -23,31 +23,31 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// lookTime is how long a host has to say what a backup holds. It reads all of its tables.
+// inspectTimeout is how long a host has to describe a backup. It reads all of the backup's tables.
 const lookTime = 25 * time.Second
 
-// Restores plans restores, clones and snapshots, and gives them to the hosts that carry them out.
+// Restores plans restores, clones and snapshots, and sends them to the hosts that run them.
 type Restores struct {
 	p        Deps
 	diskJobs *diskjobs.Manager
 	catalog  *catalog.Catalog
 }
 
-// NewRestores makes Restores.
+// NewRestores returns a Restores.
 func NewRestores(p Deps, diskJobs *diskjobs.Manager, c *catalog.Catalog) *Restores {
 	return &Restores{p, diskJobs, c}
 }
 
-// RestoreOptions is a job as an operator asks for it.
+// RestoreOptions is a job as the operator requested it.
 type RestoreOptions struct {
 	diskjobs.Order        // without ID, Created, Term and Spec
-	Host           string // that is to do it; "": whichever can
-	// Hosts and Bridge are those of a new guest; empty: those of the original.
+	Host           string // to run the job on; "" for any
+	// Hosts and Bridge are for a new guest. If empty, those of the original are used.
 	Hosts  []string
 	Bridge string
 	// Connected keeps a new guest's NICs connected although its original is in service.
 	Connected bool
-	// DisksOnly has a revert leave out the snapshot's memory.
+	// DisksOnly makes a revert leave out the snapshot's memory.
 	DisksOnly bool
 	// At selects the newest restore point that is not later.
 	At time.Time
@@ -55,16 +55,16 @@ type RestoreOptions struct {
 	OtherGuest, NoUndo bool
 }
 
-// Plan is a job that nothing speaks against. The Spec of a new guest has yet to be checked like any other.
+// Plan is a job that has passed all checks, except that the Spec of a new guest must still be checked like any other.
 type Plan struct {
 	diskjobs.Order
 	Host  string
 	Found diskjobs.Found
-	// Pauses says that the guest stands still for a moment.
+	// Pauses is true if the guest is paused briefly.
 	Pauses bool
-	// GivenUp is what is lost by it, for people.
+	// GivenUp describes for the user what the job destroys.
 	GivenUp []string
-	// Elsewhere says why other hosts have no such backup, or have not said so. One of them may have a newer one.
+	// Elsewhere explains why other hosts have not reported such a backup. One of them may have a newer one.
 	Elsewhere []string
 	// Warnings and Notes are what else the operator should know before confirming.
 	Warnings, Notes []string
@@ -74,7 +74,7 @@ type Plan struct {
 
 func refuse(err error) error { return fmt.Errorf("%w: %w", errdefs.ErrRefused, err) }
 
-// Plan finds the host for a job and what it would do there. Nothing changes.
+// Plan chooses the host for a job and determines what it would do there. It changes nothing.
 func (r *Restores) Plan(ctx context.Context, w RestoreOptions) (p Plan, err error) {
 	if err := w.Check(); err != nil {
 		return p, err
@@ -173,7 +173,7 @@ func (p *Plan) checkSpace() error {
 	return nil
 }
 
-// planNew is about a guest that is made.
+// planNew plans a job that creates a guest.
 func (r *Restores) planNew(p *Plan, w RestoreOptions) error {
 	hosts := w.Hosts
 	if len(hosts) == 0 && p.Found.Description != nil {
@@ -203,7 +203,8 @@ func (r *Restores) planStartOrder(p *Plan, s raftstate.Spec) {
 	}
 }
 
-// newHosts are as many hosts as a guest had: the one with its disks, those of its own that this cluster has, and others.
+// newHosts returns as many hosts as a guest had: first the one with its disks, then its former hosts that this cluster
+// has, then others.
 func newHosts(first string, had, all []string) []string {
 	hosts := []string{first}
 	for _, h := range slices.Concat(had, all) {
@@ -218,7 +219,7 @@ func without(hosts []string, host string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })
 }
 
-// candidates are the hosts that have what a snapshot, revert or clone is to copy.
+// candidates returns the hosts that have the source of a snapshot, revert or clone.
 func (r *Restores) candidates(w RestoreOptions, reports map[string]peers.HostInfo) ([]string, error) {
 	of, err := r.p.Node.Find(w.From.Guest)
 	if err != nil {
@@ -236,7 +237,7 @@ func (r *Restores) candidates(w RestoreOptions, reports map[string]peers.HostInf
 	return []string{host}, err
 }
 
-// look chooses the first of the hosts that can read the origin.
+// chooseHost chooses the first of the hosts that can read the origin.
 func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
 	o := p.Order
 	o.Kind = diskjobs.Look
@@ -252,7 +253,7 @@ func (r *Restores) look(ctx context.Context, p *Plan, hosts []string) error {
 	return refuse(failures)
 }
 
-// hostFailures says why each host cannot read an origin.
+// hostFailures holds the reason why each host cannot read an origin.
 type hostFailures []hostAnswer
 
 func (f hostFailures) Error() string {
@@ -268,7 +269,7 @@ func (f hostFailures) Is(target error) bool {
 	return target == backupstore.ErrDamaged && slices.ContainsFunc(f, func(a hostAnswer) bool { return backupstore.IsDamage(a.err) })
 }
 
-// hostAnswer is one host's answer to an order.
+// hostAnswer is one host's response to a request.
 type hostAnswer struct {
 	diskjobs.Found
 	host string
@@ -279,7 +280,7 @@ func (a hostAnswer) failure() string {
 	return a.host + ": " + strings.TrimPrefix(a.err.Error(), errdefs.ErrRefused.Error()+": ")
 }
 
-// ask gives an order to hosts in parallel.
+// ask sends a request to hosts in parallel.
 func (r *Restores) ask(ctx context.Context, o diskjobs.Order, hosts ...string) []hostAnswer {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -296,7 +297,7 @@ func (r *Restores) ask(ctx context.Context, o diskjobs.Order, hosts ...string) [
 	return answers
 }
 
-// Begin has a job carried out. It does not wait for it: its host's report tells.
+// Begin starts a job without waiting for it. Its host reports the progress.
 func (r *Restores) Begin(ctx context.Context, p Plan) error {
 	detail := p.Detail()
 	if detail["host"] = p.Host; len(p.GivenUp) > 0 {
@@ -351,7 +352,7 @@ func (r *Restores) Cancel(ctx context.Context, guest string, j hostinfo.DiskJob,
 	return r.give(ctx, j.Host, diskjobs.Order{Kind: diskjobs.Cancel, Guest: guest, From: diskjobs.Origin{Guest: guest}, Operator: operator})
 }
 
-// snapshotsOf are a guest's snapshots on the hosts that answer.
+// snapshotsOf returns a guest's snapshots on the hosts that responded.
 func snapshotsOf(reports map[string]peers.HostInfo, a raftstate.Assignment) (all []hostinfo.Snapshot) {
 	for _, info := range reports {
 		all = append(all, hostinfo.SnapshotsOf(info.Snapshots, a.Guest, a.Created)...)
@@ -359,7 +360,7 @@ func snapshotsOf(reports map[string]peers.HostInfo, a raftstate.Assignment) (all
 	return all
 }
 
-// holder is the host that has a guest's snapshot. host is the one that an operator has named, if any.
+// holder returns the host that has a guest's snapshot. host is the one that an operator has named, if any.
 func (r *Restores) holder(reports map[string]peers.HostInfo, a raftstate.Assignment, name, host string) (string, error) {
 	found := slices.DeleteFunc(snapshotsOf(reports, a), func(n hostinfo.Snapshot) bool { return n.Name != name || host != "" && n.Host != host })
 	switch {

@@ -23,8 +23,8 @@ import (
 
 // Planning a restore or revert that replaces the disks of an existing guest.
 
-// checkStopped says why a guest's disks can't be replaced now. A guest whose processes were all on hosts that have
-// left the cluster counts as stopped, and is returned as it will be after stopLost.
+// checkStopped returns an error if a guest's disks can't be replaced now. A guest whose processes were all on hosts
+// that have left the cluster counts as stopped, and is returned as it will be after stopLost.
 func (r *Restores) checkStopped(p *Plan, a raftstate.Assignment) (raftstate.Assignment, error) {
 	isMember := func(host string) bool { _, is := r.p.Node.Member(host); return is }
 	mayRun := slices.ContainsFunc(a.ProcessIDs(), func(processID raftstate.ProcessID) bool { return !a.IsGone(processID) && isMember(processID.Host) })
@@ -61,7 +61,7 @@ func (r *Restores) planReplace(ctx context.Context, p *Plan, w RestoreOptions, a
 	return nil
 }
 
-// planOver is about a guest that gets other disks.
+// planOver plans the replacement of an existing guest's disks.
 func planOver(p *Plan, a raftstate.Assignment) error {
 	notes, err := p.Found.Fits(a.Spec)
 	lost := fmt.Sprintf("everything that %s has written since %s is lost, on all of its hosts", a.Guest, p.Found.Time.UTC().Format(time.DateTime+" UTC"))

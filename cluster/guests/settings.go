@@ -11,16 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Setting is a change of a guest's settings. It holds at once, also for a guest that runs: its process hears of it with the assignment.
+// Setting is a change of a guest's settings. It takes effect at once, even for a running guest, whose process receives
+// it with the assignment.
 type Setting struct {
-	What    string // in the event log
-	Key     string // of the new value there
+	What    string // operation name in the event log
+	Key     string // key of the new value there
 	Value   any
 	Before  func(raftstate.Spec) any // the old value
 	Command raftstate.Command
 }
 
-// CDROM says what is in one of a guest's drives. CheckCDROM comes before it.
+// CDROM returns the setting that changes the medium in one of a guest's drives. Call CheckCDROM first.
 func CDROM(order raftstate.CDROM, drive int) Setting {
 	what, before := "set-cdrom", func(s raftstate.Spec) any { return s.CDROM.Medium }
 	if drive > 0 {
@@ -29,7 +30,8 @@ func CDROM(order raftstate.CDROM, drive int) Setting {
 	return Setting{what, "medium", order.Medium, before, raftstate.Command{Kind: raftstate.SetCDROM, CDROM: order, Drive: drive}}
 }
 
-// CheckCDROM says why a guest's drive can't get a medium. It completes the order for a guest that gets its drives by it.
+// CheckCDROM returns an error if a guest's drive can't get a medium. It completes cdrom for a guest that has no drives
+// yet.
 func (r *Register) CheckCDROM(ctx context.Context, guest string, order *raftstate.CDROM, drive int) error {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
@@ -41,7 +43,7 @@ func (r *Register) CheckCDROM(ctx context.Context, guest string, order *raftstat
 	if _, why := a.WithCDROM(*order, drive); why != "" {
 		return fmt.Errorf("%w: %s", errdefs.ErrRefused, why)
 	}
-	a.Spec.CDROM = raftstate.CDROM{Drive: true, Medium: order.Medium, UserFile: order.UserFile} // what the other drive lacks is no objection
+	a.Spec.CDROM = raftstate.CDROM{Drive: true, Medium: order.Medium, UserFile: order.UserFile} // ignore problems with the other drive's medium
 	return r.p.Hosts.CheckMedium(ctx, guest, a.Spec)
 }
 
@@ -60,7 +62,7 @@ func (r *Register) Set(ctx context.Context, guest string, s Setting, operator st
 	return r.p.Node.CommitSetting(ctx, c)
 }
 
-// CheckStartAfter says why a guest can't start after these.
+// CheckStartAfter returns an error if a guest can't start after the others.
 func (r *Register) CheckStartAfter(guest string, others []string) error {
 	err := raftstate.CheckStartAfter(guest, others, func(name string) ([]string, bool) {
 		a, ok := r.p.Node.Guest(name)
@@ -72,12 +74,12 @@ func (r *Register) CheckStartAfter(guest string, others []string) error {
 	return nil
 }
 
-// StopTime is how long a guest may take to shut down, where an operator has ordered it to stop and has not said how long.
+// StopTime returns how long a guest may take to shut down if the operator gave no timeout.
 func (r *Register) StopTime(a raftstate.Assignment) time.Duration {
 	return supervisor.StopTime(r.p.Config, a)
 }
 
-// CheckSetCPU says what CPU a guest would get, or why it can't get another one.
+// CheckSetCPU returns the guest with the CPU that it would get, or an error if its CPU can't be changed.
 func (r *Register) CheckSetCPU(guest string, c cpumodel.Change) (raftstate.Assignment, error) {
 	a, err := r.p.Node.Find(guest)
 	if err != nil {
@@ -86,7 +88,7 @@ func (r *Register) CheckSetCPU(guest string, c cpumodel.Change) (raftstate.Assig
 	return r.p.Processors.ForStopped(a, c)
 }
 
-// SetCPU chooses a stopped guest's CPU anew, from what its hosts have by now.
+// SetCPU chooses a stopped guest's CPU model again, from its hosts' current features.
 func (r *Register) SetCPU(ctx context.Context, guest string, c cpumodel.Change, operator string) error {
 	a, err := r.CheckSetCPU(guest, c)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// CheckSuspend says why a guest can't be suspended.
+// CheckSuspend returns an error if a guest can't be suspended.
 func (c *Control) CheckSuspend(ctx context.Context, name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	if err != nil {
@@ -31,7 +31,7 @@ func (c *Control) CheckSuspend(ctx context.Context, name string) (raftstate.Assi
 	return a, c.p.Hosts.CheckSuspend(ctx, a)
 }
 
-// Suspend has a guest stand still, and its hosts save its memory. It does not wait for it.
+// Suspend pauses a guest and has its hosts save its memory. It does not wait for that.
 func (c *Control) Suspend(ctx context.Context, name, operator string) error {
 	a, err := c.CheckSuspend(ctx, name)
 	if err != nil {
@@ -47,7 +47,7 @@ func (c *Control) Suspend(ctx context.Context, name, operator string) error {
 	return c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: ipc.OrderSuspend, Guest: name, Operator: operator, Index: v.Index})
 }
 
-// findSuspended is Find for what can be ordered only of a suspended guest.
+// findSuspended is like Find, but fails unless the guest is suspended.
 func (c *Control) findSuspended(name string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(name)
 	if err == nil && !a.Suspended.Stands() {
@@ -58,7 +58,7 @@ func (c *Control) findSuspended(name string) (raftstate.Assignment, error) {
 	return a, err
 }
 
-// CheckResume says why a guest can't be resumed. host is where that is wanted; "": anywhere.
+// CheckResume returns an error if a guest can't be resumed on host, or on any host if that is "".
 func (c *Control) CheckResume(name, host string) (raftstate.Assignment, error) {
 	a, err := c.findSuspended(name)
 	if err != nil || host == "" {
@@ -76,7 +76,7 @@ func (c *Control) CheckResume(name, host string) (raftstate.Assignment, error) {
 	return a, nil
 }
 
-// Resume wants a suspended guest to go on; it does not wait until it does.
+// Resume requests that a suspended guest continue. It does not wait for that.
 func (c *Control) Resume(ctx context.Context, name, host, operator string) error {
 	a, err := c.CheckResume(name, host)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Control) Resume(ctx context.Context, name, host, operator string) error
 	return err
 }
 
-// Starter is the host that is to start or to resume a guest; "": none can.
+// Starter returns the host that will start or resume a guest, or "" if none can.
 func (c *Control) Starter(a raftstate.Assignment) string {
 	if a.Suspended.Stands() {
 		return health.Starter(a, c.p.tells)
@@ -102,12 +102,12 @@ func (c *Control) Starter(a raftstate.Assignment) string {
 	})
 }
 
-// CheckDiscard says why there is no saved memory to give up.
+// CheckDiscard returns an error if the guest has no saved memory to discard.
 func (c *Control) CheckDiscard(name string) (raftstate.Assignment, error) {
 	return c.findSuspended(name)
 }
 
-// Discard gives up the memory of a suspended guest, which is stopped then.
+// Discard discards the memory of a suspended guest, which leaves it stopped.
 func (c *Control) Discard(ctx context.Context, name, operator string) error {
 	a, err := c.CheckDiscard(name)
 	if err != nil {

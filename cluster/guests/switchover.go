@@ -25,25 +25,25 @@ const (
 	// copyPoll is how often a host is asked whether it is still copying memory for a switchover.
 	copyPoll = time.Second
 	taskPoll = 200 * time.Millisecond
-	// remirrorTime limits the wait for a guest to return to mirror mode after a switchover.
+	// remirrorTimeout limits the wait for a guest to return to mirror mode after a switchover.
 	remirrorTime = 3 * time.Second
 )
 
-// SwitchoverOptions go with Switchover.
+// SwitchoverOptions are the options of Switchover.
 type SwitchoverOptions struct {
 	Operator string
-	Drill    string // the operator's words for a test
+	Drill    string // the operator's description, if it is a drill
 	Restart  bool   // shut the guest down and boot it on the replica's host
-	Task     string // the ID for its task; empty: a new one
+	Task     string // the ID for its task; generated if empty
 }
 
-// Switching is a switchover that has been ordered.
+// Switching is a switchover that has been requested.
 type Switching struct {
 	Before raftstate.Assignment
-	Task   string // on the primary's host; empty: it runs none
+	Task   string // on the primary's host; empty if it runs none
 }
 
-// Switchover orders the exchange of roles; it does not wait for it.
+// Switchover requests the exchange of roles. It does not wait for it.
 func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptions) (Switching, error) {
 	a, err := c.CheckSwitchover(ctx, name)
 	s := Switching{Before: a}
@@ -63,7 +63,8 @@ func (c *Control) Switchover(ctx context.Context, name string, o SwitchoverOptio
 	return s, c.p.give(ctx, a.Primary.Host, dispatch.Order{Kind: dispatch.Switchover, Guest: name, Operator: o.Operator, Task: s.Task, Restart: o.Restart})
 }
 
-// Switched compares a guest with its assignment before a switchover. An error says that the switchover has failed.
+// Switched reports whether a switchover is done, given the assignment before it. It returns an error if the switchover
+// has failed.
 func Switched(before, a raftstate.Assignment) (bool, error) {
 	switch {
 	case a.Restarted > before.PrimaryTerm:
@@ -88,8 +89,8 @@ func (c *Control) hasFact(ctx context.Context, host, guest, kind string) bool {
 	})
 }
 
-// SwitchoverClock returns the time that counts towards the timeout of a switchover. No fixed time suits every memory size and link, so
-// it restarts whenever CopiesMemory holds.
+// SwitchoverClock returns the time that counts towards the timeout of a switchover. No fixed time suits every memory
+// size and link, so it restarts whenever CopiesMemory holds.
 func (c *Control) SwitchoverClock(ctx context.Context, host, guest string) func() time.Duration {
 	began, asked := time.Now(), time.Now()
 	return func() time.Duration {
@@ -102,7 +103,8 @@ func (c *Control) SwitchoverClock(ctx context.Context, host, guest string) func(
 	}
 }
 
-// AwaitMirrorSwitchover waits for the switchover of a guest that may be mirrored. limit applies to the time in which nothing is known to advance.
+// AwaitMirrorSwitchover waits for the switchover of a guest that may be mirrored. limit applies to the time in which
+// nothing is known to advance.
 func (c *Control) AwaitMirrorSwitchover(ctx context.Context, s Switching, limit time.Duration) error {
 	if err := c.awaitTask(ctx, s, limit); err != nil {
 		return err

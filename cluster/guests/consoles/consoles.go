@@ -1,6 +1,7 @@
-// Package consoles reads what guests have written to their serial consoles, and types there; the same with their screens. It does so whatever host they run on.
+// Package consoles gives access to the serial consoles and screens of guests, for output and input, on whichever host
+// they run.
 //
-// The text lies in a file of the host that runs the guest. Any other member asks that host.
+// Console output is stored in a file on the host that runs the guest. Other members forward requests to that host.
 package consoles
 
 import (
@@ -28,7 +29,7 @@ import (
 )
 
 const (
-	// open is how many files are read at once: each takes a thread of the process where the disk hangs.
+	// maxOpenFiles limits concurrent reads, because each blocks a thread if the disk hangs.
 	open = 4
 )
 
@@ -43,7 +44,7 @@ type Deps struct {
 	Signatures  *operations.Signatures
 }
 
-// Consoles are those of all guests.
+// Consoles gives access to the consoles of all guests.
 type Consoles struct {
 	p    Deps
 	free chan struct{}
@@ -51,16 +52,16 @@ type Consoles struct {
 	typists typists
 }
 
-// New makes Consoles.
+// New returns a Consoles.
 func New(p Deps) *Consoles {
 	return &Consoles{p: p, free: make(chan struct{}, open), typists: typists{last: map[[2]string]time.Time{}}}
 }
 
-// question is what one daemon wants to know of another's guest.
+// readRequest asks another daemon for a guest's console output.
 type question struct {
 	Guest string `json:"guest"`
 	Bytes int    `json:"bytes"`
-	// After is where an earlier answer has ended: only what comes behind is wanted. WaitMS is how long to wait for it.
+	// After is the cursor from an earlier response; only later output is returned. WaitMS is how long to wait for it.
 	After    string `json:"after,omitempty"`
 	WaitMS   int64  `json:"wait_ms,omitempty"`
 	Operator string `json:"operator,omitempty"`
@@ -68,16 +69,16 @@ type question struct {
 
 var readCall = operations.Call[question]{Name: "console"}
 
-// Text is the newest part of what a guest has written.
+// Text is the newest part of a guest's console output.
 type Text struct {
-	Host string `json:"host"` // where it lies
+	Host string `json:"host"` // that stores it
 	Text string `json:"text"`
-	// Next is where the text ends, for a question about what comes behind it.
+	// Next is the cursor at the end of the text, for requesting later output.
 	Next string `json:"next,omitempty"`
 }
 
-// Read returns the newest bytes of a guest's console. A guest that does not run has written them on the host where it ran last. If after says
-// where an earlier answer has ended, only what is behind it counts, and the answer waits for some of it.
+// Read returns the newest bytes of a guest's console. For a guest that is not running, they come from the host where it
+// ran last. If after is a cursor from an earlier response, Read returns only later output, and waits for some.
 func (c *Consoles) Read(ctx context.Context, guest string, bytes int, after string, wait time.Duration, operator string) (Text, error) {
 	a, err := c.p.Node.Find(guest)
 	if err != nil {
@@ -107,7 +108,7 @@ func (c *Consoles) Answer(ctx context.Context, from pki.Peer, body []byte) (any,
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.p.Node.Find(q.Guest); err != nil { // whose name is a directory's
+	if _, err := c.p.Node.Find(q.Guest); err != nil { // the name becomes part of a path
 		return nil, err
 	}
 	return c.here(ctx, q)
@@ -126,7 +127,7 @@ func (c *Consoles) here(ctx context.Context, q question) (Text, error) {
 
 func limited(bytes int) int64 { return int64(min(max(bytes, 1), ipc.ConsoleMax)) }
 
-// read has a console of this host read. Its disk may hang: nobody waits for longer than he wants to.
+// read runs a read of a local console file. The disk may hang, so it returns as soon as ctx ends.
 func (c *Consoles) read(ctx context.Context, how func() (Text, error)) (Text, error) {
 	select {
 	case c.free <- struct{}{}:
@@ -151,8 +152,8 @@ func (c *Consoles) read(ctx context.Context, how func() (Text, error)) (Text, er
 	}
 }
 
-// tail is the newest part of a console's file and of the one before it, and how long the file is where it ends. The files may lie in a directory of
-// the guest's process: it could have put something else in their place.
+// tail returns the newest part of a console log and its rotated predecessor, and the file offset at which the text
+// ends. The files may be in a directory of the guest's process, which could have replaced them with something else.
 func tail(path string, most int64) (text string, next int64, err error) {
 	newest, next, err := end(path, most)
 	if err != nil {
@@ -174,10 +175,10 @@ func tail(path string, most int64) (text string, next int64, err error) {
 	return valid(whole), next - int64(len(newest)-len(whole)), nil
 }
 
-// valid is a console's text as JSON can have it.
+// validUTF8 converts console output to a string that JSON can carry.
 func valid(b []byte) string { return strings.ToValidUTF8(string(b), "\uFFFD") }
 
-// end is the end of a file, and how long the file is. One that is not there is empty.
+// readEnd returns up to limit bytes from the end of a file, and the file's size. A missing file counts as empty.
 func end(path string, most int64) ([]byte, int64, error) {
 	f, size, err := regular(path)
 	if f == nil {
@@ -188,7 +189,7 @@ func end(path string, most int64) ([]byte, int64, error) {
 	return b, size, err
 }
 
-// regular opens a file, and says how long it is. nil: there is none.
+// openRegular opens a regular file and returns its size. The file is nil if it does not exist.
 func regular(path string) (*os.File, int64, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -205,7 +206,7 @@ func regular(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// section is what a file has between two places.
+// readSection reads a file between two offsets.
 func section(f *os.File, from, to int64) ([]byte, error) {
 	b, err := io.ReadAll(io.NewSectionReader(f, from, max(0, to-from)))
 	if err != nil {

@@ -12,16 +12,17 @@ import (
 )
 
 const (
-	// lookEvery is how often the console of a guest is looked at for whoever waits for more.
+	// pollInterval is how often a guest's console is polled while a request waits for output.
 	lookEvery = 40 * time.Millisecond
-	// MaxWait is how long an answer may wait for something new.
+	// MaxWait is how long a request may wait for new output.
 	MaxWait = 10 * time.Second
 )
 
-// place is an end of a console's text: how long the file was on a host.
+// cursor encodes a position in a console's output: a host and an offset in its file.
 func place(host string, at int64) string { return host + "/" + strconv.FormatInt(at, 10) }
 
-// from says where to go on behind a place. A guest that has moved goes on where its process here has begun to write.
+// startOffset returns the local file offset for a cursor. For a guest that has moved, it is where its process on this
+// host began to write.
 func (c *Consoles) from(guest, after string) int64 {
 	host, at, _ := strings.Cut(after, "/")
 	if n, err := strconv.ParseInt(at, 10, 64); err == nil && host == c.p.Host {
@@ -36,7 +37,7 @@ func (c *Consoles) from(guest, after string) int64 {
 	return 0
 }
 
-// follow waits until a guest of this host has written something behind a place, or until the time is over.
+// follow waits until a guest of this host has written something after a cursor, or until the wait is over.
 func (c *Consoles) follow(ctx context.Context, q question) (t Text, err error) {
 	path := disks.ConsoleLog(c.p.Config.GuestDir(q.Guest))
 	at := c.from(q.Guest, q.After)
@@ -59,8 +60,8 @@ func (c *Consoles) follow(ctx context.Context, q question) (t Text, err error) {
 	}
 }
 
-// behind is what a console's file has behind a place, and where that ends. Of more than most bytes it is the newest part. Where the file has become
-// shorter, what is missing lies at the end of the earlier one.
+// readAfter returns the output after an offset, and the offset at which it ends. Only the newest limit bytes are
+// returned. If the file has become shorter, it was rotated, and the missing part is at the end of its predecessor.
 func behind(path string, at, most int64) (text string, next int64, err error) {
 	f, size, err := regular(path)
 	if f == nil {
@@ -90,7 +91,7 @@ func behind(path string, at, most int64) (text string, next int64, err error) {
 	b = b[max(0, int64(len(b))-most):]
 	whole := textfmt.WholeRunes(b)
 	if len(whole) == 0 {
-		return "", at, nil // and from there again, once there is more
+		return "", at, nil // retry from the same offset once there is more
 	}
 	return valid(whole), size - int64(len(b)-len(whole)), nil
 }

@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// ScreenCall is how members ask each other about a screen.
+	// ScreenCall is the RPC between members for a guest's screen.
 	ScreenCall = "screen"
-	// typingOnScreen is what the event log says of keyboard and mouse.
+	// typingOnScreen is the operation name in the event log for keyboard and mouse input.
 	typingOnScreen = "type on the screen"
-	// screenWithin is how long an answer may take beyond the wait that was asked for. A guest may leave its keyboard unread for 5 s.
+	// screenTimeout is how long a response may take beyond the requested wait. A guest may leave its keyboard unread
+	// for 5 s.
 	screenWithin = 10 * time.Second
 )
 
-// screenQuestion is one for the host that runs the guest.
+// screenRequest is a request to the host that runs the guest.
 type screenQuestion struct {
 	ipc.ScreenQuestion
 	Guest    string `json:"guest"`
@@ -35,12 +36,14 @@ type screenQuestion struct {
 
 var screenCall = operations.Call[screenQuestion]{Name: ScreenCall}
 
-// Look is that of a display.Source. After an error that wraps errdefs.ErrUnreachable it is worth asking again.
+// Look returns a frame, as the method of display.Source does. An error that wraps errdefs.ErrUnreachable is worth a
+// retry.
 func (c *Consoles) Look(ctx context.Context, guest, after string, wait time.Duration, operator string) (*display.Picture, error) {
 	return c.askScreen(ctx, screenQuestion{ScreenQuestion: ipc.ScreenQuestion{After: after, WaitMS: wait.Milliseconds()}, Guest: guest, Operator: operator})
 }
 
-// Give is that of a display.Source. The event log has it before the first event gets there.
+// Give sends input, as the method of display.Source does. It is in the event log before the first input event is
+// delivered.
 func (c *Consoles) Give(ctx context.Context, guest string, in display.Input, operator string) error {
 	if _, err := c.CheckScreen(guest); err != nil {
 		return err
@@ -52,7 +55,7 @@ func (c *Consoles) Give(ctx context.Context, guest string, in display.Input, ope
 	return err
 }
 
-// CheckScreen says why a guest's screen can't be used.
+// CheckScreen returns an error if a guest's screen can't be used.
 func (c *Consoles) CheckScreen(guest string) (raftstate.Assignment, error) {
 	a, err := c.p.Node.Find(guest)
 	switch {
@@ -65,7 +68,8 @@ func (c *Consoles) CheckScreen(guest string) (raftstate.Assignment, error) {
 	return a, err
 }
 
-// askScreen asks the host that runs the guest, and gives up as soon as another one does: a dead one would not answer for long.
+// askScreen queries the host that runs the guest. It gives up as soon as the primary changes, because a dead host would
+// take long to time out.
 func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Picture, error) {
 	a, err := c.CheckScreen(q.Guest)
 	if err != nil {
@@ -85,7 +89,7 @@ func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Pi
 	if host == c.p.Host {
 		answer = c.screenHere(ctx, a, q.ScreenQuestion)
 	} else {
-		err = screenCall.Send(ctx, c.p.Signatures, c.p.Peers.Ask, host, q, &answer) // input that comes twice counts once
+		err = screenCall.Send(ctx, c.p.Signatures, c.p.Peers.Ask, host, q, &answer) // duplicate input is ignored
 	}
 	var refused *rpc.RPCError
 	switch {
@@ -103,7 +107,7 @@ func (c *Consoles) askScreen(ctx context.Context, q screenQuestion) (*display.Pi
 	return answer.Picture, nil
 }
 
-// AnswerScreen asks the screen of a guest of this host for another member.
+// AnswerScreen handles another member's request for the screen of a guest on this host.
 func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	q, giver, err := screenCall.Receive(c.p.Signatures, from, body)
 	if err != nil {
@@ -126,7 +130,7 @@ func (c *Consoles) AnswerScreen(ctx context.Context, from pki.Peer, body []byte)
 	return c.screenHere(ctx, a, q.ScreenQuestion), nil
 }
 
-// screenHere asks the guest's process on this host.
+// localScreen queries the guest's process on this host.
 func (c *Consoles) screenHere(ctx context.Context, a raftstate.Assignment, q ipc.ScreenQuestion) ipc.ScreenAnswer {
 	err := errors.New("its process is not on this host")
 	if c.p.Supervisors != nil && a.Primary.Host == c.p.Host {

@@ -16,21 +16,21 @@ import (
 const (
 	// MaxInput is how many bytes can be typed at once.
 	MaxInput = 4096
-	// pause is after what time without a key somebody begins to type anew, for the event log.
+	// sessionGap is the idle time after which further input is logged as a new session.
 	pause = 10 * time.Minute
-	// typistsMax bounds those who are known to type. Of more, the log has each key.
+	// maxInputSessions limits the tracked sessions. Beyond it, every input is logged.
 	typistsMax = 1000
-	// typing is what the event log says.
+	// typing is the operation name in the event log.
 	typing = "type on the console"
 )
 
-// typists are those who type on consoles: the event log has when they begin.
+// inputSessions tracks who is typing on consoles, so that the event log records only the start of each session.
 type typists struct {
 	mu   sync.Mutex
 	last map[[2]string]time.Time // by operator and guest
 }
 
-// key notes a key. Before the first one after a pause it has the event log written.
+// noteInput records input. If it starts a new session, it calls record first.
 func (t *typists) key(operator, guest string, record func() error) error {
 	if t.begins(operator, guest, time.Now()) {
 		if err := record(); err != nil {
@@ -41,7 +41,7 @@ func (t *typists) key(operator, guest string, record func() error) error {
 	return nil
 }
 
-// begins says whether this is the first key after a pause.
+// isNew reports whether input at the time now starts a new session.
 func (t *typists) begins(operator, guest string, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -54,7 +54,7 @@ func (t *typists) begins(operator, guest string, now time.Time) bool {
 	return !goesOn
 }
 
-// types notes a key that has passed.
+// touch records the time of accepted input.
 func (t *typists) types(operator, guest string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +64,7 @@ func (t *typists) types(operator, guest string, now time.Time) {
 	}
 }
 
-// keys are what somebody has typed, for the host that runs the guest.
+// inputRequest carries typed input to the host that runs the guest.
 type keys struct {
 	Guest    string         `json:"guest"`
 	Input    []byte         `json:"input"`
@@ -74,7 +74,7 @@ type keys struct {
 
 var typeCall = operations.Call[keys]{Name: "type"}
 
-// CheckType says why nobody can type on a guest's console.
+// CheckType returns an error if the input can't be sent to a guest's console.
 func (c *Consoles) CheckType(guest string, input []byte) (raftstate.Assignment, error) {
 	if len(input) > MaxInput {
 		return raftstate.Assignment{}, fmt.Errorf("%w: the input has %d bytes; the limit is %d", errdefs.ErrRefused, len(input), MaxInput)
@@ -82,8 +82,8 @@ func (c *Consoles) CheckType(guest string, input []byte) (raftstate.Assignment, 
 	return c.p.Node.FindRunning(guest)
 }
 
-// Type gives a guest what an operator types on its console. The event log has it before the first key gets there. The guest may take its time:
-// what it makes of the keys, its console shows.
+// Type sends an operator's input to a guest's console. It is in the event log before the first key is delivered. Type
+// does not wait for the guest, whose reaction appears on its console.
 func (c *Consoles) Type(ctx context.Context, guest string, input []byte, operator string) error {
 	a, err := c.CheckType(guest, input)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *Consoles) Type(ctx context.Context, guest string, input []byte, operato
 	return nil
 }
 
-// AnswerType takes for a guest of this host what was typed at another member.
+// AnswerType handles input that another member forwards for a guest on this host.
 func (c *Consoles) AnswerType(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	k, giver, err := typeCall.Receive(c.p.Signatures, from, body)
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *Consoles) AnswerType(ctx context.Context, from pki.Peer, body []byte) (
 	return struct{}{}, c.typeHere(k.Guest, k.Input)
 }
 
-// typeHere gives input to a guest that runs on this host.
+// typeLocal sends input to a guest that runs on this host.
 func (c *Consoles) typeHere(guest string, input []byte) error {
 	a, err := c.p.Node.FindRunning(guest)
 	if err != nil {

@@ -1,6 +1,8 @@
-// Package cpumodel knows what CPUs the cluster's hosts can give to guests. It chooses the CPU of a guest, and says which hosts can run it.
+// Package cpumodel knows which CPU features the cluster's hosts can offer to guests. It chooses the CPU model of a
+// guest, and determines which hosts can run it.
 //
-// Hosts tell of their CPUs in the membership table. A guest's CPU is chosen once, from what all its hosts have, and stays the same when the guest moves.
+// Hosts publish their CPUs in the membership table. A guest's model is chosen once, from what all its hosts have in
+// common, and stays the same when the guest moves.
 package cpumodel
 
 import (
@@ -19,17 +21,18 @@ import (
 	"github.com/pollux-ha/pollux/vmm/cpu"
 )
 
-// Probe finds out what CPU this machine can give to guests.
+// Probe detects the CPU that this host can offer to guests.
 type Probe func() (cpu.Host, error)
 
-// Own is the CPU of this machine, as it was found when the daemon started.
+// Local is the CPU of this host, as detected when the daemon started.
 type Own struct {
 	probe Probe
 	text  string
 }
 
-// Look finds out what this machine's CPU is. Without a probe, as on a witness, nothing is known of it, and guests that are made here have the CPU
-// of whatever host they run on. A host whose CPU can't be found out is a member nevertheless: it may be a voter, and may be put right later.
+// Detect detects this host's CPU. Without a probe, as on a witness, it is unknown, and guests that are created here get
+// the CPU of whichever host they run on. A host whose probe fails is still a member: it may be a voter, and may be
+// repaired later.
 func Look(probe Probe, log *zap.Logger, records *eventqueue.Recorder) Own {
 	if probe == nil {
 		return Own{}
@@ -43,10 +46,10 @@ func Look(probe Probe, log *zap.Logger, records *eventqueue.Recorder) Own {
 	return Own{probe, h.Text()}
 }
 
-// Text is what the membership table has of the CPU; "": nothing is known.
+// Text returns the CPU's description for the membership table, or "" if it is unknown.
 func (o Own) Text() string { return o.text }
 
-// Problem says why this machine can't run guests now; "": it can, or runs none.
+// Problem returns why this host can't run guests now. It returns "" if it can, or is not meant to.
 func (o Own) Problem() string {
 	if o.probe == nil {
 		return ""
@@ -60,7 +63,7 @@ func (o Own) Problem() string {
 	return ""
 }
 
-// Processors are the CPUs of all hosts.
+// CPUs knows the CPUs of all hosts.
 type Processors struct {
 	host string // this one
 	own  Own
@@ -70,13 +73,13 @@ type Processors struct {
 	fits map[fit]string
 }
 
-// New makes the Processors that a host sees. The node has the membership table.
+// New returns a host's view of the CPUs. The node provides the membership table.
 func New(host string, own Own, node *consensus.Node) *Processors {
 	return &Processors{host: host, own: own, node: node, fits: map[fit]string{}}
 }
 
-// text is what a host has said of its CPU. Of its own CPU a daemon knows first hand: its entry in the membership table may still be that of an earlier
-// boot.
+// text returns the CPU description that a host has published. For the local host it uses the probe's result, because
+// the membership table may still have that of an earlier boot.
 func (p *Processors) text(host string) (text string, member bool) {
 	if host == p.host && p.own.probe != nil {
 		return p.own.text, true
@@ -106,7 +109,8 @@ func parse(host, text string) (cpu.Host, error) {
 	return h, nil
 }
 
-// Choose decides a guest's CPU: the model for what is asked, on these hosts. If there is none, the error says which host lacks what.
+// Choose returns the CPU model for a request on these hosts. If there is none, the error names the hosts and their
+// missing features.
 func (p *Processors) Choose(asked raftstate.CPUSpec, hosts []string) (raftstate.CPUSpec, error) {
 	policy, err := cpu.ParsePolicy(asked.Policy)
 	if err != nil {
@@ -124,7 +128,7 @@ func (p *Processors) Choose(asked raftstate.CPUSpec, hosts []string) (raftstate.
 		list = append(list, h)
 	}
 	if len(list) == 0 && p.own.probe == nil {
-		return chosen, nil // nobody in this cluster speaks of CPUs
+		return chosen, nil // no member of this cluster reports its CPU
 	}
 	if len(errs) > 0 {
 		return raftstate.CPUSpec{}, fmt.Errorf("%w: the guest's CPU can't be chosen: %w", errdefs.ErrRefused, errors.Join(errs...))
@@ -137,13 +141,14 @@ func (p *Processors) Choose(asked raftstate.CPUSpec, hosts []string) (raftstate.
 	return chosen, nil
 }
 
-// Change is what an operator asks of a guest's CPU. What is zero stays as the guest has it.
+// Change is a requested change of a guest's CPU. Zero fields are left unchanged.
 type Change struct {
 	Policy string
 	HyperV *bool
 }
 
-// ForStopped returns a guest's assignment with the CPU that it gets now. A guest that is not stopped keeps its CPU: that is an error.
+// ForStopped returns a guest's assignment with the CPU that it would get now. It returns an error unless the guest is
+// stopped.
 func (p *Processors) ForStopped(a raftstate.Assignment, c Change) (raftstate.Assignment, error) {
 	if a.Mode != raftstate.Stopped || a.Desired != raftstate.DesiredStopped {
 		return a, fmt.Errorf("%w: the guest is %s and meant to be %s; stop it first", errdefs.ErrRefused, a.ReportedMode(), a.Desired)
@@ -161,14 +166,14 @@ func (p *Processors) ForStopped(a raftstate.Assignment, c Change) (raftstate.Ass
 	return a, err
 }
 
-// Unfit says why a host can't run a guest; "" if it can, or if nobody can say.
+// Unfit returns why a host can't run a guest, or "" if it can or that is unknown.
 func (p *Processors) Unfit(a raftstate.Assignment, host string) string {
 	if a.Spec.CPU.Model == "" {
 		return ""
 	}
 	text, ok := p.text(host)
 	if !ok {
-		return "" // it is no member any more
+		return "" // it is no longer a member
 	}
 	key := fit{host, text, a.Spec.CPU.Model}
 	p.mu.Lock()
@@ -187,7 +192,7 @@ func (p *Processors) Unfit(a raftstate.Assignment, host string) string {
 	return why
 }
 
-// fit is a host and a model. What came of the question is remembered: it is asked at every look at a guest.
+// fit is the cache key for Unfit, which is called whenever a guest is checked.
 type fit struct{ host, cpu, model string }
 
 const fitsMax = 4096

@@ -1,7 +1,9 @@
-// Package dispatch brings an operator's order about a guest to the host that has to carry it out, and has the guest's supervisor carry it out there.
+// Package dispatch routes an operator's request about a guest to the responsible host, where the guest's supervisor
+// executes it.
 //
-// Invariants. An order that another member passes on is checked here again: who has signed it, what that user may do, and whether the event log
-// has to have it first. A host obeys an order only once its own log has come to where the order was given.
+// Invariants: A request that another member forwards is checked again here: its signature, the user's permissions, and
+// whether it must be in the event log first. A host executes a request only once it has applied the log up to the point
+// at which the request was made.
 package dispatch
 
 import (
@@ -43,15 +45,16 @@ type Deps struct {
 	Done        <-chan struct{} // closed when the daemon ends
 }
 
-// Dispatcher takes orders for the guests of all hosts.
+// Dispatcher routes requests for the guests of all hosts.
 type Dispatcher struct{ p Deps }
 
-// New makes a Dispatcher.
+// New returns a Dispatcher.
 func New(p Deps) *Dispatcher { return &Dispatcher{p} }
 
 var orderCall = operations.Call[Order]{Name: "order", Roles: Order.roles}
 
-// Give brings an order to a host. It returns when the host has taken the order; some orders are done by then, others only begun.
+// Send delivers a request to a host, and returns when the host has accepted it. Some requests are complete by then,
+// others only started.
 func (d *Dispatcher) Give(ctx context.Context, host string, o Order) error {
 	if host == d.p.Config.Name {
 		return d.obey(ctx, o)
@@ -62,7 +65,7 @@ func (d *Dispatcher) Give(ctx context.Context, host string, o Order) error {
 	return orderCall.Send(ctx, d.p.Signatures, d.p.Peers.Tell, host, o, &struct{}{})
 }
 
-// Answer carries out an order that another member passes on.
+// Answer executes a request that another member has forwarded.
 func (d *Dispatcher) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	o, g, err := orderCall.Receive(d.p.Signatures, from, body)
 	if err != nil {
@@ -85,7 +88,7 @@ func (d *Dispatcher) Answer(ctx context.Context, from pki.Peer, body []byte) (an
 	return struct{}{}, d.obey(ctx, o)
 }
 
-// ready waits until this host can carry the order out.
+// waitReady waits until this host can execute the request.
 func (d *Dispatcher) ready(ctx context.Context, o Order) error {
 	if d.p.Role != pki.RoleHost {
 		return errdefs.ErrNoGuests

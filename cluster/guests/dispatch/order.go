@@ -8,53 +8,55 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Kinds of orders that have no name as an order to a guest's process (package link).
+// Kinds of requests that are not also commands to a guest's process (package ipc).
 const (
 	Start      = "start"     // from whatever the host's disk holds, with a loss that the operator accepts
-	StartNow   = "start-now" // without waiting for other guests, nor for the end of a pause after failures
+	StartNow   = "start-now" // without waiting for other guests or for the backoff after failures
 	Stop       = "stop"
-	Protect    = "protect" // look for a replica once more
+	Protect    = "protect" // retry getting a replica
 	Switchover = "switchover"
 	Balloon    = "balloon"
 	Drill      = "drill"
 	StopDrill  = "stop-drill"
-	// BackupSeries is ipc.OrderBackup with files that build on the last ones. An earlier version must not take it for the other.
+	// BackupSeries is ipc.OrderBackup with incremental images. It is a separate kind so that an earlier version does
+	// not confuse the two.
 	BackupSeries = "backup-series"
 )
 
-// Order is an operator's order about a guest, to the host that has to carry it out.
+// Request is an operator's request about a guest, to the host that must execute it.
 type Order struct {
-	Kind         string         `json:"kind"` // of those above, or one of package link
+	Kind         string         `json:"kind"` // one of the above, or a command of package ipc
 	Guest        string         `json:"guest"`
 	Loss         string         `json:"loss,omitempty"`
 	Inconsistent bool           `json:"inconsistent,omitempty"`
 	Force        bool           `json:"force,omitempty"`
 	AfterSeconds float64        `json:"after_seconds,omitempty"`
 	Operator     string         `json:"operator,omitempty"`
-	MemoryBytes  uint64         `json:"memory_bytes,omitempty"` // of Balloon
-	Path         string         `json:"path,omitempty"`         // of ipc.OrderDump, ipc.OrderBackup and BackupSeries
-	Damage       *ipc.Damage    `json:"damage,omitempty"`       // of ipc.OrderDamage
+	MemoryBytes  uint64         `json:"memory_bytes,omitempty"` // for Balloon
+	Path         string         `json:"path,omitempty"`         // for ipc.OrderDump, ipc.OrderBackup and BackupSeries
+	Damage       *ipc.Damage    `json:"damage,omitempty"`       // for ipc.OrderDamage
 	DiskFault    *ipc.DiskFault `json:"disk_fault,omitempty"`
 	LinkFault    *ipc.LinkFault `json:"link_fault,omitempty"`
-	// ProcessFault is of ipc.OrderProcessFault.
+	// ProcessFault is for ipc.OrderProcessFault.
 	ProcessFault *ipc.ProcessFault `json:"process_fault,omitempty"`
-	// NoFreeze, AllowUnencrypted and Job are of a backup: see diskjobs.BackupOrder.
+	// NoFreeze, AllowUnencrypted and Job are for a backup: see diskjobs.BackupRequest.
 	NoFreeze         bool   `json:"no_freeze,omitempty"`
 	AllowUnencrypted bool   `json:"allow_unencrypted,omitempty"`
 	Job              string `json:"job,omitempty"`
-	// Drill and DrillID are of Drill.
+	// Drill and DrillID are for Drill.
 	Drill   *drill.Request `json:"drill,omitempty"`
 	DrillID string         `json:"drill_id,omitempty"`
-	// Task and Restart are of Switchover: see evacuation.Request.
+	// Task and Restart are for Switchover: see evacuation.Request.
 	Task    string `json:"task,omitempty"`
 	Restart bool   `json:"restart,omitempty"`
-	// Index is what the host's own log must have come to before the order makes sense.
+	// Index is the log index that the host must have applied first.
 	Index uint64 `json:"index,omitempty"`
-	// Term is the guest's, as whoever has chosen the host knows it. A host that learns a moment later what it has become for the guest waits for that.
+	// Term is the guest's term as known to the member that chose the host. A host that learns of its new role slightly
+	// later waits for it.
 	Term raftstate.Term `json:"term,omitempty"`
 }
 
-// roles are those of the operation that forwards the order. A start is forwarded only to accept a loss.
+// roles returns the roles that the forwarding operation requires. A start is forwarded only to accept a loss.
 func (o Order) roles() []auth.Role {
 	if opinfo.Of(o.Kind).AdminOnly || o.Kind == Start {
 		return []auth.Role{auth.Administrator}
@@ -62,7 +64,7 @@ func (o Order) roles() []auth.Role {
 	return []auth.Role{auth.Operator, auth.Administrator}
 }
 
-// Detail is what the event log has of the order.
+// Detail returns the request's details for the event log.
 func (o Order) Detail() map[string]any {
 	detail := map[string]any{}
 	set := func(key string, value any, is bool) {

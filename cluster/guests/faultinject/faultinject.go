@@ -20,17 +20,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/taskgroup"
 )
 
-// A trial is a guest that is made to be taken over again and again, while a pair of hosts is qualified. It lasts for as long
-// as whoever ordered it waits: the daemon of the first of its hosts knows that, and removes a guest that nobody waits for
-// any more with all that it has left. Where that daemon is away for long another host's does it.
+// A trial is a test guest that fails over repeatedly while a pair of hosts is qualified. It exists as long as the
+// client that requested it keeps waiting. The daemon on its first host tracks that, and removes an abandoned trial with
+// all its data. If that daemon is unreachable for long, another host's daemon does.
 
 const (
 	lookEvery = time.Second
-	// orphaned is how long the daemon that knows whether a trial is still wanted may be away.
+	// orphanTimeout is how long the daemon that tracks a trial may be unreachable.
 	orphaned = 2 * time.Minute
-	ender    = "daemon" // who ends a trial, in the event log: whoever ordered it is gone
+	ender    = "daemon" // logged as ending a trial, since its requester is gone
 
-	// memoryBytes and diskBytes are enough for the guest and for what its clients write. Both hosts have room for it.
+	// memoryBytes and diskBytes are enough for the guest and for what its clients write, and small enough for both
+	// hosts.
 	memoryBytes = 64 << 20
 	diskBytes   = 64 << 20
 )
@@ -47,22 +48,22 @@ type Deps struct {
 	Control  *guests.Control
 }
 
-// Trials are those that this host's daemon keeps.
+// Trials manages the trials of this host's daemon.
 type Trials struct {
 	p Deps
 
 	mu     sync.Mutex
-	wanted map[string]bool // by guest: somebody waits for it
-	over   chan struct{}   // gets a word when nobody does any more
+	wanted map[string]bool // by guest; true while a client waits for it
+	over   chan struct{}   // signalled when a client stops waiting
 }
 
-// New makes Trials.
+// New returns a Trials.
 func New(p Deps) *Trials {
 	return &Trials{p: p, wanted: map[string]bool{}, over: make(chan struct{}, 1)}
 }
 
-// Spec is what a trial between this host and another is, but for its CPU. address is its IP address with the length of
-// its network's prefix; a network card without a bridge is none.
+// Spec returns the spec of a trial between this host and another, without its CPU model. address is its IP address with
+// the prefix length. A NIC without a bridge is omitted.
 func (t *Trials) Spec(with string, nic raftstate.NetSpec, address string) raftstate.Spec {
 	s := raftstate.Spec{
 		Hosts: []string{t.p.Config.Name, with}, Kernel: raftstate.TrialKernel, Cmdline: "quiet=1", Test: true,
@@ -74,7 +75,7 @@ func (t *Trials) Spec(with string, nic raftstate.NetSpec, address string) raftst
 	return s
 }
 
-// Check says why a trial can't begin.
+// Check returns an error if a trial can't start.
 func (t *Trials) Check(name string, spec raftstate.Spec) error {
 	if t.p.Role != pki.RoleHost {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, errdefs.ErrNoGuests)
@@ -93,7 +94,7 @@ func (t *Trials) Check(name string, spec raftstate.Spec) error {
 	return nil
 }
 
-// Keep makes a trial and starts it, and returns when ctx ends. The guest is removed then.
+// Run creates and starts a trial, and returns when ctx ends. The guest is then removed.
 func (t *Trials) Keep(ctx context.Context, name string, spec raftstate.Spec, operator string) error {
 	if err := t.Check(name, spec); err != nil {
 		return err
@@ -110,7 +111,7 @@ func (t *Trials) Keep(ctx context.Context, name string, spec raftstate.Spec, ope
 	}
 }
 
-// want notes that somebody waits for a trial, until done is called.
+// want marks a trial as wanted until done is called.
 func (t *Trials) want(name string) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,7 +133,7 @@ func (t *Trials) isWanted(name string) bool {
 	return t.wanted[name]
 }
 
-// Watch ends the trials that nobody waits for, until the daemon's end.
+// Watch removes abandoned trials until the daemon exits.
 func (t *Trials) Watch() {
 	orphans, stops := orphans{}, stops{}
 	ctx := t.p.Tasks.Context()
@@ -169,10 +170,10 @@ func (t *Trials) mayBeWanted(ctx context.Context, a raftstate.Assignment, o orph
 	return o.wanted(a.Guest, err == nil, fencing.Boot())
 }
 
-// orphans are trials whose daemon does not answer, and since when.
+// orphans records since when each trial's daemon has been unresponsive.
 type orphans map[string]time.Duration
 
-// wanted says whether a trial may still be wanted. A daemon that answers sees to it itself.
+// wanted reports whether a trial may still be wanted. A responsive daemon removes its own trials.
 func (o orphans) wanted(guest string, answers bool, now time.Duration) bool {
 	if answers {
 		delete(o, guest)
@@ -184,16 +185,16 @@ func (o orphans) wanted(guest string, answers bool, now time.Duration) bool {
 	return now-o[guest] < orphaned
 }
 
-// stops are the processes that were told to stop a trial's guest by force, by the guest.
+// stops records, by guest, the process that was sent a forced stop.
 type stops map[string]raftstate.ProcessID
 
-// due says whether to order a stop. A guest that moves while it is being stopped is given time to shut down by its new host, which does not know
-// that nobody waits for that.
+// due reports whether a stop must be sent. If a guest fails over while it is being stopped, its new host does not know
+// that the stop was forced, and would wait for a shutdown.
 func (s stops) due(a raftstate.Assignment) bool {
 	return a.Desired != raftstate.DesiredStopped || a.Runs() && s[a.Guest] != a.Primary
 }
 
-// end does the next thing by which a trial comes to its end.
+// end takes the next step in removing a trial.
 func (t *Trials) end(ctx context.Context, a raftstate.Assignment, s stops) error {
 	ctx, cancel := context.WithTimeout(ctx, t.p.Config.Timeouts.Propose.D()+peers.AnswerTime)
 	defer cancel()

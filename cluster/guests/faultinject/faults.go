@@ -1,5 +1,5 @@
-// Package faultinject shows what becomes of guests when something fails: it has faults happen to a guest (Faults), and keeps guests that are made to be
-// taken over again and again (Trials).
+// Package faultinject tests how guests survive failures. It injects faults into a guest (Faults), and manages test
+// guests that fail over repeatedly (Trials).
 package faultinject
 
 import (
@@ -15,7 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Fault is one that happens to the primary's copy of a guest, or to the replica's. One of the pointers says what fails.
+// Fault is a fault in the primary's or the replica's copy of a guest. One of the pointers is set, and selects what
+// fails.
 type Fault struct {
 	Replica bool
 	Memory  *ipc.Damage
@@ -24,19 +25,19 @@ type Fault struct {
 	Process *ipc.ProcessFault
 }
 
-// Faults has faults happen to guests. What comes of one shows in the guest's status and in the event log.
+// Faults injects faults into guests. The effects show in the guest's status and in the event log.
 type Faults struct {
 	node   *consensus.Node
 	log    *operations.Log
 	orders *dispatch.Dispatcher
 }
 
-// NewFaults makes a Faults.
+// NewFaults returns a Faults.
 func NewFaults(node *consensus.Node, log *operations.Log, orders *dispatch.Dispatcher) *Faults {
 	return &Faults{node, log, orders}
 }
 
-// Check says why a fault can't happen to a guest.
+// Check returns an error if a fault can't be injected into a guest.
 func (s *Faults) Check(guest string, f Fault) (raftstate.Assignment, error) {
 	a, err := s.node.FindRunning(guest)
 	if err == nil {
@@ -63,7 +64,7 @@ func (f Fault) check(a raftstate.Assignment) error {
 	case f.Link != nil && len(a.Spec.Hosts) < 2:
 		err = errors.New("the guest has one host: there is no link")
 	case f.Link != nil:
-		err = f.Link.Check(max(f.Link.Link+1, 1)) // how many links there are the host knows that is to have the fault
+		err = f.Link.Check(max(f.Link.Link+1, 1)) // only the target host knows the number of links
 	case f.Process != nil:
 		err = f.Process.Check()
 	default:
@@ -89,7 +90,7 @@ func (f Fault) checkMemory(s raftstate.Spec) error {
 	return nil
 }
 
-// order is the order by which a host has the fault happen, and what the event log has of it.
+// request returns the request that makes a host inject the fault, and its details for the event log.
 func (f Fault) order() (o dispatch.Order, detail map[string]any) {
 	switch {
 	case f.Memory != nil:
@@ -108,7 +109,7 @@ func (f Fault) order() (o dispatch.Order, detail map[string]any) {
 	return o, detail
 }
 
-// Inject has a fault happen. It does not wait for what comes of it.
+// Inject injects a fault. It does not wait for the effects.
 func (s *Faults) Inject(ctx context.Context, guest string, f Fault, operator string) error {
 	a, err := s.Check(guest, f)
 	if err != nil {

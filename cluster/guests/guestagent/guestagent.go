@@ -1,6 +1,7 @@
-// Package guestagent asks the agents in guests, whatever host the guests run on.
+// Package guestagent sends commands to guest agents, on whichever host the guests run.
 //
-// The host on which a guest runs asks its agent by the guest's process. Any other member asks that host.
+// The host that runs a guest reaches its agent through the guest's process. Other members forward commands to that
+// host.
 package guestagent
 
 import (
@@ -23,9 +24,9 @@ import (
 )
 
 const (
-	// bootTime is when a guest without an agent counts as up, from its start.
+	// bootTime is how long after its start a guest without an agent counts as up.
 	bootTime = ipc.BootTime
-	// upTime is how long IsUp waits for each answer.
+	// pingTimeout is how long IsUp waits for each response.
 	upTime = 3 * time.Second
 )
 
@@ -42,17 +43,17 @@ type Deps struct {
 	Signatures  *operations.Signatures
 }
 
-// Agents are those in all guests.
+// Agents gives access to the agents of all guests.
 type Agents struct{ p Deps }
 
-// New makes Agents.
+// New returns an Agents.
 func New(p Deps) *Agents { return &Agents{p} }
 
-// question is what one daemon has the agent of another's guest do.
+// request is an agent command that one daemon forwards to another.
 type question struct {
 	Guest   string `json:"guest"`
 	Command string `json:"command"`
-	LimitMS int64  `json:"limit_ms,omitempty"` // of a freeze; 0: process.DefaultFreeze
+	LimitMS int64  `json:"limit_ms,omitempty"` // for a freeze; 0 means process.DefaultFreeze
 	// Whole is always set. Until level 6: without it, a member does not respond with a process.AgentReply.
 	Whole bool `json:"whole,omitempty"`
 	// Term is the guest's, as the other member knows it.
@@ -62,7 +63,8 @@ type question struct {
 
 var agentCall = operations.Call[question]{Name: "agent"}
 
-// Check says why a guest's agent can't be asked. limit is that of a freeze, 0 for the default.
+// Check returns an error if a command can't be sent to a guest's agent. limit is the duration of a freeze, or 0 for the
+// default.
 func (g *Agents) Check(guest, command string, limit time.Duration) (raftstate.Assignment, error) {
 	if err := qga.Check(command); err != nil {
 		return raftstate.Assignment{}, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -73,7 +75,7 @@ func (g *Agents) Check(guest, command string, limit time.Duration) (raftstate.As
 	return g.p.Node.FindRunning(guest)
 }
 
-// Order has the agent in a guest do something, as an operator wants it, and returns its answer.
+// Execute logs an operator's command, sends it to a guest's agent, and returns the reply.
 func (g *Agents) Order(ctx context.Context, guest, command string, limit time.Duration, operator string) (r process.AgentReply, err error) {
 	a, err := g.Check(guest, command, limit)
 	if err != nil {
@@ -89,7 +91,7 @@ func (g *Agents) Order(ctx context.Context, guest, command string, limit time.Du
 	return g.ask(ctx, a, question{Guest: guest, Command: command, LimitMS: limit.Milliseconds(), Operator: operator})
 }
 
-// ask asks the agent of a guest that runs, on whatever host.
+// ask sends a command to the agent of a running guest, on whichever host.
 func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r process.AgentReply, err error) {
 	host := a.Primary.Host
 	if host == g.p.Host {
@@ -105,7 +107,7 @@ func (g *Agents) ask(ctx context.Context, a raftstate.Assignment, q question) (r
 	return r, nil
 }
 
-// Answer asks an agent on this host for another member.
+// Answer handles another member's command for an agent on this host.
 func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	q, giver, err := agentCall.Receive(g.p.Signatures, from, body)
 	if err != nil {
@@ -118,7 +120,7 @@ func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, e
 		return nil, err
 	}
 	switch q.Command {
-	case "freeze", "thaw", "shutdown": // the others only look, some of them every few seconds
+	case "freeze", "thaw", "shutdown": // the others are read-only, and some run every few seconds
 		if err := g.p.Log.RecordFor(ctx, giver, q.Guest, "agent "+q.Command, map[string]any{}, q.Command == "freeze"); err != nil {
 			return nil, err
 		}
@@ -126,7 +128,7 @@ func (g *Agents) Answer(ctx context.Context, from pki.Peer, body []byte) (any, e
 	return g.askHere(ctx, q)
 }
 
-// askHere asks the agent of a guest that runs on this host.
+// askLocal sends a command to the agent of a guest that runs on this host.
 func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply, err error) {
 	if g.p.Role != pki.RoleHost {
 		return r, errdefs.ErrNoGuests
@@ -142,12 +144,13 @@ func (g *Agents) askHere(ctx context.Context, q question) (r process.AgentReply,
 	return p.Agent(ctx, q.Command, time.Duration(q.LimitMS)*time.Millisecond)
 }
 
-// IsUp finds out whether a guest has booted: its agent answers, or it has run for a while. watched is for how long it has been seen to run.
+// IsUp reports whether a guest has booted: its agent responds, or it has run for bootTime. watched is how long it has
+// been observed to run.
 func (g *Agents) IsUp(a raftstate.Assignment, watched time.Duration) bool {
 	return g.Answers(a) || g.age(a, watched) >= bootTime
 }
 
-// Answers says whether the agent in a guest does.
+// Responds reports whether a guest's agent answers a ping.
 func (g *Agents) Answers(a raftstate.Assignment) bool {
 	ctx, cancel := context.WithTimeout(g.p.Tasks.Context(), upTime)
 	defer cancel()
@@ -155,8 +158,8 @@ func (g *Agents) Answers(a raftstate.Assignment) bool {
 	return err == nil
 }
 
-// age is how long a guest's process has lived, or at least has been watched: 0 where its host does not answer,
-// and during a restart in a process that was its mirror.
+// age returns how long a guest's process has existed, or at least has been observed. It is 0 if the host does not
+// respond, and during a restart in a process that was the guest's mirror.
 func (g *Agents) age(a raftstate.Assignment, watched time.Duration) time.Duration {
 	info, err := g.p.Reports.Of(g.p.Tasks.Context(), a.Primary.Host, upTime)
 	if err != nil {

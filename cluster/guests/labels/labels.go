@@ -1,7 +1,7 @@
-// Package labels is what people write on a guest: tags, by which guests are found and chosen, and a note for whoever looks at it. It is pure.
+// Package labels holds a guest's tags, by which guests are found and selected, and its free-text note. It does no I/O.
 //
-// Labels are a replicated document and no part of a guest's spec. Only a restore that recreates the guest brings them back: a copy that had
-// the tags of its original would be stopped or started with it.
+// Labels are a replicated document, not part of a guest's spec. Only a restore that recreates the guest brings them
+// back, because a copy with its original's tags would be stopped or started with it.
 package labels
 
 import (
@@ -16,14 +16,15 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// Kind is that of the documents. Each has the name of its guest.
+// Kind is the kind of the documents, which are named after their guest.
 const Kind = "labels"
 
 const (
-	// TagsMax bounds the tags of a guest, and NoteMax its note, in bytes.
+	// MaxTags limits the tags of a guest, and MaxNoteBytes its note.
 	TagsMax = 16
 	NoteMax = 2000
-	// AllMax bounds the documents of all guests, in bytes: logins and maintenance need room in the document store, too.
+	// MaxTotalBytes limits the documents of all guests, because logins and maintenance also need space in the document
+	// store.
 	AllMax = 4 << 20
 )
 
@@ -33,9 +34,9 @@ type Labels struct {
 	Note string   `json:"note,omitempty"`
 }
 
-// Body is that of a document.
+// Body is the body of a document.
 type Body struct {
-	// Created tells the guest from a later one of its name: raftstate.Assignment.Created.
+	// Created distinguishes the guest from a later one of the same name: see raftstate.Assignment.Created.
 	Created uint64 `json:"created"`
 	Labels
 }
@@ -51,17 +52,17 @@ func Of(d docstore.Document, created uint64) Labels {
 	return Labels{}
 }
 
-// Equal says that both are the same.
+// Equal reports whether both are the same.
 func (l Labels) Equal(o Labels) bool { return l.Note == o.Note && slices.Equal(l.Tags, o.Tags) }
 
-// Change is what somebody wants to be different. What it does not name stays.
+// Change is a requested change of labels. What it does not name is left unchanged.
 type Change struct {
 	Tags        *[]string // replace all
 	Add, Remove []string
 	Note        *string
 }
 
-// With returns the labels after a change, or says what is wrong with it.
+// With returns the labels after a change, or an error if they are invalid.
 func (l Labels) With(c Change) (Labels, error) {
 	tags := l.Tags
 	if c.Tags != nil {
@@ -93,7 +94,8 @@ func (l Labels) With(c Change) (Labels, error) {
 	return next, nil
 }
 
-// Room says why the document store does not take a document of so many bytes for a guest. One that does not grow is always taken.
+// CheckSpace returns an error if a guest's document of the given size would exceed MaxTotalBytes. A document that does
+// not grow is always accepted.
 func Room(all []docstore.Document, guest string, bytes int) error {
 	sum := bytes
 	for _, d := range all {

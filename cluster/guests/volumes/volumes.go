@@ -1,4 +1,5 @@
-// Package volumes runs an administrator's operations on one host's named storage: purging unowned volumes, and giving up a storage.
+// Package volumes runs an administrator's operations on one host's named storage: purging unowned volumes, and giving
+// up a storage.
 package volumes
 
 import (
@@ -26,7 +27,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/volume"
 )
 
-// Call is the name under which a Request travels between members.
+// Call is the name of the RPC that carries a Request between members.
 const Call = "volumes"
 
 // Operation is the kind of a Request, and its name in the event log.
@@ -48,7 +49,7 @@ type Request struct {
 	Operator string   `json:"operator,omitempty"`
 }
 
-// Detail is what the event log records about a request to a host.
+// Detail returns what the event log records about a request to a host.
 func (r Request) Detail(host string, change hostinfo.StorageChange) map[string]any {
 	return map[string]any{"host": host, "storage": r.Storage, "volumes": change.Count, "bytes": change.Bytes, "guests": change.Guests}
 }
