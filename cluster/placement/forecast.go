@@ -5,18 +5,18 @@ import (
 	"strconv"
 )
 
-// Forecast answers whether one more host could be lost: whether the guests that go on would get new copies. Whether they go on is for package readiness
-// to say.
+// Forecast predicts whether the cluster could lose one more host, that is, whether the surviving guests would get new
+// replicas. Package readiness decides whether they survive.
 type Forecast struct {
-	// Sentence is the answer for people.
+	// Sentence is the answer for users.
 	Sentence string `json:"sentence"`
-	// Enough says that no loss of one host leaves a guest of the pool without a copy, or a host with more than its memory.
+	// Enough is true if no loss of one host leaves a pooled guest without a replica, or a host's memory overcommitted.
 	Enough bool `json:"enough"`
-	// Buy is what would make it enough; missing: it is, or nothing that can be bought does.
+	// Buy is the hardware that would make it enough. It is nil if it already is, or if no purchase helps.
 	Buy *Purchase `json:"buy,omitempty"`
 	// Hosts has one entry for each host.
 	Hosts []Loss `json:"hosts,omitempty"`
-	// Broken are rules that are not kept now.
+	// Broken lists the rules that are currently violated.
 	Broken []Breach `json:"broken,omitempty"`
 
 	// Finding and Remedy are the two halves of Sentence.
@@ -24,52 +24,52 @@ type Forecast struct {
 	Remedy  string `json:"-"`
 }
 
-// Loss is a host, and what its loss would leave once all is done that can be done.
+// Loss is a host, and the state that its loss would leave after all possible placement steps.
 type Loss struct {
 	Host   string   `json:"host"`
 	Room   string   `json:"room,omitempty"`
 	Labels []string `json:"labels,omitempty"`
-	// Away says that it does not answer. Nothing else is known of it then.
+	// Away is true if it does not respond. Nothing else is known of it then.
 	Away bool `json:"away,omitempty"`
-	// Closed says that it gets no copies now: it is in maintenance, is kept out, or ends.
+	// Closed is true if it gets no copies now, because it is in maintenance, quarantined or shutting down.
 	Closed bool `json:"closed,omitempty"`
-	// MemoryBytes is what guests may take there, and TakenBytes what its copies have of that.
+	// MemoryBytes is its memory for guests, and TakenBytes the part that its copies use.
 	MemoryBytes int64 `json:"memory_bytes"`
 	TakenBytes  int64 `json:"taken_bytes"`
-	// Bare are the guests of the pool that would stay without a copy, and MissingBytes is their memory. Fixed are those that would because their lists
-	// have no other host.
+	// Bare are the pooled guests that would stay without a replica, and MissingBytes is their memory. Fixed are the
+	// guests that would because their fixed lists have no other host.
 	Bare         []string `json:"bare,omitempty"`
 	MissingBytes int64    `json:"missing_bytes,omitempty"`
 	Fixed        []string `json:"fixed,omitempty"`
-	// Overfull are hosts whose guests may then take more memory than there is. Only fixed lists and operators' starts bring that about.
+	// Overfull are the hosts whose memory would be overcommitted. Only fixed lists and operators' starts cause that.
 	Overfull []string `json:"overfull,omitempty"`
-	// NoMajority says that nothing could be decided afterwards.
+	// NoMajority is true if the cluster would lose its quorum.
 	NoMajority bool `json:"no_majority,omitempty"`
-	// Why says what is in the way of the first of Bare.
+	// Why explains what blocks the first guest of Bare.
 	Why string `json:"why,omitempty"`
 	// Reprotected are its guests for which placement would find a new replica.
 	Reprotected []string `json:"-"`
 }
 
-// Purchase has up to two ways to be able to lose a host. Each of them does it alone.
+// Purchase lists up to two ways to tolerate the loss of a host. Either one suffices.
 type Purchase struct {
-	// Hosts is how many more are needed, each with HostBytes of memory for guests and with room for their disks.
+	// Hosts is how many more hosts are needed, each with HostBytes of memory for guests and with space for their disks.
 	Hosts     int   `json:"hosts,omitempty"`
 	HostBytes int64 `json:"host_bytes,omitempty"`
-	// MemoryBytes is how much more each host that there is would need.
+	// MemoryBytes is how much more memory each existing host would need.
 	MemoryBytes int64 `json:"memory_bytes,omitempty"`
 }
 
-// Breach is a rule that is not kept.
+// Breach is a violated rule.
 type Breach struct {
 	Guest string `json:"guest"`
 	Text  string `json:"text"`
 }
 
-// hostsBought is up to how many more hosts are tried.
+// maxExtraHosts limits how many additional hosts are tried.
 const hostsBought = 4
 
-// Foresee makes the forecast of a pool. Hosts that are away count as lost already.
+// NewForecast computes the forecast of a pool. Unresponsive hosts count as already lost.
 func Foresee(p *Pool) *Forecast {
 	now := newLedger(p)
 	f := &Forecast{Enough: true, Broken: now.broken(), Hosts: make([]Loss, len(p.Hosts))}
@@ -95,16 +95,16 @@ func Foresee(p *Pool) *Forecast {
 	return f
 }
 
-// settle has every guest get the host that it would get in the end.
+// settle gives every guest the replica host that it would eventually get.
 func (l *ledger) settle() { l.fill(false, func(int, int) bool { return true }) }
 
-// lose has a host be lost, and then what follows from that. placed says that the placer acts.
+// lose simulates the loss of a host and its consequences. active is true if the scheduler places new replicas.
 func (l *ledger) lose(host int, placed bool) {
 	l.hosts[host].lost = true
 	for i := range l.guests {
 		e := &l.guests[i]
 		switch {
-		case e.primary == host && (e.replica == None || e.homeless || e.State == Spoilt): // it is down, and keeps its room
+		case e.primary == host && (e.replica == None || e.homeless || e.State == Spoilt): // it is down, and keeps its reservations
 			e.primary = None
 		case e.primary == host:
 			e.primary, e.replica = e.replica, None
@@ -119,7 +119,7 @@ func (l *ledger) lose(host int, placed bool) {
 	}
 }
 
-// bare says that a guest runs, and has no copy to come.
+// unprotected reports whether a guest runs and will not get a replica.
 func (l *ledger) bare(e *entry) bool {
 	return e.homeless && e.State >= Solo && e.primary != None && l.hosts[e.primary].there() && (e.replica == None || !l.keeps(e, e.replica))
 }
@@ -147,7 +147,7 @@ func (l *ledger) tell(loss *Loss, host int, placed bool) {
 	}
 }
 
-// short counts the guests of the pool without a copy, and the hosts with too much.
+// countShortages counts the pooled guests without a replica, and the overcommitted hosts.
 func (l *ledger) short() (n int) {
 	for i := range l.guests {
 		if e := &l.guests[i]; e.Pooled && l.bare(e) {
@@ -162,7 +162,7 @@ func (l *ledger) short() (n int) {
 	return n
 }
 
-// shortfall is short after each loss, summed up, of a ledger in which nobody lacks a copy.
+// shortfall sums countShortages over the loss of each host. No guest in the ledger may lack a replica.
 func (l *ledger) shortfall() (n int) {
 	after := &ledger{}
 	for h := range l.hosts {
@@ -174,7 +174,8 @@ func (l *ledger) shortfall() (n int) {
 	return n
 }
 
-// suffices says whether there is room enough for each loss, if the placer acts. after is used for that.
+// suffices reports whether there is enough capacity for the loss of any host, if the scheduler is active. after is
+// scratch space.
 func (l *ledger) suffices(after *ledger) bool {
 	for h := range l.hosts {
 		if !l.hosts[h].there() {
@@ -188,7 +189,7 @@ func (l *ledger) suffices(after *ledger) bool {
 	return true
 }
 
-// purchase tries out what could be bought; nil: nothing helps.
+// purchase searches for hardware that would suffice. It returns nil if none does.
 func (l *ledger) purchase(after *ledger) *Purchase {
 	const gib = 1 << 30
 	var buy Purchase
@@ -212,7 +213,7 @@ func (l *ledger) purchase(after *ledger) *Purchase {
 		}
 		return with.suffices(after)
 	}
-	// More than doubling the largest is no upgrade. Whatever is named has been tried.
+	// More than doubling the largest host is no longer an upgrade. The result is always a value that was tested.
 	if low, high := int64(0), buy.HostBytes/gib+1; does(high) {
 		for high-low > 1 {
 			if middle := (low + high) / 2; does(middle) {
@@ -232,7 +233,7 @@ func (l *ledger) purchase(after *ledger) *Purchase {
 	return &buy
 }
 
-// broken lists the rules that are not kept.
+// violations lists the violated rules.
 func (l *ledger) broken() (all []Breach) {
 	for i := range l.guests {
 		e := &l.guests[i]
@@ -255,7 +256,7 @@ func (l *ledger) broken() (all []Breach) {
 	return all
 }
 
-// Elsewhere names the guests of the pool that would get a copy on another host if one were left.
+// Reprotectable returns the pooled guests that would get a replica on another host if this one were gone.
 func Elsewhere(p *Pool, host int) (guests []string) {
 	if !p.On {
 		return nil
@@ -272,11 +273,12 @@ func Elsewhere(p *Pool, host int) (guests []string) {
 	return guests
 }
 
-// Instead names the host that gets a guest's copy in the place of one that is replaced: the one that the operator has named, if it can, or else the
-// best other one; None: there is none. It books the copy, for the next question.
+// Replacements returns a function that chooses the host for a guest's copy in place of old: by, the operator's choice,
+// if it is eligible, or else the best other one, or None. Each call reserves the copy's resources, so that later calls
+// see them.
 func Instead(p *Pool, old, by int) func(guest int) int {
 	l := newLedger(p)
-	if old != None { // which is no member any more
+	if old != None { // None if it is no longer a member
 		l.hosts[old].lost = true
 	}
 	return func(guest int) int {

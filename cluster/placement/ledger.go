@@ -5,31 +5,33 @@ import (
 	"slices"
 )
 
-// ledger is who has what where, while steps are tried out on a pool. The pool itself stays as it is.
+// ledger tracks the placement of copies and the resources of hosts while steps are simulated on a pool. The pool itself
+// is not modified.
 type ledger struct {
 	hosts  []account
 	guests []entry
-	queue  []int // kept for its room
+	queue  []int // scratch space for placeReplicas
 }
 
-// account is a host with what it has.
+// account is a host with its resource usage.
 type account struct {
 	*Host
 	lost     bool    // in a forecast
 	capacity int64   // Memory, or what it would be after a purchase
-	memory   int64   // of the copies that it has or gets
-	resting  int64   // of those of stopped guests of the pool, which only decides between hosts that have room
-	disk     int64   // that is free once its copies are filled
-	named    Storage // the same
+	memory   int64   // of the copies that it has or will get
+	resting  int64   // of the copies of stopped pooled guests; only ranks hosts that have capacity
+	disk     int64   // free space once its copies have synced
+	named    Storage // the same for named storage
 	cpus     int     // of the guests that run there
 }
 
-// entry is a guest with where it is.
+// entry is a guest with its placement.
 type entry struct {
 	*Guest
-	primary int // None: it does not run
-	replica int // where its replica is or is about to be; None
-	// homeless says that it wants a host for its replica. If it has one all the same, that is one that its daemons keep trying for want of a better one.
+	primary int // None if it does not run
+	replica int // where its replica is or is about to be, or None
+	// needsHost is true if it needs a host for its replica. If replica is set anyway, that is a host that its daemons
+	// keep trying for lack of a better one.
 	homeless bool
 }
 
@@ -37,7 +39,7 @@ func (a *account) there() bool { return a.Answers && !a.lost }
 func (a *account) takes() bool { return a.open() && !a.lost }
 func (a *account) over() bool  { return a.memory > a.capacity }
 
-// newLedger books all that is there.
+// newLedger returns a ledger with the pool's current placement.
 func newLedger(p *Pool) *ledger {
 	l := &ledger{hosts: make([]account, len(p.Hosts)), guests: make([]entry, len(p.Guests))}
 	for h := range p.Hosts {
@@ -68,8 +70,8 @@ func newLedger(p *Pool) *ledger {
 			l.inherit(e)
 		}
 	}
-	// Nothing is lost yet if a replica goes elsewhere that is being filled. Before that its host may be lost without anybody knowing, and then the room
-	// that fixed guests are about to take would be given away.
+	// A replica that is still syncing can move elsewhere at no loss. Before the sync starts, its host may be down
+	// without that being known yet, and the capacity that fixed guests are about to take would be given away.
 	for i := range l.guests {
 		if e := &l.guests[i]; e.Pooled && e.State == Solo && e.Replica != None && e.replica == e.Replica && (l.hosts[e.replica].over() || e.excludes(e.replica)) {
 			e.homeless = true
@@ -78,12 +80,13 @@ func newLedger(p *Pool) *ledger {
 	return l
 }
 
-// keeps says whether a guest's daemons would have its replica on a host of its list.
+// keeps reports whether a guest's daemons would put its replica on a host of its list.
 func (l *ledger) keeps(e *entry, host int) bool {
 	return host != e.primary && l.hosts[host].takes() && !e.Barred.Has(host)
 }
 
-// inherit gives a guest without a replica the host that its daemons take by themselves: the first of its list that can. They don't look at memory.
+// inherit gives a guest without a replica the host that its daemons choose by themselves: the first eligible one of its
+// list. They ignore memory.
 func (l *ledger) inherit(e *entry) {
 	tried := None
 	for _, h := range e.Hosts {
@@ -100,7 +103,8 @@ func (l *ledger) inherit(e *entry) {
 	}
 }
 
-// seat books a guest's replica on a host, or on None, and frees the memory that it had elsewhere. Its old disks stay where they are.
+// placeReplica assigns a guest's replica to a host, or to None, and frees the memory that it had elsewhere. Its old
+// disks stay where they are.
 func (l *ledger) seat(e *entry, host int) {
 	if e.replica != None {
 		l.book(e, e.replica, -1)
@@ -113,7 +117,8 @@ func (l *ledger) seat(e *entry, host int) {
 func (l *ledger) book(e *entry, host int, times int64) {
 	a := &l.hosts[host]
 	a.memory += times * e.Memory
-	// A whole copy has what it needs. Nothing comes where none can be, nor from a host that is lost: guests that run get that room.
+	// A complete copy needs no more space. Nothing is copied to a barred host or from a lost one, so running guests get
+	// that space.
 	stranded := e.State == Down && e.Primary != None && !l.hosts[e.Primary].Answers
 	if (e.State < Spoilt || host != e.Replica) && !e.Barred.Has(host) && !stranded {
 		a.disk -= times * e.needs(host)
@@ -121,13 +126,13 @@ func (l *ledger) book(e *entry, host int, times int64) {
 	}
 }
 
-// hindrance is why a host can't get a copy of a guest.
+// blocker is the reason why a host can't get a copy of a guest.
 type hindrance int
 
 const (
 	nothing hindrance = iota
-	taken             // it has one
-	closed            // it gets none of any guest
+	taken             // it already has one
+	closed            // it accepts no copies of any guest
 	outside
 	barred
 	noMemory
@@ -152,12 +157,13 @@ func (l *ledger) hindrance(e *entry, host int) hindrance {
 	return nothing
 }
 
-// full says that a host has no room for a guest's disks.
+// diskFull reports whether a host lacks space for a guest's disks.
 func (l *ledger) full(e *entry, host int) bool {
 	return e.needs(host) > max(l.hosts[host].disk, 0) || l.hosts[host].named.short(e.Guest, host)
 }
 
-// oneRoom says that a guest wants two rooms, and would not have them with its replica on a host.
+// sameRoom reports whether a guest's rule requires two server rooms, and a replica on host is not known to be in a
+// second one.
 func (l *ledger) oneRoom(e *entry, host int) bool {
 	if !e.rooms || e.primary == None {
 		return false
@@ -166,7 +172,8 @@ func (l *ledger) oneRoom(e *entry, host int) bool {
 	return here == there || here == "" || there == ""
 }
 
-// beside counts the guests that one is to be apart from and that run on a host, and those that have a copy of either kind there.
+// antiAffinityConflicts counts a guest's anti-affinity guests that run on a host, and those that have either copy
+// there.
 func (l *ledger) beside(e *entry, host int) (run, copies int) {
 	for _, o := range e.apart {
 		switch host {
@@ -179,20 +186,21 @@ func (l *ledger) beside(e *entry, host int) (run, copies int) {
 	return run, copies
 }
 
-// fullness is how much of a host's memory is taken, with so much more, in parts of a million.
+// utilization returns the share of a host's memory that is used after adding more bytes, in parts per million.
 func (a *account) fullness(more int64) int64 {
 	return (a.memory + more) >> 10 * 1_000_000 / max(a.capacity>>10, 1)
 }
 
-// best is the host that suits a copy most, among those that can have it and are good enough; None: there is none. Roles have no part in that, so no
-// switchover changes a forecast.
+// best returns the most suitable host for a copy among the eligible ones that enough accepts, or None. It ignores
+// roles, so that no switchover changes a forecast.
 func (l *ledger) best(e *entry, enough func(host int) bool) int {
 	best, least := None, int64(0)
 	for h := range l.hosts {
 		if l.hindrance(e, h) != nothing || enough != nil && !enough(h) {
 			continue
 		}
-		// What weighs most comes first: a network, the rooms, the backup plan, the guests to be apart from, disks that are there already, memory that is left.
+		// The criteria, by descending weight: network, server rooms, backup plan, anti-affinity, existing disks, free
+		// memory.
 		_, copies := l.beside(e, h)
 		a := &l.hosts[h]
 		rank := one(e.Poor.Has(h))<<61 | one(l.oneRoom(e, h))<<60 | one(!e.Pinned.Has(h))<<59 | int64(copies)<<44 | one(e.isNewOn(h))<<43 | min(a.fullness(e.Memory+a.resting), 1<<42)
@@ -210,14 +218,17 @@ func one(is bool) int64 {
 	return 0
 }
 
-// waits says that a host of a guest may be back in a moment. It has most of the guest's disks then, which another one would need hours for.
+// awaitsHost reports whether one of a guest's hosts may return shortly. That host has most of the guest's disks, which
+// would take hours to copy to another.
 func (l *ledger) waits(e *entry) bool {
 	return e.replica == None && slices.ContainsFunc(e.Hosts, func(h int) bool { return h != e.primary && l.hosts[h].Awaited })
 }
 
-// fill gives hosts to the guests of the pool that want one for a replica, until gave says to stop. patient has those wait whose host may come back.
+// placeReplicas assigns hosts to the pooled guests that need one for a replica, until placed returns false. If wait is
+// true, guests whose host may return are skipped.
 //
-// Their order depends on nothing that a step changes. So whoever carries out the first step and asks anew gets the second one.
+// The order depends on nothing that a step changes. So a caller that executes the first step and asks again gets the
+// second one.
 func (l *ledger) fill(patient bool, gave func(guest, before int) (more bool)) {
 	l.queue = l.queue[:0]
 	for i := range l.guests {
@@ -225,14 +236,14 @@ func (l *ledger) fill(patient bool, gave func(guest, before int) (more bool)) {
 			l.queue = append(l.queue, i)
 		}
 	}
-	slices.SortFunc(l.queue, func(i, j int) int { // those with few hosts to choose from, then the large ones
+	slices.SortFunc(l.queue, func(i, j int) int { // those with restricted hosts first, then the large ones
 		a, b := &l.guests[i], &l.guests[j]
 		return cmp.Or(cmp.Compare(one(a.outside == nil), one(b.outside == nil)), cmp.Compare(b.Memory, a.Memory), cmp.Compare(i, j))
 	})
 	for n := 0; n < len(l.queue); n++ {
 		e := &l.guests[l.queue[n]]
 		if !e.homeless || e.replica != None && l.keeps(e, e.replica) && !e.excludes(e.replica) && !l.hosts[e.replica].over() {
-			e.homeless = false // others may have made room where it is
+			e.homeless = false // others may have freed capacity on its host
 			continue
 		}
 		before, to := e.replica, l.best(e, nil)
@@ -244,7 +255,7 @@ func (l *ledger) fill(patient bool, gave func(guest, before int) (more bool)) {
 			return
 		}
 		if before != None {
-			n = -1 // what it has left may do for one before it
+			n = -1 // the freed capacity may suit an earlier guest
 		}
 	}
 }

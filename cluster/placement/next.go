@@ -13,10 +13,10 @@ const (
 	Trim    Kind = "trim"     // its list loses the hosts that have no copy
 	Switch  Kind = "switch"   // its two hosts exchange roles
 	Move    Kind = "move"     // its replica goes to another host
-	CallOff Kind = "call-off" // its replica stays where it is after all
+	CallOff Kind = "call-off" // its replica move is cancelled
 )
 
-// Step is one order about one guest. From and To are hosts: of the primary where roles are exchanged, else of the replica.
+// Step is one operation on one guest. From and To are the primary's hosts for a Switch, and otherwise the replica's.
 type Step struct {
 	Guest string `json:"guest"`
 	Do    Kind   `json:"do"`
@@ -25,10 +25,11 @@ type Step struct {
 	Why   string `json:"why"`
 }
 
-// movesTried is for how many guests the forecast is made before a move that only evens the hosts out is given up.
+// maxMovesTried is for how many guests the forecast is computed before balancing by a move is given up.
 const movesTried = 3
 
-// Next is the step that is due, if there is one. What protects a guest comes first, then what a rule demands, then what evens the hosts out.
+// Next returns the step that is due, if any. Protecting a guest comes first, then satisfying rules, then balancing the
+// hosts.
 func Next(p *Pool) (s Step, due bool) {
 	l := newLedger(p)
 	lacking, passing := l.lacking()
@@ -76,7 +77,8 @@ func (l *ledger) step(e *entry, do Kind, from, to int, why string) Step {
 	return s
 }
 
-// lacking finds a guest that lacks a copy, or None. passing says that one of them is about to get it, or waits for its host.
+// findUnprotected returns a guest that lacks a replica, or None. transient is true if one such guest is about to get
+// it, or waits for its host.
 func (l *ledger) lacking() (guest int, passing bool) {
 	guest = None
 	for i := range l.guests {
@@ -109,12 +111,13 @@ func (l *ledger) whyFill(e *entry, before int) string {
 	return "it has no replica"
 }
 
-// settled says that a guest is one of the pool whose two hosts answer, and that nothing is under way about it.
+// settled reports whether a guest is pooled and protected, both its hosts respond, and no move is in progress.
 func (l *ledger) settled(e *entry) bool {
 	return e.Pooled && e.State == Protected && e.Coming == None && l.hosts[e.primary].Answers && l.hosts[e.replica].Answers
 }
 
-// trim shortens the list of a guest that has come into the pool: after a loss its daemons would take a third host without a look at its room.
+// trim shortens the host list of a guest that has joined the pool. After a loss, its daemons would otherwise use a
+// third host without checking its capacity.
 func (l *ledger) trim() (Step, bool) {
 	for i := range l.guests {
 		if e := &l.guests[i]; len(e.Hosts) > 2 && l.settled(e) {
@@ -124,12 +127,13 @@ func (l *ledger) trim() (Step, bool) {
 	return Step{}, false
 }
 
-// switchable says whether a guest may run on its replica's host.
+// switchable reports whether a guest may run on its replica's host.
 func (l *ledger) switchable(e *entry) bool {
 	return l.settled(e) && !e.Stays && !e.Rests && l.hosts[e.replica].takes() && !e.excludes(e.replica)
 }
 
-// switchByRule exchanges roles where the guest runs against its rule. Guests leave a host in maintenance without it (monitor.Relief).
+// switchByRule exchanges roles where a guest runs in violation of its rule. Guests leave a host in maintenance
+// independently of this (monitor.Relief).
 func (l *ledger) switchByRule() (Step, bool) {
 	for i := range l.guests {
 		e := &l.guests[i]
@@ -147,7 +151,7 @@ func (l *ledger) switchByRule() (Step, bool) {
 	return Step{}, false
 }
 
-// together says with which guests one runs on a host against a rule.
+// conflictText names the anti-affinity guests that run on the same host as a guest.
 func (l *ledger) together(e *entry) string {
 	var others []string
 	for _, o := range e.apart {
@@ -158,7 +162,8 @@ func (l *ledger) together(e *entry) string {
 	return "it runs on " + l.hosts[e.primary].Name + " with " + strings.Join(others, " and ")
 }
 
-// moveByRule moves a replica that can't stay where it is. Unless the pool is stirred, also one that is against a rule which may give way.
+// moveByRule moves a replica that can't stay where it is. Unless the pool is unsettled, it also moves one that violates
+// a soft rule.
 func (l *ledger) moveByRule(stirred bool) (Step, bool) {
 	for i := range l.guests {
 		e := &l.guests[i]
@@ -193,7 +198,8 @@ func (l *ledger) moveByRule(stirred bool) (Step, bool) {
 	return Step{}, false
 }
 
-// pinnedTarget is the host of the guest's backup plan if the replica should move there, and otherwise None. Separate rooms take precedence.
+// pinnedTarget returns the host of the guest's backup plan if the replica should move there, and otherwise None.
+// Separate server rooms take precedence.
 func (l *ledger) pinnedTarget(e *entry) int {
 	h := slices.Index(e.Pinned, true)
 	if h < 0 || l.hindrance(e, h) != nothing || e.Poor.Has(h) || l.oneRoom(e, h) && !l.oneRoom(e, e.replica) {
@@ -202,8 +208,8 @@ func (l *ledger) pinnedTarget(e *entry) int {
 	return h
 }
 
-// evenRoles finds the switchover that does most for an even load of the hosts' processors. The host that gets the guest is left with a tenth less than
-// the other had, so no series of them comes back to where it began.
+// balanceRoles finds the switchover that best balances the hosts' CPU load. The receiving host must end up with a tenth
+// less load than the other had, so that a series of switchovers never cycles.
 func (l *ledger) evenRoles() (Step, bool) {
 	var found *entry
 	most := 0
@@ -227,11 +233,12 @@ func (l *ledger) evenRoles() (Step, bool) {
 	return l.step(found, Switch, found.primary, found.replica, l.hosts[found.primary].Name+" runs more than "+l.hosts[found.replica].Name), true
 }
 
-// halfFull is the fullness from which a host gives replicas away.
+// halfFull is the utilization from which a host gives replicas away.
 const halfFull = 500_000
 
-// evenMemory moves a replica from a host that is half full to one that has less than half of that, as a new one has. The first stays the fuller one,
-// no rule is kept worse, and no loss leaves more guests without a copy than before.
+// balanceMemory moves a replica from a host that is at least half full to one with less than half its utilization, such
+// as a new one. The source stays the fuller one, no rule is violated more, and host losses leave no more guests without
+// a replica than before.
 func (l *ledger) evenMemory() (Step, bool) {
 	least := int64(halfFull * 2)
 	for h := range l.hosts {
@@ -275,7 +282,7 @@ func (l *ledger) evenMemory() (Step, bool) {
 	return Step{}, false
 }
 
-// moved is the ledger once a guest's replica has moved.
+// moved returns a copy of the ledger in which a guest's replica has moved.
 func (l *ledger) moved(guest, to int) *ledger {
 	m := l.into(&ledger{})
 	e := &m.guests[guest]
@@ -285,7 +292,7 @@ func (l *ledger) moved(guest, to int) *ledger {
 	return m
 }
 
-// into makes another ledger the same as this one, and returns it.
+// copyInto copies the ledger into o, and returns o.
 func (l *ledger) into(o *ledger) *ledger {
 	o.hosts, o.guests = append(o.hosts[:0], l.hosts...), append(o.guests[:0], l.guests...)
 	return o

@@ -8,19 +8,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// PlanMax is how many steps a plan has at most.
+// MaxPlanSteps limits the steps of a plan.
 const PlanMax = 50
 
-// Plan is what would be done from now on, if no host came back and nothing else happened.
+// Plan lists the steps that would be taken from now on, if no host came back and nothing else happened.
 type Plan struct {
 	Steps []Step `json:"steps"`
-	// More says that further steps follow those.
+	// More is true if further steps follow.
 	More bool `json:"more,omitempty"`
-	// Waits says what holds steps back now.
+	// Waits explains what is delaying steps now.
 	Waits []string `json:"waits,omitempty"`
 }
 
-// Look makes the plan of a pool.
+// NewPlan computes the plan of a pool.
 func Look(p *Pool) Plan {
 	plan := Plan{Steps: []Step{}, Waits: newLedger(p).waitsFor(p)}
 	later := Pool{Hosts: slices.Clone(p.Hosts), Guests: slices.Clone(p.Guests)}
@@ -46,7 +46,7 @@ func Look(p *Pool) Plan {
 	}
 }
 
-// finish has all that is under way come to its end.
+// finish simulates the completion of all moves and syncs in progress.
 func (p *Pool) finish() {
 	l := newLedger(p)
 	for i := range p.Guests {
@@ -61,7 +61,7 @@ func (p *Pool) finish() {
 	}
 }
 
-// complete has a guest protected by a host.
+// complete marks a guest as protected by a replica on a host.
 func (p *Pool) complete(g *Guest, host int) {
 	p.Hosts[host].Disk -= g.needs(host)
 	p.Hosts[host].Named = p.Hosts[host].Named.after(g, host, 1)
@@ -69,7 +69,7 @@ func (p *Pool) complete(g *Guest, host int) {
 	g.State, g.Replica, g.Coming = Protected, host, None
 }
 
-// UnderWay says that a guest of the pool is moving its replica, or is getting one.
+// UnderWay reports whether a pooled guest is moving its replica, or is getting one.
 func UnderWay(p *Pool) bool {
 	return slices.ContainsFunc(newLedger(p).guests, func(e entry) bool {
 		return e.Pooled && (e.Coming != None || e.State == Solo && e.replica != None && !e.Barred.Has(e.replica))
@@ -100,12 +100,12 @@ func (l *ledger) waitsFor(p *Pool) (all []string) {
 	return all
 }
 
-// Choose finds the two hosts of a new guest, which is among the pool's as one that is stopped. It starts on the first. If it has a Primary, that one is
-// the first whatever its room: the guest's image lies there.
+// Choose finds the two hosts for a new guest, which is in the pool as a stopped one. It starts on the first. If it has
+// a Primary, that is the first regardless of capacity, because the guest's image is there.
 func Choose(p *Pool, guest int) (first, second int, err error) {
 	l := newLedger(p)
 	e := &l.guests[guest]
-	for i := range l.guests { // those that it is to be apart from may be as new as itself
+	for i := range l.guests { // its anti-affinity guests may not have started yet either
 		if o := &l.guests[i]; o.State == Stopped && i != guest && len(o.Hosts) > 1 {
 			o.primary, o.replica = o.Hosts[0], o.Hosts[1]
 		}
@@ -132,7 +132,7 @@ func Choose(p *Pool, guest int) (first, second int, err error) {
 	return first, second, nil
 }
 
-// hindrances says why no further host can have a copy of a guest.
+// blockerText explains why no further host can get a copy of a guest.
 func (l *ledger) hindrances(e *entry) string {
 	var hosts [noDisk + 1][]string
 	for h := range l.hosts {
@@ -153,5 +153,5 @@ func (l *ledger) hindrances(e *entry) string {
 	return strings.Join(all, "; ")
 }
 
-// some names the first few.
+// listSome lists the first few names.
 func some(names []string) string { return textfmt.Some(names, 3) }

@@ -1,84 +1,88 @@
-// Package placement decides on which hosts the guests of the pool have their copies, and forecasts what the loss of a host would leave. It is pure.
+// Package placement decides which hosts hold the copies of pooled guests, and forecasts the effect of losing a host. It
+// does no I/O.
 //
-//	Next      the one step that is due; Plan is all of them
-//	Choose    the two hosts of a new guest
-//	Foresee   what each loss would leave without a copy, and what to buy against that
+//	Next          the one step that is due; Plan has all of them
+//	Choose        the two hosts of a new guest
+//	NewForecast   which guests each loss would leave without a replica, and what hardware would prevent that
 //
-// A guest of the pool has two hosts in its list, and package placer rewrites that list. A fixed guest has the operator's list: it is counted here, and
-// never touched. Whether a host may have a guest at all is for package judge and for the host itself to say; a Pool has their answers. What is added
-// here is room, and the operator's rules.
+// A pooled guest has two hosts in its list, which package scheduler rewrites. A fixed guest has the operator's list: it
+// is counted here, and never changed. Package eligibility and the host itself decide whether a host may have a guest at
+// all, and a Pool contains their answers. This package adds capacity and the operator's rules.
 //
-// Invariants. No step gives a host more than its room, or a guest a host outside its rule. A copy is given up only while every guest that should have one
-// has it. Steps come to an end. The forecast and the steps are one computation (ledger.fill), so that the first can't differ from the second.
+// Invariants: No step exceeds a host's capacity, or gives a guest a host outside its rule. A replica is released only
+// while every guest that should have one has it. Every series of steps terminates. The forecast and the steps share one
+// computation (ledger.placeReplicas), so they can't disagree.
 package placement
 
-// None stands for no host.
+// None is the index for no host.
 const None = -1
 
-// Pool is the cluster at one moment. Hosts and guests name each other by their positions, and both are in the order of their names.
+// Pool is a snapshot of the cluster. Hosts and guests refer to each other by index, and both are sorted by name.
 type Pool struct {
 	Hosts  []Host
 	Guests []Guest
-	// On says that steps are carried out.
+	// On is true if steps are executed.
 	On bool
-	// Stirred says that copies have come or gone a moment ago, or that an operator is at work: what is only an improvement waits.
+	// Unsettled is true if copies were recently added or removed, or an operator is at work. Mere improvements wait
+	// then.
 	Stirred bool
-	// Replacing says that an operator's order moves replicas just now, so that no other may move.
+	// Replacing is true while an operator's host replacement is moving replicas, so that no other replica may move.
 	Replacing bool
 }
 
-// Host is a place for copies.
+// Host is a host that can hold copies.
 type Host struct {
 	Name   string
-	Room   string // in the building; "": not known
+	Room   string // server room; "" if unknown
 	Labels []string
-	Memory int64   // that its guests may take in all
-	Disk   int64   // that is free
-	Named  Storage // the same
+	Memory int64   // total available to guests
+	Disk   int64   // free space
+	Named  Storage // free space on named storage
 	CPUs   int
 
 	Answers bool
-	Awaited bool   // it is away, and not for long enough to be given up
-	Shut    string // why it gets no copy; "": it does
-	Leave   bool   // its copies are to go elsewhere
-	// Decisive says that the others have no majority without it.
+	Awaited bool   // it is unresponsive, but not for long enough to be given up
+	Shut    string // why it accepts no copies; "" if it does
+	Leave   bool   // its copies must move elsewhere
+	// NeededForQuorum is true if the other members have no quorum without it.
 	Decisive bool
 }
 
-// State is how a guest is.
+// State is the protection state of a guest.
 type State int
 
 const (
 	Stopped   State = iota // it is not meant to run
-	Down                   // it is, and nobody runs it
-	Solo                   // it has no replica, or one that is being filled
-	Spoilt                 // it has one that could not take over
+	Down                   // it is meant to run, but does not
+	Solo                   // it has no replica, or one that is still syncing
+	Spoilt                 // it has a replica that could not take over
 	Protected              //
 )
 
-// Guest is one with its copies.
+// Guest is a guest with its copies.
 type Guest struct {
 	Name   string
-	Memory int64 // that a copy takes
+	Memory int64 // per copy
 	Disk   int64
 	Named  Storage // what its disks take on named storage, besides Disk
 	CPUs   int
 
 	State   State
-	Hosts   []int // its list, without those that are no members
+	Hosts   []int // its host list, without hosts that are not members
 	Alone   bool  // its list has one host
 	Primary int   // where it runs, or would start
-	Replica int   // where its replica is, or is being filled; None
-	Coming  int   // where its replica is moving to; None
+	Replica int   // where its replica is or is syncing, or None
+	Coming  int   // where its replica is moving to, or None
 	Has     []Copy
 
 	Barred Set // hosts that can't hold a copy
 	Poor   Set // hosts on which it would have no network
 	Pinned Set // the host that its backup plan is pinned to
-	// Stays says that it may not be switched over now, Rests that it has changed hosts or roles lately.
+	// NoSwitchover is true if it must not be switched over now. Cooldown is true if it has recently changed hosts or
+	// roles.
 	Stays, Rests bool
 
-	// Pooled says that it has a rule. The rest is what Pool.Apply makes of that.
+	// Pooled is true if it has a rule. Pool.Apply derives the remaining fields from the rule.
 	Pooled  bool
 	outside Set
 	named   bool // the rule names its hosts
@@ -86,20 +90,20 @@ type Guest struct {
 	apart   []int
 }
 
-// Copy is what a host has of a guest's disks already.
+// Copy is the part of a guest's disks that a host already has.
 type Copy struct {
 	Host  int
 	Bytes int64
 	Named Storage
 }
 
-// Set is one of hosts. Guests may share one.
+// Set is a set of host indexes. Guests may share one.
 type Set []bool
 
-// Has says whether a host is in it.
+// Has reports whether a host is in the set.
 func (s Set) Has(host int) bool { return host >= 0 && host < len(s) && s[host] }
 
-// With is the set with one more host, unless that is None.
+// With returns a copy of the set with a host added. None adds nothing.
 func (s Set) With(host int) Set {
 	if host == None {
 		return s
@@ -110,12 +114,12 @@ func (s Set) With(host int) Set {
 	return with
 }
 
-// lacks says that a guest should have a copy that can take over, and has none.
+// lacksReplica reports whether a guest should have a replica that can take over, but has none.
 func (g *Guest) lacks() bool {
 	return g.State != Stopped && g.State != Protected && (g.Pooled || !g.Alone)
 }
 
-// needs is how much more room the guest's disks take on a host than they do now.
+// needs returns how much additional space the guest's disks need on a host.
 func (g *Guest) needs(host int) int64 {
 	for _, c := range g.Has {
 		if c.Host == host {
@@ -125,8 +129,9 @@ func (g *Guest) needs(host int) int64 {
 	return g.Disk
 }
 
-// open says that the host takes copies.
+// open reports whether the host accepts copies.
 func (h *Host) open() bool { return h.Answers && h.Shut == "" }
 
-// ProcessBytes is what a guest's process takes for itself where the guest runs (docs/sizing.md). A replica may have to run it at any moment.
+// ProcessBytes is the memory overhead of a guest's process where the guest runs (docs/sizing.md). A replica may have to
+// run it at any time.
 const ProcessBytes = 100 << 20

@@ -17,28 +17,30 @@ const (
 	ApartMax     = 16
 )
 
-// Rule says where a guest of the pool may be. Hosts and Labels are never broken. Apart and Rooms give way where the guest would have no copy otherwise.
+// Rule constrains the hosts of a pooled guest. Hosts and Labels are hard constraints. Apart and Rooms are soft: they
+// are violated if the guest would otherwise have no replica.
 type Rule struct {
-	// Hosts are the only ones that it may have; none: all.
+	// Hosts are the only allowed hosts. If it is empty, all are allowed.
 	Hosts []string `json:"hosts,omitempty"`
-	// Labels are those that a host must have, all of them.
+	// Labels must all be present on a host.
 	Labels []string `json:"labels,omitempty"`
-	// Apart are guests with which it does not run on one host. They need no rule of their own, and need not exist yet.
+	// Apart are the anti-affinity guests, which must not run on the same host. They need no rule of their own, and need
+	// not exist yet.
 	Apart []string `json:"apart,omitempty"`
-	// Rooms is 2 where its two copies are to be in different rooms.
+	// Rooms is 2 if the two copies must be in different server rooms.
 	Rooms int `json:"rooms,omitempty"`
 }
 
 // RuleKind is the kind of the documents that hold a PostedRule under each guest's name.
 const RuleKind = "placement"
 
-// PostedRule is a rule as the document store has it.
+// PostedRule is a rule as stored in the document store.
 type PostedRule struct {
 	Created uint64 `json:"created"` // of the guest: it does not apply to a later one of that name
 	Rule    *Rule  `json:"rule"`
 }
 
-// Check says what is wrong with the rule of a guest.
+// Check validates the rule of a guest.
 func (r *Rule) Check(guest string) error {
 	var errs []error
 	list := func(what string, all []string, most int, check func(string) error) {
@@ -69,7 +71,7 @@ func (r *Rule) Check(guest string) error {
 	return errors.Join(errs...)
 }
 
-// String is the rule for people.
+// String describes the rule for users.
 func (r *Rule) String() string {
 	parts := []string{"any host"}
 	if len(r.Hosts) > 0 {
@@ -87,13 +89,13 @@ func (r *Rule) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// Allows says whether a host is within the rule.
+// Allows reports whether a host satisfies the rule's hard constraints.
 func (r *Rule) Allows(h *Host) bool {
 	return (len(r.Hosts) == 0 || slices.Contains(r.Hosts, h.Name)) &&
 		!slices.ContainsFunc(r.Labels, func(l string) bool { return !slices.Contains(h.Labels, l) })
 }
 
-// Apply completes a pool with the rules of its guests, in their order. A fixed guest has nil.
+// Apply completes a pool with the rules of its guests, in the same order. A fixed guest's rule is nil.
 func (p *Pool) Apply(rules []*Rule) {
 	for i := range p.Guests {
 		g := &p.Guests[i]
@@ -119,7 +121,7 @@ func (p *Pool) Apply(rules []*Rule) {
 	}
 }
 
-// Find is the position of a guest, or None.
+// Find returns the index of a guest, or None.
 func (p *Pool) Find(guest string) int {
 	at, found := sort.Find(len(p.Guests), func(i int) int { return strings.Compare(guest, p.Guests[i].Name) })
 	if !found {
@@ -128,12 +130,13 @@ func (p *Pool) Find(guest string) int {
 	return at
 }
 
-// Host is the position of a host, or None.
+// Host returns the index of a host, or None.
 func (p *Pool) Host(name string) int {
 	return slices.IndexFunc(p.Hosts, func(h Host) bool { return h.Name == name })
 }
 
-// excludes says that a host is outside the guest's rule. One that is yet to be bought has all labels, and is in no list.
+// excludes reports whether the guest's rule excludes a host. A hypothetical new host has all labels, and is in no host
+// list.
 func (g *Guest) excludes(host int) bool {
 	return g.outside.Has(host) || g.named && host >= len(g.outside)
 }

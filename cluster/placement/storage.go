@@ -15,7 +15,7 @@ func (g *Guest) needsNamed(host int, storage string) int64 {
 	return g.Named[storage]
 }
 
-// after returns a host's free space once it has so many more copies of a guest.
+// after returns a host's free space after adding the given number of copies of a guest.
 func (free Storage) after(g *Guest, host int, copies int64) Storage {
 	if len(g.Named) == 0 {
 		return free
@@ -37,7 +37,7 @@ func (free Storage) short(g *Guest, host int) bool {
 	return false
 }
 
-// isNewOn reports that a host has nothing of a guest's disks.
+// isNewOn reports whether a host has none of a guest's disk data.
 func (g *Guest) isNewOn(host int) bool {
 	for storage, bytes := range g.Named {
 		if g.needsNamed(host, storage) < bytes {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// word puts the forecast into a sentence. would says that there is room enough, whether or not anybody uses it.
+// summarize sets the forecast's texts. feasible is true if there is enough capacity, whether or not the scheduler uses
+// it.
 func (f *Forecast) word(on, would bool) {
 	if len(f.Hosts) == 0 {
 		return
@@ -69,7 +70,7 @@ func stay(guests []string) string {
 	return fmt.Sprintf("%d guests stay", len(guests))
 }
 
-// Text is what the loss would leave, for people.
+// Text describes the effect of the loss for users.
 func (l Loss) Text() string {
 	var all []string
 	if len(l.Bare) > 0 {
@@ -106,7 +107,7 @@ func (p *Purchase) String() string {
 	return strings.Join(ways, " or ")
 }
 
-// Text is what the step does, for people.
+// Text describes the step for users.
 func (s Step) Text() string {
 	switch s.Do {
 	case Fill:
@@ -120,10 +121,10 @@ func (s Step) Text() string {
 	case CallOff:
 		return "keeps its replica on " + s.To
 	}
-	return string(s.Do) + " " + s.To // a later version's
+	return string(s.Do) + " " + s.To // a kind from a later version
 }
 
-// size is rounded up: whoever buys so much has enough.
+// size formats a size, rounded up so that buying that amount is enough.
 func size(bytes int64) string {
 	if bytes < 10<<30 && bytes%(1<<30) != 0 {
 		return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20)

@@ -84,7 +84,7 @@ func (p Plan) KeepsMoreThan(n int) bool {
 	return false
 }
 
-// Summary describes the plan for users.
+// Words describes the plan for users.
 func (p Plan) Words() string {
 	what, keep := "disks", retention.FormatSeconds(p.KeepSeconds)+retention.LockText(p.LockSeconds)
 	if p.Memory {

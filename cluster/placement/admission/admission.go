@@ -1,7 +1,8 @@
-// Package admission finds out which hosts can have a copy of a guest, and what they have of it already.
+// Package admission determines which hosts can hold a copy of a guest, and what they already have of it.
 //
-// A host knows that itself: whether it has the files, the networks and the room that a guest needs, and images for a guest that was never started.
-// So it is asked before a guest is made or gives up another host for it, and before somebody waits for a replica that can't come about.
+// Only a host itself knows whether it has the files, networks and capacity that a guest needs, and images for a guest
+// that was never started. So it is asked before a guest is created, before a guest gives up another host for it, and
+// before a user waits for a replica that is impossible.
 package admission
 
 import (
@@ -47,18 +48,18 @@ type Deps struct {
 	Library     *library.Library
 }
 
-// Hosts are those of the cluster, as places for guests.
+// Hosts runs admission checks against the cluster's hosts.
 type Hosts struct{ p Deps }
 
-// New makes Hosts.
+// New returns a Hosts.
 func New(p Deps) *Hosts { return &Hosts{p} }
 
-// answers says whether a question to a host makes sense now.
+// reachable reports whether a host is this one, or is alive according to gossip.
 func (h *Hosts) answers(host string) bool {
 	return host == h.p.Config.Name || h.p.Gossip.State(host) == gossip.Alive
 }
 
-// Bars says why a host can't hold a copy of a guest now; "": it can, as far as anybody knows.
+// Ineligible returns why a host can't hold a copy of a guest now, or "" if no reason is known.
 func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) string {
 	m, ok := h.p.Node.Member(host)
 	switch {
@@ -94,7 +95,7 @@ func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) s
 			there.Lacks = append(there.Lacks, why)
 		}
 	}
-	if !slices.Contains(a.Spec.Hosts, host) { // one that has had the guest shows by itself whether it can
+	if !slices.Contains(a.Spec.Hosts, host) { // a host that is already in the list reveals this by itself
 		never, _ := there.over(a.Spec)
 		there.Lacks = append(there.Lacks, never...)
 	}
@@ -104,7 +105,7 @@ func (h *Hosts) Bars(ctx context.Context, a raftstate.Assignment, host string) s
 	return ""
 }
 
-// CheckReplica says why none of a running guest's hosts can be its replica now, and what helps; nil where one can.
+// CheckReplica returns an error, with advice, if none of a running guest's hosts can hold its replica now.
 func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error {
 	var why []string
 	cpu := false
@@ -129,7 +130,7 @@ func (h *Hosts) CheckReplica(ctx context.Context, a raftstate.Assignment) error 
 	return fmt.Errorf("%w: %s. %s", errdefs.ErrRefused, text, h.advise(a, a.Primary.Host))
 }
 
-// advise says how a guest gets a copy on a host that it does not have yet, beside the one that stays.
+// advise explains how to give a guest a copy on a new host, in addition to the host that stays.
 func (h *Hosts) advise(a raftstate.Assignment, stays string) string {
 	var others []string
 	for _, m := range h.p.Node.Members() {
@@ -145,7 +146,7 @@ func (h *Hosts) advise(a raftstate.Assignment, stays string) string {
 	return fmt.Sprintf("To move its replica to another host, run `pollux guest hosts %s %s,%s`", textfmt.Shell(a.Guest), textfmt.Shell(cmp.Or(stays, "HOST")), textfmt.Shell(name))
 }
 
-// WayOut says how a host can leave a guest of which it has what nobody else has.
+// RemovalAdvice explains how to remove a host that has the only current copy of a guest.
 func (h *Hosts) WayOut(a raftstate.Assignment, leaves func(host string) bool) string {
 	at := a.CurrentDisk.Host
 	if a.Runs() {

@@ -14,17 +14,17 @@ import (
 	"github.com/pollux-ha/pollux/storage/blockdev"
 )
 
-// Hosts on one storage network can see the same volume, and each would take it for its own: the copy that is made there would destroy what it is
-// made from. No lock of a host keeps another one from that.
+// Hosts on one SAN can see the same volume, and each would treat it as its own, so that the copy would overwrite its
+// source. A lock on one host does not stop another.
 
-// devicesHere are what other hosts that see them know the devices of a guest's disks by.
+// localDeviceIDs returns the host-independent IDs of the block devices under a guest's disks.
 func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
 	known := make([]string, len(s.AllDisks()))
 	for i, disk := range s.AllDisks() {
 		if disk.ReadOnly {
-			continue // as many as like may read it
+			continue // any number of hosts may read it
 		}
-		// What is wrong with a device is said where it is to be used.
+		// Problems with a device are reported where it is used.
 		if d, err := blockdev.Find(disks.Path(cfg.GuestDir(guest), s, i)); err == nil && d != nil {
 			known[i] = d.Everywhere()
 		}
@@ -35,7 +35,7 @@ func devicesHere(cfg *config.Config, guest string, s raftstate.Spec) []string {
 	return known
 }
 
-// CheckDevices refuses a new guest with a disk for which two of its hosts have the same device. Hosts that don't answer are not counted.
+// CheckDevices refuses a new guest if two of its hosts use the same device for a disk. Unresponsive hosts are skipped.
 func (h *Hosts) CheckDevices(ctx context.Context, guest string, s raftstate.Spec) error {
 	return h.checkDevices(ctx, imageQuestion{Guest: guest, Spec: s})
 }
@@ -64,7 +64,8 @@ func (h *Hosts) checkDevices(ctx context.Context, q imageQuestion) error {
 	return nil
 }
 
-// sameDevice says that two hosts have a disk of a guest on the same device; "": they have not, as far as anybody knows.
+// sameDevice returns an explanation if two hosts have a guest's disk on the same device, or "" if that is not known to
+// be so.
 func sameDevice(a string, onA []string, b string, onB []string) string {
 	for i, id := range onA {
 		if id != "" && slices.Contains(onB, id) {

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/ovmf"
 )
 
-// missingFirmware says that this host lacks the files of a guest's firmware.
+// missingFirmware returns an error if this host lacks the files of a guest's firmware.
 func missingFirmware(f config.Firmware, s raftstate.Spec) error {
 	switch s.Firmware {
 	case "":
@@ -33,7 +33,8 @@ var lastSecureBoot struct {
 	err    error
 }
 
-// missingSecureBoot says that a guest has Secure Boot, and that this host's firmware can't enforce it. A missing file is left to missingFirmware.
+// missingSecureBoot returns an error if a guest uses Secure Boot and this host's firmware can't enforce it. A missing
+// file is left to missingFirmware.
 func missingSecureBoot(f config.Firmware, s raftstate.Spec) error {
 	if !s.Trust.SecureBoot {
 		return nil
@@ -60,8 +61,8 @@ func missingSecureBoot(f config.Firmware, s raftstate.Spec) error {
 	return nil
 }
 
-// CheckSecureBoot asks the hosts of a guest with Secure Boot whether their firmware can enforce it. Hosts that don't answer, and those of
-// release 0.3.0, raise no objection.
+// CheckSecureBoot asks the hosts of a guest with Secure Boot whether their firmware can enforce it. Hosts that don't
+// answer, and those of release 0.3.0, raise no objection.
 func (h *Hosts) CheckSecureBoot(ctx context.Context, guest string, s raftstate.Spec) error {
 	if !s.Trust.SecureBoot {
 		return nil

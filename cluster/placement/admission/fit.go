@@ -11,18 +11,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// What a guest is to have is compared with what its hosts have before it is made, or gets more. Nothing is refused for the sake of a host that does
-// not answer. One of the version before tells what it lacks, and not how much it has.
+// A guest's requirements are compared with its hosts' resources before it is created or enlarged. An unresponsive host
+// never causes a refusal. A host of the previous version reports what it lacks, but not how much it has.
 
-// fit is how a host suits a guest.
+// fit is how well a host suits a guest.
 type fit struct {
-	never []string // why it can't run the guest, however little else it has to do
-	later []string // what it lacks now, and people put there: the guest starts by itself as soon as it is there
-	tight []string // why the guest may run worse there than it could
-	field string   // that the first of never concerns
+	never []string // why it can't run the guest, even when otherwise idle
+	later []string // what an operator must still provide; the guest then starts by itself
+	tight []string // why the guest may perform badly there
+	field string   // the field that the first blocker concerns
 }
 
-// fits judges a host by what it has said of itself.
+// fits evaluates a host's report for a guest.
 func (r room) fits(s raftstate.Spec) fit {
 	f := fit{never: slices.Concat(r.Nets, r.Storage, r.Large)}
 	for _, lack := range r.Lacks {
@@ -38,8 +38,8 @@ func (r room) fits(s raftstate.Spec) fit {
 	return f
 }
 
-// over says what a guest is to have that is more than all that the host has, and what is more than it has left. Disks are sparse and processors are
-// shared: they may be promised more than once.
+// checkSize returns the requirements that exceed the host's total resources, and those that exceed its free ones. Disks
+// are sparse and CPUs are shared, so both may be overcommitted.
 func (r room) over(s raftstate.Spec) (never, tight []string) {
 	const choose = "reduce the guest's size, or choose other hosts"
 	switch memory := s.MemoryBytes; {
@@ -67,8 +67,9 @@ func (r room) over(s raftstate.Spec) (never, tight []string) {
 	return never, tight
 }
 
-// CheckFit refuses a guest that can't run on any of its hosts, or that is to start at once on one that can't run it. Where it can run, and not have
-// all that it is promised, warnings say so. a is the guest as it would be; what is missing in its spec is not looked at.
+// CheckFit refuses a guest that can't run on any of its hosts, or that is to start at once on one that can't run it. It
+// returns warnings if the guest can run but may not get all its resources. a is the guest as it would be; what its spec
+// omits is not checked.
 func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool) (warnings []string, err error) {
 	fits, zones := make([]fit, len(a.Spec.Hosts)), make([]string, len(a.Spec.Hosts))
 	var wg sync.WaitGroup
@@ -96,7 +97,8 @@ func (h *Hosts) CheckFit(ctx context.Context, a raftstate.Assignment, start bool
 	return append(warnings, otherZones(a.Spec, zones)...), nil
 }
 
-// CheckWarm says why a guest that runs can't have these disks and network cards now. a.Spec has those only that change.
+// CheckHotplug returns an error if a running guest can't get these disks and NICs now. a.Spec has only those that
+// change.
 func (h *Hosts) CheckWarm(ctx context.Context, a raftstate.Assignment) error {
 	for _, p := range a.ProcessIDs() {
 		there, err := h.room(ctx, p.Host, a)
@@ -134,7 +136,7 @@ func (h *Hosts) CheckEmulation(ctx context.Context, a raftstate.Assignment) erro
 	return nil
 }
 
-// Waits warns of the hardware that a guest does not have before its next stop.
+// PendingWarnings returns warnings about hardware changes that have not taken effect yet.
 func Waits(a raftstate.Assignment) (warnings []string) {
 	later := a.Plugged()
 	if waits := later.Waits(Size); len(waits) > 0 {
@@ -146,7 +148,8 @@ func Waits(a raftstate.Assignment) (warnings []string) {
 	return warnings
 }
 
-// weigh decides what comes of an order for a guest with these hosts. starts is the one that is to start it at once; "": none.
+// combineFits turns the fits of a guest's hosts into warnings or a refusal. starts is the host that would start the
+// guest at once, or "".
 func weigh(hosts []string, fits []fit, starts string) (warnings []string, refused string) {
 	never, later, tight := make([][]string, len(hosts)), make([][]string, len(hosts)), make([][]string, len(hosts))
 	able := 0
@@ -174,7 +177,7 @@ func weigh(hosts []string, fits []fit, starts string) (warnings []string, refuse
 	return append(warnings, together(hosts, tight)...), ""
 }
 
-// together are texts about hosts, each once, with the hosts that it is about.
+// groupByText returns each distinct text once, prefixed with the hosts that it applies to.
 func together(hosts []string, texts [][]string) (all []string) {
 	var order []string
 	about := map[string][]string{}
@@ -192,7 +195,8 @@ func together(hosts []string, texts [][]string) (all []string) {
 	return all
 }
 
-// Hinders says why the host that is to start a guest can't do that until somebody does something about it; "": it can, or it tries, or nobody knows.
+// StartBlocker returns why a host can't start a guest until an operator intervenes. It returns "" if the host can, is
+// still trying, or does not respond.
 func (h *Hosts) Hinders(ctx context.Context, a raftstate.Assignment, host string) string {
 	if why := h.p.Processors.Unfit(a, host); why != "" {
 		return why
@@ -201,7 +205,7 @@ func (h *Hosts) Hinders(ctx context.Context, a raftstate.Assignment, host string
 	if err != nil {
 		return ""
 	}
-	if there.Fails != "" && len(there.Lacks) == 0 { // what it lacks is why
+	if there.Fails != "" && len(there.Lacks) == 0 { // otherwise what it lacks is the cause
 		there.Lacks = []string{there.Fails}
 	}
 	if len(there.Lacks) == 0 {
@@ -210,7 +214,7 @@ func (h *Hosts) Hinders(ctx context.Context, a raftstate.Assignment, host string
 	return host + ": " + strings.Join(there.Lacks, "; ")
 }
 
-// Size is a number of bytes as people say it.
+// Size formats a number of bytes for users.
 func Size(n uint64) string {
 	for _, unit := range []struct {
 		name  string

@@ -21,38 +21,39 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// A guest that was never started starts on the host where its image lies. Hosts are asked whether they have one.
+// A guest that was never started starts on the host that has its image, so hosts are asked whether they have one.
 //
-// What a guest boots from lies on its hosts as well, and each host decides by its own configuration whether the guest may have it
-// (hostfile.Rules). The guest's process judges the file that it reads. The host is asked before, so that somebody hears of it who can do something
-// about it.
+// A guest's boot files are also stored on its hosts, and each host's configuration decides whether the guest may use
+// them (hostfile.Rules). The guest's process checks the file that it reads. The host is asked in advance, so that the
+// error reaches a user who can fix it.
 
-// imageTime is how long the other hosts have to say whether they have images.
+// imageTimeout is how long other hosts have to report their images.
 const imageTime = 3 * time.Second
 
-// imageQuestion asks a host whether it has images for a guest that is about to be made.
+// imageRequest asks a host whether it has images for a guest that is about to be created.
 type imageQuestion struct {
 	Guest string         `json:"guest"`
 	Spec  raftstate.Spec `json:"spec"`
-	// Created tells the guest from an earlier one of its name, where it is made already.
+	// Created distinguishes the guest from an earlier one of the same name, if it already exists.
 	Created uint64 `json:"created,omitempty"`
 }
 
 type imageAnswer struct {
 	Has bool `json:"has"`
-	// Forbidden says why the guest may not boot there from the files that it is to boot from.
+	// Forbidden is why the guest may not use its boot files there.
 	Forbidden string `json:"forbidden,omitempty"`
-	// NoMedium says why the host can't put the medium into the guest's drive.
+	// NoMedium is why the host can't put the medium into the guest's drive.
 	NoMedium string `json:"no_medium,omitempty"`
-	// NoFirmware says why the guest can't get its firmware there.
+	// NoFirmware is why the guest can't get its firmware there.
 	NoFirmware string `json:"no_firmware,omitempty"`
-	// NoSecureBoot says why that firmware can't enforce the guest's Secure Boot.
+	// NoSecureBoot is why that firmware can't enforce the guest's Secure Boot.
 	NoSecureBoot string `json:"no_secure_boot,omitempty"`
-	// Devices are what other hosts that see the block devices under the guest's disks know them by; "": none do, or it is a file.
+	// Devices are the host-independent IDs of the block devices under the guest's disks. An entry is "" for a file, or
+	// a device that other hosts can't see.
 	Devices []string `json:"devices,omitempty"`
 }
 
-// AnswerImages tells another member whether this host has images for a guest.
+// AnswerImages reports to another member whether this host has images for a guest.
 func (h *Hosts) AnswerImages(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q imageQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -76,7 +77,7 @@ func (h *Hosts) imagesHere(q imageQuestion) (imageAnswer, error) {
 		answer.NoSecureBoot = err.Error()
 	}
 	answer.NoMedium = h.missingMediaHere(q.Guest, q.Spec.CDROM)
-	// What an earlier guest of this name has left is no image: it is moved away before the new one starts.
+	// Files left by an earlier guest of this name are not images: they are moved away before the new one starts.
 	if created, err := disks.Created(h.p.Config.GuestDir(q.Guest)); err != nil || created != 0 && created != q.Created {
 		return answer, err
 	}
@@ -97,13 +98,14 @@ func (h *Hosts) images(ctx context.Context, host string, q imageQuestion) (a ima
 	return a, err
 }
 
-// StartAtImage puts the host first that has the guest's images, if the first one has none: there the guest starts. Of a host that
-// does not answer, or is too old to know the question, nothing is known. created is 0 for a guest that is not made yet.
+// StartAtImage moves the host that has the guest's images to the front of its list, so that the guest starts there,
+// unless the first host has some. Hosts that do not respond, or are too old for the request, are skipped. created is 0
+// for a guest that does not exist yet.
 func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, s *raftstate.Spec) {
 	q := imageQuestion{Guest: guest, Spec: *s, Created: created}
 	has := make([]bool, len(s.Hosts))
 	var wg sync.WaitGroup
-	for i, host := range s.Hosts { // all at once: one that is silent takes nobody's time
+	for i, host := range s.Hosts { // in parallel, so that an unresponsive host delays no other
 		wg.Go(func() {
 			there, err := h.images(ctx, host, q)
 			if err != nil {
@@ -118,12 +120,13 @@ func (h *Hosts) StartAtImage(ctx context.Context, guest string, created uint64, 
 	}
 }
 
-// inFront are a guest's hosts with one of them before the others.
+// moveToFront returns hosts with host first.
 func inFront(host string, hosts []string) []string {
 	return append([]string{host}, slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })...)
 }
 
-// OnlyImage names a host that leaves and may have the only image of a guest that was never started; "": there is none.
+// OnlyImage returns a leaving host that may have the only image of a guest that was never started, or "" if there is
+// none.
 func (h *Hosts) OnlyImage(ctx context.Context, a raftstate.Assignment, leaves func(host string) bool) string {
 	if a.Term > 0 || !a.Spec.KeepsState() {
 		return ""
@@ -147,11 +150,11 @@ func (h *Hosts) OnlyImage(ctx context.Context, a raftstate.Assignment, leaves fu
 	return only
 }
 
-// HasBootFiles says whether a guest boots from files of its hosts.
+// HasBootFiles reports whether a guest boots from files on its hosts.
 func HasBootFiles(s raftstate.Spec) bool { return len(supervisor.BootFiles(s)) > 0 }
 
-// CheckBootFiles asks the hosts of a new guest whether it may have there what it boots from. Those that don't answer judge when they come
-// to it.
+// CheckBootFiles asks the hosts of a new guest whether it may use its boot files there. Unresponsive hosts check that
+// when they need the files.
 func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s raftstate.Spec) error {
 	if !HasBootFiles(s) {
 		return nil
@@ -159,22 +162,22 @@ func (h *Hosts) CheckBootFiles(ctx context.Context, guest string, s raftstate.Sp
 	return errdefs.At("kernel", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.Forbidden }))
 }
 
-// CheckFirmware says why a guest that was never started would not boot: the host that is to start it has no firmware for it. From the first boot on
-// the guest has its own, and any of its hosts can start it.
+// CheckFirmware returns an error if a guest was never started, and the host that would start it has no firmware for it.
+// After the first boot the guest has its own copy, and any of its hosts can start it.
 func (h *Hosts) CheckFirmware(ctx context.Context, a raftstate.Assignment) error {
 	host := a.CurrentDisk.Host
 	if a.Spec.Firmware == "" || a.Term > 0 || !h.answers(host) {
 		return nil
 	}
 	there, err := h.images(ctx, host, imageQuestion{Guest: a.Guest, Spec: a.Spec, Created: a.Created})
-	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // of a host that does not say, nothing is known
+	if why := cmp.Or(there.NoFirmware, there.NoSecureBoot); err == nil && why != "" { // an unresponsive host is no objection
 		return errdefs.At("firmware", fmt.Errorf("%w: %s would start the guest: %s", errdefs.ErrRefused, host, why))
 	}
 	return nil
 }
 
-// CheckImage says why a guest that was never started would start without its image, which was put on another host after the guest had been
-// created, or would lose its disk to its own copy (checkDevices).
+// CheckImage returns an error if a guest that was never started would start without its image, because that was put on
+// another host after the guest was created, or if its copy would overwrite its disk (checkDevices).
 func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 	first := a.CurrentDisk.Host
 	if a.Term > 0 || !a.Spec.KeepsState() || !h.answers(first) {
@@ -199,7 +202,7 @@ func (h *Hosts) CheckImage(ctx context.Context, a raftstate.Assignment) error {
 	return nil
 }
 
-// CheckMedium asks the hosts of a guest whether they have the media that are to be in its drives. Of those that don't answer nothing is known.
+// CheckMedium asks the hosts of a guest whether they have the media for its drives. Unresponsive hosts are skipped.
 func (h *Hosts) CheckMedium(ctx context.Context, guest string, s raftstate.Spec) error {
 	if s.CDROM.Medium == "" && s.CDROM.Second.Medium == "" {
 		return nil
@@ -212,7 +215,7 @@ func (h *Hosts) CheckMedium(ctx context.Context, guest string, s raftstate.Spec)
 	return errdefs.At("cdrom", h.objections(ctx, guest, s, func(a imageAnswer) string { return a.NoMedium }))
 }
 
-// objections asks the hosts of a guest that answer, all at once, and returns what they have against it.
+// objections queries the guest's reachable hosts in parallel, and returns their objections as one error.
 func (h *Hosts) objections(ctx context.Context, guest string, s raftstate.Spec, of func(imageAnswer) string) error {
 	why := make([]string, len(s.Hosts))
 	var wg sync.WaitGroup

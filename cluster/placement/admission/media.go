@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// MediaNeeds is Needs for the CD images in a guest's drives. It is a separate key because members of all versions must agree on Needs.
+// MediaNeeds is Needs for the CD images in a guest's drives. It is a separate key because members of all versions must
+// agree on Needs.
 func MediaNeeds(a *raftstate.Assignment) string {
 	var text []byte
 	for _, d := range a.Spec.CDROM.Discs() {
@@ -27,7 +28,8 @@ func MediaNeeds(a *raftstate.Assignment) string {
 	return needsKey(text)
 }
 
-// missingMediaHere says why this host can't open a guest's CD images, or fetch them from the library; "": it can.
+// missingLocalMedia returns why this host can't open a guest's CD images or fetch them from the library, or "" if it
+// can.
 func (h *Hosts) missingMediaHere(guest string, drives raftstate.CDROM) string {
 	var reasons []string
 	for _, d := range drives.Discs() {

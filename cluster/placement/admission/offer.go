@@ -20,23 +20,23 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// A forecast is about all guests on all hosts, which is too many questions for Bars. So each host answers them ahead, once for all guests that need the
-// same, and tells with what it says of itself.
+// A forecast covers all guests on all hosts, which would be too many calls of Ineligible. So each host computes the
+// answers in advance, once for all guests with the same needs, and includes them in its report.
 
-// Offers keeps what this host offers.
+// Offers maintains the resources that this host advertises.
 type Offers struct {
 	h    *Hosts
 	last atomic.Pointer[hostinfo.Offer]
 }
 
-// NewOffers makes Offers that know nothing of disks and files yet.
+// NewOffers returns an Offers that has not checked disks and files yet.
 func NewOffers(h *Hosts) *Offers {
 	o := &Offers{h: h}
 	o.last.Store(o.machine())
 	return o
 }
 
-// Own is the last offer. It waits for no file system.
+// Own returns the last offer. It does not wait for any file system.
 func (o *Offers) Own() *hostinfo.Offer { return o.last.Load() }
 
 func (o *Offers) machine() *hostinfo.Offer {
@@ -44,7 +44,7 @@ func (o *Offers) machine() *hostinfo.Offer {
 	return &hostinfo.Offer{Room: c.Room, Labels: c.Labels, MemoryBytes: c.Memory(sensors.ReadMemory("/proc").Total << 10), CPUs: runtime.NumCPU()}
 }
 
-// Run renews the offer until ctx ends, while wanted says that somebody has use for it. A file system that hangs holds it up, and nobody else.
+// Run refreshes the offer until ctx ends, whenever wanted returns true. A hung file system blocks only this loop.
 func (o *Offers) Run(ctx context.Context, wanted func() bool) {
 	for more := true; more; more = throttle.Sleep(ctx, o.h.p.Config.Timeouts.Standby.D()) {
 		if wanted() {
@@ -106,7 +106,8 @@ func (o *Offers) lacks() (all []string) {
 	return all
 }
 
-// Needs is the same for all guests that need the same files, networks and programs of a host; "": none.
+// Needs returns a key that is equal for all guests that need the same files, networks and binaries of a host, or "" if
+// a guest needs none.
 func Needs(a *raftstate.Assignment) string {
 	s := &a.Spec
 	var text []byte
@@ -144,13 +145,14 @@ func needsKey(text []byte) string {
 	return hex.EncodeToString(sum[:6])
 }
 
-// WithImage names the first of some hosts that has an image for a guest that is not made yet; "": none says so.
+// WithImage returns the first of hosts that has an image for a guest that does not exist yet, or "" if none reports
+// one.
 func (h *Hosts) WithImage(ctx context.Context, guest string, s raftstate.Spec, hosts []string) string {
 	has := make([]bool, len(hosts))
 	var wg sync.WaitGroup
 	for i, host := range hosts {
 		wg.Go(func() {
-			there, _ := h.images(ctx, host, imageQuestion{Guest: guest, Spec: s}) // of a host that does not say, nothing is known
+			there, _ := h.images(ctx, host, imageQuestion{Guest: guest, Spec: s}) // an unresponsive host counts as having none
 			has[i] = there.Has
 		})
 	}

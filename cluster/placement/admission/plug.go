@@ -11,12 +11,13 @@ import (
 )
 
 const (
-	// plugTime is how long an order waits for devices to come or go. They still do afterwards.
+	// plugTimeout is how long an operation waits for devices to be plugged or unplugged. That continues afterwards.
 	plugTime = 20 * time.Second
 	plugLook = 100 * time.Millisecond
 )
 
-// AwaitSteps waits until a guest's disks and network cards have come or gone, or can't. It returns the guest as it is then, and why they have not.
+// AwaitHotplug waits until a guest's disks and NICs have been plugged or unplugged, or are stuck. It returns the
+// guest's assignment at that time, and the reasons for any that are pending.
 func (h *Hosts) AwaitSteps(ctx context.Context, guest string) (a raftstate.Assignment, why []string, err error) {
 	for end := time.Now().Add(plugTime); ; {
 		if a, err = h.p.Node.Find(guest); err != nil || len(a.Steps()) == 0 {
@@ -41,7 +42,8 @@ func (h *Hosts) AwaitSteps(ctx context.Context, guest string) (a raftstate.Assig
 	}
 }
 
-// plugging is what the guest's process on this host says of devices that come or go. none: it knows nothing of that.
+// plugging returns the hot plug status of the guest's process on this host. unsupported is true if the process lacks
+// hot plug.
 func (h *Hosts) plugging(guest string) (told *ipc.Plugging, none bool) {
 	for _, p := range h.p.Supervisors.Processes() {
 		if _, s, said := p.Said(); p.Guest == guest && said {

@@ -24,53 +24,54 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// roomQuestion asks a host whether it could hold a copy of a guest.
+// capacityRequest asks a host whether it could hold a copy of a guest.
 type roomQuestion struct {
 	Guest   string         `json:"guest"`
 	Created uint64         `json:"created"`
 	Spec    raftstate.Spec `json:"spec"`
 }
 
-// room is what a host has for a copy of a guest.
+// capacity describes a host's resources for a copy of a guest.
 type room struct {
-	Lacks []string `json:"lacks,omitempty"` // for people
-	// Nets are those of Lacks that are about network cards. The others are about files.
+	Lacks []string `json:"lacks,omitempty"` // for users
+	// Nets are those of Lacks that are about NICs. The others are about files.
 	Nets []string `json:"nets,omitempty"`
-	// Large are disks for which this host's file system has no files that are large enough. They are among Lacks, too.
+	// Large are the disks that exceed the maximum file size of this host's file system. They are also in Lacks.
 	Large []string `json:"large,omitempty"`
 	// Field is what the first of Nets and Large concerns, for errdefs.At.
 	Field string `json:"field,omitempty"`
 	// Storage are those of Lacks that are about named storage.
 	Storage []string `json:"storage,omitempty"`
-	// Fixed is why the guest's disks can't become larger while a process of this host has them.
+	// Fixed is why the guest's disks can't grow while a process on this host has them open.
 	Fixed string `json:"fixed,omitempty"`
-	// NoVLANs says that the guest's process here runs a version without VLANs. Before level 4.
+	// NoVLANs is true if the guest's process here runs a version without VLANs (before level 4).
 	NoVLANs bool `json:"no_vlans,omitempty"`
-	// NoUntagged says the same of NICs that carry only untagged frames (until level 6).
+	// NoUntagged is the same for NICs that carry only untagged frames (until level 6).
 	NoUntagged bool `json:"no_untagged,omitempty"`
-	// NoEmulation says the same of SATA disks and e1000 NICs (before level 5).
+	// NoEmulation is the same for SATA disks and e1000 NICs (before level 5).
 	NoEmulation bool `json:"no_emulation,omitempty"`
-	// Plugging is what the guest's process here says of devices that come or go, and NoPlugs that it can't do that.
+	// Plugging is the hot plug status of the guest's process here. NoPlugs is true if it does not support hot plug.
 	Plugging *ipc.Plugging `json:"plugging,omitempty"`
 	NoPlugs  bool          `json:"no_plugs,omitempty"`
-	// Suspends says that the guest's processes here can save its memory, and ImageBytes is the room in its directory.
+	// Suspends is true if the guest's processes here can save its memory. ImageBytes is the free space in its
+	// directory.
 	Suspends   bool   `json:"suspends,omitempty"`
 	ImageBytes uint64 `json:"image_bytes,omitempty"`
-	// Fails is why the guest's processes can't live here, where that has been so several times in a row.
+	// Fails is why the guest's processes fail here, if they have done so several times in a row.
 	Fails string `json:"fails,omitempty"`
-	// Disks are the bytes that each disk of a copy takes here already; a device of its own has no need of any.
+	// Disks has the bytes that each disk of a copy already takes here. A disk on a block device needs none.
 	Disks     []diskRoom `json:"disks"`
 	FreeBytes uint64     `json:"free_bytes"`
 	StateDir  string     `json:"state_dir"`
-	// MemoryBytes are what the guest's processes take here, and AvailableBytes what others could still have; 0: not known.
+	// MemoryBytes is what the guest's processes use here, and AvailableBytes what is still free; 0 if unknown.
 	MemoryBytes    uint64 `json:"memory_bytes,omitempty"`
 	AvailableBytes uint64 `json:"available_bytes,omitempty"`
-	// TotalBytes are the host's memory, and CPUs its processors; 0: not known.
+	// TotalBytes is the host's memory, and CPUs its CPU count; 0 if unknown.
 	TotalBytes uint64 `json:"total_bytes,omitempty"`
 	CPUs       int    `json:"cpus,omitempty"`
-	// Zone is the host's time zone (zoneOf); "": not known.
+	// Zone is the host's time zone (zoneOf); "" if unknown.
 	Zone string `json:"zone,omitempty"`
-	// Devices are as in imageAnswer.
+	// Devices are as in imageResponse.
 	Devices []string `json:"devices,omitempty"`
 }
 
@@ -82,7 +83,7 @@ type diskRoom struct {
 	NoStorage bool         `json:"no_storage,omitempty"`
 }
 
-// room asks a host what it has for a copy of a guest.
+// queryCapacity asks a host for its resources for a copy of a guest.
 func (h *Hosts) room(ctx context.Context, host string, a raftstate.Assignment) (there room, err error) {
 	q := roomQuestion{Guest: a.Guest, Created: a.Created, Spec: a.Spec}
 	if host == h.p.Config.Name {
@@ -94,7 +95,7 @@ func (h *Hosts) room(ctx context.Context, host string, a raftstate.Assignment) (
 	return there, err
 }
 
-// AnswerRoom tells another member what this host has for a copy of a guest.
+// AnswerCapacity reports this host's resources for a copy of a guest to another member.
 func (h *Hosts) AnswerRoom(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q roomQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -146,7 +147,7 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	dir := cfg.GuestDir(q.Guest)
 	created, err := disks.Created(dir)
 	lacks(err)
-	ours := created == 0 || created == q.Created // what an earlier guest has left is moved away, and goes on taking room
+	ours := created == 0 || created == q.Created // an earlier guest's files are moved away, but still take space
 	now, _ := h.p.Node.Guest(q.Guest)
 	if err := checkTotalSize(now.Spec, q.Spec); err != nil {
 		here.Lacks, here.Large = append(here.Lacks, err.Error()), append(here.Large, err.Error())
@@ -200,12 +201,13 @@ func (h *Hosts) roomHere(q roomQuestion) (room, error) {
 	free, err := sensors.FreeBytes(cfg.StateDir)
 	lacks(err)
 	here.FreeBytes = free
-	beside, _ := space.Of(dir) // otherwise nothing is free
+	beside, _ := space.Of(dir) // on error nothing is free
 	here.ImageBytes = beside.Above(space.Floor)
 	return here, nil
 }
 
-// fixed says why a guest's disks can't become larger on this host while it runs; "": they can, or there is no process that has them.
+// resizeBlocker returns why a running guest's disks can't grow on this host. It returns "" if they can, or if no
+// process has them open.
 func (h *Hosts) fixed(guest string) string {
 	for _, p := range h.p.Supervisors.Processes() {
 		if p.Guest == guest && !p.Follows(ipc.GrowsDisks) {
@@ -219,7 +221,7 @@ func badName(guest string) error {
 	return fmt.Errorf("%w: %q is not a valid guest name", errdefs.ErrRefused, guest)
 }
 
-// short says what a copy needs besides what it has, and the host has not got; source is the one that is copied.
+// shortages lists the additional resources that a copy of source needs and the host lacks.
 func (r room) short(source room) (lacks []string) {
 	missing := func(i int) uint64 {
 		if i >= len(source.Disks) {
@@ -232,14 +234,14 @@ func (r room) short(source room) (lacks []string) {
 			lacks = append(lacks, fmt.Sprintf("the guest's disks need %d MiB more, but %d are left in %s", (n.Bytes+1<<20-1)>>20, n.FreeBytes>>20, n.Path))
 		}
 	}
-	// Where memory runs out the kernel ends processes, and those may be other guests'.
+	// If memory runs out, the kernel kills processes, possibly those of other guests.
 	if memory := source.MemoryBytes; memory > r.MemoryBytes+r.AvailableBytes && r.AvailableBytes > 0 {
 		lacks = append(lacks, fmt.Sprintf("the guest needs %d MiB of memory, but %d are available", memory>>20, (r.MemoryBytes+r.AvailableBytes)>>20))
 	}
 	return lacks
 }
 
-// resident is the memory that a guest's processes take on this host.
+// resident returns the memory that a guest's processes use on this host.
 func (h *Hosts) resident(guest string) (bytes uint64) {
 	for _, p := range h.p.Supervisors.Processes() {
 		if p.Guest != guest {

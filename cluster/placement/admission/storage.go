@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// Storage lists that of all hosts. One that does not answer has a single entry, with the problem.
+// Storage lists the storage of all hosts. An unresponsive host has a single entry, with the problem.
 func (h *Hosts) Storage(ctx context.Context) []hostinfo.Storage {
 	ctx, cancel := context.WithTimeout(ctx, diskusage.Patience+peers.AnswerTime)
 	defer cancel()

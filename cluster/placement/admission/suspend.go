@@ -9,10 +9,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// imageSpare is the room that is asked for beside that of the guest's memory, in bytes: for its machine's state. The host has deducted space.Floor.
+// imageOverhead is the space required for the machine state in addition to the guest's memory, in bytes. The host has
+// already deducted space.Floor.
 const imageSpare = 64 << 20
 
-// CheckSuspend says why a host with a copy of a running guest could not save its memory.
+// CheckSuspend returns an error if a host with a copy of a running guest could not save its memory.
 func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error {
 	for _, p := range a.ProcessIDs() {
 		if a.Mirrored && p == a.Replica {
@@ -29,7 +30,8 @@ func (h *Hosts) CheckSuspend(ctx context.Context, a raftstate.Assignment) error 
 	return nil
 }
 
-// lacksForImage counts all of the guest's memory: until it stands still it can fill it with what does not compress.
+// lacksForImage counts all of the guest's memory, because the guest can fill it with incompressible data until it is
+// paused.
 func (r room) lacksForImage(s raftstate.Spec) string {
 	switch need := s.MemoryBytes + imageSpare; {
 	case !r.Suspends:
@@ -40,7 +42,7 @@ func (r room) lacksForImage(s raftstate.Spec) string {
 	return ""
 }
 
-// suspends says whether this host's processes of a guest can save its memory.
+// suspends reports whether this host's processes of a guest can save its memory.
 func (h *Hosts) suspends(guest string) bool {
 	for _, p := range h.p.Supervisors.Processes() {
 		if p.Guest == guest && (!p.Follows(ipc.OrderSuspend) || h.p.Supervisors.Encrypts() && !p.Follows(ipc.EncryptsMemory)) {

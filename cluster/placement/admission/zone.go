@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// zoneOf is a time zone as a hardware clock meets it: its distance from UTC in January and in July.
+// zoneOf describes a time zone as it affects a hardware clock: by its UTC offsets in January and in July.
 func zoneOf(now time.Time) string {
 	at := func(m time.Month) string {
 		return time.Date(now.Year(), m, 15, 12, 0, 0, 0, now.Location()).Format("UTC-07:00")
@@ -19,8 +19,8 @@ func zoneOf(now time.Time) string {
 	return at(time.January)
 }
 
-// otherZones warns of a guest whose hardware clock shows its host's local time, if its hosts disagree on that. zones are by the spec's hosts;
-// "": not known.
+// otherZones returns a warning if a guest's hardware clock shows local time and its hosts' time zones differ. zones is
+// indexed like the spec's hosts, with "" if unknown.
 func otherZones(s raftstate.Spec, zones []string) (warnings []string) {
 	var told []string
 	seen := map[string]bool{}

@@ -1,7 +1,9 @@
-// Package eligibility answers who may have a guest, and whether a majority is left. It is pure, and the only place that answers these.
+// Package eligibility decides which hosts may have a guest, and whether a quorum remains. It does no I/O, and is the
+// only place that decides this.
 //
-// Whoever gives a guest to a host, promises to do so, or refuses an order because of a host collects what is known of that host, as a Place, and
-// repeats the answer. The manual prints the table (docs/readiness.md).
+// Code that assigns a guest to a host, predicts such an assignment, or refuses an operation because of a host collects
+// the facts about the host in a Candidate, and uses the answer from here. The manual prints the table
+// (docs/readiness.md).
 package eligibility
 
 import (
@@ -13,47 +15,51 @@ import (
 type Purpose int
 
 const (
-	// NewReplica has a host get a copy of a guest.
+	// NewReplica gives the host a copy of a guest.
 	NewReplica Purpose = iota
-	// Switchover has a guest run on its replica's host because an operator wants it so. It could as well stay.
+	// Switchover moves a guest to its replica's host at an operator's request. The guest could just as well stay.
 	Switchover
-	// Relief has a guest run there because its own host can't serve it, or soon can't. Package diagnosis compares the two.
+	// Relief moves a guest there because its own host can't serve it, or soon won't. Package diagnosis compares the two
+	// hosts.
 	Relief
-	// Departure has a guest run there because it is to leave its own host, which is in maintenance, or whose daemon ends. It could still stay.
+	// Departure moves a guest there because its own host is in maintenance, or its daemon is exiting. The guest could
+	// still stay.
 	Departure
-	// LastResort has a guest run there because its own host is being switched off: the guest would be off otherwise.
+	// LastResort moves a guest there because its own host is being switched off, so that the guest would otherwise be
+	// down.
 	LastResort
 
 	purposes
 )
 
-// obstacle is something about a host that may keep a guest away.
+// obstacle is a condition of a host that may make it ineligible.
 type obstacle int
 
 const (
-	unfit      obstacle = iota // its processor can't run the guest
-	fenced                     // another member switches it off
-	silent                     // its daemon does not answer, and a replica's process starts nothing without it
-	ends                       // its daemon is about to end, or the machine
+	unfit      obstacle = iota // its CPU can't run the guest
+	fenced                     // another member is fencing it
+	silent                     // its daemon does not respond, and a replica starts nothing without it
+	ends                       // its daemon or the whole host is about to stop
 	failing                    // its hardware is about to fail
-	flapping                   // it has lost guests again and again
+	flapping                   // it has lost guests repeatedly
 	maintained                 // it is in maintenance
 	cutOff                     // the guest would have no network there
 
 	obstacles
 )
 
-// answer says whether a host with an obstacle is good enough.
+// answer is whether a host with an obstacle is eligible.
 type answer string
 
 const (
 	no     answer = ""
 	yes    answer = "yes"
-	better answer = "if that host is healthier" // than on its own host: package diagnosis says so
+	better answer = "if that host is healthier" // than the guest's own host, according to package diagnosis
 )
 
-// table has the rule. Three reasons decide a cell. A good copy is used before a guest is left off, as it would be if the other host lost its power.
-// A guest that would be brought back at once is not sent away. And who can stay without harm is not put at risk.
+// table holds the rules. Three principles decide each cell. A good copy is used rather than leaving a guest down, as it
+// would be if the other host lost power. A guest that would be moved back at once is not moved. A guest that can safely
+// stay is not put at risk.
 var table = [obstacles][purposes]answer{
 	//          NewReplica Switchover Relief Departure LastResort
 	unfit:      {no, no, no, no, no},
@@ -66,18 +72,18 @@ var table = [obstacles][purposes]answer{
 	cutOff:     {yes, no, better, no, yes},
 }
 
-// Place is what is known of a host as the place of one guest. What is not known keeps no guest away.
+// Candidate holds what is known about a host as the location of one guest. Unknown facts never make it ineligible.
 type Place struct {
 	Host        string
-	Unfit       string            // why its processor can't run the guest
-	Out         []raftstate.Out   // for what the cluster keeps it out
-	Maintenance *maintenance.Host // nil: it is in none
-	Silent      string            // why there is no answer from its daemon
-	Ends        bool              // its daemon gives its guests away
+	Unfit       string            // why its CPU can't run the guest
+	Out         []raftstate.Out   // its quarantine entries
+	Maintenance *maintenance.Host // nil if it is not in maintenance
+	Silent      string            // why its daemon does not respond
+	Ends        bool              // its daemon is evacuating its guests
 	CutOff      string            // why the guest would have no network there
 }
 
-// Bars says why a host is not good enough for a purpose, or "".
+// Ineligible returns why a host is not eligible for a purpose, or "".
 func (p *Place) Bars(purpose Purpose) string {
 	for o := range obstacles {
 		if table[o][purpose] != no {
@@ -90,7 +96,7 @@ func (p *Place) Bars(purpose Purpose) string {
 	return ""
 }
 
-// has says that there is an obstacle, for people; "": there is none.
+// describe describes an obstacle for users, or returns "" if the host does not have it.
 func (p *Place) has(o obstacle) string {
 	switch o {
 	case unfit:
@@ -117,7 +123,7 @@ func (p *Place) has(o obstacle) string {
 	return ""
 }
 
-// kindOf is the obstacle that a host is kept out for. Reasons of a later version may be as bad as the worst.
+// kindOf returns the obstacle for a quarantine entry. An unknown kind from a later version is treated as the worst.
 func kindOf(o raftstate.Out) obstacle {
 	switch o.Kind {
 	case raftstate.OutFailing:

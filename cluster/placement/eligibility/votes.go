@@ -2,16 +2,16 @@ package eligibility
 
 import "slices"
 
-// Vote is one of those who decide.
+// Vote is a voting member.
 type Vote struct {
 	Name    string
 	Answers bool
 }
 
-// Votes are all who decide.
+// Votes are all voting members.
 type Votes []Vote
 
-// Without are the same votes while some members do not answer.
+// Without returns a copy in which the named members do not respond.
 func (v Votes) Without(names ...string) Votes {
 	v = slices.Clone(v)
 	for i := range v {
@@ -20,7 +20,7 @@ func (v Votes) Without(names ...string) Votes {
 	return v
 }
 
-// Who names those that answer, or those that don't.
+// Names returns the members that respond, or those that don't.
 func (v Votes) Who(answer bool) (all []string) {
 	for _, one := range v {
 		if one.Answers == answer {
@@ -30,11 +30,12 @@ func (v Votes) Who(answer bool) (all []string) {
 	return all
 }
 
-// Needed is how many have to answer for a decision.
+// Needed returns the size of a quorum.
 func (v Votes) Needed() int { return len(v)/2 + 1 }
 
-// Spare is how many of those that answer may be lost before nothing can be decided; less than 0: so many are missing already.
+// Spare returns how many responding members can be lost without losing the quorum. If it is negative, that many are
+// already missing.
 func (v Votes) Spare() int { return len(v.Who(true)) - v.Needed() }
 
-// Decide says whether enough of them answer.
+// HasQuorum reports whether enough members respond.
 func (v Votes) Decide() bool { return v.Spare() >= 0 }

@@ -7,13 +7,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// KeptOut says that a host is kept out, why, and what to do.
+// QuarantineText explains why a host is quarantined, and what to do.
 func KeptOut(o raftstate.Out) string {
 	text, remedy := KeptOutWords(o)
 	return text + "; " + remedy
 }
 
-// KeptOutWords are the two halves of it: what it is kept out for, and what to do.
+// QuarantineParts returns the two parts of QuarantineText: the reason and the remedy.
 func KeptOutWords(o raftstate.Out) (text, remedy string) {
 	if o.Kind == raftstate.OutFencing {
 		return fmt.Sprintf("%s is quarantined while %s fences it (%s)", o.Host, o.By, o.Reason), fmt.Sprintf("if that host is gone, `pollux member reset %s` ends the quarantine", textfmt.Shell(o.Host))

@@ -1,15 +1,15 @@
-// Package quarantine keeps replicas away from hosts that can't be trusted with one: a host that has lost guests again and again, or whose hardware is
-// about to fail. An operator resets it. Hosts that are being fenced are kept out in the same way, by package power. Replicas keep away from hosts in
-// maintenance, too, until that is over.
+// Package quarantine keeps replicas away from hosts that can't be trusted with one: a host that has lost guests
+// repeatedly, or whose hardware is about to fail. An operator ends the quarantine with a reset. Package stonith
+// quarantines hosts in the same way while they are fenced. Replicas also avoid hosts in maintenance.
 //
-// Who calls whom. The daemon makes one Quarantine, a witness's too, and asks it where replicas may go.
+// Every daemon, including a witness's, has one Quarantine, and asks it where replicas may go.
 //
-//	an applied entry        -> Follow, which counts faults and may propose to keep a host out
-//	too many memory errors  -> KeepOut
-//	the daemon's loop       -> Tell, which writes to the event log who is kept out
-//	whoever gives a guest to a host -> Place, Bars: package judge answers
+//	an applied entry         -> Observe, which counts faults and may propose a quarantine
+//	too many memory errors   -> Impose
+//	the daemon's loop        -> LogChanges, which writes quarantines to the event log
+//	assigning a guest        -> Candidate, Ineligible: package eligibility decides
 //
-// The cluster decides who is kept out. A Quarantine only proposes it.
+// The cluster decides which hosts are quarantined. A Quarantine only proposes it.
 package quarantine
 
 import (
@@ -35,7 +35,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// proposeAgain is the pause after a proposal that has not reached a quorum.
+// retryDelay is the delay after a proposal that has not reached a quorum.
 const proposeAgain = 250 * time.Millisecond
 
 // Deps holds the dependencies that the daemon provides.
@@ -46,17 +46,18 @@ type Deps struct {
 	Records  *eventqueue.Recorder
 	Tasks    *taskgroup.Group
 
-	// Out lists the hosts that are kept out, as this member's log has it.
+	// Out lists the quarantined hosts, according to this member's log.
 	Out func() []raftstate.Out
-	// Unfit says why a host's processor can't run a guest, or "".
+	// Unfit returns why a host's CPU can't run a guest, or "".
 	Unfit func(a raftstate.Assignment, host string) string
-	// Document returns a replicated document, as this member's log has it.
+	// Document returns a replicated document, according to this member's log.
 	Document func(kind, name string) docstore.Document
 	// Propose submits a command to Raft and returns the verdict.
 	Propose func(context.Context, raftstate.Command) (raftstate.Verdict, error)
 }
 
-// Quarantine is one member's part in keeping hosts out. Every member counts faults, and the first to count enough proposes.
+// Quarantine is one member's part in quarantining hosts. Every member counts faults, and the first to count enough
+// proposes.
 type Quarantine struct {
 	p Deps
 
@@ -70,13 +71,14 @@ type reason struct {
 	kind raftstate.OutKind
 }
 
-// New makes a Quarantine.
+// New returns a Quarantine.
 func New(p Deps) *Quarantine {
 	return &Quarantine{p: p, faults: diagnosis.NewFaults(p.Flapping), telling: map[reason]bool{}}
 }
 
-// Follow takes the next assignment of a guest that Raft has applied, and returns the one before. lost is the host that has just lost the guest by a
-// fault, or "". Follow proposes to keep a host out that does so too often. Only live entries count. It does not block.
+// Observe takes the next assignment of a guest that Raft has applied, and returns the previous one. lost is the host
+// that has just lost the guest through a fault, or "". Observe proposes to quarantine a host that does so too often.
+// Only live entries count. It does not block.
 func (c *Quarantine) Follow(a raftstate.Assignment, exists, live bool) (was raftstate.Assignment, lost string) {
 	c.mu.Lock()
 	was, lost, flapping := c.faults.Take(fencing.Boot(), a, exists, live)
@@ -87,7 +89,8 @@ func (c *Quarantine) Follow(a raftstate.Assignment, exists, live bool) (was raft
 	return was, lost
 }
 
-// KeepOut proposes to keep a host out, until the cluster has decided. It does not block. It returns false if the same proposal is under way.
+// Impose proposes to quarantine a host, retrying until the cluster has decided. It does not block. It returns false if
+// the same proposal is in progress.
 func (c *Quarantine) KeepOut(kind raftstate.OutKind, host, why string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,7 +117,8 @@ func (c *Quarantine) propose(cmd raftstate.Command) {
 	}
 }
 
-// Tell writes to the event log which hosts are kept out since the last call, and which are let in again. It reports whether there are any.
+// LogChanges writes to the event log which hosts were quarantined or released since the last call. It reports whether
+// there were any.
 func (c *Quarantine) Tell() (changed bool) {
 	out := c.p.Out()
 	c.mu.Lock()
@@ -131,17 +135,18 @@ func (c *Quarantine) Tell() (changed bool) {
 	return len(come)+len(gone) > 0
 }
 
-// On returns the entries by which a host is kept out.
+// On returns the quarantine entries of a host.
 func (c *Quarantine) On(host string) []raftstate.Out {
 	return slices.DeleteFunc(slices.Clone(c.p.Out()), func(o raftstate.Out) bool { return o.Host != host })
 }
 
-// Maintenance returns the work for which a host is to be left alone, if there is any.
+// Maintenance returns a host's maintenance, if it is in one.
 func (c *Quarantine) Maintenance(host string) (maintenance.Host, bool) {
 	return maintenance.Of(c.p.Document(maintenance.Kind, host))
 }
 
-// Place is what this member knows of a host as the place of a guest, without a question to the host. The zero assignment stands for any guest.
+// Candidate returns what this member knows about a host as the location of a guest, without querying the host. The zero
+// assignment stands for any guest.
 func (c *Quarantine) Place(a raftstate.Assignment, host string) eligibility.Place {
 	p := eligibility.Place{Host: host, Out: c.On(host)}
 	if c.p.Unfit != nil {
@@ -153,7 +158,7 @@ func (c *Quarantine) Place(a raftstate.Assignment, host string) eligibility.Plac
 	return p
 }
 
-// Bars says why a host is not good enough for a purpose, by what Place knows, or "".
+// Ineligible returns why a host is not eligible for a purpose, based on Candidate, or "".
 func (c *Quarantine) Bars(a raftstate.Assignment, host string, purpose eligibility.Purpose) string {
 	p := c.Place(a, host)
 	return p.Bars(purpose)

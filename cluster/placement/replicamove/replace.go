@@ -1,12 +1,12 @@
 package replicamove
 
-// GuestMove is what becomes of one guest whose host is replaced.
+// GuestMove is the outcome for one guest whose host is replaced.
 type GuestMove struct {
 	Guest string   `json:"guest"`
-	Hosts []string `json:"hosts"` // that it gets
-	Step  string   `json:"step"`  // what is done about it, for people
-	// Done says that it has nothing to do with the old host any more. In a plan: that it will have nothing.
+	Hosts []string `json:"hosts"` // its new hosts
+	Step  string   `json:"step"`  // the action, for users
+	// Done is true if the guest no longer uses the old host or, in a plan, will no longer use it.
 	Done bool `json:"done"`
-	// Problem is what is in the way, and how it is put right.
+	// Problem describes what blocks it, and the remedy.
 	Problem string `json:"problem,omitempty"`
 }

@@ -1,12 +1,14 @@
-// Package replicamove decides how a guest's replica gets from one host to another: its disks are copied ahead, and only then the old one is let go. It is pure.
+// Package replicamove decides how a guest's replica moves from one host to another: its disks are preseeded, and only
+// then is the old replica released. It does no I/O.
 //
-// A move is a replicated document, so it outlasts the order and the daemons. While it is under way the guest's list of hosts has both: the new one in its
-// place, the old one last. Whatever fails meanwhile is dealt with as for any guest with a third host. Who acts on it:
+// A move is a replicated document, so it outlives the request and the daemons. While it is in progress, the guest's
+// host list has both hosts: the new one in its final position, and the old one last. Failures are handled meanwhile as
+// for any guest with a third host. Two packages act on a move:
 //
-//	package supervisor  the new host has a process that takes the disks, and deletes them if the move is given up
-//	package guests  the primary's host has them sent, and takes the steps that Next names
+//	supervisor  the new host runs a process that receives the disks, and deletes them if the move is abandoned
+//	guests      the primary's host has them sent, and takes the steps that Next returns
 //
-// A move gives nobody a right, and nothing that is safe rests on it.
+// A move grants no rights, and no safety property depends on it.
 package replicamove
 
 import (
@@ -19,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Kind is that of the documents. Each has the name of its guest.
+// Kind is the kind of the documents, which are named after their guest.
 const Kind = "move"
 
 // Move is the body of a document.
@@ -27,14 +29,15 @@ type Move struct {
 	Created uint64 `json:"created"` // of the guest
 	From    string `json:"from"`
 	To      string `json:"to"`
-	// Hosts are those that the guest is to have in the end, and Before those that it has again if the move is given up.
+	// Hosts are the guest's final hosts, and Before those that it gets back if the move is abandoned.
 	Hosts  []string `json:"hosts"`
 	Before []string `json:"before"`
-	// GivenUp says why it was; "": it is under way.
+	// GivenUp is why the move was abandoned, or "" while it is in progress.
 	GivenUp string `json:"given_up,omitempty"`
 }
 
-// Of reads the document of a guest. False: there is none, it is of an earlier guest of that name, or somebody has given the guest other hosts since.
+// Of reads a guest's move. ok is false if there is none, it belongs to an earlier guest of that name, or the guest's
+// hosts have been changed since.
 func Of(d docstore.Document, a *raftstate.Assignment) (m Move, ok bool) {
 	if d.Version == 0 || json.Unmarshal(d.Body, &m) != nil || m.Created != a.Created || raftstate.CheckHosts(m.Hosts) != nil {
 		return Move{}, false
@@ -42,10 +45,11 @@ func Of(d docstore.Document, a *raftstate.Assignment) (m Move, ok bool) {
 	return m, slices.Equal(a.Spec.Hosts, m.During()) || m.GivenUp != "" && slices.Equal(a.Spec.Hosts, m.Before)
 }
 
-// ForMaintenance says that the old host stays among the guest's: the replica only gets out of the way of work there.
+// ForMaintenance reports whether the old host stays in the guest's list, because the replica only leaves it for
+// maintenance.
 func (m Move) ForMaintenance() bool { return slices.Contains(m.Hosts, m.From) }
 
-// During are the guest's hosts while the move is under way.
+// During returns the guest's hosts while the move is in progress.
 func (m Move) During() []string {
 	if m.ForMaintenance() {
 		return m.Hosts
@@ -53,34 +57,35 @@ func (m Move) During() []string {
 	return append(slices.Clone(m.Hosts), m.From)
 }
 
-// Facts are what the host that carries a move out knows of it.
+// Facts are what the host that drives a move knows about it.
 type Facts struct {
-	Maintenance bool                // the old host is in it
-	Old         bool                // the primary's process, or the one on the new host, is of a version that copies nothing ahead
-	Taker       raftstate.ProcessID // the process on the new host; zero: it has none, or does not answer
-	Full        string              // why that has found no room
-	Copy        *ipc.Ahead          // what the primary says; nil: it copies nothing
-	Stuck       string              // what has kept the move from getting anywhere for too long; "": nothing has
+	Maintenance bool                // the old host is in maintenance
+	Old         bool                // the primary's or the new host's process is too old to preseed
+	Taker       raftstate.ProcessID // the process on the new host; zero if it has none, or does not respond
+	Full        string              // why that process has run out of space
+	Copy        *ipc.Ahead          // the primary's status; nil if it is not preseeding
+	Stuck       string              // why the move has stalled for too long; "" if it has not
 	Others      bool                // another guest has to be protected first
 	Busy        bool                // a backup or a similar operation is reading the old replica
 }
 
-// Step is what is done about a move now.
+// Step is the next action for a move.
 type Step int
 
 const (
 	Wait    Step = iota
-	Copy         // have the primary copy the disks to the taker
-	Finish       // let the old replica go, if it still is one, and give the guest its hosts
-	GiveUp       // say why in the document
-	Restore      // give the guest the hosts that it had
+	Copy         // have the primary copy the disks to the target
+	Finish       // release the old replica, if it still is one, and set the final hosts
+	GiveUp       // record the reason in the document
+	Restore      // give the guest its previous hosts
 	Forget       // remove the document
 )
 
-// breaksMax bounds the attempts of a copy that gets far each time, and never to its end: over a sector that can't be read, for one.
+// maxInterruptions limits the attempts of a copy that makes progress each time but never finishes, for example because
+// of an unreadable sector.
 const breaksMax = 10
 
-// Next decides. why is that of GiveUp.
+// Next returns the next step. why is the reason for GiveUp.
 func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 	if m.GivenUp != "" {
 		// A guest without a replica keeps every host that could give it one.
@@ -99,7 +104,7 @@ func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 	case holds != "":
 		return GiveUp, holds
 	case !protects && (a.Mode != raftstate.Solo || !f.Taker.IsZero() && f.Full == ""):
-		return Finish, "" // there is no protection by the old host left to keep
+		return Finish, "" // the old host no longer provides any protection
 	case f.Full != "":
 		return GiveUp, fmt.Sprintf("%s lacks capacity: %s", m.To, f.Full)
 	case f.Stuck != "":
@@ -110,7 +115,7 @@ func Next(a raftstate.Assignment, m Move, f Facts) (step Step, why string) {
 		return Wait, ""
 	case !f.Old && (f.Copy == nil || f.Copy.To != f.Taker):
 		return Copy, ""
-	case f.Busy && !f.Maintenance: // a host in maintenance may be switched off at any moment
+	case f.Busy && !f.Maintenance: // a host in maintenance may be switched off at any time
 		return Wait, ""
 	case (f.Old || f.Copy.Ready) && !f.Others:
 		return Finish, ""
@@ -122,19 +127,19 @@ func notIn(hosts []string) func(string) bool {
 	return func(h string) bool { return !slices.Contains(hosts, h) }
 }
 
-// Status is a move as people are told of it.
+// Status is a move as shown to users.
 type Status struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Hosts are those that the guest is to have in the end.
+	// Hosts are the guest's final hosts.
 	Hosts []string `json:"hosts"`
-	// Copy is how far the disks are; missing: they are not being copied.
+	// Copy is the progress of the disks; nil if they are not being copied.
 	Copy *ipc.Ahead `json:"copy,omitempty"`
-	// GivenUp says why it was, for some minutes.
+	// GivenUp is why the move was abandoned. It is shown for some minutes.
 	GivenUp string `json:"given_up,omitempty"`
 }
 
-// Text says it in a sentence without its guest.
+// Text describes the move in a sentence that does not name the guest.
 func (s Status) Text() string {
 	text := fmt.Sprintf("its replica is moving from %s to %s: ", s.From, s.To)
 	switch c := s.Copy; {

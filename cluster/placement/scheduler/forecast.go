@@ -17,11 +17,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// poolFrom is from how many hosts on there is a forecast. Of a pair everybody knows what its loss leaves.
+// minPoolHosts is the number of hosts from which there is a forecast. For a pair, the effect of a loss is obvious.
 const poolFrom = 3
 
-// outlook is what was worked out last. It stands while Raft has applied nothing and hosts and guests are as they were, and for as long as hosts take to
-// tell of their disks anew.
+// forecastCache holds the last results. They stay valid while Raft applies nothing and hosts and guests are unchanged,
+// for at most the interval at which hosts report their disks.
 type outlook struct {
 	mu   sync.Mutex
 	of   uint64
@@ -30,12 +30,12 @@ type outlook struct {
 	err  error
 
 	forecast *placement.Forecast
-	plan     *placement.Plan // nil: nobody has asked for it
+	plan     *placement.Plan // nil until it is requested
 }
 
 var seed = maphash.MakeSeed()
 
-// fingerprint differs between pictures whose pools differ in more than the room on disks.
+// fingerprint differs between cluster views whose pools differ in more than free disk space.
 func fingerprint(view *clusterview.ClusterView) uint64 {
 	var h maphash.Hash
 	h.SetSeed(seed)
@@ -53,7 +53,7 @@ func fingerprint(view *clusterview.ClusterView) uint64 {
 	return h.Sum64()
 }
 
-// renew brings the outlook up to a picture. Its lock is held.
+// refreshCache updates the cache for a cluster view. The caller holds the cache's mutex.
 func (s *Placer) renew(view *clusterview.ClusterView) *outlook {
 	o := &s.outlook
 	if of := fingerprint(view); of != o.of || view.Now.Sub(o.at) > s.p.Config.Timeouts.Standby.D() {
@@ -67,7 +67,7 @@ func (s *Placer) renew(view *clusterview.ClusterView) *outlook {
 	return o
 }
 
-// IsPool says whether the cluster has hosts enough for a choice.
+// IsPool reports whether the cluster has enough hosts for a choice.
 func (s *Placer) IsPool() bool {
 	hosts := 0
 	for _, m := range s.p.Node.Members() {
@@ -78,7 +78,7 @@ func (s *Placer) IsPool() bool {
 	return hosts >= poolFrom
 }
 
-// Forecast is that of a picture; nil: there is none. It is shared: nobody may change it.
+// Forecast returns the forecast for a cluster view, or nil if there is none. The result is shared and read-only.
 func (s *Placer) Forecast(view *clusterview.ClusterView) *placement.Forecast {
 	if !s.IsPool() {
 		return nil
@@ -88,7 +88,7 @@ func (s *Placer) Forecast(view *clusterview.ClusterView) *placement.Forecast {
 	return s.renew(view).forecast
 }
 
-// Plan is the forecast of a picture, also that of a pair, and what would be done.
+// Plan returns the forecast for a cluster view, even for a pair of hosts, and the steps that would be taken.
 func (s *Placer) Plan(view *clusterview.ClusterView) (*placement.Forecast, *placement.Plan, error) {
 	s.outlook.mu.Lock()
 	defer s.outlook.mu.Unlock()
@@ -100,14 +100,15 @@ func (s *Placer) Plan(view *clusterview.ClusterView) (*placement.Forecast, *plac
 	return o.forecast, o.plan, o.err
 }
 
-// Warnings say what speaks against a guest's running, with a rule or without one: that no host could be lost any more, or that the rule is not kept.
+// Warnings returns the drawbacks of running a guest, with or without a rule: that the cluster could no longer lose a
+// host, or that the rule is violated.
 func (s *Placer) Warnings(ctx context.Context, a raftstate.Assignment, rule *placement.Rule) (all []string) {
 	if rule == nil && !s.IsPool() {
 		return nil
 	}
 	view := s.look(ctx)
 	g := clusterview.Guest{Assignment: a, Health: s.p.Reports.Health(a), Rule: rule}
-	if !a.Runs() { // as it is soon after its start
+	if !a.Runs() { // simulate its state soon after the start
 		g.Desired, g.Mode, g.Primary, g.Gone, g.Unproven = raftstate.DesiredRunning, raftstate.Solo, raftstate.ProcessID{Host: a.CurrentDisk.Host}, nil, nil
 		if i := slices.IndexFunc(a.Spec.Hosts, func(h string) bool { _, answers := view.Hosts[h]; return answers && h != g.Primary.Host }); i >= 0 {
 			g.Mode, g.Replica, g.Health.State = raftstate.Protected, raftstate.ProcessID{Host: a.Spec.Hosts[i]}, health.Protected
@@ -115,7 +116,7 @@ func (s *Placer) Warnings(ctx context.Context, a raftstate.Assignment, rule *pla
 	}
 	pool, err := s.pool(with(view, g))
 	if err != nil {
-		return nil // the status says why
+		return nil // the status reports the reason
 	}
 	f := placement.Foresee(pool)
 	if !f.Enough && len(pool.Hosts) >= poolFrom {
@@ -136,7 +137,8 @@ func (s *Placer) Warnings(ctx context.Context, a raftstate.Assignment, rule *pla
 	return all
 }
 
-// Elsewhere says of each guest whether it would get a copy on another host of the pool if one were left.
+// Reprotectable returns a function that reports whether a guest would get a replica on another host of the pool if this
+// one were gone.
 func (s *Placer) Elsewhere(ctx context.Context, host string) func(guest string) bool {
 	var guests []string
 	if s.Settings().On {
@@ -147,7 +149,8 @@ func (s *Placer) Elsewhere(ctx context.Context, host string) func(guest string) 
 	return func(guest string) bool { return slices.Contains(guests, guest) }
 }
 
-// Instead says for one guest after the other which host it gets where one is replaced by another. A fixed guest gets that other one.
+// Replacements returns a function that chooses, for one guest after the other, its new host when old is replaced with
+// by. A fixed guest gets by.
 func (s *Placer) Instead(ctx context.Context, old, by string) func(guest string) string {
 	if len(s.p.Node.Documents(placement.RuleKind)) == 0 {
 		return func(string) string { return by }

@@ -14,20 +14,22 @@ import (
 )
 
 const (
-	// A host that has failed a guest is not tried for it for shunFirst, and after each further failure for four times as long, up to shunMost.
+	// A host that has failed for a guest is not tried for it for minBackoff, and after each further failure for four
+	// times as long, up to maxBackoff.
 	shunFirst = 30 * time.Second
 	shunMost  = time.Hour
-	// calmMost is how long nothing must have stirred before the hosts are evened out, unless the patience is shorter.
+	// maxQuietPeriod is how long nothing must have changed before the hosts are balanced, unless the host timeout is
+	// shorter.
 	calmMost = time.Minute
 )
 
-// memory is what this member has seen while it led. Another leader begins without it, and waits the longer for that.
+// history is what this member has observed as the leader. A new leader starts without it, and therefore waits longer.
 type memory struct {
 	mu       sync.Mutex
 	shunned  map[[2]string]shun // by guest and host
 	replaces []string
 
-	// The loop alone has these.
+	// Only the leader's loop uses these.
 	guests  map[string]seen
 	stirred time.Time
 }
@@ -37,16 +39,16 @@ type shun struct {
 	until time.Time
 }
 
-// seen is a guest as it has been since some time.
+// observation is the state that a guest has had since some time.
 type seen struct {
 	term   raftstate.Term
 	mode   raftstate.Mode
 	hosts  string
 	since  time.Time
-	coming string // where this member has sent its replica
+	coming string // the host to which this member is moving its replica
 }
 
-// shun keeps a host from a guest for a while.
+// backOff excludes a host for a guest for a while.
 func (m *memory) shun(guest, host string, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,7 +60,7 @@ func (m *memory) shun(guest, host string, now time.Time) {
 	m.shunned[key] = shun{long, now.Add(long)}
 }
 
-// told is what the others need of it for their forecasts; nil: nothing.
+// report returns what other members need for their forecasts, or nil if there is nothing.
 func (m *memory) told(now time.Time) *hostinfo.Placing {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,10 +78,10 @@ func (m *memory) told(now time.Time) *hostinfo.Placing {
 	return p
 }
 
-// Told is what this member tells the others about placement; nil: nothing.
+// Report returns the placement state that this member reports to the others, or nil if there is none.
 func (s *Placer) Told() *hostinfo.Placing { return s.memory.told(time.Now()) }
 
-// replacing has this member tell that it replaces a host, until done is called.
+// replacing makes this member report that it is replacing a host, until done is called.
 func (m *memory) replacing(host string) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -92,8 +94,8 @@ func (m *memory) replacing(host string) (done func()) {
 	}
 }
 
-// follow notes what has changed, and completes the pool of a picture with it. A guest rests for as long as a host is waited for: so what an operator
-// or a fault has just done is not undone at once.
+// observe records what has changed, and adds that to the pool of a cluster view. A changed guest is left alone for
+// hostTimeout, so that what an operator or a fault has just done is not undone at once.
 func (m *memory) follow(view *clusterview.ClusterView, pool *placement.Pool, patience time.Duration) {
 	next := make(map[string]seen, len(view.Guests))
 	for i := range view.Guests {
@@ -107,7 +109,7 @@ func (m *memory) follow(view *clusterview.ClusterView, pool *placement.Pool, pat
 			m.stirred = view.Now
 		}
 		if is.coming != "" && g.Coming == placement.None {
-			if !slices.Contains(a.Spec.Hosts, is.coming) { // the move was given up
+			if !slices.Contains(a.Spec.Hosts, is.coming) { // the move was abandoned
 				m.shun(a.Guest, is.coming, view.Now)
 				g.Barred = g.Barred.With(pool.Host(is.coming))
 			}
@@ -120,7 +122,7 @@ func (m *memory) follow(view *clusterview.ClusterView, pool *placement.Pool, pat
 	pool.Stirred = pool.Stirred || view.Now.Sub(m.stirred) < min(patience, calmMost)
 }
 
-// sent notes where a guest's replica is on its way to; "": nowhere.
+// noteMove records the host to which a guest's replica is moving, or "" for none.
 func (m *memory) sent(guest, to string) {
 	g := m.guests[guest]
 	g.coming = to

@@ -17,16 +17,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// level is that of members which tell of their room, and go on placing when they become the leader.
+// level is the cluster level at which members report their capacity, and continue placement when they become the
+// leader.
 const level = 3
 
-// The limits of the patience.
+// The limits of the host timeout.
 const (
 	PatienceLeast = time.Second
 	PatienceMost  = 7 * 24 * time.Hour
 )
 
-// Set switches placement on or off. A move that is under way goes on.
+// Set switches placement on or off. A move in progress continues.
 func (s *Placer) Set(ctx context.Context, c Settings, operator string) error {
 	old := s.p.Node.Document(Kind, SettingsName)
 	if c == s.Settings() {
@@ -39,7 +40,8 @@ func (s *Placer) Set(ctx context.Context, c Settings, operator string) error {
 	return s.p.Node.Post(ctx, old, c, operations.Name(operator))
 }
 
-// CheckRule refuses a rule that can't be meant: one with a host that there is not, or with labels that no two hosts have.
+// CheckRule refuses a rule that must be a mistake: one that names an unknown host, or that fewer than two hosts
+// satisfy.
 func (s *Placer) CheckRule(ctx context.Context, r *placement.Rule) error {
 	if err := s.p.Node.CheckLevel(level); err != nil {
 		return err
@@ -95,7 +97,8 @@ func (s *Placer) Forget(ctx context.Context, guest string) error {
 	return nil
 }
 
-// Replacing has the leader keep still, and keep guests away from a host, until done is called. It returns when what the leader has begun is over.
+// Replacing pauses the leader's placement, and keeps guests away from a host, until done is called. It returns when the
+// leader's steps in progress have finished.
 func (s *Placer) Replacing(ctx context.Context, host string) (done func(), err error) {
 	done = s.memory.replacing(host)
 	for began := time.Now(); s.Settings().On; {
@@ -112,13 +115,14 @@ func (s *Placer) Replacing(ctx context.Context, host string) (done func(), err e
 	return done, nil //nolint:nilerr // without a pool no step is under way
 }
 
-// Choosing lets one guest after the other be placed: the caller has his turn until he calls done, once the guest is made.
+// Choosing serializes the placement of new guests. The caller calls done once the guest is created.
 func (s *Placer) Choosing() (done func()) {
 	s.choosing.Lock()
 	return s.choosing.Unlock
 }
 
-// Choose finds two hosts for a new guest, and a processor that as many others can give it as possible. The hosts are asked whether they can have it.
+// Choose finds two hosts for a new guest, and a CPU model that as many other hosts as possible support. The hosts are
+// asked whether they can hold the guest.
 func (s *Placer) Choose(ctx context.Context, name string, spec raftstate.Spec, r *placement.Rule) (hosts []string, cpu raftstate.CPUSpec, err error) {
 	a := raftstate.Assignment{Guest: name, Mode: raftstate.Stopped, Desired: raftstate.DesiredStopped, Spec: spec}
 	a.Spec.Hosts = nil
@@ -141,7 +145,7 @@ func (s *Placer) Choose(ctx context.Context, name string, spec raftstate.Spec, r
 	}
 	var said []string
 	for {
-		g.Disk = whole // disks are sparse: room for all of them is better, and not needed
+		g.Disk = whole // disks are sparse: space for their full size is preferred, not required
 		first, second, err := placement.Choose(pool, at)
 		if err != nil {
 			g.Disk = 0
@@ -162,7 +166,7 @@ func (s *Placer) Choose(ctx context.Context, name string, spec raftstate.Spec, r
 	}
 }
 
-// objects names the first of a new guest's hosts that can't have it, and why.
+// firstIneligible returns the first of a new guest's hosts that can't hold it, and why.
 func (s *Placer) objects(ctx context.Context, a raftstate.Assignment, hosts []string) (host string, why error) {
 	for i, host := range hosts {
 		if why := s.p.Hosts.Bars(ctx, a, host); why != "" {
@@ -175,13 +179,13 @@ func (s *Placer) objects(ctx context.Context, a raftstate.Assignment, hosts []st
 	return "", nil
 }
 
-// widest is the processor for a guest's two hosts and for those of the others that go with them.
+// portableCPU returns the CPU model for a guest's two hosts and those of the others that are compatible with them.
 func (s *Placer) widest(asked raftstate.CPUSpec, hosts, others []string) raftstate.CPUSpec {
 	others = slices.DeleteFunc(slices.Clone(others), func(h string) bool { return slices.Contains(hosts, h) })
 	if cpu, err := s.p.Processors.Choose(asked, slices.Concat(hosts, others)); err == nil {
 		return cpu
 	}
-	cpu, _ := s.p.Processors.Choose(asked, hosts) // objects has tried it
+	cpu, _ := s.p.Processors.Choose(asked, hosts) // firstIneligible has tried it
 	for _, h := range others {
 		if wider, err := s.p.Processors.Choose(asked, append(slices.Clip(hosts), h)); err == nil {
 			cpu, hosts = wider, append(slices.Clip(hosts), h)

@@ -21,20 +21,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// survey is a picture on its way to a pool.
+// poolBuilder converts a cluster view to a pool.
 type survey struct {
 	*Placer
 	view    *clusterview.ClusterView
 	pool    *placement.Pool
-	at      map[string]int // the hosts' positions
+	at      map[string]int // of each host in the pool
 	places  []eligibility.Place
 	refused map[string][]string
 	copies  map[string][]placement.Copy
-	barred  map[[3]string]placement.Set // by processor, needs and media
+	barred  map[[3]string]placement.Set // by CPU model, needs and media
 	cut     []int                       // hosts that have lost a network
 }
 
-// pool is a picture as package placement wants it. An error says why nothing can be said.
+// pool converts a cluster view to the input of package placement. It fails if a host has not reported its capacity yet.
 func (s *Placer) pool(view *clusterview.ClusterView) (*placement.Pool, error) {
 	settings := s.Settings()
 	v := &survey{
@@ -67,7 +67,7 @@ func (v *survey) hosts(patience time.Duration) error {
 		if m.Voter {
 			votes = append(votes, eligibility.Vote{Name: m.Name, Answers: answers})
 		}
-		v.pool.Stirred = v.pool.Stirred || m.Version != v.view.Members[0].Version // an upgrade has guests leave one host after the other
+		v.pool.Stirred = v.pool.Stirred || m.Version != v.view.Members[0].Version // an upgrade evacuates one host after the other
 	}
 	v.pool.Replacing = len(replaced) > 0
 	members := slices.SortedFunc(slices.Values(v.view.Members), func(a, b clusterview.Member) int { return strings.Compare(a.Name, b.Name) })
@@ -80,7 +80,7 @@ func (v *survey) hosts(patience time.Duration) error {
 			return fmt.Errorf("%w: %s has not reported its capacity yet", errdefs.ErrRefused, m.Name)
 		}
 		place := v.p.Quarantine.Place(raftstate.Assignment{}, m.Name)
-		decided := place.Bars(eligibility.NewReplica) != "" // by the cluster, and not for a moment
+		decided := place.Bars(eligibility.NewReplica) != "" // by the cluster, not just transiently
 		place.Ends = info.Leaving || info.Ending
 		h := placement.Host{Name: m.Name, Answers: answers, Shut: place.Bars(eligibility.NewReplica), Leave: decided, Decisive: !votes.Without(m.Name).Decide()}
 		if h.Shut == "" && slices.Contains(replaced, m.Name) {
@@ -95,7 +95,7 @@ func (v *survey) hosts(patience time.Duration) error {
 	return nil
 }
 
-// silentFor is for how long a member that does not answer is known not to have done so.
+// silentFor returns how long an unresponsive member is known to have been so.
 func (v *survey) silentFor(m clusterview.Member) time.Duration {
 	switch {
 	case !m.Silent.IsZero():
@@ -106,7 +106,7 @@ func (v *survey) silentFor(m clusterview.Member) time.Duration {
 	return v.view.Now.Sub(v.began)
 }
 
-// offer completes the next host with what it says of itself.
+// offer completes the next host with its own report.
 func (v *survey) offer(h *placement.Host, info *peers.HostInfo) {
 	o, at := info.Offer, len(v.pool.Hosts)
 	h.Room, h.Labels, h.Memory, h.CPUs = o.Room, o.Labels, int64(min(o.MemoryBytes, 1<<50)), o.CPUs
@@ -149,7 +149,7 @@ func lacksStorage(h *placement.Host, s *raftstate.Spec) bool {
 	})
 }
 
-// position is that of a host, or None.
+// position returns the index of a host, or None.
 func (v *survey) position(host string) int {
 	if at, is := v.at[host]; is {
 		return at
@@ -213,7 +213,7 @@ func state(p *clusterview.Guest, g *placement.Guest) placement.State {
 	case !a.Runs() || a.IsGone(a.Primary) || g.Primary == placement.None:
 		return placement.Down
 	case a.Mode == raftstate.Solo && raftstate.Holds(*a, func(host string) bool { return host != a.Primary.Host }) != "":
-		return placement.Down // for the moment in which a new primary has not marked its disk: its list can't change
+		return placement.Down // its list can't change until the new primary has marked its disk
 	case a.Mode == raftstate.Solo:
 		return placement.Solo
 	case g.Replica != placement.None && (health.CanFailOver(p.Health.State) || p.Health.State == health.Switching):
@@ -222,7 +222,7 @@ func state(p *clusterview.Guest, g *placement.Guest) placement.State {
 	return placement.Spoilt
 }
 
-// unable are the hosts whose processors can't run a guest, or that lack what it needs.
+// unfitHosts returns the hosts whose CPUs can't run a guest, or that lack what it needs.
 func (v *survey) unable(a *raftstate.Assignment) (hosts placement.Set) {
 	needs, media := admission.Needs(a), admission.MediaNeeds(a)
 	key := [3]string{a.Spec.CPU.Model, needs, media}
@@ -241,7 +241,8 @@ func (v *survey) unable(a *raftstate.Assignment) (hosts placement.Set) {
 	return hosts
 }
 
-// processes completes a guest with what its processes do. Work that a switchover or a move would break off is left to end.
+// processes completes a guest with the activity of its processes. Work that a switchover or a move would interrupt is
+// allowed to finish.
 func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
 	g.Rests = p.Health.State == health.Switching || p.Health.Copy != nil || p.Drill.Running() != nil || slices.ContainsFunc(p.DiskJobs, func(j hostinfo.DiskJob) bool { return !j.Done })
 	for _, o := range p.Processes {
@@ -252,13 +253,13 @@ func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
 			g.Replica = v.position(o.Host)
 		}
 		g.Rests = g.Rests || o.Status.Export != nil || o.Status.Backup != nil && !o.Status.Backup.Done
-		// It has left that host for want of room, and would do so again.
+		// It has left that host for lack of space, and would do so again.
 		g.Stays = g.Stays || o.Host == p.Replica.Host && (o.Status.NoRoom != "" || o.Status.LackedRoom)
 	}
 	if g.State != placement.Protected {
 		return
 	}
-	// Only where an operator could send it, and where it would not be sent away from again.
+	// Switch over only to a host that an operator could choose, and from which it would not be evacuated again.
 	place := v.places[g.Replica]
 	if lost := v.view.Hosts[place.Host].CutOff(p.Assignment); len(lost) > 0 {
 		place.CutOff = lost[0].Text
@@ -266,7 +267,8 @@ func (v *survey) processes(p *clusterview.Guest, g *placement.Guest) {
 	g.Stays = g.Stays || g.Barred.Has(g.Replica) || place.Bars(eligibility.Switchover) != "" || place.Bars(eligibility.Relief) != ""
 }
 
-// with is a picture that has a guest as it would be after an order. The guest need not be in it yet.
+// withGuest returns a copy of a cluster view with a guest as it would be after an operation. The guest need not be in
+// it yet.
 func with(view *clusterview.ClusterView, g clusterview.Guest) *clusterview.ClusterView {
 	after := *view
 	i, there := slices.BinarySearchFunc(view.Guests, g.Guest, func(o clusterview.Guest, name string) int { return strings.Compare(o.Guest, name) })

@@ -1,15 +1,15 @@
-// Package scheduler finds hosts for the guests of the pool. Package placement decides; this one tells it how the cluster is, and carries its steps out by
-// the orders that operators have, too.
+// Package scheduler finds hosts for pooled guests. Package placement decides; this one gives it the cluster's state,
+// and executes its steps with the same operations that operators use.
 //
-//	pool.go      a picture as a placement.Pool
-//	forecast.go  the forecast and the plan, which are kept while nothing changes
-//	steps.go     the leader's loop
-//	turn.go      only one member takes a step at a time
-//	memory.go    what the leader has seen lately: who has moved, and which hosts have failed
-//	orders.go    what operators order: rules, on and off, hosts for a new guest
+//	pool.go        converts a cluster view to a placement.Pool
+//	forecast.go    the forecast and the plan, cached while nothing changes
+//	steps.go       the leader's loop
+//	lock.go        ensures that only one member takes a step at a time
+//	history.go     what the leader has seen recently: which guests have moved, and which hosts have failed
+//	operations.go  operators' requests: rules, on and off, hosts for a new guest
 //
-// Invariants. A step is in the event log, with its reason, before it is done. It is decided on everything that Raft had applied when its member got
-// the turn. No step gives anybody a right to run a guest: the Raft state decides that as ever.
+// Invariants: A step is in the event log, with its reason, before it is executed. It is decided on everything that Raft
+// had applied when its member acquired the lock. No step grants a right to run a guest: only the Raft state does.
 package scheduler
 
 import (
@@ -34,17 +34,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Actor is who has ordered a step, in the event log.
+// Actor is the operator name of steps in the event log.
 const Actor = "placement"
 
-// Kind is that of the placer's own two documents in the document store.
+// Kind is the kind of the scheduler's two documents in the document store.
 const (
 	Kind         = "placer"
 	SettingsName = "settings"
 	turnName     = "turn"
 )
 
-// DefaultPatience is for how long a host that is away is waited for: a restart takes less.
+// DefaultHostTimeout is how long an unresponsive host is waited for. A reboot takes less.
 const DefaultPatience = 10 * time.Minute
 
 // Deps holds the dependencies that the daemon provides.
@@ -59,34 +59,34 @@ type Deps struct {
 	Hosts      *admission.Hosts
 	Control    *guests.Control
 	Places     *guests.Places
-	// ClusterView is the daemon's, without a forecast.
+	// ClusterView returns the daemon's cluster view, without a forecast.
 	ClusterView func(hosts map[string]peers.HostInfo) *clusterview.ClusterView
 }
 
-// Placer is that of one member. All of them forecast and advise; the leader's acts.
+// Scheduler is the scheduler of one member. All of them forecast and advise, but only the leader's acts.
 type Placer struct {
 	p       Deps
 	began   time.Time
 	memory  memory
 	outlook outlook
 	turn    turn
-	// choosing is held from the choice of a new guest's hosts until the guest is there to be counted.
+	// choosing is held from the choice of a new guest's hosts until the guest exists and is counted.
 	choosing sync.Mutex
 
 	mu    sync.Mutex
-	rules map[string]ruled // as they were read last, by guest
+	rules map[string]ruled // cache, by guest
 }
 
-// New makes a Placer.
+// New returns a Scheduler.
 func New(p Deps) *Placer { return &Placer{p: p, began: time.Now(), rules: map[string]ruled{}} }
 
-// ruled is a cached rule.
+// cachedRule is a rule with the version of its document.
 type ruled struct {
 	placement.PostedRule
 	version uint64
 }
 
-// Rule is that of a guest of the pool; nil: its hosts are fixed. It is shared: nobody may change it.
+// Rule returns the rule of a pooled guest, or nil if its hosts are fixed. The result is shared and read-only.
 func (s *Placer) Rule(a *raftstate.Assignment) *placement.Rule {
 	d := s.p.Node.Document(placement.RuleKind, a.Guest)
 	s.mu.Lock()
@@ -98,7 +98,7 @@ func (s *Placer) Rule(a *raftstate.Assignment) *placement.Rule {
 		return nil
 	case d.Version != r.version:
 		if r = (ruled{version: d.Version}); json.Unmarshal(d.Body, &r) != nil {
-			r.Rule = nil // a later version's
+			r.Rule = nil // written by a later version
 		}
 		s.rules[a.Guest] = r
 	}
@@ -108,7 +108,7 @@ func (s *Placer) Rule(a *raftstate.Assignment) *placement.Rule {
 	return r.Rule
 }
 
-// Settings are what operators have ordered about placement as a whole.
+// Settings are the cluster-wide placement settings.
 type Settings struct {
 	On              bool    `json:"on"`
 	PatienceSeconds float64 `json:"patience_seconds"`
@@ -118,14 +118,14 @@ func (c Settings) patience() time.Duration {
 	return time.Duration(c.PatienceSeconds * float64(time.Second))
 }
 
-// Settings are the present ones.
+// Settings returns the current settings.
 func (s *Placer) Settings() Settings {
 	c := Settings{PatienceSeconds: DefaultPatience.Seconds()}
 	_ = json.Unmarshal(s.p.Node.Document(Kind, SettingsName).Body, &c) // without a document it is off
 	return c
 }
 
-// look is the cluster as it is now, for an order. It waits for a member that is slow, and not for one that is lost.
+// currentView returns a fresh cluster view for an operation. It waits for a slow member, but not for a lost one.
 func (s *Placer) look(ctx context.Context) *clusterview.ClusterView {
 	hosts := s.p.Reports.Soon(ctx)
 	if s.late(hosts) {
@@ -134,7 +134,7 @@ func (s *Placer) look(ctx context.Context) *clusterview.ClusterView {
 	return s.p.ClusterView(hosts)
 }
 
-// late says that a member has not answered this time, and does not count as lost yet.
+// anyLate reports whether a member has not responded this time, but does not count as lost yet.
 func (s *Placer) late(hosts map[string]peers.HostInfo) bool {
 	return slices.ContainsFunc(s.p.Node.Members(), func(m consensus.Member) bool {
 		_, answers := hosts[m.Name]

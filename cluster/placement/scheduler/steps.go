@@ -16,8 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Run has the leader take the steps that are due, until ctx ends. It looks soon after Raft has applied something, and otherwise as often as members are
-// asked how they are.
+// Run takes the steps that are due, on the leader, until ctx ends. It checks soon after Raft has applied something, and
+// otherwise at the interval at which members are polled.
 func (s *Placer) Run(ctx context.Context) {
 	every := s.p.Config.Timeouts.Standby.D()
 	var applied uint64
@@ -45,7 +45,7 @@ func (s *Placer) Run(ctx context.Context) {
 
 func (s *Placer) acts() bool { return s.p.Node.IsLeader() && s.p.Node.Current() && s.Settings().On }
 
-// step takes a step if one is due by what hosts have said, and returns what they have said since; nil: there was none.
+// step takes a step if one is due according to the hosts' reports. It returns newer reports, or nil if it took no step.
 func (s *Placer) step(parent context.Context, said map[string]peers.HostInfo) (hosts map[string]peers.HostInfo, err error) {
 	if _, _, due := s.next(said); !due {
 		return nil, nil
@@ -68,7 +68,7 @@ func (s *Placer) step(parent context.Context, said map[string]peers.HostInfo) (h
 	}
 	if err := s.carryOut(ctx, step, a); err != nil {
 		if now, _ := s.p.Node.Guest(a.Guest); now.Term != a.Term {
-			return hosts, nil // the guest has moved on
+			return hosts, nil // the guest's term has changed
 		}
 		err = fmt.Errorf("guest %s %s: %w", a.Guest, step.Text(), err)
 		if step.Do == placement.CallOff || step.Do == placement.Trim || !isOfHost(err) {
@@ -76,7 +76,7 @@ func (s *Placer) step(parent context.Context, said map[string]peers.HostInfo) (h
 		}
 		s.p.Logger.Warn("a placement step failed on a host, which is skipped for a while", zap.Error(err))
 		s.memory.shun(a.Guest, step.To, time.Now())
-		return s.p.Reports.All(parent, peers.AnswerTime), nil // this member tells of that, too
+		return s.p.Reports.All(parent, peers.AnswerTime), nil // this member's report includes the backoff
 	}
 	return hosts, nil
 }
@@ -85,7 +85,7 @@ func isOfHost(err error) bool {
 	return errors.Is(err, errdefs.ErrRefused) || errors.Is(err, errdefs.ErrUnreachable) || errors.Is(err, errdefs.ErrTimeout)
 }
 
-// next is the step that is due, with its guest, by what hosts have said and what Raft has applied by now.
+// next returns the step that is due and its guest, based on the hosts' reports and the current Raft state.
 func (s *Placer) next(hosts map[string]peers.HostInfo) (step placement.Step, a raftstate.Assignment, due bool) {
 	view := s.p.ClusterView(hosts)
 	pool, err := s.pool(view)
@@ -93,14 +93,14 @@ func (s *Placer) next(hosts map[string]peers.HostInfo) (step placement.Step, a r
 		return step, a, false
 	}
 	s.memory.follow(view, pool, s.Settings().patience())
-	// One answer that is late would have guests go elsewhere than was forecast.
+	// A single late response would send guests to other hosts than forecast.
 	if step, due = placement.Next(pool); !due || s.late(hosts) && step.Do != placement.CallOff {
 		return step, a, false
 	}
 	return step, view.Guests[pool.Find(step.Guest)].Assignment, true
 }
 
-// carryOut asks the host itself, records the step, and gives the order.
+// execute checks with the target host, logs the step, and starts it.
 func (s *Placer) carryOut(ctx context.Context, step placement.Step, a raftstate.Assignment) error {
 	hosts := []string{a.Primary.Host, step.To}
 	switch step.Do {
@@ -122,7 +122,7 @@ func (s *Placer) carryOut(ctx context.Context, step placement.Step, a raftstate.
 		if _, err := s.p.Control.Switchover(ctx, a.Guest, guests.SwitchoverOptions{Operator: Actor}); err != nil {
 			return err
 		}
-		// A memory copy may outlast the placement lock. Balancing pauses until it is over: see memory.follow.
+		// A memory copy may outlast the placement lock. Balancing pauses until it is over: see history.observe.
 		return s.p.Control.Await(ctx, a.Guest, func(now raftstate.Assignment) bool {
 			if now.Mirrored && s.p.Control.CopiesMemory(ctx, a.Primary.Host, a.Guest) {
 				s.memory.stirred = time.Now()
@@ -138,9 +138,10 @@ func (s *Placer) carryOut(ctx context.Context, step placement.Step, a raftstate.
 		return s.p.Places.Set(ctx, a.Guest, hosts, Actor)
 	}
 	if step.From != "" && s.p.Reports.Unable(a, step.From) != "" {
-		s.memory.shun(a.Guest, step.From, time.Now()) // it says nothing of a guest that is none of its own
+		s.memory.shun(a.Guest, step.From, time.Now()) // a host reports nothing about a guest that is no longer its own
 	}
-	// Not by Places.Set, which would let go of a replica that has become whole meanwhile. The Raft state refuses this then.
+	// Not through Relocator.Set, which would release a replica that has finished syncing meanwhile. The Raft state
+	// rejects this command in that case.
 	_, err := s.p.Node.Commit(ctx, raftstate.Command{Kind: raftstate.SetHosts, Guest: a.Guest, Term: a.Term, Hosts: hosts, Operator: Actor})
 	return err
 }

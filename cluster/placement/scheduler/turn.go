@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// Two members may take themselves for the leader, and one may have lost the lead in the middle of a step. Neither can hurt a guest by that, but together
-// they could give one room away twice, or move two replicas at once. So a step needs the turn, which is a replicated document.
+// Two members may both consider themselves the leader, and one may lose the leadership in the middle of a step. That
+// can't harm a guest, but together they could allocate the same capacity twice, or move two replicas at once. So a step
+// needs the placement lock, which is a replicated document.
 
 const (
-	// stepTime limits a step, from before its member asks for the turn.
+	// stepTimeout limits a step, starting before its member requests the lock.
 	stepTime = 30 * time.Second
-	// turnTime is for how long another member has to have had the turn before it is taken from it.
+	// lockTimeout is how long another member must have held the lock before it is taken over.
 	turnTime = 2 * stepTime
 )
 
@@ -21,13 +22,14 @@ type holder struct {
 	Member string `json:"member"`
 }
 
-// turn is since when this member has known of another one's turn, by its own clock.
+// lockWatch records since when this member has seen another one hold the lock, by its own clock.
 type turn struct {
 	version uint64
 	since   time.Time
 }
 
-// free says whether the turn may be taken. A member's own is one that it could not give back: it takes one step at a time.
+// free reports whether the lock may be taken. A member takes one step at a time, so its own lock is one that it failed
+// to release.
 func (t *turn) free(version uint64, own bool, now time.Time) bool {
 	if version != t.version {
 		t.version, t.since = version, now
@@ -35,11 +37,12 @@ func (t *turn) free(version uint64, own bool, now time.Time) bool {
 	return version == 0 || own || now.Sub(t.since) >= turnTime
 }
 
-// take takes the turn, unless another member has it. Once it has, this member's log has all steps that were taken before.
+// acquireLock takes the lock, or returns nil if another member holds it. Afterwards this member's log has all earlier
+// steps.
 func (s *Placer) take(ctx context.Context) (giveBack func(context.Context) error, err error) {
 	d, self := s.p.Node.Document(Kind, turnName), holder{s.p.Config.Name}
 	var has holder
-	_ = json.Unmarshal(d.Body, &has) // what can't be read is another's
+	_ = json.Unmarshal(d.Body, &has) // an unreadable lock counts as another member's
 	if !s.turn.free(d.Version, has == self, time.Now()) {
 		return nil, nil
 	}
