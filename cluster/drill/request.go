@@ -1,6 +1,7 @@
-// Package drill says what a drill is asked to do, what has come of it, and when the next one is due. It does no I/O and has no clock.
+// Package drill defines a drill's request, its result and its schedule. It does no I/O and has no clock.
 //
-// In a drill a fork of a guest's replica runs on a network that leads nowhere, and probes find out whether its application answers.
+// A drill runs a fork of a guest's replica on an isolated network, and uses probes to check that its application
+// responds.
 package drill
 
 import (
@@ -20,46 +21,47 @@ import (
 )
 
 const (
-	// DefaultTimeout is how long a drill may take, unless it is told otherwise.
+	// DefaultTimeout is the default time limit of a drill.
 	DefaultTimeout = 5 * time.Minute
 	timeoutMax     = 6 * time.Hour
-	// The room of a drill is a quarter of the guest's memory, and at least roomDefault, unless it is told otherwise. In bytes.
+	// A drill's buffer defaults to a quarter of the guest's memory, and at least defaultBuffer. In bytes.
 	roomDefault, roomMin, roomMax = 256 << 20, 1 << 20, 1 << 40
 	probesMax                     = 8
 	probeMax                      = 200 // bytes
-	shownMax                      = 60  // bytes of an input that an error repeats
+	shownMax                      = 60  // bytes of an input that an error quotes
 )
 
-// ProbeForms says how probes are written.
+// ProbeForms describes the syntax of probes.
 const ProbeForms = "tcp:PORT, http://HOST[:PORT]/PATH or command:NAME"
 
-// Request is what a drill is to do.
+// Request describes a drill to run.
 type Request struct {
-	// Address is the guest's IPv4 address on its card, with the length of its network's prefix: 10.0.0.5/24.
+	// Address is the guest's IPv4 address on its NIC, with the prefix length: 10.0.0.5/24.
 	Address string `json:"address"`
 	Card    int    `json:"card,omitempty"`
-	// From is the address in that network from which probes come; empty: its first one that is not the guest's.
+	// From is the source address of the probes. It defaults to the first one in that network that is not the guest's.
 	From string `json:"from,omitempty"`
-	// Probes are tried in their order, each until it succeeds. See ProbeForms.
+	// Probes are tried in order, each until it succeeds. See ProbeForms.
 	Probes         []string `json:"probes"`
-	TimeoutSeconds int64    `json:"timeout_seconds,omitempty"` // for the whole drill; 0: DefaultTimeout
+	TimeoutSeconds int64    `json:"timeout_seconds,omitempty"` // for the whole drill; 0 means DefaultTimeout
 	// RoomBytes is how much the guest may overwrite during the drill, and also how much the fork may write to its disks.
 	RoomBytes int64 `json:"room_bytes,omitempty"`
-	// CompareSeconds is for how long, after the probes, a fork gets the frames that the guest gets, and the answers of both are compared; 0: they are not.
+	// CompareSeconds is how long, after the probes, a fork receives the same frames as the guest, and their responses
+	// are compared. 0 disables that.
 	CompareSeconds int64 `json:"compare_seconds,omitempty"`
 }
 
-// Setup is a Request that makes sense for a guest, with nothing left out.
+// Setup is a Request that has been validated for a guest, with the defaults filled in.
 type Setup struct {
 	Guest     netip.Addr
 	From      netip.Prefix
 	Probes    []Probe
 	RoomBytes int64
-	// MemoryBytes is the most that the drill takes of its host's memory.
+	// MemoryBytes is the maximum host memory that the drill uses.
 	MemoryBytes uint64
 }
 
-// Probe is one question to the fork. Either Command is set, or Port, and with it URL if the probe is one of HTTP.
+// Probe is one check of the fork. Either Command or Port is set. An HTTP probe has URL as well as Port.
 type Probe struct {
 	Text    string // as it was written
 	Port    uint16
@@ -67,15 +69,15 @@ type Probe struct {
 	Command string // its name in the host's configuration
 }
 
-// Timeout is how long the drill may take.
+// Timeout returns the drill's time limit.
 func (r Request) Timeout() time.Duration {
 	return cmp.Or(time.Duration(r.TimeoutSeconds)*time.Second, DefaultTimeout)
 }
 
-// Compare is for how long answers are compared.
+// Compare returns how long responses are compared.
 func (r Request) Compare() time.Duration { return time.Duration(r.CompareSeconds) * time.Second }
 
-// For checks the request for a guest.
+// For validates the request for a guest.
 func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 	switch {
 	case len(spec.Nets) == 0:
@@ -109,7 +111,7 @@ func (r Request) For(spec raftstate.Spec) (s Setup, err error) {
 	return s, nil
 }
 
-// addresses reads the guest's address, and the one that probes come from.
+// addresses parses the guest's address and the source address of the probes.
 func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, err error) {
 	network, err := netip.ParsePrefix(address)
 	if err != nil || !network.Addr().Is4() || network.Bits() < 1 || network.Bits() > 30 || !station(network, network.Addr()) {
@@ -128,7 +130,7 @@ func addresses(address, from string) (guest netip.Addr, neighbour netip.Prefix, 
 	return guest, netip.PrefixFrom(other, network.Bits()), nil
 }
 
-// station says whether a machine in the network can have that address: the first and the last one stand for all of them.
+// isHostAddress reports whether a is a valid unicast address in the network, which excludes the first and the last one.
 func station(network netip.Prefix, a netip.Addr) bool {
 	return (a.IsGlobalUnicast() || a.IsLinkLocalUnicast()) && network.Contains(a.Prev()) && network.Contains(a.Next())
 }

@@ -8,49 +8,50 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// State is how far a drill is.
+// State is the phase of a drill.
 type State string
 
 // The states of a drill. The last three are its outcomes.
 const (
-	Copying   State = "copying"    // the fork gets its memory
+	Copying   State = "copying"    // the fork's memory is being copied
 	Probing   State = "probing"    // the fork runs
-	Comparing State = "comparing"  // the probes have succeeded, and a second fork gets the guest's frames
+	Comparing State = "comparing"  // the probes have succeeded, and a second fork receives the guest's frames
 	Passed    State = "passed"     // every probe has succeeded
 	Failed    State = "failed"     // a probe has not succeeded in time, or the guest has stopped in the fork
-	BrokenOff State = "broken-off" // it has ended for a reason that says nothing of the guest
+	BrokenOff State = "broken-off" // it has ended for a reason unrelated to the guest
 )
 
-// Result is one drill, also while it is under way.
+// Result describes one drill, finished or running.
 type Result struct {
 	ID      string          `json:"id"`
 	Host    string          `json:"host"`
 	Request Request         `json:"request"`
 	Began   time.Time       `json:"began"`
 	State   State           `json:"state"`
-	Epoch   raftstate.Epoch `json:"epoch,omitempty"` // that the fork is of
-	// Attempt counts the tries of a scheduled drill from 1; 0: it is never retried. PrimaryTerm is the guest's when it began.
+	Epoch   raftstate.Epoch `json:"epoch,omitempty"` // from which the fork was made
+	// Attempt counts the tries of a scheduled drill from 1. A drill with 0 is never retried. PrimaryTerm is the guest's
+	// when the drill began.
 	Attempt     int            `json:"attempt,omitempty"`
 	PrimaryTerm raftstate.Term `json:"tenure,omitempty"`
-	// Booted says that the guest was mirrored: the fork boots from its disks, and no responses are compared.
+	// Booted is true if the guest was mirrored: the fork boots from its disks, and no responses are compared.
 	Booted bool `json:"booted,omitempty"`
-	// CopiedPercent is how much of its memory the fork has.
+	// CopiedPercent is how much of the fork's memory has been copied.
 	CopiedPercent int `json:"copied_percent"`
-	// CopySeconds is the time until the fork ran. A takeover does not need it.
+	// CopySeconds is the time until the fork ran. A failover does not need that time.
 	CopySeconds float64 `json:"copy_seconds,omitempty"`
 	// AnswerSeconds has, for each probe that has succeeded, the time from the fork's start until then.
 	AnswerSeconds []float64 `json:"answer_seconds,omitempty"`
 	Reason        string    `json:"reason,omitempty"` // why it has not passed
-	// Said is the end of what a command has written to its standard error when it failed last.
+	// Said is the end of a command's standard error from its last failure.
 	Said string `json:"said,omitempty" see:"operator"`
-	// Comparison is there once it has begun. The drill passes whatever comes of it.
+	// Comparison is set once the comparison has begun. The drill passes whatever its result.
 	Comparison *ipc.Comparison `json:"comparison,omitempty"`
 }
 
-// Over says that the drill has its outcome.
+// Over reports whether the drill has finished.
 func (r *Result) Over() bool { return r.State != Copying && r.State != Probing && r.State != Comparing }
 
-// Answered is how long after the fork's start the last probe has succeeded, in seconds; 0: none has.
+// Answered returns the seconds from the fork's start until the last probe succeeded, or 0 if none has.
 func (r *Result) Answered() float64 {
 	if len(r.AnswerSeconds) == 0 {
 		return 0
@@ -58,7 +59,7 @@ func (r *Result) Answered() float64 {
 	return r.AnswerSeconds[len(r.AnswerSeconds)-1]
 }
 
-// Compared is what has come of the comparison; nil: there was none, or it has not ended.
+// Compared returns the result of the comparison, or nil if there was none or it has not ended.
 func (r *Result) Compared() *ipc.Comparison {
 	if r.Comparison == nil || r.Comparison.Outcome == "" {
 		return nil
@@ -66,7 +67,7 @@ func (r *Result) Compared() *ipc.Comparison {
 	return r.Comparison
 }
 
-// ComparedPercent is how much of its time the comparison has behind it.
+// ComparedPercent returns how much of the comparison's time has elapsed.
 func (r *Result) ComparedPercent() int {
 	if r.Comparison == nil || r.Request.CompareSeconds == 0 {
 		return 0
@@ -74,7 +75,7 @@ func (r *Result) ComparedPercent() int {
 	return int(100 * r.Comparison.Seconds / float64(r.Request.CompareSeconds))
 }
 
-// BootWords describe a drill that is Booted.
+// BootWords describes a drill that is Booted.
 func (r *Result) BootWords() string {
 	const booted = "the fork booted from the mirrored disks"
 	if r.Request.CompareSeconds > 0 {
@@ -83,7 +84,7 @@ func (r *Result) BootWords() string {
 	return booted
 }
 
-// Words say how the drill is, for people.
+// Words describes the drill's state for users.
 func (r *Result) Words() string {
 	where := "on " + r.Host
 	if r.Epoch != 0 {

@@ -11,30 +11,30 @@ import (
 	"github.com/pollux-ha/pollux/internal/schedule"
 )
 
-// The kinds of the documents, each under a guest's name. Hosts post a Record, and operators a Plan.
+// The kinds of the documents, which are named after their guest. Hosts post a Record, and operators a Plan.
 const (
 	RecordKind = "drill"
 	PlanKind   = "drill-plan"
 )
 
 const (
-	// silence is how long after a drill's time its host may take to tell of its end.
+	// reportGrace is how long after a drill's timeout its host may take to report the result.
 	silence = time.Minute
-	// patience is how long a drill may wait for its turn, or for a replica, before it is overdue.
+	// startGrace is how long a drill may wait for its turn, or for a replica, before it is overdue.
 	patience = time.Hour
 )
 
-// Record is what has come of a guest's drills.
+// Record holds the results of a guest's drills.
 type Record struct {
-	Created uint64    `json:"created,omitempty"` // of the guest: a later one of its name has had no drills
+	Created uint64    `json:"created,omitempty"` // of the guest, so that a later guest of the same name has no drills
 	Last    *Result   `json:"last,omitempty"`
-	Ended   time.Time `json:"ended,omitzero"`  // when the last one did that is over
-	Passed  time.Time `json:"passed,omitzero"` // when the last one did that has
-	// AnswerSeconds is how long the application took to answer then.
+	Ended   time.Time `json:"ended,omitzero"`  // when the last finished drill ended
+	Passed  time.Time `json:"passed,omitzero"` // when the last successful drill ended
+	// AnswerSeconds is how long the application took to respond in that drill.
 	AnswerSeconds float64 `json:"answer_seconds,omitempty"`
 }
 
-// With is the record after a drill has come so far.
+// With returns the record updated with a drill's latest state.
 func (r Record) With(last Result, now time.Time) Record {
 	if r.Last = &last; last.Over() {
 		r.Ended = now
@@ -45,7 +45,7 @@ func (r Record) With(last Result, now time.Time) Record {
 	return r
 }
 
-// Plan has a guest drilled by a schedule.
+// Plan is the drill schedule of a guest.
 type Plan struct {
 	Created  uint64    `json:"created,omitempty"` // as in Record
 	Schedule string    `json:"schedule"`          // see schedule.Forms
@@ -54,7 +54,7 @@ type Plan struct {
 	Request  Request   `json:"request"`
 }
 
-// Words say when the plan has drills run, for people. A nil plan has none.
+// Words describes the schedule for users. The plan may be nil.
 func (p *Plan) Words() string {
 	if p == nil {
 		return "no scheduled drills"
@@ -66,9 +66,9 @@ func (p *Plan) Words() string {
 type Status struct {
 	Record
 	Plan *Plan `json:"plan,omitempty"`
-	// Next is when the plan has the next one begin. It is in the past while that one waits.
+	// Next is when the next scheduled drill starts. It is in the past while that drill waits.
 	Next time.Time `json:"next,omitzero"`
-	// Overdue is the time of the plan since which no drill has passed, once it is too late for that; zero: none is.
+	// Overdue is the scheduled time since which no drill has passed, once it is too late for one. Otherwise it is zero.
 	Overdue time.Time `json:"overdue,omitzero"`
 
 	aborted int // attempts before the one at Next
@@ -82,7 +82,7 @@ func RecordOf(a *raftstate.Assignment, d docstore.Document) Record {
 	return Record{Created: a.Created}
 }
 
-// Of is a guest's status by its documents; nil: it has had no drill, and none is planned.
+// Of builds a guest's status from its documents. It returns nil if the guest has had no drill and has no plan.
 func Of(a *raftstate.Assignment, record, plan docstore.Document, now time.Time) *Status {
 	if record.Version == 0 && plan.Version == 0 {
 		return nil
@@ -100,7 +100,7 @@ func Of(a *raftstate.Assignment, record, plan docstore.Document, now time.Time) 
 	return s
 }
 
-// follow adds what a plan means now. A guest that is not wanted to run misses no drill.
+// applyPlan sets the fields that follow from a plan. A guest that is not meant to run misses no drill.
 func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
 	times, err := schedule.Parse(p.Schedule, p.Zone)
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
 	if s.Next = times.Next(begun); schedule.Ahead(begun, now) {
 		s.Next = now
 	}
-	// A change of primary says nothing about the guest: retry, and raise no alarm yet.
+	// A change of primary implies nothing about the guest: retry, and raise no alarm yet.
 	l, pauses := s.Last, backupplan.RetryPauses
 	retry := l != nil && l.State == BrokenOff && l.Attempt > 0 && l.Attempt <= len(pauses) && a.PrimaryTerm > l.PrimaryTerm && !l.Began.Before(p.Since)
 	if retry && now.Before(s.Next) {
@@ -129,7 +129,7 @@ func (s *Status) follow(p Plan, a *raftstate.Assignment, now time.Time) {
 	}
 }
 
-// later is the later one of two moments of the past. One that a wrong clock has put into the future counts as the earlier one.
+// later returns the later of two past times. One that a wrong clock has put into the future counts as the earlier one.
 func later(a, b, now time.Time) time.Time {
 	if !b.IsZero() && !schedule.Ahead(b, now) && (b.After(a) || schedule.Ahead(a, now)) {
 		return b
@@ -137,13 +137,13 @@ func later(a, b, now time.Time) time.Time {
 	return a
 }
 
-// Due says that the plan wants a drill to begin.
+// Due reports whether a scheduled drill must start.
 func (s *Status) Due(now time.Time) bool { return s != nil && s.Plan != nil && !now.Before(s.Next) }
 
-// NextAttempt is the Attempt of the drill at Next.
+// NextAttempt returns the Attempt of the drill at Next.
 func (s *Status) NextAttempt() int { return s.aborted + 1 }
 
-// Running is the drill that is under way; nil: none.
+// Running returns the drill in progress, or nil.
 func (s *Status) Running() *Result {
 	if s == nil || s.Last == nil || s.Last.Over() {
 		return nil
@@ -151,7 +151,7 @@ func (s *Status) Running() *Result {
 	return s.Last
 }
 
-// Usual is what the guest's drills do: its plan's, or else the last one. The zero value: there is neither.
+// Usual returns the request of the guest's plan, or else of its last drill, or the zero value.
 func (s *Status) Usual() Request {
 	switch {
 	case s == nil:

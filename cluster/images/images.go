@@ -105,7 +105,8 @@ func New(name string, size int64, sum string) (Image, error) {
 	return Image{Name: name, Kind: kind, SizeBytes: size, SHA256: sum, Hosts: []string{}}, err
 }
 
-// CheckHead compares the first HeadBytes of a file with the image's kind. Only the importer can judge an OVA or a disk.
+// CheckHead compares the first HeadBytes of a file with the image's kind. Only the importer can validate an OVA or a
+// disk.
 func (i Image) CheckHead(head []byte) error {
 	if err := cdimage.Check(bytes.NewReader(head), int64(len(head))); err != nil && i.Kind == ISO {
 		return fmt.Errorf("%s: %w. If it is compressed, unpack it first", i.Name, err)
@@ -165,7 +166,7 @@ type Copy struct {
 	Error     string `json:"error,omitempty"` // of the last attempt
 }
 
-// Describe says how far a copy is.
+// Describe describes the progress of a copy.
 func (s Status) Describe(c Copy) string {
 	if c.Error != "" {
 		return fmt.Sprintf("missing on %s: %s", c.Host, c.Error)

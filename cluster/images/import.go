@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// ImportOptions say how an OVA or a disk image becomes a guest. Zero values keep what an OVA describes.
+// ImportOptions control how an OVA or a disk image becomes a guest. Zero values keep what an OVA describes.
 type ImportOptions struct {
 	MemoryBytes uint64 `json:"memory_bytes,omitempty"`
 	CPUs        int    `json:"cpus,omitempty"`
@@ -20,7 +20,8 @@ type ImportOptions struct {
 	NICModel raftstate.NICModel `json:"nic_model,omitempty"`
 	// VirtioWin names an ISO image of the library, whose drivers are installed into Windows.
 	VirtioWin string `json:"virtio_win,omitempty"`
-	// Spec is the guest to create: that of a dry run, edited. It replaces all options but VirtioWin. Its first disks are the image's.
+	// Spec is the guest to create: that of a dry run, edited. It replaces all options but VirtioWin. Its first disks
+	// are the image's.
 	Spec *raftstate.Spec `json:"spec,omitempty"`
 	// FirstDisk, with Spec, is that of the dry run's plan. It keeps disks of equal size in the reviewed order.
 	FirstDisk string `json:"first_disk,omitempty"`
@@ -42,9 +43,9 @@ type ImportJob struct {
 	Folders []string `json:"folders,omitempty"`
 	// Describe plans the source VM as it is, with all its NICs and without bridges.
 	Describe bool `json:"describe,omitempty"`
-	// OldCluster says that some member lacks SATA disks and e1000 NICs.
+	// OldCluster is true if some member lacks SATA disks and e1000 NICs.
 	OldCluster bool `json:"old_cluster,omitempty"`
-	// NoFUSE tells the sandboxed importer that it cannot edit the disks.
+	// NoFUSE is true if the sandboxed importer cannot edit the disks.
 	NoFUSE bool `json:"no_fuse,omitempty"`
 	// Unconfined runs the job without the sandbox.
 	Unconfined bool `json:"unconfined,omitempty"`
@@ -66,14 +67,14 @@ type ImportPlan struct {
 	FirstDisk string `json:"first_disk,omitempty"`
 	// SourceNetworks has the network of each NIC of the source VM.
 	SourceNetworks []string `json:"source_networks"`
-	// Verdict says whether the guest should boot, and Actions what the user must do.
+	// Verdict states whether the guest should boot, and Actions what the user must do.
 	Verdict string   `json:"verdict,omitempty"`
 	Actions []string `json:"actions,omitempty"`
 	// Changes lists what else differs from the source VM.
 	Changes []string `json:"changes"`
 }
 
-// NewSince is what the conversion has found out beyond the reviewed plan; "": nothing.
+// NewSince describes what the conversion has found beyond the reviewed plan, or returns "".
 func (p *ImportPlan) NewSince(reviewed *ImportPlan) string {
 	known := slices.Concat(reviewed.Actions, reviewed.Changes)
 	found := slices.DeleteFunc(slices.Concat(p.Actions, p.Changes), func(note string) bool { return slices.Contains(known, note) })

@@ -10,7 +10,8 @@ import (
 // isoPadding is the run-out that mastering tools append and count, and that a copy of a real disc may lack.
 const isoPadding = 152 * cdimage.Block
 
-// isoSize is the size that the primary volume descriptor declares (ECMA-119, 8.4); 0: there is none, as in a pure UDF image.
+// isoSize returns the size that the primary volume descriptor declares (ECMA-119, 8.4), or 0 if there is none, as in a
+// pure UDF image.
 func isoSize(head []byte) int64 {
 	for d := range slices.Chunk(head[min(len(head), 16*cdimage.Block):], cdimage.Block) {
 		if len(d) < cdimage.Block || string(d[:6]) != "\x01CD001" {

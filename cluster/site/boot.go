@@ -20,7 +20,7 @@ const (
 	HasTakenOver              // it may be running the guests
 )
 
-// Boot says whether a guest that is copied to another site may boot here.
+// Boot is whether a guest that is copied to another site may boot here.
 type Boot int
 
 // The values of Boot.
@@ -31,8 +31,8 @@ const (
 	BootBlocked
 )
 
-// DecideBoot decides from the guest's record, this host's latest heartbeat, and the time since the host began to ask.
-// A recorded takeover holds while the site is unreachable.
+// DecideBoot decides from the guest's record, this host's latest heartbeat, and the time since the host began to ask. A
+// recorded site failover holds while the site is unreachable.
 func DecideBoot(r Record, latest Reply, waited time.Duration) Boot {
 	switch {
 	case r.TakenOver || latest == HasTakenOver:

@@ -7,7 +7,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/retention"
 )
 
-// Level is the cluster level that the settings need.
+// Level returns the cluster level that the settings need.
 func (s Settings) Level() int {
 	if s.From == nil {
 		return 0

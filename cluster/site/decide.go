@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/backup/backupplan"
 )
 
-// Next is the backup that is to be sent; nil: none. last is the last good one of the guest's plan. One under way comes first: over a thin line nothing
-// would ever become whole if each new series took its place.
+// Next returns the backup to send, or nil. last is the last good backup of the guest's plan. A backup in transit comes
+// first: over a slow link nothing would ever complete if each new series replaced it.
 func (r *Record) Next(last *backupplan.Backup) *backupplan.Backup {
 	if r.Sending != nil || last == nil || last.At.Equal(r.Done) {
 		return r.Sending
@@ -17,7 +17,8 @@ func (r *Record) Next(last *backupplan.Backup) *backupplan.Backup {
 	return last
 }
 
-// Sender is the host that sends a backup: the one that has made it, or another one of the guest, which may have the same directory.
+// Sender returns the host that sends a backup: the one that made it, or else another of the guest's hosts, which may
+// share the directory.
 func Sender(b *backupplan.Backup, hosts []string, alive func(string) bool) string {
 	for _, h := range append([]string{b.Host}, hosts...) {
 		if alive(h) {
@@ -31,13 +32,14 @@ func Sender(b *backupplan.Backup, hosts []string, alive func(string) bool) strin
 type Arrival struct {
 	Folder string // of its series
 	Number int
-	// At is by the receiver's clock. Time is the moment that it holds, as the sender says, but never after At.
+	// At is the arrival time by the receiver's clock. Time is the copy's point in time according to the sender, but
+	// never after At.
 	Time, At time.Time
 	Damage   string // why it can't be restored
-	Locked   bool   // that is only a missing encryption key
+	Locked   bool   // the Damage is only a missing encryption key
 }
 
-// Problem says why a copy with Damage can't be restored.
+// Problem describes why a copy with Damage can't be restored.
 func (a Arrival) Problem() string {
 	if a.Locked {
 		return a.Label() + " is locked (" + a.Damage + ")"
@@ -45,8 +47,9 @@ func (a Arrival) Problem() string {
 	return a.Label() + " is damaged (" + a.Damage + ")"
 }
 
-// Expired are the series to delete. all are in the order of the moments that they hold. A series goes once a later good copy, and all of its own, have been
-// here for keep. Neither numbers of copies nor what a sender says of time shorten that, so no sender can push good copies out with bad ones.
+// Expired returns the series to delete. all is sorted by point in time. A series expires once a later good copy, and
+// all of its own, have been stored for keep. Neither the number of copies nor the sender's timestamps shorten that, so
+// a sender can't displace good copies with bad ones.
 func Expired(all []Arrival, keep time.Duration, now time.Time) (series []string) {
 	old := func(a Arrival) bool { return now.Sub(a.At) >= keep }
 	needed, replaced := map[string]bool{}, false
@@ -62,7 +65,8 @@ func Expired(all []Arrival, keep time.Duration, now time.Time) (series []string)
 	return series
 }
 
-// StartOrder sorts guests so that each comes after those that it starts after. A circle, which only a sender's lie makes, is cut somewhere.
+// StartOrder sorts guests so that each comes after those that it starts after. A cycle, which only false data from a
+// sender can cause, is broken arbitrarily.
 func StartOrder(after map[string][]string) (order []string) {
 	seen := map[string]bool{}
 	var visit func(string)
@@ -82,53 +86,55 @@ func StartOrder(after map[string][]string) (order []string) {
 	return order
 }
 
-// Status is a site as people see it.
+// Status is a site as shown to users.
 type Status struct {
 	Settings
 	Revision  string    `json:"revision,omitempty"` // of its settings
 	Revoked   bool      `json:"revoked,omitempty"`
-	TakenOver time.Time `json:"taken_over,omitzero"` // when its guests were taken over here
+	TakenOver time.Time `json:"taken_over,omitzero"` // when its guests failed over to this cluster
 	Copies    []Copy    `json:"copies"`
-	// Empty says that there is no copy of any guest, for longer than a copy may be old.
+	// Empty is true if there has been no copy of any guest for longer than the maximum age.
 	Empty bool `json:"empty,omitempty"`
-	// Takeover is how far the last one is. Only the host with the copies tells, until its daemon ends.
+	// Takeover is the progress of the last site failover. Only the host with the copies reports it, until its daemon
+	// exits.
 	Takeover []Taken `json:"takeover,omitempty"`
 }
 
-// Copy is the newest whole one of a guest.
+// Copy is the newest complete copy of a guest.
 type Copy struct {
 	Guest   string    `json:"guest"`
-	Time    time.Time `json:"time,omitzero"` // the moment that it holds; missing: there is none
+	Time    time.Time `json:"time,omitzero"` // its point in time; zero if there is no copy
 	Overdue bool      `json:"overdue,omitempty"`
-	// Sending says that a newer one is under way, of which Bytes of OfBytes have arrived.
+	// Sending is true if a newer copy is in transit, of which Bytes of OfBytes have arrived.
 	Sending bool   `json:"sending,omitempty"`
 	Bytes   int64  `json:"bytes,omitempty"`
 	OfBytes int64  `json:"of_bytes,omitempty"`
 	Error   string `json:"error,omitempty"` // of the last attempt
-	// TakenOver says that the other site has refused it, because it runs the guests.
+	// TakenOver is true if the other site has refused it, because it runs the guests.
 	TakenOver bool `json:"taken_over,omitempty"`
-	// Unchecked says that the guest booted although the other site could not be asked whether it has taken over.
+	// Unchecked is true if the guest booted although the other site could not be asked whether it has taken over.
 	Unchecked bool `json:"unchecked,omitempty"`
 	Deleted   bool `json:"deleted,omitempty"` // the sender has deleted the guest
 }
 
-// Taken is a guest in a takeover.
+// Taken is the state of a guest in a site failover.
 type Taken struct {
 	Guest string    `json:"guest"`
-	Time  time.Time `json:"time,omitzero"` // what it has written since is lost
-	// Done says that it was restored and, unless Stopped, told to start. Error says why it is left out, or has failed.
+	Time  time.Time `json:"time,omitzero"` // what it has written since then is lost
+	// Done is true if it was restored and, unless Stopped, its start was requested. Error is why it is left out, or has
+	// failed.
 	Done     bool     `json:"done,omitempty"`
 	Error    string   `json:"error,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
-	// Stopped says that it is not started, because an operator had stopped it.
+	// Stopped is true if it is not started, because an operator had stopped it.
 	Stopped bool `json:"stopped,omitempty"`
-	// Older says that a newer copy is damaged. A warning names it.
+	// Older is true if a newer copy is damaged. A warning names it.
 	Older bool `json:"older,omitempty"`
-	// Deleted says that it is left out because the sender has deleted it, which is not a failure.
+	// Deleted is true if it is left out because the sender has deleted it, which is not a failure.
 	Deleted bool `json:"deleted,omitempty"`
 }
 
-// Status puts a site and the records of its guests together.
+// Status combines a site with the records of its guests.
 func (s *Site) Status(records map[string]Record, now time.Time) Status {
 	st := Status{Settings: s.Settings, Revoked: s.Secret == "", TakenOver: s.TakenOver, Copies: []Copy{}}
 	late := func(t time.Time) bool {

@@ -1,5 +1,5 @@
-// Package site decides about copies of guests at another cluster, without I/O: what is sent next and by whom, when a copy is too old, which ones are
-// deleted, and in which order guests are taken over.
+// Package site makes the decisions about copies of guests at another cluster: what is sent next and by which host, when
+// a copy is too old, which copies are deleted, and in which order guests fail over. It does no I/O.
 package site
 
 import (
@@ -23,7 +23,7 @@ const (
 	RetentionKind = "site-retention"
 )
 
-// Limits and defaults. All sites together have no more records than the document store takes of a kind.
+// Limits and defaults. The records of all sites together fit the document store's limit for one kind.
 const (
 	MaxSites  = 16
 	MaxGuests = 200 // of a site
@@ -36,51 +36,52 @@ const (
 	addressMax = 260
 )
 
-// Site is another cluster that this one sends copies to, or takes copies from. One of To and From is set.
+// Site is another cluster that this one sends copies to, or receives copies from. One of To and From is set.
 type Site struct {
 	Settings
-	Since time.Time `json:"since"` // records of another time are those of an earlier site of the name
-	// Secret is the Credential with To. With From it is the hash of that; empty: it was revoked. No answer and no event has it.
+	Since time.Time `json:"since"` // records with another time belong to an earlier site of this name
+	// Secret is the token if To is set. If From is set, it is the token's hash, or empty after a revocation. It never
+	// appears in a response or an event.
 	Secret string `json:"secret,omitempty"`
-	// RevokedSecret is the hash of the revoked token, whose holder is still told of a takeover.
+	// RevokedSecret is the hash of the revoked token, whose holder is still informed of a site failover.
 	RevokedSecret string `json:"revoked_secret,omitempty"`
-	// TakenOver is when its guests were taken over here.
+	// TakenOver is when its guests failed over to this cluster.
 	TakenOver time.Time `json:"taken_over,omitzero"`
 }
 
-// Settings are what an administrator says of a site.
+// Settings are the administrator's settings for a site.
 type Settings struct {
 	Name string `json:"name"`
-	// MaxAgeSeconds is how old the newest whole copy of a guest may be without an alarm; 0: DefaultMaxAge.
+	// MaxAgeSeconds is how old the newest complete copy of a guest may be without an alarm. 0 means DefaultMaxAge.
 	MaxAgeSeconds int64 `json:"max_age_seconds,omitempty"`
 	To            *To   `json:"to,omitempty"`
 	From          *From `json:"from,omitempty"`
 }
 
-// To says how copies are sent.
+// To configures how copies are sent.
 type To struct {
-	Address   string   `json:"address"`              // the api_address of the host that takes them
-	RateBytes int64    `json:"rate_bytes,omitempty"` // in a second, of all hosts together; 0: no limit
-	Guests    []string `json:"guests,omitempty"`     // empty: all that have a plan for backups
+	Address   string   `json:"address"`              // the api_address of the receiving host
+	RateBytes int64    `json:"rate_bytes,omitempty"` // per second, for all hosts together; 0 for no limit
+	Guests    []string `json:"guests,omitempty"`     // if empty, all that have a backup plan
 }
 
-// From says how copies are kept.
+// From configures how received copies are kept.
 type From struct {
-	Host       string `json:"host,omitempty"` // that takes them: the one that was given the order
+	Host       string `json:"host,omitempty"` // the receiving host, on which the site was accepted
 	Directory  string `json:"directory"`
 	QuotaBytes int64  `json:"quota_bytes"`
-	// KeepSeconds is how far back the copies reach at least; 0: DefaultKeep.
+	// KeepSeconds is the minimum time that the copies reach back. 0 means DefaultKeep.
 	KeepSeconds int64 `json:"keep_seconds,omitempty"`
 	backupplan.Calendar
 	// LockSeconds is the minimum age of the copies. Existing ones keep it whatever happens to the site.
 	LockSeconds int64 `json:"lock_seconds,omitempty"`
-	// What the host has of a guest from the time when it ran here is not sent again: with ReuseDisks the disks of the deleted guest of its name, and with
-	// ReuseBackups its newest backup in that directory.
+	// Data that the host still has from when the guest ran here is not sent again. ReuseDisks uses the disks of the
+	// deleted guest of that name, and ReuseBackups its newest backup in that directory.
 	ReuseDisks   bool   `json:"reuse_disks,omitempty"`
 	ReuseBackups string `json:"reuse_backups,omitempty"`
 }
 
-// Complete fills in the defaults, and says what is wrong.
+// Complete fills in the defaults and validates the settings.
 func (s *Settings) Complete() error {
 	errs := []error{names.Site(s.Name), complete(&s.MaxAgeSeconds, DefaultMaxAge, "the maximum age of a site copy")}
 	switch {
@@ -136,10 +137,10 @@ func Of(d docstore.Document) (s Site, is bool) {
 	return s, true
 }
 
-// Record is what is known of the copy of one guest.
+// Record is the state of one guest's site copy.
 type Record struct {
 	Since time.Time `json:"since"`         // of the site
-	Time  time.Time `json:"time,omitzero"` // the moment that the newest whole copy holds
+	Time  time.Time `json:"time,omitzero"` // the point in time of the newest complete copy
 	Error string    `json:"error,omitempty"`
 	// Deleted is when the receiver learned that the sender has deleted the guest.
 	Deleted time.Time `json:"deleted,omitzero"`
@@ -147,28 +148,29 @@ type Record struct {
 	Intent      Intent    `json:"intent,omitempty"`
 	IntentSince time.Time `json:"intent_since,omitzero"`
 
-	// All that follows is the sender's. Sending is the backup under way, and Done the moment of the last one that needs no further attempt.
+	// The remaining fields are the sender's. Sending is the backup in transit, and Done the time of the last one that
+	// needs no further attempt.
 	Sending *backupplan.Backup `json:"sending,omitempty"`
 	Done    time.Time          `json:"done,omitzero"`
-	// Bytes of OfBytes have arrived of the images that are being sent.
+	// Bytes of the OfBytes of the images in transit have arrived.
 	Bytes   int64 `json:"bytes,omitempty"`
 	OfBytes int64 `json:"of_bytes,omitempty"`
-	// TakenOver says that the other site refuses copies, because it runs the guests.
+	// TakenOver is true if the other site refuses copies, because it runs the guests.
 	TakenOver bool `json:"taken_over,omitempty"`
-	// Unchecked says that the guest booted without a reply from the other site, and that none has come since.
+	// Unchecked is true if the guest booted without a reply from the other site, and none has come since.
 	Unchecked bool `json:"unchecked,omitempty"`
-	// Ran says that the guest was meant to run at some time while it was sent back to a failed site.
+	// Ran is true if the guest was meant to run at some time while it was sent back to a failed site.
 	Ran bool `json:"ran,omitempty"`
 	// Series is that of the last copy that arrived, and Listed the Version of the restore points that were last fetched.
 	Series string `json:"series,omitempty"`
 	Listed string `json:"listed,omitempty"`
-	// Renewed is the time of the last backup for which damage at the site has caused a new series to be ordered.
+	// Renewed is the time of the last backup for which damage at the site has triggered a new series.
 	Renewed time.Time `json:"renewed,omitzero"`
 	// Created identifies the guest that was sent, among guests of the same name.
 	Created uint64 `json:"created,omitempty"`
 }
 
-// RecordName is that of the document of a guest's copy.
+// RecordName returns the name of the document for a guest's copy.
 func (s *Site) RecordName(guest string) string { return s.Name + "/" + guest }
 
 // Record reads the document of a copy.

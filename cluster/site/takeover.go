@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Candidate is a guest that a takeover could restore.
+// Candidate is a guest that a site failover could restore.
 type Candidate struct {
 	Guest   string
 	Time    time.Time           // of its copy
@@ -19,8 +19,8 @@ type Candidate struct {
 	Stopped bool
 }
 
-// Conflicts returns, by guest, why candidates can't run beside the others. Of two with the same MAC address on a bridge, one that starts wins,
-// and then the newer copy. device returns the bridge device of a network name.
+// Conflicts returns, by guest, why candidates can't run together with the others. Of two with the same MAC address on a
+// bridge, one that starts wins, and then the newer copy. device returns the bridge device of a network name.
 func Conflicts(all []Candidate, device func(string) string) map[string]string {
 	address := func(n raftstate.NetSpec) string { return strings.ToLower(n.MAC) + " on " + device(n.Bridge) }
 	newestFirst := func(a, b Candidate) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.Guest, b.Guest)) }
@@ -67,8 +67,8 @@ func (a Arrival) Label() string {
 	return fmt.Sprintf("%s #%d of %s", a.Folder, a.Number, restorepoint.FormatTime(a.Time))
 }
 
-// Fallback says which copy to use after the restore of one has failed, or "" if the copy was not the cause.
-// unreadable says that the restore ran into damage, which a failing file system may not have recorded.
+// Fallback advises which copy to use after the restore of one has failed, or returns "" if the copy was not the cause.
+// unreadable is true if the restore ran into damage, which a failing file system may not have recorded.
 func Fallback(all []Arrival, before time.Time, failed Arrival, unreadable bool) string {
 	how := "repeat the site failover to use it"
 	if !slices.ContainsFunc(all, func(a Arrival) bool { return a.Folder == failed.Folder && a.Number == failed.Number && a.Damage != "" }) {

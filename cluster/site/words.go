@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Waits says that the guest has yet to be restored.
+// Waits reports whether the guest has yet to be restored.
 func (g Taken) Waits() bool { return !g.Done && g.Error == "" }
 
-// Words say how far a guest is in a takeover.
+// Words describes a guest's progress in a site failover.
 func (g Taken) Words() string {
 	switch {
 	case g.Error != "":
@@ -23,7 +23,7 @@ func (g Taken) Words() string {
 	return "to be restored and started"
 }
 
-// Words say what there is to know about a copy beside its age.
+// Words describes the state of a copy, apart from its age.
 func (t Status) Words(c Copy) string {
 	for _, g := range t.Takeover {
 		if g.Guest == c.Guest {

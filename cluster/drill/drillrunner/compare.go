@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// compare has a second fork get the guest's frames, until it has an outcome. The first one is of no use for that: its probes have changed it. And this way
-// nothing that happens here can fail a probe.
+// compare feeds the guest's frames to a second fork until there is an outcome. The first fork is unusable for that,
+// because the probes have changed it. This also ensures that the comparison can't fail a probe.
 func (r *run) compare(ctx context.Context) {
 	r.change(func(s *drill.Result) { s.State, s.Comparison = drill.Comparing, &ipc.Comparison{} })
 	note := func(f ipc.ForkState) {
@@ -21,7 +21,7 @@ func (r *run) compare(ctx context.Context) {
 	note(f)
 }
 
-// compared is the outcome of a comparison, by what its fork has said last and by why that had to end.
+// comparisonResult returns the outcome of a comparison, from its fork's last state and the reason why it had to end.
 func compared(f ipc.ForkState, cause error) ipc.Comparison {
 	why := f.Over
 	switch {

@@ -1,7 +1,8 @@
-// Package drillrunner runs drills of the guests whose replicas are on this host, by an order or by their plans.
+// Package drillrunner runs drills of the guests whose replicas are on this host, on request or on schedule.
 //
-// Invariants. A host runs one drill at a time, and only while it has memory to spare. A drill that has begun gets an outcome in the document store and an
-// event; from the next daemon if this one ends, unless another host has drilled the guest by then. Nothing waits for a drill but whoever has ordered it.
+// Invariants: A host runs one drill at a time, and only while it has memory to spare. A drill that has started gets an
+// outcome in the document store and an event. If this daemon exits, the next one records them, unless another host has
+// drilled the guest by then. Only its requester waits for a drill.
 package drillrunner
 
 import (
@@ -43,23 +44,23 @@ type Deps struct {
 	SavesMemory func(guest string) bool
 }
 
-// Drills are this host's.
+// Drills runs the drills of this host.
 type Drills struct {
 	p Deps
 
 	mu      sync.Mutex
-	current *run // nil: none is under way
+	current *run // nil if none is running
 }
 
-// New makes Drills.
+// New returns a Drills.
 func New(p Deps) *Drills { return &Drills{p: p} }
 
-// Status is what a member knows of a guest's drills; nil: there were none, and none is planned.
+// Status returns this member's view of a guest's drills, or nil if there were none and none is planned.
 func Status(node *consensus.Node, a *raftstate.Assignment) *drill.Status {
 	return drill.Of(a, node.Document(drill.RecordKind, a.Guest), node.Document(drill.PlanKind, a.Guest), time.Now())
 }
 
-// Check says why a guest can't be drilled, as far as every member can tell.
+// Check returns an error if a guest can't be drilled, as far as any member can determine.
 func Check(a raftstate.Assignment, r drill.Request) (drill.Setup, error) {
 	s, err := r.For(a.Spec)
 	if err != nil {
@@ -74,13 +75,13 @@ func Check(a raftstate.Assignment, r drill.Request) (drill.Setup, error) {
 	return s, nil
 }
 
-// Begin begins a drill. When it returns, the document store has it.
+// Begin starts a drill. When it returns, the drill is in the document store.
 func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) error {
 	a, err := d.p.Node.Find(guest)
 	if err != nil {
 		return err
 	}
-	if last := d.underWay(); last != nil && last.ctx.Err() != nil { // whoever has just heard of its outcome may order the next one
+	if last := d.underWay(); last != nil && last.ctx.Err() != nil { // a user who has just seen its outcome may request the next one
 		select {
 		case <-last.over:
 		case <-ctx.Done():
@@ -97,7 +98,7 @@ func (d *Drills) Begin(ctx context.Context, guest, id string, q drill.Request) e
 	return d.start(ctx, r, nil)
 }
 
-// Stop breaks a guest's drill off, and returns when it is over.
+// Stop aborts a guest's drill, and returns when it has ended.
 func (d *Drills) Stop(ctx context.Context, guest, operator string) error {
 	r := d.underWay()
 	if r == nil || r.guest.Guest != guest {
@@ -118,7 +119,7 @@ func (d *Drills) underWay() *run {
 	return d.current
 }
 
-// claim makes a drill this host's one, until release.
+// claim makes a drill this host's current one, until release.
 func (d *Drills) claim(a raftstate.Assignment, id string, q drill.Request) (*run, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -163,7 +164,7 @@ func (d *Drills) check(a raftstate.Assignment, q drill.Request) (drill.Setup, er
 	return s, err
 }
 
-// start posts a drill that was claimed, and has it run. With unfit it is broken off at once, for that reason.
+// start posts a claimed drill and runs it. If unfit is not nil, the drill is aborted at once with that reason.
 func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
 	err := d.closeLeft(ctx, &r.guest, d.last(&r.guest))
 	if err == nil {
@@ -184,12 +185,13 @@ func (d *Drills) start(ctx context.Context, r *run, unfit error) error {
 	return err
 }
 
-// last is a guest's last drill as its host has posted it; nil: there was none.
+// last returns a guest's last drill as its host has posted it, or nil.
 func (d *Drills) last(a *raftstate.Assignment) *drill.Result {
 	return drill.RecordOf(a, d.p.Node.Document(drill.RecordKind, a.Guest)).Last
 }
 
-// closeLeft gives a drill that this daemon does not run its outcome, if an earlier daemon of this host has left it without one.
+// closeOrphan records a drill as aborted if an earlier daemon of this host has left it unfinished. This daemon must not
+// be running it.
 func (d *Drills) closeLeft(ctx context.Context, a *raftstate.Assignment, last *drill.Result) error {
 	if last == nil || last.Host != d.p.Config.Name || last.Over() {
 		return nil
@@ -198,14 +200,14 @@ func (d *Drills) closeLeft(ctx context.Context, a *raftstate.Assignment, last *d
 	err := d.post(ctx, a, *last, false)
 	if err == nil {
 		d.note(a, *last, "")
-		if last.Attempt > 0 { // a manual drill is listed by its order
+		if last.Attempt > 0 { // a manual drill is listed through its operation
 			d.p.Operators.Start(context.Background(), tasks.Drill.Task("drill", a.Guest, "")).End(errors.New(last.Reason))
 		}
 	}
 	return err
 }
 
-// post has all members know how far a drill is. Only a first word replaces another drill's.
+// post publishes a drill's state. Only the first post of a drill replaces another drill's result.
 func (d *Drills) post(ctx context.Context, a *raftstate.Assignment, r drill.Result, first bool) error {
 	old := d.p.Node.Document(drill.RecordKind, a.Guest)
 	record := drill.RecordOf(a, old)
@@ -217,7 +219,8 @@ func (d *Drills) post(ctx context.Context, a *raftstate.Assignment, r drill.Resu
 	return d.p.Node.Post(ctx, old, record.With(r, time.Now()), "")
 }
 
-// StartDue starts the drills that are due here, closes those that an earlier daemon left, and forgets those of deleted guests.
+// StartDue starts the drills that are due here, closes those that an earlier daemon left, and removes the documents of
+// deleted guests.
 func (d *Drills) StartDue(ctx context.Context) (err error) {
 	for _, document := range slices.Concat(d.p.Node.Documents(drill.RecordKind), d.p.Node.Documents(drill.PlanKind)) {
 		if a, exists := d.p.Node.Guest(document.Name); exists {
@@ -232,7 +235,8 @@ func (d *Drills) StartDue(ctx context.Context) (err error) {
 	return nil
 }
 
-// look does what a guest's drills need of this host. While another drill is under way here, that has to wait.
+// checkGuest closes a guest's orphaned drill, and starts one that is due. It does nothing while another drill is
+// running here.
 func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
 	host := d.p.Config.Name
 	d.mu.Lock() // no drill begins or ends meanwhile
@@ -250,7 +254,7 @@ func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
 	}
 	possible := s.Plan.Request
 	if a.Mirrored {
-		possible.CompareSeconds = 0 // the result says so
+		possible.CompareSeconds = 0 // the result mentions it
 	}
 	setup, unfit := d.check(a, possible)
 	if errors.Is(unfit, errdefs.ErrUnreachable) || errors.Is(unfit, supervisor.ErrExported) {
@@ -258,7 +262,7 @@ func (d *Drills) look(ctx context.Context, a raftstate.Assignment) error {
 	}
 	r, err := d.claim(a, rand.Text(), s.Plan.Request)
 	if err != nil {
-		return err // somebody has just ordered one
+		return err // a drill has just been requested
 	}
 	r.setup, r.result.Attempt, r.result.PrimaryTerm = setup, s.NextAttempt(), a.PrimaryTerm
 	return d.start(ctx, r, unfit)

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// memoryEvery is how often the host's memory is looked at during a drill, and postEvery how often the document store may hear how far it is.
+	// memoryCheckInterval is how often the host's memory is checked during a drill, and postInterval how often its
+	// progress may be posted.
 	memoryEvery = 100 * time.Millisecond
 	postEvery   = time.Second
 	// forkGrace is how much longer than its drill a replica serves a fork, and how long a fork that was killed is waited for.
@@ -40,7 +41,7 @@ var (
 	errNoReplica = errors.New("the replica has exited")
 )
 
-// run is a drill under way.
+// run is a running drill.
 type run struct {
 	d     *Drills
 	guest raftstate.Assignment
@@ -55,7 +56,7 @@ type run struct {
 	confinement string // of the fork's process
 }
 
-// toItsEnd runs the drill, and tells its outcome.
+// execute runs the drill and reports its outcome.
 func (r *run) toItsEnd() {
 	defer r.d.release(r)
 	state, why := r.drill()
@@ -80,12 +81,12 @@ func (r *run) toItsEnd() {
 	}
 }
 
-// drill returns the outcome once nothing is left of the fork.
+// drill runs the drill, and returns the outcome once the fork is gone.
 func (r *run) drill() (drill.State, error) {
 	began, q := time.Now(), r.result.Request
 	ctx, cancel := context.WithTimeoutCause(r.ctx, q.Timeout(), errTime)
 	defer cancel()
-	unanswered := errForkOver // if there is none
+	unanswered := errForkOver // if no fork starts
 	f, cause := r.withFork(ctx, 0, r.noteCopy, func(ctx context.Context, f *process.Fork) { unanswered = r.probe(ctx, f, began) })
 	state, why := outcome(unanswered, cause, f, q.Timeout())
 	if state == drill.Passed && q.Compare() > 0 && !f.Boots {
@@ -94,8 +95,9 @@ func (r *run) drill() (drill.State, error) {
 	return state, why
 }
 
-// withFork has a fork for as long as use takes, whose context ends when the fork is over or has to be. note hears now and then what the fork says. It returns
-// once nothing is left of the fork: with its last words, and with why it had to end if it had.
+// withFork runs a fork while use runs. The context of use ends when the fork exits or must be stopped. note receives
+// the fork's state periodically. withFork returns once the fork is gone, with its last state and, if it had to be
+// stopped, the reason.
 func (r *run) withFork(ctx context.Context, compare time.Duration, note func(ipc.ForkState), use func(context.Context, *process.Fork)) (ipc.ForkState, error) {
 	if ctx.Err() != nil {
 		return ipc.ForkState{}, context.Cause(ctx)
@@ -125,7 +127,8 @@ func (r *run) withFork(ctx context.Context, compare time.Duration, note func(ipc
 	return state, cause
 }
 
-// outcome judges a drill by the probe that has not succeeded, by why the drill had to end, and by what the fork had said until then.
+// outcome evaluates a drill from the probe that has not succeeded, the reason why the drill had to end, and the fork's
+// last state.
 func outcome(unanswered, cause error, f ipc.ForkState, limit time.Duration) (drill.State, error) {
 	switch {
 	case unanswered == nil:
@@ -145,7 +148,7 @@ func outcome(unanswered, cause error, f ipc.ForkState, limit time.Duration) (dri
 	return drill.Failed, fmt.Errorf("within %v %w", limit, unanswered)
 }
 
-// probe waits for the fork to run, and for each probe to succeed. The error is there only once ctx has ended.
+// probe waits for the fork to run, and for each probe to succeed. It returns an error only after ctx has ended.
 func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error {
 	select {
 	case <-f.Runs():
@@ -167,7 +170,7 @@ func (r *run) probe(ctx context.Context, f *process.Fork, began time.Time) error
 	return nil
 }
 
-// guard returns when the fork is over, or has to be, and says why.
+// guard waits until the fork exits or must be stopped, and returns the reason.
 func (r *run) guard(ctx context.Context, f *process.Fork) error {
 	for {
 		select {
@@ -184,7 +187,8 @@ func (r *run) guard(ctx context.Context, f *process.Fork) error {
 	}
 }
 
-// mustEnd says why the drill of a replica can't go on; nil: it can. A fork that hangs does not notice that its replica has dropped it.
+// mustEnd returns an error if the drill of a replica can't continue. A hung fork does not notice that its replica has
+// dropped it.
 func mustEnd(replica raftstate.ProcessID, now raftstate.Assignment, memory diagnosis.Memory) error {
 	switch spare, known := memory.Spare(); {
 	case now.Primary == replica:
@@ -197,7 +201,7 @@ func mustEnd(replica raftstate.ProcessID, now raftstate.Assignment, memory diagn
 	return nil
 }
 
-// tell has the document store know how far the drill is. A word that gets lost is said again.
+// reportProgress posts the drill's progress to the document store. A failed post is repeated.
 func (r *run) tell(ctx context.Context, f *process.Fork, note func(ipc.ForkState)) {
 	for told := ""; throttle.Sleep(ctx, postEvery); {
 		note(f.State())
@@ -214,7 +218,7 @@ func (r *run) change(fn func(*drill.Result)) {
 	fn(&r.result)
 }
 
-// noteCopy takes what the fork says that the probes ask.
+// noteCopy records the state of the fork that is being probed.
 func (r *run) noteCopy(f ipc.ForkState) {
 	r.change(func(s *drill.Result) {
 		s.Epoch, s.CopiedPercent, r.confinement = f.Epoch, f.Copied, f.Confinement
@@ -224,7 +228,7 @@ func (r *run) noteCopy(f ipc.ForkState) {
 	})
 }
 
-// now is the result so far.
+// snapshot returns a copy of the result so far.
 func (r *run) now() drill.Result {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -233,7 +237,7 @@ func (r *run) now() drill.Result {
 	return now
 }
 
-// note writes the event of a drill that is over.
+// note writes the event for a finished drill.
 func (d *Drills) note(a *raftstate.Assignment, r drill.Result, confinement string) {
 	detail := map[string]any{"id": r.ID, "outcome": string(r.State), "probes": r.Request.Probes}
 	if r.Epoch != 0 {

@@ -1,4 +1,4 @@
-// Package probes asks a fork of a guest whether its application answers, from inside the fork's network namespace.
+// Package probes checks whether the application in a guest's fork responds, from inside the fork's network namespace.
 package probes
 
 import (
@@ -25,14 +25,14 @@ import (
 )
 
 const (
-	// pause is the time between two tries of a probe.
+	// retryDelay is the time between two tries of a probe.
 	pause = 250 * time.Millisecond
-	// headMax bounds the head of an answer by HTTP, and saidMax what is kept of a command's or a server's words, in bytes.
+	// maxHeaderBytes limits the header of an HTTP response, and maxOutputBytes what is kept of a command's output.
 	headMax = 64 << 10
 	saidMax = 400
 )
 
-// errSilent is what a probe has found that was never answered.
+// errNoResponse is the result of a probe that was never answered.
 var errSilent = errors.New("no response")
 
 // Target is a fork as probes reach it.
@@ -43,13 +43,15 @@ type Target struct {
 	Commands map[string][]string // of the host's configuration
 }
 
-// CommandError is the failure of a command. What it has said is no part of the error's text, because it may hold a password or a guest's data.
+// CommandError is the failure of a command. Its output is not part of the error's text, because it may hold a password
+// or a guest's data.
 type CommandError struct {
 	error
 	Said string
 }
 
-// Await tries a probe until it succeeds. When ctx ends first, the error is that of the last try that has come to its own end.
+// Await tries a probe until it succeeds. If ctx ends first, it returns the error of the last try that ran to
+// completion.
 func (t Target) Await(ctx context.Context, p drill.Probe) error {
 	for last := errSilent; ; {
 		err := t.try(ctx, p)
@@ -73,7 +75,7 @@ func (t Target) try(ctx context.Context, p drill.Probe) error {
 	}
 	var conn net.Conn
 	err := t.inside(func() (err error) {
-		// With a literal address the socket is made on this thread.
+		// With a literal address the socket is created on this thread.
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp4", netip.AddrPortFrom(t.Address, p.Port).String())
 		return err
 	})
@@ -91,7 +93,7 @@ func (t Target) try(ctx context.Context, p drill.Probe) error {
 	return get(conn, p)
 }
 
-// get asks for a page. The URL's host is only named to the server, and nothing that it answers is followed.
+// get requests a page. The URL's host is only sent in the Host header, and redirects are not followed.
 func get(conn net.Conn, p drill.Probe) error {
 	q := &http.Request{Method: http.MethodGet, URL: p.URL, Header: http.Header{"User-Agent": {"pollux-drill"}}, Close: true}
 	if err := q.Write(conn); err != nil {
@@ -110,7 +112,8 @@ func get(conn net.Conn, p drill.Probe) error {
 	}
 }
 
-// run runs a command as the first process of a PID namespace. So all that it starts ends with it, and it ends with the daemon.
+// run runs a command as the first process of a PID namespace, so that all its children end with it. It is killed when
+// the daemon exits.
 func (t Target) run(ctx context.Context, argv []string) error {
 	if len(argv) == 0 {
 		return errors.New("the host's configuration has no such command")
@@ -135,7 +138,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// inside calls fn on a thread that is in the fork's network namespace meanwhile.
+// inNamespace calls fn on a thread that is temporarily in the fork's network namespace.
 func (t Target) inside(fn func() error) error {
 	done := make(chan error, 1)
 	go func() {

@@ -30,7 +30,7 @@ const (
 	recheckBytes = 32 << 20
 )
 
-// ErrChecksum says that content differs from its checksum.
+// ErrChecksum means that content differs from its checksum.
 var ErrChecksum = errors.New("checksum mismatch")
 
 // Store is a directory of images.
@@ -47,7 +47,7 @@ func New(dir string, reserve uint64) *Store {
 	return &Store{dir: dir, reserve: reserve, pins: map[string]int{}}
 }
 
-// Path is the file of an image.
+// Path returns the file of an image.
 func (s *Store) Path(sum string) string { return filepath.Join(s.dir, sum) }
 
 // Fits checks that the budget has size more bytes. With 0 it checks only that the reserve is free.
@@ -192,8 +192,8 @@ func (s *Store) List() (map[string]int64, error) {
 	return sizes, nil
 }
 
-// Sweep deletes a file unless it is pinned or listed. listed is called with pinning blocked, so whoever pins a file until it is listed
-// does not lose it.
+// Sweep deletes a file unless it is pinned or listed. listed is called with pinning blocked, so a file that stays
+// pinned until it is listed is never deleted.
 func (s *Store) Sweep(sum string, listed func() bool) error {
 	f, err := os.Open(s.Path(sum))
 	if err != nil {

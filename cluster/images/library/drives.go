@@ -48,7 +48,7 @@ func (l *Library) CheckISO(name string) error {
 	return nil
 }
 
-// Obtainable says why this host can't put an image into a drive, either now or after fetching it.
+// Obtainable returns an error if this host can't put an image into a drive, either now or after fetching it.
 func (l *Library) Obtainable(name string) error {
 	i, err := l.Find(name)
 	if err != nil {
@@ -80,8 +80,9 @@ func (l *Library) Fetches(ctx context.Context, host, name string) bool {
 	return err == nil && report[i.SHA256].Error == ""
 }
 
-// BootHold says which image a guest waits for before it boots on this host, or "". It does no I/O. If the copy fails, a guest that has
-// run before boots with an empty drive: a forgotten installer must not keep a server down.
+// BootHold returns a message that names the image a guest waits for before it boots on this host, or "". It does no
+// I/O. If the copy fails, a guest that has run before boots with an empty drive: a forgotten installer must not keep a
+// server down.
 func (l *Library) BootHold(a raftstate.Assignment) string {
 	for _, name := range images.InDrives(a.Spec.CDROM) {
 		i, err := l.Find(name)

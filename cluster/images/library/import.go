@@ -33,7 +33,7 @@ import (
 const (
 	// importPrefix begins the names of work directories. No guest's name does.
 	importPrefix = ".import-"
-	// planTime allows for a large compressed image, whose size is known only after it has been read.
+	// planTimeout allows for a large compressed image, whose size is known only after it has been read.
 	planTime     = 5 * time.Minute
 	reserveEvery = 250 * time.Millisecond
 	// maxReport limits a line of the importer's output.
@@ -50,7 +50,8 @@ type Import struct {
 	roots []string             // the directory of each one's named storage, if it has one
 }
 
-// NewImport checks that this host can import an image as a guest. It changes nothing. Without a guest, Plan describes the source VM.
+// NewImport checks that this host can import an image as a guest. It changes nothing. Without a guest, Plan describes
+// the source VM.
 func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import, error) {
 	i, err := l.Find(name)
 	if err != nil {
@@ -86,7 +87,8 @@ func (l *Library) NewImport(name, guest string, o images.ImportOptions) (*Import
 	return m, nil
 }
 
-// staging is where the disks are written: beside the guest's directory, which may be on another file system than the library.
+// staging returns where the disks are written: next to the guest's directory, which may be on another file system than
+// the library.
 func (m *Import) staging() string {
 	return filepath.Join(m.l.p.Config.GuestsDir(), importPrefix+m.guest)
 }
@@ -100,7 +102,7 @@ func (m *Import) Plan(ctx context.Context) (*images.ImportPlan, error) {
 	return plan, err
 }
 
-// convertTime allows for storage that reads 1 MiB/s, and for unpacking empty space at 64 MiB/s.
+// convertTimeout allows for storage that reads 1 MiB/s, and for unpacking empty space at 64 MiB/s.
 func (m *Import) convertTime() time.Duration {
 	const month = 30 * 24 * 60 * 60
 	seconds := uint64(m.image.SizeBytes) >> 20
@@ -110,7 +112,8 @@ func (m *Import) convertTime() time.Duration {
 	return time.Hour + time.Duration(min(seconds, month))*time.Second
 }
 
-// Convert writes the disks, moves them to the guest's directory and calls create. Unless keep then says otherwise, an error removes them.
+// Convert writes the disks, moves them to the guest's directory and calls create. An error removes them, unless create
+// returns keep.
 func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport), create func(*images.ImportPlan) (keep bool, err error)) error {
 	if err := os.Mkdir(m.staging(), 0o700); errors.Is(err, fs.ErrExist) {
 		return errdefs.Errorf("an import of %s is already running", m.guest)
@@ -152,8 +155,8 @@ func (m *Import) Convert(ctx context.Context, progress func(images.ImportReport)
 	return err
 }
 
-// run starts the importer, which gets a hard link to the image in a directory of its own. So it sees the image's name and no neighboring
-// files, and the image can be deleted meanwhile.
+// run starts the importer, which gets a hard link to the image in a directory of its own. So it sees the image's name
+// and no neighboring files, and the image can be deleted meanwhile.
 func (m *Import) run(ctx context.Context, target string, limit time.Duration, progress func(images.ImportReport)) (*images.ImportPlan, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errdefs.Errorf("reading %s timed out after %v: check the host's storage, or use `pollux guest import`", m.image.Name, limit))
 	defer cancel()
@@ -170,7 +173,7 @@ func (m *Import) run(ctx context.Context, target string, limit time.Duration, pr
 	}
 	program := slices.Clone(m.l.p.Config.Program)
 	if len(program) == 0 {
-		program = []string{"/proc/self/exe"} // this very version, also after an upgrade
+		program = []string{"/proc/self/exe"} // the running version, even after an upgrade
 	}
 	cmd := exec.CommandContext(ctx, program[0], append(program[1:], images.ImportCommand)...)
 	var stderr bytes.Buffer

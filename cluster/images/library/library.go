@@ -1,7 +1,8 @@
 // Package library is the cluster's image library: it takes uploads, and copies images to the hosts that need them.
 //
-// The document store has a document for each image, with its checksum and the hosts that hold a copy. Each host fetches and deletes its own files
-// to match the document store (sync.go), so nothing depends on the member that took a request.
+// The document store has a document for each image, with its checksum and the hosts that hold a copy. Each host fetches
+// and deletes its own files to match the document store (sync.go), so nothing depends on the member that took a
+// request.
 package library
 
 import (
@@ -33,7 +34,7 @@ import (
 
 const (
 	postTime = 30 * time.Second
-	// undecidedTime is how long an uploaded file is kept while it is unknown whether Raft has committed its entry.
+	// undecidedTimeout is how long an uploaded file is kept while it is unknown whether Raft has committed its entry.
 	undecidedTime = 10 * time.Minute
 )
 
@@ -107,7 +108,7 @@ func (l *Library) alive(host string) bool {
 	return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive
 }
 
-// CheckUpload says why this member would refuse an upload.
+// CheckUpload returns an error if this member would refuse an upload.
 func (l *Library) CheckUpload(ctx context.Context, i images.Image) error {
 	if l.p.Role != pki.RoleHost {
 		return errdefs.Errorf("%s is a witness and stores no images: upload to a host (%s)", l.p.Config.Name, textfmt.Some(l.hosts(), 4))
@@ -135,7 +136,8 @@ func (l *Library) checkName(name string) error {
 	return nil
 }
 
-// Upload stores an image on this host and adds it to the library. record is called in between, and an error of it ends the upload.
+// Upload stores an image on this host and adds it to the library. record is called in between, and an error of it ends
+// the upload.
 func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest io.Reader, record func(images.Image) error) (images.Image, error) {
 	sum, unpin, err := l.store.Write(ctx, io.MultiReader(bytes.NewReader(head), rest), i.SizeBytes, i.SHA256)
 	if errors.Is(err, imagestore.ErrChecksum) {
@@ -160,7 +162,8 @@ func (l *Library) Upload(ctx context.Context, i images.Image, head []byte, rest 
 	return i, err
 }
 
-// change posts what edit makes of an image's document; nil removes it. It tries again when the document store has changed meanwhile.
+// change posts what edit makes of an image's document; nil removes it. It tries again when the document store has
+// changed meanwhile.
 func (l *Library) change(ctx context.Context, name string, edit func(docstore.Document) (any, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, postTime)
 	defer cancel()
@@ -177,7 +180,7 @@ func (l *Library) change(ctx context.Context, name string, edit func(docstore.Do
 	}
 }
 
-// CheckDelete returns an image, or says why it can't be deleted.
+// CheckDelete returns an image, or an error if it can't be deleted.
 func (l *Library) CheckDelete(name string) (images.Image, error) {
 	i, err := l.Find(name)
 	if err != nil {

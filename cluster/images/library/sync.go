@@ -40,7 +40,7 @@ func reason(err error) string {
 // Run keeps this host's files in line with the document store until ctx ends.
 func (l *Library) Run(ctx context.Context) {
 	go l.removeAbandoned()
-	go l.register(ctx) // apart, because it waits for a quorum
+	go l.register(ctx) // separately, because it waits for a quorum
 	go l.verifySuspects(ctx)
 	for last, more := "", true; more; more = throttle.Sleep(ctx, syncEvery) {
 		if err := l.sync(ctx); err != nil && err.Error() != last {
@@ -58,7 +58,7 @@ func (l *Library) sync(ctx context.Context) error {
 	}
 	l.startFetches(ctx, all, present)
 	for sum, size := range present {
-		// The size tells a truncated file, which is fetched again.
+		// The size reveals a truncated file, which is fetched again.
 		listed := func(i images.Image) bool { return i.SHA256 == sum && i.SizeBytes == size }
 		if !slices.ContainsFunc(all, listed) {
 			err = errors.Join(err, l.store.Sweep(sum, func() bool { return slices.ContainsFunc(l.all(), listed) }))
@@ -67,7 +67,7 @@ func (l *Library) sync(ctx context.Context) error {
 	return err
 }
 
-// scan looks which files this host has.
+// scan lists the files that this host has.
 func (l *Library) scan() (map[string]int64, error) {
 	l.scanning.Lock()
 	defer l.scanning.Unlock()

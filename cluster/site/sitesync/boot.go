@@ -8,9 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// contact is what this host has heard from a site that it sends to, since the daemon started. Sites.mu guards it.
+// contact is what this host has learned from a site that it sends to, since the daemon started. Sites.mu guards it.
 type contact struct {
-	since     time.Time // Site.Since, which tells sites of the same name apart
+	since     time.Time // Site.Since, which distinguishes sites of the same name
 	began     time.Time
 	reply     site.Reply
 	unchecked map[string]bool // guests that booted without a reply, until that is in their records
@@ -32,7 +32,8 @@ func (s *Sites) covers(t *site.Site, a *raftstate.Assignment) bool {
 		s.record(t, a.Guest).Created == a.Created)
 }
 
-// BootHold is called when this host is about to boot or resume a guest. It returns why the guest must wait, or "". It does not block.
+// BootHold is called when this host is about to boot or resume a guest. It returns why the guest must wait, or "". It
+// does not block.
 func (s *Sites) BootHold(a raftstate.Assignment) string {
 	var silent []site.Site
 	for _, t := range s.all() {
@@ -55,7 +56,7 @@ func (s *Sites) BootHold(a raftstate.Assignment) string {
 	return ""
 }
 
-// Blocked returns why no host boots a guest after a recorded takeover, or "". Any member can answer.
+// Blocked returns why no host boots a guest after a recorded site failover, or "". Any member can answer.
 func (s *Sites) Blocked(a raftstate.Assignment) string {
 	for _, t := range s.all() {
 		if s.covers(&t, &a) && s.record(&t, a.Guest).TakenOver {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// credential lets a site deposit copies. It also says who takes them, so that its secret is shown to nobody else.
+// credential authorizes a site to upload copies. It also identifies the receiver, so that its secret is sent to no
+// other server.
 type credential struct {
 	cluster string // the fingerprint of the CA
 	host    string
@@ -33,7 +34,7 @@ func parseCredential(text string) (credential, error) {
 	return credential{m[1], m[2], m[3], m[4]}, nil
 }
 
-// hash is what the receiver keeps of a credential.
+// hash returns what the receiver stores of a credential.
 func hash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])

@@ -18,16 +18,16 @@ const heartbeatEvery = time.Minute
 
 // Greeting is the body of a heartbeat. Version 0.3.0 neither sends nor reads it.
 type Greeting struct {
-	// Exists says, for each guest that the sender has sent, whether it still has the guest.
+	// Exists records, for each guest that the sender has sent, whether it still has the guest.
 	Exists map[string]bool `json:"exists,omitempty"`
-	// Intents says, for each guest that it sends, whether that is meant to run.
+	// Intents records, for each guest that it sends, whether that is meant to run.
 	Intents map[string]site.Intent `json:"intents,omitempty"`
 	// List asks for the restore points that the receiver has of this guest.
 	List string `json:"list,omitempty"`
 }
 
-// heartbeat asks a site whether it has taken over: when the daemon starts, every minute, after a transfer, and when the greeting changes.
-// It has its own connection, so transfers don't delay it.
+// heartbeat asks a site whether it has taken over: when the daemon starts, every minute, after a transfer, and when the
+// greeting changes. It has its own connection, so transfers don't delay it.
 type heartbeat struct {
 	*line
 	sent Greeting
@@ -116,7 +116,7 @@ func (h *heartbeat) reportUnchecked(ctx context.Context) error {
 	return nil
 }
 
-// greet asks whether the site takes copies.
+// greet asks whether the site accepts copies.
 func (l *line) greet(ctx context.Context, g Greeting) (Answer, error) {
 	defer l.http.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, askTime)

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// Heartbeats report which guests are meant to run, because a copy only says that as of its own time.
+// Heartbeats report which guests are meant to run, because a copy records that only as of its own time.
 
 // sendsBack reports whether this cluster began to send to a site while it stood in for a failed one.
 func (s *Sites) sendsBack(t *site.Site) bool {
@@ -45,7 +45,7 @@ func (s *Sites) intents(t *site.Site) map[string]site.Intent {
 	return all
 }
 
-// reportedIntent returns what the last heartbeat said about a guest. It may have come before the guest's first copy.
+// reportedIntent returns a guest's intent from the last heartbeat, which may have come before the guest's first copy.
 func (s *Sites) reportedIntent(t *site.Site, guest string) site.Intent {
 	d := s.depot(t.Name)
 	s.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Locations are the directories in which this host stores copies. The catalog lists and verifies them.
+// Locations returns the directories in which this host stores copies. The catalog lists and verifies them.
 func (s *Sites) Locations() (all []catalog.Location) {
 	for _, t := range s.all() {
 		if t.From == nil || t.From.Host != s.p.Config.Name {
@@ -59,7 +59,8 @@ func (l *line) mirror(ctx context.Context, guest string) error {
 	})
 }
 
-// renew orders a new full series if the plan's last backup is affected by damage at the site, once for each such backup.
+// renew requests a new full series if the plan's last backup is affected by damage at the site, once for each such
+// backup.
 func (l *line) renew(ctx context.Context, guest string, affected func(last *backupplan.Backup) bool) error {
 	a, exists := l.p.Node.Guest(guest)
 	last := l.p.Backups.State(&a).Planned

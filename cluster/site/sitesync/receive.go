@@ -26,42 +26,44 @@ import (
 )
 
 const (
-	// turnTime is how long a request waits for what is being done with its site's files, before it is told to ask again.
+	// lockTimeout is how long a request waits for other work on its site's files, before the sender is told to retry.
 	turnTime = 5 * time.Second
-	// inspectWait is how long an offer waits for the inspection of its guest's delivery.
+	// inspectWait is how long an offer waits for the inspection of its guest's transfer.
 	inspectWait = 250 * time.Millisecond
-	// reserveTime is how long an idle delivery keeps its share of the quota.
+	// reservationTimeout is how long an idle transfer keeps its share of the quota.
 	reserveTime = 5 * time.Minute
 	sweepEvery  = 10 * time.Minute
 )
 
-// Answer is the receiver's to a parcel that is offered, or to bytes of it.
+// Answer is the receiver's response to an offered backup, or to its data.
 type Answer struct {
 	Busy bool `json:"busy,omitempty"` // offer it again
-	// Has and Have are those of a backupstore.Delivery, and Newest is the moment of the guest's newest whole copy.
+	// Has and Have are those of a backupstore.Transfer, and Newest is the time of the guest's newest complete copy.
 	Has    int       `json:"has,omitempty"`
 	Have   []int64   `json:"have,omitempty"`
 	Newest time.Time `json:"newest,omitzero"`
-	// Seeded says that parts of the images may be here, so that they are wanted as recipes. Made and Lacks are what has come of one (backupstore.Recipe).
+	// Seeded is true if the receiver may have parts of the images, and so wants deltas. Made and Lacks are the result
+	// of applying one (backupstore.Delta).
 	Seeded bool   `json:"seeded,omitempty"`
 	Made   int64  `json:"made,omitempty"`
 	Lacks  []bool `json:"lacks,omitempty"`
-	// Encrypts says that the receiver stores copies encrypted.
+	// Encrypts is true if the receiver stores copies encrypted.
 	Encrypts bool `json:"encrypts,omitempty"`
 	// Versions has the site.Version of each guest of a Greeting, and Points are those that its List asks for.
 	Versions map[string]string    `json:"versions,omitempty"`
 	Points   []restorepoint.Point `json:"points,omitempty"`
-	// Refused says why not. With Damaged it is of no use to send that backup again.
+	// Refused is the reason for a refusal. If Damaged is set, sending that backup again is pointless.
 	Refused   string `json:"refused,omitempty"`
 	Damaged   bool   `json:"damaged,omitempty"`
 	TakenOver bool   `json:"taken_over,omitempty"`
 }
 
-// depot is where this host keeps the copies of a site. Whoever has the turn may use its files, and the fields below that.
+// receiver is this host's state for the copies from one site. sem guards the site's files and the fields below it.
 type depot struct {
-	heard   time.Time              // when the site last showed its token; guarded by Sites.mu
-	intents map[string]site.Intent // of its last heartbeat; likewise
-	// inspections has, by guest, a channel that is closed when its delivery has been inspected. An inspection does not hold the turn.
+	heard   time.Time              // when the site last authenticated; guarded by Sites.mu
+	intents map[string]site.Intent // from its last heartbeat; guarded by Sites.mu
+	// inspections has, by guest, a channel that is closed when its transfer has been inspected. An inspection does not
+	// hold sem.
 	inspections sync.Map
 	unpruned    sync.Map    // names of the guests whose retention is due
 	stale       atomic.Bool // a sweep is due early
@@ -70,13 +72,13 @@ type depot struct {
 	used     int64                // bytes
 	swept    time.Time            //
 	expected map[string]*delivery // by guest
-	failed   map[string]error     // what an inspection has found, until the sender has heard it
+	failed   map[string]error     // an inspection's error, until the sender has received it
 }
 
-// delivery is a parcel whose bytes are expected.
+// incoming is a transfer whose data is expected.
 type delivery struct {
 	*backupstore.Delivery
-	seeds  map[string][]seed // by the sums of its images
+	seeds  map[string][]seed // by the checksums of its images
 	active time.Time         // of the last request
 }
 
@@ -101,7 +103,7 @@ func (d *depot) enter(ctx context.Context) bool {
 
 func (d *depot) leave() { <-d.turn }
 
-// Depositor is the site that a token belongs to, if this host takes its copies.
+// Authenticate returns the site that a token belongs to, if this host receives its copies.
 func (s *Sites) Depositor(token string) (*site.Site, bool) {
 	c, err := parseCredential(token)
 	if err != nil {
@@ -111,7 +113,7 @@ func (s *Sites) Depositor(token string) (*site.Site, bool) {
 	if err != nil || t.From == nil || t.From.Host != s.p.Config.Name {
 		return nil, false
 	}
-	// After a takeover Greet refuses every request, so a revoked token learns of the takeover and nothing else.
+	// After a site failover Greet refuses every request, so a revoked token learns of the failover and nothing else.
 	if !matches(token, t.Secret) && (t.TakenOver.IsZero() || !matches(token, t.RevokedSecret)) {
 		return nil, false
 	}
@@ -122,7 +124,8 @@ func (s *Sites) Depositor(token string) (*site.Site, bool) {
 	return &t, true
 }
 
-// directory has a directory for each guest of a site. Only Accept makes it: where a file server is not mounted it is missing.
+// directory returns the directory that has a subdirectory for each guest of a site. Only Accept creates it, so it is
+// missing if a file server is not mounted.
 func directory(t *site.Site) string { return filepath.Join(t.From.Directory, t.Name) }
 
 func (s *Sites) openTarget(path string) (*fsproxy.Remote, error) {
@@ -145,7 +148,7 @@ func (s *Sites) makeDirectory(t *site.Site) error {
 	return cmp.Or(ensureDir(dir, t.Name), dir.Close(), s.findsDirectory(directory(t)))
 }
 
-// inDirectory does something with a site's directory, and the guests that have one of their own there.
+// inDirectory calls do with a site's directory, and the guests that have a subdirectory there.
 func (s *Sites) inDirectory(t *site.Site, do func(dir fsproxy.Dir, guests []string) error) error {
 	dir, err := s.openTarget(directory(t))
 	if err != nil {
@@ -165,7 +168,7 @@ func (s *Sites) inDirectory(t *site.Site, do func(dir fsproxy.Dir, guests []stri
 	return do(dir, guests)
 }
 
-// inFolders does something with the copies of a guest, whose name was checked.
+// inFolders calls do with the copies of a guest, whose name must have been validated.
 func (s *Sites) inFolders(t *site.Site, guest string, do func(backupstore.Folders) error) error {
 	dir, err := s.openTarget(filepath.Join(directory(t), guest))
 	if err != nil {
@@ -176,7 +179,7 @@ func (s *Sites) inFolders(t *site.Site, guest string, do func(backupstore.Folder
 	return cmp.Or(dir.Err(), err)
 }
 
-// refused is the answer to what has failed.
+// refused converts an error to an Answer.
 func refused(err error) Answer {
 	if err == nil {
 		return Answer{}
@@ -184,7 +187,7 @@ func refused(err error) Answer {
 	return Answer{Refused: textfmt.Short(err.Error(), errorMax), Damaged: errors.Is(err, backupstore.ErrDamaged) || errors.Is(err, backupstore.ErrMismatch) || errors.Is(err, backupstore.ErrLocked)}
 }
 
-// Greet says whether a site may deposit copies.
+// Greet returns a refusal if a site may not upload copies.
 func Greet(t *site.Site) Answer {
 	if t.TakenOver.IsZero() {
 		return Answer{}
@@ -196,7 +199,8 @@ func Greet(t *site.Site) Answer {
 	return Answer{TakenOver: true, Refused: why}
 }
 
-// Offer answers how much of a parcel is here. Once all is, it is inspected, and the answer to a later offer says what has come of that.
+// Offer responds with how much of a backup has been received. Once all of it has, it is inspected, and the response to
+// a later offer carries the result.
 func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Parcel) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
@@ -222,14 +226,14 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Parcel) A
 	if err == nil && p.Number == next.Has+1 && next.Missing() == 0 {
 		done := make(chan struct{})
 		d.inspections.Store(p.Guest, done)
-		s.p.Tasks.Begin(func() { // it goes on if the line breaks, and may take hours
+		s.p.Tasks.Begin(func() { // it continues if the connection breaks, and may take hours
 			defer close(done)
 			defer d.inspections.Delete(p.Guest)
 			s.admit(s.p.Tasks.Context(), t, d, next)
 		})
 		return Answer{Busy: true}
 	}
-	if err == nil && p.Number <= next.Has { // the cluster may not have heard of it yet
+	if err == nil && p.Number <= next.Has { // the cluster may not have recorded it yet
 		err = s.publish(ctx, t, p.Guest)
 		s.p.Catalog.Publish(ctx, p.Guest, filepath.Join(directory(t), p.Guest))
 	} else if refused(err).Damaged { // `pollux disk check` may have found it, unknown to the catalog
@@ -243,14 +247,14 @@ func (s *Sites) Offer(ctx context.Context, t *site.Site, p backupstore.Parcel) A
 	return Answer{Has: next.Has, Have: slices.Clone(next.Have), Newest: s.record(t, p.Guest).Time, Seeded: seeded, Encrypts: s.p.Keyring.Keys().Enabled()}
 }
 
-// turnDown has people at this site see why a copy does not arrive.
+// recordRefusal shows the operators of this site why a copy does not arrive.
 func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why error) {
 	text := textfmt.Short(why.Error(), errorMax)
 	if known := s.recorded(t); ctx.Err() != nil || len(known) >= site.MaxGuests && !slices.Contains(known, guest) {
 		return
 	}
 	err := s.update(ctx, t, guest, func(r *site.Record) {
-		if r.Error == "" { // the first reason stands: a sender does not fill the logs with others
+		if r.Error == "" { // keep the first reason, so that a sender can't flood the logs
 			r.Error = text
 			s.note(t, guest, "refused", map[string]any{"error": text})
 		}
@@ -260,7 +264,7 @@ func (s *Sites) turnDown(ctx context.Context, t *site.Site, guest string, why er
 	}
 }
 
-// expect prepares for the bytes of a parcel.
+// expect prepares to receive the data of a backup.
 func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backupstore.Parcel) (next *backupstore.Delivery, err error) {
 	delete(d.expected, p.Guest)
 	if err := d.failed[p.Guest]; err != nil {
@@ -291,13 +295,14 @@ func (s *Sites) expect(ctx context.Context, t *site.Site, d *depot, p backupstor
 	return next, err
 }
 
-// spoolFits checks the disk space for an encrypted delivery, in which one image at a time briefly exists twice.
+// spoolFits checks the disk space for an encrypted transfer, in which one image at a time briefly exists twice.
 func (s *Sites) spoolFits(t *site.Site, next *backupstore.Delivery) error {
 	largest := slices.MaxFunc(next.Images, func(a, b backupstore.Piece) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	return s.checkSpace(t, next.Missing()+largest.Bytes)
 }
 
-// reserved is what the deliveries in progress still need. Without it they could fill the quota together, and none would finish.
+// reserved returns the space that the transfers in progress still need. Without the reservation they could fill the
+// quota together, and none would finish.
 func (d *depot) reserved() (bytes int64) {
 	for _, next := range d.expected {
 		if time.Since(next.active) < reserveTime {
@@ -307,7 +312,7 @@ func (d *depot) reserved() (bytes int64) {
 	return bytes
 }
 
-// usage is the size of all files in a directory.
+// usage returns the size of all files in a directory.
 func usage(dir fsproxy.Dir) (bytes int64, err error) {
 	err = fs.WalkDir(dir.FS(), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -324,7 +329,7 @@ func usage(dir fsproxy.Dir) (bytes int64, err error) {
 	return bytes, err
 }
 
-// takes says why so many more bytes are too much.
+// checkQuota returns an error if more bytes would exceed the quota or the free space.
 func (s *Sites) takes(t *site.Site, d *depot, bytes int64) error {
 	if bytes > t.From.QuotaBytes-d.used {
 		return fmt.Errorf("the site's copies use %s of its quota of %s, and %s more are needed: raise the quota on %s, or shorten the retention",
@@ -346,12 +351,12 @@ func (s *Sites) checkSpace(t *site.Site, bytes int64) error {
 	return room.Takes(uint64(bytes))
 }
 
-// Put takes the next bytes of an image that was offered.
+// Put stores the next bytes of an offered image.
 func (s *Sites) Put(ctx context.Context, t *site.Site, guest, sum string, at int64, data []byte) Answer {
 	return s.put(ctx, t, guest, func(d *depot, next *delivery) (Answer, error) { return Answer{}, s.append(t, d, next, sum, at, data) })
 }
 
-// Follow takes a recipe for the next bytes of an image that was offered.
+// PutDelta applies a delta for the next bytes of an offered image.
 func (s *Sites) Follow(ctx context.Context, t *site.Site, guest, sum string, at int64, recipe []byte) Answer {
 	r, err := backupstore.DecodeRecipe(recipe)
 	if err != nil {
@@ -366,7 +371,7 @@ func (s *Sites) Follow(ctx context.Context, t *site.Site, guest, sum string, at 
 	})
 }
 
-// put does something with the delivery of a guest, when it is the request's turn.
+// put calls do with a guest's transfer, holding the receiver's lock.
 func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*depot, *delivery) (Answer, error)) Answer {
 	if a := Greet(t); a.Refused != "" {
 		return a
@@ -383,13 +388,13 @@ func (s *Sites) put(ctx context.Context, t *site.Site, guest string, do func(*de
 	next.active = time.Now()
 	a, err := do(d, next)
 	if err != nil {
-		delete(d.expected, guest) // the next offer looks at the files again
+		delete(d.expected, guest) // the next offer checks the files again
 		return refused(err)
 	}
 	return a
 }
 
-// append adds bytes to an image, if the site has room for them.
+// append adds bytes to an image, if the site has space for them.
 func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at int64, data []byte) error {
 	if err := s.takes(t, d, int64(len(data))); err != nil {
 		return err
@@ -401,7 +406,7 @@ func (s *Sites) append(t *site.Site, d *depot, next *delivery, sum string, at in
 	return err
 }
 
-// admit inspects a delivery, and has it count.
+// admit inspects a transfer, and stores it as a copy if it is good.
 func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backupstore.Delivery) {
 	_, err := taskgroup.UnlessHung(ctx, func() (any, error) {
 		return nil, s.inFolders(t, next.Guest, func(f backupstore.Folders) error { return f.Inspect(ctx, next) })
@@ -412,7 +417,7 @@ func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backups
 		}
 	}
 	defer d.leave()
-	if d.failed[next.Guest] = err; err != nil || !s.stands(t) { // the next offer hears why not
+	if d.failed[next.Guest] = err; err != nil || !s.stands(t) { // the next offer returns the error
 		return
 	}
 	_, d.failed[next.Guest] = taskgroup.UnlessHung(ctx, func() (any, error) {
@@ -426,7 +431,7 @@ func (s *Sites) admit(ctx context.Context, t *site.Site, d *depot, next *backups
 	})
 }
 
-// publish has all members know a guest's newest copy, and schedules the retention.
+// publish records a guest's newest copy in the cluster, and schedules the retention.
 func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 	return s.inFolders(t, guest, func(f backupstore.Folders) error {
 		held, err := f.Held(ctx)
@@ -445,7 +450,7 @@ func (s *Sites) publish(ctx context.Context, t *site.Site, guest string) error {
 	})
 }
 
-// sweep has the records of a site say what is on the disk, also where nothing arrives.
+// sweep updates a site's records from the files on disk, even if nothing arrives.
 func (s *Sites) sweep(ctx context.Context, t *site.Site) {
 	d := s.depot(t.Name)
 	if t.From.Host != s.p.Config.Name || !d.enter(ctx) {

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// recentVerification is how old a verification may be to count before a deletion. The newest good series is always read again.
+	// recentVerification is how old a verification may be to count before a deletion. The newest good series is always
+	// read again.
 	recentVerification = 24 * time.Hour
 	// pruneRetry is the pause after a failure, because each attempt reads data.
 	pruneRetry = time.Hour
@@ -40,7 +41,7 @@ func (s *Sites) saveRetention(ctx context.Context, t *site.Site) error {
 
 // pruneDue applies the retention to the guests whose copies were published since the last call. Copies keep arriving meanwhile.
 func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]time.Time) {
-	if t.Secret == "" || !t.TakenOver.IsZero() { // somebody may need to go back
+	if t.Secret == "" || !t.TakenOver.IsZero() { // an operator may need an older copy
 		return
 	}
 	d := s.depot(t.Name)
@@ -56,7 +57,7 @@ func (s *Sites) pruneDue(ctx context.Context, t *site.Site, failed map[string]ti
 	}
 }
 
-// prune deletes a guest's expired series after reading back those that remain.
+// prune deletes a guest's expired series after verifying those that remain.
 func (s *Sites) prune(ctx context.Context, t *site.Site, f backupstore.Folders) error {
 	copies, err := f.Copies(ctx, nil)
 	doomed := s.deletable(t, f.Owner.Guest, copies)
@@ -90,7 +91,8 @@ func (s *Sites) prune(ctx context.Context, t *site.Site, f backupstore.Folders) 
 	return nil
 }
 
-// removeSeries deletes series, except those that have received a copy in the meantime. If the depot is busy, the next sweep does it.
+// removeSeries deletes series, except those that have received a copy in the meantime. If the receiver is busy, the
+// next sweep does it.
 func (s *Sites) removeSeries(ctx context.Context, t *site.Site, f backupstore.Folders, doomed []string) error {
 	d, guest := s.depot(t.Name), f.Owner.Guest
 	if !d.enter(ctx) {
@@ -134,7 +136,8 @@ func deletion(t *site.Site, guest, series string, after int, copies []site.Arriv
 	return d
 }
 
-// deletable returns the expired series that the gate does not block. A copy is no older than the gate says.
+// deletable returns the expired series that the gate does not block. A copy's age is capped at the one that the gate
+// knows.
 func (s *Sites) deletable(t *site.Site, guest string, copies []site.Arrival) []string {
 	gate, now, pinned := s.p.Catalog.Gate(guest), s.p.Config.Now(), t.From.Pinned(copies)
 	type slot struct {

@@ -10,8 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// seed opens a disk of this host that may have much in common with one that arrives. Nothing is taken from it but what has the sum that the sender
-// names, so it does not matter what was written to it since the sites have parted. It is open for one request only: it may be deleted at any time.
+// seed opens a local disk that may have much in common with an incoming one. Only clusters that match the sender's
+// checksums are used, so it does not matter what was written to it since the sites diverged. It is open for one request
+// only, because it may be deleted at any time.
 type seed func() (opened, error)
 
 type opened interface {
@@ -19,7 +20,8 @@ type opened interface {
 	io.Closer
 }
 
-// seeds finds those of a parcel, by the sums of its images. Only the first backup of a series has any: later ones hold what is new.
+// seeds finds the seeds for a backup, by the checksums of its images. Only the first backup of a series has any, since
+// later ones hold only new data.
 func (s *Sites) seeds(t *site.Site, p backupstore.Parcel) map[string][]seed {
 	if p.Number != 1 {
 		return nil
@@ -44,7 +46,7 @@ func (s *Sites) seeds(t *site.Site, p backupstore.Parcel) map[string][]seed {
 	return all
 }
 
-// backedUp are the disks of a guest's newest backup in a directory, by their names.
+// backupSeeds returns the disks of a guest's newest backup in a directory, by name.
 func (s *Sites) backedUp(path, guest string) map[string]seed {
 	if path == "" {
 		return nil
@@ -68,7 +70,7 @@ func (s *Sites) backedUp(path, guest string) map[string]seed {
 	return all
 }
 
-// findsDirectory says why a directory, if one is given, can't be opened.
+// checkDirectory returns an error if a directory is given and can't be opened.
 func (s *Sites) findsDirectory(path string) error {
 	if path == "" {
 		return nil
@@ -80,7 +82,7 @@ func (s *Sites) findsDirectory(path string) error {
 	return dir.Close()
 }
 
-// follow follows a recipe with those seeds that can be opened. What the others would have had is sent.
+// applyDelta applies a delta with the seeds that can be opened. The data of the others is sent instead.
 func follow(r backupstore.Recipe, at int64, seeds []seed) (data []byte, lacks []bool) {
 	var all []io.ReaderAt
 	for _, open := range seeds {

@@ -30,15 +30,16 @@ import (
 )
 
 const (
-	// ChunkMax is the most that one request carries.
+	// MaxChunkBytes is the maximum payload of one request.
 	ChunkMax = 1 << 20
-	// chunksPerSecond is in how many requests the bytes of a second leave under a rate, so that others get their turn on the line.
+	// chunksPerSecond is the number of requests per second under a rate limit, so that other traffic gets its share of
+	// the link.
 	chunksPerSecond = 8
-	// requestGap keeps a sender below what the API lets an address ask.
+	// requestGap keeps a sender below the API's rate limit per address.
 	requestGap  = 25 * time.Millisecond
 	requestTime = 2 * time.Minute
 	answerMax   = 4 << 20
-	// After a failure a guest waits for pauseMin, then twice as long each time, up to pauseMax.
+	// After a failure a guest waits for minBackoff, then twice as long each time, up to maxBackoff.
 	pauseMin, pauseMax = time.Second, time.Minute
 	tellEvery          = 10 * time.Second
 )
@@ -48,12 +49,13 @@ var (
 	errNotMine = errors.New("this host is no longer responsible for sending it")
 )
 
-// turnedDown is an Answer that refuses.
+// refusedError is an Answer that refuses a request.
 type turnedDown struct{ Answer }
 
 func (e turnedDown) Error() string { return "the other site refuses: " + e.Refused }
 
-// line is this host's way to a site. Each guest's transfer has a goroutine, and they take turns request by request.
+// client is this host's connection to a site. Each guest's transfer has a goroutine, and they take turns request by
+// request.
 type line struct {
 	*Sites
 	to      *site.Site
@@ -61,8 +63,8 @@ type line struct {
 	active  sync.Map    // names of the guests that have a goroutine
 	changed atomic.Bool // a transfer has ended since the last heartbeat
 
-	turn chan struct{} // held during a request, and guards free
-	free time.Time     // when the next request may leave
+	turn chan struct{} // held during a request, and guards nextRequest
+	free time.Time     // when the next request may be sent
 }
 
 type wait struct {
@@ -70,14 +72,14 @@ type wait struct {
 	pause time.Duration
 }
 
-// longer is the wait after one more failure.
+// longer returns the backoff after one more failure.
 func (w wait) longer() wait {
 	pause := min(max(2*w.pause, pauseMin), pauseMax)
 	return wait{time.Now().Add(pause), pause}
 }
 
 func newLine(s *Sites, t *site.Site) *line {
-	c, _ := parseCredential(t.Secret) // nobody passes for the receiver of one that can't be read
+	c, _ := parseCredential(t.Secret) // with an invalid token, no server passes verification
 	return &line{Sites: s, to: t, turn: make(chan struct{}, 1), http: &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: pki.APIClientConfig(c.cluster, c.host), TLSHandshakeTimeout: askTime, IdleConnTimeout: askTime},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -116,7 +118,7 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 	defer answer.Body.Close()
 	var said struct {
 		Answer
-		Message string `json:"message"` // of an error of the API
+		Message string `json:"message"` // set in an API error
 	}
 	text, err := io.ReadAll(io.LimitReader(answer.Body, answerMax))
 	switch err = cmp.Or(err, json.Unmarshal(text, &said)); {
@@ -130,7 +132,7 @@ func (l *line) ask(ctx context.Context, path string, body []byte) (a Answer, err
 	return said.Answer, nil
 }
 
-// rate is this host's share of the site's; 0: there is no limit.
+// rate returns this host's share of the site's rate limit, or 0 if there is none.
 func (l *line) rate() int64 {
 	if l.to.To.RateBytes == 0 {
 		return 0
@@ -144,7 +146,7 @@ func (l *line) rate() int64 {
 	return l.to.To.RateBytes / int64(len(hosts))
 }
 
-// sender is the host that sends a guest's backup; "": none.
+// sender returns the host that sends a guest's backup, or "".
 func (l *line) sender(guest string, b *backupplan.Backup) string {
 	a, exists := l.p.Node.Guest(guest)
 	if !exists {
@@ -153,7 +155,7 @@ func (l *line) sender(guest string, b *backupplan.Backup) string {
 	return site.Sender(b, a.Spec.Hosts, func(host string) bool { return host == l.p.Config.Name || l.p.Gossip.State(host) == gossip.Alive })
 }
 
-// round starts a transfer for each guest that needs one.
+// startTransfers starts a transfer for each guest that needs one.
 func (l *line) round(ctx context.Context) {
 	for _, guest := range l.guests(l.to) {
 		if l.pending(guest) == nil {
@@ -200,7 +202,7 @@ func (l *line) transfer(ctx context.Context, task *operations.Task, guest string
 	return ctx.Err()
 }
 
-// fail tells the cluster why a backup has not arrived.
+// fail records in the cluster why a backup has not arrived.
 func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why error) {
 	var refusal turnedDown
 	errors.As(why, &refusal)
@@ -226,7 +228,7 @@ func (l *line) fail(ctx context.Context, guest string, b *backupplan.Backup, why
 	}
 }
 
-// send brings a backup to the site, after those of its series that the site lacks.
+// send sends a backup to the site, after the earlier ones of its series that the site lacks.
 func (l *line) send(ctx context.Context, task *operations.Task, guest string, b *backupplan.Backup) (err error) {
 	gone := func(err error) error {
 		if backupstore.IsUnreadable(err) {
@@ -254,7 +256,7 @@ func (l *line) send(ctx context.Context, task *operations.Task, guest string, b 
 			return err
 		}
 		a, err := l.ask(ctx, "offer", offer)
-		if a.Busy { // a large copy takes hours to inspect: leave the line to the other guests
+		if a.Busy { // a large copy takes hours to inspect: leave the link to the other guests
 			throttle.Sleep(ctx, busy)
 			busy = min(2*busy+requestGap, turnTime)
 			continue
@@ -281,7 +283,7 @@ func (l *line) mine(guest string, b *backupplan.Backup) bool {
 	return l.stands(l.to) && l.sender(guest, b) == l.p.Config.Name
 }
 
-// arrived tells the cluster of a whole copy, which is b or one before it.
+// arrived records a complete copy in the cluster, which is b or an earlier one of its series.
 func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.Parcel, newest time.Time) error {
 	guest, number := p.Guest, p.Number
 	l.note(l.to, guest, "sent", map[string]any{"path": b.Directory, "number": number})
@@ -293,7 +295,7 @@ func (l *line) arrived(ctx context.Context, b *backupplan.Backup, p backupstore.
 	})
 }
 
-// upload sends what the site lacks of a parcel, until it has all or wants to be asked again.
+// upload sends what the site lacks of a backup, until it has everything or reports that it is busy.
 func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Dir, b *backupplan.Backup, p backupstore.Parcel, offered Answer) error {
 	var done, all int64
 	have := offered.Have
@@ -323,7 +325,7 @@ func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Di
 			at, done = at+a.Made, done+a.Made
 			task.Progress(done, all, fmt.Sprintf("sending backup %d of %s", p.Number, p.Guest))
 			if time.Since(told) > tellEvery {
-				// Without a majority nobody sees how far it is, and it goes on all the same.
+				// Without a quorum the progress is not published, but the transfer continues.
 				_ = l.update(ctx, l.to, p.Guest, func(r *site.Record) { r.Sending, r.Bytes, r.OfBytes, r.Error, r.TakenOver = b, done, all, "", false })
 				told = time.Now()
 			}
@@ -332,10 +334,11 @@ func (l *line) upload(ctx context.Context, task *operations.Task, dir fsproxy.Di
 	return nil
 }
 
-// carrier sends up to room bytes of an image, of which the site has at. Made in the answer is how much more it has then.
+// chunkSender sends up to limit bytes of an image, of which the site has at. Made in the answer is how many more it
+// then has.
 type carrier func(ctx context.Context, at int64, room int) (Answer, error)
 
-// asBytes sends all of an image.
+// rawSender sends all of an image.
 func (l *line) asBytes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
 	return func(ctx context.Context, at int64, room int) (Answer, error) {
 		data := make([]byte, min(int64(room), i.Bytes-at))
@@ -348,7 +351,7 @@ func (l *line) asBytes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piec
 	}
 }
 
-// asRecipes sends those clusters of an image that the site does not find among what it has.
+// deltaSender sends only the clusters of an image that the site does not already have.
 func (l *line) asRecipes(dir fsproxy.Dir, p backupstore.Parcel, i backupstore.Piece) carrier {
 	var book *backupstore.Cookbook
 	return func(ctx context.Context, at int64, room int) (a Answer, err error) {

@@ -1,10 +1,11 @@
-// Package sitesync sends the backups of plans on to another cluster (send.go), takes such copies (receive.go), partly from what is here
-// already (seeds.go), and has guests restored from them (takeover.go). A heartbeat (heartbeat.go) keeps a site that was taken over from
-// booting its guests (boot.go). Both sites list the copies as restore points (points.go), and the receiver deletes old ones (retention.go).
-// Package site decides.
+// Package sitesync sends planned backups to another cluster (send.go), receives such copies (receive.go), reusing local
+// data where possible (seeds.go), and restores guests from them (failover.go). A heartbeat (heartbeat.go) keeps a site
+// whose guests have failed over from booting them (boot.go). Both sites list the copies as restore points (points.go),
+// and the receiver deletes old ones (retention.go). Package site makes the decisions.
 //
-// Invariants. A sender only reads backups that are whole, and nothing waits for it. A receiver believes nothing that it is sent, and has no request
-// that reads, replaces or deletes a copy. A copy counts after all of it was read and compared with its sums.
+// Invariants: A sender reads only complete backups, and nothing waits for it. A receiver trusts nothing that it is
+// sent, and offers no request that reads, replaces or deletes a copy. A copy counts only after all of it has been
+// verified against its checksums.
 package sitesync
 
 import (
@@ -40,7 +41,7 @@ import (
 
 const (
 	lookEvery = 500 * time.Millisecond
-	// askTime limits the wait for the cluster, and for what is asked while somebody waits for the answer to an order.
+	// callTimeout limits the wait for the cluster, and for calls made while a user waits for a response.
 	askTime  = 20 * time.Second
 	errorMax = 1000
 )
@@ -59,10 +60,10 @@ type Deps struct {
 	DiskJobs  *diskjobs.Manager
 	Operators *operations.Log
 	Records   *eventqueue.Recorder
-	Events    *audit.Log // for what has to be logged before it is done
+	Events    *audit.Log // for events that must be logged before the action
 }
 
-// Sites are the other sites of a member.
+// Sites manages a member's connections to other sites.
 type Sites struct {
 	p Deps
 
@@ -73,14 +74,14 @@ type Sites struct {
 	takeovers map[string][]site.Taken
 }
 
-// New makes Sites.
+// New returns a Sites.
 func New(p Deps) *Sites {
 	return &Sites{p: p, tended: map[string]bool{}, contacts: map[string]*contact{}, depots: map[string]*depot{}, takeovers: map[string][]site.Taken{}}
 }
 
 func (s *Sites) all() []site.Site { return s.p.Catalog.Sites() }
 
-// Find finds a site.
+// Find returns a site by name.
 func (s *Sites) Find(name string) (site.Site, error) {
 	t, is := site.Of(s.p.Node.Document(site.Kind, name))
 	if !is {
@@ -89,13 +90,13 @@ func (s *Sites) Find(name string) (site.Site, error) {
 	return t, nil
 }
 
-// stands says that nobody has changed or removed a site.
+// isCurrent reports whether a site has been neither changed nor removed.
 func (s *Sites) stands(t *site.Site) bool {
 	now, err := s.Find(t.Name)
 	return err == nil && reflect.DeepEqual(&now, t)
 }
 
-// Status is that of all sites.
+// Status returns the status of all sites.
 func (s *Sites) Status(now time.Time) []site.Status {
 	all := []site.Status{}
 	for _, t := range s.all() {
@@ -121,7 +122,7 @@ func (s *Sites) Status(now time.Time) []site.Status {
 	return all
 }
 
-// guests are those that are sent to a site, or have come from it.
+// guests returns the guests that are sent to a site, or have come from it.
 func (s *Sites) guests(t *site.Site) (names []string) {
 	if t.From != nil {
 		return s.recorded(t)
@@ -138,7 +139,7 @@ func (s *Sites) guests(t *site.Site) (names []string) {
 	})
 }
 
-// recorded are the guests that have a record at a site.
+// recorded returns the guests that have a record for a site.
 func (s *Sites) recorded(t *site.Site) (names []string) {
 	for _, d := range s.p.Node.Documents(site.RecordKind) {
 		if guest, is := strings.CutPrefix(d.Name, t.RecordName("")); is {
@@ -174,13 +175,14 @@ func (s *Sites) forget(ctx context.Context, t *site.Site, guest string) error {
 	return s.p.Node.Post(ctx, s.p.Node.Document(site.RecordKind, t.RecordName(guest)), nil, "")
 }
 
-// note tells the event log what has come of a copy.
+// note writes the outcome of a copy to the event log.
 func (s *Sites) note(t *site.Site, guest, outcome string, detail map[string]any) {
 	detail["site"], detail["outcome"] = t.Name, outcome
 	s.p.Records.Note(audit.SiteCopy, guest, 0, detail)
 }
 
-// Run has a host send and tend copies, until ctx ends. Each site has a task of its own: a dead line or a file server that hangs holds up no other.
+// Run sends and maintains this host's copies until ctx ends. Each site has its own task, so that a dead link or a hung
+// file server blocks no other.
 func (s *Sites) Run(ctx context.Context) {
 	for throttle.Sleep(ctx, lookEvery) {
 		for _, t := range s.all() {
@@ -195,7 +197,7 @@ func (s *Sites) Run(ctx context.Context) {
 	}
 }
 
-// tend works for a site until somebody changes it.
+// serve runs the background work for a site until the site is changed.
 func (s *Sites) tend(ctx context.Context, t *site.Site) {
 	ctx, cancel := context.WithCancel(ctx)
 	repeat := func(work func()) {
@@ -227,7 +229,7 @@ func (s *Sites) tend(ctx context.Context, t *site.Site) {
 	delete(s.tended, t.Name)
 }
 
-// change records an order about a site and carries it out. to nil removes the site.
+// change logs an operation on a site and applies it. If to is nil, the site is removed.
 func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator, what string, detail map[string]any) error {
 	old := s.p.Node.Document(site.Kind, name)
 	detail["site"] = name
@@ -243,7 +245,7 @@ func (s *Sites) change(ctx context.Context, name string, to *site.Site, operator
 	return s.p.Node.Post(ctx, old, to, operations.Name(operator))
 }
 
-// replaced is the site that new settings take the place of; zero: none.
+// replaced returns the site that new settings replace, or the zero value.
 func (s *Sites) replaced(set site.Settings) (site.Site, error) {
 	old, err := s.Find(set.Name)
 	switch {
@@ -255,7 +257,7 @@ func (s *Sites) replaced(set site.Settings) (site.Site, error) {
 	return old, nil
 }
 
-// CheckAccept returns the site for Accept, or says why this host can't take its copies.
+// CheckAccept returns the site for Accept, or an error if this host can't receive its copies.
 func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site, err error) {
 	old, err := s.replaced(set)
 	if err != nil {
@@ -284,7 +286,7 @@ func (s *Sites) CheckAccept(ctx context.Context, set site.Settings) (t site.Site
 	return t, s.CheckIdle(t.Name)
 }
 
-// CheckIdle refuses while the guests of a site are being taken over.
+// CheckIdle returns an error while a failover of the site is in progress.
 func (s *Sites) CheckIdle(name string) error {
 	if s.takesOver(name) {
 		return errdefs.Errorf("a failover of site %s is already in progress", name)
@@ -292,7 +294,8 @@ func (s *Sites) CheckIdle(name string) error {
 	return nil
 }
 
-// Accept has this host take the copies of a site, and returns the site's token. An earlier one ends, and so does the refusal after a takeover.
+// Accept makes this host receive the copies of a site, and returns the site's token. It invalidates an earlier token,
+// and ends the refusal of copies after a site failover.
 func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token string, err error) {
 	look, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -307,7 +310,8 @@ func (s *Sites) Accept(ctx context.Context, t site.Site, operator string) (token
 	return token, s.p.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
-// Reconfigure gives an accepted site the settings of t. Its token stays as it is, and so does the refusal after a takeover.
+// Reconfigure gives an accepted site the settings of t. It keeps the token, and the refusal of copies after a site
+// failover.
 func (s *Sites) Reconfigure(ctx context.Context, t site.Site, operator string) error {
 	old, err := s.Find(t.Name)
 	if err != nil {
@@ -320,7 +324,8 @@ func (s *Sites) Reconfigure(ctx context.Context, t site.Site, operator string) e
 	return s.p.Catalog.ApplySiteLocks(ctx, t.Name)
 }
 
-// CheckSend returns the site for Send. It is asked now, while somebody is there to hear the answer. Without a token it keeps the one that it has.
+// CheckSend returns the site for Send. It contacts the site now, while the user can still see an error. Without a token
+// it keeps the current one.
 func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) (t site.Site, err error) {
 	old, err := s.replaced(set)
 	if err != nil {
@@ -359,7 +364,7 @@ func (s *Sites) CheckSend(ctx context.Context, set site.Settings, token string) 
 	return t, nil
 }
 
-// Send has the backups of plans sent to a site.
+// Send enables sending planned backups to a site.
 func (s *Sites) Send(ctx context.Context, t site.Site, operator string) error {
 	if err := s.change(ctx, t.Name, &t, operator, "send-to-site", map[string]any{"settings": t.Settings}); err != nil {
 		return err
@@ -376,13 +381,13 @@ func (s *Sites) CheckRevoke(name string) (site.Site, error) {
 	return t, err
 }
 
-// Revoke ends the token of a site. Its copies stay, and can be taken over.
+// Revoke invalidates the token of a site. Its copies stay, and can still be used for a site failover.
 func (s *Sites) Revoke(ctx context.Context, t site.Site, operator string) error {
 	t.Secret, t.RevokedSecret = "", cmp.Or(t.Secret, t.RevokedSecret)
 	return s.change(ctx, t.Name, &t, operator, "revoke-site", map[string]any{})
 }
 
-// Remove forgets a site. No file is deleted.
+// Remove removes a site. No file is deleted.
 func (s *Sites) Remove(ctx context.Context, t site.Site, operator string) error {
 	if err := s.saveRetention(ctx, &t); err != nil {
 		return err

@@ -24,20 +24,20 @@ import (
 
 const jobEvery = 100 * time.Millisecond
 
-// Step is a guest that is to be taken over. With an Error it is left out.
+// Step is a guest in a site failover. If it has an Error, it is left out.
 type Step struct {
 	site.Taken
 	From   diskjobs.Origin
 	Intent site.Intent
-	// Job is the ID of the restore on this host that Begin orders.
+	// Job is the ID of the restore that Begin starts on this host.
 	Job   string
 	Begin func(context.Context) error
 
 	before time.Time // the limit with which its copy was selected
 }
 
-// Steps finds the newest copy of each guest of a site, among those that had arrived before a time; zero: among all. only names guests; empty: all.
-// heard is when the site has last shown its token to this daemon.
+// Steps finds the newest copy of each guest of a site that had arrived before a time. A zero time means no limit. only
+// selects guests; if it is empty, all are included. lastContact is when the site last authenticated to this daemon.
 func (s *Sites) Steps(ctx context.Context, t *site.Site, only []string, before time.Time) (steps []Step, heard time.Time, err error) {
 	switch {
 	case t.From == nil:
@@ -114,15 +114,16 @@ func (s *Sites) Explain(ctx context.Context, t *site.Site, step Step, why string
 	return why
 }
 
-// takesOver says whether restores of a takeover are under way.
+// failingOver reports whether the restores of a site failover are in progress.
 func (s *Sites) takesOver(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.takeovers[name], site.Taken.Waits)
 }
 
-// TakeOver records the operator's word that a site is off, refuses its copies from then on, and has its guests restored one after the other. It does
-// not wait for that. What a daemon leaves undone is done by the same order once more.
+// Failover records the operator's assertion that a site is off, refuses its copies from then on, and restores its
+// guests one after the other. It does not wait for that. Repeating the operation finishes what a daemon has left
+// undone.
 func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operator string) error {
 	all, lost := make([]site.Taken, len(steps)), map[string]time.Time{}
 	for i, step := range steps {
@@ -139,7 +140,7 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 	if busy {
 		return errdefs.Errorf("a failover of site %s is already in progress", t.Name)
 	}
-	t, err := s.Find(t.Name) // its token may have been revoked while the copies were looked at
+	t, err := s.Find(t.Name) // its token may have been revoked while the copies were examined
 	if err == nil {
 		if t.TakenOver.IsZero() {
 			t.TakenOver = time.Now().UTC()
@@ -179,7 +180,7 @@ func (s *Sites) TakeOver(ctx context.Context, t site.Site, steps []Step, operato
 	return nil
 }
 
-// restore orders a restore and waits for its end. It says why it has failed.
+// restore starts a restore and waits for it. It returns the reason if it fails.
 func (s *Sites) restore(ctx context.Context, step Step) (why string, unreadable bool) {
 	if err := step.Begin(ctx); err != nil {
 		return err.Error(), backupstore.IsDamage(err)
