@@ -1,12 +1,15 @@
-// Package maintenance decides whether a host can be left by its guests for planned work, and what becomes of each of them. It is pure.
+// Package maintenance decides whether a host can be evacuated for planned work, and what happens to each of its guests.
+// It does no I/O.
 //
-// A host is in maintenance as long as the document store has a document for it. So it stays that over restarts, and all members know it. Who acts on it:
+// A host is in maintenance as long as the document store has a document for it, so the state survives restarts and all
+// members know it. These packages act on it:
 //
-//	package quarantine  no replica is placed there, and no guest is switched over to it
-//	package monitor     guests that run there go to their replicas
-//	package guests      replicas move on, where a guest has a third host
+//	quarantine  no replica is placed there, and no guest is switched over to it
+//	monitor     guests that run there are switched over to their replicas
+//	guests      replicas move away, if a guest has a third host
 //
-// The host keeps the copies that nobody else can hold until it is switched off. So guests are without protection only while that is so.
+// Until it is switched off, the host keeps the replicas that no other host can hold. So guests are unprotected only
+// while it is off.
 package maintenance
 
 import (
@@ -19,20 +22,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Kind is that of the documents. Each has the name of its host.
+// Kind is the kind of the documents, which are named after their host.
 const Kind = "maintenance"
 
-// NoteMax bounds the operator's note, in bytes.
+// MaxNoteBytes limits the operator's note.
 const NoteMax = 500
 
-// Order is the body of a document.
+// Body is the body of a document.
 type Order struct {
-	Note string `json:"note,omitempty"` // what is done there, in the operator's words
-	// Timed says that it ends with the host's window.
+	Note string `json:"note,omitempty"` // the operator's description of the work
+	// Timed is true if the maintenance ends with the host's window.
 	Timed bool `json:"timed,omitempty"`
 }
 
-// Host is one that is in maintenance.
+// Host is a host in maintenance.
 type Host struct {
 	Name      string
 	Note      string
@@ -41,7 +44,7 @@ type Host struct {
 	Timed     bool
 }
 
-// Of reads a document. A body of a later version that can't be read is maintenance all the same.
+// Of reads a document. An unreadable body from a later version still means maintenance.
 func Of(d docstore.Document) (Host, bool) {
 	if d.Version == 0 {
 		return Host{}, false
@@ -51,13 +54,13 @@ func Of(d docstore.Document) (Host, bool) {
 	return Host{Name: d.Name, Note: o.Note, By: d.By, SinceUnix: d.AtUnix, Timed: o.Timed}, true
 }
 
-// Text says that the host is in maintenance, and how that ends.
+// Text states that the host is in maintenance, and how to end that.
 func (h Host) Text() string {
 	text, remedy := h.Words()
 	return text + "; " + remedy
 }
 
-// Words are the two halves of it: what is done there, and what to do afterwards.
+// Words returns the two parts of Text: the description and the remedy.
 func (h Host) Words() (text, remedy string) {
 	text = h.Name + " is in maintenance"
 	if h.By != "" {
@@ -69,35 +72,35 @@ func (h Host) Words() (text, remedy string) {
 	return text, fmt.Sprintf("once it is done: `pollux host maintenance off %s`", textfmt.Shell(h.Name))
 }
 
-// Facts are what is known when a host is to be left.
+// Facts are the inputs for evacuating a host.
 type Facts struct {
 	Host   string
 	Guests []raftstate.Assignment
-	// Spoilt says why a guest would not survive the loss of its primary now; "": it would.
+	// FailoverProblem returns why a guest would not survive the loss of its primary now, or "".
 	Spoilt func(raftstate.Assignment) string
-	// Bars says why a host can't get a copy of a guest now; "": it can.
+	// Ineligible returns why a host can't get a copy of a guest now, or "".
 	Bars func(a raftstate.Assignment, host string) string
-	// Closed says why no guest may go to a host whose copy it has there; "": it may.
+	// Closed returns why no guest may move to a host that has its copy, or "".
 	Closed func(host string) string
-	// Answers reports whether a host's daemon answers.
+	// Responds reports whether a host's daemon responds.
 	Answers func(host string) bool
-	// Pooled says that the cluster would find another host for a guest's copy by itself; nil: for none.
+	// Pooled reports whether the cluster would find another host for a guest's replica by itself. It may be nil.
 	Pooled func(guest string) bool
 }
 
-// GuestOutcome is what becomes of one guest.
+// GuestOutcome is what happens to one guest.
 type GuestOutcome struct {
 	Guest string `json:"guest"`
-	Step  string `json:"step,omitempty"` // for people
-	// Alone says that the guest has no protection while the host is off.
+	Step  string `json:"step,omitempty"` // for users
+	// Alone is true if the guest is unprotected while the host is off.
 	Alone bool `json:"alone,omitempty"`
-	// ReplicaMoves says that its replica moves to another host, and that its protection depends on this one until then.
+	// ReplicaMoves is true if its replica moves to another host. Its protection depends on this host until then.
 	ReplicaMoves bool `json:"replica_moves,omitempty"`
-	// Problem is why the host can't be left yet, and what to do.
+	// Problem is why the host can't be evacuated yet, and what to do.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Judge says what becomes of the guests that have something on the host.
+// Evaluate returns the outcomes for the guests that the host's maintenance affects.
 func Judge(f Facts) []GuestOutcome {
 	outcomes := []GuestOutcome{}
 	for _, a := range f.Guests {
@@ -143,7 +146,7 @@ func (f *Facts) judge(a raftstate.Assignment) GuestOutcome {
 	return GuestOutcome{}
 }
 
-// copied says where a guest that will run on a host has its copy then.
+// replicaOutcome describes where a guest that will run on runsOn has its replica then.
 func (f *Facts) copied(a raftstate.Assignment, runsOn, step string) GuestOutcome {
 	for _, h := range a.Spec.Hosts {
 		if h != runsOn && h != f.Host && f.Bars(a, h) == "" {

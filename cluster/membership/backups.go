@@ -26,7 +26,7 @@ func (m *Members) LostPoints(ctx context.Context, host string) []string {
 	return departure.Losses(host, m.p.Catalog.All(), reported, func(h string) bool { _, ok := m.p.Node.Member(h); return ok })
 }
 
-// PlanWarnings says why a guest's backup plan would stop or fail if the guest had these hosts.
+// PlanWarnings explains why a guest's backup plan would stop or fail if the guest had these hosts.
 func (m *Members) PlanWarnings(ctx context.Context, a raftstate.Assignment, hosts []string) []string {
 	plan := m.p.Backups.State(&a).Plan
 	switch {
@@ -69,7 +69,7 @@ func (m *Members) pinnedTo(a *raftstate.Assignment, host string) bool {
 	return plan != nil && plan.Host == host
 }
 
-// ReplaceWarnings says what the moves of a replacement do to backup plans and to running operations.
+// ReplaceWarnings describes how the moves of a replacement affect backup plans and running operations.
 func (m *Members) ReplaceWarnings(ctx context.Context, old, by string, moves []Move) (warnings []string) {
 	for _, a := range m.p.Node.Guests() {
 		move := Move{Hosts: a.Spec.Hosts, successor: by}
@@ -99,7 +99,8 @@ func (m *Members) ReplaceWarnings(ctx context.Context, old, by string, moves []M
 	return warnings
 }
 
-// repin moves a guest's backup plan from a host that it has left to the successor. A plan that can't run there stays as it is, and raises an alarm.
+// repin moves a guest's backup plan from a host that it has left to the successor. A plan that can't run there stays as
+// it is, and raises an alarm.
 func (m *Members) repin(ctx context.Context, guest, old, successor, operator string) error {
 	a, _ := m.p.Node.Guest(guest)
 	plan := m.p.Backups.State(&a).Plan

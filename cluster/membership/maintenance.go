@@ -17,8 +17,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// CheckMaintenance says what becomes of the guests of a host that is to be left alone for planned work. An error says that it can't be: which guest
-// would lose its last good copy, or that the cluster needs the host's vote.
+// CheckMaintenance returns what would happen to the guests of a host in maintenance. It returns an error if a guest
+// would lose its last good copy, or the cluster needs the host's vote.
 func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintenance.GuestOutcome, error) {
 	if err := m.isHost(name); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintena
 	if all := problems(outcomes); all != "" {
 		return outcomes, fmt.Errorf("%w: %s has the last good copy of a guest that should run. %s", errdefs.ErrRefused, name, all)
 	}
-	for other := range hosts { // one in maintenance may be switched off at any moment
+	for other := range hosts { // a host in maintenance may be switched off at any time
 		if _, worked := m.p.Quarantine.Maintenance(other); worked && other != name {
 			delete(hosts, other)
 		}
@@ -52,10 +52,10 @@ func (m *Members) CheckMaintenance(ctx context.Context, name string) ([]maintena
 	return outcomes, m.canDecideWithout(hosts, name)
 }
 
-// problemsMax is how many guests a refusal names: a host may have thousands.
+// maxProblems is how many guests a refusal names, since a host may have thousands.
 const problemsMax = 10
 
-// problems are the guests that would lose their last good copy, for people; "": there are none.
+// problems describes the guests that would lose their last good copy, or returns "".
 func problems(outcomes []maintenance.GuestOutcome) string {
 	var all []string
 	more := 0
@@ -85,7 +85,7 @@ func (m *Members) isHost(name string) error {
 	return nil
 }
 
-// canDecideWithout refuses to leave a host alone whose vote the others need. hosts has the members that answer.
+// checkQuorumWithout refuses maintenance of a host whose vote the others need. hosts has the members that respond.
 func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string) error {
 	var votes eligibility.Votes
 	for _, v := range m.p.Node.Status().Voters {
@@ -103,8 +103,8 @@ func (m *Members) canDecideWithout(hosts map[string]peers.HostInfo, name string)
 	return fmt.Errorf("%w: while %s is off there is no quorum: add a witness first (`pollux token NAME --role witness`)", errdefs.ErrRefused, name)
 }
 
-// Maintain has the guests leave a host, and keeps them away until EndMaintenance. It does not wait for them. Ordered again, it changes the note,
-// and takes away the end that a window has given it.
+// BeginMaintenance evacuates a host, and keeps guests away until EndMaintenance. It does not wait for the evacuation.
+// Calling it again changes the note, and removes the end time that a window has set.
 func (m *Members) Maintain(ctx context.Context, name, note, operator string) ([]maintenance.GuestOutcome, error) {
 	outcomes, err := m.CheckMaintenance(ctx, name)
 	if err != nil {
@@ -124,10 +124,10 @@ func guestsOf(outcomes []maintenance.GuestOutcome) (guests []string) {
 	return guests
 }
 
-// CheckEndMaintenance says why there is nothing to end.
+// CheckEndMaintenance returns an error if the host is not in maintenance.
 func (m *Members) CheckEndMaintenance(name string) error {
 	if _, is := m.p.Quarantine.Maintenance(name); is {
-		return nil // also where the host was removed meanwhile
+		return nil // even if the host was removed meanwhile
 	}
 	if _, ok := m.p.Node.Member(name); !ok {
 		return errdefs.NoMember(name)
@@ -152,12 +152,12 @@ func (m *Members) EndMaintenance(ctx context.Context, name, operator string) err
 	}
 	err := m.p.Node.Post(ctx, work, nil, operations.Name(operator))
 	if _, still := m.p.Quarantine.Maintenance(name); !still && (errors.Is(err, errdefs.ErrRefused) || errors.Is(err, errdefs.ErrOutdated)) {
-		return nil // the leader has found the window gone, and was quicker
+		return nil // the leader found the window gone, and ended it first
 	}
 	return err
 }
 
-// Leaves names the guests that still run on a host.
+// RunningGuests returns the guests that still run on a host.
 func (m *Members) Leaves(name string) (guests []string) {
 	for a := range m.p.Node.EachGuest() {
 		if a.Runs() && a.Primary.Host == name && !a.IsGone(a.Primary) {

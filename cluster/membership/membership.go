@@ -1,13 +1,14 @@
-// Package membership decides who may join a cluster, and takes members out of it: one that is not needed any more, one that was stolen or broken into,
-// and a host in whose place another one comes.
+// Package membership decides which machines may join a cluster, and removes members: one that is no longer needed, one
+// that was stolen or compromised, and a host that another one replaces.
 //
-// Who calls whom. The daemon makes one Members. The API calls a check before each order, which an operator can read without giving the order.
+// The daemon has one Members. Before each operation the API calls its check, which an operator can also run as a dry
+// run.
 //
 //	a token is issued or used -> Token, Admit
-//	an operator's order       -> Remove, Revoke, Replace, Readmit
+//	an operator's request     -> Remove, Revoke, Replace, Readmit
 //
-// Invariants. Nobody takes the place of a member that lives. Remove loses no guest's only copy, no majority and no key. Lost restore points, and
-// what Revoke and an operator's word may lose, are named before.
+// Invariants: No machine replaces a live member. Remove never loses a guest's only copy, the quorum or the CA's key.
+// Restore points that would be lost, and what Revoke or an operator's assertion may lose, are listed beforehand.
 package membership
 
 import (
@@ -60,23 +61,25 @@ type Deps struct {
 	Others func() []pki.Seed
 }
 
-// Pool knows of the guests whose hosts the cluster chooses: package placer.
+// Pool gives access to the guests whose hosts the cluster chooses. Package scheduler implements it.
 type Pool interface {
-	// Elsewhere says which guests would get a copy on another host if one were left.
+	// Reprotectable returns a function that reports whether a guest would get a replica on another host if this one
+	// were gone.
 	Elsewhere(ctx context.Context, host string) func(guest string) bool
-	// Instead says for one guest after the other which host it gets where one is replaced by another.
+	// Replacements returns a function that chooses, for one guest after the other, its new host when old is replaced
+	// with by.
 	Instead(ctx context.Context, old, by string) func(guest string) string
-	// Replacing waits for a move that is under way, and has no other one begin until done is called.
+	// Replacing waits for a move in progress, and prevents others from starting until done is called.
 	Replacing(ctx context.Context, host string) (done func(), err error)
 }
 
-// Members changes who belongs to the cluster.
+// Members changes the cluster's membership.
 type Members struct{ p Deps }
 
-// New makes Members.
+// New returns a Members.
 func New(p Deps) *Members { return &Members{p} }
 
-// CheckRemove says why a member can't be removed.
+// CheckRemove returns an error if a member can't be removed.
 func (m *Members) CheckRemove(ctx context.Context, name string) error {
 	if _, ok := m.p.Node.Member(name); !ok {
 		return errdefs.NoMember(name)
@@ -101,7 +104,7 @@ func (m *Members) CheckRemove(ctx context.Context, name string) error {
 	return m.keepsMajority(hosts, name)
 }
 
-// wayOff says how a running guest gets rid of a host that holds a copy of it.
+// removalAdvice explains how to take a host that holds a copy away from a running guest.
 func wayOff(a raftstate.Assignment, host string) string {
 	others := slices.DeleteFunc(slices.Clone(a.Spec.Hosts), func(h string) bool { return h == host })
 	if len(others) == 0 {
@@ -115,7 +118,7 @@ func wayOff(a raftstate.Assignment, host string) string {
 	return leave
 }
 
-// onlyThere returns what a host has of a guest that no other host has, and how that is changed, or "".
+// uniqueData describes what only this host has of a guest, and how to change that. It returns "" if there is nothing.
 func (m *Members) onlyThere(ctx context.Context, a raftstate.Assignment, host string) (why, wayOut string) {
 	leaves := func(h string) bool { return h == host }
 	switch {
@@ -145,7 +148,8 @@ func (m *Members) onlyThere(ctx context.Context, a raftstate.Assignment, host st
 	return why, fmt.Sprintf("Nothing is lost if it gets other hosts: `pollux guest hosts %s %s`", textfmt.Shell(a.Guest), textfmt.Shell(strings.Join(others, ",")))
 }
 
-// onlyKey reports whether nobody else can sign certificates once a member is gone, as far as those say that answer.
+// hasOnlyCAKey reports whether certificates could no longer be signed without a member, according to the members that
+// respond.
 func onlyKey(hosts map[string]peers.HostInfo, member string) bool {
 	if c := hosts[member].Certificate; c == nil || !c.Issuer {
 		return false
@@ -158,7 +162,7 @@ func onlyKey(hosts map[string]peers.HostInfo, member string) bool {
 	return true
 }
 
-// keepsMajority refuses to take out a member whose vote the others need. hosts has the members that answer.
+// checkQuorumAfterRemoval refuses to remove a member whose vote the others need. hosts has the members that respond.
 func (m *Members) keepsMajority(hosts map[string]peers.HostInfo, name string) error {
 	voters, silent := votersWithout(m.p.Node.Status().Voters, hosts, name)
 	switch {
@@ -171,7 +175,7 @@ func (m *Members) keepsMajority(hosts map[string]peers.HostInfo, name string) er
 		errdefs.ErrRefused, name, strings.Join(silent, ", "), textfmt.Shell(silent[0]))
 }
 
-// votersWithout returns how many voters are left without a member, and those of them that don't answer.
+// votersWithout returns how many voters are left without a member, and those of them that don't respond.
 func votersWithout(all []consensus.Voter, hosts map[string]peers.HostInfo, name string) (voters int, silent []string) {
 	for _, v := range all {
 		if !v.Voter || v.Name == name {
@@ -185,7 +189,7 @@ func votersWithout(all []consensus.Voter, hosts map[string]peers.HostInfo, name 
 	return voters, silent
 }
 
-// Remove takes a member out of the cluster for good.
+// Remove permanently removes a member from the cluster.
 func (m *Members) Remove(ctx context.Context, name, operator string) error {
 	if err := m.CheckRemove(ctx, name); err != nil {
 		return err
@@ -193,7 +197,7 @@ func (m *Members) Remove(ctx context.Context, name, operator string) error {
 	return m.takeOut(ctx, name, "remove a member", operator, m.LostPoints(ctx, name))
 }
 
-// CheckRevoke says why a member's certificates can't be revoked, or what is lost with it, for people.
+// CheckRevoke describes what would be lost with a member, and returns an error if its certificates can't be revoked.
 func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string, err error) {
 	if _, ok := m.p.Node.Member(name); !ok {
 		return nil, errdefs.NoMember(name)
@@ -203,7 +207,7 @@ func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string
 	}
 	for _, a := range m.p.Node.Guests() {
 		if a.Mode == raftstate.Protected && len(a.Gone) == 0 {
-			continue // its other copy goes on
+			continue // its other copy survives
 		}
 		if why, _ := m.onlyThere(ctx, a, name); why != "" {
 			losses = append(losses, fmt.Sprintf("guest %s: %s", a.Guest, why))
@@ -212,8 +216,8 @@ func (m *Members) CheckRevoke(ctx context.Context, name string) (losses []string
 	return append(losses, m.LostPoints(ctx, name)...), m.keepsMajority(m.p.Reports.All(ctx, peers.AnswerTime), name)
 }
 
-// Revoke takes a member out at once, whatever it runs, and revokes all its certificates. It is for a machine that was stolen, or that somebody has
-// broken into. To its guests that is the loss of the host.
+// Revoke removes a member at once, whatever it runs, and revokes all its certificates. It is for a machine that was
+// stolen or compromised. For its guests this is the loss of the host.
 func (m *Members) Revoke(ctx context.Context, name, operator string) error {
 	losses, err := m.CheckRevoke(ctx, name)
 	if err != nil {
@@ -235,7 +239,7 @@ func (m *Members) takeOut(ctx context.Context, name, what, operator string, loss
 		return err
 	}
 	if !v.Applied && m.p.Node.WaitApplied(ctx, v.Index) == nil {
-		// Where the leader's answer was lost, the order was sent again, and the second one finds no such member.
+		// If the leader's reply was lost, the command was sent again, and the second one finds no such member.
 		if _, still := m.p.Node.Member(name); !still {
 			return nil
 		}
@@ -244,13 +248,13 @@ func (m *Members) takeOut(ctx context.Context, name, what, operator string, loss
 		return err
 	}
 	if work := m.p.Node.Document(maintenance.Kind, name); work.Version != 0 {
-		// A machine that takes the name later is not the one that was worked on. Where this fails an alarm tells of it.
+		// A machine that takes the name later must not inherit the maintenance. If this fails, an alarm reports it.
 		_ = m.p.Node.Post(ctx, work, nil, operations.Name(operator))
 	}
 	return nil
 }
 
-// CheckReadmit returns what a host is kept out for, or an error if it is not.
+// CheckReadmit returns a host's quarantine entries, or an error if it has none.
 func (m *Members) CheckReadmit(name string) ([]raftstate.Out, error) {
 	if all := m.p.Quarantine.On(name); len(all) > 0 {
 		return all, nil
@@ -261,7 +265,7 @@ func (m *Members) CheckReadmit(name string) ([]raftstate.Out, error) {
 	return nil, fmt.Errorf("%w: %s is not quarantined", errdefs.ErrRefused, name)
 }
 
-// Readmit lets a host in again, whatever it is kept out for.
+// Readmit ends all quarantines of a host.
 func (m *Members) Readmit(ctx context.Context, name, operator string) error {
 	all, err := m.CheckReadmit(name)
 	if err != nil {

@@ -17,16 +17,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A machine that joins under the name of a member takes its place, and the old one is out. That is how a burnt machine is replaced, and must not
-// happen to one that lives. So this is checked when the token is issued, and again when it is used.
+// A machine that joins under the name of a member replaces it. That is how a destroyed machine is replaced, and it must
+// not happen to a live one. So this is checked when the token is issued, and again when it is used.
 
 const (
-	// PlaceWait limits the time to find out that a member is dead. Gossip needs some seconds for one that has died just now.
+	// LivenessTimeout limits the time to determine that a member is dead. Gossip needs some seconds for one that has
+	// only just died.
 	PlaceWait  = 7 * time.Second
 	placeAgain = 200 * time.Millisecond
 )
 
-// CheckToken says why a machine can't get a token.
+// CheckToken returns an error if a machine can't get a token.
 func (m *Members) CheckToken(ctx context.Context, name string) error {
 	if err := m.p.Issuer.Ready(); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -45,7 +46,7 @@ func (m *Members) Token(ctx context.Context, name string, role pki.Role, valid t
 	return m.p.Issuer.Issue(name, role, m.p.Address, valid)
 }
 
-// free refuses a machine the place of a member that lives.
+// checkNameFree returns an error if a live member has the name.
 func (m *Members) free(ctx context.Context, name string) error {
 	if name == m.p.Host {
 		return fmt.Errorf("%w: %s is this host", errdefs.ErrRefused, name)
@@ -74,14 +75,14 @@ func (m *Members) free(ctx context.Context, name string) error {
 		errdefs.ErrRefused, name, how, textfmt.Shell(name), textfmt.Shell(name))
 }
 
-// lives reports whether a member takes a connection, even if it does not get to an answer.
+// isAlive reports whether a member accepts a connection, even if it does not respond.
 func (m *Members) lives(ctx context.Context, s pki.Seed) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.AnswerTime)
 	defer cancel()
 	return !errors.Is(m.p.Client.Ask(ctx, rpc.At(s.Name, s.ClusterAddress), "host", struct{}{}, &peers.HostInfo{}), rpc.ErrNotSent)
 }
 
-// Admit records that a machine is let in, before it gets its certificate. An error refuses it.
+// Admit logs that a machine is admitted, before it gets its certificate. An error refuses it.
 func (m *Members) Admit(ctx context.Context, name string, role pki.Role) error {
 	if err := m.free(ctx, name); errors.Is(err, errdefs.ErrRefused) {
 		return fmt.Errorf("%w: %w", pki.ErrTaken, err)

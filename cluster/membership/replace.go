@@ -22,34 +22,36 @@ import (
 )
 
 const (
-	// switchoverTime is how long a guest may take to leave a host that is replaced, and fillBegins until its new replica is being filled.
+	// switchoverTimeout is how long a guest may take to leave a host that is replaced, and syncStartTimeout how long
+	// until its new replica is syncing.
 	switchoverTime = 30 * time.Second
 	fillBegins     = 30 * time.Second
 	copiedEvery    = 250 * time.Millisecond
 )
 
-// Move is what becomes of one guest whose host is replaced.
+// Move is the outcome for one guest whose host is replaced.
 type Move struct {
 	Guest string
-	Hosts []string // that it gets
-	Step  string   // what is done about it, for people
-	// Done says that it has nothing to do with the old host any more. In a plan: that it will have nothing.
+	Hosts []string // its new hosts
+	Step  string   // the action, for users
+	// Done is true if the guest no longer uses the old host or, in a plan, will no longer use it.
 	Done bool
-	// Problem is what is in the way, and how it is put right.
+	// Problem describes what blocks it, and the remedy.
 	Problem string
 
 	successor  string // the host that it gets instead
-	switchover bool   // first
-	// unprotects says that the guest gives up the copy that it has for one that has yet to be filled.
+	switchover bool   // it must be switched over first
+	// unprotects is true if the guest gives up its current copy for one that has yet to sync.
 	unprotects bool
 }
 
-// hasLeft says that a guest needs a host no more. After a switchover it still does, until the new primary has marked its disk as the current one.
+// hasLeft reports whether a guest no longer needs a host. After a switchover it still does, until the new primary has
+// marked its disk as the current one.
 func hasLeft(a raftstate.Assignment, host string) bool {
 	return raftstate.Holds(guests.Released(a), func(h string) bool { return h == host }) == ""
 }
 
-// planMove decides what can be done now about a guest whose host is replaced. alive says that the old one answers.
+// planMove decides what can be done now for a guest whose host is replaced. alive is true if the old host responds.
 func planMove(a raftstate.Assignment, old, by string, alive bool) Move {
 	m := Move{Guest: a.Guest, Done: true, successor: by}
 	for _, h := range a.Spec.Hosts {
@@ -74,7 +76,7 @@ func planMove(a raftstate.Assignment, old, by string, alive bool) Move {
 			m.Step = fmt.Sprintf("now has %s instead of %s", by, old)
 		}
 	default:
-		// The old host has the only copy. It has to stay until the new one is filled.
+		// The old host has the only copy. It must stay until the new one has synced.
 		m.Done = false
 		m.Problem = fmt.Sprintf("only %s has its current copy", old)
 		m.Hosts = slices.Clone(a.Spec.Hosts)
@@ -100,7 +102,8 @@ func planMove(a raftstate.Assignment, old, by string, alive bool) Move {
 	return m
 }
 
-// CheckReplace says what becomes of the guests of a host that another one is to replace, or why that one can't.
+// CheckReplace returns what would happen to the guests of a host that another one replaces, or an error if that one
+// can't.
 func (m *Members) CheckReplace(ctx context.Context, old, by string) ([]Move, error) {
 	is, member := m.p.Node.Member(old)
 	next, ok := m.p.Node.Member(by)
@@ -125,8 +128,8 @@ func (m *Members) CheckReplace(ctx context.Context, old, by string) ([]Move, err
 	return moves, nil
 }
 
-// Replace gives all guests of a host another one in its place, as far as that can be done now, and takes the old one out of the cluster
-// once no guest needs it. It may be given again. left says why the old one is still a member; "": it is none any more.
+// Replace gives all guests of a host another one in its place, as far as that is possible now, and removes the old host
+// from the cluster once no guest needs it. It may be repeated. left is why the old host is still a member, or "".
 func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves []Move, left string, err error) {
 	done, err := m.p.Pool.Replacing(ctx, old)
 	if err != nil {
@@ -175,10 +178,11 @@ func (m *Members) Replace(ctx context.Context, old, by, operator string) (moves 
 	return moves, left, nil
 }
 
-// inTurn carries out all moves, and counts the guests that still need the old host. A guest gives its copy up only once the one before has its new
-// one: a fault meanwhile takes down one guest at most. uncopied waits for that, and says why it does not come about.
+// runSequentially executes all moves, and counts the guests that still need the old host. A guest gives up its copy
+// only once the previous guest has its new one, so that a fault meanwhile takes down at most one guest. awaitProtected
+// waits for that, and returns the reason if it does not happen.
 func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string) string) (waits int) {
-	last, why := "", "" // the last guest that has given its copy up, and why it has no other
+	last, why := "", "" // the last guest that gave up its copy, and why it has no new one
 	for i := range moves {
 		move := &moves[i]
 		if move.unprotects && last != "" && why == "" {
@@ -198,7 +202,8 @@ func inTurn(moves []Move, carryOut func(Move) error, uncopied func(guest string)
 	return waits
 }
 
-// uncopied waits until a guest is protected, for as long as its replica is being filled, and says why it is not; "": it is, or needs no replica now.
+// awaitProtected waits until a guest is protected, for as long as its replica is syncing. It returns why the guest is
+// not protected, or "" if it is or needs no replica now.
 func (m *Members) uncopied(ctx context.Context, guest string) string {
 	for filled := time.Now(); ; {
 		a, exists := m.p.Node.Guest(guest)

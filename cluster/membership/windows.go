@@ -17,17 +17,18 @@ import (
 )
 
 const (
-	// windowLevel is that of members which keep to windows when they lead.
+	// windowLevel is the cluster level at which every leader honors windows.
 	windowLevel = 3
-	// windowStep bounds one step.
+	// windowStepTimeout limits one step.
 	windowStep = 30 * time.Second
-	// problemBytes bounds what a window keeps of a refusal.
+	// maxProblemBytes limits the refusal text that a window stores.
 	problemBytes = 2000
 
 	begins, ends = "maintenance of a host begins", "maintenance of a host ends"
 )
 
-// CheckWindow says why maintenance can't be planned for a host, and otherwise what may keep it from beginning.
+// CheckWindow returns an error if maintenance can't be planned for a host, and otherwise warnings about what may keep
+// it from starting.
 func (m *Members) CheckWindow(ctx context.Context, name string, w maintenanceplan.Window) (warnings []string, err error) {
 	if err := m.keepsTimes(name); err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func reason(err error) string {
 	return textfmt.Short(strings.TrimPrefix(err.Error(), errdefs.ErrRefused.Error()+": "), problemBytes)
 }
 
-// PlanWindow gives a host a window, in place of the one that it has.
+// PlanWindow sets or replaces a host's window.
 func (m *Members) PlanWindow(ctx context.Context, name string, w maintenanceplan.Window) error {
 	old := m.p.Node.Document(maintenanceplan.WindowKind, name)
 	detail := map[string]any{"name": name, "note": w.Note, "begins": w.From.UTC().Format(time.RFC3339), "ends": w.Until.UTC().Format(time.RFC3339), "before": old.Body}
@@ -68,7 +69,7 @@ func (m *Members) PlanWindow(ctx context.Context, name string, w maintenanceplan
 	return m.p.Node.Post(ctx, old, w, w.By)
 }
 
-// CheckEndAt says why the maintenance that a host is about to get can't have an end.
+// CheckEndAt returns an error if the maintenance that a host is about to enter can't have an end time.
 func (m *Members) CheckEndAt(name string) error {
 	if w := maintenanceplan.WindowOf(m.p.Node.Document(maintenanceplan.WindowKind, name)); w != nil && time.Now().Before(w.From) {
 		return fmt.Errorf("%w: a host has one window at a time, and that of %s is planned %s; `pollux host maintenance cancel %s` cancels it",
@@ -77,7 +78,7 @@ func (m *Members) CheckEndAt(name string) error {
 	return m.keepsTimes(name)
 }
 
-// EndAt has the maintenance that a host is in end with a window. After an error it has no end.
+// EndAt makes a host's current maintenance end with a window. After an error it stays open-ended.
 func (m *Members) EndAt(ctx context.Context, name string, w maintenanceplan.Window) error {
 	work := m.p.Node.Document(maintenance.Kind, name)
 	if err := m.PlanWindow(ctx, name, w); err != nil {
@@ -86,7 +87,7 @@ func (m *Members) EndAt(ctx context.Context, name string, w maintenanceplan.Wind
 	return m.p.Node.Post(ctx, work, maintenance.Order{Note: w.Note, Timed: true}, w.By)
 }
 
-// CheckCallOff returns the window of a host, or says why there is none to call off.
+// CheckCancelWindow returns the window of a host, or an error if there is none to cancel.
 func (m *Members) CheckCallOff(name string) (*maintenanceplan.Window, error) {
 	w := maintenanceplan.WindowOf(m.p.Node.Document(maintenanceplan.WindowKind, name))
 	switch work, is := m.p.Quarantine.Maintenance(name); {
@@ -99,7 +100,7 @@ func (m *Members) CheckCallOff(name string) (*maintenanceplan.Window, error) {
 	return w, nil
 }
 
-// CallOff removes a window that has not begun.
+// CancelWindow removes a window that has not started.
 func (m *Members) CallOff(ctx context.Context, name, operator string) error {
 	old := m.p.Node.Document(maintenanceplan.WindowKind, name)
 	if err := m.p.Operators.Record(ctx, operator, "", "call maintenance off", map[string]any{"name": name, "before": old.Body}); err != nil {
@@ -108,7 +109,8 @@ func (m *Members) CallOff(ctx context.Context, name, operator string) error {
 	return m.p.Node.Post(ctx, old, nil, operations.Name(operator))
 }
 
-// closeWindow removes the window that would begin a host's maintenance again as soon as somebody has ended it. One that is ahead stays.
+// closeWindow removes the window that would restart a host's maintenance as soon as an operator has ended it. A future
+// window is kept.
 func (m *Members) closeWindow(ctx context.Context, name string) error {
 	d := m.p.Node.Document(maintenanceplan.WindowKind, name)
 	work, _ := m.p.Quarantine.Maintenance(name)
@@ -118,7 +120,7 @@ func (m *Members) closeWindow(ctx context.Context, name string) error {
 	return m.p.Node.Post(ctx, d, nil, "")
 }
 
-// AdvanceWindows begins and ends the maintenance that is due, if this member leads.
+// AdvanceWindows starts and ends the maintenance that is due, if this member is the leader.
 func (m *Members) AdvanceWindows(ctx context.Context) (err error) {
 	hosts := map[string]bool{}
 	for _, d := range append(m.p.Node.Documents(maintenanceplan.WindowKind), m.p.Node.Documents(maintenance.Kind)...) {
@@ -129,13 +131,13 @@ func (m *Members) AdvanceWindows(ctx context.Context) (err error) {
 	return err
 }
 
-// keepWindow takes the next step for a host. Each post replaces the document that the step was decided by, so it is refused if an operator or
-// another leader has been quicker.
+// advanceWindow takes the next step for a host. Each post replaces the document version that the step was decided on,
+// so it is refused if an operator or another leader has changed that first.
 func (m *Members) keepWindow(ctx context.Context, name string) error {
 	quit := ctx.Done()
 	ctx, cancel := context.WithTimeout(ctx, windowStep)
 	defer cancel()
-	// In this order: whoever makes maintenance timed has posted its window before.
+	// Read in this order, because a window is posted before its maintenance becomes timed.
 	working := m.p.Node.Document(maintenance.Kind, name)
 	planned := m.p.Node.Document(maintenanceplan.WindowKind, name)
 	w := maintenanceplan.WindowOf(planned)
@@ -172,14 +174,14 @@ func (m *Members) keepWindow(ctx context.Context, name string) error {
 	return nil
 }
 
-// beginWindow puts a host into maintenance by the same rules as an operator's order, or has everybody know why not.
+// beginWindow puts a host into maintenance by the same rules as an operator's request, or publishes why it can't.
 func (m *Members) beginWindow(ctx context.Context, quit <-chan struct{}, w maintenanceplan.Window, planned, working docstore.Document) error {
 	name := planned.Name
 	detail := map[string]any{"name": name, "note": w.Note}
 	outcomes, err := m.CheckMaintenance(ctx, name)
 	if err == nil {
 		if m.p.Node.Document(maintenanceplan.WindowKind, name).Version != planned.Version {
-			return nil // it was called off or moved while the hosts were asked
+			return nil // it was cancelled or moved while the hosts were queried
 		}
 		err = m.p.Operators.AsPlanned(ctx, w.By, begins, detail, operations.Begun, func(ctx context.Context) error {
 			m.p.Operators.Concerns(ctx, m.p.Operators.Self(), guestsOf(outcomes), begins, detail)

@@ -1,7 +1,8 @@
-// Package operations knows who has given an order, and has the event log know of it.
+// Package operations determines who has requested an operation, and records it in the event log.
 //
-// Invariants. An order is in the event log before it is carried out, unless waiting for the log would do harm: then it is there as soon as
-// possible. A user's name stands beside an order only if the user's own request or signature has shown it.
+// Invariants: An operation is in the event log before it is executed, unless waiting for the log would do harm; then it
+// is logged as soon as possible. An operation is attributed to a user only if the user's own request or signature
+// proves it.
 package operations
 
 import (
@@ -20,10 +21,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations/origin"
 )
 
-// recordTime limits the wait for the event log where an order is carried out anyway.
+// recordTimeout limits the wait for the event log for an operation that is executed regardless.
 const recordTime = 5 * time.Second
 
-// Log records the orders that this member carries out or passes on.
+// Log records the operations that this member executes or forwards.
 type Log struct {
 	member  string // this one
 	events  *audit.Log
@@ -32,12 +33,13 @@ type Log struct {
 	tasks   sync.Map // keys are *Task
 }
 
-// NewLog makes a Log of a member. Orders that wait for the event log are written to events directly, all others through records.
+// NewLog returns the Log of a member. Operations that wait for the event log are written to events directly, all others
+// through records.
 func NewLog(member string, events *audit.Log, records *eventqueue.Recorder, log *zap.Logger) *Log {
 	return &Log{member: member, events: events, records: records, log: log}
 }
 
-// Record records an order before it is carried out. After an error the order must not be carried out.
+// Record records an operation before it is executed. After an error the operation must not be executed.
 func (l *Log) Record(ctx context.Context, operator, guest, what string, detail map[string]any) error {
 	e := event(ctx, operator, guest, what, detail)
 	l.track(ctx)
@@ -48,15 +50,16 @@ func (l *Log) Record(ctx context.Context, operator, guest, what string, detail m
 	return nil
 }
 
-// Concerns repeats the record of an order about a host for each of its guests, so that the events of a guest have all that was done to it. It
-// does not block.
+// RecordForGuests repeats the record of an operation on a host for each of its guests, so that a guest's events show
+// everything that was done to it. It does not block.
 func (l *Log) Concerns(ctx context.Context, operator string, guests []string, what string, detail map[string]any) {
 	for _, guest := range guests {
 		l.records.Add(event(ctx, operator, guest, what, maps.Clone(detail)))
 	}
 }
 
-// RecordAnyway is Record for an order that never waits for the log: to stop a guest. What can't be recorded now is recorded later.
+// RecordAnyway is Record for an operation that a failing log must not prevent, such as stopping a guest. What can't be
+// recorded now is recorded later.
 func (l *Log) RecordAnyway(ctx context.Context, operator, guest, what string, detail map[string]any) {
 	e := event(ctx, operator, guest, what, detail)
 	l.track(ctx)
@@ -69,7 +72,7 @@ func (l *Log) RecordAnyway(ctx context.Context, operator, guest, what string, de
 	}
 }
 
-// RecordFor is Record for an order that another member has passed on. If waits is false, the event is written as soon as that is possible, and
+// RecordFor is Record for an operation that another member has forwarded. If waits is false, the event is queued, and
 // there is no error.
 func (l *Log) RecordFor(ctx context.Context, g Giver, guest, what string, detail map[string]any, waits bool) error {
 	detail["member"] = g.member
@@ -83,7 +86,7 @@ func (l *Log) RecordFor(ctx context.Context, g Giver, guest, what string, detail
 	return l.Record(ctx, g.Actor(), guest, what, detail)
 }
 
-// Decided records an order that another member has had decided through this one. It does not block.
+// RecordDecided records an operation that another member has submitted to Raft through this one. It does not block.
 func (l *Log) Decided(o consensus.Order) {
 	detail := map[string]any{}
 	if o.Name != "" {
@@ -104,7 +107,7 @@ func event(ctx context.Context, operator, guest, what string, detail map[string]
 	return audit.Event{Time: time.Now(), Kind: audit.Operator, Guest: guest, Actor: Name(operator), Detail: detail}
 }
 
-// Name is how the event log calls an operator, who may have given no name.
+// Name returns an operator's name for the event log, with a default for an empty one.
 func Name(operator string) string {
 	if operator == "" {
 		return "operator"
@@ -112,14 +115,14 @@ func Name(operator string) string {
 	return operator
 }
 
-// Giver is who has given an order that came from another member, as far as this member can know.
+// Requester identifies who requested an operation that another member has forwarded, as far as this member can verify.
 type Giver struct {
-	member string // that has passed it on
-	user   string // who has signed it; "": nobody
-	claim  string // whom the member names; nobody has shown it
+	member string // that forwarded it
+	user   string // who signed it; "" if it is unsigned
+	claim  string // the operator that the member names; unverified
 }
 
-// Actor is the giver's name in the event log.
+// Actor returns the requester's name in the event log.
 func (g Giver) Actor() string {
 	if g.user != "" {
 		return auth.UserPrefix + g.user

@@ -13,21 +13,22 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Outcomes of orders, as the event log has them.
+// Outcomes of operations, as in the event log.
 const (
 	Done    = "done"
-	Begun   = "begun" // nobody has waited for what follows from it
+	Begun   = "begun" // its effects were not waited for
 	Refused = "refused"
 	Failed  = "failed"
 	Stopped = "stopped" // only tasks
 	Unknown = "unknown"
 )
 
-// Self is this member's name as an actor.
+// Self returns this member's name as an actor.
 func (l *Log) Self() string { return auth.MemberPrefix + l.member }
 
-// AsPlanned records an order that this member gives because somebody has planned it, has it carried out, and records its outcome: good, Failed or Unknown.
-// The planner is not there to sign it, so his name stands beside the member's.
+// RunPlanned records an operation that this member starts because a user has scheduled it, runs it, and records its
+// outcome: success, Failed or Unknown. The user is not present to sign it, so the member is the actor and the user's
+// name is a detail.
 func (l *Log) AsPlanned(ctx context.Context, planner, what string, detail map[string]any, good string, do func(context.Context) error) error {
 	var t Trail
 	defer t.End()
@@ -48,13 +49,13 @@ func outcomeOf(err error, good string) (outcome, reason string) {
 		return good, ""
 	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrWithdrawn):
 		outcome = Stopped
-	case errors.Is(err, consensus.ErrUnknown), errors.Is(err, errdefs.ErrTimeout): // it may be committed, or is
+	case errors.Is(err, consensus.ErrUnknown), errors.Is(err, errdefs.ErrTimeout): // it may be or may become committed
 		outcome = Unknown
 	}
 	return outcome, textfmt.Short(err.Error(), detailBytes)
 }
 
-// NotAsPlanned records that an order which somebody has planned was not given. It does not block.
+// RecordSkipped records that a scheduled operation was not started. It does not block.
 func (l *Log) NotAsPlanned(planner, what string, detail map[string]any, outcome, reason string) {
 	detail["operator"] = planner
 	l.outcome(context.Background(), what, detail, outcome, reason)

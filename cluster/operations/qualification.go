@@ -14,16 +14,17 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Qualification is what the event log keeps of a report on whether hosts are fit.
+// Qualification is the event log's record of a host qualification report.
 type Qualification struct {
 	Verdict, Summary string
 	Machines         []string
-	Version          string // of the program that made it
-	// File is the report's, where one was wanted, and SHA256 the digest of its bytes; else that of the document that was printed.
+	Version          string // of the binary that made it
+	// File is the report's file, if one was requested. SHA256 is the digest of that file, or else of the printed
+	// document.
 	File, SHA256 string
 }
 
-// Limits of a qualification: the bytes of each text, and how many machines take part.
+// Limits of a qualification: the bytes of each text, and the number of machines.
 const (
 	qualifiedText     = 1000
 	qualifiedMachines = 16
@@ -48,13 +49,13 @@ func (q Qualification) event(operator string) (audit.Event, error) {
 	return audit.Event{Kind: audit.Qualification, Actor: Name(operator), Detail: detail}, nil
 }
 
-// Check says why it can't be recorded.
+// Check returns an error if it can't be recorded.
 func (q Qualification) Check() error {
 	_, err := q.event("")
 	return err
 }
 
-// Qualified writes into this host's event log that somebody has qualified hosts.
+// RecordQualification writes a qualification to this host's event log.
 func (l *Log) Qualified(ctx context.Context, q Qualification, operator string) error {
 	e, err := q.event(operator)
 	if err != nil {
@@ -64,7 +65,8 @@ func (l *Log) Qualified(ctx context.Context, q Qualification, operator string) e
 	return l.events.Append(ctx, e)
 }
 
-// QualifiedOffline does the same while no daemon runs: a machine is qualified before it is taken into a cluster.
+// RecordQualificationOffline does the same while no daemon runs, because a machine is qualified before it joins a
+// cluster.
 func QualifiedOffline(ctx context.Context, cfg *config.Config, q Qualification, operator string) (err error) {
 	e, err := q.event(operator)
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// An operator gives an order to one member, and another one may have to carry it out. That one's event log has the order as well, with the
-// name of the member that has passed it on. A user's name counts there only if the user's token has signed the order; what else a member says
-// of its operator stands beside the member's own name.
+// An operator sends a request to one member, and another one may have to execute it. That member also logs it, with the
+// name of the forwarding member. It attributes the request to a user only if the user's token has signed it. Otherwise
+// the operator that the forwarding member names is logged only as a detail under that member's name.
 
-// purpose is what a user's signature under an order is good for.
+// purpose restricts a user's signature to forwarded requests.
 const purpose = "pollux order 1"
 
-// statement is what is signed: an order, and its way. On another way it is none.
+// statement is what is signed: a request and its route. The signature is invalid on any other route.
 type statement struct {
 	From  string          `json:"from"`
 	To    string          `json:"to"`
@@ -28,7 +28,7 @@ type statement struct {
 	Order json.RawMessage `json:"order"`
 }
 
-// Signatures signs the orders that this member passes on, and checks those that it gets.
+// Signatures signs the requests that this member forwards, and verifies those that it receives.
 type Signatures struct {
 	member   string // this one
 	signedBy SignedBy
@@ -36,16 +36,17 @@ type Signatures struct {
 	log      *zap.Logger
 }
 
-// SignedBy finds the user who has signed something for a purpose, as consensus.Node does.
+// SignedBy returns the user who has signed something for a purpose, as consensus.Node does.
 type SignedBy func(purpose string, s auth.Signed) (auth.User, error)
 
-// NewSignatures makes the Signatures of a member.
+// NewSignatures returns the Signatures of a member.
 func NewSignatures(member string, signedBy SignedBy, records *eventqueue.Recorder, log *zap.Logger) *Signatures {
 	return &Signatures{member, signedBy, records, log}
 }
 
-// check finds out who has given an order that another member passes on. claim is whom that member names. If the order is signed, what was signed
-// replaces what came with it. An error says that the role of the user who has signed is none of the roles that may give the order.
+// check determines who made a request that another member forwards. claim is the operator that the member names. If the
+// request is signed, the signed copy replaces the unsigned one. It returns an error if the signer's role is not among
+// those allowed for the request.
 func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *auth.Signed, order *T, roles func(T) []auth.Role) (Giver, error) {
 	g := Giver{member: from.Name, claim: claim}
 	if signature == nil {
@@ -64,7 +65,7 @@ func check[T any](s *Signatures, from pki.Peer, call, claim string, signature *a
 		err = json.Unmarshal(what.Order, &signed)
 	}
 	if err != nil {
-		// The user may be new, and not known here yet; then it is the member's word.
+		// The user may be new, and not known here yet. The request is then attributed to the member.
 		s.log.Warn("a request lacks its user's signature", zap.String("member", from.Name), zap.String("user", signature.User), zap.Error(err))
 		return g, nil
 	}

@@ -28,7 +28,7 @@ const (
 // ErrSuperseded ends a task as Stopped.
 var ErrSuperseded = errors.New("superseded by a later command")
 
-// ErrWithdrawn does so too, for a task whose reason has ended.
+// ErrWithdrawn also ends a task as Stopped, when the reason for it has gone.
 var ErrWithdrawn = errors.New("withdrawn")
 
 // Task is work that this member runs. It exists only in memory, so a crash leaves nothing to clear.
@@ -42,7 +42,8 @@ type Task struct {
 	stoppedBy string
 }
 
-// Start begins a task with the Lane, What, Guest and Name of spec. Without an ID, it takes that of the order in ctx, if there is one.
+// Start begins a task with the Lane, What, Guest and Name of spec. Without an ID, it takes that of the operation in
+// ctx, if there is one.
 func (l *Log) Start(ctx context.Context, spec hostinfo.Task) *Task {
 	spec.Order, spec.Began = origin.Of(ctx).Order, time.Now()
 	spec.ID = cmp.Or(spec.ID, spec.Order, origin.NewOrder())
@@ -58,14 +59,14 @@ func (t *Task) Cancellable(cancel func(error), roles ...auth.Role) {
 	t.cancel, t.roles, t.report.Cancellable = cancel, roles, true
 }
 
-// Commit ends the time in which the task can be stopped. why is for users who try.
+// Commit makes the task uncancellable. why is shown to users who try to stop it.
 func (t *Task) Commit(why string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.cancel, t.report.Cancellable, t.report.Committed = nil, false, why
 }
 
-// Progress reports how far the task is. Without a detail, the numbers count guests.
+// Progress sets the task's progress. Without a detail, the numbers count guests.
 func (t *Task) Progress(done, of int64, detail string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,7 +80,7 @@ func (t *Task) Step() {
 	t.report.Done++
 }
 
-// Err returns context.Canceled once somebody has asked to stop the task.
+// Err returns context.Canceled once a user has asked to stop the task.
 func (t *Task) Err() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,7 +181,7 @@ func (l *Log) Stop(ctx context.Context, id, by string) error {
 	return fmt.Errorf("%w: %s is no longer running that operation", errdefs.ErrRefused, l.member)
 }
 
-// Stopping notes who is about to cancel a guest's tasks with a command of their own, such as `backup stop`.
+// Stopping records who is about to cancel a guest's tasks with a dedicated command, such as `backup stop`.
 func (l *Log) Stopping(ctx context.Context, guest, by, what string) {
 	for t := range l.eachTask {
 		if t.report.Guest == guest && t.stoppedBy == "" && t.report.What == what {

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations/origin"
 )
 
-// Trail remembers what a request has been recorded as, for the record of its outcome.
+// Trail remembers how a request was recorded, for the record of its outcome.
 type Trail struct {
 	first atomic.Pointer[audit.Event]
 	task  atomic.Pointer[Task]
@@ -17,15 +17,15 @@ type Trail struct {
 
 type trailKey struct{}
 
-// Follow has the orders that are recorded with a context leave a trail.
+// Attach returns a context whose recorded operations are noted in the trail.
 func (t *Trail) Follow(ctx context.Context) context.Context {
 	return context.WithValue(ctx, trailKey{}, t)
 }
 
-// Order is the first order that was recorded, which nobody may change; nil: it has not come that far.
+// First returns the event of the first recorded operation, or nil if there is none yet. The result is read-only.
 func (t *Trail) Order() *audit.Event { return t.first.Load() }
 
-// Recorded returns the `what` of the first order that was recorded with a context, or "".
+// Recorded returns the `what` of the first operation that was recorded with a context, or "".
 func Recorded(ctx context.Context) (what string) {
 	if t, is := ctx.Value(trailKey{}).(*Trail); is && t.Order() != nil {
 		what, _ = t.Order().Detail["what"].(string)
@@ -39,7 +39,8 @@ func leaveTrail(ctx context.Context, e audit.Event) {
 	}
 }
 
-// track reports a request as a task. That comes before its record, so that nobody finds the record alone.
+// track reports a request as a task. That comes before its record, so that a reader never finds the record without the
+// task.
 func (l *Log) track(ctx context.Context) {
 	t, is := ctx.Value(trailKey{}).(*Trail)
 	if task := (&Task{report: hostinfo.Task{ID: origin.Of(ctx).Order}}); is && task.report.ID != "" && t.task.CompareAndSwap(nil, task) {
@@ -47,5 +48,5 @@ func (l *Log) track(ctx context.Context) {
 	}
 }
 
-// End says that the request is answered.
+// End marks the request as answered.
 func (t *Trail) End() { t.task.Load().End(nil) }

@@ -1,7 +1,8 @@
-// Package maintenanceplan decides when the maintenance of a host begins and ends by itself. It does no I/O, and has no clock.
+// Package maintenanceplan decides when a host's scheduled maintenance starts and ends. It does no I/O and has no clock.
 //
-// A window is a document of its own, which stays for as long as its maintenance lasts. Maintenance that a window has begun is Timed, and ends when
-// its window is over or gone. So Decide needs no memory: a new leader goes on from what the document store has, wherever the old one was cut off.
+// A window is a separate document, which exists as long as its maintenance lasts. Maintenance that a window has started
+// is Timed, and ends when its window is over or gone. So Decide needs no state: a new leader continues from the
+// document store, wherever the old one was interrupted.
 package maintenanceplan
 
 import (
@@ -13,30 +14,30 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// WindowKind is that of the documents. Each has the name of its host.
+// WindowKind is the kind of the documents, which are named after their host.
 const WindowKind = "maintenance-window"
 
 const (
 	day = 24 * time.Hour
-	// aheadMax and lengthMax bound a window. What is beyond them is more likely a wrong date.
+	// maxLeadTime and maxLength limit a window. Anything beyond them is more likely a wrong date.
 	aheadMax, lengthMax = 366 * day, 31 * day
-	// slack is how long after its time a window still counts as punctual.
+	// slack is how late a window may start and still count as on time.
 	slack = time.Minute
 )
 
-// Window is when a host is to be in maintenance.
+// Window is a period of scheduled maintenance for a host.
 type Window struct {
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
 	By    string    `json:"by,omitempty"`
 	Note  string    `json:"note,omitempty"`
-	// Problem is why it could not begin at the last attempt.
+	// Problem is why it could not start at the last attempt.
 	Problem string `json:"problem,omitempty"`
-	// Missed says that it is over and has never begun. It stays until somebody calls it off or plans another one.
+	// Missed is true if it is over and never started. It is kept until an operator cancels it or plans another one.
 	Missed bool `json:"missed,omitempty"`
 }
 
-// WindowOf reads a document; nil: there is none.
+// WindowOf reads a document. It returns nil if there is no readable window.
 func WindowOf(d docstore.Document) *Window {
 	if d.Version == 0 {
 		return nil
@@ -48,7 +49,7 @@ func WindowOf(d docstore.Document) *Window {
 	return &w
 }
 
-// Check says what is wrong with a new window.
+// Check validates a new window.
 func (w *Window) Check(now time.Time) error {
 	switch {
 	case w.From.IsZero() || w.Until.IsZero():
@@ -67,18 +68,18 @@ func (w *Window) Check(now time.Time) error {
 	return nil
 }
 
-// Due says that its time has come, and that nobody has given it up for missed.
+// Due reports whether its start time has come, and it has not been marked as missed.
 func (w *Window) Due(now time.Time) bool { return !w.Missed && !now.Before(w.From) }
 
-// Overlaps says that both have a moment in common.
+// Overlaps reports whether two windows overlap.
 func (w *Window) Overlaps(o *Window) bool { return w.From.Before(o.Until) && o.From.Before(w.Until) }
 
-// Span says its times.
+// Span describes its times.
 func (w *Window) Span() string { return "from " + moment(w.From) + " until " + moment(w.Until) }
 
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// Trouble says why the window of a host that is not in maintenance has not begun; "": it need not have.
+// StartProblem returns why the window of a host that is not in maintenance has not started, or "" if it is not late.
 func (w *Window) Trouble(now time.Time) string {
 	switch {
 	case w.Problem != "":
@@ -89,18 +90,18 @@ func (w *Window) Trouble(now time.Time) string {
 	return ""
 }
 
-// Step is what the leader does about a host.
+// Step is the leader's next action for a host.
 type Step int
 
 const (
 	Wait   Step = iota
-	Begin       // also late, as long as the window lasts
-	End         // the maintenance, and its window
-	Miss        // the window is over and has never begun
-	Forget      // the window is over, and somebody has the host in maintenance without an end
+	Begin       // even if late, as long as the window lasts
+	End         // end the maintenance, and remove its window
+	Miss        // the window is over and never started
+	Forget      // the window is over, and the host is in open-ended maintenance
 )
 
-// Decide says what is to be done about a host. w is its window and work its maintenance; nil: it has none.
+// Decide returns the next step for a host. w is its window and work its maintenance. Either may be nil.
 func Decide(w *Window, work *maintenance.Host, now time.Time) Step {
 	over := w == nil || !now.Before(w.Until)
 	switch {

@@ -1,5 +1,5 @@
-// Package departure works out which restore points and backup plans depend on a host that leaves the cluster or a guest.
-// It does no I/O and has no clock.
+// Package departure determines which restore points and backup plans depend on a host that leaves the cluster or a
+// guest. It does no I/O and has no clock.
 package departure
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Losses describes the usable restore points that only host stores: one line for each snapshot, and one for each directory of other points.
-// reported are the snapshots in the host's own report, which the catalog may not have yet.
+// Losses describes the usable restore points that only host stores: one line for each snapshot, and one for each
+// directory of other points. reported are the snapshots in the host's own report, which the catalog may not have yet.
 func Losses(host string, catalog []restorepoint.Point, reported []hostinfo.Snapshot, isMember func(string) bool) (lines []string) {
 	groups := map[string][]restorepoint.Point{}
 	add := func(p restorepoint.Point) {

@@ -1,7 +1,8 @@
-// Package rotation keeps valid what a member shows to the others: its certificate, and the key of gossip.
+// Package rotation renews a member's credentials: its certificate and the gossip key.
 //
-// Invariants. A certificate is signed only after the cluster knows its serial number, so that it can be revoked. A member uses a new key of
-// gossip only when all others hear messages with it, and drops the old key only when all others use the new one.
+// Invariants: A certificate is handed out only after the cluster knows its serial number, so that it can be revoked. A
+// member uses a new gossip key only when all others accept it, and drops the old key only when all others use the new
+// one.
 package rotation
 
 import (
@@ -25,13 +26,13 @@ import (
 )
 
 const (
-	// renewEvery is how often the certificate's age is looked at, and how soon a renewal that failed is tried again.
+	// renewInterval is how often the certificate's age is checked, and how soon a failed renewal is retried.
 	renewEvery = time.Hour
-	// revokedEvery is how often the list of revoked certificates is written, where it could not be.
+	// revokedInterval is how often writing the list of revoked certificates is retried.
 	revokedEvery = 5 * time.Second
-	// refusedEvery is how often repeated refusals of joining machines are summed up in the event log.
+	// refusalSummaryInterval is how often repeated refusals of joining machines are summarized in the event log.
 	refusedEvery = 10 * time.Second
-	// clockDoubt is how far the others' clocks must be away before this machine's is taken for wrong.
+	// maxClockSkew is how far this machine's clock must be from all others to be considered wrong.
 	clockDoubt = time.Hour
 )
 
@@ -46,18 +47,18 @@ type Deps struct {
 	Node      *consensus.Node
 	Peers     *peers.Client
 	Reports   *peers.Reports
-	// MembershipChanged is sent to when the members or their certificates have changed.
+	// MembershipChanged receives a value when the members or their certificates have changed.
 	MembershipChanged <-chan struct{}
 }
 
-// Certificates keeps this machine's certificate, and signs those of other members if the CA's key is here.
+// Certificates maintains this machine's certificate, and signs those of other members if the CA's key is here.
 type Certificates struct {
 	Deps
 	own      *cached.Value[peers.Certificate]
 	renewing sync.Mutex // one renewal at a time
 }
 
-// NewCertificates makes Certificates.
+// NewCertificates returns a Certificates.
 func NewCertificates(p Deps) *Certificates {
 	c := &Certificates{Deps: p}
 	c.own = cached.New(func() peers.Certificate {
@@ -75,7 +76,8 @@ func (c *Certificates) Own() peers.Certificate {
 	return own
 }
 
-// CheckCopy says why a copy of the CA's key can't be confirmed. path is the copy if it is on this machine, and else empty.
+// CheckCopy returns an error if a copy of the CA's key can't be confirmed. path is the copy if it is on this machine,
+// and otherwise empty.
 func (c *Certificates) CheckCopy(p pki.CopyProof, path string) error {
 	if err := c.Identity.CheckCopy(p); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -86,7 +88,7 @@ func (c *Certificates) CheckCopy(p pki.CopyProof, path string) error {
 	return nil
 }
 
-// ConfirmCopy notes that an operator has a copy of the CA's key.
+// ConfirmCopy records that an operator has a copy of the CA's key.
 func (c *Certificates) ConfirmCopy(ctx context.Context, p pki.CopyProof, path, operator string) error {
 	if err := c.CheckCopy(p, path); err != nil {
 		return err
@@ -106,7 +108,8 @@ type renewAnswer struct {
 	Certificate []byte `json:"certificate"` // DER
 }
 
-// Asked answers a member that renews its certificate. It gets one for itself, whatever stands in the request.
+// AnswerRenew handles a member's renewal request. The certificate is issued for that member, whatever the request
+// contains.
 func (c *Certificates) Asked(ctx context.Context, who pki.Peer, body []byte) (any, error) {
 	var q renewRequest
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -132,7 +135,7 @@ func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]b
 	if err := c.Events.Append(ctx, e); err != nil {
 		return nil, fmt.Errorf("not done, because the event log can't be written: %w", err)
 	}
-	// The cluster knows of it before anybody has it: it can be revoked like the others.
+	// Commit the serial number before the certificate is handed out, so that it can be revoked like the others.
 	v, err := c.Node.Issue(ctx, who.Name, serial)
 	if err == nil && !v.Applied {
 		err = fmt.Errorf("%w: %s", errdefs.ErrRefused, v.Reason)
@@ -140,8 +143,8 @@ func (c *Certificates) issue(ctx context.Context, who pki.Peer, csr []byte) ([]b
 	return der, err
 }
 
-// doubt returns how far this machine's clock is from the nearest one of the others that tell. It returns 0 if that is near enough, or if nobody
-// tells.
+// clockSkew returns how far this machine's clock is from the nearest one that the others report. It returns 0 if that
+// is near enough, or if none reports its clock.
 func doubt(self string, hosts map[string]peers.HostInfo) time.Duration {
 	least := time.Duration(0)
 	for name, h := range hosts {
@@ -156,8 +159,8 @@ func doubt(self string, hosts map[string]peers.HostInfo) time.Duration {
 	return least
 }
 
-// Renew gives this machine a new key and certificate, without a restart. With revokeOld the cluster revokes the old certificate: connections that
-// were made with it end, and are made anew.
+// Renew gives this machine a new key and certificate, without a restart. With revokeOld the cluster revokes the old
+// certificate, and the connections that used it are reestablished.
 func (c *Certificates) Renew(ctx context.Context, revokeOld bool, operator string) error {
 	if err := c.Operators.Record(ctx, operator, "", "renew the certificate", map[string]any{"serial": c.Identity.Serial(), "revoke_old": revokeOld}); err != nil {
 		return err
@@ -183,7 +186,7 @@ func (c *Certificates) renew(ctx context.Context, revokeOld bool) error {
 	return c.Node.Renewed()
 }
 
-// askIssuers gets a certificate from a host that has the CA's key. Any of them may.
+// askIssuers gets a certificate from a host that has the CA's key, which may be any of them.
 func (c *Certificates) askIssuers(ctx context.Context, csr []byte) ([]byte, error) {
 	self := c.Identity.Peer()
 	if c.Issuer.Ready() == nil {
@@ -204,7 +207,7 @@ func (c *Certificates) askIssuers(ctx context.Context, csr []byte) ([]byte, erro
 	return nil, fmt.Errorf("%w: no reachable host can sign a certificate; the one with ca.key must be running: %w", errdefs.ErrUnreachable, errors.Join(errs...))
 }
 
-// KeepRenewed renews this machine's certificate long before it expires.
+// RenewLoop renews this machine's certificate long before it expires.
 func (c *Certificates) KeepRenewed(ctx context.Context) {
 	for ; ctx.Err() == nil; throttle.Sleep(ctx, renewEvery) {
 		if !c.Identity.Due(time.Now()) {
@@ -218,8 +221,9 @@ func (c *Certificates) KeepRenewed(ctx context.Context) {
 	}
 }
 
-// KeepRevoked keeps the list of revoked certificates beside the certificates, for the processes that don't know Raft. An old log has a shorter list
-// than the file, so the file is not touched before this member has caught up.
+// SyncRevokedLoop keeps the list of revoked certificates in a file next to the certificates, for the processes without
+// access to Raft. An outdated log has a shorter list than the file, so the file is not written until this member has
+// caught up.
 func (c *Certificates) KeepRevoked(ctx context.Context) {
 	t := time.NewTicker(revokedEvery)
 	defer t.Stop()
@@ -238,8 +242,8 @@ func (c *Certificates) KeepRevoked(ctx context.Context) {
 	}
 }
 
-// SumRefusals has the issuer sum up from time to time which machines it has refused, so that a machine that tries again and again does not fill the
-// event log.
+// SummarizeRefusals periodically has the issuer log a summary of the machines that it has refused, so that one that
+// keeps retrying does not fill the event log.
 func (c *Certificates) SumRefusals(ctx context.Context) {
 	for throttle.Sleep(ctx, refusedEvery) {
 		c.Issuer.TellRefused(false)

@@ -16,18 +16,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Raft's log brings a new key for gossip after somebody was taken out (consensus.Node.GossipKey). Each member takes it at once, uses it when
-// all others take it, and drops the old one when all use it. So those that live hear each other throughout. A member that was off, or is restarted
-// meanwhile, begins with the key that it has kept, and has the new one as soon as it has caught up.
+// After a member is removed, Raft's log provides a new gossip key (consensus.Node.GossipKey). Each member accepts it at
+// once, uses it when all others accept it, and drops the old one when all use it. So live members can communicate
+// throughout. A member that was off, or restarts meanwhile, starts with its stored key, and gets the new one as soon as
+// it has caught up.
 
 const (
 	keyEvery = time.Second
-	// keyTimeout is how long a member is waited for that does not answer although gossip has it alive: a member that was taken out can still say
-	// that with the old key.
+	// keyTimeout limits the wait for a member that does not respond although gossip reports it alive. A removed member
+	// can still forge that with the old key.
 	keyTimeout = time.Minute
 )
 
-// GossipKey changes the key by which members encrypt their gossip, together with all other members.
+// GossipKey rotates the key with which members encrypt their gossip, together with all other members.
 type GossipKey struct {
 	node    *consensus.Node
 	gossip  *gossip.List
@@ -37,7 +38,7 @@ type GossipKey struct {
 	keep    func(key []byte) error
 }
 
-// NewGossipKey makes a GossipKey. others lists the other members. keep stores the key for the daemon's next start.
+// NewGossipKey returns a GossipKey. others lists the other members. persist stores the key for the daemon's next start.
 func NewGossipKey(node *consensus.Node, gossip *gossip.List, reports *peers.Reports, log *zap.Logger, others func() []pki.Seed, keep func(key []byte) error) *GossipKey {
 	return &GossipKey{node, gossip, reports, log, others, keep}
 }
@@ -57,8 +58,8 @@ func (g *GossipKey) Own() *peers.GossipKey {
 	return k
 }
 
-// lacksKey returns a member that has to be waited for before a key is used, or, with used, before all other keys are dropped. It returns "" if there
-// is none. states are the other members', as gossip has them.
+// lacksKey returns a member to wait for before a key is used or, if used is true, before all other keys are dropped. It
+// returns "" if there is none. states are the other members' gossip states.
 func lacksKey(mark string, used bool, states map[string]gossip.State, hosts map[string]peers.HostInfo, waited time.Duration) string {
 	for name, state := range states {
 		h, answers := hosts[name]
@@ -71,9 +72,9 @@ func lacksKey(mark string, used bool, states map[string]gossip.State, hosts map[
 	return ""
 }
 
-// Follow brings this member's gossip to the key in Raft's log, step by step, until ctx ends.
+// Follow moves this member's gossip to the key in Raft's log, step by step, until ctx ends.
 func (g *GossipKey) Follow(ctx context.Context) {
-	var step string // which is waited for, and since when
+	var step string // the step being waited for, and since when
 	var since time.Time
 	for ; ctx.Err() == nil; throttle.Sleep(ctx, keyEvery) {
 		key := g.node.GossipKey()

@@ -28,7 +28,7 @@ const (
 	Start          Operation = "start" // or resume
 	Stop           Operation = "stop"
 	Delete         Operation = "delete"
-	Takeover       Operation = "failover" // for the documentation only: a takeover is never submitted for admission
+	Takeover       Operation = "failover" // for the documentation only: a failover is never submitted for admission
 )
 
 // Outcome is what happens to a request.

@@ -1,5 +1,5 @@
-// Package origin is where a request has come from. It goes along with an order in its context, also to other members, so that every record of
-// the order has it.
+// Package origin describes where a request came from. The origin travels with an operation in its context, also to
+// other members, so that every record of the operation has it.
 package origin
 
 import (
@@ -13,26 +13,27 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Socket is the address of whoever asks at a member's Unix socket.
+// Socket is the address of a client on a member's Unix socket.
 const Socket = "socket"
 
-// textBytes bounds each text of an origin: a caller or another member chooses some of them.
+// maxTextBytes limits each text of an origin, because a caller or another member chooses some of them.
 const textBytes = 200
 
-// Origin is what the member that got a request knows of its sender, beside his name.
+// Origin is what the member that received a request knows about its sender, apart from the name.
 type Origin struct {
-	// Order joins the records of one order in the logs of all members; empty: the request is no order.
+	// Order is the ID that links the records of one operation in the logs of all members. It is empty if the request is
+	// not an operation.
 	Order   string
 	Address string // an IP address, or Socket
-	// ForwardedFor is whom the sender says that it asks for, as a proxy does. Nobody has checked that.
+	// ForwardedFor is the client on whose behalf the sender claims to act, as a proxy does. It is unverified.
 	ForwardedFor string
-	Session      string // empty: a token was shown, or nothing
-	// UID is the user ID of the process at the socket, and LoginUID the one that its user has logged in with, which sudo does not change. Both
-	// are in digits; empty: not known.
+	Session      string // empty if a token or no credential was presented
+	// UID is the user ID of the process on the socket, and LoginUID the one that its user logged in with, which sudo
+	// does not change. Both are decimal, or empty if unknown.
 	UID, LoginUID string
 }
 
-// NewOrder draws the identity of an order.
+// NewOperationID returns a random ID for an operation.
 func NewOrder() string {
 	var b [8]byte
 	rand.Read(b[:])
@@ -41,21 +42,22 @@ func NewOrder() string {
 
 type key struct{}
 
-// With has a context carry an origin.
+// With returns a context that carries an origin.
 func With(ctx context.Context, o Origin) context.Context { return context.WithValue(ctx, key{}, o) }
 
-// Of is the origin that a context carries, or the zero one.
+// Of returns the origin that a context carries, or the zero value.
 func Of(ctx context.Context) Origin {
 	o, _ := ctx.Value(key{}).(Origin)
 	return o
 }
 
-// fields are the texts of an origin, by their names in an event and between members.
+// fields returns the texts of an origin, by their names in events and between members.
 func (o *Origin) fields() map[string]*string {
 	return map[string]*string{"order_id": &o.Order, "address": &o.Address, "forwarded_for": &o.ForwardedFor, "session": &o.Session, "uid": &o.UID, "login_uid": &o.LoginUID}
 }
 
-// Tell adds the origin to an event's detail. Where that names a session already, as the order to end one does, the sender's is own_session.
+// AddTo adds the origin to an event's detail. If the detail already names a session, as for an operation that ends one,
+// the sender's is stored as own_session.
 func (o Origin) Tell(detail map[string]any) {
 	for name, text := range o.fields() {
 		switch id, err := strconv.ParseUint(*text, 10, 32); {
@@ -70,7 +72,7 @@ func (o Origin) Tell(detail map[string]any) {
 	}
 }
 
-// Encode is the origin as a header of a call between members.
+// Encode returns the origin as a header for a call between members.
 func (o Origin) Encode() string {
 	v := url.Values{}
 	for name, text := range o.fields() {
@@ -81,7 +83,7 @@ func (o Origin) Encode() string {
 	return v.Encode()
 }
 
-// Decode takes what it can read of such a header.
+// Decode parses as much of such a header as it can.
 func Decode(header string) (o Origin) {
 	v, _ := url.ParseQuery(header)
 	for name, text := range o.fields() {

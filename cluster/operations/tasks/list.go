@@ -14,46 +14,46 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// lag is how much older than the records a member's report may be.
+// maxReportLag is how much older than the records a member's report may be.
 const lag = 10 * time.Second
 
-// Facts are what is known at a moment.
+// Facts are the inputs of List.
 type Facts struct {
 	Now     time.Time
-	Records []Record          // the oldest first
-	Members map[string]Member // those that answer
+	Records []Record          // oldest first
+	Members map[string]Member // those that respond
 	Guests  map[string]string // each guest's detail, as `status` shows it
 	// Work is what `status` shows in progress. It adds progress to the task with its Lane and subject, or is listed by
 	// itself. Its ID only has to differ from that of earlier such work.
 	Work []Task
 }
 
-// Member is what one reports.
+// Member is one member's report.
 type Member struct {
 	Tasks []hostinfo.Task
 	At    time.Time // by its own clock
 }
 
-// entry is a task while it is put together.
+// entry is a task that is being assembled.
 type entry struct {
 	Record
-	reported bool           // its runner has reported it or its end, which overrides the order's outcome
-	request  *hostinfo.Task // nil: its member does not report the request
+	reported bool           // its runner has reported it or its end, which overrides the operation's outcome
+	request  *hostinfo.Task // nil if its member does not report the request
 }
 
-// long says that the work only begins when its order is done.
+// isBackground reports whether a lane's work only starts when its request has been answered.
 func long(lane Lane) bool {
 	return slices.Contains([]Lane{Disks, Backup, Drill, Export, Dump, Import, SiteTakeover}, lane)
 }
 
-// list is the tasks while they are put together.
+// list holds the tasks that are being assembled.
 type list struct {
 	*Facts
 	all  []*entry
 	byID map[string]*entry
 }
 
-// List returns all tasks: those that run, those that are planned, and then the others, each with the newest first.
+// List returns all tasks: the running ones, the planned ones, and then the others, each group newest first.
 func List(f *Facts) []Task {
 	l := &list{Facts: f, byID: map[string]*entry{}}
 	for _, r := range f.Records {
@@ -93,7 +93,8 @@ func (l *list) entry(r Record) *entry {
 	return e
 }
 
-// order joins the records of an order. The first one of the member that has taken it says what it is.
+// addOperation merges a record of an operation. The first record of the member that accepted the request defines the
+// task.
 func (l *list) order(r Record) {
 	e := l.entry(r)
 	if e.passedOn && !r.passedOn {
@@ -104,7 +105,7 @@ func (l *list) order(r Record) {
 	}
 }
 
-// report joins a member's live report.
+// addReport merges a member's live report.
 func (l *list) report(member string, t hostinfo.Task) {
 	r := Record{stopOrder: t.StopOrder, Task: Task{
 		ID: t.ID, Order: t.Order, What: t.What, Text: eventtext.Task(t.What, t.Guest, t.Name), Guest: t.Guest, Host: member,
@@ -137,7 +138,7 @@ func (l *list) progress(t *Task, lane Lane, r hostinfo.Task) {
 	}
 }
 
-// end joins the outcome of a task.
+// addEnd merges the outcome of a task.
 func (l *list) end(r Record) {
 	e := l.entry(r)
 	t := &e.Task
@@ -148,7 +149,7 @@ func (l *list) end(r Record) {
 	}
 }
 
-// settle decides the state of orders that no runner reports. It returns the tasks that Work may belong to.
+// settle decides the state of operations that no runner reports. It returns the tasks that Work may belong to.
 func (l *list) settle() map[key]*Task {
 	open, running := map[key]*Task{}, map[key]*Task{}
 	for _, e := range l.all {
@@ -176,7 +177,7 @@ func (l *list) settle() map[key]*Task {
 	return open
 }
 
-// unanswered decides about an order without an outcome, by the word of the member that has taken it.
+// unanswered decides the state of an operation without an outcome, from the report of the member that accepted it.
 func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 	switch m, answers := l.Members[t.Member]; {
 	case !answers:
@@ -190,7 +191,7 @@ func (l *list) unanswered(t *Task, request *hostinfo.Task) {
 	}
 }
 
-// unreported decides about long work whose host reports neither it nor its end.
+// unreported decides the state of background work whose host reports neither it nor its end.
 func (l *list) unreported(t *Task) {
 	host, recent := cmp.Or(t.Host, t.Member), l.Now.Sub(t.Ended).Abs() < lag
 	t.State, t.Detail, t.Ended = Unknown, host+" recorded no outcome: its daemon has restarted, or ran release 0.3.0", time.Time{}
@@ -201,7 +202,7 @@ func (l *list) unreported(t *Task) {
 	}
 }
 
-// addWork joins the Work. The document store keeps the last report of a dead host, which is ignored.
+// addWork merges the Work. The document store keeps the last report of a dead host, which is ignored.
 func (l *list) addWork(open map[key]*Task) {
 	for _, w := range l.Work {
 		if _, answers := l.Members[w.Host]; !answers && w.Host != "" && w.Lane != Window {
@@ -224,12 +225,12 @@ func (l *list) addWork(open map[key]*Task) {
 	}
 }
 
-// runsSwitchover reports that a host reports a guest's switchover itself.
+// runsSwitchover reports whether a host reports a guest's switchover itself.
 func (l *list) runsSwitchover(guest string) bool {
 	return slices.ContainsFunc(l.all, func(e *entry) bool { return e.Task.Runner != "" && e.Task.Guest == guest && e.Task.Open() })
 }
 
-// Share is a part in percent; nil: the whole is not known.
+// Percent returns part as a percentage of whole, or nil if whole is unknown.
 func Share(part, whole int64) *int {
 	if whole <= 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Kinds are those of the events that tell of tasks.
+// Kinds are the kinds of the events that describe tasks.
 var Kinds = []audit.Kind{audit.Operator, audit.OrderOutcome, audit.TaskEnd}
 
 // key joins a task with the Work that shows its progress.
@@ -28,25 +28,25 @@ func keyOf(lane Lane, guest, host string) key {
 	return key{lane, guest, host}
 }
 
-// Record is what an event says of a task.
+// Record is the information about a task in one event.
 type Record struct {
-	// Task is the task as far as this event knows it. Its State is empty where it only begins.
+	// Task is the task as far as this event describes it. Its State is empty if the event only starts it.
 	Task Task
 	kind audit.Kind
 	at   time.Time
-	// stops is the task that this order cancels, and stopOrder the order that cancelled this task.
+	// stops is the task that this operation cancels, and stopOrder the operation that cancelled this task.
 	stops, stopOrder string
-	// passedOn says that another member has taken the order.
+	// forwarded is true if another member accepted the request.
 	passedOn bool
 }
 
-// At is when it was written.
+// At returns when the event was written.
 func (r Record) At() time.Time { return r.at }
 
-// trifles are orders that nobody looks for among tasks.
+// unlisted are the operations that are too minor to list as tasks.
 var trifles = map[string]bool{"log in": true, "log out": true, "type on the console": true, "type on the screen": true}
 
-// Read takes from an event what it says of a task; false: nothing.
+// Read extracts the information about a task from an event. It returns false if there is none.
 func Read(e audit.Event) (Record, bool) {
 	text := func(key string) string {
 		s, _ := e.Detail[key].(string)

@@ -1,8 +1,9 @@
-// Package tasks says what is going on in a cluster, and what has been lately: its tasks. It is pure, and keeps nothing.
+// Package tasks lists the current and recent tasks of a cluster. It does no I/O and keeps no state.
 //
-// A task is an order, or long work that the cluster has begun by itself. That it has begun and how it has ended, the event logs say (Record). That
-// it still goes on, only whoever does it can say: the member that has taken the order, or the host that does the work (Facts). A task of which
-// nobody says either is Unknown, and never Running.
+// A task is an operation, or long-running work that the cluster has started by itself. The event logs show that it has
+// started and how it ended (Record). Only its executor can report that it is still running: the member that accepted
+// the request, or the host that does the work (Facts). A task that is neither reported nor known to have ended is
+// Unknown, never Running.
 package tasks
 
 import (
@@ -13,54 +14,56 @@ import (
 	"github.com/pollux-ha/pollux/cluster/hostinfo"
 )
 
-// State is how a task is.
+// State is the state of a task.
 type State string
 
 const (
 	Planned State = "planned" // its time has not come
 	Running State = "running"
 	Done    State = "done"
-	Begun   State = "begun" // it was ordered without waiting, and nothing tells of its end
+	Begun   State = "begun" // it was requested without waiting, and its end is not recorded
 	Stopped State = "stopped"
 	Refused State = "refused" // nothing was changed
 	Failed  State = "failed"
 	Unknown State = "unknown"
 )
 
-// Task is one thing that goes on, or has.
+// Task is one current or past piece of work.
 type Task struct {
 	ID string `json:"id"`
-	// Order is the order_id of its records in the event log; missing: it has none.
+	// Order is the order_id of its records in the event log, if it has any.
 	Order string `json:"order,omitempty"`
-	What  string `json:"what"` // as the event log calls it
-	Text  string `json:"text"` // for people, like "back up ehr to /srv/backup on b"
+	What  string `json:"what"` // its name in the event log
+	Text  string `json:"text"` // for users, like "back up ehr to /srv/backup on b"
 	Guest string `json:"guest,omitempty"`
-	// By has ordered it at Member; missing: the cluster has begun it, or the order is too long ago. Host does the work, or is what it is about.
+	// By requested it at Member. Both are missing if the cluster started it, or the request is too old. Host does the
+	// work, or is its subject.
 	By     string    `json:"by,omitempty"`
 	Member string    `json:"member,omitempty"`
 	Host   string    `json:"host,omitempty"`
-	Began  time.Time `json:"began,omitzero"` // missing: not known. Of one that is planned: when it will
+	Began  time.Time `json:"began,omitzero"` // zero if unknown; for a planned task, when it will start
 	Ended  time.Time `json:"ended,omitzero"`
 	State  State     `json:"state"`
-	// Detail is what it does or waits for, or why it has ended as it has. Percent is how far that step is, where somebody knows.
+	// Detail is what it does or waits for, or the reason for its outcome. Percent is the progress of that step, if
+	// known.
 	Detail  string `json:"detail,omitempty"`
 	Percent *int   `json:"percent,omitempty"`
-	// Stop is there if it can be stopped now. Of any other that runs, Unstoppable says why not.
+	// Stop is set if it can be stopped now. For any other running task, Unstoppable explains why not.
 	Stop        *Stop  `json:"stop,omitempty"`
 	Unstoppable string `json:"unstoppable,omitempty"`
 	// Lane is the kind of work that Stop would end.
 	Lane Lane `json:"-"`
-	// Runner is the host whose daemon runs a switchover as a task; empty: none does.
+	// Runner is the host whose daemon runs a switchover as a task, if any.
 	Runner string `json:"-"`
 }
 
-// Stop is what stopping a task does, and the least role that may.
+// Stop describes the effect of stopping a task, and the lowest role that may do so.
 type Stop struct {
 	Effect string    `json:"effect"`
 	Role   auth.Role `json:"role"`
 }
 
-// Open says that a task has not ended.
+// Open reports whether a task has not ended.
 func (t Task) Open() bool { return t.State == Running || t.State == Planned }
 
 // Lane is a kind of work of which a guest or a host has one at a time.
@@ -74,7 +77,7 @@ func (l Lane) Task(what, guest, name string) hostinfo.Task {
 const (
 	Power         Lane = "power" // start, stop, suspend and resume
 	Move          Lane = "move"
-	Copy          Lane = "copy" // a replica is filled
+	Copy          Lane = "copy" // a replica is syncing
 	Disks         Lane = "disks"
 	Backup        Lane = "backup"
 	PlannedBackup Lane = "planned-backup"
@@ -85,16 +88,16 @@ const (
 	Upload        Lane = "upload"
 	Maintenance   Lane = "maintenance" // guests leave a host
 	Window        Lane = "window"
-	Steps         Lane = "steps" // an order for several guests
+	Steps         Lane = "steps" // an operation on several guests
 	ReplicaMove   Lane = "replica-move"
 	Replace       Lane = "replace" // a member
 	SiteCopy      Lane = "site-copy"
 	SiteTakeover  Lane = "site-takeover"
 	Failover      Lane = "failover"
-	Plug          Lane = "plug" // disks and network cards of a running guest
+	Plug          Lane = "plug" // disks and NICs of a running guest
 )
 
-// stops are for the lanes whose work has an order that ends it. The roles are those of these orders.
+// stops has the lanes whose work can be ended by an operation, with the role that this operation requires.
 var stops = map[Lane]Stop{
 	Move:          {"The guest stays where it is, and keeps its replica", roleFor("switchover")},
 	Disks:         {"The copied data is discarded, and the guest keeps its current disks", roleFor("cancel-disk-job")},
@@ -118,7 +121,7 @@ func roleFor(operation string) auth.Role {
 	return auth.Operator
 }
 
-// unstoppable says why the work of the other lanes goes on.
+// unstoppable explains why the work of the other lanes can't be stopped.
 var unstoppable = map[Lane]string{
 	"":           "it is a single atomic step",
 	Power:        "it is already committed; the opposite operation undoes it",
@@ -131,7 +134,7 @@ var unstoppable = map[Lane]string{
 	Plug:         "it is already committed; another hardware change undoes it",
 }
 
-// run has a task go on in a lane. final is why it can't be stopped although its lane can.
+// run marks a task as running in a lane. final is why it can't be stopped although its lane normally can.
 func (t *Task) run(lane Lane, final string) {
 	t.State, t.Lane, t.Ended, t.Stop, t.Unstoppable = Running, lane, time.Time{}, nil, ""
 	switch stop, has := stops[lane]; {
