@@ -154,7 +154,7 @@ func (c *Control) Stop(ctx context.Context, name string, force bool, after time.
 	o := dispatch.Order{Kind: dispatch.Stop, Guest: name, Force: force, AfterSeconds: after.Seconds(), Operator: operations.Name(operator), Index: v.Index}
 	var replica sync.WaitGroup
 	defer replica.Wait()
-	if a.Mode == raftstate.Protected && c.p.tells(a.Replica.Host) { // a switchover or takeover may be under way
+	if a.Mode == raftstate.Protected && c.p.tells(a.Replica.Host) { // a switchover or failover may be under way
 		replica.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, replicaOrderTime)
 			defer cancel()

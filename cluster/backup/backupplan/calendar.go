@@ -16,7 +16,7 @@ type Calendar struct {
 	KeepYearly  int `json:"keep_yearly,omitempty"`
 }
 
-// periodsMax limits each count of a Calendar.
+// maxPeriods limits each count of a Calendar.
 const periodsMax = 1000
 
 // Rule is one count of a Calendar.

@@ -12,7 +12,7 @@ import (
 // IsImageName reports whether a file is named like a backup image.
 func IsImageName(name string) bool { return named.MatchString(name) }
 
-// OpenWholeOf opens the backup of a guest that an image belongs to.
+// OpenBackupOf opens the backup of a guest that an image belongs to.
 func OpenWholeOf(path, guest string, keys encryption.Keys) (*Whole, error) {
 	m := named.FindStringSubmatch(filepath.Base(path))
 	if m == nil || !(Folders{Owner: Owner{Guest: guest}}).owns(m[1]) {

@@ -23,7 +23,7 @@ import (
 // results go into numbered files, and the last one counts.
 const verificationDir = ".pollux-verified"
 
-// damageMax limits the description of damage, in bytes.
+// maxDamageLength limits the description of damage, in bytes.
 const damageMax = 300
 
 type verification struct {

@@ -23,7 +23,7 @@ const PlanKind, RecordKind = "snapshot-plan", "snapshot-record"
 const (
 	// MaxFullCopies is how many full copies a plan may keep. The rest of a host's limit is left for manual snapshots.
 	Most = 24
-	// MostReflinks is the limit for reflink snapshots without memory.
+	// MaxReflinks is the limit for reflink snapshots without memory.
 	MostReflinks = 1000
 	// overdueAfter is how long after its scheduled time a snapshot must be complete.
 	patience = backupplan.DefaultOverdueAfter

@@ -27,7 +27,7 @@ import (
 
 const (
 	manifestFile = "reflink.json"
-	// jsonMax limits the JSON files of a snapshot, and damageMax the description of damage, in bytes.
+	// maxJSONBytes limits the JSON files of a snapshot, and maxDamageLength the description of damage, in bytes.
 	jsonMax, damageMax = 1 << 20, 300
 )
 

@@ -91,7 +91,7 @@ func (s *Service) Answer(ctx context.Context, from pki.Peer, body []byte) (any, 
 	})
 }
 
-// runHere calls record before it changes anything.
+// runLocal calls record before it changes anything.
 func (s *Service) runHere(ctx context.Context, r Request, record func(hostinfo.StorageChange) error) (hostinfo.StorageChange, error) {
 	if _, configured := s.Config.Storage[r.Storage]; !configured {
 		return hostinfo.StorageChange{}, errdefs.Errorf("%s has no storage %s under [storage] in its configuration: see `pollux storage`", s.Config.Name, textfmt.Shell(r.Storage))
