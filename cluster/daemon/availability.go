@@ -11,7 +11,6 @@ import (
 	"github.com/pollux-ha/pollux/fencing"
 )
 
-// newAvailability makes the record of what this member sees of guests.
 func (d *Daemon) newAvailability() *observer.Availability {
 	return observer.New(observer.Deps{
 		Host: d.name, Dir: d.cfg.AvailabilityDir(), Log: d.log.Named("chronicle"), Events: d.events, Every: d.cfg.Timeouts.Standby.D() / 4,
@@ -35,7 +34,8 @@ func (d *Daemon) newAvailability() *observer.Availability {
 	})
 }
 
-// present are the other members that are there. Whoever asks one that is not waits for seconds, and hears nothing.
+// aliveOthers returns the other members that gossip considers alive. A call to any other would block for seconds and
+// fail.
 func present(self string, members []consensus.Member, state func(name string) gossip.State) (names []string) {
 	for _, m := range members {
 		if m.Name != self && state(m.Name) == gossip.Alive {
@@ -45,5 +45,5 @@ func present(self string, members []consensus.Member, state func(name string) go
 	return names
 }
 
-// Availability knows for how long guests were protected.
+// Availability returns the record of how long guests were protected.
 func (d *Daemon) Availability() *observer.Availability { return d.availability }

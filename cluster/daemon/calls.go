@@ -26,20 +26,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// call is something that members ask of each other.
+// call is an RPC that a member serves to other members.
 type call struct {
 	name string
-	from []pki.Role // who may ask it
+	from []pki.Role // roles that may call it
 	rpc.Handler
 }
 
 var (
-	// A witness may ask nearly all that a host may: operators give orders there, too.
+	// A witness may make nearly every call that a host may, because it accepts operations too.
 	everyMember = []pki.Role{pki.RoleHost, pki.RoleWitness}
 	hostsOnly   = []pki.Role{pki.RoleHost}
 )
 
-// calls are all that other members may ask of this one.
+// calls returns all RPCs that this member serves.
 func (d *Daemon) calls() []call {
 	return []call{
 		{peers.Call, everyMember, d.teller().Answer},
@@ -58,7 +58,7 @@ func (d *Daemon) calls() []call {
 		{support.GuestDataCall, everyMember, d.answerGuestData},
 		{"contacts", everyMember, d.discovery.Answer},
 		{"clock", everyMember, func(context.Context, pki.Peer, []byte) (any, error) { return inventory.Read() }},
-		{"gauge", hostsOnly, d.preflight.Listen}, // of a replication link, which a witness has not
+		{"gauge", hostsOnly, d.preflight.Listen}, // measures a replication link; a witness has none
 		{monitor.FramesCall, hostsOnly, d.monitor.AnswerFrames},
 		{keyring.StatusCall, everyMember, d.keyring.AnswerStatus},
 		{keyring.SecretsCall, hostsOnly, d.keyring.AnswerSecrets},
@@ -84,7 +84,7 @@ func (d *Daemon) calls() []call {
 	}
 }
 
-// handlers answer the calls, each to the members that may ask it.
+// handlers returns the calls' handlers by name, each wrapped in a check of the caller's role.
 func handlers(calls []call) map[string]rpc.Handler {
 	all := map[string]rpc.Handler{}
 	for _, c := range calls {

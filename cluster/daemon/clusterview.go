@@ -18,14 +18,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// ClusterView is what this member knows of the cluster now. hosts are what the members say.
+// ClusterView returns this member's current view of the cluster. hosts holds the members' status reports.
 func (d *Daemon) ClusterView(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
 	p := d.present(hosts)
 	p.Forecast = d.placer.Forecast(p)
 	return p
 }
 
-// present is a picture without its forecast.
+// currentView is ClusterView without the forecast.
 func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterView {
 	st := d.node.Status()
 	p := &clusterview.ClusterView{
@@ -34,7 +34,8 @@ func (d *Daemon) present(hosts map[string]peers.HostInfo) *clusterview.ClusterVi
 	}
 	p.Level, p.Behind = d.node.Level()
 	p.Members = d.viewMembers(st.Voters)
-	_, registered := d.node.Member(d.name) // a moment after its first start; nobody can order anything for this host before
+	// A member is registered shortly after its first start. Until then no operation can target it.
+	_, registered := d.node.Member(d.name)
 	p.Decide(registered && d.node.Current())
 	if !p.Quorum.Healthy {
 		p.Quorum.Unmet = d.discovery.Unmet()
@@ -65,7 +66,7 @@ func (d *Daemon) viewMembers(voters []consensus.Voter) (all []clusterview.Member
 		seen[m.Name] = m.State
 	}
 	members := d.node.Members()
-	if len(members) == 0 { // since its start it has not heard what the cluster has decided
+	if len(members) == 0 { // no cluster state has been applied since startup
 		members = d.node.Voters()
 	}
 	silent := d.reports.Silent()
@@ -84,9 +85,9 @@ func (d *Daemon) viewMembers(voters []consensus.Voter) (all []clusterview.Member
 	return all
 }
 
-// ViewGuests are all guests of a picture, but for the hosts that can't run them.
+// ViewGuests returns all guests of a cluster view, without their Unfit field.
 func (d *Daemon) ViewGuests(hosts map[string]peers.HostInfo) []clusterview.Guest {
-	guests := slices.Collect(d.node.EachGuest()) // a picture is shared, and nobody changes it
+	guests := slices.Collect(d.node.EachGuest()) // the assignments are shared and read-only
 	all := make([]clusterview.Guest, 0, len(guests))
 	judge, told := d.reports.Judge(), clusterview.Sort(hosts)
 	objectives := availability.Objectives(d.node.Documents(availability.ObjectiveKind))
@@ -106,7 +107,7 @@ func (d *Daemon) ViewGuests(hosts map[string]peers.HostInfo) []clusterview.Guest
 	return all
 }
 
-// ViewGuest is one guest of a picture. It need not exist yet, or any more.
+// ViewGuest returns one guest of a cluster view. The guest may not exist yet, or may have been deleted.
 func (d *Daemon) ViewGuest(a raftstate.Assignment, hosts map[string]peers.HostInfo) clusterview.Guest {
 	told := clusterview.Sort(hosts)
 	g := told.Guest(a, d.reports.Health(a))
@@ -125,7 +126,7 @@ func (d *Daemon) ViewGuest(a raftstate.Assignment, hosts map[string]peers.HostIn
 	return g
 }
 
-// unfit says of hosts of a guest why their processors can't run it.
+// incompatibleHosts maps each of a guest's hosts whose CPU cannot run it to the reason.
 func (d *Daemon) unfit(a *raftstate.Assignment) (all map[string]string) {
 	for _, h := range a.Spec.Hosts {
 		if why := d.guests.Processors.Unfit(*a, h); why != "" {

@@ -18,7 +18,7 @@ func (d *Daemon) newCosigner() *cosign.Cosigner {
 		Ask: d.peers.Ask, Overseers: d.node.Overseers,
 		Others: func() []cosign.Other { return sealers(d.name, d.node.Members(), d.gossip.State) },
 	}
-	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // else there is none: the configuration was checked
+	if key, err := seal.ParseKey(d.cfg.Events.WitnessKey); err == nil { // fails only if no key is set: the configuration was validated
 		p.Outside = &cosign.Outside{URL: d.cfg.Events.WitnessURL, Key: key, Client: &http.Client{
 			Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(nil, ""), DisableKeepAlives: true},
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -37,5 +37,5 @@ func sealers(self string, members []consensus.Member, state func(name string) go
 	return all
 }
 
-// Cosigner holds the sealed logs of all members.
+// Cosigner returns the component that holds the sealed logs of all members.
 func (d *Daemon) Cosigner() *cosign.Cosigner { return d.cosigner }

@@ -1,10 +1,11 @@
-// Package daemon is the control plane of one machine at work. It joins Raft and gossip, opens the parts that do the work, tells them what Raft has
-// applied, and closes them. cluster/README.md lists the parts. What an operator orders goes to the part that it is about.
+// Package daemon is the control plane of one member. It joins Raft and gossip, starts the components listed in
+// cluster/README.md, notifies them of what Raft has applied, and closes them. Each operation is implemented by the
+// component that it concerns.
 //
-// Invariants. A daemon decides nothing about who runs a guest: it proposes, and passes on to processes
-// what its own log has applied. It says that a process has ended only when the kernel says so. A guest
-// has at most one process on a host. Its own end takes no guest down: processes have sessions of their
-// own, and are found again. Whatever was ordered by an operator is in the event log before it is done.
+// Invariants: The daemon never decides who runs a guest. It proposes, and forwards to processes only what its own log
+// has applied. It reports that a process has exited only once the kernel confirms it. A guest has at most one process
+// per host. Guests survive the daemon's exit: their processes run in their own sessions, and the next daemon adopts
+// them. Every operation is written to the event log before it is carried out.
 package daemon
 
 import (
@@ -62,19 +63,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/encryption"
 )
 
-// Daemon is a running one.
+// Daemon is a running control plane.
 type Daemon struct {
 	cfg     *config.Config
 	name    string
 	role    pki.Role
 	version string
 	log     *zap.Logger
-	// recentLog is the end of log, for support bundles.
+	// recentLog is the tail of log, for support bundles.
 	recentLog *logging.Recent
 
 	audit           *audit.Log
 	id              *pki.Identity
-	site            *pki.Site // the API's certificate for browsers; nil: the member's own
+	site            *pki.Site // API certificate for browsers; nil to use the member's own
 	cluster         *pki.Cluster
 	issuer          *pki.Issuer
 	port            *rpc.Port
@@ -82,51 +83,51 @@ type Daemon struct {
 	client          *rpc.Client
 	node            *consensus.Node
 	gossip          *gossip.List
-	book            *addressbook.Book // where the others are
+	book            *addressbook.Book // addresses of the other members
 	discovery       *discovery.Discovery
-	peers           *peers.Client // asks the other members, and gives them orders
+	peers           *peers.Client // sends queries and operations to other members
 	reports         *peers.Reports
 	remoteProcesses *peers.RemoteProcesses
 	ways            *pathmtu.Paths
-	series          *collector.Recorder // what guests and hosts did lately
+	series          *collector.Recorder // recent metrics of guests and hosts
 	load            *sensors.Load       // of this host
-	// availability is the record of how guests were.
+	// availability records each guest's protection state over time.
 	availability *observer.Availability
-	// cosigner seals this member's logs, and keeps copies of the others'.
+	// cosigner seals this member's logs and keeps copies of the other members' logs.
 	cosigner *cosign.Cosigner
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  *taskgroup.Group
-	up     atomic.Bool // all the parts are there
+	up     atomic.Bool // all components are initialized
 
 	cpu    cpumodel.Own // this host's
-	guests Guests       // what operators order about them
+	guests Guests       // components that implement guest operations
 
-	membershipChanged chan struct{} // the members, or their certificates, have changed
+	membershipChanged chan struct{} // signals a change of members or their certificates
 
 	records   *eventqueue.Recorder
 	blackBox  *blackbox.Recorder
 	events    *audit.History
 	history   *history.History // of all members
-	operators *operations.Log  // what operators have ordered
-	// signatures are those of users under orders that members pass on.
+	operators *operations.Log  // records operations in the event log
+	// signatures handles the users' signatures on operations that members forward.
 	signatures *operations.Signatures
 	users      *users.Users
-	// certificates are this machine's, and those that it signs.
+	// certificates manages this member's certificate and those that it signs.
 	certificates *rotation.Certificates
 	gossipKey    *rotation.GossipKey
 	keyring      *keyring.Keyring
-	// condition is what is wrong with the event log, if anything.
+	// logCondition tracks problems with the event log.
 	condition *eventqueue.Condition
 
 	supervisors *supervisor.Host // of this host's guests
 	quarantine  *quarantine.Quarantine
 	fencer      *stonith.Fencer
-	dog         *stonith.Watchdog // nil: none
+	dog         *stonith.Watchdog // nil if there is none
 	monitor     *monitor.Monitor
 	memory      sensors.Memory
-	pace        durable.Pace // of the event log and Raft's
+	pace        durable.Pace // write latency of the event log and the Raft log
 	selfcheck   *selfcheck.Check
 	alarms      alarms.Book
 	preflight   *preflight.Preflight
@@ -134,13 +135,13 @@ type Daemon struct {
 	members     *membership.Members
 	placer      *scheduler.Placer
 	offers      *admission.Offers
-	givenUp     chan error  // the cluster goes on without this machine
-	stalled     chan error  // the daemon has to be opened anew
-	removed     atomic.Bool // the same
+	givenUp     chan error  // see GivenUp
+	stalled     chan error  // see Stalled
+	removed     atomic.Bool // this member was removed from the cluster
 }
 
-// Open starts the daemon. role must be that of the machine's certificate. cpu, which may be nil, finds out what
-// guests can run here.
+// Open starts the daemon. role must match the member's certificate. cpu probes which CPU features guests can use here,
+// and may be nil.
 func Open(cfg *config.Config, role pki.Role, version string, cpu cpumodel.Probe, log *zap.Logger) (*Daemon, error) {
 	var guard *memguard.Guard
 	if role == pki.RoleHost {
@@ -149,7 +150,8 @@ func Open(cfg *config.Config, role pki.Role, version string, cpu cpumodel.Probe,
 	return OpenWithGuard(cfg, role, version, cpu, guard, log)
 }
 
-// OpenWithGuard is Open with another guard for guest memory. With nil, the host's settings are neither changed nor checked.
+// OpenWithGuard is like Open with a custom guard for guest memory. If guard is nil, the host's settings are neither
+// changed nor checked.
 func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumodel.Probe, guard *memguard.Guard, log *zap.Logger) (*Daemon, error) {
 	log, recentLog := logging.Remember(log)
 	d := &Daemon{
@@ -164,7 +166,7 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	if err := d.memory.Protect(); err != nil { // before any helper is started
 		log.Error("this host can't run guests", zap.Error(err))
 	}
-	d.memory.Look() // what was before does not count
+	d.memory.Look() // take a baseline, so that earlier events do not count
 	if d.isHost() {
 		d.dog = stonith.NewWatchdog(cfg, log, d.records)
 	}
@@ -172,16 +174,16 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 	d.tasks = taskgroup.New(d.ctx)
 	propose := func(ctx context.Context, c raftstate.Command) (raftstate.Verdict, error) {
 		return d.node.Propose(ctx, c)
-	} // there is no node yet
+	} // d.node is not set yet
 	d.quarantine = quarantine.New(quarantine.Deps{
 		Host: d.name, Flapping: cfg.Flapping, Log: log, Records: d.records, Tasks: d.tasks, Propose: propose,
 		Out:      func() []raftstate.Out { return d.node.Out() },
 		Document: func(kind, name string) docstore.Document { return d.node.Document(kind, name) },
-		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // there are none yet
+		Unfit:    func(a raftstate.Assignment, host string) string { return d.guests.Processors.Unfit(a, host) }, // d.guests is not set yet
 	})
 	d.supervisors = supervisor.New(supervisor.Deps{
 		Config: cfg, Log: log, Tasks: d.tasks, Records: d.records, Watchdog: d.dog, Memory: &d.memory, Outlook: d.outlook,
-		IsUp:         func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // there are none yet
+		IsUp:         func(a raftstate.Assignment, watched time.Duration) bool { return d.guests.Agents.IsUp(a, watched) }, // d.guests is not set yet
 		Keys:         func() encryption.Keys { return d.keyring.Keys() },
 		BootHold:     d.bootHold,
 		LinkWorks:    func() bool { return !d.up.Load() || d.gossip.LinkWorks() },
@@ -196,12 +198,13 @@ func OpenWithGuard(cfg *config.Config, role pki.Role, version string, cpu cpumod
 }
 
 func (d *Daemon) open(cpu cpumodel.Probe) error {
-	// First of all: an earlier daemon may have left it armed, and what follows can take longer than it waits. Nobody waits for its end: its device may hang.
+	// Start the watchdog first: a previous daemon may have left it armed, and the rest of startup can outlast its
+	// timeout. Close does not wait for this goroutine, because the device may hang.
 	go d.dog.Run(d.ctx)
 	if err := d.identify(); err != nil {
 		return err
 	}
-	// A host without its event log is worth more than none: guests stay as they are, and orders are refused.
+	// Start even if the event log is unwritable: guests then keep running, and operations are refused.
 	d.audit = audit.OpenPatient(d.cfg.EventLog(), d.name, audit.Limits{SegmentBytes: d.cfg.Events.SegmentBytes, KeepSegments: d.cfg.Events.KeepSegments})
 	d.audit.Watch(d.pace.Do)
 	d.operators = operations.NewLog(d.name, d.audit, d.records, d.log)
@@ -243,7 +246,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 	d.client.DialVia, d.port.DialVia = d.ways.Dial, d.ways.Dial
 	d.client.Mute, d.port.Mute = d.ways.Silent, d.ways.Silent
 	if d.isHost() {
-		// Before anybody is told that a process has ended, those that live must be known.
+		// Adopt the running processes before any process can be reported as exited.
 		if err := d.supervisors.Adopt(); err != nil {
 			return err
 		}
@@ -268,7 +271,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		},
 		Changed: d.changed, Decided: d.recordAssignments(), Seated: d.seated, Pace: &d.pace,
 		Place: discovery.Whereabouts(d.cfg), Peers: d.cfg.Peers, Movable: d.cfg.Movable, Copied: d.discovery.Copied,
-		Removed: func(why error) { go d.giveUp(why) }, // which has the daemon ended, and is waited for by that
+		Removed: func(why error) { go d.giveUp(why) }, // asynchronous: it leads to Close, which waits for the caller
 		Ordered: d.operators.Decided,
 		Stalled: func(why error) { d.stalled <- why },
 		Reverted: func(why error, aside string) {
@@ -377,7 +380,7 @@ func (d *Daemon) open(cpu cpumodel.Probe) error {
 		d.tasks.Begin(func() { d.keyring.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Catalog.Run(d.ctx) })
 		d.tasks.Begin(func() { d.guests.Sites.Run(d.ctx) })
-		go d.offers.Run(d.ctx, d.placer.IsPool) // nobody waits for its end: a file system may hang
+		go d.offers.Run(d.ctx, d.placer.IsPool) // not awaited by Close: a file system may hang
 		go d.guests.Library.Run(d.ctx)          // likewise
 		d.tasks.Begin(func() { d.guests.Storage.Run(d.ctx) })
 		d.tasks.Begin(d.guests.Trials.Watch)
@@ -417,12 +420,12 @@ func (d *Daemon) identify() error {
 	return nil
 }
 
-// Close ends the daemon in an orderly way. Guests go on.
+// Close shuts the daemon down gracefully. Guests keep running.
 func (d *Daemon) Close() error {
 	if d.issuer != nil {
 		d.issuer.TellRefused(true)
 	}
-	d.cancel() // from here on nothing is begun any more
+	d.cancel() // no new work starts after this
 	d.dog.Close()
 	for _, p := range d.supervisors.Processes() {
 		p.GoOn()
@@ -447,7 +450,7 @@ func (d *Daemon) Close() error {
 	}
 	d.tasks.Wait()
 	if d.removed.Load() {
-		d.killAll() // also what was being started at the time
+		d.killAll() // including processes that were starting during the removal
 	}
 	if d.audit != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -459,7 +462,7 @@ func (d *Daemon) Close() error {
 
 func (d *Daemon) isHost() bool { return d.role == pki.RoleHost }
 
-// Node, Gossip, Name and the like are for the API.
+// Node and the following accessors are used by the API.
 func (d *Daemon) Node() *consensus.Node           { return d.node }
 func (d *Daemon) Gossip() *gossip.List            { return d.gossip }
 func (d *Daemon) Name() string                    { return d.name }
@@ -475,28 +478,29 @@ func (d *Daemon) Users() *users.Users             { return d.users }
 func (d *Daemon) Records() *eventqueue.Recorder   { return d.records }
 func (d *Daemon) Done() <-chan struct{}           { return d.ctx.Done() }
 
-// Certificates are this machine's certificate, and those that it signs for others.
+// Certificates returns the manager of this member's certificate and those that it signs.
 func (d *Daemon) Certificates() *rotation.Certificates { return d.certificates }
 
-// Keyring has the keys for backups and memory files.
+// Keyring returns the keys for backups and memory files.
 func (d *Daemon) Keyring() *keyring.Keyring { return d.keyring }
 
-// Events answers questions about this member's event log.
+// Events returns the reader of this member's event log.
 func (d *Daemon) Events() *audit.History { return d.events }
 
-// Series are what the guests and hosts of the cluster did lately.
+// Series returns the recent metrics of the cluster's guests and hosts.
 func (d *Daemon) Series() *collector.Recorder { return d.series }
 
-// Fencer switches other hosts off.
+// Fencer returns the component that powers other hosts off.
 func (d *Daemon) Fencer() *stonith.Fencer { return d.fencer }
 
-// Monitor watches this host for signs of trouble.
+// Monitor returns the component that watches this host for faults.
 func (d *Daemon) Monitor() *monitor.Monitor { return d.monitor }
 
-// Members changes who belongs to the cluster.
+// Members returns the component that changes the cluster's membership.
 func (d *Daemon) Members() *membership.Members { return d.members }
 
-// admit is asked about a machine that joins. It may come as soon as the port is open, when the daemon has not all its parts yet.
+// admit decides whether a machine may join. A request can arrive as soon as the port is open, so admit first waits for
+// the daemon to finish starting.
 func (d *Daemon) admit(name string, role pki.Role) error {
 	ctx, cancel := context.WithTimeout(d.ctx, membership.PlaceWait)
 	defer cancel()
@@ -508,16 +512,17 @@ func (d *Daemon) admit(name string, role pki.Role) error {
 	return d.members.Admit(d.ctx, name, role)
 }
 
-// Evacuation has this host's guests leave it.
+// Evacuation returns the component that moves guests off this host.
 func (d *Daemon) Evacuation() *evacuation.Evacuation { return d.evacuation }
 
-// Guests are the parts that carry out orders about guests.
+// Guests returns the components that implement guest operations.
 func (d *Daemon) Guests() *Guests { return &d.guests }
 
-// catchUpEvery is how often somebody looks who waits until this daemon's log has caught up with the cluster.
+// catchUpInterval is the polling interval while waiting for the daemon to start or for its log to catch up with the
+// cluster.
 const catchUpEvery = 250 * time.Millisecond
 
-// changed is told of every assignment that an applied entry has touched.
+// assignmentChanged is called for every assignment that an applied entry has touched.
 func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
 	if !d.up.Load() {
 		return
@@ -533,7 +538,7 @@ func (d *Daemon) changed(a raftstate.Assignment, exists bool) {
 	}
 }
 
-// refresh tells all parts what the log says at the start.
+// replayAssignments passes all current assignments to the components at startup.
 func (d *Daemon) refresh() {
 	for _, a := range d.node.Guests() {
 		d.changed(a, true)
@@ -541,7 +546,7 @@ func (d *Daemon) refresh() {
 	d.supervisors.Nudge()
 }
 
-// memberChanged notes what gossip has seen.
+// memberChanged handles a member's change of state in gossip.
 func (d *Daemon) memberChanged(m gossip.Member) {
 	if m.Name == d.name {
 		return

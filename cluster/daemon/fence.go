@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// acting asks a host's daemon which processes there may still run their guests.
+// activeProcesses asks a host's daemon which of its processes may still be running their guests.
 func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.ProcessID, err error) {
 	info, err := d.reports.Of(ctx, host, pollTimeout)
 	if err != nil {
@@ -23,7 +23,7 @@ func (d *Daemon) acting(ctx context.Context, host string) (all []raftstate.Proce
 	return all, nil
 }
 
-// fenced asks the other hosts which of them has switched a host off during the last while; "": none that answers.
+// fencedBy returns another member that has powered host off within the given time, or "" if no responding member has.
 func (d *Daemon) fenced(ctx context.Context, host string, during time.Duration) string {
 	for name, info := range d.reports.All(ctx, pollTimeout) {
 		if ago, off := info.SwitchedOff[host]; off && name != d.name && ago <= during.Seconds() {
@@ -33,8 +33,8 @@ func (d *Daemon) fenced(ctx context.Context, host string, during time.Duration) 
 	return ""
 }
 
-// endFencings lets hosts in again that an earlier daemon of this host was fencing when it ended. Then it has the fence devices asked from time
-// to time.
+// runFencer readmits the hosts that this host's previous daemon was fencing when it exited, and then probes the fence
+// devices periodically.
 func (d *Daemon) endFencings() {
 	for !d.node.Current() {
 		if !throttle.Sleep(d.ctx, catchUpEvery) {

@@ -23,34 +23,34 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site/sitesync"
 )
 
-// Guests are the parts that carry out what operators order about guests.
+// Guests holds the components that implement guest operations.
 type Guests struct {
-	Register   *guests.Register    // makes and deletes guests, and changes their settings
-	Control    *guests.Control     // starts, stops and moves them
-	Places     *guests.Places      // gives them other hosts
-	Agents     *guestagent.Agents  // asks the agents in them
-	Consoles   *consoles.Consoles  // reads what they have written to their consoles
-	Backups    *backupjobs.Jobs    // carries out their plans for backups
-	Exports    *exports.Exports    // gives backup programs a moment of their disks
-	Faults     *faultinject.Faults // has faults happen to them
-	Trials     *faultinject.Trials // keeps those that are made to be taken over
-	Drills     *drillrunner.Drills // runs forks of their replicas
-	Hosts      *admission.Hosts    // knows which hosts can have them
-	Restores   *guests.Restores    // plans their restores, clones and snapshots
-	DiskJobs   *diskjobs.Manager   // carries those out
-	Sites      *sitesync.Sites     // sends their backups to other clusters, and takes those of others
+	Register   *guests.Register    // creates, deletes and reconfigures guests
+	Control    *guests.Control     // starts, stops and moves guests
+	Places     *guests.Places      // changes a guest's hosts
+	Agents     *guestagent.Agents  // talks to guest agents
+	Consoles   *consoles.Consoles  // reads console output
+	Backups    *backupjobs.Jobs    // runs backup plans
+	Exports    *exports.Exports    // exports point-in-time disks to backup software
+	Faults     *faultinject.Faults // injects faults
+	Trials     *faultinject.Trials // manages trial guests, which exist to test failover
+	Drills     *drillrunner.Drills // runs forks of replicas
+	Hosts      *admission.Hosts    // checks which hosts can accept a guest
+	Restores   *guests.Restores    // plans restores, clones and snapshots
+	DiskJobs   *diskjobs.Manager   // runs what Restores has planned
+	Sites      *sitesync.Sites     // exchanges backups with other clusters
 	Processors *cpumodel.Processors
-	Orders     *dispatch.Dispatcher // brings orders to the hosts that carry them out
+	Orders     *dispatch.Dispatcher // routes operations to the hosts that execute them
 
-	Snapshots *backupjobs.Snapshots // carries out their schedules for snapshots
-	Catalog   *catalog.Catalog      // lists and verifies their restore points
-	Points    *exports.Points       // opens those without restoring them
-	Library   *library.Library      // has their ISO images
-	Storage   *diskusage.Watch      // measures the directories of their disks
-	Volumes   *volumes.Service      // purges and gives up those directories
+	Snapshots *backupjobs.Snapshots // runs snapshot schedules
+	Catalog   *catalog.Catalog      // lists and verifies restore points
+	Points    *exports.Points       // opens restore points without restoring them
+	Library   *library.Library      // holds ISO images
+	Storage   *diskusage.Watch      // measures the usage of disk directories
+	Volumes   *volumes.Service      // purges and abandons disk directories
 }
 
-// newGuests makes the parts, once there is a node.
+// newGuests creates the components. d.node must be set.
 func (d *Daemon) newGuests() (g Guests) {
 	g.Processors = cpumodel.New(d.name, d.cpu, d.node)
 	g.Catalog = catalog.New(catalog.Deps{Keyring: d.keyring, Config: d.cfg, Cluster: d.cluster.ID, Log: d.log, Node: d.node, Gossip: d.gossip, Records: d.records})
@@ -112,5 +112,5 @@ func (d *Daemon) bootHold(a raftstate.Assignment) string {
 	if why := d.guests.Library.BootHold(a); why != "" {
 		return why
 	}
-	return d.guests.Sites.BootHold(a) // last, because it takes an answer of "" for a boot
+	return d.guests.Sites.BootHold(a) // last, because it treats its own "" as the start of a boot
 }

@@ -6,12 +6,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/net/gossip"
 )
 
-// newHistory makes what reads the event logs of all members.
 func (d *Daemon) newHistory() *history.History {
 	caveats := func() []string { return d.cosigner.Caveats() }
 	return history.New(history.Deps{Self: d.name, Own: d.events, Ask: d.peers.Ask, Copies: d.copies, Caveats: caveats, Others: func() (others []history.Member) {
 		members := d.node.Members()
-		if len(members) == 0 { // since its start it has not heard what the cluster has decided
+		if len(members) == 0 { // no cluster state has been applied since startup
 			members = d.node.Voters()
 		}
 		for _, m := range members {
@@ -25,8 +24,8 @@ func (d *Daemon) newHistory() *history.History {
 	}})
 }
 
-// copies are the sealed event logs that this member holds.
+// sealedEventLogs returns the copies of sealed event logs that this member holds.
 func (d *Daemon) copies() []history.Copy { return d.cosigner.Copies(seal.Events) }
 
-// History reads the event logs of all members.
+// History returns the reader of all members' event logs.
 func (d *Daemon) History() *history.History { return d.history }

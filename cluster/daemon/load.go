@@ -20,21 +20,22 @@ import (
 )
 
 const (
-	// loadCall is the question of a member that does not hear all hosts.
+	// loadCall is the RPC with which a member that does not poll all hosts queries an overseer.
 	loadCall = "load"
-	// loadStale is the age at which a look at this host's load is not told any more.
+	// maxLoadAge is the age at which a sample of this host's load is no longer reported.
 	loadStale = 15 * time.Second
-	// loadHelpers is how many members are asked for the load that this one has missed.
+	// maxLoadPeers is how many members are asked for the samples that this one has missed.
 	loadHelpers = 2
 )
 
-// loadPace is the time between two readings of a host: members ask each other twice as often, and hosts look at themselves so.
+// loadInterval returns the time between two recorded readings of a host. Members poll each other, and hosts sample
+// themselves, twice as often.
 func (d *Daemon) loadPace() time.Duration { return min(d.cfg.Timeouts.Standby.D()/2, 5*time.Second) }
 
 func (d *Daemon) newRecorder() *collector.Recorder {
 	return collector.New(collector.Deps{
 		Name: d.name, Dir: d.cfg.LoadDir(), Log: d.log.Named("load"), Pace: d.loadPace(), Hear: d.askForLoad, Others: d.loadHelpers,
-		// The daemon has neither yet.
+		// d.node and d.reports are not set yet.
 		Guest: func(name string) (raftstate.Assignment, bool) { return d.node.Guest(name) },
 		Ask: func(ctx context.Context, member, what string, in, out any) error {
 			return d.reports.Ask(ctx, member, what, in, out)
@@ -50,12 +51,12 @@ func (d *Daemon) beginLoad() {
 	}
 }
 
-// watchLoad looks at this host and its guests' processes until the daemon ends.
+// sampleLoad samples the load of this host and its guest processes until the daemon closes.
 func (d *Daemon) watchLoad() {
 	for failed := false; d.ctx.Err() == nil; throttle.Sleep(d.ctx, d.loadPace()/2) {
 		processes := map[raftstate.ProcessID]hostinfo.Usage{}
 		for _, p := range d.supervisors.Processes() {
-			if u, err := p.Usage(); err == nil { // else it has just ended
+			if u, err := p.Usage(); err == nil { // an error means that it has just exited
 				processes[p.ProcessID] = u
 			}
 		}
@@ -67,7 +68,7 @@ func (d *Daemon) watchLoad() {
 	}
 }
 
-// askForLoad has an overseer hear of all hosts, and any other member of itself.
+// pollLoad collects the load of all hosts on an overseer, and only the local load on any other member.
 func (d *Daemon) askForLoad(ctx context.Context) {
 	if d.reports.Oversees() {
 		d.reports.All(ctx, pollTimeout)
@@ -76,14 +77,14 @@ func (d *Daemon) askForLoad(ctx context.Context) {
 	}
 }
 
-// loadHelpers are other voters that are there.
+// loadPeers returns up to maxLoadPeers other voters that are alive.
 func (d *Daemon) loadHelpers() []string {
 	names := slices.DeleteFunc(d.node.VoterNames(), func(name string) bool { return name == d.name || d.gossip.State(name) != gossip.Alive })
 	return names[:min(len(names), loadHelpers)]
 }
 
-// Load returns the means of a host, or of all with "", and of the guests there over the last time. With 0 it is the load of this moment, and
-// nothing is known of a host that does not answer.
+// Load returns the mean load of a host and its guests over the last period, or of all hosts if host is "". If last is 0
+// it returns the current load, with no values for a host that does not respond.
 func (d *Daemon) Load(ctx context.Context, host string, last time.Duration) (load timeseries.Load) {
 	if q := (loadQuestion{host, last}); !d.reports.AskOverseer(ctx, loadCall, q, &load) {
 		load = d.ownLoad(ctx, q)

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// follow looks for faults in an assignment that Raft has applied. It does not block.
+// trackFaults detects faults from an assignment that Raft has applied. It does not block.
 func (d *Daemon) follow(a raftstate.Assignment, exists bool) {
 	if a.IsTrial() {
 		return // its faults are part of the trial
@@ -21,7 +21,7 @@ func (d *Daemon) follow(a raftstate.Assignment, exists bool) {
 
 const outEvery = time.Second
 
-// tellOut tells the event log and the supervisors when other hosts are kept out than before.
+// watchQuarantine logs an event and wakes the supervisors whenever the set of quarantined hosts changes.
 func (d *Daemon) tellOut() {
 	for throttle.Sleep(d.ctx, outEvery) {
 		if d.quarantine.Tell() {

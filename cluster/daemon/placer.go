@@ -2,7 +2,7 @@ package daemon
 
 import "github.com/pollux-ha/pollux/cluster/placement/scheduler"
 
-// Placer finds hosts for the guests of the pool.
+// Placer returns the scheduler that finds hosts for the pool's guests.
 func (d *Daemon) Placer() *scheduler.Placer { return d.placer }
 
 func (d *Daemon) newPlacer() *scheduler.Placer {

@@ -12,7 +12,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// seated notes that this daemon, whose voter leads, has changed who votes: the entry in Raft's log is the record of it.
+// voterChanged logs that this member, as Raft leader, has changed the set of voters. The Raft entry is the
+// authoritative record.
 func (d *Daemon) seated(name string, role pki.Role, votes, lost bool) {
 	state := "votes"
 	switch {
@@ -24,7 +25,8 @@ func (d *Daemon) seated(name string, role pki.Role, votes, lost bool) {
 	d.records.Note(audit.Membership, "", 0, map[string]any{"member": name, "role": string(role), "state": state})
 }
 
-// recordAssignments begins a witness's record of who may run each guest, and returns what takes the decisions. A host records only incidents.
+// recordAssignments returns the callback for Raft's decisions. On a witness it also starts recording every assignment
+// in the event log. A host records only incidents.
 func (d *Daemon) recordAssignments() func(consensus.Decision) {
 	if d.isHost() {
 		return d.blackBox.Decided
@@ -37,17 +39,19 @@ func (d *Daemon) recordAssignments() func(consensus.Decision) {
 	}
 }
 
-// GivenUp tells that the cluster goes on without this machine, by an operator's order. The daemon has nothing to do any more. The error wraps
-// consensus.ErrRemoved.
+// GivenUp returns a channel that receives an error once an operator has removed this member from the cluster. The
+// daemon then has nothing left to do. The error wraps consensus.ErrRemoved.
 func (d *Daemon) GivenUp() <-chan error { return d.givenUp }
 
-// Stalled tells that this daemon has to be closed and opened anew, because its part in Raft is stuck. Guests don't notice.
+// Stalled returns a channel that receives an error if the Raft node is stuck and the daemon must be closed and
+// reopened. Guests are unaffected.
 func (d *Daemon) Stalled() <-chan error { return d.stalled }
 
-// giveUp ends what runs here. The others may run these guests already: they were told that this machine is off. What
-// this machine's log says does not count any more, so nothing is begun either.
+// handleRemoval kills all guest processes after this member was removed. The other members were told that it is powered
+// off, so they may already run those guests. The local log is no longer authoritative, so nothing new is started
+// either.
 func (d *Daemon) giveUp(why error) {
-	d.cancel() // from here on nothing is begun any more
+	d.cancel() // no new work starts after this
 	d.removed.Store(true)
 	d.log.Error("the guests of this machine are stopped", zap.Error(why))
 	var events []audit.Event
@@ -65,7 +69,7 @@ func (d *Daemon) giveUp(why error) {
 	d.givenUp <- why
 }
 
-// killAll ends all processes of guests, and names their guests.
+// killAll kills all guest processes and returns the names of their guests.
 func (d *Daemon) killAll() (guests []string) {
 	for _, p := range d.supervisors.Processes() {
 		p.Kill()

@@ -8,10 +8,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// stopCall is what members call each other with, and the order's `what` in the event log.
+// stopCall is the name of the RPC, and the operation's `what` in the event log.
 const stopCall = "stop-task"
 
-// stopOrder is an operator's, to the member that is busy with an order of several steps.
+// stopRequest asks a member to stop a multi-step operation that it is running.
 type stopOrder struct {
 	Task     string `json:"task"`
 	Operator string `json:"operator,omitempty"`
@@ -21,7 +21,7 @@ func (d *Daemon) stopTaskCall() operations.Call[stopOrder] {
 	return operations.Call[stopOrder]{Name: stopCall, Roles: func(o stopOrder) []auth.Role { return d.operators.StopRoles(o.Task) }}
 }
 
-// StopOrder has a member leave out the remaining steps of an order that it has taken.
+// StopTask makes a member skip the remaining steps of an operation that it is running.
 func (d *Daemon) StopOrder(ctx context.Context, member, id, operator string) error {
 	o := stopOrder{Task: id, Operator: operations.Name(operator)}
 	d.operators.RecordAnyway(ctx, operator, "", stopCall, map[string]any{"task": id})
@@ -36,6 +36,6 @@ func (d *Daemon) answerStop(ctx context.Context, from pki.Peer, body []byte) (an
 	if err != nil {
 		return nil, err
 	}
-	_ = d.operators.RecordFor(ctx, g, "", stopCall, map[string]any{"task": o.Task}, false) // which can't fail, as it does not wait
+	_ = d.operators.RecordFor(ctx, g, "", stopCall, map[string]any{"task": o.Task}, false) // cannot fail, because it does not wait
 	return struct{}{}, d.operators.Stop(ctx, o.Task, g.Actor())
 }

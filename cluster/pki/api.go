@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// alpnAPI is HTTP/1.1, and nothing else: what the API needs of HTTP/2 is little, what a stranger could do with
-// its streams and frames is much.
+// alpnAPI restricts the API to HTTP/1.1. The API would gain little from HTTP/2, whose streams and frames give an
+// unauthenticated client a large attack surface.
 const alpnAPI = "http/1.1"
 
-// APIConfig is the configuration of the API's TCP port. Clients show a token, in HTTP, and no certificate.
+// APIConfig returns the TLS configuration of the API's TCP port. Clients authenticate with a token in HTTP, not with a
+// certificate.
 func (id *Identity) APIConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -20,11 +21,12 @@ func (id *Identity) APIConfig() *tls.Config {
 	}
 }
 
-// ShowSite has the API show a certificate of the site's own to browsers.
+// SetSite makes the API present the site's own certificate to browsers.
 func (id *Identity) ShowSite(s *Site) { id.site.Store(s) }
 
-// shown is the certificate for who asks for that server. The member's own name is for programs that trust the cluster's CA: clients of all
-// versions ask for it, and a member's name has no dot. Everybody else gets the site's certificate, where there is one.
+// certificateFor selects a certificate by SNI name. The member's own name, which has no dot, gets the member
+// certificate: clients of all versions request it and trust the cluster's CA. Any other name gets the site certificate,
+// if there is one.
 func (id *Identity) shown(server string) *tls.Certificate {
 	if s := id.site.Load(); s != nil && !strings.EqualFold(server, id.Name()) {
 		if c := s.certificate(); c != nil {
@@ -34,15 +36,15 @@ func (id *Identity) shown(server string) *tls.Certificate {
 	return id.certificate()
 }
 
-// APIClientConfig connects to the API of the member of that name, in the cluster whose CA has that fingerprint,
-// and to nobody else: a token is shown only to the one that it is meant for.
+// APIClientConfig returns a TLS configuration that accepts only the named member of the cluster whose CA has the given
+// fingerprint, so that a token is sent only to its intended recipient.
 func APIClientConfig(caFingerprint, name string) *tls.Config {
 	cluster := pinned(caFingerprint)
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		ServerName:         name,
 		NextProtos:         []string{alpnAPI},
-		InsecureSkipVerify: true, // the CA is pinned, and the name compared, below
+		InsecureSkipVerify: true, // VerifyConnection pins the CA and checks the name
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if err := cluster(s); err != nil {
 				return err

@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// Role is what a certificate lets a machine be.
+// Role is the kind of member that a certificate authorizes.
 type Role string
 
 const (
@@ -29,7 +29,7 @@ const (
 	RoleWitness Role = "witness"
 )
 
-// Valid says whether there is such a role.
+// Valid reports whether r is a known role.
 func (r Role) Valid() bool { return r == RoleHost || r == RoleWitness }
 
 // Names of the files in a PKI directory.
@@ -48,9 +48,9 @@ const (
 )
 
 var (
-	// ErrExists says that the machine belongs to a cluster already.
+	// ErrExists means that the machine already belongs to a cluster.
 	ErrExists = errors.New("this machine belongs to a cluster already")
-	// ErrNoIssuer says that the CA's key is not on this machine.
+	// ErrNoIssuer means that the CA key is not on this machine.
 	ErrNoIssuer = errors.New("the CA's key is not on this machine")
 )
 
@@ -62,7 +62,7 @@ type CA struct {
 	key  *ecdsa.PrivateKey
 }
 
-// LoadCA reads the CA with its key. ErrNoIssuer: the key is elsewhere.
+// LoadCA reads the CA certificate and key. It returns ErrNoIssuer if the key is missing.
 func LoadCA(dir string) (*CA, error) {
 	cert, err := readCert(filepath.Join(dir, caCertFile))
 	if err != nil {
@@ -81,8 +81,8 @@ func LoadCA(dir string) (*CA, error) {
 	return &CA{cert: cert, key: key}, nil
 }
 
-// begun is from when on all certificates are good. One that began when it was made would lock machines out where the clock was ahead
-// at that moment, and has been put right since.
+// certNotBefore is the start of every certificate's validity. Using the time of issue would lock members out if the
+// clock was ahead then and has since been corrected.
 var begun = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newCA(clusterID string) (*CA, error) {
@@ -111,12 +111,12 @@ func newCA(clusterID string) (*CA, error) {
 	return &CA{cert: cert, key: key}, nil
 }
 
-// sign makes a certificate for a public key. Name and role are the CA's decision.
+// sign issues a certificate for a public key. The CA chooses the name and role.
 func (ca *CA) sign(public any, name string, role Role) ([]byte, error) {
 	return ca.signFor(public, Peer{Name: name, Role: role})
 }
 
-// signFor is sign for a peer that may have a certificate already, which the new one renews.
+// signFor is like sign for a peer that may already have a certificate, which the new one renews.
 func (ca *CA) signFor(public any, p Peer) ([]byte, error) {
 	name, role := p.Name, p.Role
 	key, ok := public.(*ecdsa.PublicKey)
@@ -143,13 +143,13 @@ func (ca *CA) signFor(public any, p Peer) ([]byte, error) {
 	return der, nil
 }
 
-// Fingerprint is the SHA-256 of a certificate, hexadecimal.
+// Fingerprint returns the SHA-256 of a certificate in hexadecimal.
 func Fingerprint(cert *x509.Certificate) string {
 	sum := sha256.Sum256(cert.Raw)
 	return hex.EncodeToString(sum[:])
 }
 
-// serial draws 127 random bits, never 0.
+// serial returns a random 127-bit number, never 0.
 func serial() *big.Int {
 	var b [16]byte
 	rand.Read(b[:]) // never fails

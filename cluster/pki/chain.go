@@ -19,11 +19,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// leastRSA is the length of an RSA key that browsers still take, in bits.
+// minRSABits is the smallest RSA key size that browsers accept.
 const leastRSA = 2048
 
-// judgeChain makes a server's certificate of what the files Chain and Key hold. It takes nothing that would keep browsers out altogether, and
-// nothing that a browser takes only because it knows the missing part from elsewhere.
+// validateChain builds a server certificate from the contents of the Chain and Key files. It rejects anything that
+// would lock browsers out, or that a browser would accept only if it already has the missing part.
 func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate, error) {
 	certs, err := parseChain(f.Chain, chain)
 	if err != nil {
@@ -52,8 +52,8 @@ func judgeChain(f SiteFiles, chain, key []byte, now time.Time) (*tls.Certificate
 	return c, nil
 }
 
-// pemText is the text of a PEM file without what editors and `cat` do to it: a byte order mark before a block, and a block that begins on
-// the line on which the one before ends. Decode would pass over both blocks in silence.
+// normalizePEM undoes two artifacts of editors and `cat`: a byte order mark before a block, and a block that starts on
+// the previous block's last line. pem.Decode would silently skip such blocks.
 func pemText(b []byte) []byte {
 	b = bytes.ReplaceAll(b, []byte(textfile.BOM), nil)
 	return bytes.ReplaceAll(b, []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
@@ -67,7 +67,7 @@ func parseChain(path string, b []byte) (certs []*x509.Certificate, err error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			continue // some keep the key in the same file
+			continue // the key may be in the same file
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -107,7 +107,8 @@ func parseSiteKey(path string, b []byte) (crypto.Signer, error) {
 	}
 }
 
-// parseAnyKey reads a key that browsers can deal with. With another one no handshake would come about at all.
+// parseAnyKey parses a private key and rejects types that browsers do not support, with which every handshake would
+// fail.
 func parseAnyKey(der []byte) (crypto.Signer, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(der)
 	if err != nil {
@@ -133,7 +134,8 @@ func parseAnyKey(der []byte) (crypto.Signer, error) {
 	return nil, fmt.Errorf("browsers don't accept this key type: use RSA with at least %d bits, or ECDSA on P-256 or P-384", leastRSA)
 }
 
-// inOrder says whether the certificate of the key comes first, and then always the one that has issued the one before.
+// checkChainOrder returns an error unless the key's certificate comes first and each certificate is followed by its
+// issuer's.
 func inOrder(f SiteFiles, certs []*x509.Certificate, public crypto.PublicKey) error {
 	const order = "the server's certificate first, each followed by its issuer's"
 	own := slices.IndexFunc(certs, func(c *x509.Certificate) bool {

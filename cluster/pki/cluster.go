@@ -12,16 +12,16 @@ import (
 	"path/filepath"
 )
 
-// Cluster is what a member knows of its cluster from the day it joined.
+// Cluster is the cluster information that a member stores when it joins.
 type Cluster struct {
 	ID   string `json:"id"`
 	Name string `json:"name"` // this machine's
 	Role Role   `json:"role"`
-	// GossipKey is the AES-256 key of memberlist's messages.
+	// GossipKey is the AES-256 key for memberlist's messages.
 	GossipKey []byte `json:"gossip_key"`
-	// Founder says that this machine began the cluster: it alone may begin Raft's log, once.
+	// Founder is true if this machine created the cluster. Only the founder may bootstrap Raft's log, and only once.
 	Founder bool `json:"founder,omitempty"`
-	// Seeds are members to ask for the others.
+	// Seeds are the members to contact in order to discover the others.
 	Seeds []Seed `json:"seeds,omitempty"`
 }
 
@@ -54,7 +54,7 @@ func LoadCluster(dir string) (*Cluster, error) {
 	return &c, nil
 }
 
-// Store writes it, durably.
+// Store writes c durably.
 func (c *Cluster) Store(dir string) error {
 	b, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {
@@ -63,8 +63,8 @@ func (c *Cluster) Store(dir string) error {
 	return writeFile(filepath.Join(dir, clusterFile), append(b, '\n'), 0o600)
 }
 
-// Found begins a cluster: the CA, the certificate of its first host, the gossip key. ErrExists: there
-// is something already, and nothing was changed.
+// Found creates a cluster: the CA, the first host's certificate and the gossip key. It also returns the CA's
+// fingerprint. If dir already holds a cluster it returns ErrExists and changes nothing.
 func Found(dir, name string) (*Cluster, string, error) {
 	if err := vacant(dir); err != nil {
 		return nil, "", err
@@ -97,14 +97,14 @@ func Found(dir, name string) (*Cluster, string, error) {
 	if err := writeFile(filepath.Join(dir, hostCertFile), encodeCert(der), 0o644); err != nil {
 		return nil, "", err
 	}
-	// Last: whoever finds it finds the rest.
+	// Written last, so that its presence implies that of the other files.
 	if err := c.Store(dir); err != nil {
 		return nil, "", err
 	}
 	return c, Fingerprint(ca.cert), nil
 }
 
-// vacant makes the directory and refuses one that holds a cluster's files.
+// prepareDir creates dir, and returns ErrExists if it already holds a cluster's files.
 func vacant(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the directory for certificates: %w", err)

@@ -11,28 +11,28 @@ import (
 	"time"
 )
 
-// The CA's key lies on one machine. Whoever keeps a copy shows that it is whole by a signature that the copy makes: the CA's certificate,
-// which every member has, tells whether it is good. So each member can judge the proof, and none needs to see the copy.
+// The CA key is stored on one machine. An operator proves that a backup copy is intact by signing with it. Every member
+// can verify that signature against the CA certificate without seeing the copy.
 
 const (
 	purposeCopy = "pollux copy of ca.key 1"
 	copyFile    = "ca.copy"
 )
 
-// CopyProof shows that somebody had a whole copy of the CA's key at some time.
+// CopyProof proves that an intact copy of the CA key existed at some time.
 type CopyProof struct {
 	At        time.Time `json:"at"`
 	Signature []byte    `json:"signature"`
 }
 
-// ErrCopy says that a file holds no copy of the CA's key.
+// ErrCopy means that a file is not a copy of the CA key.
 var ErrCopy = errors.New("this is not a copy of the CA's key")
 
 func (p CopyProof) digest() []byte {
 	return digest(purposeCopy, []byte(p.At.UTC().Format(time.RFC3339)))
 }
 
-// ProveCopy makes the proof from a copy: the content of ca.key.
+// ProveCopy creates a proof from the contents of a copy of ca.key.
 func ProveCopy(text []byte, now time.Time) (CopyProof, error) {
 	key, err := parseKey(text, "the copy")
 	if err != nil {
@@ -45,7 +45,7 @@ func ProveCopy(text []byte, now time.Time) (CopyProof, error) {
 	return p, nil
 }
 
-// CheckCopy judges a proof.
+// CheckCopy verifies a proof.
 func (id *Identity) CheckCopy(p CopyProof) error {
 	ca, ok := id.ca.PublicKey.(*ecdsa.PublicKey)
 	if !ok || !ecdsa.VerifyASN1(ca, p.digest(), p.Signature) {
@@ -54,7 +54,7 @@ func (id *Identity) CheckCopy(p CopyProof) error {
 	return nil
 }
 
-// KeepCopyProof remembers a proof beside the certificates.
+// StoreCopyProof saves a proof in the PKI directory.
 func (id *Identity) KeepCopyProof(p CopyProof) error {
 	b, err := json.Marshal(p)
 	if err != nil {
@@ -67,7 +67,7 @@ func (id *Identity) KeepCopyProof(p CopyProof) error {
 	return nil
 }
 
-// LearnCopy remembers the proof that another member has shown, where it is a good one and this machine remembers none.
+// LearnCopy stores a proof received from another member, if it is valid and none is stored yet.
 func (id *Identity) LearnCopy(p CopyProof) error {
 	if good := id.CheckCopy(p) == nil; !good || id.CopyProof() != nil {
 		return nil
@@ -75,7 +75,7 @@ func (id *Identity) LearnCopy(p CopyProof) error {
 	return id.KeepCopyProof(p)
 }
 
-// CopyProof is the proof that this machine remembers; nil: it has heard of no copy.
+// CopyProof returns the stored proof, or nil if there is no valid one.
 func (id *Identity) CopyProof() *CopyProof {
 	if p := id.copied.Load(); p != nil {
 		return p
@@ -89,7 +89,7 @@ func (id *Identity) CopyProof() *CopyProof {
 	return &p
 }
 
-// IsKey says whether a path leads to the CA's key itself, and to no copy.
+// IsKey reports whether path is the CA key file itself rather than a copy.
 func (id *Identity) IsKey(path string) bool {
 	key, err := os.Stat(filepath.Join(id.dir, CAKeyFile))
 	if err != nil {

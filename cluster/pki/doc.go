@@ -1,12 +1,12 @@
-// Package pki is who is who in a cluster: its certificate authority, the certificates of hosts and
-// witnesses, the tokens with which machines join, and the TLS configurations made of them.
+// Package pki manages a cluster's identities: its certificate authority, the certificates of hosts and witnesses, join
+// tokens, and the TLS configurations built from them.
 //
-// Invariants: TLS 1.3 only. Both sides show a certificate of the cluster's CA, on every connection but
-// those of the join protocol, where the joiner has none yet and pins the CA by the fingerprint in its
-// token. A certificate is good for one name (its only DNS name) and one role (its organizational unit),
-// and both come from the token, never from the request. Tokens are stored as hashes, work once, and
-// expire. Private keys never leave the machine that made them.
+// Invariants: Members use TLS 1.3 only. Both sides present a certificate of the cluster's CA, except in the join
+// protocol, where the joiner has none yet and pins the CA by the fingerprint in its token. A certificate is valid for
+// one name (its only DNS name) and one role (its organizational unit), and both come from the token, never from the
+// request. Tokens are stored as hashes, are single-use, and expire. Private keys never leave the machine that generated
+// them.
 //
-// The CA's key lies on the host that founded the cluster (pki/ca.key). Keep a copy of it in a safe
-// place: without it no machine can join. A host becomes an issuer by being given that file.
+// The CA key is stored on the host that created the cluster (pki/ca.key). Keep a copy in a safe place: without it no
+// machine can join. Any host that is given this file becomes an issuer.
 package pki

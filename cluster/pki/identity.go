@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/cached"
 )
 
-// Names of the protocols on the cluster's TCP port, on checkpoint streams, and where links are measured.
+// ALPN protocol names for the cluster port, checkpoint streams and link measurements.
 const (
 	ALPNRaft   = "pollux-raft/1"
 	ALPNRPC    = "pollux-rpc/1"
@@ -29,28 +29,28 @@ const (
 )
 
 var (
-	// ErrPeer says that a peer is not who it has to be.
+	// ErrPeer means that a peer failed authentication.
 	ErrPeer = errors.New("peer")
-	// ErrEnded says that this machine's own certificate has ended: no member takes its connections.
+	// ErrExpired means that this machine's own certificate has expired, so no member accepts its connections.
 	ErrEnded = errors.New("this machine's certificate has expired")
 )
 
-// Identity is this machine's certificate and the CA against which it judges others. It is safe for
-// concurrent use, and takes up a certificate that was replaced on disk by itself.
+// Identity holds this machine's certificate and the CA against which it verifies peers. It is safe for concurrent use,
+// and reloads the certificate when it is replaced on disk.
 type Identity struct {
 	dir   string
 	ca    *x509.Certificate
 	roots *x509.CertPool
-	// copied is the proof of a copy of the CA's key, once that has been read.
+	// copyProof caches the result of CopyProof.
 	copied atomic.Pointer[CopyProof]
 
 	now     atomic.Pointer[tls.Certificate]
-	site    atomic.Pointer[Site] // what the API shows to browsers; nil: the same
-	loading sync.Mutex           // held while files are read: nobody else waits for a disk that hangs
-	file    fs.FileInfo          // host.crt, as it was loaded
+	site    atomic.Pointer[Site] // API certificate for browsers; nil to use current
+	loading sync.Mutex           // held while reading files, so that a hung disk blocks only loaders
+	file    fs.FileInfo          // host.crt when it was loaded
 
-	newest  *cached.Value[struct{}]        // looks whether host.crt was replaced
-	revoked *cached.Value[map[string]bool] // certificates that count no more, by serial number
+	newest  *cached.Value[struct{}]        // checks whether host.crt was replaced
+	revoked *cached.Value[map[string]bool] // revoked serial numbers
 }
 
 // Load reads ca.crt, host.crt and host.key.
@@ -68,7 +68,7 @@ func Load(dir string) (*Identity, error) {
 	return id, nil
 }
 
-// reload takes up host.crt and host.key; loading is held, or nobody else knows id yet.
+// reload loads host.crt and host.key. The caller holds loading, or has not shared id yet.
 func (id *Identity) reload() error {
 	path := filepath.Join(id.dir, hostCertFile)
 	info, err := os.Stat(path)
@@ -86,25 +86,25 @@ func (id *Identity) reload() error {
 		}
 		return fmt.Errorf("this machine's own certificate (%s): %w", path, err)
 	}
-	// The CA goes along so that a joiner can pin it.
+	// Include the CA certificate so that a joiner can pin it.
 	cert.Certificate = append(cert.Certificate, id.ca.Raw)
 	id.file = info
 	id.now.Store(&cert)
 	return nil
 }
 
-// changed says whether a file was replaced or written. Files are replaced here, so that the file itself is another
-// one even where clocks are too coarse to tell.
+// fileChanged reports whether a file was replaced or modified. This package writes by replacing, so the inode differs
+// even if timestamps are too coarse to show the change.
 func changed(now, then fs.FileInfo) bool {
 	return !os.SameFile(now, then) || !now.ModTime().Equal(then.ModTime()) || now.Size() != then.Size()
 }
 
-// follow takes up a certificate that was replaced on disk.
+// reloadIfChanged reloads the certificate if it was replaced on disk.
 func (id *Identity) follow() (nothing struct{}) {
 	id.loading.Lock()
 	defer id.loading.Unlock()
 	if info, err := os.Stat(filepath.Join(id.dir, hostCertFile)); err == nil && changed(info, id.file) {
-		// A key and a certificate are two files; where they don't match yet, the old pair serves on.
+		// The key and certificate are separate files. If they do not match yet, the old pair stays in use.
 		_ = id.reload()
 	}
 	return nothing
@@ -115,19 +115,19 @@ func (id *Identity) certificate() *tls.Certificate {
 	return id.now.Load()
 }
 
-// Name is this machine's name, Role its role, as in its certificate.
+// Name returns the name in this machine's certificate.
 func (id *Identity) Name() string { return id.certificate().Leaf.Subject.CommonName }
 
-// Role is what this machine's certificate lets it be.
+// Role returns the role in this machine's certificate.
 func (id *Identity) Role() Role { return Role(id.certificate().Leaf.Subject.OrganizationalUnit[0]) }
 
-// Serial is the serial number of this machine's certificate, hexadecimal.
+// Serial returns the serial number of this machine's certificate in hexadecimal.
 func (id *Identity) Serial() string { return id.certificate().Leaf.SerialNumber.Text(16) }
 
-// CAFingerprint is the SHA-256 of the CA's certificate, hexadecimal.
+// CAFingerprint returns the SHA-256 of the CA certificate in hexadecimal.
 func (id *Identity) CAFingerprint() string { return Fingerprint(id.ca) }
 
-// Peer is who a verified certificate says that the other side is.
+// Peer is the identity in a verified certificate.
 type Peer struct {
 	Name   string
 	Role   Role
@@ -135,17 +135,17 @@ type Peer struct {
 	Renews string // the JoinSerial of a renewed certificate; otherwise empty
 }
 
-// JoinSerial is the serial number of the certificate with which the machine joined. Renewals carry it along in the subject, so it tells a
-// renewed certificate from that of a new machine with the same name.
+// JoinSerial returns the serial number of the certificate with which the machine joined. Renewals carry it in the
+// subject, which distinguishes a renewed certificate from that of a new machine with the same name.
 func (p Peer) JoinSerial() string { return cmp.Or(p.Renews, p.Serial) }
 
-// Peer is this machine as others see it.
+// Peer returns this machine's identity as its peers see it.
 func (id *Identity) Peer() Peer {
 	p, _ := subject(id.certificate().Leaf) // it was checked when it was loaded
 	return p
 }
 
-// Verify judges a certificate: of this CA, in its time, for one name and one role.
+// Verify checks that a certificate was issued by this CA, is within its validity period, and has one name and one role.
 func (id *Identity) Verify(cert *x509.Certificate) (Peer, error) {
 	if cert == nil {
 		return Peer{}, fmt.Errorf("%w: it presented no certificate", ErrPeer)
@@ -164,8 +164,8 @@ func subject(cert *x509.Certificate) (Peer, error) {
 	return Peer{Name: s.CommonName, Role: Role(s.OrganizationalUnit[0]), Serial: cert.SerialNumber.Text(16), Renews: s.SerialNumber}, nil
 }
 
-// ServerConfig accepts members of the cluster. After the handshake, PeerOf tells which one came, and the
-// negotiated protocol must be one of alpn: a client that offers none gets none.
+// ServerConfig returns a TLS configuration that accepts members of the cluster. After the handshake, PeerOf identifies
+// the client. The negotiated protocol must be one of alpn, so a client that offers none is rejected.
 func (id *Identity) ServerConfig(alpn ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -173,12 +173,12 @@ func (id *Identity) ServerConfig(alpn ...string) *tls.Config {
 		ClientAuth:             tls.RequireAndVerifyClientCert,
 		ClientCAs:              id.roots,
 		NextProtos:             alpn,
-		SessionTicketsDisabled: true, // a resumed session would skip the look at the certificate
+		SessionTicketsDisabled: true, // a resumed session would skip certificate verification
 		VerifyConnection:       id.verifyMember(alpn),
 	}
 }
 
-// ClientConfig connects to the member of that name, and to nobody else; "" takes any member.
+// ClientConfig returns a TLS configuration that accepts only the named member, or any member if peerName is "".
 func (id *Identity) ClientConfig(peerName, alpn string) *tls.Config {
 	c := &tls.Config{
 		MinVersion:           tls.VersionTLS13,
@@ -189,7 +189,7 @@ func (id *Identity) ClientConfig(peerName, alpn string) *tls.Config {
 		VerifyConnection:     id.verifyMember([]string{alpn}),
 	}
 	if peerName == "" {
-		// The name alone is not checked; the chain is, here.
+		// Skip only the name check. The chain is verified below.
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
@@ -204,7 +204,7 @@ func (id *Identity) ClientConfig(peerName, alpn string) *tls.Config {
 	return c
 }
 
-// verifyMember is asked at every handshake: revocations count at once.
+// verifyMember returns a check that runs on every handshake, so that revocations take effect immediately.
 func (id *Identity) verifyMember(alpn []string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		for _, protocol := range alpn {
@@ -220,7 +220,7 @@ func (id *Identity) verifyMember(alpn []string) func(tls.ConnectionState) error 
 	}
 }
 
-// PeerOf tells who is at the other end of a connection that ServerConfig or ClientConfig has verified.
+// PeerOf returns the peer of a connection that ServerConfig or ClientConfig has verified.
 func PeerOf(s tls.ConnectionState) (Peer, error) {
 	if len(s.PeerCertificates) == 0 {
 		return Peer{}, fmt.Errorf("%w: it presented no certificate", ErrPeer)
@@ -228,7 +228,7 @@ func PeerOf(s tls.ConnectionState) (Peer, error) {
 	return subject(s.PeerCertificates[0])
 }
 
-// Signed is a message with the proof of who wrote it, for one that passes through others' hands.
+// Signed is a message with its author's signature, so that it can be relayed by other members.
 type Signed struct {
 	Body        []byte `json:"body"`
 	Certificate []byte `json:"certificate"` // DER
@@ -257,7 +257,7 @@ func (id *Identity) Sign(purpose string, body []byte) (Signed, error) {
 	return Signed{Body: body, Certificate: cert.Leaf.Raw, Signature: sig}, nil
 }
 
-// Open verifies a signed message and tells who wrote it.
+// Open verifies a signed message and returns its author.
 func (id *Identity) Open(purpose string, s Signed) (Peer, error) {
 	cert, err := x509.ParseCertificate(s.Certificate)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// The join protocol: TLS without a client certificate, one request and one answer, each a JSON object
+// The join protocol uses TLS without a client certificate. It has one request and one response, each a JSON object
 // preceded by its length as a little-endian u32.
 //
 //	joiner -> issuer   {"secret", "csr", "name"}     after the joiner has checked the issuer against the token
@@ -33,7 +33,7 @@ const (
 
 type joinRequest struct {
 	Secret []byte `json:"secret"`
-	CSR    []byte `json:"csr"` // DER; only its key counts
+	CSR    []byte `json:"csr"` // DER; only its public key is used
 	Name   string `json:"name"`
 }
 
@@ -45,7 +45,7 @@ type joinAnswer struct {
 	Issuer      string  `json:"issuer,omitempty"`
 }
 
-// Issuer lets machines in. It needs the CA's key.
+// Issuer admits machines to the cluster. It needs the CA key.
 type Issuer struct {
 	dir     string
 	id      *Identity
@@ -53,38 +53,38 @@ type Issuer struct {
 	tokens  *tokens
 
 	mu   sync.Mutex
-	ca   *CA         // nil: its key has not been seen yet
-	file fs.FileInfo // ca.key, as it was loaded
+	ca   *CA         // nil until the key has been loaded
+	file fs.FileInfo // ca.key when it was loaded
 
-	// Seeds tells the joiner which members there are to begin with, and GossipKey, where set, the key that they use now.
+	// Seeds returns the members that a joiner contacts first. GossipKey, if set, returns the current gossip key.
 	Seeds     func() []Seed
 	GossipKey func() []byte
-	// Admit is asked before a certificate is signed, and records the admission; an error refuses it, and the joiner is told one that wraps
-	// ErrTaken.
+	// Admit is called before a certificate is signed, and records the admission. An error rejects the join. The joiner
+	// learns the reason if the error wraps ErrTaken.
 	Admit func(name string, role Role) error
-	// Refused is told of those who were not let in, unless there are many: then it is told how many there were.
+	// Refused is called for rejected joins. It is rate limited: notToldBefore counts the calls that were suppressed.
 	Refused func(from, name string, err error, notToldBefore int)
 	wrong   slowdown
 }
 
-// NewIssuer makes the issuer of a machine. ErrNoIssuer: the CA's key is elsewhere.
+// NewIssuer returns this machine's issuer, with ErrNoIssuer if the CA key is missing.
 func NewIssuer(dir string, id *Identity, c *Cluster) (*Issuer, error) {
 	i := OpenIssuer(dir, id, c)
 	return i, i.Ready()
 }
 
-// OpenIssuer makes the issuer of a machine that has the CA's key, or may be given it while it runs.
+// OpenIssuer is like NewIssuer, but the CA key may be installed later.
 func OpenIssuer(dir string, id *Identity, c *Cluster) *Issuer {
 	return &Issuer{dir: dir, id: id, cluster: *c, tokens: newTokens(dir)}
 }
 
-// Ready says why this machine can't sign certificates now. ErrNoIssuer: the CA's key is elsewhere.
+// Ready returns an error if this machine cannot sign certificates now: ErrNoIssuer if the CA key is missing.
 func (i *Issuer) Ready() error {
 	_, err := i.authority()
 	return err
 }
 
-// authority is the CA with its key, as it lies there now.
+// authority returns the CA, and reloads it if the key file has changed.
 func (i *Issuer) authority() (*CA, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -107,7 +107,7 @@ func (i *Issuer) authority() (*CA, error) {
 	return ca, nil
 }
 
-// Issue makes a token with which the machine of that name can join, once, until it expires.
+// Issue creates a single-use token for the named machine, and returns it with its expiry time.
 func (i *Issuer) Issue(name string, role Role, address string, valid time.Duration) (Token, time.Time, error) {
 	if !role.Valid() {
 		return Token{}, time.Time{}, fmt.Errorf("role %q: %q or %q", role, RoleHost, RoleWitness)
@@ -122,7 +122,7 @@ func (i *Issuer) Issue(name string, role Role, address string, valid time.Durati
 	return Token{CAFingerprint: i.id.CAFingerprint(), Address: address, Secret: secret}, expires, nil
 }
 
-// joinConfig is the TLS configuration for joiners: they have no certificate yet.
+// joinConfig returns the TLS configuration for joiners, which have no certificate yet.
 func (id *Identity) joinConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -132,9 +132,10 @@ func (id *Identity) joinConfig() *tls.Config {
 	}
 }
 
-// MuxConfig is the configuration of the one TCP port: members for every protocol in alpn, and joiners,
-// who may speak the join protocol only, while joins says so. A member whose certificate was revoked gets through with
-// ALPNRPC, so that it can be told: whoever accepts a connection asks Current, and answers nothing else to such a one.
+// MuxConfig returns the TLS configuration of the cluster port. Members may use any protocol in alpn. Joiners may use
+// only the join protocol, and only while joins returns true. A member with a revoked certificate completes an ALPNRPC
+// handshake so that it can be notified: the caller must check Current, and respond to such a peer with nothing but that
+// error.
 func (id *Identity) MuxConfig(joins func() bool, alpn ...string) *tls.Config {
 	members := id.ServerConfig(alpn...)
 	joiners := id.joinConfig()
@@ -156,7 +157,7 @@ func (id *Identity) MuxConfig(joins func() bool, alpn ...string) *tls.Config {
 	return c
 }
 
-// Serve answers one joiner on a connection whose handshake is done, and closes it.
+// Serve handles one join request on a connection that has completed its handshake, and closes the connection.
 func (i *Issuer) Serve(conn net.Conn) error {
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(JoinTimeout)); err != nil {
@@ -180,7 +181,7 @@ func (i *Issuer) Serve(conn net.Conn) error {
 	return writeJSON(conn, *a)
 }
 
-// refusal is what a stranger is told.
+// publicReason returns the error text that is safe to send to an unauthenticated client.
 func refusal(err error) string {
 	if n, ok := errors.AsType[*nameError](err); ok {
 		return n.Error()
@@ -240,9 +241,9 @@ func (i *Issuer) admit(q joinRequest) (*joinAnswer, error) {
 	return &joinAnswer{Certificate: der, CA: ca.cert.Raw, Cluster: c, Issuer: i.id.Name()}, nil
 }
 
-// Join takes this machine into a cluster: it asks the token's issuer, after it has made sure that it is
-// the one, and stores what it is given in dir. issuer is the name of the host that let it in. A member whose certificate has
-// ended gets a new one in that way, and keeps all else that it has.
+// Join adds this machine to a cluster. It authenticates the token's issuer, requests a certificate and stores the
+// result in dir. issuer is the name of the host that admitted it. A member whose certificate has expired gets a new one
+// this way, and keeps the rest of its state.
 func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer string, err error) {
 	t, err := ParseToken(token)
 	if err != nil {
@@ -311,10 +312,11 @@ func Join(ctx context.Context, dir, name, token string) (c *Cluster, issuer stri
 	return &a.Cluster, a.Issuer, err
 }
 
-// hasEnded is the membership of a machine whose certificate has ended, where the token is of the same cluster; nil: there is none.
+// expiredMembership returns the stored cluster if this machine's certificate has expired, and nil otherwise. It returns
+// ErrExists if the token is for another cluster.
 func hasEnded(dir string, t Token) (*Cluster, error) {
 	if _, err := Load(dir); !errors.Is(err, ErrEnded) {
-		return nil, nil // whoever wants to join has none, or is told that there is one
+		return nil, nil // not a member, or prepareDir will report that it is one
 	}
 	ca, err := readCert(filepath.Join(dir, caCertFile))
 	if err != nil {
@@ -326,7 +328,8 @@ func hasEnded(dir string, t Token) (*Cluster, error) {
 	return LoadCluster(dir)
 }
 
-// pinned accepts a member whose certificate is signed by the CA of that fingerprint, which it shows.
+// verifyPinned accepts a member that presents the CA certificate with the given fingerprint, and a certificate signed
+// by it.
 func pinned(fingerprint string) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		for _, ca := range s.PeerCertificates {
@@ -342,7 +345,7 @@ func pinned(fingerprint string) func(tls.ConnectionState) error {
 	}
 }
 
-// store checks the answer against what was asked and keeps it.
+// store validates the response against the request and saves it.
 func (a *joinAnswer) store(dir string, t Token, name string, isOurs func(crypto.PublicKey) bool, keep func() error) error {
 	ca, err := x509.ParseCertificate(a.CA)
 	if err != nil {
@@ -374,7 +377,7 @@ func (a *joinAnswer) store(dir string, t Token, name string, isOurs func(crypto.
 	return a.Cluster.Store(dir)
 }
 
-// isIssuer accepts a host of the cluster whose CA has that fingerprint.
+// verifyIssuer accepts a host of the cluster whose CA has the given fingerprint.
 func isIssuer(fingerprint string) func(tls.ConnectionState) error {
 	cluster := pinned(fingerprint)
 	return func(s tls.ConnectionState) error {

@@ -5,8 +5,9 @@ import (
 	"crypto/x509"
 )
 
-// Outside is for connections to servers that are no members: mail, directories, single sign-on. Many of them speak no TLS 1.3 yet, as those of
-// Windows Server 2019. roots nil: what this machine's system trusts. host is the name that the certificate has to have; empty: the one that is dialled.
+// ExternalConfig returns the TLS configuration for servers outside the cluster: mail, directories, single sign-on. It
+// allows TLS 1.2 because many of them, such as Windows Server 2019, lack TLS 1.3. If roots is nil the system's roots
+// are used. host is the name that the certificate must have; if empty, the dialed name.
 func Outside(roots *x509.CertPool, host string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, ServerName: host}
 }

@@ -17,20 +17,20 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// A renewal gives a member a new key and a certificate for it, under the same name and role. A key and a
-// certificate are two files, and whoever reads them, or loses power, between the two must find a pair:
+// A renewal gives a member a new key and certificate with the same name and role. They are two files, so they are
+// written in an order that leaves a matching pair for any concurrent reader and after a power loss:
 //
 //	next.key   the new key, durable
 //	host.crt   replaced by the new certificate: from here on the pair is host.crt and next.key
 //	host.key   replaced by next.key
 const (
 	nextKeyFile = "next.key"
-	// replacesFile holds the serial number of the certificate that the present one has replaced and that is still
-	// good, so that connections go on. Missing: there is none.
+	// replacesFile holds the serial number of the previous certificate if that remains valid, so that its connections
+	// stay open. Otherwise the file does not exist.
 	replacesFile = "replaces"
 )
 
-// Expiry is from when to when a certificate is good, and whose it is.
+// Expiry is a certificate's serial number and validity period.
 type Expiry struct {
 	Serial    string    `json:"serial"` // hexadecimal
 	NotBefore time.Time `json:"not_before"`
@@ -41,30 +41,31 @@ func expiry(c *x509.Certificate) Expiry {
 	return Expiry{Serial: c.SerialNumber.Text(16), NotBefore: c.NotBefore.UTC(), NotAfter: c.NotAfter.UTC()}
 }
 
-// Due says that less than a third of a certificate's time is left.
+// Due reports whether less than a third of the certificate's lifetime remains.
 func (e Expiry) Due(now time.Time) bool {
-	// All certificates begin at the same moment, however late they are made.
+	// NotBefore is the same for all certificates, so it overstates the lifetime.
 	return e.NotAfter.Sub(now) < min(e.NotAfter.Sub(e.NotBefore), hostValidity)/3
 }
 
-// Due says that this machine's certificate should be renewed. One that ends with the CA's would not be good for longer.
+// Due reports whether this machine's certificate should be renewed. It is false if the certificate expires with the
+// CA's, because a new one would last no longer.
 func (id *Identity) Due(now time.Time) bool {
 	is := id.Expiry()
 	return is.Due(now) && is.NotAfter.Before(id.CAExpiry().NotAfter)
 }
 
-// Expiry is this machine's certificate's, CAExpiry the CA's.
+// Expiry returns the validity of this machine's certificate, and CAExpiry that of the CA's.
 func (id *Identity) Expiry() Expiry   { return expiry(id.certificate().Leaf) }
 func (id *Identity) CAExpiry() Expiry { return expiry(id.ca) }
 
-// Renewal is one under way: a new key that has no certificate yet.
+// Renewal is a renewal in progress: a new key that has no certificate yet.
 type Renewal struct {
 	key *ecdsa.PrivateKey
-	// CSR asks for a certificate, DER. Only its key counts.
+	// CSR is the certificate request in DER. Only its public key is used.
 	CSR []byte
 }
 
-// NewRenewal makes a new key.
+// NewRenewal generates a new key and a request for it.
 func (id *Identity) NewRenewal() (*Renewal, error) {
 	key, err := newKey()
 	if err != nil {
@@ -77,7 +78,7 @@ func (id *Identity) NewRenewal() (*Renewal, error) {
 	return &Renewal{key: key, CSR: csr}, nil
 }
 
-// Renew signs a certificate for a member who has shown that he is one: for his name and role, whatever he asks for.
+// Renew signs a certificate for an authenticated member. It has p's name and role, whatever the request contains.
 func (i *Issuer) Renew(p Peer, csr []byte) (der []byte, serial string, err error) {
 	ca, err := i.authority()
 	if err != nil {
@@ -100,9 +101,9 @@ func (i *Issuer) Renew(p Peer, csr []byte) (der []byte, serial string, err error
 	return der, cert.SerialNumber.Text(16), nil
 }
 
-// Install replaces this machine's key and certificate, durably. New connections use them from then on. With keepOld
-// the old certificate stays good until the member is removed, so that connections go on; without it the cluster is
-// told to refuse it.
+// Install durably replaces this machine's key and certificate, which new connections then use. If keepOld is true the
+// old certificate stays valid until the member is removed, so that open connections survive. Otherwise the cluster
+// revokes it.
 func (id *Identity) Install(r *Renewal, der []byte, keepOld bool) error {
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
@@ -132,7 +133,8 @@ func (id *Identity) Install(r *Renewal, der []byte, keepOld bool) error {
 	return id.reload()
 }
 
-// replacePair writes a new key and its certificate. The old key stays until there is a certificate for the new one, and loadPair ends it.
+// replacePair writes a new key and its certificate. The old key stays in place until loadPair completes the
+// replacement.
 func replacePair(dir string, key *ecdsa.PrivateKey, der []byte) error {
 	in := func(name string) string { return filepath.Join(dir, name) }
 	text, err := x509.MarshalPKCS8PrivateKey(key)
@@ -145,8 +147,8 @@ func replacePair(dir string, key *ecdsa.PrivateKey, der []byte) error {
 	return writeLike(in(hostCertFile), in(hostCertFile), encodeCert(der))
 }
 
-// Revive gives a machine another certificate whose own has ended. That is for the one that has the CA's key, which needs nobody else for it;
-// ErrNoIssuer: the key is elsewhere.
+// ReissueExpired issues a new certificate to this machine after its own has expired. It needs no other member, but
+// returns ErrNoIssuer if the CA key is not here.
 func Revive(dir string) error {
 	ca, err := LoadCA(dir)
 	if err != nil {
@@ -171,7 +173,7 @@ func Revive(dir string) error {
 	return err
 }
 
-// loadPair reads host.crt with the key that belongs to it, and ends a renewal that was cut off between the two.
+// loadPair reads host.crt and its key, and completes a renewal that has not yet renamed next.key.
 func loadPair(dir string) (tls.Certificate, error) {
 	crt, key, next := filepath.Join(dir, hostCertFile), filepath.Join(dir, hostKeyFile), filepath.Join(dir, nextKeyFile)
 	cert, err := tls.LoadX509KeyPair(crt, key)
@@ -182,7 +184,7 @@ func loadPair(dir string) (tls.Certificate, error) {
 	if nerr != nil {
 		return cert, err
 	}
-	// Who may only read the directory leaves it as it is; the pair is good all the same.
+	// The rename fails for a process with read-only access, but the pair is still valid.
 	if rerr := os.Rename(next, key); rerr == nil {
 		if d, derr := os.Open(dir); derr == nil {
 			_ = d.Sync()
@@ -192,8 +194,7 @@ func loadPair(dir string) (tls.Certificate, error) {
 	return renewed, nil
 }
 
-// Replaces is the serial number of the certificate that this machine's has replaced and that is still good; empty:
-// there is none.
+// Replaces returns the serial number of the previous certificate if that remains valid, or "".
 func (id *Identity) Replaces() (string, error) {
 	b, err := os.ReadFile(filepath.Join(id.dir, replacesFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -212,7 +213,7 @@ func writeLike(path, like string, b []byte) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	defer func() { _ = f.Cleanup() }() // nothing, once the file is in its place
+	defer func() { _ = f.Cleanup() }() // a no-op after the rename
 	if err := takeGroup(f.File, info); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}

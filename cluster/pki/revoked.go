@@ -13,20 +13,20 @@ import (
 	"time"
 )
 
-// The certificates that count no more are known to Raft. The daemon keeps a copy of the list beside the certificates,
-// where data-plane processes, which know nothing of Raft, look at every handshake: serial numbers, one a line.
+// Raft holds the list of revoked certificates. The daemon copies it to revokedFile, one serial number per line, so that
+// data-plane processes, which have no access to Raft, can check it on every handshake.
 const revokedFile = "revoked"
 
-// RevokedFile is the name of that copy in a PKI directory.
+// RevokedFile is the name of the revocation list in a PKI directory.
 const RevokedFile = revokedFile
 
-// ErrRevoked says that a peer's certificate counts no more.
+// ErrRevoked means that a peer's certificate was revoked.
 var ErrRevoked = errors.New("its certificate was revoked")
 
-// cutOffEvery is how often an open connection's certificate is looked at again.
+// revocationCheckInterval is how often the certificate of an open connection is rechecked.
 const cutOffEvery = time.Second
 
-// StoreRevoked replaces the copy, where it has changed.
+// StoreRevoked rewrites the revocation list if it has changed.
 func StoreRevoked(dir string, serials []string) error {
 	serials = slices.Clone(serials)
 	slices.Sort(serials)
@@ -38,9 +38,10 @@ func StoreRevoked(dir string, serials []string) error {
 	return writeFile(path, []byte(text), 0o644)
 }
 
-// readRevoked reads the copy in dir, again and again. Where it can't be read, the last one that could stands.
+// readRevoked returns a function that reads the revocation list in dir. If the file is unreadable, the function returns
+// the last list that it could read.
 func readRevoked(dir string) func() map[string]bool {
-	var seen fs.FileInfo // nil: there was none
+	var seen fs.FileInfo // nil until the file has been read
 	var serials map[string]bool
 	return func() map[string]bool {
 		path := filepath.Join(dir, revokedFile)
@@ -58,13 +59,13 @@ func readRevoked(dir string) func() map[string]bool {
 	}
 }
 
-// refuses says whether a certificate counts no more, as far as this process knows.
+// isRevoked reports whether this process knows a certificate to be revoked.
 func (id *Identity) refuses(serial string) bool {
 	serials, _ := id.revoked.Get()
 	return serials[serial]
 }
 
-// Current refuses a verified peer whose certificate counts no more.
+// Current returns an error if a verified peer's certificate was revoked.
 func (id *Identity) Current(p Peer) error {
 	if id.refuses(p.Serial) {
 		return fmt.Errorf("%w: %s: %w", ErrPeer, p.Name, ErrRevoked)
@@ -72,8 +73,8 @@ func (id *Identity) Current(p Peer) error {
 	return nil
 }
 
-// CutOff has a member's connection closed when its certificate is revoked, at most some seconds after this process
-// knows. It needs no end: it ends with the connection.
+// CloseOnRevocation closes a member's connection within seconds after this process learns that the peer's certificate
+// was revoked. The check stops by itself when the connection is closed.
 func (id *Identity) CutOff(conn *tls.Conn) {
 	peer, err := PeerOf(conn.ConnectionState())
 	raw, ok := conn.NetConn().(syscall.Conn)
@@ -98,8 +99,7 @@ func (id *Identity) CutOff(conn *tls.Conn) {
 	time.AfterFunc(cutOffEvery, look)
 }
 
-// takeGroup gives a file the group of another one, where that is possible: without it the file is only the
-// owner's.
+// copyGroup sets f's group to that of another file, if permitted. Otherwise only the owner can use f.
 func takeGroup(f *os.File, like fs.FileInfo) error {
 	st, ok := like.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -18,42 +18,45 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// SiteFiles say where a certificate lies that the site has for this machine's API. Browsers trust it, unlike one of the cluster's own CA.
+// SiteFiles locates a certificate that the site provides for this machine's API. Browsers trust it, unlike one from the
+// cluster's CA.
 type SiteFiles struct {
 	Chain, Key string // paths of PEM files; one file may hold both
-	Name       string // by which browsers reach the API: a DNS name, or an IP address
+	Name       string // DNS name or IP address by which browsers reach the API
 }
 
 const (
-	siteFileMax = 256 << 10 // bytes
-	// settled is how long ago a file must have changed for its time to tell of the next change: clocks of file systems are coarse.
+	siteFileMax = 256 << 10
+	// timestampGranularity is how old a file's last change must be before its timestamp can reveal the next one,
+	// because file system clocks are coarse.
 	settled = time.Second
-	// patience is how long the two files may not fit each other. Who renews a certificate writes one after the other.
+	// mismatchGrace is how long the two files may be unusable without an alarm. A renewal writes one after the other.
 	patience = 10 * time.Second
-	// siteWarning is the longest time before its end at which a certificate should have been replaced. What is good for a short time is
-	// renewed when a third of that is left, so half of that third is the other limit.
+	// A certificate raises an alarm siteWarning before it expires, or in the last sixth of its lifetime if that is
+	// shorter. Short-lived certificates are normally renewed when a third remains.
 	siteWarning  = 30 * 24 * time.Hour
 	siteLastPart = 6
 )
 
-// Site is the certificate in SiteFiles. It takes up a new one by itself, and keeps the last good one. It is safe for concurrent use.
+// Site is the certificate in SiteFiles. It reloads changed files, and keeps the last valid certificate. It is safe for
+// concurrent use.
 type Site struct {
 	files  SiteFiles
 	clock  func() time.Time
-	newest *cached.Value[struct{}] // looks whether the files were changed
+	newest *cached.Value[struct{}] // checks whether the files have changed
 	now    atomic.Pointer[tls.Certificate]
 
-	loading sync.Mutex // held while files are read: only that waits for a disk that hangs
+	loading sync.Mutex // held while reading files, so that a hung disk blocks only loaders
 	mu      sync.Mutex
-	read    [2]stamp // what now was made of; zero: read them again
+	read    [2]stamp // the files that current came from; zero forces a reload
 	failed  error    // why the files can't be used
 	since   time.Time
 }
 
-// stamp tells two states of a file apart, its mode and its owner included.
+// fileStamp identifies a version of a file, including its mode and owner.
 type stamp struct{ device, inode, changed int64 }
 
-// OpenSite reads the files. Where they can't be used, Troubles tells, and they are tried again.
+// OpenSite reads the files. If they are unusable, Troubles reports it and they are retried.
 func OpenSite(f SiteFiles) *Site { return openSite(f, time.Now) }
 
 func openSite(f SiteFiles, clock func() time.Time) *Site {
@@ -63,13 +66,12 @@ func openSite(f SiteFiles, clock func() time.Time) *Site {
 	return s
 }
 
-// certificate is the last good one; nil: there was none yet.
+// certificate returns the last valid certificate, or nil if there has been none.
 func (s *Site) certificate() *tls.Certificate {
 	s.newest.Get()
 	return s.now.Load()
 }
 
-// follow takes up the files if they have changed.
 func (s *Site) follow() (nothing struct{}) {
 	s.loading.Lock()
 	defer s.loading.Unlock()
@@ -124,8 +126,8 @@ func (s *Site) look() (found [2]stamp, err error) {
 	return found, nil
 }
 
-// othersRead says whether users can read a file who are neither its owner nor of its group. ACME clients have closed the directory instead of
-// the key.
+// worldReadable reports whether users other than the owner and group can read a file. It also checks the parent
+// directories, because ACME clients restrict those instead of the key.
 func othersRead(path string, info fs.FileInfo) bool {
 	if info.Mode()&0o004 == 0 {
 		return false
@@ -152,7 +154,7 @@ func (s *Site) load() (*tls.Certificate, error) {
 	return judgeChain(s.files, chain, key, s.clock())
 }
 
-// Check says what is wrong with the files now. It waits for them.
+// Check rereads the files synchronously, and returns an error if they are unusable or do not cover the API's name.
 func (s *Site) Check() error {
 	s.follow()
 	s.mu.Lock()
@@ -164,7 +166,7 @@ func (s *Site) Check() error {
 	return s.covers(s.now.Load())
 }
 
-// covers says whether the certificate is for the name by which browsers come.
+// checkName returns an error if the certificate does not cover the name that browsers use.
 func (s *Site) covers(c *tls.Certificate) error {
 	if c.Leaf.VerifyHostname(s.files.Name) == nil {
 		return nil
@@ -180,7 +182,7 @@ func (s *Site) covers(c *tls.Certificate) error {
 	return fmt.Errorf("the certificate for api_address, %s, is not for %s, and browsers warn: %s; set api_name to the name that they use", s.files.Chain, s.files.Name, has)
 }
 
-// Troubles is what somebody should do something about, by subjects that stay the same for as long as the cause lasts.
+// Troubles returns the problems that need an operator's attention. Each keeps its subject as long as its cause lasts.
 func (s *Site) Troubles() (all []alarms.Trouble) {
 	if s == nil {
 		return nil

@@ -11,18 +11,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// What an address may try at once, and in the long run, before it has to wait for its answer; how long it waits at
-// most. Nobody waits for the failures of others: a good token is answered at once, wherever it comes from.
+// Rate limit for invalid tokens per address, above which responses are delayed, and the longest delay. A valid token is
+// never delayed, wherever it comes from, so failures cannot slow down other clients.
 const (
 	wrongPerSecond, wrongBurst = 0.2, 5
 	wrongWaitMax               = 8 * time.Second
 	wrongAddresses             = 1024
-	// How many of the refused are told about: of an address, and of all together.
+	// Rate limits for reporting rejected joins, per address and in total.
 	toldPerSecond, toldBurst       = 0.1, 20
 	allToldPerSecond, allToldBurst = 1, 100
 )
 
-// slowdown holds back the answers to wrong tokens. Its zero value is usable.
+// joinLimiter delays the responses to invalid tokens. Its zero value is ready to use.
 type slowdown struct {
 	once  sync.Once
 	wrong *throttle.Limiter // by address
@@ -41,14 +41,14 @@ func (s *slowdown) init() {
 	})
 }
 
-// delay is how long the answer to a wrong token has to wait.
+// delay returns how long to delay the response to an invalid token.
 func (s *slowdown) delay(from net.Addr, now time.Time) time.Duration {
 	s.init()
 	return min(s.wrong.Take(throttle.Address(from), now), wrongWaitMax)
 }
 
-// wait holds back an answer. It ends early, with an error, where the other side says more or goes away: so that a
-// connection that has to make room for others does not keep it.
+// wait delays a response. It returns an error early if the client sends more data or the connection closes, so that a
+// connection evicted in favor of others frees its slot.
 func (s *slowdown) wait(conn net.Conn, refused error) error {
 	if !errors.Is(refused, ErrToken) {
 		return nil
@@ -82,8 +82,8 @@ func (i *Issuer) refused(from net.Addr, name string, err error) {
 	}
 }
 
-// TellRefused tells of those that were refused and only counted, as far as that is due, or of all at the end. Whoever serves an issuer calls it now
-// and then.
+// FlushRefused reports the rejected joins that the rate limit suppressed: those that are due, or all of them if end is
+// true. The issuer's server must call it periodically.
 func (i *Issuer) TellRefused(end bool) {
 	if i.Refused == nil {
 		return

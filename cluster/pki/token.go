@@ -20,28 +20,28 @@ import (
 	"time"
 )
 
-// ErrToken says that a token is not good for joining. It does not say why to whoever has no good one.
+// ErrToken means that a join token is invalid. It deliberately does not reveal why.
 var ErrToken = errors.New("the token is wrong, used up or expired; issue a new one")
 
-// ErrTaken says that a member of the token's name lives: whoever joins would take its place.
+// ErrTaken means that an active member has the token's name, and the joiner would replace it.
 var ErrTaken = errors.New("a member with this name is active; remove it from the cluster, then issue another token")
 
 const (
 	tokenPrefix = "pollux1."
 	secretBytes = 32
-	// tokensMax bounds the tokens that are open at once.
+	// maxTokens limits the number of outstanding tokens.
 	tokensMax = 64
 )
 
-// Token is what a machine needs to join: whom to ask, how to know that it is the right cluster, and
-// the secret that lets it in.
+// Token holds what a machine needs to join: the issuer's address, the CA fingerprint that authenticates the cluster,
+// and a secret.
 type Token struct {
 	CAFingerprint string // hexadecimal SHA-256 of the CA's certificate
 	Address       string // cluster address of the issuing host
 	Secret        []byte
 }
 
-// String encodes the token. It holds a secret.
+// String encodes the token, including its secret.
 func (t Token) String() string {
 	fp, _ := hex.DecodeString(t.CAFingerprint)
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(fp, t.Secret, []byte(t.Address)))
@@ -75,7 +75,7 @@ type storedToken struct {
 	Expires time.Time `json:"expires"`
 }
 
-// tokens keeps the open tokens of an issuer.
+// tokenStore persists an issuer's outstanding tokens.
 type tokens struct {
 	path string
 	mu   sync.Mutex
@@ -106,7 +106,7 @@ func (t *tokens) write(all []storedToken) error {
 	return writeFile(t.path, append(b, '\n'), 0o600)
 }
 
-// issue makes a secret for one machine. An earlier open token for the same name dies.
+// issue creates a secret for one machine, and invalidates any earlier token for the same name.
 func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, time.Time, error) {
 	secret := make([]byte, secretBytes)
 	rand.Read(secret)
@@ -129,7 +129,7 @@ func (t *tokens) issue(name string, role Role, valid time.Duration) ([]byte, tim
 	return secret, st.Expires, nil
 }
 
-// redeem takes a secret out, durably, so that nobody can use it again.
+// redeem durably removes a secret so that it cannot be reused.
 func (t *tokens) redeem(secret []byte) (storedToken, error) {
 	sum := sha256.Sum256(secret)
 	want := []byte(hex.EncodeToString(sum[:]))

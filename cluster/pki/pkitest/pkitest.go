@@ -1,4 +1,4 @@
-// Package pkitest founds clusters, and has machines join them, for tests of what members say to each other.
+// Package pkitest creates clusters and joins machines to them, for tests of communication between members.
 package pkitest
 
 import (
@@ -11,12 +11,12 @@ import (
 // Founder is the first member of a cluster.
 type Founder struct {
 	*pki.Identity
-	Dir     string // of its certificates
+	Dir     string // PKI directory
 	Cluster *pki.Cluster
 	Issuer  *pki.Issuer
 }
 
-// Found makes a cluster.
+// Found creates a cluster.
 func Found(t testing.TB, name string) *Founder {
 	t.Helper()
 	dir := t.TempDir()
@@ -32,7 +32,7 @@ func Found(t testing.TB, name string) *Founder {
 	return &Founder{Identity: id, Dir: dir, Cluster: c, Issuer: issuer}
 }
 
-// Join lets a machine in. The founder's port is open at that address.
+// Join adds a machine to the cluster. The founder must be listening at address.
 func (f *Founder) Join(t testing.TB, address, name string, role pki.Role) *pki.Identity {
 	t.Helper()
 	token, _, err := f.Issuer.Issue(name, role, address, time.Minute)
