@@ -1,7 +1,7 @@
-// Package auth is who may use the cluster's API from outside, and for what: users with one role each. It is
-// pure: a table that Raft replicates, changes in, refusals out.
+// Package auth defines the users of the cluster's API, each with one role. It is pure: a table that Raft replicates,
+// which applies or refuses changes.
 //
-// Who reaches the daemon's Unix socket is no user: that is root of a member, who may do everything anyway.
+// A client on the daemon's Unix socket is not a user. It is root on a member, who may do everything anyway.
 package auth
 
 import (
@@ -15,40 +15,43 @@ import (
 	"time"
 )
 
-// Role is what a user may do. Roles are no ladder: an auditor reads what an operator does, and does nothing.
+// Role determines what a user may do. Roles are not hierarchical: an auditor reads what an operator does, but changes
+// nothing.
 type Role string
 
 const (
-	Viewer        Role = "viewer"        // looks at the cluster and its guests
-	Auditor       Role = "auditor"       // a viewer who also reads the event log and who the users are
-	Operator      Role = "operator"      // runs guests: starts, stops, moves them, and reads the event log
+	Viewer        Role = "viewer"        // views the cluster and its guests
+	Auditor       Role = "auditor"       // a viewer who also reads the event log and the list of users
+	Operator      Role = "operator"      // starts, stops and moves guests, and reads the event log
 	Administrator Role = "administrator" // everything, users and members included
 )
 
-// Roles are all of them.
+// Roles lists all roles.
 var Roles = []Role{Viewer, Auditor, Operator, Administrator}
 
-// Valid says whether there is such a role.
+// Valid reports whether r is a known role.
 func (r Role) Valid() bool { return slices.Contains(Roles, r) }
 
-// User is one who may use the API.
+// User is a user of the API.
 type User struct {
 	Name string `json:"name"`
 	Role Role   `json:"role"`
-	// Hash is the SHA-256 of the secret in the user's token, hexadecimal. It needs neither salt nor a slow
-	// function: those protect what people think up, and nobody can guess, or tabulate, 256 random bits.
+	// Hash is the hexadecimal SHA-256 of the token's secret. It needs neither a salt nor a slow hash, because 256
+	// random bits cannot be guessed or tabulated.
 	Hash string `json:"hash"`
-	// CreatedUnix is when it was made, by the clock of the member that made it.
+	// CreatedUnix is the time of creation, by the clock of the member that created the user.
 	CreatedUnix int64 `json:"created_unix"`
-	// Key is the public key, hexadecimal, of what Token.Sign signs. Stored before level 2: it is missing.
+	// Key is the hexadecimal public key that verifies Token.Sign. It is empty for users stored before level 2.
 	Key string `json:"key,omitempty" level:"2"`
-	// ExpiresUnix is when the token ends; 0: never.
+	// ExpiresUnix is when the token expires; 0 means never.
 	ExpiresUnix int64 `json:"expires_unix,omitempty" level:"2"`
-	// RenewedUnix is when the token was made, where it is not the first.
+	// RenewedUnix is when the token was issued, unless it is the user's first.
 	RenewedUnix int64 `json:"renewed_unix,omitempty" level:"2"`
-	// First is the hash of the user's first token, where that was renewed. With the name it tells a user from a later one of that name.
+	// First is the hash of the user's first token, once that was renewed. It distinguishes the user from a later one of
+	// the same name.
 	First string `json:"first,omitempty" level:"2"`
-	// Former are the tokens that were renewed, oldest first. Each stays good until its own end, so that whoever uses it has time to change over.
+	// Former lists the replaced tokens, oldest first. Each stays valid until its own expiry, so that clients have time
+	// to switch.
 	Former []Former `json:"former,omitempty" level:"2"`
 }
 
@@ -59,15 +62,15 @@ type Former struct {
 	ExpiresUnix int64  `json:"expires_unix"`
 }
 
-// tokens are all that the user has had and that are not forgotten, the newest first.
+// tokens returns the user's current token, followed by the former ones.
 func (u User) tokens() []Former {
 	return append([]Former{{Hash: u.Hash, Key: u.Key, ExpiresUnix: u.ExpiresUnix}}, u.Former...)
 }
 
-// good says whether the token has not ended. The newest one may never end.
+// valid reports whether the token has not expired. Only the current token can be without expiry.
 func (f Former) good(now time.Time) bool { return f.ExpiresUnix == 0 || now.Unix() < f.ExpiresUnix }
 
-// Lifetime is how long the newest token is good, from when it was made; 0: for ever.
+// Lifetime returns the current token's period of validity, or 0 if it never expires.
 func (u User) Lifetime() time.Duration {
 	if u.ExpiresUnix == 0 {
 		return 0
@@ -75,19 +78,20 @@ func (u User) Lifetime() time.Duration {
 	return time.Duration(u.ExpiresUnix-cmp.Or(u.RenewedUnix, u.CreatedUnix)) * time.Second
 }
 
-// HasToken reports that the user was given a token. Who logs in with a password alone has one that ended when it was made.
+// HasToken reports whether the user was given a token. A password-only user has one that expired at creation.
 func (u User) HasToken() bool { return u.ExpiresUnix == 0 || u.ExpiresUnix > u.CreatedUnix }
 
 // HasValidToken reports whether the user's newest token has not expired.
 func (u User) HasValidToken(now time.Time) bool { return u.HasToken() && u.tokens()[0].good(now) }
 
-// Origin tells the user from an earlier or a later one of the same name. It is empty for a user of the directory or single sign-on.
+// Origin distinguishes the user from an earlier or later one of the same name. It is empty for a user of the directory
+// or single sign-on.
 func (u User) Origin() string { return u.first() }
 
-// first is the hash of the user's first token.
+// first returns the hash of the user's first token.
 func (u User) first() string { return cmp.Or(u.First, u.Hash) }
 
-// What begins the names of users and of members in the event log. Who comes through a Unix socket can't call himself so.
+// Prefixes of users and members as actors in the event log. A client on the Unix socket cannot claim them.
 const (
 	UserPrefix   = "user:"
 	MemberPrefix = "member:"
@@ -95,7 +99,7 @@ const (
 
 var nameSyntax = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$`)
 
-// ValidName says whether a name can be a user's.
+// ValidName reports whether name is a valid user name.
 func ValidName(name string) bool { return nameSyntax.MatchString(name) }
 
 func (u User) check() error {
@@ -130,8 +134,8 @@ func isHex(s string, bytes int) bool {
 // Change is one log entry. Exactly one of Add, Remove and Renew is set.
 type Change struct {
 	Add *User `json:"add,omitempty"`
-	// Remove names the user as well as the hash of the token that dies: a late copy of the entry does not
-	// touch a later user of the same name.
+	// Remove includes the hash of the user's token, so that a late duplicate of the entry does not affect a later user
+	// of the same name.
 	Remove   *User    `json:"remove,omitempty"`
 	Renew    *Renewal `json:"renew,omitempty" level:"2"`
 	Operator string   `json:"operator,omitempty"`
@@ -142,35 +146,35 @@ type Change struct {
 // Renewal gives a user a new token.
 type Renewal struct {
 	Name string `json:"name"`
-	// Replaces is the hash of the token that was the newest: of two renewals at once the second is refused.
+	// Replaces is the hash of the current token, so that the second of two concurrent renewals is refused.
 	Replaces    string `json:"replaces"`
 	Hash        string `json:"hash"`
 	Key         string `json:"key"`
 	ExpiresUnix int64  `json:"expires_unix,omitempty"`
-	// FormerUnix is until when the replaced token is good, unless it ends before.
+	// FormerUnix is when the replaced token expires, unless it was due to expire earlier.
 	FormerUnix int64 `json:"former_unix"`
-	// AtUnix is when this was ordered, by the clock of the member that proposes it: what had ended by then is forgotten.
+	// AtUnix is the time of the request, by the proposer's clock. Tokens that had expired by then are dropped.
 	AtUnix int64 `json:"at_unix"`
 }
 
 const (
 	usersMax = 256
-	// deadMax bounds the hashes that are remembered after their users: a late or replayed copy of an Add
-	// must not bring one back.
+	// maxTombstones bounds the remembered hashes of removed users, which keep a late or replayed Add from restoring
+	// one.
 	deadMax = 1024
-	// formerMax bounds the tokens of a user that are good beside the newest.
+	// maxFormerTokens bounds a user's valid tokens besides the current one.
 	formerMax = 4
 )
 
-// Table is all users. Its zero value is empty, and usable.
+// Table holds all users. Its zero value is an empty table.
 type Table struct {
 	Users map[string]User `json:"users,omitempty"` // by name
-	// Dead are the hashes of removed users, oldest first.
+	// Dead holds the token hashes of removed users, oldest first.
 	Dead []string `json:"dead,omitempty"`
 }
 
-// Apply carries out one change, or says why it is refused. A copy of a change that was applied counts as
-// applied, as long as the table is still its result.
+// Apply applies one change, or returns why it is refused. A duplicate of an applied change succeeds as long as the
+// table still reflects it.
 func (t *Table) Apply(c Change) (refused string) {
 	switch {
 	case c.Renew != nil && c.Add == nil && c.Remove == nil:
@@ -247,7 +251,7 @@ func (t *Table) renew(r Renewal) string {
 		return fmt.Sprintf("%d earlier tokens of user %q are still good; wait until one has ended, or remove the user", formerMax, r.Name)
 	}
 	if len(former) == 0 {
-		former = nil // as it is after a snapshot
+		former = nil // as after restoring a snapshot
 	}
 	u.First, u.Former = u.first(), former
 	u.Hash, u.Key, u.ExpiresUnix, u.RenewedUnix = r.Hash, r.Key, r.ExpiresUnix, r.AtUnix
@@ -258,7 +262,7 @@ func (t *Table) renew(r Renewal) string {
 	return ""
 }
 
-// List returns all users, by name.
+// List returns all users, sorted by name.
 func (t *Table) List() []User {
 	all := make([]User, 0, len(t.Users))
 	for _, u := range t.Users {
@@ -268,7 +272,7 @@ func (t *Table) List() []User {
 	return all
 }
 
-// Check says what is wrong with a table that was read from somewhere.
+// Check validates a table that was deserialized.
 func (t *Table) Check() error {
 	if len(t.Users) > usersMax || len(t.Dead) > deadMax {
 		return fmt.Errorf("%d users and %d that were removed; at most %d and %d are kept", len(t.Users), len(t.Dead), usersMax, deadMax)

@@ -22,25 +22,25 @@ const (
 	tokenMax    = 256 // characters
 )
 
-// ErrToken says that a text is no user's token.
+// ErrToken means that a string is not a valid user token.
 var ErrToken = errors.New("invalid user token: it is of another type, incomplete or modified")
 
-// Token is what a user shows. It names the cluster too, so that a client can tell whether it talks to the
-// right one before it shows the secret.
+// Token is a user's credential. It also identifies the cluster, so that a client can authenticate the server before
+// sending the secret.
 type Token struct {
 	CAFingerprint string // hexadecimal SHA-256 of the CA's certificate
 	Name          string
 	Secret        []byte
 }
 
-// NewToken draws a token, and makes the user who shows it.
+// NewToken generates a token and the user that it belongs to.
 func NewToken(caFingerprint, name string, role Role, nowUnix int64) (Token, User) {
 	t := Token{CAFingerprint: caFingerprint, Name: name, Secret: make([]byte, secretBytes)}
 	rand.Read(t.Secret) // never fails
 	return t, User{Name: name, Role: role, Hash: hex.EncodeToString(t.hash()), CreatedUnix: nowUnix, Key: t.publicKey()}
 }
 
-// Renew draws the token that follows the user's newest one. overlap is how long that one stays good.
+// Renew generates the successor of the user's current token, which stays valid for overlap.
 func (u User) Renew(caFingerprint string, now, expires time.Time, overlap time.Duration) (Token, Renewal) {
 	t, next := NewToken(caFingerprint, u.Name, u.Role, 0)
 	r := Renewal{Name: u.Name, Replaces: u.Hash, Hash: next.Hash, Key: next.Key, FormerUnix: now.Add(overlap).Unix(), AtUnix: now.Unix()}
@@ -55,7 +55,7 @@ func (t Token) hash() []byte {
 	return sum[:]
 }
 
-// String encodes the token. It holds a secret. Its characters are those that RFC 6750 allows behind "Bearer".
+// String encodes the token, including its secret, using only characters that RFC 6750 allows in a bearer token.
 func (t Token) String() string {
 	fp, _ := hex.DecodeString(t.CAFingerprint)
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(slices.Concat(fp, t.Secret, []byte(t.Name)))
@@ -81,11 +81,11 @@ func ParseToken(s string) (Token, error) {
 	return t, nil
 }
 
-// EndedError says that a token was good once. Only who has shown that very token gets to know it.
+// ExpiredError means that a token was once valid. It is returned only to a caller that has presented that token.
 type EndedError struct {
 	User User
 	At   time.Time
-	// Renewed says that the user has a later token.
+	// Renewed is true if the user has a newer token.
 	Renewed bool
 }
 
@@ -99,8 +99,8 @@ func (e *EndedError) Error() string {
 	return fmt.Sprintf("the token of user %s expired on %s: an administrator can renew it (`pollux user renew %s`)", e.User.Name, at, textfmt.Shell(e.User.Name))
 }
 
-// Who finds the user that a token belongs to: ErrToken where there is none, and an *EndedError where the token has ended. How long it takes
-// depends on the name in the token, which is no secret, and on nothing of the hashes.
+// Who returns the user that a token belongs to. The error is ErrToken if there is none, and an *ExpiredError if the
+// token has expired. Its running time depends on the token's user name, which is not secret, but not on the hashes.
 func (t *Table) Who(token Token, now time.Time) (User, error) {
 	u := t.Users[token.Name]
 	shown := token.hash()

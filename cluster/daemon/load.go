@@ -24,7 +24,7 @@ const (
 	loadCall = "load"
 	// maxLoadAge is the age at which a sample of this host's load is no longer reported.
 	loadStale = 15 * time.Second
-	// maxLoadPeers is how many members are asked for the samples that this one has missed.
+	// loadHelpers is how many members are asked for the samples that this one has missed.
 	loadHelpers = 2
 )
 
@@ -77,7 +77,7 @@ func (d *Daemon) askForLoad(ctx context.Context) {
 	}
 }
 
-// loadPeers returns up to maxLoadPeers other voters that are alive.
+// loadPeers returns up to loadHelpers other voters that are alive.
 func (d *Daemon) loadHelpers() []string {
 	names := slices.DeleteFunc(d.node.VoterNames(), func(name string) bool { return name == d.name || d.gossip.State(name) != gossip.Alive })
 	return names[:min(len(names), loadHelpers)]

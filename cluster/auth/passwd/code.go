@@ -17,24 +17,24 @@ import (
 const (
 	codeStep   = 30 // seconds
 	codeDigits = 6
-	// codeSkew is how many steps the clock of whoever shows a code may be ahead or behind.
+	// codeSkew is how many time steps the user's clock may be ahead or behind.
 	codeSkew    = 1
 	secretBytes = 20
 )
 
-// NewSecret draws the secret from which one-time codes follow.
+// NewSecret generates a TOTP secret.
 func NewSecret() []byte {
 	b := make([]byte, secretBytes)
 	rand.Read(b) // never fails
 	return b
 }
 
-// SecretText is a secret as people type it into a program that shows codes.
+// SecretText encodes a secret for typing into an authenticator app.
 func SecretText(secret []byte) string {
 	return base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(secret)
 }
 
-// ReadSecret is the secret that SecretText has written, in groups or not.
+// ParseSecret decodes the result of SecretText, ignoring white space.
 func ReadSecret(text string) ([]byte, error) {
 	secret, err := base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(strings.Join(strings.Fields(text), "")))
 	if err != nil || len(secret) != secretBytes {
@@ -43,10 +43,10 @@ func ReadSecret(text string) ([]byte, error) {
 	return secret, nil
 }
 
-// URI is what a program that shows codes wants to know, as text or as a QR code.
+// URI returns the otpauth URI for an authenticator app, to be shown as text or a QR code.
 func URI(cluster, user string, secret []byte) string {
 	label := url.PathEscape("Pollux " + cluster + ":" + user)
-	// Some programs take a plus sign for itself.
+	// Some apps take a plus sign literally.
 	issuer := strings.ReplaceAll(url.QueryEscape("Pollux "+cluster), "+", "%20")
 	return fmt.Sprintf("otpauth://totp/%s?secret=%s&issuer=%s", label, SecretText(secret), issuer)
 }
@@ -59,9 +59,9 @@ func codeAt(secret []byte, step int64) string {
 	return fmt.Sprintf("%0*d", codeDigits, n%1_000_000)
 }
 
-// CheckCode finds the step to which a code belongs, and which has to be later than the last one that was used.
+// CheckCode returns the time step that a code belongs to. The step must be later than last, the last one used.
 func CheckCode(secret []byte, code string, last int64, now time.Time) (step int64, ok bool) {
-	code = strings.Join(strings.Fields(code), "") // programs show it in groups
+	code = strings.Join(strings.Fields(code), "") // apps show it in groups
 	at := now.Unix() / codeStep
 	for s := at - codeSkew; s <= at+codeSkew; s++ {
 		if subtle.ConstantTimeCompare([]byte(codeAt(secret, s)), []byte(code)) == 1 && s > last && !ok {

@@ -1,7 +1,8 @@
-// Package passwd is how users prove who they are with a password and a one-time code. It is pure.
+// Package passwd authenticates users by password and one-time code. It is pure.
 //
-// The cluster does not keep a hash of a password but the public half of a key that follows from it. So it is as slow to guess, and a user who
-// has logged in signs his orders with it: no member can give one in the name of a user whose password it has not seen (package sessions).
+// The cluster stores not a password hash but the public half of a key derived from the password. That is just as slow
+// to brute-force, and lets a logged-in user sign operations: no member can act in the name of a user whose password it
+// has not seen (see package sessions).
 package passwd
 
 import (
@@ -18,38 +19,38 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Login is what the cluster keeps of a user's password: a document of the kind Kind, under the user's name.
+// Login is a user's stored password record: a document of kind Kind under the user's name.
 type Login struct {
-	// Of is which user of that name it belongs to: a later one gets nothing of it.
+	// Of is the user's origin, so that a later user of the same name does not inherit the record.
 	Of string `json:"of"`
 	Cost
 	Salt []byte `json:"salt"`
 	Key  []byte `json:"key"`
 	// ChangedUnix is when the password was set.
 	ChangedUnix int64 `json:"changed_unix"`
-	// Secret is what one-time codes are made with; missing: none are asked for.
+	// Secret is the TOTP secret. If it is empty, no one-time code is required.
 	Secret []byte `json:"secret,omitempty"`
 }
 
-// Kind are the documents that hold a Login.
+// Kind is the kind of the documents that hold a Login.
 const Kind = "login"
 
-// Cost is what one look at a password costs (Argon2id, RFC 9106).
+// Cost holds the parameters of one password check (Argon2id, RFC 9106).
 type Cost struct {
 	Passes    uint32 `json:"passes"`
 	MemoryKiB uint32 `json:"memory_kib"`
 }
 
-// UsualCost is a quarter of a second of one processor.
+// DefaultCost takes about a quarter of a second on one CPU.
 var UsualCost = Cost{Passes: 3, MemoryKiB: 64 << 10}
 
 const (
-	costMax = 1 << 20 // KiB
-	// PasswordMin and PasswordMax bound a password, in characters and in bytes.
+	costMax = 1 << 20
+	// PasswordMin is in characters, and PasswordMax in bytes.
 	PasswordMin, PasswordMax = 10, 1024
 )
 
-// CheckPassword says why a password can't be a user's.
+// CheckPassword returns an error if a password is not acceptable for the user.
 func CheckPassword(user, password string) error {
 	plain := norm.NFKC.String(password)
 	switch n := utf8.RuneCountInString(plain); {
@@ -67,7 +68,7 @@ func CheckPassword(user, password string) error {
 	return nil
 }
 
-// New makes the Login of a user from his new password.
+// New returns the Login for a user's new password.
 func New(u auth.User, password string, cost Cost, now time.Time) Login {
 	l := Login{Of: u.Origin(), Cost: cost, Salt: make([]byte, 16), ChangedUnix: now.Unix()}
 	rand.Read(l.Salt) // never fails
@@ -76,12 +77,12 @@ func New(u auth.User, password string, cost Cost, now time.Time) Login {
 }
 
 func (l Login) key(password string) ed25519.PrivateKey {
-	// The same characters can be typed in several ways.
+	// Normalize, because the same characters can be typed in several ways.
 	seed := argon2.IDKey([]byte(norm.NFKC.String(password)), l.Salt, max(l.Passes, 1), min(l.MemoryKiB, costMax), 1, ed25519.SeedSize)
 	return ed25519.NewKeyFromSeed(seed)
 }
 
-// Prove tells whether a password is the user's. The Signer signs in his name.
+// Prove reports whether password is the user's, and returns a Signer that signs in the user's name.
 func (l Login) Prove(user, password string) (auth.Signer, bool) {
 	k := l.key(password)
 	return signer{user, k}, k.Public().(ed25519.PublicKey).Equal(ed25519.PublicKey(l.Key))

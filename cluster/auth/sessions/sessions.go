@@ -1,11 +1,13 @@
-// Package sessions is how a user who has logged in is known afterwards, by every member of the cluster and without asking another one. It is
-// pure: times and the means to check signatures come from the caller.
+// Package sessions implements login sessions that every member can verify without asking another. It is pure: the
+// caller supplies the time and the signature checks.
 //
-// A session has a key of its own. Its public half stands in the grant, which the user's own key has signed, where he has one (that of his
-// token, or the one that follows from his password), and in the lease, which a member has signed after it had checked all that he had to show.
-// Nobody can therefore make a session for a user whose secret he has not seen, and nobody who has only the secret can leave out the rest.
+// A session has its own key pair. The public key is in the grant, which is signed by the user's key if there is one
+// (derived from the token or the password). The grant is in the lease, which a member signs after it has checked all
+// the user's credentials. So a session cannot be forged without the user's secret, and the secret alone cannot bypass
+// the other checks.
 //
-// The session's secret stays with whoever uses it and with the member that he talks to. Orders that go to another member are signed with it.
+// The session's private key is known only to the client and the member that it connects to. It signs the operations
+// that are forwarded to other members.
 package sessions
 
 import (
@@ -23,16 +25,16 @@ import (
 )
 
 const (
-	// Prefix begins the text of every session.
+	// Prefix starts every encoded session.
 	Prefix = "pollux-session1."
-	// Longest is how long a session lasts, and Idle how long it lasts without being used. Where nothing can be changed by it, it may be granted
-	// for longer, up to ScreenLongest, and goes on for as long as its page is open.
+	// MaxLifetime is how long a session lasts, and IdleTimeout how long it lasts unused. A read-only session may be
+	// granted for up to MaxKioskLifetime, and stays active while its page is open.
 	Longest       = 12 * time.Hour
 	ScreenLongest = 366 * 24 * time.Hour
 	Idle          = 30 * time.Minute
-	// renewAfter is how much of the idle time has to be over before a lease is renewed.
+	// renewAfter is how much of IdleTimeout must pass before a lease is renewed.
 	renewAfter = time.Minute
-	// skew is how far ahead the clock of the member that has granted a session may be.
+	// maxClockSkew is how far ahead the granting member's clock may be.
 	skew = 5 * time.Minute
 
 	textMax = 6 << 10
@@ -42,13 +44,13 @@ const (
 )
 
 var (
-	// ErrSession says that a text is no session.
+	// ErrSession means that a string is not a valid session.
 	ErrSession = errors.New("invalid session: it is incomplete or was modified")
-	// ErrEnded says that a session was good once.
+	// ErrEnded means that a session was once valid.
 	ErrEnded = errors.New("the session has ended: log in again")
 )
 
-// Ways to log in.
+// Login methods.
 const (
 	ByToken     = "token"
 	ByPassword  = "password"
@@ -56,50 +58,51 @@ const (
 	ByProvider  = "provider"
 )
 
-// Grant is what stays the same for as long as a session lasts.
+// Grant is the immutable part of a session.
 type Grant struct {
 	ID   string `json:"id"`
 	User string `json:"user"`
-	// Way is how the user has logged in. It says whose signature there has to be.
+	// Way is the login method. It determines which signature is required.
 	Way string `json:"way"`
-	// Role is the user's, where a directory or a provider has named it. Users that the cluster knows have the role that it knows.
+	// Role is set if a directory or provider has supplied it. A local user has the role stored in the cluster.
 	Role auth.Role `json:"role,omitempty"`
 	Key  []byte    `json:"key"`
-	// Begun and Ends are seconds since 1970, by the clock of the member that has granted it.
+	// Begun and Ends are Unix times, by the granting member's clock.
 	Begun int64 `json:"begun"`
 	Ends  int64 `json:"ends"`
-	// From is the address from which the user has logged in, and At the member where.
+	// From is the client's address at login, and At the member that handled the login.
 	From string `json:"from,omitempty"`
 	At   string `json:"at,omitempty"`
-	// Cluster is the fingerprint of the cluster's CA: a client shows the session to members of that cluster alone.
+	// Cluster is the fingerprint of the cluster's CA. A client sends the session only to members of that cluster.
 	Cluster string `json:"cluster,omitempty"`
-	// Seen is the index of the log that this member had reached. It tells whether something was ended since, whatever clocks say.
+	// Seen is the granting member's log index at login. It orders the session against later revocations without relying
+	// on clocks.
 	Seen uint64 `json:"seen,omitempty"`
 }
 
 // lease is what a member signs.
 type lease struct {
 	Grant json.RawMessage `json:"grant"`
-	// Word is the signature of the user's own key; missing where he has none.
+	// Word is the signature by the user's own key, if the user has one.
 	Word  []byte `json:"word,omitempty"`
 	Until int64  `json:"until"`
 }
 
-// Session is one that was opened or made.
+// Session is a session that was created or verified.
 type Session struct {
 	Grant
-	// Until is when it ends if it is not used.
+	// Until is when the session expires if it is not used.
 	Until time.Time
 
 	lease  lease
 	signed pki.Signed
-	key    ed25519.PrivateKey // nil: it came without its secret
+	key    ed25519.PrivateKey // nil if it was received without its secret
 }
 
-// Seal signs something as a member, as pki.Identity does.
+// SignFunc signs as a member, like pki.Identity.Sign.
 type Seal func(purpose string, body []byte) (pki.Signed, error)
 
-// New makes a session that has to be sealed. own signs in the name of the user; nil: he has no key.
+// New creates a session, which Renew must then sign. own signs in the user's name, and is nil if the user has no key.
 func New(g Grant, own auth.Signer, now time.Time) (*Session, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -120,7 +123,7 @@ func New(g Grant, own auth.Signer, now time.Time) (*Session, error) {
 	return s, nil
 }
 
-// Renew has a member say that the session was used now. The caller has opened or made it.
+// Renew extends the lease from now and signs it. The caller must have created or verified the session.
 func (s *Session) Renew(seal Seal, now time.Time) error {
 	l := s.lease
 	l.Until = min(now.Add(Idle).Unix(), s.Ends)
@@ -136,10 +139,10 @@ func (s *Session) Renew(seal Seal, now time.Time) error {
 	return nil
 }
 
-// OfScreen reports that the session is for a page that stays open, and which nobody uses.
+// IsKiosk reports whether the session is for an unattended page that stays open.
 func (s *Session) OfScreen() bool { return time.Duration(s.Ends-s.Begun)*time.Second > Longest }
 
-// Stale reports that a session which is used now should be renewed.
+// NeedsRenewal reports whether a session that is used now should be renewed.
 func (s *Session) Stale(now time.Time) bool {
 	return s.Until.Unix() < s.Ends && now.Add(Idle-renewAfter).After(s.Until)
 }
@@ -149,13 +152,13 @@ type text struct {
 	Seed  []byte     `json:"seed,omitempty"`
 }
 
-// String is what the user shows. It holds the secret.
+// String returns the credential that the user presents. It includes the secret.
 func (s *Session) String() string {
-	b, _ := json.Marshal(text{s.signed, s.key.Seed()}) // which can't fail
+	b, _ := json.Marshal(text{s.signed, s.key.Seed()}) // cannot fail
 	return Prefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// ClusterOf tells for which cluster a session is, as a client that can't judge it needs to know.
+// ClusterOf returns the CA fingerprint in a session without verifying it, for clients.
 func ClusterOf(shown string) (string, error) {
 	var t text
 	var l lease
@@ -173,17 +176,18 @@ func (s *Session) Sign(purpose string, body []byte) auth.Signed {
 	return auth.Signed{User: s.User, Body: body, Signature: auth.SignWith(s.key, purpose, body), Session: public}
 }
 
-// Judge is what a member knows of sessions.
+// Verifier verifies sessions against a member's state.
 type Judge struct {
-	// Open verifies what a member has signed, as pki.Identity does.
+	// Open verifies a member's signature, like pki.Identity.Open.
 	Open func(purpose string, s pki.Signed) (pki.Peer, error)
-	// Own finds the user who has signed a grant, or whom a directory has named. Its error says that he has not, or can't log in that way any more.
+	// VerifyUser returns the user who has signed a grant, or whom a directory has vouched for. It returns an error if
+	// the signature is invalid or the user can no longer log in that way.
 	Own func(g Grant, purpose string, word auth.Signed) (auth.User, error)
-	// Ended reports that a session was ended before its time.
+	// Ended reports whether a session was ended early.
 	Ended func(id string) bool
 }
 
-// Parse opens the text that a user shows.
+// Parse verifies the session that a user presents.
 func (j Judge) Parse(shown string, now time.Time) (*Session, auth.User, error) {
 	b64, ok := strings.CutPrefix(shown, Prefix)
 	if !ok || len(shown) > textMax {
@@ -207,7 +211,7 @@ func (j Judge) Parse(shown string, now time.Time) (*Session, auth.User, error) {
 	return s, u, nil
 }
 
-// Signer tells who has signed something with the key of a session.
+// Signer verifies a signature made with a session's key, and returns the user.
 func (j Judge) Signer(purpose string, signed auth.Signed, now time.Time) (auth.User, error) {
 	s, u, _, err := j.open(signed.Session, now)
 	if err != nil {

@@ -8,13 +8,13 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// Directories answer "invalid credentials" also to whoever shows the right password and may not log in all the same. Why, they say in the text
-// beside it.
+// Directories also return "invalid credentials" if the password is right but the account may not log in. The reason is
+// in the diagnostic message.
 
-// reason finds the Win32 error in what a domain controller of Active Directory says.
+// adErrorCode extracts the Win32 error from an Active Directory diagnostic message.
 var reason = regexp.MustCompile(`AcceptSecurityContext error, data ([0-9a-fA-F]+)`)
 
-// reasons are those Win32 errors, hexadecimal, that are about the account. All others mean a wrong name or password.
+// accountErrors holds the hexadecimal Win32 errors that concern the account. All others mean a wrong name or password.
 var reasons = map[string]string{
 	"530": "your account may not log in at this time",
 	"531": "your account may not log in from this machine: the directory limits it to certain workstations",
@@ -25,7 +25,7 @@ var reasons = map[string]string{
 	"775": "your account is locked after too many wrong passwords. Wait, or ask a directory administrator to unlock it",
 }
 
-// closed says why a directory does not take a password for a reason of the account's; "": it does not say so.
+// accountProblem returns why a bind failed because of the account's state, or "" if the error gives no such reason.
 func closed(err error) string {
 	var e *ldap.Error
 	if !errors.As(err, &e) || e.Err == nil {

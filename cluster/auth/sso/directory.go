@@ -1,5 +1,5 @@
-// Package sso asks others who a user is: the site's directory (LDAP), or its provider of single sign-on (OpenID Connect). Both name groups,
-// and the configuration gives groups their roles.
+// Package sso authenticates users against the site's LDAP directory or its OpenID Connect provider. Both supply groups,
+// which the configuration maps to roles.
 package sso
 
 import (
@@ -21,19 +21,19 @@ import (
 )
 
 var (
-	// ErrRefused says that the name or the password is wrong, and not which of them.
+	// ErrRefused means that the name or password is wrong, without revealing which.
 	ErrRefused = errors.New("the name, the password or the one-time code is wrong")
-	// ErrNoRole says that somebody is who he says, and has no business here.
+	// ErrNoRole means that the user is authenticated but has no role.
 	ErrNoRole = errors.New("none of your groups has a role in Pollux: an administrator can give it one (login in pollux.toml)")
-	// ErrManyGroups says that nobody can tell which groups somebody is in.
+	// ErrManyGroups means that the provider has omitted the user's groups because there are too many.
 	ErrManyGroups = errors.New("your groups are not known")
-	// ErrAccount says that the directory knows somebody, and lets him in no more, or not now.
+	// ErrAccount means that the account exists but may not log in, for now or for good.
 	ErrAccount = errors.New("the directory denied the login")
-	// ErrAway says that the directory or the provider can't be asked.
+	// ErrUnavailable means that the directory or provider cannot be queried.
 	ErrAway = errors.New("is unavailable; users with a local Pollux password can still log in")
 )
 
-// askTime bounds each question to a server.
+// requestTimeout bounds each request to a server.
 const askTime = 5 * time.Second
 
 // Directory is the site's LDAP directory.
@@ -42,14 +42,14 @@ type Directory struct {
 	secrets func(path string) (map[string]string, error)
 }
 
-// NewDirectory makes a Directory. secrets reads a secrets_file, anew for each question.
+// NewDirectory returns a Directory. secrets reads a secrets_file, and is called for each login.
 func NewDirectory(c config.LDAP, secrets func(path string) (map[string]string, error)) *Directory {
 	return &Directory{c, secrets}
 }
 
-// Prove finds out whether a name and a password belong together, and which role the user's groups have.
+// Prove verifies a name and password, and returns the user with the role of their groups.
 func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User, error) {
-	if !auth.ValidName(name) || password == "" { // with an empty one a server lets anybody in, as nobody
+	if !auth.ValidName(name) || password == "" { // an empty password would succeed as an anonymous bind
 		return auth.User{}, ErrRefused
 	}
 	conn, err := d.connect(ctx)
@@ -104,7 +104,8 @@ func (d *Directory) Prove(ctx context.Context, name, password string) (auth.User
 	return auth.User{Name: name, Role: role}, nil
 }
 
-// noRole tells somebody which groups were looked at. Most often the configuration writes one of them in another way.
+// noRole returns ErrNoRole with the groups that were considered. Usually the configuration spells one of them
+// differently.
 func noRole(groups []string, says string) error {
 	const most, longest = 5, 100
 	var some []string
@@ -128,7 +129,7 @@ func (d *Directory) search(filter string, most int, attributes ...string) *ldap.
 	return ldap.NewSearchRequest(d.c.Base, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, most, int(askTime.Seconds()), false, filter, attributes, nil)
 }
 
-// connect finds a server that answers, and is somebody there who may search.
+// connect connects to the first server that responds, and binds as the search account if one is configured.
 func (d *Directory) connect(ctx context.Context) (*ldap.Conn, error) {
 	roots, err := trusted(d.c.CAFile)
 	if err != nil {
@@ -183,10 +184,10 @@ func open(ctx context.Context, text string, roots *x509.CertPool) (*ldap.Conn, e
 	return conn, nil
 }
 
-// caFileMax leaves room for a bundle of all public CAs, in bytes.
+// maxCAFileBytes is large enough for a bundle of all public CAs.
 const caFileMax = 4 << 20
 
-// trusted are the CAs of a file; nil: those that this machine trusts anyway.
+// loadRoots reads the CAs in a file. If path is "" it returns nil, which means the system's roots.
 func trusted(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
@@ -202,7 +203,7 @@ func trusted(path string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// best is the most powerful role of those groups that a user is in.
+// highestRole returns the most privileged role among the user's groups.
 func best(roles map[string]auth.Role, in func(group string) bool) (auth.Role, bool) {
 	for _, r := range []auth.Role{auth.Administrator, auth.Operator, auth.Auditor, auth.Viewer} {
 		for group, role := range roles {

@@ -21,45 +21,45 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Provider is the site's single sign-on, by OpenID Connect's code flow with PKCE.
+// Provider is the site's single sign-on provider, used through OpenID Connect's authorization code flow with PKCE.
 type Provider struct {
 	c       config.OIDC
 	secrets func(path string) (map[string]string, error)
 
 	mu    sync.Mutex
-	known *oidc.Provider // what it says of itself; nil: it was not asked yet
+	known *oidc.Provider // cached discovery document; nil before the first request
 	at    time.Time
 }
 
-// askAgain is how long it counts what the provider says of itself.
+// discoveryTTL is how long the provider's discovery document is cached.
 const askAgain = time.Hour
 
-// NewProvider makes a Provider. secrets reads a secrets_file.
+// NewProvider returns a Provider. secrets reads a secrets_file.
 func NewProvider(c config.OIDC, secrets func(path string) (map[string]string, error)) *Provider {
 	return &Provider{c: c, secrets: secrets}
 }
 
-// Button is what the login page says.
+// Button returns the label of the login page's button.
 func (p *Provider) Button() string { return p.c.Button }
 
-// Pending is a login for which the provider has been asked. The browser keeps it.
+// Pending is a login in progress at the provider. The browser stores it.
 type Pending struct {
 	State    string
 	Nonce    string
 	Verifier string
-	Next     string // the page that was wanted
-	Back     string // where the provider sends the browser back to
+	Next     string // the page originally requested
+	Back     string // the redirect URL
 }
 
-// ErrNotBegun says that a browser comes back from a login that it has not begun here.
+// ErrNotStarted means that a browser has returned from a login that it did not start here.
 var ErrNotBegun = fmt.Errorf("%w: this login was not started here; start again", ErrRefused)
 
-// Began reports that a provider's answer belongs to this login.
+// Matches reports whether the state in a provider's response belongs to this login.
 func (w Pending) Began(state string) bool {
 	return w.State != "" && subtle.ConstantTimeCompare([]byte(w.State), []byte(state)) == 1
 }
 
-// Begin tells where the browser has to go. back is the address of this member to which the provider sends it back.
+// Begin returns the URL to redirect the browser to. back is this member's redirect URL.
 func (p *Provider) Begin(ctx context.Context, back, next string) (string, Pending, error) {
 	w := Pending{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Next: next, Back: back}
 	o, _, _, err := p.ask(ctx, back)
@@ -69,7 +69,7 @@ func (p *Provider) Begin(ctx context.Context, back, next string) (string, Pendin
 	return o.AuthCodeURL(w.State, oidc.Nonce(w.Nonce), oauth2.S256ChallengeOption(w.Verifier)), w, nil
 }
 
-// Finish finds out who has logged in at the provider, by what it has sent the browser back with.
+// Finish exchanges the authorization code and returns the user who has logged in.
 func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, code string) (auth.User, error) {
 	if !w.Began(state) {
 		return auth.User{}, ErrNotBegun
@@ -95,7 +95,8 @@ func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, co
 		return auth.User{}, fmt.Errorf("read the user's claims: %w", err)
 	}
 	if claims[p.c.NameClaim] == nil || claims[p.c.RolesClaim] == nil {
-		// Many providers say these only where they are asked once more. The library does not compare whom both answers are about.
+		// Many providers return these claims only from the UserInfo endpoint. The library does not compare the subjects
+		// of the two responses.
 		more, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
 		if err == nil && more.Subject == token.Subject {
 			said := map[string]any{}
@@ -109,10 +110,10 @@ func (p *Provider) Finish(ctx context.Context, back string, w Pending, state, co
 	return p.user(claims)
 }
 
-// user is whom the provider's claims are about.
+// user returns the user that the provider's claims describe.
 func (p *Provider) user(claims map[string]any) (auth.User, error) {
 	text, _ := claims[p.c.NameClaim].(string)
-	// Many providers name users by an address of mail. Its whole text counts: jane is somebody else in another domain.
+	// Many providers name users by email address. Keep the domain: jane in another domain is another person.
 	name := strings.ReplaceAll(strings.ToLower(text), "@", "_")
 	if !auth.ValidName(name) {
 		return auth.User{}, fmt.Errorf("the provider's claim %s is %q, which is not a valid user name; login.oidc.name_claim selects another claim", p.c.NameClaim, text)
@@ -134,7 +135,7 @@ func (p *Provider) user(claims map[string]any) (auth.User, error) {
 			"Token configuration, groups claim, \"Groups assigned to the application\"), or use app roles with login.oidc.roles_claim = \"roles\"", ErrManyGroups)
 	}
 	role, ok := best(p.c.Roles, func(group string) bool {
-		// Keycloak names groups by their paths, unless it is told otherwise. The path of a group below another one has a further slash.
+		// Keycloak names groups by their paths by default. A subgroup's path has a further slash.
 		return slices.Contains(groups, group) || !strings.Contains(group, "/") && slices.Contains(groups, "/"+group)
 	})
 	if !ok {
@@ -143,13 +144,14 @@ func (p *Provider) user(claims map[string]any) (auth.User, error) {
 	return auth.User{Name: name, Role: role}, nil
 }
 
-// leftOut reports that a provider has a claim and did not tell it, because it is too long (OpenID Connect Core, section 5.6.2, and Entra ID).
+// claimOmitted reports whether the provider has omitted a claim because it is too long (OpenID Connect Core, section
+// 5.6.2, and Entra ID).
 func leftOut(claims map[string]any, claim string) bool {
 	elsewhere, _ := claims["_claim_names"].(map[string]any)
 	return elsewhere[claim] != nil || claims["has"+claim] != nil
 }
 
-// ask finds out how to talk to the provider. The context that it returns is for doing so.
+// discover returns the OAuth configuration, the provider, and the context to use for requests to it.
 func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.Provider, context.Context, error) {
 	roots, err := trusted(p.c.CAFile)
 	if err != nil {
@@ -172,7 +174,7 @@ func (p *Provider) ask(ctx context.Context, back string) (*oauth2.Config, *oidc.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.known == nil || time.Since(p.at) > askAgain {
-		// The library keeps the context for later questions about keys.
+		// The library keeps the context for fetching keys later.
 		known, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), client), p.c.Issuer)
 		if err != nil && p.known == nil {
 			return nil, nil, nil, errors.Join(fmt.Errorf("the single sign-on provider %w", ErrAway), err)

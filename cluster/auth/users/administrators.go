@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// remainingMax limits the administrators that a removal lists in its log entry.
+// maxRemaining limits the administrators that a removal lists in its log entry.
 const remainingMax = 16
 
 // administrators returns the origins of the local administrators who have a password or a valid token, except for one user.
@@ -21,8 +21,9 @@ func (s *Users) administrators(except string) (origins []string) {
 	return origins[:min(len(origins), remainingMax)]
 }
 
-// CheckRemove returns the user to remove, and the administrators of whom one must remain. It refuses to remove the last one, unless the caller
-// keeps access without local users: root on a member, or an administrator from the directory or single sign-on.
+// CheckRemove returns the user to remove, and the administrators of whom one must remain. It refuses to remove the last
+// one, unless the caller keeps access without local users: root on a member, or an administrator from the directory or
+// single sign-on.
 func (s *Users) CheckRemove(ctx context.Context, name string) (u auth.User, remaining []string, err error) {
 	caller, remote := ctx.Value(auth.CallerKey{}).(auth.User)
 	if u, err = s.Find(name); err != nil || u.Role != auth.Administrator || !remote || caller.Origin() == "" {
@@ -34,8 +35,8 @@ func (s *Users) CheckRemove(ctx context.Context, name string) (u auth.User, rema
 	return u, remaining, err
 }
 
-// CheckShadow refuses a local user that would take the administrator role from the caller while no local administrator can log in.
-// A local user hides the directory or single sign-on account of the same name.
+// CheckShadow refuses a local user that would take the administrator role from the caller while no local administrator
+// can log in. A local user hides the directory or single sign-on account of the same name.
 func (s *Users) CheckShadow(ctx context.Context, name string, role auth.Role) error {
 	if caller, _ := ctx.Value(auth.CallerKey{}).(auth.User); caller.Name == name && role != auth.Administrator && len(s.administrators("")) == 0 {
 		return errLastAdministrator(name)

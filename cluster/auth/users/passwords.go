@@ -15,25 +15,25 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// ErrLogin says that a name, a password or a one-time code is wrong, and not which of them.
+// ErrLogin means that the name, password or one-time code is wrong, without revealing which.
 var ErrLogin = errors.New("the name, the password or the one-time code is wrong")
 
 // ErrCodeRequired refuses a token where only a login with a one-time code is enough.
 var ErrCodeRequired = errdefs.Errorf("this user must give a one-time code, so the token is valid only for API requests: log in with the password and a code")
 
-// usedCodeKind are the documents that say which one-time code was the last that a user has shown.
+// usedCodeKind is the kind of the documents that record each user's last one-time code.
 const usedCodeKind = "used-code"
 
 type usedCode struct {
 	Step int64 `json:"step"`
-	// Mark is another one each time. Of two members that take the same code at the same moment, one is refused.
+	// Mark is random, so that if two members accept the same code concurrently, one of their writes is refused.
 	Mark string `json:"mark"`
 }
 
-// codeTime bounds the wait for the others to know that a code was used. Without a majority this member alone knows.
+// codeCommitTimeout bounds the wait to commit that a code was used. Without a quorum only this member records it.
 const codeTime = 3 * time.Second
 
-// login finds what the cluster keeps of a user's password.
+// login returns the stored password record of a user, its document, and whether the user has one.
 func (s *Users) login(u auth.User) (passwd.Login, docstore.Document, bool) {
 	d := s.node.Document(passwd.Kind, u.Name)
 	if d.Version == 0 {
@@ -43,7 +43,7 @@ func (s *Users) login(u auth.User) (passwd.Login, docstore.Document, bool) {
 	return l, d, err == nil && l.Of == u.Origin()
 }
 
-// Ways tells how a user can log in: with a token, with a password, and whether a one-time code is asked for then.
+// LoginMethods reports whether a user has a token and a password, and whether the password needs a one-time code.
 func (s *Users) Ways(u auth.User) (token, password, code bool) {
 	l, _, has := s.login(u)
 	return u.HasToken(), has, has && len(l.Secret) > 0
@@ -55,13 +55,13 @@ func (s *Users) RequiresCode(u auth.User) bool {
 	return code
 }
 
-// AddWithPassword makes a user who has a password, and no token until he is given one.
+// AddWithPassword creates a user who has a password but no token yet.
 func (s *Users) AddWithPassword(ctx context.Context, name string, role auth.Role, password, operator string) (auth.User, error) {
 	if err := errors.Join(s.CheckAdd(name, role, time.Time{}), s.CheckPassword(name, password)); err != nil {
 		return auth.User{}, err
 	}
 	_, u := auth.NewToken(s.caFingerprint, name, role, time.Now().Unix())
-	u.ExpiresUnix = u.CreatedUnix // nobody has it
+	u.ExpiresUnix = u.CreatedUnix // the token is discarded
 	detail := map[string]any{"name": name, "role": string(role), "password": true}
 	if err := s.operators.Record(ctx, operator, "", "add a user", detail); err != nil {
 		return u, err
@@ -76,7 +76,7 @@ func (s *Users) AddWithPassword(ctx context.Context, name string, role auth.Role
 	return u, nil
 }
 
-// CheckPassword says why a user can't have a password.
+// CheckPassword returns an error if the user cannot be given this password.
 func (s *Users) CheckPassword(name, password string) error {
 	if err := passwd.CheckPassword(name, password); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -84,7 +84,8 @@ func (s *Users) CheckPassword(name, password string) error {
 	return s.node.CheckLevel(lifeLevel)
 }
 
-// SetPassword gives a user a password, or another one. It ends the sessions that were begun with the one before. One-time codes stay.
+// SetPassword sets or changes a user's password, which ends the sessions started with the previous one. The secret for
+// one-time codes is kept.
 func (s *Users) SetPassword(ctx context.Context, name, password, operator string) (auth.User, error) {
 	u, err := s.Find(name)
 	if err == nil {
@@ -104,7 +105,7 @@ func (s *Users) SetPassword(ctx context.Context, name, password, operator string
 	return u, s.post(ctx, d, l, operator)
 }
 
-// Own is the signer that follows from a user's password.
+// PasswordSigner verifies a user's password and returns the signer derived from it.
 func (s *Users) Own(u auth.User, password string) (auth.Signer, error) {
 	l, _, has := s.login(u)
 	own, ok := l.Prove(u.Name, password)
@@ -114,7 +115,7 @@ func (s *Users) Own(u auth.User, password string) (auth.Signer, error) {
 	return own, nil
 }
 
-// CheckCodes says why a user can't be asked for one-time codes.
+// CheckCodes returns an error if one-time codes cannot be enabled for a user.
 func (s *Users) CheckCodes(name string) (auth.User, error) {
 	u, err := s.Find(name)
 	if err != nil {
@@ -130,7 +131,7 @@ func noPassword(name string) error {
 	return fmt.Errorf("%w: user %q has no password, which one-time codes require", errdefs.ErrRefused, name)
 }
 
-// SetCodes has a user be asked for one-time codes, which follow from a new secret; or, where off says so, for none any more.
+// SetCodes enables one-time codes for a user with a new secret, or disables them if off is true.
 func (s *Users) SetCodes(ctx context.Context, name string, off bool, operator string) (secret []byte, err error) {
 	if !off {
 		secret = passwd.NewSecret()
@@ -138,8 +139,8 @@ func (s *Users) SetCodes(ctx context.Context, name string, off bool, operator st
 	return secret, s.SetSecret(ctx, name, secret, "", operator)
 }
 
-// SetSecret has a user be asked for the one-time codes that follow from a secret; without one for none any more. A new secret ends the
-// user's sessions, except the one with the ID verified, which has given a code of that secret.
+// SetSecret sets a user's secret for one-time codes. An empty secret disables them. A new secret ends the user's
+// sessions, except the one with the ID verified, which has given a code of that secret.
 func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verified, operator string) error {
 	u, err := s.Find(name)
 	if err != nil {
@@ -163,13 +164,13 @@ func (s *Users) SetSecret(ctx context.Context, name string, secret []byte, verif
 	return nil
 }
 
-// post replaces old, the document from which l was made: if somebody has changed it since, l does not know of that, and is refused.
+// post replaces old, the document that l was derived from. It is refused if the document has changed since.
 func (s *Users) post(ctx context.Context, old docstore.Document, l passwd.Login, operator string) error {
 	return s.node.Post(ctx, old, l, operations.Name(operator))
 }
 
-// Prove finds the user of a name and a password. What it costs does not depend on whether there is such a user. The error is ErrLogin unless
-// this member can't tell.
+// Prove authenticates a name, password and one-time code. Its cost does not depend on whether the user exists. The
+// error is ErrLogin unless this member has not caught up.
 func (s *Users) Prove(ctx context.Context, name, password, code string) (auth.User, auth.Signer, error) {
 	if !s.node.Current() {
 		return auth.User{}, nil, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
@@ -191,12 +192,12 @@ func (s *Users) Prove(ctx context.Context, name, password, code string) (auth.Us
 	return u, own, nil
 }
 
-// useCode takes a one-time code once, whatever member it is shown to.
+// useCode consumes a one-time code, so that it is accepted only once in the whole cluster.
 func (s *Users) useCode(ctx context.Context, name string, secret []byte, code string) error {
 	s.codes.Lock()
 	defer s.codes.Unlock()
 	d := s.node.Document(usedCodeKind, name)
-	last, _ := docstore.Read[usedCode](d) // none: 0
+	last, _ := docstore.Read[usedCode](d) // zero if there is none
 	step, ok := passwd.CheckCode(secret, code, max(last.Step, s.used[name]), time.Now())
 	if !ok {
 		return ErrLogin
@@ -208,7 +209,7 @@ func (s *Users) useCode(ctx context.Context, name string, secret []byte, code st
 	ctx, cancel := context.WithTimeout(ctx, codeTime)
 	defer cancel()
 	err := s.node.Post(ctx, d, usedCode{step, rand.Text()}, "")
-	if errors.Is(err, errdefs.ErrRefused) { // another member has taken one at the same moment
+	if errors.Is(err, errdefs.ErrRefused) { // another member has accepted a code concurrently
 		return ErrLogin
 	}
 	return nil

@@ -14,16 +14,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Known reports that the cluster has a user of that name.
+// Known reports whether the cluster has a user of that name.
 func (s *Users) Known(name string) bool {
 	_, known := s.user(name)
 	return known
 }
 
-// ListSession has all members know of a new session. Of a user's sessions only the newest ones go on. Where that fails, TellLate does it later.
+// ListSession registers a new session in Raft, and keeps only the user's newest sessions, up to most. If registration
+// fails, CommitPending retries it.
 func (s *Users) ListSession(ctx context.Context, g sessions.Grant, most int) error {
 	if level, _ := s.node.Level(); level < lifeLevel {
-		return nil // it can't be listed yet, and ends by itself
+		return nil // sessions cannot be registered at this level; it will expire
 	}
 	if err := s.node.ListSession(ctx, g); err != nil {
 		s.late.add(g, false)
@@ -32,10 +33,11 @@ func (s *Users) ListSession(ctx context.Context, g sessions.Grant, most int) err
 	return s.node.KeepNewest(ctx, g.User, most)
 }
 
-// lateMost bounds the sessions that the other members are still to be told of. Others are told of once they are used again.
+// maxPendingSessions bounds the sessions that await registration. Any others are queued when they are next used.
 const lateMost = 256
 
-// late is what not all members know of, as there was no majority: sessions that began, and those that their users have ended here.
+// pendingSessions holds the changes that could not be committed for lack of a quorum: new sessions, and those that
+// their users have ended on this member.
 type late struct {
 	mu  sync.Mutex
 	all map[string]lateSession // by id
@@ -69,7 +71,7 @@ func (l *late) list() []lateSession {
 	return slices.Collect(maps.Values(l.all))
 }
 
-// told forgets a session of which all members know now, unless it was ended meanwhile.
+// markCommitted removes a committed session, unless it was ended meanwhile.
 func (l *late) told(s lateSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,14 +80,14 @@ func (l *late) told(s lateSession) {
 	}
 }
 
-// EndLate ends a session here, and everywhere else as soon as there is a majority.
+// EndLocally ends a session on this member now, and on the others once there is a quorum.
 func (s *Users) EndLate(g sessions.Grant) {
 	s.late.add(g, true)
 	s.node.NotifyPermissionsReduced()
 }
 
-// TellLate has all members know of the sessions that began or ended while there was no majority, as soon as there is one. From then on those that
-// go on can be seen and ended like others. One that may have been ended meanwhile is over.
+// CommitPending commits the sessions that started or ended while there was no quorum. The active ones can then be
+// listed and ended like any other. A session that may have been ended meanwhile is treated as ended.
 func (s *Users) TellLate(ctx context.Context) error {
 	for _, l := range s.late.list() {
 		tell := s.node.ListLate
@@ -102,10 +104,10 @@ func (s *Users) TellLate(ctx context.Context) error {
 	return nil
 }
 
-// Sessions are those that go on. One that began while there was no majority is there a moment after there is one.
+// Sessions returns the active sessions. One that started without a quorum appears shortly after the quorum returns.
 func (s *Users) Sessions() []sessions.Grant { return s.node.Sessions() }
 
-// SessionsOf are the sessions of a user, or the one that has an id. There is at least one, or an error.
+// SessionsOf returns a user's sessions, or only the one with the given id. It returns an error if there is none.
 func (s *Users) SessionsOf(user, id string) (all []sessions.Grant, err error) {
 	for _, g := range s.node.Sessions() {
 		if g.User == user && (id == "" || g.ID == id) {
@@ -118,10 +120,10 @@ func (s *Users) SessionsOf(user, id string) (all []sessions.Grant, err error) {
 	return all, nil
 }
 
-// EndSessions ends one session, or all of a user's. It tells which.
+// EndSessions ends one of a user's sessions, or all if id is "", and returns those that it ended.
 func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]sessions.Grant, error) {
 	all, err := s.SessionsOf(user, id)
-	if id == "" { // those that nobody knows of yet as well
+	if id == "" { // including those that are not registered yet
 		if err := s.node.EndUnlisted(ctx, operations.Name(operator)); err != nil {
 			return nil, err
 		}
@@ -140,7 +142,8 @@ func (s *Users) EndSessions(ctx context.Context, user, id, operator string) ([]s
 	return all, nil
 }
 
-// endOtherSessions ends all sessions of a user but one. Those that can't be ended now end here at once, and elsewhere when there is a quorum.
+// endOtherSessions ends all sessions of a user but one. Those that can't be ended now end here at once, and elsewhere
+// when there is a quorum.
 func (s *Users) endOtherSessions(ctx context.Context, user, except, operator string) {
 	all, _ := s.SessionsOf(user, "") // there may be none
 	for _, l := range s.late.list() {

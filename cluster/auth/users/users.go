@@ -1,5 +1,5 @@
-// Package users manages those who may use the API from outside, and their tokens. All members know the users by Raft's log. A token itself is in
-// no other place than with its user.
+// Package users manages the API's users and their tokens. Raft replicates the users to all members. Only the user holds
+// the token itself.
 package users
 
 import (
@@ -17,30 +17,30 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Users makes, renews and removes users, as operators order it.
+// Users creates, renews and removes users.
 type Users struct {
 	node          *consensus.Node
-	caFingerprint string // is in each token, and names the cluster to clients
+	caFingerprint string // embedded in each token, to identify the cluster to clients
 	operators     *operations.Log
 
-	codes sync.Mutex       // held while a one-time code is taken
-	used  map[string]int64 // the last one of each user that was shown here
+	codes sync.Mutex       // held while a one-time code is consumed
+	used  map[string]int64 // time step of each user's last code on this member
 
 	removing sync.Mutex // held from the check of a removal until it is applied
 
 	late late
 }
 
-// New makes the Users of a member. caFingerprint is that of the cluster's CA.
+// New returns a member's Users. caFingerprint is that of the cluster's CA.
 func New(node *consensus.Node, caFingerprint string, operators *operations.Log) *Users {
 	return &Users{node: node, caFingerprint: caFingerprint, operators: operators}
 }
 
-// List returns the users, by name.
+// List returns the users, sorted by name.
 func (s *Users) List() []auth.User { return s.node.Users() }
 
-// Who finds the user that a token belongs to. The error is auth.ErrToken if there is none. A member that has not caught up since its start
-// can't tell: a user may have been removed meanwhile.
+// Who returns the user that a token belongs to, or auth.ErrToken. It also fails if this member has not caught up since
+// startup, because the user may have been removed meanwhile.
 func (s *Users) Who(token string) (auth.User, error) {
 	t, err := auth.ParseToken(token)
 	if err != nil {
@@ -52,11 +52,12 @@ func (s *Users) Who(token string) (auth.User, error) {
 	return s.node.Who(t)
 }
 
-// purposeLogin is what a token signs when it is shown to log in.
+// purposeLogin is the purpose of the signature that a token makes at login.
 const purposeLogin = "pollux login 1"
 
-// ProveToken finds the user who logs in with a token, and what signs his session. Its errors are those of Who, and ErrCodeRequired. It refuses a token whose key the
-// cluster does not know, as nobody could check the session: such a token is good for requests alone.
+// ProveToken authenticates a login by token, and returns the user and the signer for the session. Its errors are those
+// of Who, and ErrCodeRequired. It refuses a token whose key the cluster does not know, because no member could verify
+// the session. Such a token is valid only for API requests.
 func (s *Users) ProveToken(token string) (auth.User, auth.Signer, error) {
 	u, err := s.Who(token)
 	if err != nil {
@@ -75,7 +76,8 @@ func (s *Users) ProveToken(token string) (auth.User, auth.Signer, error) {
 	return u, t, nil
 }
 
-// Session opens the session that a user shows, and finds the user. Its errors are those of Who, with sessions.ErrSession and sessions.ErrEnded.
+// Session verifies a presented session and returns its user. Its errors are those of Who, sessions.ErrSession and
+// sessions.ErrEnded.
 func (s *Users) Session(shown string) (*sessions.Session, auth.User, error) {
 	if !s.node.Current() {
 		return nil, auth.User{}, fmt.Errorf("%w: this daemon has not reached the cluster since it started and does not know the users", consensus.ErrNoQuorum)
@@ -93,12 +95,13 @@ func (s *Users) Session(shown string) (*sessions.Session, auth.User, error) {
 }
 
 const (
-	// tokenTimeMax is the longest time for which a token can be made that ends, and OverlapMax for which it can stay good once it is renewed.
+	// maxTokenLifetime limits the lifetime of a token that expires. MaxOverlap limits how long a token stays valid
+	// after its renewal.
 	tokenTimeMax = 100 * 365 * 24 * time.Hour
 	OverlapMax   = 90 * 24 * time.Hour
 )
 
-// checkExpires says why a token can't end at a time. The zero time means never.
+// checkExpires validates a token's expiry time. The zero time means never.
 func (s *Users) checkExpires(expires time.Time) error {
 	switch left := time.Until(expires); {
 	case expires.IsZero():
@@ -111,10 +114,11 @@ func (s *Users) checkExpires(expires time.Time) error {
 	return s.node.CheckLevel(lifeLevel)
 }
 
-// lifeLevel is the level of members that know of tokens' ends, of renewals and of the keys by which users sign.
+// expiryLevel is the log level that introduced token expiry, renewals and users' signing keys.
 const lifeLevel = 2
 
-// CheckAdd says why a user can't be made, or not with a token that ends at that time. The zero time means never.
+// CheckAdd returns an error if the user cannot be created with a token that expires at the given time. The zero time
+// means never.
 func (s *Users) CheckAdd(name string, role auth.Role, expires time.Time) error {
 	if err := names.User(name); err != nil {
 		return fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -137,7 +141,7 @@ func (s *Users) user(name string) (auth.User, bool) {
 	return auth.User{}, false
 }
 
-// Add makes a user of the API. The token is in no other place: whoever loses it has it renewed, or the user removed.
+// Add creates a user. The token is not stored: if it is lost, renew it or remove the user.
 func (s *Users) Add(ctx context.Context, name string, role auth.Role, expires time.Time, operator string) (auth.Token, auth.User, error) {
 	if err := s.CheckAdd(name, role, expires); err != nil {
 		return auth.Token{}, auth.User{}, err
@@ -156,7 +160,7 @@ func (s *Users) Add(ctx context.Context, name string, role auth.Role, expires ti
 	return token, u, s.change(ctx, auth.Change{Add: &u, Operator: operations.Name(operator)})
 }
 
-// CheckRenew says why a user can't be given a new token.
+// CheckRenew returns an error if the user cannot be given a new token.
 func (s *Users) CheckRenew(name string, expires time.Time, overlap time.Duration) (auth.User, error) {
 	u, err := s.Find(name)
 	if err == nil && (overlap < 0 || overlap > OverlapMax) {
@@ -171,7 +175,8 @@ func (s *Users) CheckRenew(name string, expires time.Time, overlap time.Duration
 	return u, err
 }
 
-// Renew gives a user a new token, which ends at that time. The zero time means never. The one that it replaces stays good for overlap.
+// Renew gives a user a new token that expires at the given time, or never if that is zero. The old token stays valid
+// for overlap.
 func (s *Users) Renew(ctx context.Context, name string, expires time.Time, overlap time.Duration, operator string) (auth.Token, auth.User, error) {
 	u, err := s.CheckRenew(name, expires, overlap)
 	if err != nil {
@@ -201,8 +206,8 @@ func (s *Users) Find(name string) (auth.User, error) {
 	return u, nil
 }
 
-// Remove removes a user. Once it has returned, this member begins no request with the user's tokens. The others begin none as soon as they have
-// applied the removal.
+// Remove removes a user. Once it returns, this member accepts no new request with the user's tokens. Other members stop
+// as soon as they apply the removal.
 func (s *Users) Remove(ctx context.Context, name, operator string) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()

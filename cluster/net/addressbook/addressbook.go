@@ -1,9 +1,9 @@
-// Package addressbook knows where the members of a cluster are to be found, also after their addresses have changed.
+// Package addressbook tracks the addresses of a cluster's members, even after they change.
 //
-// Raft's log has the addresses too, but a change of it takes a majority, and members that have all moved don't find one. So each member
-// signs a card with its addresses, and members hand the cards on. Of two cards of a member the one with the higher number counts: a
-// member raises it when its addresses change. No clock is asked. A wrong card does no harm beyond a lost attempt: whoever dials a
-// member accepts nobody of another name.
+// Raft's log has the addresses too, but changing it takes a quorum, which members that have all moved cannot form. So
+// each member signs a contact record with its addresses, and members pass the records on. A member increments its
+// record's number when its addresses change, and the higher number wins, so no clock is needed. A wrong record costs
+// only a failed connection attempt, because the dialer verifies the member's name.
 package addressbook
 
 import (
@@ -23,12 +23,12 @@ import (
 
 const (
 	purpose = "pollux contact 1"
-	// cardsMax is how many members' cards are kept, and cardBytes how long one is at most.
+	// maxContacts limits the number of stored records, and maxContactBytes the size of one.
 	cardsMax  = 1024
 	cardBytes = 512
 )
 
-// Card is where a member is to be found.
+// Contact is a member's contact record.
 type Card struct {
 	Name           string `json:"name"`
 	Number         uint64 `json:"number"`
@@ -40,16 +40,16 @@ func (c Card) sameAddresses(o Card) bool {
 	return c.ClusterAddress == o.ClusterAddress && c.GossipAddress == o.GossipAddress
 }
 
-// Query is what one member asks another.
+// Query is a request to exchange contact records.
 type Query struct {
-	Card pki.Signed `json:"card"` // the asker's
-	// Have are the numbers of the cards that the asker has, by name.
+	Card pki.Signed `json:"card"` // the sender's record
+	// Have maps member names to the numbers of the records that the sender has.
 	Have map[string]uint64 `json:"have,omitempty"`
 }
 
-// Answer has the cards that the asker does not know yet, and that of the one who answers.
+// Response holds the responder's own record and those that the requester lacks.
 type Answer struct {
-	Name  string       `json:"name"` // who answers
+	Name  string       `json:"name"` // the responder
 	Cards []pki.Signed `json:"cards"`
 }
 
@@ -58,24 +58,24 @@ type entry struct {
 	signed pki.Signed
 }
 
-// Book is what a member knows of addresses, its own included.
+// Book holds the addresses that a member knows, including its own.
 type Book struct {
 	id   *pki.Identity
 	path string
 
-	saving sync.Mutex // held while the file is written; mu is not: a disk that hangs must keep nobody from looking for others
+	saving sync.Mutex // held instead of mu while writing the file, so that a hung disk does not block lookups
 	mu     sync.Mutex
 	own    Card
 	others map[string]entry
 }
 
-// file is how a book is kept. The signatures are checked anew when it is read.
+// file is the stored form of a Book. Its signatures are verified again on loading.
 type file struct {
 	Own    Card         `json:"own"`
 	Others []pki.Signed `json:"others,omitempty"`
 }
 
-// Open reads the book at path, and makes it where there is none. The addresses are this member's of today.
+// Open reads the book at path, or creates it, and records this member's current addresses.
 func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (*Book, error) {
 	b, err := Read(path, id)
 	if err != nil {
@@ -90,7 +90,7 @@ func Open(path string, id *pki.Identity, clusterAddress, gossipAddress string) (
 	return b, b.save()
 }
 
-// Read reads the book at path, for whoever only looks for others.
+// Read reads the book at path without updating it, for lookups only.
 func Read(path string, id *pki.Identity) (*Book, error) {
 	b := &Book{id: id, path: path, others: map[string]entry{}}
 	var f file
@@ -99,7 +99,7 @@ func Read(path string, id *pki.Identity) (*Book, error) {
 		return nil, fmt.Errorf("read the members' addresses: %w", err)
 	}
 	if err == nil && json.Unmarshal(text, &f) != nil {
-		f = file{} // others know this member's last card, and have theirs
+		f = file{} // the other members can restore all records, including this member's
 	}
 	for _, s := range f.Others {
 		if c, err := b.read(s); err == nil && c.Name != id.Name() {
@@ -133,7 +133,6 @@ func (b *Book) read(s pki.Signed) (Card, error) {
 	return c, nil
 }
 
-// save keeps the book as it is now.
 func (b *Book) save() error {
 	b.saving.Lock()
 	defer b.saving.Unlock()
@@ -153,14 +152,14 @@ func (b *Book) save() error {
 	return nil
 }
 
-// Number is that of this member's own card.
+// Number returns the number of this member's own record.
 func (b *Book) Number() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.own.Number
 }
 
-// Find is the newest card of another member.
+// Find returns the newest record of another member.
 func (b *Book) Find(name string) (Card, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -168,7 +167,7 @@ func (b *Book) Find(name string) (Card, bool) {
 	return e.card, ok
 }
 
-// Cards are the newest cards of all other members that are known, by name.
+// Contacts returns the newest records of all other known members, sorted by name.
 func (b *Book) Cards() []Card {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -179,13 +178,13 @@ func (b *Book) Cards() []Card {
 	return all
 }
 
-// At is where a member's daemon was last known to listen; "": that is not known here.
+// ClusterAddress returns a member's last known cluster address, or "".
 func (b *Book) At(name string) string {
 	c, _ := b.Find(name)
 	return c.ClusterAddress
 }
 
-// Ask is the question to another member, which tells it this one's addresses.
+// NewQuery returns a query for another member, which also announces this member's addresses.
 func (b *Book) Ask() (Query, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -197,7 +196,7 @@ func (b *Book) Ask() (Query, error) {
 	return q, err
 }
 
-// sign signs this member's card with the certificate that it has now; mu is held.
+// sign signs this member's record with its current certificate. The caller holds mu.
 func (b *Book) sign() (pki.Signed, error) {
 	body, err := json.Marshal(b.own)
 	if err != nil {
@@ -206,7 +205,7 @@ func (b *Book) sign() (pki.Signed, error) {
 	return b.id.Sign(purpose, body)
 }
 
-// Reply answers another member.
+// Reply handles another member's query.
 func (b *Book) Reply(q Query) (Answer, error) {
 	asker, err := b.read(q.Card)
 	if err != nil {
@@ -221,7 +220,7 @@ func (b *Book) Reply(q Query) (Answer, error) {
 	a := Answer{Name: b.own.Name, Cards: []pki.Signed{own}}
 	for name, e := range b.others {
 		switch {
-		case name == asker.Name && e.card != asker: // it has forgotten what it once said, and has to go beyond that
+		case name == asker.Name && e.card != asker: // the requester has lost its state and must exceed its old number
 			a.Cards = append(a.Cards, e.signed)
 		case name != asker.Name && e.card.Number > q.Have[name]:
 			a.Cards = append(a.Cards, e.signed)
@@ -230,7 +229,8 @@ func (b *Book) Reply(q Query) (Answer, error) {
 	return a, err
 }
 
-// Learn takes the cards of an answer, and tells whether there was news. One that is no good keeps the others from nothing.
+// Learn adds the records of a response and reports whether any had new information. An invalid record does not affect
+// the others.
 func (b *Book) Learn(a Answer) (news bool, err error) {
 	var errs []error
 	for _, s := range a.Cards {
@@ -241,7 +241,7 @@ func (b *Book) Learn(a Answer) (news bool, err error) {
 	return news, errors.Join(errs...)
 }
 
-// Take takes a card, and tells whether it says something new.
+// Add verifies and stores a record, and reports whether it had new information.
 func (b *Book) Take(s pki.Signed) (news bool, err error) {
 	c, err := b.read(s)
 	if err != nil {
@@ -254,12 +254,12 @@ func (b *Book) Take(s pki.Signed) (news bool, err error) {
 	return news, err
 }
 
-// take enters a card that has been read.
+// insert stores a verified record in memory.
 func (b *Book) take(c Card, s pki.Signed) (changed, news bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c.Name == b.own.Name {
-		// This member's own word, from before it lost its state, or was taken back to an earlier one.
+		// This member's own record may date from before it lost its state or was reverted.
 		if c.Number < b.own.Number || c == b.own {
 			return false, false, nil
 		}
@@ -269,7 +269,7 @@ func (b *Book) take(c Card, s pki.Signed) (changed, news bool, err error) {
 	was, known := b.others[c.Name]
 	if known {
 		_, err := b.read(was.signed)
-		known = err == nil // else its certificate is revoked: the name may belong to another machine now
+		known = err == nil // if the certificate was revoked, the name may belong to another machine now
 	}
 	switch {
 	case known && c.Number <= was.card.Number:
@@ -281,7 +281,7 @@ func (b *Book) take(c Card, s pki.Signed) (changed, news bool, err error) {
 	return true, !known || !c.sameAddresses(was.card), nil
 }
 
-// Keep forgets all but these members.
+// Retain removes the records of all but the named members.
 func (b *Book) Keep(names []string) error {
 	b.mu.Lock()
 	before := len(b.others)

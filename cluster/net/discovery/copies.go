@@ -14,19 +14,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A machine that is copied while its original runs is one member in two places: both have its certificate and its vote. Members notice it
-// when the copy tells them its address: a member that has moved does not answer any more where it was.
+// A clone that runs alongside its original is one member in two places: both have its certificate and its vote. It is
+// detected when the clone announces its address, because a member that has really moved no longer responds at the old
+// one.
 
 const (
 	copyEvery = 10 * time.Second
-	copyStays = 2 * copyEvery // since the last word of it
+	copyStays = 2 * copyEvery // since the last report
 )
 
-// copies are the members that are being looked at because they have said that they moved.
+// cloneTracker tracks the members that are suspected or known to run twice.
 type copies struct {
 	mu   sync.Mutex
-	said map[string]string // for people, by the member's name; "": it does not run twice, as far as is known yet
-	// heard is what Raft's part has found, by the member's name. It says so again while it is true.
+	said map[string]string // members being checked after a move, to their alarm message; "" until confirmed
+	// reported holds the consensus layer's findings by member name. It repeats them while they hold.
 	heard map[string]copyHeard
 }
 
@@ -35,7 +36,7 @@ type copyHeard struct {
 	at   time.Time
 }
 
-// hear takes what Raft's part has found.
+// report records a finding of the consensus layer.
 func (c *copies) hear(name, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,8 +46,8 @@ func (c *copies) hear(name, text string) {
 	c.heard[name] = copyHeard{text, time.Now()}
 }
 
-// begin notes that a member is looked at from now on. It reports false where it is already: a member may say again and again that it has
-// moved, and two that run as one do.
+// begin marks a member as being checked, and returns false if it already is. A member may announce a move repeatedly,
+// as a clone and its original do.
 func (c *copies) begin(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,7 +61,7 @@ func (c *copies) begin(name string) bool {
 	return true
 }
 
-// note says that a member that is looked at runs twice.
+// confirm records that a member being checked runs twice.
 func (c *copies) note(name, text string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +94,7 @@ func (c *copies) troubles() (all []alarms.Trouble) {
 	return all
 }
 
-// hasMoved is told that a member says that it has left an address, and looks whether it has.
+// verifyMove checks in the background that a member that has announced a new address has left the old one.
 func (f *Discovery) hasMoved(who pki.Peer, from, to string) {
 	if !f.copies.begin(who.Name) {
 		return
@@ -107,9 +108,9 @@ func (f *Discovery) hasMoved(who pki.Peer, from, to string) {
 	})
 }
 
-// answersAt says whether a member answers at just that address.
+// respondsAt reports whether a member responds at exactly that address.
 func (f *Discovery) answersAt(name, address string) bool {
-	c := rpc.NewClient(f.p.Identity) // without the book, which would find it elsewhere
+	c := rpc.NewClient(f.p.Identity) // without the address book, which would redirect the call
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(f.p.Tasks.Context(), meetWait)
 	defer cancel()

@@ -1,9 +1,10 @@
-// Package discovery keeps a member in touch with all others, wherever they are.
+// Package discovery keeps a member in contact with all others, even when addresses change.
 //
-// It tells them where this member listens, hears from them who has moved, and has gossip call those that it has lost. It remembers the members for
-// the next start. It also notices when one machine runs twice, because it was copied.
+// It announces this member's addresses, learns those of members that have moved, and makes gossip rejoin members that
+// it has lost. It saves the member list for the next start. It also detects a cloned machine that runs alongside its
+// original.
 //
-// Who calls whom. The daemon makes one Discovery and begins it when it has a Raft node. Answer is what other members ask.
+// The daemon creates one Discovery and calls Begin once it has a Raft node. Answer is the RPC handler.
 package discovery
 
 import (
@@ -29,9 +30,9 @@ import (
 type Deps struct {
 	Config   *config.Config
 	Identity *pki.Identity
-	// Cluster is what this machine keeps of its cluster. From Begin on only Keep changes it.
+	// Cluster is the stored cluster information. After Begin, only UpdateCluster may change it.
 	Cluster *pki.Cluster
-	Book    *addressbook.Book // where the others are
+	Book    *addressbook.Book // addresses of the other members
 	Client  *rpc.Client
 	Log     *zap.Logger
 	Tasks   *taskgroup.Group
@@ -46,14 +47,14 @@ type Discovery struct {
 	unmet  atomic.Pointer[[]string]
 	copies copies
 
-	mu      sync.Mutex // of Cluster
-	writing sync.Mutex // held while Cluster is written
+	mu      sync.Mutex // guards p.Cluster
+	writing sync.Mutex // held while p.Cluster is written to disk
 }
 
-// New makes a Discovery that knows the members which this machine remembers.
+// New returns a Discovery that initially knows the members stored on this machine.
 func New(p Deps) *Discovery { return &Discovery{p: p} }
 
-// Begin has it look for the members that the node knows.
+// Begin starts the search for the members that node knows.
 func (f *Discovery) Begin(node *consensus.Node, list *gossip.List) {
 	f.gossip = list
 	f.node.Store(node)
@@ -61,19 +62,19 @@ func (f *Discovery) Begin(node *consensus.Node, list *gossip.List) {
 	f.p.Tasks.Begin(f.meet)
 }
 
-// Copied notes what Raft's part has found: a member that runs twice. text is for people.
+// ReportClone records that the consensus layer has found a member running twice. text is the alarm message.
 func (f *Discovery) Copied(name, text string) { f.copies.hear(name, text) }
 
-// Copies says which members run twice.
+// Clones returns a fault for each member that runs twice.
 func (f *Discovery) Copies() []alarms.Trouble { return f.copies.troubles() }
 
-// Seeds are the members that a joiner is told of, this one first.
+// Seeds returns the members to give to a joiner, this one first.
 func (f *Discovery) Seeds() []pki.Seed {
 	self := pki.Seed{Name: f.p.Config.Name, ClusterAddress: f.p.Config.ClusterAddress, GossipAddress: f.p.Config.GossipAddress}
 	return append([]pki.Seed{self}, f.Others()...)
 }
 
-// Others are the other members, as far as this one knows, at their newest addresses.
+// Others returns the other known members with their newest addresses.
 func (f *Discovery) Others() []pki.Seed {
 	var all []pki.Seed
 	if node := f.node.Load(); node != nil {
@@ -83,7 +84,7 @@ func (f *Discovery) Others() []pki.Seed {
 	}
 	if len(all) == 0 {
 		f.mu.Lock()
-		all = slices.Clone(f.p.Cluster.Seeds) // since its start it has not heard from the cluster
+		all = slices.Clone(f.p.Cluster.Seeds) // no cluster state has been applied since startup
 		f.mu.Unlock()
 		for _, c := range f.p.Book.Cards() {
 			if !slices.ContainsFunc(all, func(s pki.Seed) bool { return s.Name == c.Name }) {
@@ -102,7 +103,7 @@ func (f *Discovery) Others() []pki.Seed {
 
 const findEvery = 5 * time.Second
 
-// find has gossip call the members that it has lost, and remembers all members for the next start.
+// rejoinLoop makes gossip rejoin the members that it has lost, and saves the member list.
 func (f *Discovery) find() {
 	for first := true; ; first = false {
 		if !first {
@@ -128,7 +129,7 @@ func (f *Discovery) find() {
 	}
 }
 
-// remember keeps the members for the next start.
+// saveMembers stores the member list for the next start.
 func (f *Discovery) remember(members []pki.Seed) {
 	names := make([]string, len(members))
 	for i, m := range members {
@@ -148,7 +149,7 @@ func (f *Discovery) remember(members []pki.Seed) {
 	}
 }
 
-// Keep changes what this machine keeps of its cluster.
+// UpdateCluster modifies the cluster information and stores it.
 func (f *Discovery) Keep(change func(*pki.Cluster)) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()

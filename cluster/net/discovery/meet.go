@@ -17,26 +17,26 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// A daemon tells each member where it listens, and hears from each whom else that one knows to have moved. It goes on until it has met
-// them all. From then on it only waits: who moves has to start anew, and then comes by itself.
+// A daemon announces its addresses to each member, and learns from each which others have moved. It retries until it
+// has reached them all. After that it stays passive: a member must restart to move, and then announces itself.
 
 const (
-	meetFirst = time.Second // between two rounds while somebody is missing, at first
+	meetFirst = time.Second // initial pause between rounds while a member is unreached
 	meetMax   = 30 * time.Second
-	meetWait  = 2 * time.Second // for an answer
-	// meetHelpers is how many members are asked in a round that have been met.
+	meetWait  = 2 * time.Second // per call
+	// announceHelpers is how many members that were already reached are queried again in a round.
 	meetHelpers = 3
 )
 
-// meet finds the other members.
+// announceLoop runs announcement rounds while any member is unreached.
 func (f *Discovery) meet() {
-	met := map[string]uint64{} // who knows this member's addresses, by the number of its card
+	met := map[string]uint64{} // member name to the number of our contact record that it has received
 	wait := meetFirst
 	for f.p.Tasks.Context().Err() == nil {
 		if len(f.missing(met)) > 0 && f.meetAll(met) {
 			wait = meetFirst
 		}
-		missing := f.missing(met) // fewer also where one has been removed from the cluster
+		missing := f.missing(met) // also shrinks when a member is removed from the cluster
 		f.unmet.Store(&missing)
 		if len(missing) == 0 {
 			wait = meetFirst
@@ -48,7 +48,7 @@ func (f *Discovery) meet() {
 	}
 }
 
-// Unmet are the members that have not answered since this daemon's start, wherever they were looked for.
+// Unmet returns the members that have not responded at any address since this daemon started.
 func (f *Discovery) Unmet() []string {
 	if names := f.unmet.Load(); names != nil {
 		return *names
@@ -56,7 +56,7 @@ func (f *Discovery) Unmet() []string {
 	return nil
 }
 
-// missing are the members that do not know this one's addresses yet.
+// missing returns the members that do not know this member's addresses yet.
 func (f *Discovery) missing(met map[string]uint64) (names []string) {
 	for _, m := range f.Others() {
 		if met[m.Name] != f.p.Book.Number() {
@@ -66,7 +66,8 @@ func (f *Discovery) missing(met map[string]uint64) (names []string) {
 	return names
 }
 
-// meetAll asks all members once that have not been met, and some of the others, who may have heard of those. It reports that there was news.
+// announceRound queries every unreached member, and a few others that may know their addresses. It reports whether it
+// made progress.
 func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 	q, err := f.p.Book.Ask()
 	if err != nil {
@@ -76,7 +77,8 @@ func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 	number, helpers := f.p.Book.Number(), meetHelpers
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	// ask asks whoever is at an address, or nobody but the member of a name. It reports that somebody has answered.
+	// ask queries the named member at an address, or any member there if name is "". It reports whether there was a
+	// response.
 	ask := func(name, address string) bool {
 		ctx, cancel := context.WithTimeout(f.p.Tasks.Context(), meetWait)
 		defer cancel()
@@ -121,10 +123,10 @@ func (f *Discovery) meetAll(met map[string]uint64) (news bool) {
 		}
 	}
 	wg.Wait()
-	return news || f.p.Book.Number() != number // somebody knew a later card of this member
+	return news || f.p.Book.Number() != number // a member knew a newer record of this one
 }
 
-// Answer answers a member that says where it is.
+// Answer handles another member's announcement.
 func (f *Discovery) Answer(_ context.Context, who pki.Peer, body []byte) (any, error) {
 	var q addressbook.Query
 	if err := json.Unmarshal(body, &q); err != nil {

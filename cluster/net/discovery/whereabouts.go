@@ -11,9 +11,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/config"
 )
 
-// Whereabouts says where this member's state lies, in words that stay as they are over restarts, upgrades and a repair of the file system, and
-// don't when the state is copied, or attached to another machine: when its directory was made, which nobody can copy, and the machine's
-// number, which platforms change for copies. "-": not known.
+// MachineFingerprint identifies the place of this member's state. It is stable across restarts, upgrades and file
+// system repairs, but changes if the state is copied or attached to another machine. It consists of the PKI directory's
+// birth time, which cannot be copied, and the DMI product UUID, which platforms change for clones. An unknown part is
+// "-".
 func Whereabouts(cfg *config.Config) string {
 	born, machine := "-", "-"
 	var st unix.Statx_t

@@ -1,5 +1,5 @@
-// Package gossip is the cluster's membership as SWIM sees it: who is alive at the moment. It decides
-// nothing; it feeds status, alarms, and the choice of whom to ask first.
+// Package gossip tracks which members are alive, using SWIM (memberlist). It makes no decisions. It only feeds status,
+// alarms and the choice of which member to query first.
 package gossip
 
 import (
@@ -21,13 +21,13 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Meta is what a member tells of itself with every message of membership; at most 512 bytes.
+// Meta is the metadata that a member sends with every membership message. It is limited to 512 bytes.
 type Meta struct {
 	Role           string `json:"r"`
 	Version        string `json:"v,omitempty"`
 	ClusterAddress string `json:"c"`
 	Cluster        string `json:"i"` // the cluster's id
-	// Leaving announces a goodbye: memberlist itself does not tell it from a death.
+	// Leaving announces a graceful shutdown, which memberlist does not distinguish from a failure.
 	Leaving bool `json:"l,omitempty"`
 }
 
@@ -36,32 +36,32 @@ type State string
 
 const (
 	Alive   State = "alive"
-	Gone    State = "gone" // it stopped answering
-	Left    State = "left" // it said goodbye
+	Gone    State = "gone" // it stopped responding
+	Left    State = "left" // it shut down gracefully
 	Unknown State = "unknown"
 )
 
 // Member is a member as gossip sees it.
 type Member struct {
 	Name    string
-	Address string // of gossip
+	Address string // gossip address
 	State   State
 	Meta    Meta
 	Since   time.Time
 }
 
-// Options is what Open needs.
+// Options configures Open.
 type Options struct {
 	Name    string
 	Address string // host:port, UDP and TCP
-	Key     []byte // AES-256, to begin with
+	Key     []byte // initial AES-256 key
 	Meta    Meta
-	// Changed is told of every change of a member. It must not block.
+	// Changed is called for every change of a member. It must not block.
 	Changed func(Member)
 	Log     *zap.Logger
 }
 
-// List is this member's view.
+// List is this member's view of the membership.
 type List struct {
 	o    Options
 	list *memberlist.Memberlist
@@ -74,7 +74,7 @@ type List struct {
 	known map[string]Member
 }
 
-// Open begins to take part; Join finds the others.
+// Open starts gossip. Call Join to find the other members.
 func Open(o Options) (*List, error) {
 	host, portText, err := net.SplitHostPort(o.Address)
 	if err != nil {
@@ -99,7 +99,9 @@ func Open(o Options) (*List, error) {
 		return nil, fmt.Errorf("the gossip key: %w", err)
 	}
 	c.Keyring = l.ring
-	c.EnableCompression = false // each message would be compressed, and few members have little to say; what others compress is understood
+	// Compression would cost time on every message, and a small cluster's messages are short. Compressed messages from
+	// others are still accepted.
+	c.EnableCompression = false
 	c.Delegate, c.Events = l, l
 	c.DeadNodeReclaimTime = 10 * time.Second // a member may come back with another address
 	c.Logger = log.New(&zapWriter{o.Log.Named("gossip")}, "", 0)
@@ -119,7 +121,7 @@ func Open(o Options) (*List, error) {
 	return l, nil
 }
 
-// Join asks members at these addresses for the others. It succeeds where one of them answers.
+// Join contacts the members at the given addresses. It succeeds if any of them responds.
 func (l *List) Join(addresses []string) error {
 	others := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return a == l.o.Address })
 	if len(others) == 0 {
@@ -131,7 +133,7 @@ func (l *List) Join(addresses []string) error {
 	return nil
 }
 
-// Members returns all members that were ever seen, this one included, by name.
+// Members returns all members ever seen, including this one, sorted by name.
 func (l *List) Members() []Member {
 	l.mu.Lock()
 	all := make([]Member, 0, len(l.known))
@@ -143,7 +145,7 @@ func (l *List) Members() []Member {
 	return all
 }
 
-// State tells how one member is.
+// State returns a member's state.
 func (l *List) State(name string) State {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +155,7 @@ func (l *List) State(name string) State {
 	return Unknown
 }
 
-// Close says goodbye and ends.
+// Close leaves the cluster gracefully and shuts down.
 func (l *List) Close() error {
 	meta := l.o.Meta
 	meta.Leaving = true
@@ -161,7 +163,7 @@ func (l *List) Close() error {
 		l.mu.Lock()
 		l.meta = b
 		l.mu.Unlock()
-		_ = l.list.UpdateNode(time.Second) // nobody may be there to hear it
+		_ = l.list.UpdateNode(time.Second) // fails if no other member is up
 	}
 	leave := l.list.Leave(time.Second)
 	return errors.Join(leave, l.list.Shutdown())
@@ -169,7 +171,7 @@ func (l *List) Close() error {
 
 func (l *List) note(n *memberlist.Node, s State) {
 	m := Member{Name: n.Name, Address: n.Address(), State: s, Since: time.Now()}
-	_ = json.Unmarshal(n.Meta, &m.Meta) // a member of another version may tell other things
+	_ = json.Unmarshal(n.Meta, &m.Meta) // another version may send different metadata
 	l.mu.Lock()
 	l.known[n.Name] = m
 	l.mu.Unlock()
@@ -178,7 +180,7 @@ func (l *List) note(n *memberlist.Node, s State) {
 	}
 }
 
-// NotifyJoin, NotifyLeave and NotifyUpdate are memberlist's events.
+// NotifyJoin, NotifyLeave and NotifyUpdate implement memberlist.EventDelegate.
 func (l *List) NotifyJoin(n *memberlist.Node)   { l.note(n, Alive) }
 func (l *List) NotifyUpdate(n *memberlist.Node) { l.note(n, Alive) }
 func (l *List) NotifyLeave(n *memberlist.Node) {
@@ -190,7 +192,7 @@ func (l *List) NotifyLeave(n *memberlist.Node) {
 	l.note(n, Gone)
 }
 
-// NodeMeta and the rest are memberlist's delegate: nothing but the metadata is gossiped.
+// NodeMeta and the following methods implement memberlist.Delegate. Only metadata is gossiped.
 func (l *List) NodeMeta(int) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,7 +203,7 @@ func (l *List) GetBroadcasts(int, int) [][]byte { return nil }
 func (l *List) LocalState(bool) []byte          { return nil }
 func (l *List) MergeRemoteState([]byte, bool)   {}
 
-// zapWriter takes memberlist's log lines: "[WARN] memberlist: ...".
+// zapWriter forwards memberlist's log lines, such as "[WARN] memberlist: ...", to zap.
 type zapWriter struct{ log *zap.Logger }
 
 var _ io.Writer = (*zapWriter)(nil)

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// A key is changed in three steps, so that members go on hearing each other: all take the new one, then each uses it, and when all do they
-// drop the old one. Who decides when is the caller.
+// A key is rotated in three steps, so that members can always decrypt each other's messages: all add the new key, then
+// each starts to use it, and once all do they drop the old one. The caller coordinates the steps.
 
-// Take has messages heard that are encrypted with one more key.
+// AddKey accepts messages encrypted with an additional key.
 func (l *List) Take(key []byte) error {
 	if err := l.ring.AddKey(key); err != nil {
 		return fmt.Errorf("add a gossip key: %w", err)
@@ -17,7 +17,7 @@ func (l *List) Take(key []byte) error {
 	return nil
 }
 
-// Use encrypts with a key that was taken.
+// UseKey switches encryption to a key that was added.
 func (l *List) Use(key []byte) error {
 	if err := l.ring.UseKey(key); err != nil {
 		return fmt.Errorf("use a gossip key: %w", err)
@@ -25,9 +25,9 @@ func (l *List) Use(key []byte) error {
 	return nil
 }
 
-// Drop forgets all keys but the one that is used.
+// DropOtherKeys removes all keys but the one in use.
 func (l *List) Drop() error {
-	// From the end: the library moves what comes after a key that it removes, while others may read it.
+	// Remove from the end: memberlist shifts the keys after a removed one while other goroutines may be reading them.
 	for _, key := range slices.Backward(slices.Clone(l.ring.GetKeys())[1:]) {
 		if err := l.ring.RemoveKey(key); err != nil {
 			return fmt.Errorf("remove a gossip key: %w", err)
@@ -36,15 +36,15 @@ func (l *List) Drop() error {
 	return nil
 }
 
-// Key is the one that is used, Takes says whether messages with another one are heard, and Settled that there is no other.
+// Key returns the key used for encryption.
 func (l *List) Key() []byte { return l.ring.GetPrimaryKey() }
 
-// Takes says whether messages that are encrypted with a key are heard.
+// HasKey reports whether messages encrypted with key are accepted.
 func (l *List) Takes(key []byte) bool {
 	return slices.ContainsFunc(l.ring.GetKeys(), func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
-// Settled says that a key is the only one.
+// IsOnlyKey reports whether key is the only one in the keyring.
 func (l *List) Settled(key []byte) bool {
 	return len(l.ring.GetKeys()) == 1 && bytes.Equal(l.Key(), key)
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/connlimit"
 )
 
-// roomMax bounds the connections that have come in and are not closed yet. A member's takes milliseconds.
+// maxInboundConns limits the open inbound connections. A member's connection lasts milliseconds.
 const roomMax = 64
 
-// transport is memberlist's own, but strangers who connect and say nothing are bounded in number: the
-// daemon's file descriptors are for others, too.
+// transport wraps memberlist's transport with a connection limit, so that idle unauthenticated clients cannot exhaust
+// the daemon's file descriptors.
 type transport struct {
 	*memberlist.NetTransport
 	limiter *connlimit.Limiter
 	streams chan net.Conn
 	done    chan struct{}
-	end     func() // once
+	end     func() // closes done; idempotent
 	wg      sync.WaitGroup
 }
 
@@ -53,10 +53,10 @@ func (t *transport) receive() {
 	}
 }
 
-// StreamCh gives memberlist the connections that have come in.
+// StreamCh delivers inbound connections to memberlist.
 func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 
-// Shutdown ends it. It may be called again.
+// Shutdown stops the transport. It is idempotent.
 func (t *transport) Shutdown() error {
 	t.limiter.Close()
 	err := t.NetTransport.Shutdown() // may hand a last connection over before it returns
@@ -65,7 +65,7 @@ func (t *transport) Shutdown() error {
 	return err
 }
 
-// visitor is a connection that makes room when it is closed.
+// limitedConn is a connection that releases its slot when closed.
 type visitor struct {
 	net.Conn
 	leave func()

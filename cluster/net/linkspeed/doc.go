@@ -1,4 +1,4 @@
-// Package linkspeed measures a link between two hosts, as a checkpoint stream would find it: how long an answer takes, the largest
-// packet that passes, and the rate, both ways. One side serves, the other one asks. Other guests' checkpoints may be on the link:
-// the load comes in short bursts, between which it is theirs.
+// Package linkspeed measures a link between two hosts as a checkpoint stream would experience it: round-trip time, path
+// MTU, and throughput in both directions. One side runs Serve and the other Measure. The load comes in short bursts, so
+// that other guests' checkpoints can use the link in between.
 package linkspeed

@@ -11,26 +11,28 @@ import (
 	"time"
 )
 
-// Result is what a link is like.
+// Result holds the measurements of a link.
 type Result struct {
 	RoundTrips []time.Duration
-	// Packet is the largest IP packet that passes, of those up to the one that was asked for.
+	// Packet is the size of the largest IP packet that passes, up to the requested size.
 	Packet int
-	// Out and In are bytes a second.
+	// Out and In are in bytes per second.
 	Out, In float64
 }
 
-// Dial opens a connection to the other host's Serve. segment bounds the TCP segments both ways; 0: the interfaces do.
+// Dial connects to the other host's Serve. segment limits the TCP segment size in both directions; 0 leaves it to the
+// interfaces.
 type Dial func(ctx context.Context, segment int) (net.Conn, error)
 
 const (
-	// headers are what IPv4 and TCP add to a segment. TCP's own options are part of it.
+	// headers is the size of the IPv4 and TCP headers. TCP options count as part of the segment.
 	headers = 40
-	// leastPacket is the smallest that every network of today takes, with room for tunnels.
+	// minPacket is a size that every modern network carries, even through tunnels.
 	leastPacket = 576
-	// nearEnough is how exactly the largest packet is looked for, in bytes.
+	// mtuPrecision is the precision of the MTU search, in bytes.
 	nearEnough = 8
-	// patience is how long an answer may take until the packets have got lost. The kernel repeats them in the meantime.
+	// probeTimeout is how long to wait for a response before its packets count as lost. The kernel retransmits
+	// meanwhile.
 	patience = 1500 * time.Millisecond
 
 	trips     = 200
@@ -42,10 +44,10 @@ const (
 	burstFirst = 64 << 10
 )
 
-// ErrNothing says that no packet arrives at all.
+// ErrUnreachable means that no packet arrives at all.
 var ErrNothing = errors.New("nothing arrives")
 
-// Measure measures a link on which packets of so many bytes should pass.
+// Measure measures a link that is expected to carry packets of the given size in bytes.
 func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 	conn, err := tried(ctx, packet, 0, dial)
 	r.Packet = packet
@@ -68,7 +70,7 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 		}
 	}()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	// goOn gives the next question its time.
+	// extendDeadline sets the deadline for the next request.
 	goOn := func() error {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -108,7 +110,7 @@ func Measure(ctx context.Context, packet int, dial Dial) (r Result, err error) {
 	return r, err
 }
 
-// largest finds the largest IP packet that passes, of those up to the one that does not.
+// searchMTU finds the largest IP packet that passes, after one of the given size has failed.
 func largest(ctx context.Context, packet int, dial Dial) (int, error) {
 	return Largest(ctx, packet, nearEnough, func(size int) error {
 		conn, err := tried(ctx, size, size-headers, dial)
@@ -119,8 +121,8 @@ func largest(ctx context.Context, packet int, dial Dial) (int, error) {
 	})
 }
 
-// Largest finds the largest size that passes, as exactly as near says: packet where that passes after all. The error is that of the least
-// packet, which every way has to take.
+// LargestPacket finds the largest size that passes, to within near bytes. It returns packet if that passes after all.
+// It fails if even minPacket, which every path must carry, does not pass.
 func Largest(ctx context.Context, packet, near int, passes func(size int) error) (int, error) {
 	if err := passes(leastPacket); err != nil {
 		return 0, err
@@ -134,12 +136,12 @@ func Largest(ctx context.Context, packet, near int, passes func(size int) error)
 		}
 	}
 	if bad == packet && passes(packet) == nil {
-		good = packet // the first answer was late, and nothing has got lost
+		good = packet // the first response was only late, not lost
 	}
 	return good, ctx.Err()
 }
 
-// tried opens a connection on which packets of that size have got an answer.
+// probe opens a connection and verifies that packets of the given size are echoed.
 func tried(ctx context.Context, packet, segment int, dial Dial) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -151,7 +153,7 @@ func tried(ctx context.Context, packet, segment int, dial Dial) (net.Conn, error
 		err = echo(conn, 4*packet)
 	}
 	if err != nil {
-		go conn.Close() // TLS may want to say goodbye on a link that takes nothing
+		go conn.Close() // the TLS close alert may block on a dead link
 		return nil, err
 	}
 	return conn, nil
@@ -165,7 +167,7 @@ func echo(conn net.Conn, n int) error {
 	return err
 }
 
-// order sends one, with n bytes where there are some to send.
+// sendRequest sends a request, followed by n bytes if bytes is not nil.
 func order(conn net.Conn, letter byte, n int, bytes []byte) error {
 	if _, err := conn.Write(binary.LittleEndian.AppendUint32([]byte{letter}, uint32(n))); err != nil || bytes == nil {
 		return err
@@ -173,7 +175,7 @@ func order(conn net.Conn, letter byte, n int, bytes []byte) error {
 	return send(conn, bytes, n)
 }
 
-// rate has bursts sent, each about as long as burstTime, and takes the median of the later ones.
+// rate runs bursts of about burstTime each, and returns the median rate of the second half.
 func rate(trip time.Duration, goOn func() error, burst func(n int) error) (float64, error) {
 	n := burstFirst
 	var rates []float64

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// An order is a letter and a number of bytes, as a little-endian u32.
+// A request is an opcode and a byte count n, as a little-endian u32.
 const (
-	orderEcho = 'e' // as many bytes follow, and come back
-	orderTake = 't' // as many bytes follow; one comes back when all are there
-	orderGive = 'g' // as many bytes come back
-	orderEnd  = 'x' // all has been measured
+	orderEcho = 'e' // n bytes follow, and are echoed
+	orderTake = 't' // n bytes follow, and are acknowledged with one byte
+	orderGive = 'g' // the server sends n bytes
+	orderEnd  = 'x' // the measurement is complete
 
 	orderBytes = 5
-	// burstMost bounds the bytes of an order, and echoMost those that are kept for an echo.
+	// maxBurstBytes limits n in any request, and maxEchoBytes in an echo, which is buffered.
 	burstMost = 64 << 20
 	echoMost  = 256 << 10
-	// idleMost is how long the server waits for an order, or for the bytes that belong to it.
+	// idleTimeout is how long the server waits for a request and its data.
 	idleMost = 10 * time.Second
 	chunk    = 128 << 10
 )
 
-// Serve carries out orders on a connection until the other side ends it; over: it has measured all that it wanted to. Who may send
-// orders the caller has seen to.
+// Serve handles requests until the client ends the connection. over is true if the client completed its measurement.
+// The caller must have authenticated the client.
 func Serve(conn net.Conn) (over bool, err error) {
 	r := bufio.NewReaderSize(conn, chunk)
 	zeros := make([]byte, chunk)

@@ -1,5 +1,5 @@
-// Package netmap decides whether NICs share a network. Guests name their networks, and each host maps those names to bridge devices, so two names
-// can mean one network. It is pure.
+// Package netmap decides whether NICs share a network. Guests name their networks, and each host maps those names to
+// bridge devices, so two names can mean one network. It is pure.
 package netmap
 
 import (

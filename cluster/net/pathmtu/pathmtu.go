@@ -1,11 +1,12 @@
-// Package pathmtu finds ways to other members that take small packets only, and sends the daemon's calls in packets that pass.
+// Package pathmtu detects path MTU black holes between members, and limits the daemon's TCP segments to a size that
+// passes.
 //
-// Such a way has a smaller MTU somewhere than the interfaces at its ends, and a filter drops the ICMP messages that would say so. Gossip gets
-// through and calls the other member alive. A certificate does not, and the member does not answer. So a way is tested as soon as a member that
-// is alive is silent.
+// Such a "narrow" path has a hop with a smaller MTU than its endpoints, and a filter drops the ICMP messages that would
+// report it. Gossip's small packets pass, so the member appears alive, but a TLS certificate does not, so calls time
+// out. A path is therefore tested as soon as a live member fails to respond.
 //
-// Who calls whom. The daemon makes one Paths. Its connections are made by Dial, and calls without an answer are reported to Silent. What Troubles
-// returns becomes an alarm.
+// The daemon creates one Paths, connects through Dial, and reports timeouts to Silent. The result of Troubles becomes
+// alarms.
 package pathmtu
 
 import (
@@ -30,19 +31,22 @@ import (
 )
 
 const (
-	// testAgain is the pause between two tests of the way to a silent member, narrowStays that before a narrow way is tested again.
+	// retestInterval is the minimum time between tests of the path to a silent member. A narrow path is retested after
+	// narrowRetestInterval.
 	testAgain   = time.Minute
 	narrowStays = 5 * time.Minute
-	// narrowTold is how long a way that no test could look at since is told of: the member may be gone, or elsewhere.
+	// narrowReportTTL is how long a narrow path is reported without a test confirming it. The member may have gone or
+	// moved.
 	narrowTold = 3 * narrowStays
-	// callTime limits one call with packets of one size, testTime a whole test.
+	// callTimeout limits one call with one packet size, and testTimeout a whole test.
 	callTime = 1500 * time.Millisecond
 	testTime = time.Minute
-	// borderSure is how many times in a row the largest size that passes has to be the same. A slow member answers only now and then.
+	// boundaryChecks is how many times in a row the MTU must be confirmed, because a slow member responds only
+	// intermittently.
 	borderSure = 4
-	// IP and TCP add these bytes to a segment.
+	// Sizes of the IP and TCP headers.
 	tcp4Headers, tcp6Headers = 40, 60
-	// usualMTU is assumed for an interface whose MTU is unknown.
+	// defaultMTU is assumed for an interface whose MTU is unknown.
 	usualMTU = 1500
 )
 
@@ -57,13 +61,13 @@ type Deps struct {
 	Alive func(member string) bool
 }
 
-// Paths are the ways to other members.
+// Paths tracks the network paths to other members.
 type Paths struct {
 	p Deps
 
 	mu     sync.Mutex
-	narrow map[string]narrow    // ways that take small packets only, by the member's IP address
-	tested map[string]time.Time // when the last test began, by the same
+	narrow map[string]narrow    // paths with a reduced MTU, by the member's IP address
+	tested map[string]time.Time // start of the last test, by IP address
 }
 
 type narrow struct {
@@ -74,12 +78,12 @@ type narrow struct {
 	seen         time.Time
 }
 
-// New makes a Paths on which all sizes pass, as far as is known.
+// New returns a Paths with no known narrow path.
 func New(p Deps) *Paths {
 	return &Paths{p: p, narrow: map[string]narrow{}, tested: map[string]time.Time{}}
 }
 
-// begin reports whether a way should be tested now.
+// beginTest reports whether a path is due for a test, and if so records its start.
 func (w *Paths) begin(ip string, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +94,7 @@ func (w *Paths) begin(ip string, now time.Time) bool {
 	return true
 }
 
-// found takes the result of a test. Without an MTU the way takes all sizes.
+// setResult stores the result of a test. An mtu of 0 means that all sizes pass.
 func (w *Paths) found(ip string, n narrow) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -102,7 +106,7 @@ func (w *Paths) found(ip string, n narrow) {
 	w.narrow[ip] = n
 }
 
-// Dial makes a TCP connection in packets that pass.
+// Dial opens a TCP connection whose segments fit the path.
 func (w *Paths) Dial(ctx context.Context, address string) (net.Conn, error) {
 	ip, _, _ := net.SplitHostPort(address)
 	w.mu.Lock()
@@ -111,7 +115,7 @@ func (w *Paths) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return rpc.DialSmall(ctx, address, segment)
 }
 
-// Troubles says which ways are narrow and what to do. It has old results tested again, because somebody may have mended the way.
+// Troubles returns a fault for each narrow path. It also retests old results, because the path may have been repaired.
 func (w *Paths) Troubles() (seen []alarms.Trouble) {
 	for _, n := range w.due(time.Now()) {
 		w.Silent(n.member, n.address)
@@ -120,7 +124,7 @@ func (w *Paths) Troubles() (seen []alarms.Trouble) {
 	defer w.mu.Unlock()
 	for ip, n := range w.narrow {
 		if time.Since(n.seen) >= narrowTold {
-			continue // calls still go there in small packets: the member may come back
+			continue // keep using small packets: the member may come back
 		}
 		seen = append(seen, alarms.Trouble{Code: alarms.WayNarrow, Subject: "way to " + ip, Text: fmt.Sprintf("packets larger than %d bytes are dropped on the path to %s (%s), but the local interface sends up to %d: "+
 			"find the switch, tunnel or interface with an MTU of %d, or set that MTU at both ends", n.mtu, n.member, ip, n.full, n.mtu)})
@@ -128,7 +132,7 @@ func (w *Paths) Troubles() (seen []alarms.Trouble) {
 	return seen
 }
 
-// due returns the narrow ways whose last test is some time ago.
+// due returns the narrow paths that are due for a retest.
 func (w *Paths) due(now time.Time) (all []narrow) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,7 +144,7 @@ func (w *Paths) due(now time.Time) (all []narrow) {
 	return all
 }
 
-// Silent notes that a member has not answered in time, and may test the way there. It does not block.
+// Silent records that a member has timed out, and may start a test of its path. It does not block.
 func (w *Paths) Silent(member, address string) {
 	ip, _, err := net.SplitHostPort(address)
 	if err != nil || !w.p.Alive(member) || !w.begin(ip, time.Now()) {
@@ -149,7 +153,7 @@ func (w *Paths) Silent(member, address string) {
 	w.p.Tasks.Begin(func() { w.test(member, address, ip) })
 }
 
-// isBorder reports whether packets of a size pass each time and larger ones never do.
+// isBoundary reports whether packets of size mtu always pass and larger ones never do.
 func isBorder(mtu int, passes func(size int) error) bool {
 	for range borderSure {
 		if passes(mtu) != nil || passes(mtu+1) == nil {
@@ -180,12 +184,12 @@ func (w *Paths) test(member, address, ip string) {
 			return rpc.DialSmall(ctx, address, size-headers)
 		}
 		var answer json.RawMessage
-		// The certificates fill packets both ways. The request, which nobody reads, fills larger ones.
+		// The certificates produce full packets in both directions. The request, which is ignored, covers larger sizes.
 		return c.Call(ctx, rpc.At(member, address), "host", strings.Repeat("-", 4*size), &answer)
 	}
 	mtu, err := linkspeed.Largest(ctx, full, 1, passes)
 	if err != nil || mtu < full && !isBorder(mtu, passes) {
-		return // small packets get no answer either, or the member is slow: the way is not the reason
+		return // small packets fail too, or the member is slow: the path is not the cause
 	}
 	n := narrow{member: member, address: address, mtu: mtu, segment: mtu - headers, full: full}
 	if mtu >= full {

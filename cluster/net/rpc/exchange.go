@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// lingerTime is how long an answer is still taken off its connection after the asker's time has run out.
+// lingerTime is how long after the caller's deadline a response is still read from its connection.
 const lingerTime = 5 * time.Second
 
-// response is what has come back for a request. Its body has one byte more than MaxAnswerBytes at most.
+// response is the result of a request. Its body has at most MaxResponseBytes+1 bytes.
 type response struct {
 	status int
 	body   []byte
@@ -36,11 +36,12 @@ func exchange(peer *http.Client, req *http.Request) response {
 	return response{status: resp.StatusCode, body: body}
 }
 
-// deliver is an exchange whose handler runs at most once, and which moves to another connection if the first one is dead.
+// deliver is an exchange whose handler runs at most once, and which moves to another connection if the first one is
+// dead.
 //
-// A connection can be dead without the client knowing: the member has rebooted, or is closing it because its timeout for the handshake or the
-// first request has expired. So the body is held back until the server answers "100 Continue". No handler runs without the body, which makes
-// any earlier failure safe to retry. A failed dial is not retried.
+// A connection can be dead without the client knowing: the member has rebooted, or is closing it because its timeout
+// for the handshake or the first request has expired. So the body is held back until the server answers "100 Continue".
+// No handler runs without the body, which makes any earlier failure safe to retry. A failed dial is not retried.
 func deliver(peer *http.Client, req *http.Request, body []byte) (r response) {
 	req.Header.Set("Expect", "100-continue")
 	for range idleMax + 1 { // every pooled connection, then a new one
@@ -57,7 +58,8 @@ func deliver(peer *http.Client, req *http.Request, body []byte) (r response) {
 	return response{err: fmt.Errorf("%w: %w", ErrNotSent, r.err)}
 }
 
-// heldBody is a request body that is either read or withdrawn, never both. net/http may still read a body after its request has failed.
+// heldBody is a request body that is either read or withdrawn, never both. net/http may still read a body after its
+// request has failed.
 type heldBody struct {
 	data      io.Reader
 	decided   sync.Once
@@ -77,8 +79,9 @@ func (b *heldBody) withdraw() bool {
 	return b.withdrawn
 }
 
-// linger is an exchange that goes on for a while without its caller, if the deadline comes after the request was sent. To break it off would close
-// the connection, so a member that is too busy to answer in time would have to do a handshake for each question as well.
+// linger is an exchange that continues for lingerTime without its caller if the deadline expires after the request was
+// sent. Canceling it would close the connection, so a member that is too busy to respond in time would also need a
+// handshake for every query.
 func linger(peer *http.Client, req *http.Request, sent func() bool) response {
 	ctx := req.Context()
 	if ctx.Err() != nil {

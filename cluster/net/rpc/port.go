@@ -1,9 +1,9 @@
-// Package rpc is the one TCP port of the control plane. Everything on it is TLS 1.3; the protocol that
-// a connection is for is negotiated in the handshake (ALPN): Raft, RPC between daemons, or joining.
+// Package rpc implements the control plane's single TCP port. All traffic is TLS 1.3, and ALPN selects the protocol:
+// Raft, RPC between daemons, or joining.
 //
-// A stranger who can reach the port gets nothing and stops nothing: handshakes and joins are bounded in
-// time and number, and where there are too many, those that have waited longest are cut off, the ones from
-// the busiest address first. Only the join protocol is open to machines without a certificate.
+// An unauthenticated client can neither obtain anything nor block the port. Handshakes and joins are limited in
+// duration and number. Above the limit the oldest are closed, starting with those from the busiest address. Only the
+// join protocol is open to machines without a certificate.
 package rpc
 
 import (
@@ -29,46 +29,46 @@ import (
 
 const (
 	handshakeTimeout = 5 * time.Second
-	// rejectedBytesMax bounds the request of a member that is turned away.
+	// maxRejectedBytes bounds the request of a rejected member.
 	rejectedBytesMax = 64 << 10
-	// pendingMax bounds the connections in their handshake; a member's takes milliseconds.
+	// maxHandshakes bounds the concurrent handshakes. A member's takes milliseconds.
 	pendingMax = 128
-	// joinsMax bounds the joins under way, outcastsMax the members under way that are told why they are turned away.
+	// maxJoins bounds the concurrent joins, and maxRejected the rejected members that are being sent the reason.
 	joinsMax    = 8
 	rejectedMax = 16
 	keepAlive   = 5 * time.Second
-	// dialLimit bounds a call to a machine that is not there, where a router keeps that to itself.
+	// dialTimeout bounds a dial to a machine that is down, if no router reports it as unreachable.
 	dialLimit = 3 * time.Second
 )
 
-// Port is the open port.
+// Port is the listening cluster port.
 type Port struct {
 	id     *pki.Identity
 	issuer *pki.Issuer
-	// Allowed is asked about each member that connects; an error turns it away.
+	// allowed is called for each member that connects. An error rejects it.
 	allowed func(pki.Peer) error
 	log     *zap.Logger
-	// DialVia, where set, makes Raft's connections to others.
+	// DialVia, if set, opens Raft's outbound connections.
 	DialVia DialFunc
-	// Find, where set, knows of members that have moved.
+	// Find, if set, returns the current address of a member that may have moved.
 	Find FindFunc
-	// Mute, where set, is told of members that don't answer.
+	// OnTimeout, if set, is called when a handshake with a member times out.
 	Mute MuteFunc
 
 	listener net.Listener
 	tls      *tls.Config
 	raft     *queue
 	rpc      *queue
-	// pending are in their handshake, joins have no certificate to show, and that of outcasts counts no more.
+	// Limiters for connections in their handshake, joiners without a certificate, and rejected members.
 	pending, joins, rejected *connlimit.Limiter
 
 	mu      sync.Mutex
-	members map[*memberConn]struct{} // handed out, and open
+	members map[*memberConn]struct{} // accepted and still open
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-// Listen opens the port. issuer is nil where nobody can join.
+// Listen opens the port. If issuer is nil, no machine can join.
 func Listen(address string, id *pki.Identity, issuer *pki.Issuer, allowed func(pki.Peer) error, log *zap.Logger) (*Port, error) {
 	l, err := net.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -90,10 +90,10 @@ func Listen(address string, id *pki.Identity, issuer *pki.Issuer, allowed func(p
 	return p, nil
 }
 
-// Addr is the address that the port really has.
+// Addr returns the address that the port is bound to.
 func (p *Port) Addr() net.Addr { return p.listener.Addr() }
 
-// RPC gives the connections of the RPC protocol, handshake done.
+// RPC returns a listener for RPC connections that have completed their handshake.
 func (p *Port) RPC() net.Listener { return p.rpc }
 
 // Close closes the port and all connections that came in through it.
@@ -176,7 +176,7 @@ func (p *Port) handshake(c net.Conn, leave func()) {
 	}
 }
 
-// admits says why a member is turned away. One that may be told gets an *RPCError.
+// authorize returns an error if a member must be rejected. An *RPCError may be sent to the member.
 func (p *Port) admits(peer pki.Peer) error {
 	if p.allowed != nil {
 		if err := p.allowed(peer); err != nil {
@@ -189,7 +189,7 @@ func (p *Port) admits(peer pki.Peer) error {
 	return nil
 }
 
-// Recheck closes the connections of members who are not allowed any more.
+// Recheck closes the connections of members that are no longer allowed.
 func (p *Port) Recheck() {
 	for _, m := range p.open() {
 		if p.admits(m.peer) != nil {
@@ -219,7 +219,7 @@ func (p *Port) join(conn *tls.Conn) {
 	}
 }
 
-// tell answers the one request of a member that is turned away with the reason, whatever it asks. No handler sees it.
+// sendRejection responds to a rejected member's first request with the reason. No handler sees the request.
 func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 	leave, ok := p.rejected.Enter(conn.NetConn())
 	if !ok {
@@ -232,7 +232,7 @@ func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 	}
 	r, err := http.ReadRequest(bufio.NewReader(io.LimitReader(conn, rejectedBytesMax)))
 	if err == nil && r.Header.Get("Expect") == "" { // otherwise the client holds the body back
-		_, err = io.Copy(io.Discard, r.Body) // what is left unread would have the answer thrown away
+		_, err = io.Copy(io.Discard, r.Body) // closing with unread data would discard the response
 	}
 	body, merr := json.Marshal(why)
 	if errors.Join(err, merr) != nil {
@@ -242,11 +242,11 @@ func (p *Port) tell(conn *tls.Conn, why *RPCError) {
 		StatusCode: why.Status, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{"Content-Type": {"application/json"}},
 		Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)), Close: true,
 	}
-	_ = answer.Write(conn) // it asks again
+	_ = answer.Write(conn) // on failure the client retries
 }
 
-// memberConn is a connection of a member. It hides that it is a *tls.Conn: net/http would take the
-// negotiated protocol for one that it should know.
+// memberConn is a member's connection. It hides the *tls.Conn, because net/http would expect to know the negotiated
+// protocol.
 type memberConn struct {
 	net.Conn
 	peer pki.Peer
@@ -260,7 +260,7 @@ func (m *memberConn) Close() error {
 	return m.Conn.Close()
 }
 
-// queue is a listener that is fed with connections.
+// queue is a net.Listener that is fed through put.
 type queue struct {
 	addr net.Addr
 	c    chan net.Conn
@@ -297,7 +297,7 @@ func (q *queue) Close() error {
 
 func (q *queue) Addr() net.Addr { return q.addr }
 
-// lent is a queue that can be closed without ending it for others.
+// borrowedQueue is a view of a queue that can be closed without closing the queue.
 type lent struct {
 	*queue
 	done chan struct{}

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Streams is Raft's way through the port.
+// Streams is Raft's transport over the port.
 type Streams struct {
 	port    *Port
 	timeout time.Duration
@@ -20,10 +20,10 @@ type Streams struct {
 	end     context.CancelFunc
 
 	mu       sync.Mutex
-	attempts map[string]*attempt // that are under way, or have a connection that nobody has taken; by At
+	attempts map[string]*attempt // in progress, or holding an unclaimed connection; by At
 }
 
-// attempt is one to connect to a voter.
+// attempt is an attempt to connect to a voter.
 type attempt struct {
 	done chan struct{}
 	conn net.Conn
@@ -32,7 +32,7 @@ type attempt struct {
 
 var _ raft.StreamLayer = (*Streams)(nil)
 
-// Raft gives the connections of the Raft protocol. Who wants a new one waits no longer than the timeout.
+// Raft returns the stream layer for the Raft protocol. Its Dial waits no longer than timeout.
 func (p *Port) Raft(timeout time.Duration) *Streams {
 	s := &Streams{port: p, timeout: timeout, attempts: map[string]*attempt{}}
 	s.open, s.end = context.WithCancel(context.Background())
@@ -42,7 +42,7 @@ func (p *Port) Raft(timeout time.Duration) *Streams {
 func (s *Streams) Accept() (net.Conn, error) { return s.port.raft.Accept() }
 func (s *Streams) Addr() net.Addr            { return s.port.Addr() }
 
-// Close takes no more connections, and ends those that Raft has not got.
+// Close stops accepting, and closes the connections that Raft has not claimed.
 func (s *Streams) Close() error {
 	s.mu.Lock()
 	s.end()
@@ -56,7 +56,7 @@ func (s *Streams) Close() error {
 	return s.port.raft.Close()
 }
 
-// Dial connects to a voter, in the form of At. A handshake that takes too long for one caller goes on for the next.
+// Dial connects to a voter, given in the form of At. A handshake that outlasts one caller continues for the next.
 func (s *Streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	at, patience := string(address), time.NewTimer(min(timeout, s.timeout))
 	defer patience.Stop()
@@ -90,7 +90,7 @@ func (s *Streams) join(at string) *attempt {
 func (s *Streams) try(at string, a *attempt) {
 	defer close(a.done)
 	d := dialer{id: s.port.id, find: s.port.Find, mute: s.port.Mute, alpn: pki.ALPNRaft, via: func(ctx context.Context, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.timeout) // TCP would repeat a packet that was lost only after a second
+		ctx, cancel := context.WithTimeout(ctx, s.timeout) // TCP would retransmit a lost SYN only after a second
 		defer cancel()
 		return s.port.DialVia.orTCP()(ctx, address)
 	}}
@@ -108,7 +108,7 @@ func (s *Streams) try(at string, a *attempt) {
 	}
 }
 
-// take reports whether the caller is the one who gets an attempt's connection.
+// take claims an attempt's connection, and reports whether the caller got it.
 func (s *Streams) take(at string, a *attempt) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,54 +23,54 @@ import (
 const (
 	// MaxBodyBytes bounds a request between daemons.
 	MaxBodyBytes = 4 << 20
-	// MaxAnswerBytes bounds an answer. What a host tells of itself grows with its guests, and a member whose answer can't be read counts as
-	// silent.
+	// MaxResponseBytes bounds a response. A host's status report grows with its guests, and a member whose response
+	// cannot be read counts as unresponsive.
 	MaxAnswerBytes = 64 << 20
-	// idleMax is the size of the connection pool for each member.
+	// maxIdleConns is the size of the connection pool for each member.
 	idleMax = 4
 )
 
-// RPCError is an error that the other daemon's handler gave.
+// RPCError is an error returned by the remote handler.
 type RPCError struct {
 	Status  int    `json:"-"`
 	Code    string `json:"code"`
 	Message string `json:"message"`
-	// Serial is the certificate of the caller that the error is about, where it is about one.
+	// Serial identifies the caller's certificate, if the error concerns it.
 	Serial string `json:"serial,omitempty"`
 }
 
-// CodeRevoked says that the certificate which the caller has shown was revoked.
+// CodeRevoked means that the caller's certificate was revoked.
 const CodeRevoked = "revoked"
 
 func (e *RPCError) Error() string { return e.Message }
 
-// ErrNotSent says that the other side has certainly not got the request.
+// ErrNotSent means that the peer has certainly not received the request.
 var ErrNotSent = errors.New("not sent")
 
-// Handler answers one call of a member. Its answer is encoded as JSON.
+// Handler serves one call from a member. Its result is encoded as JSON.
 type Handler func(ctx context.Context, from pki.Peer, body []byte) (any, error)
 
 type peerKey struct{}
 
-// originHeader has the origin of the order that a call is made for. Members of earlier versions ignore it.
+// originHeader carries the origin of the operation for which a call is made. Older members ignore it.
 const originHeader = "Pollux-Origin"
 
-// Server answers calls: POST /<name> with a JSON body.
+// Server serves calls, each a POST /<name> with a JSON body.
 type Server struct {
 	http *http.Server
 	done chan struct{}
 }
 
-// Serve begins to answer calls on the port.
+// Serve starts to serve calls on the port.
 func (p *Port) Serve(handlers map[string]Handler) *Server { return p.serve(p.rpc, handlers) }
 
-// Meanwhile answers calls until it is ended, before Serve does.
+// ServeTemporarily serves calls until end is called, leaving the port open for a later Serve.
 func (p *Port) Meanwhile(handlers map[string]Handler) (end func()) {
 	s := p.serve(&lent{queue: p.rpc, done: make(chan struct{})}, handlers)
 	return func() { _ = s.Close() }
 }
 
-// writeTimeout limits the sending of an answer.
+// writeTimeout limits the time to send a response.
 const writeTimeout = time.Minute
 
 func (p *Port) serve(l net.Listener, handlers map[string]Handler) *Server {
@@ -151,14 +151,14 @@ func (p *Port) answer(w http.ResponseWriter, r *http.Request, h Handler) {
 	reply(http.StatusOK, v)
 }
 
-// Client calls other daemons. Connections are kept for the next call.
+// Client calls other daemons over pooled connections.
 type Client struct {
 	id *pki.Identity
-	// DialVia, where set, makes the connections.
+	// DialVia, if set, opens the connections.
 	DialVia DialFunc
-	// Find, where set, knows of members that have moved.
+	// Find, if set, returns the current address of a member that may have moved.
 	Find FindFunc
-	// Mute, where set, is told of members that don't answer.
+	// OnTimeout, if set, is called when a handshake with a member times out.
 	Mute MuteFunc
 
 	turns turns
@@ -166,10 +166,10 @@ type Client struct {
 	peers map[string]*http.Client // by At
 }
 
-// NewClient makes a client.
+// NewClient returns a client that authenticates as id.
 func NewClient(id *pki.Identity) *Client { return &Client{id: id, peers: map[string]*http.Client{}} }
 
-// Close drops the kept connections.
+// Close closes the pooled connections.
 func (c *Client) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -202,7 +202,7 @@ func (c *Client) peer(at string) *http.Client {
 	return h
 }
 
-// Forget drops the kept connections to a member, by its name: after it has started anew they are dead, and the next call on one
+// Forget closes the pooled connections to the named member. After its restart they are dead, and the next call on one
 // would fail.
 func (c *Client) Forget(member string) {
 	c.mu.Lock()
@@ -214,19 +214,21 @@ func (c *Client) Forget(member string) {
 	}
 }
 
-// Ask is Call for questions, which change nothing at the member: where a kept connection turns out to be dead, the question is put
-// again on another one. An answer that comes too late does not cost the connection.
+// Ask is like Call for read-only queries. If a pooled connection turns out to be dead, the query is retried on another.
+// A late response does not close the connection.
 func (c *Client) Ask(ctx context.Context, at, name string, in, out any) error {
 	return c.call(ctx, at, name, in, out, ask)
 }
 
-// Tell is Call for orders, which must not run twice. At the cost of one more round trip it survives dead connections: see deliver.
+// Tell is like Call for operations, which must not run twice. It survives dead connections at the cost of one more
+// round trip; see deliver.
 func (c *Client) Tell(ctx context.Context, at, name string, in, out any) error {
 	return c.call(ctx, at, name, in, out, tell)
 }
 
-// Call sends a member, in the form of At, one request and leaves retries to the caller. An error that wraps ErrNotSent says that it
-// was not reached; an *RPCError is its answer; after any other one nobody knows what it has done.
+// Call sends one request to a member, given in the form of At, and does not retry. An error that wraps ErrNotSent means
+// that the request did not reach the member. An *RPCError is the member's response. After any other error the outcome
+// is unknown.
 func (c *Client) Call(ctx context.Context, at, name string, in, out any) error {
 	return c.call(ctx, at, name, in, out, once)
 }
@@ -245,7 +247,7 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, kind ca
 	if err != nil {
 		return fmt.Errorf("%w: encode %s: %w", ErrNotSent, name, err)
 	}
-	// Until there is a connection nothing has been sent, also where the caller's patience ends first.
+	// Nothing is sent before there is a connection, even if ctx expires first.
 	var connected atomic.Bool
 	over := make(chan struct{})
 	defer close(over)
@@ -260,7 +262,7 @@ func (c *Client) call(ctx context.Context, at, name string, in, out any, kind ca
 	var r response
 	switch kind {
 	case ask:
-		req.Header["Idempotency-Key"] = nil // net/http repeats a request with this header, and does not send it where it has no value
+		req.Header["Idempotency-Key"] = nil // net/http retries a request with this header, and omits it if it has no value
 		r = linger(c.peer(at), req, connected.Load)
 	case tell:
 		r = deliver(c.peer(at), req, body)

@@ -16,10 +16,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// At joins a member's name and address. Whoever dials it accepts nobody of another name.
+// At joins a member's name and address. Dialing the result accepts only the member of that name.
 func At(name, address string) string { return name + "@" + address }
 
-// Split takes At apart. Without a name, any member will do.
+// Split is the inverse of At. An empty name matches any member.
 func Split(at string) (name, address string) {
 	if name, address, ok := strings.Cut(at, "@"); ok {
 		return name, address
@@ -27,10 +27,10 @@ func Split(at string) (name, address string) {
 	return "", at
 }
 
-// DialFunc makes a TCP connection. Tests give their own, to cut links.
+// DialFunc opens a TCP connection. Tests supply their own to cut links.
 type DialFunc func(ctx context.Context, address string) (net.Conn, error)
 
-// orTCP is an ordinary one where there is none.
+// orTCP returns f, or a plain TCP dialer if f is nil.
 func (f DialFunc) orTCP() DialFunc {
 	if f != nil {
 		return f
@@ -38,43 +38,45 @@ func (f DialFunc) orTCP() DialFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) { return DialSmall(ctx, address, 0) }
 }
 
-// DialSmall makes a TCP connection on which no segment is larger, either way; 0: as large as the interfaces take.
+// DialMSS opens a TCP connection with the given maximum segment size in both directions. If segment is 0, the
+// interfaces determine it.
 func DialSmall(ctx context.Context, address string, segment int) (net.Conn, error) {
 	d := net.Dialer{Timeout: dialLimit, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive, Count: 3}}
 	if segment > 0 {
 		d.ControlContext = func(_ context.Context, _, _ string, c syscall.RawConn) (err error) {
-			e := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, segment) }) // the other side is told
+			e := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, segment) }) // advertised to the peer
 			return errors.Join(err, e)
 		}
 	}
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// FindFunc tells where the member of a name was last known to listen; "": that is not known.
+// FindFunc returns the last known address of the named member, or "".
 type FindFunc func(name string) string
 
-// MuteFunc is told of a member that took a connection and then did not answer in time.
+// TimeoutFunc is called for a member that accepted a connection but did not complete the handshake in time.
 type MuteFunc func(name, address string)
 
-// findStagger is how long the newest address of a member is tried before the one that the caller has is tried beside it.
+// fallbackDelay is how long a member's newest address is tried before the caller's address is tried in parallel.
 const findStagger = 100 * time.Millisecond
 
-// dialer connects to members, for one protocol.
+// dialer connects to members for one protocol.
 //
-// A handshake costs both sides far more than a call. Where processors are short, calls time out and lose their connections; if each began a
-// handshake of its own, or broke one off, these would take all the time that there is, and no member would ever be heard again.
+// A handshake costs both sides far more than a call. When CPU time is short, calls time out and lose their connections.
+// If each then started or aborted its own handshake, handshakes would consume all the CPU time and no call would
+// succeed again.
 type dialer struct {
 	id   *pki.Identity
 	via  DialFunc
 	find FindFunc
 	mute MuteFunc
 	alpn string
-	// turn, where set, waits until a handshake with an address may begin.
+	// acquire, if set, blocks until a handshake with the address may begin.
 	turn func(ctx context.Context, address string) (leave func(), err error)
 }
 
-// dial connects to a member, in the form of At. Callers have its address from Raft's log or from a configuration: where it has moved
-// since, find knows.
+// dial connects to a member, given in the form of At. That address comes from Raft's log or the configuration. If the
+// member has moved since, find supplies the new one.
 func (d dialer) dial(ctx context.Context, at string) (*tls.Conn, error) {
 	name, address := Split(at)
 	newest := ""
@@ -105,7 +107,7 @@ func (d dialer) dial(ctx context.Context, at string) (*tls.Conn, error) {
 			open--
 			if r.err == nil {
 				if open > 0 {
-					go func() { // the other one comes too late
+					go func() { // close the slower connection
 						if r := <-results; r.err == nil {
 							r.conn.Close()
 						}
@@ -126,7 +128,7 @@ func (d dialer) dial(ctx context.Context, at string) (*tls.Conn, error) {
 	}
 }
 
-// dialAt connects to a member at the address that is given.
+// dialAt connects to a member at exactly the given address.
 func (d dialer) dialAt(ctx context.Context, at string) (*tls.Conn, error) {
 	name, address := Split(at)
 	raw, err := d.via(ctx, address)
@@ -154,13 +156,15 @@ func (d dialer) dialAt(ctx context.Context, at string) (*tls.Conn, error) {
 	return conn, nil
 }
 
-// handshakesMax is how many handshakes for calls are under way to one address. With two, one that hangs keeps nobody waiting.
+// maxHandshakesPerAddress limits the concurrent RPC handshakes with one address. With two, one that hangs blocks no
+// other call.
 const handshakesMax = 2
 
-// turns has calls take turns with their handshakes.
+// handshakeLimiter enforces maxHandshakesPerAddress.
 type turns struct{ byAddress sync.Map }
 
-// wantedKey is that of a channel in the context of a dial, which is closed when its call is over. net/http goes on with a dial then.
+// callDoneKey is the key, in a dial's context, of a channel that is closed when the call ends. net/http continues a
+// dial after that.
 type wantedKey struct{}
 
 func (t *turns) take(ctx context.Context, address string) (leave func(), err error) {
