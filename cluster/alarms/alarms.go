@@ -1,7 +1,8 @@
-// Package alarms is what somebody should do something about: an alarm has an identity, a severity, and a remedy. It is pure.
+// Package alarms defines alarms: conditions that need an operator's attention, each with an ID, a severity and a
+// remedy. It is pure.
 //
-// Whoever finds a cause makes an Alarm of it with New. The identity comes from what the alarm is about and never from its words, so
-// that all members mean the same one, and an acknowledgement outlives a number in the text.
+// The code that detects a cause creates its Alarm with New. The ID derives from what the alarm is about, never from its
+// text, so it is the same on all members, and an acknowledgement survives a changed number in the text.
 package alarms
 
 import (
@@ -11,65 +12,66 @@ import (
 	"time"
 )
 
-// Severity says how soon somebody has to come.
+// Severity is how urgently an alarm needs attention.
 type Severity string
 
 const (
-	// Act wants somebody now: guests are down, or the next loss takes some down.
+	// Critical needs attention now: guests are down, or the next failure would take some down.
 	Act Severity = "act"
-	// Careful can wait until the morning.
+	// Warning can wait until the morning.
 	Careful Severity = "careful"
 )
 
-// IsWorse says that an alarm wants somebody now who was told before that it can wait.
+// IsWorse reports whether the severity has risen from Warning to Critical.
 func (s Severity) IsWorse(before Severity) bool { return s == Act && before == Careful }
 
-// Alarm is one thing that somebody should do something about.
+// Alarm is one condition that needs attention.
 type Alarm struct {
 	ID       string   `json:"id"`   // the same on every member for as long as the cause lasts
-	Code     string   `json:"code"` // for programs; stable
+	Code     string   `json:"code"` // machine-readable and stable
 	Severity Severity `json:"severity"`
 	// Guest and Host are what it is about. Both may be empty.
 	Guest string `json:"guest,omitempty"`
 	Host  string `json:"host,omitempty"`
-	// Subject says which one of several it is, as a disk, a network or a user.
+	// Subject distinguishes alarms of the same code, such as by disk, network or user.
 	Subject string `json:"subject,omitempty"`
 	Text    string `json:"text"` // one sentence
-	// Detail is what another program has said of it.
+	// Detail is the output of an external program.
 	Detail string `json:"detail,omitempty" see:"operator"`
 	Remedy string `json:"remedy,omitempty"`
-	// Since is when it began. Whoever makes an alarm gives it where the cause has its time: all members see the same then. Else see Seen.
+	// Since is when the alarm began. Its creator sets it if the cause has a timestamp, so that all members agree.
+	// Otherwise see WithFirstSeen.
 	Since time.Time `json:"since,omitzero"`
-	// Because is the identity of the alarm that this one follows from. It ends with that one.
+	// Because is the ID of the alarm that caused this one. It ends with that one.
 	Because string `json:"because,omitempty"`
-	// Manual is the page and the anchor in docs/ that tell more.
+	// Manual is the page and anchor in docs/ with more information.
 	Manual       string           `json:"manual"`
 	Acknowledged *Acknowledgement `json:"acknowledged,omitempty"`
 
-	// line is the alarm in one line of words, as /api/v1/status has it. DetailHere stands for Detail.
+	// line is the one-line form that /api/v1/status returns, with DetailPlaceholder in place of Detail.
 	line string
-	// seen is since when somebody has known of the cause; zero: see Book.
+	// firstSeen is when a member first observed the cause. If it is zero, Book supplies the time.
 	seen time.Time
 }
 
-// Incident is the code of an incident in the messages to receivers. It is never among the cluster's alarms.
+// Incident is the code of an incident in messages to receivers. It is never among the cluster's alarms.
 const Incident = "incident"
 
-// Acknowledgement says that somebody sees to an alarm.
+// Acknowledgement records that an operator is dealing with an alarm.
 type Acknowledgement struct {
 	By   string    `json:"by"`
 	At   time.Time `json:"at"`
 	Note string    `json:"note,omitempty"`
 }
 
-// DetailHere stands for Detail in the line of an alarm: not everybody may read what another program has said.
+// DetailPlaceholder stands for Detail in an alarm's line, because not every role may read an external program's output.
 const DetailHere = "\x00"
 
-// New completes an alarm: its identity, its page of the manual and, where it has none yet, the severity that is usual for its code.
+// New sets an alarm's ID and manual page, and its code's default severity if it has none.
 func New(a Alarm) Alarm {
 	sum := sha256.Sum256([]byte(strings.Join([]string{a.Code, a.Guest, a.Host, a.Subject}, "\x00")))
 	k, known := kinds[a.Code]
-	if !known { // a later version's
+	if !known { // a code from a newer version
 		k = kinds[HostTroubled]
 	}
 	a.ID, a.Manual = hex.EncodeToString(sum[:6]), page+k.manual
@@ -79,22 +81,22 @@ func New(a Alarm) Alarm {
 	return a
 }
 
-// Seen tells since when some member has known of the cause. Others may have known of it for longer.
+// WithFirstSeen sets when some member first observed the cause. Others may have observed it earlier.
 func (a Alarm) Seen(since time.Time) Alarm {
 	a.seen = since
 	return a
 }
 
-// Worded gives the alarm a line of its own, where text and remedy in a row would not do.
+// WithLine sets a custom line, for alarms whose text and remedy do not read well when joined.
 func (a Alarm) Worded(line string) Alarm {
 	a.line = line
 	return a
 }
 
-// Joined gives the alarm a line with other signs between text and remedy than a colon.
+// WithSeparator sets a line that joins the text and remedy with by instead of a colon.
 func (a Alarm) Joined(by string) Alarm { return a.Worded(a.Text + by + a.Remedy) }
 
-// Line is the alarm in one line of words, with what to do about it.
+// Line returns the alarm and its remedy in one line.
 func (a Alarm) Line() string {
 	switch {
 	case a.line != "":

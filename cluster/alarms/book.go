@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// clockSet is how far the time of day has to jump before the clock counts as set.
+// clockStepThreshold is how far the wall clock must jump to count as a step.
 const clockSet = 3 * time.Second
 
-// Book remembers since when alarms are there. Members tell each other what their books say, so that an alarm keeps its age while one of them
-// restarts, and all show the same. The book has no clock: up is the time since this machine's start, which nobody sets.
+// Book remembers when each alarm began. Members exchange these times, so that an alarm keeps its age across one
+// member's restart and all show the same. Book reads no clock: the caller passes up, the monotonic time since boot.
 type Book struct {
-	// Patience is how long an alarm has to be away before it is over. A cause that comes and goes is one.
+	// ClearAfter is how long an alarm must be absent before it is cleared, so that a flapping cause is one alarm.
 	Patience time.Duration
 
 	mu     sync.Mutex
-	known  map[string]entry // by identity
+	known  map[string]entry // by ID
 	looked bool
-	first  time.Duration // the first look
-	start  time.Time     // of this machine, by the time of day
+	first  time.Duration // time since boot
+	start  time.Time     // by the wall clock
 }
 
 type entry struct {
@@ -27,8 +27,9 @@ type entry struct {
 	here  bool // since is by this machine's clock
 }
 
-// Look takes all alarms of one moment and dates them: by their cause where that has its time, else by whoever has known of them for longest. told
-// is what the books of other members say whose clocks are right.
+// Update takes all current alarms and sets their Since: to the cause's timestamp if it has one, and otherwise to the
+// earliest time at which any member knew of it. peerTimes holds the StartTimes of other members whose clocks are
+// correct.
 func (b *Book) Look(all []Alarm, told []map[string]int64, now time.Time, up time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,7 +69,7 @@ func (b *Book) Look(all []Alarm, told []map[string]int64, now time.Time, up time
 	}
 }
 
-// Told is since when there have been alarms, in seconds since 1970, for the books of other members.
+// StartTimes returns the Unix time at which each alarm began, for the books of other members.
 func (b *Book) Told(now time.Time, up time.Duration) map[string]int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,7 +83,8 @@ func (b *Book) Told(now time.Time, up time.Duration) map[string]int64 {
 	return all
 }
 
-// follow corrects what was dated by a clock that has been set since: many a machine starts with a wrong time of day.
+// adjustForClockStep corrects local timestamps after the wall clock was stepped. Many machines boot with the wrong
+// time.
 func (b *Book) follow(now time.Time, up time.Duration) {
 	start := now.Round(0).Add(-up)
 	by := start.Sub(b.start)
@@ -97,7 +99,7 @@ func (b *Book) follow(now time.Time, up time.Duration) {
 	}
 }
 
-// Over are those of some alarms that are over. Whoever has looked for less than Patience can't say that of any.
+// Cleared returns those of ids that have been cleared. It returns none until the book has been updated for ClearAfter.
 func (b *Book) Over(ids []string, up time.Duration) (over []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

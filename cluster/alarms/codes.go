@@ -2,85 +2,85 @@ package alarms
 
 // Codes of alarms. They are stable.
 const (
-	GuestDown         = "guest-down"          // nobody runs a guest that should run
+	GuestDown         = "guest-down"          // a guest that should run does not
 	GuestCrashed      = "guest-crashed"       // a guest is paused after a crash, or crashes at every boot
-	GuestDegraded     = "guest-degraded"      // the subject is a part under the guest that hangs or is slow
-	GuestHalted       = "guest-halted"        // a guest has stopped without an order
-	GuestUnknown      = "guest-unknown"       // the asked member can't say whether the guest runs
+	GuestDegraded     = "guest-degraded"      // the subject is a resource of the guest that hangs or is slow
+	GuestHalted       = "guest-halted"        // a guest has stopped without being told to
+	GuestUnknown      = "guest-unknown"       // the queried member cannot determine whether the guest runs
 	GuestNotProtected = "guest-not-protected" // the loss of its host would take the guest down
-	GuestAlone        = "guest-alone"         // the same, because it has no second host: somebody wanted it so
+	GuestAlone        = "guest-alone"         // likewise, because it was configured with one host
 
-	ReserveShort = "reserve-short" // after the loss of one more host there would be no room for new copies
-	RuleBroken   = "rule-broken"   // a guest of the pool is where its rule does not want it
+	ReserveShort = "reserve-short" // losing one more host would leave no capacity for new copies
+	RuleBroken   = "rule-broken"   // a pool guest's placement violates its rule
 
-	ObjectiveMissed = "objective-missed"  // it was without protection for too long in this month
-	ObjectiveAtRisk = "objective-at-risk" // nearly so
+	ObjectiveMissed = "objective-missed"  // a guest was unprotected for too long this month
+	ObjectiveAtRisk = "objective-at-risk" // the objective is nearly missed
 
-	BackupOverdue   = "backup-overdue"   // a guest with a plan has no good backup of its last time
+	BackupOverdue   = "backup-overdue"   // a guest's scheduled backup is overdue
 	BackupFailed    = "backup-failed"    // attempts keep failing
 	BackupHost      = "backup-host"      // the host that the plan is pinned to has no copy of the guest
-	BackupUndeleted = "backup-undeleted" // old ones can't be deleted
+	BackupUndeleted = "backup-undeleted" // old backups cannot be deleted
 
 	RestorePointUnreadable = "restore-point-unreadable" // its storage returns errors
 	RestorePointDamaged    = "restore-point-damaged"    // a backup, snapshot or site copy has failed verification
 	RestorePointMissing    = "restore-point-missing"    // backups or site copies have disappeared
 	RetentionHold          = "retention-hold"           // no restore point is deleted, so storage fills up
-	RetentionReduced       = "retention-reduced"        // somebody has shortened a retention or released a hold
+	RetentionReduced       = "retention-reduced"        // a retention was shortened or a hold released
 
-	SnapshotMissed = "snapshot-missed" // a guest's schedule does not bring one
-	SnapshotsFill  = "snapshots-fill"  // a host has little room left for them
+	SnapshotMissed = "snapshot-missed" // a scheduled snapshot was not taken
+	SnapshotsFill  = "snapshots-fill"  // a host has little space left for snapshots
 
 	StorageUnavailable = "storage-unavailable" // a directory under [storage] is not mounted, hangs, or is another storage's
 	DiskReplaced       = "disk-replaced"       // a disk file is missing, or not the copy that its host last used
 	DiskMisplaced      = "disk-misplaced"      // a host has missed a disk move, or a disk is outside all configured storage
 	VolumesUnowned     = "volumes-unowned"     // a storage has files that no guest or snapshot owns
 
-	SiteCopyOld   = "site-copy-old"   // the newest whole copy of a guest at the second site is too old, or there is none
+	SiteCopyOld   = "site-copy-old"   // a guest's newest complete copy at the second site is too old, or missing
 	SiteTakenOver = "site-taken-over" // the second site runs this cluster's guests
 	SiteUnchecked = "site-unchecked"  // guests booted without a reply from the second site
-	DrillOverdue  = "drill-overdue"   // a drill of its plan has not passed
+	DrillOverdue  = "drill-overdue"   // a scheduled drill has not passed
 
-	NoMajority     = "no-majority"      // nothing can be decided
-	NoSpareVoter   = "no-spare-voter"   // after the next loss of a voter nothing can be decided
+	NoMajority     = "no-majority"      // Raft cannot commit
+	NoSpareVoter   = "no-spare-voter"   // losing one more voter would lose the quorum
 	NoWitness      = "no-witness"       //
 	VoterSilent    = "voter-silent"     //
-	StandbySilent  = "standby-silent"   // who stands by to vote does not answer
-	MembersNotMet  = "members-not-met"  // some have not been found since the start of a daemon
+	StandbySilent  = "standby-silent"   // a standby voter is not responding
+	MembersNotMet  = "members-not-met"  // some members have not been found since the daemon started
 	MemberCopied   = "member-copied"    // a machine runs twice
 	VersionsDiffer = "versions-differ"  //
 	ClockDiffers   = "clock-differs"    //
-	HostEnds       = "host-ends"        // a host shuts down
-	HostKeptOut    = "host-kept-out"    // a host has failed again and again
-	HostMaintained = "host-maintained"  // guests keep away from it for planned work
-	HostNotFreed   = "host-not-freed"   // its maintenance has not begun on time
+	HostEnds       = "host-ends"        // a host is shutting down
+	HostKeptOut    = "host-kept-out"    // a host has failed repeatedly
+	HostMaintained = "host-maintained"  // a host is in maintenance
+	HostNotFreed   = "host-not-freed"   // a host's maintenance has not started on time
 	FenceFailed    = "fence-failed"     // a lost host may still be on
-	FenceSilent    = "fence-silent"     // a fence device does not answer
+	FenceSilent    = "fence-silent"     // a fence device is not responding
 	WatchdogFailed = "watchdog-failed"  //
-	HostUnfit      = "host-unfit"       // a host can't run a guest any more
-	HostTroubled   = "host-troubled"    // something that only a later version has a code for
-	FilesOpen      = "files-open"       // others may write to files that give them the host
-	PartlyConfined = "partly-confined"  // a guest's process is not shut in completely
-	EncryptionKey  = "encryption-key"   // a host lacks one
-	BootFileBarred = "boot-file-barred" // a guest could not start on a host again
+	HostUnfit      = "host-unfit"       // a host can no longer run a guest
+	HostTroubled   = "host-troubled"    // a condition for which only a newer version has a code
+	FilesOpen      = "files-open"       // other users can write to files that give control of the host
+	PartlyConfined = "partly-confined"  // a guest's process is not fully sandboxed
+	EncryptionKey  = "encryption-key"   // a host lacks a key
+	BootFileBarred = "boot-file-barred" // a guest could not be restarted on a host
 
 	CertificateEnds = "certificate-ends" //
-	APICertificate  = "api-certificate"  // the site's own for api_address
+	APICertificate  = "api-certificate"  // the site's certificate for api_address
 	CAEnds          = "ca-ends"          //
-	KeyNotCopied    = "key-not-copied"   // the CA's key exists once
-	KeyMissing      = "key-missing"      // no machine has the CA's key
+	KeyNotCopied    = "key-not-copied"   // the CA key has no backup copy
+	KeyMissing      = "key-missing"      // no member has the CA key
 	TokenEnds       = "token-ends"       // the subject is the user
 	TokenEnded      = "token-ended"      //
 
 	LinkDown    = "link-down"    // a replication link
 	LinkBad     = "link-bad"     //
-	WayNarrow   = "way-narrow"   // large packets vanish on the way to a member
-	NetLost     = "net-lost"     // a host has lost a network of its guests
-	VLANMissing = "vlan-missing" // test frames in a network of guests do not pass between hosts
+	WayNarrow   = "way-narrow"   // large packets are dropped on the path to a member
+	NetLost     = "net-lost"     // a host has lost a guest network
+	VLANMissing = "vlan-missing" // test frames on a guest network do not pass between hosts
 	DuplicateIP = "duplicate-ip" // guests in one network use the same IP address
 	NetWarning  = "net-warning"  //
-	CardLost    = "card-lost"    // a guest reaches nobody by a network card
+	CardLost    = "card-lost"    // a guest's NIC has no connectivity
 	CardWarns   = "card-warns"   //
-	SwitchTalk  = "switch-talk"  // a guest sends frames that may close a switch's port
+	SwitchTalk  = "switch-talk"  // a guest sends frames that may make a switch disable the port
 
 	RAIDDegraded = "raid-degraded" // a software RAID array lacks a disk
 	BondDegraded = "bond-degraded" // a bond lacks a NIC or a link
@@ -89,26 +89,26 @@ const (
 	DiskDamaged    = "disk-damaged"     // data could not be repaired
 	DiskSlow       = "disk-slow"        //
 	RoomShort      = "room-short"       // a file system is full, or soon will be
-	StateRoomShort = "state-room-short" // the one of a state directory
-	GuestWaits     = "guest-waits"      // for room on its disks
+	StateRoomShort = "state-room-short" // the file system of a state directory
+	GuestWaits     = "guest-waits"      // a guest is waiting for disk space
 	MemoryUnsafe   = "memory-unsafe"    // guest memory could be swapped, or silently zeroed
 	MemoryShort    = "memory-short"     //
-	HostBusy       = "host-busy"        // its processors or its memory are nearly all in use
-	FilesShort     = "files-short"      // file descriptors run out
+	HostBusy       = "host-busy"        // a host's CPUs or memory are nearly exhausted
+	FilesShort     = "files-short"      // file descriptors are running out
 
-	EventLogStopped = "event-log-stopped" // it can't be written
+	EventLogStopped = "event-log-stopped" // the event log cannot be written
 	EventLogChanged = "event-log-changed" //
 	EventLogTaken   = "event-log-taken"   //
 	LogLost         = "log-lost"          // a daemon's or a process's own log
 
-	LogRewritten = "log-rewritten" // the subject is a member that has not kept to what it had signed
-	LogWithheld  = "log-withheld"  // or one that shows no head
-	LogUnsealed  = "log-unsealed"  // a member can't seal or copy logs, or nobody cosigns its own
-	HeadsUnsent  = "heads-unsent"  // heads don't reach somebody outside the cluster
+	LogRewritten = "log-rewritten" // the subject is a member whose log contradicts what it has signed
+	LogWithheld  = "log-withheld"  // the subject is a member that presents no log head
+	LogUnsealed  = "log-unsealed"  // a member cannot seal or copy logs, or its own are not cosigned
+	HeadsUnsent  = "heads-unsent"  // log heads do not reach an external recipient
 
-	ReviewOverdue = "review-overdue" // nobody has reviewed the events in time
+	ReviewOverdue = "review-overdue" // the event log was not reviewed in time
 
-	ReceiverLost = "receiver-lost" // the subject is a receiver of alerts that is not reached
+	ReceiverLost = "receiver-lost" // the subject is an unreachable alert receiver
 
 	CollectorLags = "collector-lags" // the subject is a collector that lacks events
 )
@@ -116,10 +116,10 @@ const (
 // kind is what all alarms of a code have in common.
 type kind struct {
 	severity Severity
-	manual   string // the anchor in docs/troubleshooting.md
+	manual   string // anchor in docs/troubleshooting.md
 }
 
-// kinds are all of them. What takes a guest down, or would at the next fault, wants somebody now.
+// kinds has an entry for every code. A condition is critical if it takes a guest down, or would at the next fault.
 var kinds = map[string]kind{
 	GuestDown:         {Act, "a-guest-is-down"},
 	GuestCrashed:      {Act, "a-guest-has-crashed"},
@@ -232,7 +232,7 @@ var kinds = map[string]kind{
 	CollectorLags: {Careful, "a-collector-lacks-events"},
 }
 
-// Manuals returns, for each code, where the manual tells of it.
+// Manuals returns the manual page and anchor for each code.
 func Manuals() map[string]string {
 	all := map[string]string{}
 	for code, k := range kinds {

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Group is a cause with all that follows from it. Its severity is the worst of them.
+// Group is a root cause with all its effects. Its severity is the worst among them.
 type Group struct {
 	Alarm
-	// Guests are all that it is about, or that suffer from it, by name.
+	// Guests are the names of all affected guests.
 	Guests  []string `json:"guests,omitempty"`
 	Effects []Effect `json:"effects,omitempty"`
 }
@@ -20,8 +20,8 @@ type Effect struct {
 	Guests []string `json:"guests,omitempty"`
 }
 
-// ByCause has one alarm for each cause, in the order of the alarms, which is that of Sort. Many guests that are only about to be protected are
-// one, too. That has no identity.
+// ByCause returns one group for each root cause, in the order of all, which must be sorted by Sort. Many guests that
+// are only waiting to become protected also form one group, which has no ID.
 func ByCause(all []Alarm) []Group {
 	byID := make(map[string]*Alarm, len(all))
 	for i := range all {
@@ -34,7 +34,7 @@ func ByCause(all []Alarm) []Group {
 		for steps := 0; byID[cause.Because] != nil && steps < len(all); steps++ {
 			cause = byID[cause.Because]
 		}
-		if cause.ID == a.ID || byID[cause.Because] != nil { // nobody is lost in a circle
+		if cause.ID == a.ID || byID[cause.Because] != nil { // alarms in a cycle count as causes
 			causes = append(causes, a)
 		} else {
 			follow[cause.ID] = append(follow[cause.ID], a)
@@ -69,7 +69,7 @@ func effects(all []Alarm) (found []Effect) {
 	return found
 }
 
-// guestsOf are those that alarms are about, by name. What a daemon finds wrong is about a host.
+// guestsOf returns the sorted names of the guests that the alarms are about. A Trouble is about a host and adds none.
 func guestsOf(all []Alarm) (names []string) {
 	for _, a := range all {
 		if a.Guest != "" {

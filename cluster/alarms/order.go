@@ -8,16 +8,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// place is where an alarm stands: with the cause from which it follows.
+// sortKey positions an alarm with its root cause.
 type place struct {
 	Alarm
-	cause  *Alarm   // the first one; itself, if it follows from none
-	worst  Severity // of all that follow from that
-	behind int      // so many alarms stand between
+	cause  *Alarm   // the root cause; the alarm itself if it has none
+	worst  Severity // among all alarms with that root cause
+	behind int      // distance from the root cause
 }
 
-// Sort puts causes before what follows from them. Of the causes those come first that want somebody now, or have something follow that does, then
-// those that last longest.
+// Sort puts causes before their effects. Causes that are critical or have a critical effect come first, and then the
+// oldest.
 func Sort(all []Alarm) {
 	there := make(map[string]*Alarm, len(all))
 	places := make([]place, len(all))
@@ -49,9 +49,9 @@ func Sort(all []Alarm) {
 	}
 }
 
-// Cause is what an alarm follows from in the end, among some alarms: itself, if none of them explains it.
+// Cause returns the root cause of a among all, or a itself if none of them explains it.
 func Cause(all []Alarm, a Alarm) Alarm {
-	for range all { // nobody goes in a circle for ever
+	for range all { // bounded, in case of a cycle
 		i := slices.IndexFunc(all, func(o Alarm) bool { return o.ID == a.Because })
 		if i < 0 {
 			break
@@ -66,13 +66,13 @@ func compare(a, b *Alarm) int {
 }
 
 const (
-	// foldFrom is how many alarms of one code and one cause are told as one.
+	// foldThreshold is the number of alarms with the same code and cause from which they are shown as one.
 	foldFrom = 4
-	// namesMax is how many guests that one names.
+	// maxNames is how many guests a folded alarm names.
 	namesMax = 10
 )
 
-// folded says of a number of guests what has become of them.
+// foldedTexts holds the text of a folded alarm for each code that can be folded.
 var folded = map[string]string{
 	GuestNotProtected: "%d guests are not protected as a result",
 	GuestDown:         "%d guests are down as a result",
@@ -81,11 +81,12 @@ var folded = map[string]string{
 	GuestWaits:        "%d guests are waiting for disk space as a result",
 }
 
-// passing is the same where nothing is in their way. In a pool that is what the loss of a host leads to.
+// transientText is the text for unprotected guests with no obstacle to protection. In a pool that is the normal result
+// of losing a host.
 const passing = "%d guests are temporarily not protected"
 
-// Fold tells in one alarm of many guests that suffer from one cause, for those who read a list. The alarms are in the order of Sort. What stands
-// for several has no identity.
+// Fold replaces the alarms of many guests that share a cause with one, for display. all must be sorted by Sort. A
+// folded alarm has no ID.
 func Fold(all []Alarm) (lines []Alarm) {
 	for _, same := range alike(all) {
 		lines = append(lines, asOne(same))
@@ -93,7 +94,8 @@ func Fold(all []Alarm) (lines []Alarm) {
 	return lines
 }
 
-// alike puts the alarms together that are told as one, where the first of them stands. Each other one is alone.
+// foldableSets groups the alarms that are shown as one, at the position of the first. Every other alarm is a set of its
+// own.
 func alike(all []Alarm) (sets [][]Alarm) {
 	type kind struct{ code, because string }
 	many := map[kind][]Alarm{}

@@ -1,9 +1,10 @@
 package alarms
 
-// A subject is part of an alarm's identity, which acknowledgements and receivers store. These strings are formats, and must not change.
+// A subject is part of an alarm's ID, which acknowledgements and receivers store. These strings are formats, and must
+// not change.
 
-// FileSystemSubject is the Subject of RoomShort.
+// FileSystemSubject is the Subject of SpaceLow.
 func FileSystemSubject(path string) string { return "room in " + path }
 
-// WaitingGuestSubject is the Subject of GuestWaits.
+// WaitingGuestSubject is the Subject of GuestWaitsForSpace.
 func WaitingGuestSubject(guest string) string { return "room of " + guest }

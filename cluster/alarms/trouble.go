@@ -1,12 +1,13 @@
 package alarms
 
-// Trouble is something that a daemon finds wrong with itself, or with what it stands on. It goes on, and tells the other members.
+// Trouble is a fault that a daemon has found in itself or its host. The daemon keeps running, and reports the fault to
+// the other members.
 //
-// Whoever finds the cause gives it its code. Code and Subject are part of the alarm's identity, so they stay as they are while figures in Text
-// change.
+// The code that detects the fault sets Code. Code and Subject are part of the alarm's ID, so they must stay the same
+// while the numbers in Text change.
 type Trouble struct {
 	Code string `json:"code"`
-	// Subject says which one of several it is, as a path or a guest.
+	// Subject distinguishes faults of the same code, such as by path or guest.
 	Subject string `json:"subject"`
-	Text    string `json:"text"` // for people, with what to do about it
+	Text    string `json:"text"` // human-readable, including the remedy
 }

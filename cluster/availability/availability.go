@@ -1,59 +1,63 @@
-// Package availability says for how long guests were protected, for how long a takeover would have failed, for how long they were down, and why.
+// Package availability computes for how long guests were protected, unprotected or down, and why.
 //
-// It is pure. What members saw of guests goes in as looks; a timeline, sums and causes come out. Time that no member saw is told as such,
-// and counts for neither side.
+// It is pure. Its input is the members' observations (see Look), and its output a timeline, totals and causes. Time
+// that no member observed is reported as unknown, and counts as neither good nor bad.
 package availability
 
 import "time"
 
-// Coverage is how a guest was protected in a month. The times make up what has passed of the month since a member knew of the guest first, but for the
-// time in which it was not meant to run.
+// Coverage is a guest's availability in one month. The times add up to the elapsed part of the month since the guest
+// was first observed, minus the time in which it was not meant to run.
 type Coverage struct {
 	Guest string `json:"guest"`
-	Month string `json:"month"` // as 2026-12
-	// Since and Until are when a member first and last saw the guest in the month while it was meant to run; missing: none did.
+	Month string `json:"month"` // like 2026-12
+	// Since and Until are the month's first and last observations of the guest while it was meant to run. They are zero
+	// if there was none.
 	Since time.Time `json:"since,omitzero"`
 	Until time.Time `json:"until,omitzero"`
-	// Starting says that the guest was ordered to start a moment ago, and does not run yet. If it never does, it was down since.
+	// Starting is true if the guest was just told to start and does not run yet. If it never does, that time counts as
+	// down.
 	Starting           bool  `json:"starting,omitempty"`
 	ProtectedSeconds   int64 `json:"protected_seconds"`
-	MirroredSeconds    int64 `json:"mirrored_seconds,omitempty"` // it was in mirror mode, and a takeover would have restarted it
-	UnprotectedSeconds int64 `json:"unprotected_seconds"`        // it ran, and a takeover would have failed
+	MirroredSeconds    int64 `json:"mirrored_seconds,omitempty"` // in mirror mode: a failover would have restarted it
+	UnprotectedSeconds int64 `json:"unprotected_seconds"`        // it ran, but a failover would have failed
 	DownSeconds        int64 `json:"down_seconds"`               // it should have run, and did not
-	UnknownSeconds     int64 `json:"unknown_seconds"`            // no member saw it
-	// MaintenanceSeconds are those of UnprotectedSeconds in which a host of the guest was in maintenance.
+	UnknownSeconds     int64 `json:"unknown_seconds"`            // no member observed it
+	// MaintenanceSeconds is the part of UnprotectedSeconds in which one of the guest's hosts was in maintenance.
 	MaintenanceSeconds int64 `json:"maintenance_seconds,omitempty"`
-	// DisputedSeconds are those of UnprotectedSeconds and DownSeconds in which other members, which could see the guest as well, saw a better state.
+	// DisputedSeconds is the part of UnprotectedSeconds and DownSeconds in which other members that could observe the
+	// guest saw a better state.
 	DisputedSeconds int64     `json:"disputed_seconds,omitempty"`
 	Disputes        []Dispute `json:"disputes,omitempty"` // the longest first
-	// Causes are of the unprotected and the down time; those that took longest come first.
+	// Causes explain the unprotected and down time, longest first.
 	Causes []Cause `json:"causes"`
-	// MaxSeconds is the guest's objective: how long it may be unprotected or down in a month, maintenance left out or not. 0: it has none.
+	// MaxSeconds is the guest's objective: how long it may be unprotected or down in a month, with or without
+	// maintenance. 0 means none.
 	MaxSeconds int64 `json:"max_seconds,omitempty"`
-	// LeftSeconds is what is left of that; below 0: by how much it was missed.
+	// LeftSeconds is what remains of MaxSeconds. It is negative if the objective was missed.
 	LeftSeconds int64 `json:"left_seconds,omitempty"`
 }
 
-// Dispute is what some members saw, and others did not.
+// Dispute is a state on which members disagree.
 type Dispute struct {
-	State   string   `json:"state"`   // Unprotected or Down, which is what counts
-	Members []string `json:"members"` // who saw that
-	Others  []string `json:"others"`  // who saw a better one
+	State   string   `json:"state"`   // Unprotected or Down; this state counts
+	Members []string `json:"members"` // observed State
+	Others  []string `json:"others"`  // observed a better state
 	Seconds int64    `json:"seconds"`
 }
 
 // Cause is why a guest was unprotected or down.
 type Cause struct {
-	Code string `json:"code"`           // for programs; those of health.Reason among others
-	Host string `json:"host,omitempty"` // where the cause was; empty: not on one host
+	Code string `json:"code"`           // machine-readable; includes the codes of health.Reason
+	Host string `json:"host,omitempty"` // where the cause was; empty if not on one host
 	Text string `json:"text"`
 	Down bool   `json:"down,omitempty"` // the guest was down
-	// Excused says that the guest has an objective, and time lost to this cause does not count against it.
+	// Excused is true if the guest has an objective and this cause does not count against it.
 	Excused bool  `json:"excused,omitempty"`
 	Seconds int64 `json:"seconds"`
 }
 
-// Timeline is what became of a guest in the last hours.
+// Timeline is a guest's recent history.
 type Timeline struct {
 	Spans []Span `json:"spans"` // without gaps, oldest first
 	Marks []Mark `json:"marks"` // oldest first
@@ -66,20 +70,20 @@ const (
 	Unprotected = "unprotected"
 	Down        = "down"
 	Stopped     = "stopped" // it was not meant to run
-	Unknown     = "unknown" // no member saw it
+	Unknown     = "unknown" // no member observed it
 )
 
-// Span is a time in which nothing changed.
+// Span is a period in which nothing changed.
 type Span struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to"`
 	State   string    `json:"state"`
 	Primary string    `json:"primary,omitempty"` // where it ran
-	Replica string    `json:"replica,omitempty"` // who held its replica
+	Replica string    `json:"replica,omitempty"` // where its replica was
 	Text    string    `json:"text,omitempty"`    // why it was not protected
 }
 
-// Mark is something that happened at one moment.
+// Mark is an event on a timeline.
 type Mark struct {
 	At   time.Time `json:"at"`
 	Kind string    `json:"kind"` // as in the event log: "takeover", "switchover", "guest-start" and others

@@ -9,17 +9,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Sight is how well a member sees a guest. What an Alone one says counts only where no other one saw the guest.
+// Sight is how reliably a member can observe a guest. An Isolated observation counts only if no other member observed
+// the guest.
 type Sight int
 
-// The sights, from the worst.
+// Levels of Sight, worst first.
 const (
-	Alone     Sight = 1 // it reaches no majority, or misses the guest and does not hear its host: others may know better
+	// The member has no quorum, or sees the guest as down but cannot reach its host. Others may know better.
+	Alone     Sight = 1
 	FromAfar  Sight = 2
-	FirstHand Sight = 3 // it runs the guest
+	FirstHand Sight = 3 // the member runs the guest
 )
 
-// Look is how a member saw a guest from one moment on. It holds until the member's next look at that guest, or until the member goes away.
+// Look is one member's observation of a guest. It holds from At until the member's next observation of that guest, or
+// until the member stops observing (see Away).
 type Look struct {
 	At      time.Time `json:"at"`
 	Guest   string    `json:"guest"`
@@ -30,17 +33,21 @@ type Look struct {
 	Primary string    `json:"primary,omitempty"`
 	Replica string    `json:"replica,omitempty"`
 	Sight   Sight     `json:"sight"`
-	// Since is when the hosts of a guest that is down last answered. A member notices their silence only later, at At.
+	// Since is when the hosts of a guest that is down last responded. The member notices their silence only later, at
+	// At.
 	Since time.Time `json:"since,omitzero"`
 }
 
-// LookAway ends a member's looks at a guest that it does not follow any more. It has no sight.
+// EndOfObservation returns the Look that ends a member's observation of a guest that it no longer follows. Its Sight is
+// zero.
 func LookAway(guest string, at time.Time) Look { return Look{At: at, Guest: guest, State: Unknown} }
 
-// isStart says that the guest was ordered to start, and did not run yet. Its state is Stopped: whether the start has failed is known later.
+// isStart reports whether the guest was told to start but did not run yet. Its state is Stopped, because it is not yet
+// known whether the start will fail.
 func (l Look) isStart() bool { return l.State == Stopped && l.Code != "" }
 
-// released makes of a look what this version would have written. That of commit a5a6bb21 saw a guest from afar, too, whose host it did not hear.
+// upgraded converts an observation to what this version would have written. Commit a5a6bb21 recorded Remote even if the
+// guest's host did not respond.
 func (l Look) released() Look {
 	if l.State == Down && l.Sight == FromAfar && l.Code == health.NobodyRunsIt && strings.HasSuffix(l.Text, " and does not answer") {
 		l.Sight = Alone
@@ -48,16 +55,16 @@ func (l Look) released() Look {
 	return l
 }
 
-// Same says that nothing has changed between two looks but the time, and the words for it.
+// Same reports whether two observations differ only in their times and text.
 func (l Look) Same(o Look) bool {
 	l.At, l.Since, l.Text = o.At, o.Since, o.Text
 	return l == o
 }
 
-// Worse says that a look is of a worse state than another one.
+// Worse reports whether l has a worse state than o.
 func (l Look) Worse(o Look) bool { return weight(l.State) > weight(o.State) }
 
-// Codes of causes for which there is no reason in package health.
+// Cause codes that have no reason in package health.
 const (
 	OneHost      = "one-host"
 	Filling      = "filling"
@@ -70,8 +77,8 @@ const (
 	Other        = "other"
 )
 
-// See makes a look out of what a member knows. host is that member, majority says whether it reaches one, hears whether another member answers it, and
-// before is its last look at the guest.
+// Observe builds an observation from a member's knowledge. host is that member, responds reports whether another member
+// responds to it, and before is its previous observation of the guest.
 func See(a raftstate.Assignment, h health.Health, host string, majority bool, hears func(member string) bool, before Look) Look {
 	l := Look{Guest: a.Guest, Sight: Alone}
 	if a.Runs() {
@@ -109,7 +116,7 @@ func See(a raftstate.Assignment, h health.Health, host string, majority bool, he
 		l.State = Protected
 		return l
 	case health.Mirrored:
-		if l.State = Mirrored; a.Degraded() { // that counts against its objective
+		if l.State = Mirrored; a.Degraded() { // this counts against its objective
 			l.State, l.Code, l.Text = Unprotected, OnlyMirrored, "it was only mirrored, and a failover would have restarted it"
 		}
 		return l
@@ -136,7 +143,8 @@ func See(a raftstate.Assignment, h health.Health, host string, majority bool, he
 	return l
 }
 
-// silentSince is when the last host that could run a guest fell silent; zero: silence alone does not explain the outage.
+// silentSince returns when the last host that could run a guest stopped responding, or zero if that alone does not
+// explain the outage.
 func silentSince(reasons []health.Reason) (since time.Time) {
 	for _, r := range reasons {
 		if r.Code != health.NobodyRunsIt {
@@ -150,7 +158,7 @@ func silentSince(reasons []health.Reason) (since time.Time) {
 	return since
 }
 
-// backdated moves the first look of an outage to its start, but not before the member's previous look.
+// backdated moves the first observation of an outage to its start, but not before the member's previous observation.
 func (l Look) backdated(before Look) Look {
 	if !l.Since.IsZero() && before.Primary != "" && l.Worse(before) {
 		l.At = earlier(l.At, later(l.Since, before.At))
@@ -158,7 +166,7 @@ func (l Look) backdated(before Look) Look {
 	return l
 }
 
-// Planned names maintenance as the cause where a guest lacks the protection of a host that is switched off for planned work.
+// WithMaintenance sets the cause to maintenance if the guest is unprotected because a host is in maintenance.
 func (l Look) Planned(a raftstate.Assignment, maintained func(host string) bool) Look {
 	if l.State != Unprotected || l.Code == Filling {
 		return l
@@ -172,7 +180,8 @@ func (l Look) Planned(a raftstate.Assignment, maintained func(host string) bool)
 	return l
 }
 
-// After keeps maintenance as the cause while the replica is filled that was missing for its sake. before is the same member's last look.
+// KeepMaintenance keeps maintenance as the cause while the replica syncs after it. before is the same member's previous
+// observation.
 func (l Look) After(before Look) Look {
 	if l.State == Unprotected && (l.Code == Filling || l.Code == NoReplica) && before.State == Unprotected && before.Code == Maintained {
 		l.Code, l.Host, l.Text = Maintained, before.Host, before.Text
@@ -180,7 +189,7 @@ func (l Look) After(before Look) Look {
 	return l
 }
 
-// otherwise is the cause where health has no reason to tell.
+// fallbackCause returns the cause to use if health gives no reason.
 func otherwise(a raftstate.Assignment, h health.Health) (code, text string) {
 	switch {
 	case h.State == health.Syncing:
@@ -197,7 +206,7 @@ func otherwise(a raftstate.Assignment, h health.Health) (code, text string) {
 	return Other, fmt.Sprintf("it was %s", h.State)
 }
 
-// textMax bounds the words of a cause, in bytes.
+// maxTextBytes limits the text of a cause.
 const textMax = 240
 
 func short(text string) string {
@@ -205,7 +214,7 @@ func short(text string) string {
 		return text
 	}
 	end := 0
-	for i := range text { // never within a character
+	for i := range text { // cut at a rune boundary
 		if i > textMax-len("…") {
 			break
 		}
@@ -214,24 +223,24 @@ func short(text string) string {
 	return text[:end] + "…"
 }
 
-// Away is a time in which a member saw nothing: its daemon did not run, or its clock was set.
+// Away is a period in which a member observed nothing, because its daemon was not running or its clock was stepped.
 type Away struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// Off says that the machine itself was off, so that no guest ran there.
+	// Off is true if the machine itself was off, so that no guest ran there.
 	Off bool `json:"off,omitempty"`
 }
 
-// Entry is a line of a member's record: one of the two.
+// Entry is a line of a member's record. Exactly one field is set.
 type Entry struct {
 	Look *Look `json:"look,omitempty"`
 	Away *Away `json:"away,omitempty"`
 }
 
-// Record is what one member knows.
+// Record holds one member's observations.
 type Record struct {
 	Member  string  `json:"member"`
 	Entries []Entry `json:"entries"` // in the order in which they were written
-	// Until is up to when the last looks hold.
+	// Until is the time up to which the last observations hold.
 	Until time.Time `json:"until"`
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// Event is a line of a member's event log, as far as it tells what became of a guest.
+// Event is the part of an event log record that is relevant to a guest's history.
 type Event struct {
 	At     time.Time      `json:"at"`
 	Host   string         `json:"host"` // whose log it is
@@ -20,7 +20,7 @@ type Event struct {
 	Detail map[string]any `json:"detail,omitempty"`
 }
 
-// The kinds of events that matter here, as package audit has them.
+// The relevant event kinds, with the same values as in package audit.
 const (
 	started    = "guest-start"
 	stopped    = "guest-stop"
@@ -38,7 +38,7 @@ const (
 	roleChange = "role-change"
 )
 
-// Kinds are the kinds of events that Marks and Tell want.
+// Kinds lists the event kinds that Marks and Explain need.
 var Kinds = []string{started, stopped, booted, stands, crashed, restored, protects, goesSolo, takeover, switchover, surrender, ordered, fault, roleChange}
 
 func (e *Event) text(key string) string {
@@ -46,18 +46,19 @@ func (e *Event) text(key string) string {
 	return t
 }
 
-// host is the machine of a process that an event names.
+// host returns the host of the process that a detail names.
 func (e *Event) host(key string) string {
 	host, _, _ := strings.Cut(e.text(key), "/")
 	return host
 }
 
-// isTurn says that an event changes who runs the guest, or whether somebody does. The loser of a switchover tells of it too.
+// isTransition reports whether an event changes whether or where the guest runs. It ignores the old primary's record of
+// a switchover.
 func (e *Event) isTurn() bool {
 	return e.restoration() != "" || slices.Contains([]string{started, stopped, booted, stands, crashed, goesSolo, takeover}, e.Kind) || e.Kind == switchover && e.text("role") != "replica"
 }
 
-// restoration describes a successful restore, revert or clone; "": the event is none.
+// restoration describes a successful restore, revert or clone. It returns "" for any other event.
 func (e *Event) restoration() string {
 	switch {
 	case e.Kind != restored || e.text("error") != "":
@@ -70,19 +71,19 @@ func (e *Event) restoration() string {
 	return "restored from " + cmp.Or(e.text("from"), "a backup")
 }
 
-// suspends and resumes say that a stop has kept the guest's memory, and that a start has gone on from it.
+// suspends reports whether a stop has saved the guest's memory, and resumes whether a start has restored it.
 func (e *Event) suspends() bool { return e.Kind == stopped && e.Detail["suspended"] == true }
 func (e *Event) resumes() bool  { return e.Kind == started && e.Detail["resumed"] == true }
 
 // restarts reports a failover to a mirror.
 func (e *Event) restarts() bool { return e.Kind == takeover && e.Detail["restarted"] == true }
 
-// isMove says that a host has found the guest better off on the other one, and gives it away.
+// isMove reports whether a host has initiated a switchover because the guest is better off on the other host.
 func (e *Event) isMove() bool {
 	return (e.Kind == fault || e.Kind == roleChange) && e.text("to") != "" && e.text("reason") != "" && e.text("what") != ""
 }
 
-// mark is what a timeline says of an event; empty: nothing.
+// mark returns an event's text on a timeline, or "" to omit it.
 func (e *Event) mark() string {
 	switch {
 	case e.resumes():
@@ -117,7 +118,7 @@ func (e *Event) mark() string {
 	return ""
 }
 
-// Marks are the events as people see them in a timeline.
+// Marks converts events to timeline marks.
 func Marks(events []Event) []Mark {
 	all := []Mark{}
 	for _, e := range inOrder(events) {

@@ -9,40 +9,42 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// Stretch is a time in which nothing changed, with the look that counts.
+// Stretch is a period in which nothing changed, with the observation that counts.
 type Stretch struct {
 	From, To time.Time
 	Look
-	// Told are the members that saw the state that counts, where others that could see the guest as well saw a better one: Against. Else both are empty.
+	// If members that could observe the guest disagree, Observers saw the state that counts and Dissenters a better
+	// one. Otherwise both are empty.
 	Told, Against []string
-	// without is what would count if a member that stands alone with its word were wrong.
+	// withoutObserver is what would count if the sole observer were wrong.
 	without *Stretch
 }
 
 func (s Stretch) seconds() float64 { return s.To.Sub(s.From).Seconds() }
 
 const (
-	// startTime is how long a start may take. A guest that does not run by then was down since it was ordered.
+	// startTimeout is how long a start may take. A guest that does not run by then counts as down since the request.
 	startTime = time.Minute
-	// noticeTime is how far apart members may notice the same change.
+	// maxNoticeSkew is how far apart members may notice the same change.
 	noticeTime = 15 * time.Second
 )
 
-// seen is what one member saw in a time.
+// memberStretch is what one member observed during a period.
 type seen struct {
 	Stretch
 	member string
 }
 
-// History is what all members together know.
+// History combines the observations of all members.
 type History struct {
 	guests map[string][]seen // by guest
 	off    map[string][]Away // by member: when the machine was off
-	// stops are the times at which a member with a quorum saw a guest stopped. A sealed record may end with that look, which then has no duration.
+	// stops holds the times at which a member with a quorum saw a guest stopped. A sealed record may end with that
+	// observation, which then has no duration.
 	stops map[string][]time.Time
 }
 
-// Join puts the records of members together.
+// Join merges the records of members.
 func Join(records []Record) *History {
 	h := &History{guests: map[string][]seen{}, off: map[string][]Away{}, stops: map[string][]time.Time{}}
 	for _, r := range records {
@@ -54,7 +56,7 @@ func Join(records []Record) *History {
 func (h *History) add(r Record) {
 	open, starts := map[string]Look{}, map[string][]seen{}
 	end := func(l Look, to time.Time) {
-		// A clock that was ahead has seen nothing of the future.
+		// Ignore observations in the future, from a clock that was ahead.
 		to = earlier(to, r.Until)
 		if !to.After(l.At) { // its clock was set back
 			return
@@ -65,7 +67,7 @@ func (h *History) add(r Record) {
 			h.guests[l.Guest] = append(h.guests[l.Guest], s)
 		}
 	}
-	// started judges a start that is over: one that took too long, or after which the guest was down, has failed.
+	// started classifies a finished start. It has failed if it took too long, or if the guest was down afterwards.
 	started := func(guest string, failed bool) {
 		all := starts[guest]
 		delete(starts, guest)
@@ -97,7 +99,7 @@ func (h *History) add(r Record) {
 		case e.Away != nil:
 			for guest, l := range open {
 				to := e.Away.From
-				if e.Away.To.After(l.At) { // a clock that is set back counts the rest once more
+				if e.Away.To.After(l.At) { // after a backward step, the repeated time is observed again
 					to = earlier(to, e.Away.To)
 				}
 				end(l, to)
@@ -112,14 +114,14 @@ func (h *History) add(r Record) {
 	for guest, l := range open {
 		end(l, r.Until)
 		if all := starts[guest]; len(all) > 0 && all[len(all)-1].To.Sub(all[0].From) <= startTime {
-			h.guests[guest] = append(h.guests[guest], all...) // it is being started: the code stays, which says so
+			h.guests[guest] = append(h.guests[guest], all...) // still starting: keep the code that marks this
 			delete(starts, guest)
 		}
 		started(guest, false)
 	}
 }
 
-// Guests are those of which something is known, by name.
+// Guests returns the sorted names of the observed guests.
 func (h *History) Guests() []string {
 	names := make([]string, 0, len(h.guests))
 	for name := range h.guests {
@@ -129,7 +131,8 @@ func (h *History) Guests() []string {
 	return names
 }
 
-// Of is what became of a guest between two times: stretches without gaps, oldest first. It begins when a member knew of the guest first.
+// Of returns a guest's history between two times as contiguous stretches, oldest first. It starts at the guest's first
+// observation.
 func (h *History) Of(guest string, from, to time.Time) []Stretch {
 	all := slices.Clone(h.guests[guest])
 	slices.SortStableFunc(all, func(a, b seen) int { return a.From.Compare(b.From) })
@@ -140,7 +143,7 @@ func (h *History) Of(guest string, from, to time.Time) []Stretch {
 	slices.SortFunc(cuts, time.Time.Compare)
 	cuts = slices.CompactFunc(cuts, time.Time.Equal)
 	var out []Stretch
-	var now []seen // those that cover the present piece
+	var now []seen // those that cover the current piece
 	for i := 0; i+1 < len(cuts); i++ {
 		now = slices.DeleteFunc(now, func(s seen) bool { return !s.To.After(cuts[i]) })
 		for len(all) > 0 && !all[0].From.After(cuts[i]) {
@@ -153,18 +156,18 @@ func (h *History) Of(guest string, from, to time.Time) []Stretch {
 	return cut(h.fill(h.stayStopped(join(settle(out)))), from, to)
 }
 
-// judge chooses what counts of what members saw at one moment: the worst that any of them saw that could see the guest. So nobody makes it better
-// than it was by his word alone. Where members disagree, it says who saw what.
+// resolve chooses among simultaneous observations: the worst state seen by any member that could observe the guest. So
+// no single member can make the record look better than it was. If members disagree, the result lists who saw what.
 func judge(now []seen) Stretch {
 	if len(now) > 0 && !slices.ContainsFunc(now, func(s seen) bool { return s.State != now[0].State || s.State == Unknown || s.Sight < FromAfar }) {
-		return Stretch{Look: slices.MaxFunc(now, worse).Look} // as nearly always
+		return Stretch{Look: slices.MaxFunc(now, worse).Look} // the common case
 	}
 	now = slices.DeleteFunc(slices.Clone(now), func(s seen) bool { return s.State == Unknown })
 	if len(now) == 0 {
 		return Stretch{Look: Look{State: Unknown}}
 	}
 	could := slices.DeleteFunc(slices.Clone(now), func(s seen) bool { return s.Sight < FromAfar })
-	if len(could) == 0 { // who runs a guest that the others only miss knows better than they
+	if len(could) == 0 { // the host that runs a guest knows better than members that cannot reach it
 		could = slices.DeleteFunc(slices.Clone(now), func(s seen) bool { return !s.runsIt() })
 	}
 	if len(could) == 0 {
@@ -173,7 +176,7 @@ func judge(now []seen) Stretch {
 	worst := slices.MaxFunc(could, worse)
 	out := Stretch{Look: worst.Look}
 	if missed := slices.MaxFunc(now, worse); missed.State == Down && (worst.State == Protected || worst.State == Mirrored) && worst.runsIt() && !slices.ContainsFunc(could, func(s seen) bool { return s.member != worst.member }) {
-		out.Look = missed.Look // it ran, and a host that nobody hears has nobody's protection
+		out.Look = missed.Look // it ran, but on an unreachable host, so it was unprotected
 		out.State, out.Primary, out.Replica = Unprotected, worst.Primary, worst.Replica
 	}
 	var others []seen
@@ -202,8 +205,9 @@ func names(all []string) []string {
 	return slices.Compact(all)
 }
 
-// settle takes disagreements of moments for what they are: members notice a change at different times, and one whose daemon has just started does not
-// hear the others yet. What a single member saw for a moment, and nobody before or after it, does not count.
+// dropBriefDisputes ignores short disagreements: members notice a change at different times, and a daemon that has just
+// started has no reports from the others yet. A state that only one member saw briefly, and no member before or after,
+// does not count.
 func settle(all []Stretch) []Stretch {
 	var j int
 	for i := 0; i < len(all); i = j {
@@ -216,7 +220,7 @@ func settle(all []Stretch) []Stretch {
 		mistaken := all[i].without != nil && (i == 0 || weight(all[i-1].State) < weight(all[i].State)) && (j == len(all) || weight(all[j].State) < weight(all[j-1].State))
 		for k := range all[i:j] {
 			s := &all[i+k]
-			if mistaken && s.Code != health.Restarting { // a short restart may be over before the others look
+			if mistaken && s.Code != health.Restarting { // a short restart may end before the others sample
 				s.Look = s.without.Look
 			}
 			s.Told, s.Against = nil, nil
@@ -229,7 +233,7 @@ func (s seen) runsIt() bool {
 	return s.Primary == s.member && (s.State == Protected || s.State == Mirrored || s.State == Unprotected)
 }
 
-// worse orders what members saw at one moment by what counts.
+// worse orders simultaneous observations so that the one that counts is the maximum.
 func worse(a, b seen) int {
 	return cmp.Or(cmp.Compare(weight(a.State), weight(b.State)), cmp.Compare(a.Sight, b.Sight), strings.Compare(b.member, a.member))
 }
@@ -261,8 +265,8 @@ func (h *History) stayStopped(all []Stretch) (out []Stretch) {
 	return out
 }
 
-// fill judges the times that no member saw, which have one stretch each. A stopped guest stays so, because only members can start it. One whose hosts
-// were off was down.
+// inferGaps classifies the unobserved periods, each of which is one stretch. A stopped guest stays stopped, because
+// only members can start it. A guest whose hosts were all off was down.
 func (h *History) fill(all []Stretch) (out []Stretch) {
 	for i, s := range all {
 		if s.State != Unknown || i == 0 {
@@ -298,7 +302,7 @@ func (h *History) fill(all []Stretch) (out []Stretch) {
 	return join(out)
 }
 
-// common is the longest time within a that one of the others covers too.
+// longestOverlap returns the longest period within a that one of the others also covers.
 func common(a Away, others []Away) Away {
 	best := Away{From: a.From, To: a.From}
 	for _, o := range others {
@@ -324,12 +328,12 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// join makes one stretch of those between which nothing has changed.
+// coalesce merges adjacent stretches that do not differ.
 func join(all []Stretch) (out []Stretch) {
 	for _, s := range all {
 		if n := len(out) - 1; n >= 0 {
 			last := out[n]
-			last.Sight = s.Sight // who has seen it is of no interest any more
+			last.Sight = s.Sight // Sight no longer matters
 			if last.Same(s.Look) && slices.Equal(last.Told, s.Told) && slices.Equal(last.Against, s.Against) {
 				out[n].To = s.To
 				continue
@@ -340,7 +344,7 @@ func join(all []Stretch) (out []Stretch) {
 	return out
 }
 
-// cut leaves what lies between two times.
+// clip restricts stretches to the period between two times.
 func cut(all []Stretch, from, to time.Time) (out []Stretch) {
 	for _, s := range all {
 		s.From, s.To = later(s.From, from), earlier(s.To, to)

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// In tells how a guest was in a month, which lies between two times, and whether anything is known of it then; o is its objective, or the zero one.
-// Reports, alarms, metrics and pages have their figures from here.
+// In returns a guest's coverage for the month between from and to, and whether there is any data. o is its objective,
+// or zero. Reports, alarms, metrics and pages all take their figures from here.
 func (h *History) In(guest, month string, from, to time.Time, o Objective) (c Coverage, known bool) {
 	all := h.Of(guest, from, to)
 	return sum(guest, month, all).with(o), len(all) > 0
 }
 
-// sum adds up what became of a guest in a month.
+// sum totals a guest's stretches for a month.
 func sum(guest, month string, stretches []Stretch) Coverage {
 	c := Coverage{Guest: guest, Month: month, Causes: []Cause{}}
 	disputes := map[string]*Dispute{}
@@ -23,7 +23,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 	type key struct {
 		code, host string
 		down       bool
-		ran        bool // the cause was on the host that ran the guest: it has other words
+		ran        bool // the cause was on the primary, which has a different text
 	}
 	causes := map[key]*Cause{}
 	times := map[string]float64{}
@@ -50,7 +50,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 		if causes[k] == nil {
 			causes[k] = &Cause{Code: s.Code, Host: s.Host, Down: k.down}
 		}
-		causes[k].Text = s.Text // the newest words
+		causes[k].Text = s.Text // keep the newest text
 		exact[k] += s.seconds()
 	}
 	for k, one := range causes {
@@ -81,7 +81,7 @@ func sum(guest, month string, stretches []Stretch) Coverage {
 
 func whole(seconds float64) int64 { return int64(math.Round(seconds)) }
 
-// Spans are stretches as people see them.
+// Spans converts stretches for display.
 func Spans(stretches []Stretch) []Span {
 	all := make([]Span, 0, len(stretches))
 	stretches = slices.Clone(stretches)
@@ -94,7 +94,7 @@ func Spans(stretches []Stretch) []Span {
 	return all
 }
 
-// Month reads a month, as 2026-12, in a time zone. Nothing is the one of now.
+// Month returns the bounds of a month, given like 2026-12, in now's time zone. An empty text means the current month.
 func Month(text string, now time.Time) (from, to time.Time, err error) {
 	from = time.Date(now.Year(), now.Month(), 1, 0, 0, 0, 0, now.Location())
 	if text != "" {

@@ -9,21 +9,21 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// ObjectiveKind is the kind of the documents that keep objectives, each under the guest's name.
+// ObjectiveKind is the kind of the documents that store objectives, each under the guest's name.
 const ObjectiveKind = "objective"
 
-// ObjectiveMax is the longest objective: a month.
+// MaxObjective is the longest objective: a month.
 const ObjectiveMax = 31 * 24 * time.Hour
 
 // Objective is how long a guest may be unprotected or down in a month.
 type Objective struct {
 	UnprotectedMaxSeconds int64 `json:"unprotected_max_seconds"`
-	// CountMaintenance has the time count in which the guest lacked protection because a host was in maintenance. Most service levels leave out
-	// planned work, and so does an objective that says nothing. Time in which the guest was down always counts.
+	// CountMaintenance also counts the time in which the guest was unprotected because a host was in maintenance. By
+	// default that is excluded, as in most SLAs. Downtime always counts.
 	CountMaintenance bool `json:"count_maintenance,omitempty"`
 }
 
-// Check says why an objective is none.
+// Check validates an objective.
 func (o Objective) Check() error {
 	if o.UnprotectedMaxSeconds < 1 || o.UnprotectedMaxSeconds > int64(ObjectiveMax/time.Second) {
 		return fmt.Errorf("a guest may be unprotected for 1 s to %d days in a month, not for %d s", int64(ObjectiveMax.Hours()/24), o.UnprotectedMaxSeconds)
@@ -31,7 +31,7 @@ func (o Objective) Check() error {
 	return nil
 }
 
-// Objectives reads the documents. What is none is left out: a later version may have posted it.
+// Objectives parses the documents. It skips invalid ones, which a newer version may have written.
 func Objectives(documents []docstore.Document) map[string]Objective {
 	all := map[string]Objective{}
 	for _, d := range documents {
@@ -62,7 +62,7 @@ func (c Coverage) With(o Objective) Coverage {
 	return c
 }
 
-// Counted is how long the guest was unprotected or down, without what its objective excuses.
+// Counted returns how long the guest was unprotected or down, minus what its objective excuses.
 func (c Coverage) Counted() int64 {
 	n := c.UnprotectedSeconds + c.DownSeconds
 	for _, x := range c.Causes {
@@ -70,18 +70,18 @@ func (c Coverage) Counted() int64 {
 			n -= x.Seconds
 		}
 	}
-	return max(n, 0) // each was rounded
+	return max(n, 0) // each term was rounded
 }
 
 func (c Cause) planned() bool { return c.Code == Maintained && !c.Down }
 
-// Missed says that a guest was without protection for longer than its objective allows, and AtRisk that less than a fifth of that time is left.
+// Missed reports whether a guest was unprotected for longer than its objective allows.
 func (c Coverage) Missed() bool { return c.MaxSeconds > 0 && c.LeftSeconds < 0 }
 
-// Over is by how much the objective was missed.
+// Over returns by how many seconds the objective was missed.
 func (c Coverage) Over() int64 { return -c.LeftSeconds }
 
-// AtRisk is described at Missed.
+// AtRisk reports whether the objective is met with less than a fifth of its time left.
 func (c Coverage) AtRisk() bool {
 	return c.MaxSeconds > 0 && c.LeftSeconds >= 0 && 5*c.LeftSeconds < c.MaxSeconds
 }

@@ -12,31 +12,32 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Story is the last change of a guest, for people: what happened, what the guest noticed, who decided, what is being done, and what is left to do.
+// Story explains a guest's last change in prose: what happened, its impact, who decided it, what is being done, and
+// what remains to do.
 type Story struct {
 	Guest     string    `json:"guest"`
-	At        time.Time `json:"at,omitzero"` // of the change; missing: no member that answers knows of one
+	At        time.Time `json:"at,omitzero"` // of the change; zero if no responding member knows of one
 	State     string    `json:"state"`       // of the guest, now
 	Sentences []string  `json:"sentences"`
 }
 
-// Scene is what a story is made of.
+// StoryInput holds the facts from which a Story is built.
 type Scene struct {
 	Guest     string
 	Primary   string // where it runs now
 	Replica   string
 	Now       health.Health
-	Halted    bool      // it has stopped without an order
+	Halted    bool      // it has stopped unexpectedly
 	Events    []Event   // of all members
-	Before    []Stretch // what members saw
+	Before    []Stretch // the members' observations
 	Incidents []incident.Incident
 	Location  *time.Location
 }
 
-// orderTime is how long after an order its effect may come.
+// maxOperationDelay is how long after an operation its effect may occur.
 const orderTime = 10 * time.Minute
 
-// Tell tells the story of a guest.
+// Explain builds the story of a guest.
 func Tell(s Scene) Story {
 	out := Story{Guest: s.Guest, State: s.Now.State, Sentences: []string{}}
 	events := inOrder(s.Events)
@@ -83,7 +84,8 @@ func (s *Scene) incident(e Event) *incident.Incident {
 	return nil
 }
 
-// cause is the order that has led to an event, or what a host has said before it gave the guest away; nil: there is neither.
+// trigger returns the operation that led to an event, or the event in which a host initiated a switchover. It returns
+// nil if there is neither.
 func cause(before []Event, e Event) *Event {
 	orders := map[string][]string{started: {"start", "create", "resume", "reboot"}, stopped: {"stop", "suspend", "reboot"}, booted: {"reset"}, switchover: {"switchover"}, restored: {e.text("what")}}[e.Kind]
 	for _, o := range slices.Backward(before) {
@@ -97,10 +99,10 @@ func cause(before []Event, e Event) *Event {
 	return nil
 }
 
-// moment names its zone: the story is read in other ones than that of the member that tells it.
+// timeLayout includes the zone, because the reader's may differ from the member's.
 const moment = "2006-01-02 15:04:05 MST"
 
-// happened says what the last change was.
+// describeChange describes the last change.
 func (s *Scene) happened(all []Event, e Event) string {
 	when := e.At.In(s.Location).Format(moment)
 	if e.suspends() {
@@ -127,7 +129,7 @@ func (s *Scene) happened(all []Event, e Event) string {
 	case switchover:
 		return fmt.Sprintf("On %s guest %s was switched over to host %s%s.", when, s.Guest, e.Host, s.from(e))
 	}
-	for _, b := range all { // both hosts tell of it at the same moment, each by its own clock
+	for _, b := range all { // both hosts log it at the same time, each by its own clock
 		if b.Kind == surrender && b.Term == e.Term {
 			return fmt.Sprintf("On %s host %s could no longer run guest %s (%s), and the guest failed over to host %s.", when, b.Host, s.Guest, reason(b), e.Host)
 		}
@@ -146,7 +148,7 @@ func (s *Scene) from(e Event) string {
 	return ""
 }
 
-// ranOn is the other host on which the guest ran last before a time.
+// ranOn returns the last host other than but on which the guest ran before a time.
 func (s *Scene) ranOn(at time.Time, but string) string {
 	for _, x := range slices.Backward(s.Before) {
 		if x.From.Before(at) && x.Primary != "" && x.Primary != but {
@@ -156,7 +158,7 @@ func (s *Scene) ranOn(at time.Time, but string) string {
 	return ""
 }
 
-// noticed says what the change was for the guest and its users.
+// describeImpact describes how the change affected the guest and its users.
 func noticed(e Event) string {
 	if e.restarts() {
 		return "The guest restarted from its mirrored disks: it kept every acknowledged write, and lost its memory and open connections."
@@ -172,13 +174,13 @@ func noticed(e Event) string {
 	return ""
 }
 
-// decided says who wanted the change.
+// describeInitiator describes who requested the change.
 func decided(e Event, order *Event, zone *time.Location) string {
 	switch {
 	case order != nil && order.isMove():
-		why, _, _ := strings.Cut(reason(*order), "; once it is done: ") // which may be done by now
+		why, _, _ := strings.Cut(reason(*order), "; once it is done: ") // the remedy may have been applied by now
 		return fmt.Sprintf("Host %s initiated this. Its reason: %s.", order.Host, why)
-	case order != nil: // a member that passes an order on names who has given it
+	case order != nil: // a member that forwards an operation records its operator
 		return fmt.Sprintf("%s requested this at %s.", cmp.Or(order.text("operator"), order.Actor), order.At.In(zone).Format(moment))
 	case e.Kind == takeover, e.Kind == goesSolo:
 		return "A quorum of the cluster's voters decided this automatically."
@@ -190,7 +192,7 @@ func decided(e Event, order *Event, zone *time.Location) string {
 	return ""
 }
 
-// present says how the guest is now, and what is left to do.
+// describeCurrent describes the guest's current state, and what remains to do.
 func (s *Scene) present(events []Event, last int) []string {
 	if r := s.Now.Unreachable; r != nil {
 		return []string{fmt.Sprintf("It runs on host %s, but is unreachable: %s.", s.Primary, r.Text), "Action needed: " + r.Remedy + "."}

@@ -21,11 +21,11 @@ func (w *work) add(lane tasks.Lane, what, guest, host string, id ...any) *tasks.
 	return &(*w)[len(*w)-1]
 }
 
-// Activity is what a picture knows of tasks: all but their records.
+// Activity returns the view's facts about tasks: everything except their event log records.
 func (p *ClusterView) Activity() *tasks.Facts {
 	f := &tasks.Facts{Now: p.Now, Members: map[string]tasks.Member{}, Guests: make(map[string]string, len(p.Guests))}
 	w := (*work)(&f.Work)
-	copied := map[[2]string]bool{} // guests whose disks a job reads on a host, by a backup of its own
+	copied := map[[2]string]bool{} // guest and host for which a job reads the disks through its own backup
 	for _, m := range p.Members {
 		info, answers := p.Hosts[m.Name]
 		if answers {

@@ -1,7 +1,8 @@
-// Package clusterview is what one member knows of its cluster at one moment: what Raft has decided, what each member says, and how each guest is by that.
+// Package clusterview holds one member's snapshot of its cluster: the Raft state, each member's status report, and the
+// health of each guest derived from them.
 //
-// A ClusterView is a value. The daemon makes it in one place (daemon.ClusterView), and nobody changes it afterwards. Whoever says something about the cluster,
-// be it an alarm, a page, a figure or a promise of what may fail, reads it here, so that all of them speak of the same moment.
+// A ClusterView is immutable once daemon.ClusterView has built it. Alarms, pages, metrics and readiness verdicts all
+// read it, so they describe the same point in time.
 package clusterview
 
 import (
@@ -24,16 +25,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/site"
 )
 
-// ClusterView is what one member knows.
+// ClusterView is one member's snapshot of the cluster.
 type ClusterView struct {
 	Self string // the member's name
 	Now  time.Time
-	// Hosts are the members that answer, this one included, with what they say of themselves.
+	// Hosts holds the status reports of the members that respond, including this one.
 	Hosts map[string]peers.HostInfo
 
-	Leader      string // empty: none is known
-	Term, Index uint64 // of the last entry of Raft's log that is applied here
-	// Level is what all members understand of the log, and Behind are those that understand least.
+	Leader      string // empty if unknown
+	Term, Index uint64 // of the last Raft entry applied here
+	// Level is the log level that all members support. Behind lists the members with the lowest level.
 	Level  int
 	Behind []string
 
@@ -41,16 +42,17 @@ type ClusterView struct {
 	Quorum      Quorum
 	Guests      []Guest
 	Maintenance []maintenance.Host
-	Windows     map[string]*maintenanceplan.Window // by host, also those that are open
+	Windows     map[string]*maintenanceplan.Window // by host, including open ones
 	Sites       []site.Status
 
 	KeptOut     []raftstate.Out
 	Certificate peers.Certificate // of this member
 	Users       []auth.User
-	Review      *review.Review // the last one of the events; nil: there has been none
-	// Coverage is for how long guests were protected that have an objective.
+	Review      *review.Review // the last review of the event log; nil if there has been none
+	// Coverage is the availability of the guests that have an objective.
 	Coverage []availability.Coverage
-	// Forecast is what the loss of one more host would leave; nil: the cluster is a pair, or nothing can be said.
+	// Forecast predicts the effect of losing one more host. It is nil if the cluster is a pair, or no prediction is
+	// possible.
 	Forecast *placement.Forecast
 
 	UnreadablePoints map[string][]restorepoint.Point // by guest, oldest first
@@ -69,14 +71,15 @@ type Member struct {
 	Version string
 	RaftID  string
 	State   gossip.State
-	Silent  time.Time // since when it is known not to answer; zero: it answers, or nobody knows
+	Silent  time.Time // since when it has not responded; zero if it responds or that is unknown
 	Voter   bool
 	Leader  bool
-	// Standby says that there are enough voters, and that it gets the vote of one that is lost.
+	// Standby is true if there are enough voters, and this member would replace one that is lost.
 	Standby bool
 }
 
-// Unbegun is a host's window for maintenance that is ahead, late or missed; nil: it has none, or is in maintenance for it.
+// Unbegun returns a host's maintenance window that is upcoming, late or missed. It returns nil if there is none, or
+// that maintenance has started.
 func (p *ClusterView) Unbegun(host string) *maintenanceplan.Window {
 	w := p.Windows[host]
 	for _, work := range p.Maintenance {
@@ -87,7 +90,7 @@ func (p *ClusterView) Unbegun(host string) *maintenanceplan.Window {
 	return w
 }
 
-// Readiness is what may fail, by the picture and the alarms in it.
+// Readiness evaluates which failures the cluster can tolerate, given the view and its alarms.
 func (p *ClusterView) Readiness(all []alarms.Alarm) readiness.Cluster {
 	f := readiness.Facts{Alarms: all, Guests: make([]readiness.GuestFacts, 0, len(p.Guests))}
 	reprotected := map[string][]string{}

@@ -21,24 +21,24 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate/docstore"
 )
 
-// Guest is one with what is known of it.
+// Guest is a guest's assignment and status.
 type Guest struct {
 	raftstate.Assignment
 	Health    health.Health
 	Processes []Process
-	Unfit     map[string]string // why hosts of it can't run it
-	Forced    string            // why it was stopped by force the last time, until it starts again
+	Unfit     map[string]string // by host, why it cannot run the guest
+	Forced    string            // why it was last stopped by force; cleared at its next start
 	OldCopies []OldCopy
 	Snapshots []hostinfo.Snapshot // the oldest first
 	DiskJobs  []hostinfo.DiskJob
-	Backups   *backupplan.Status      // nil: it has neither a plan nor a backup
-	Objective *availability.Objective // nil: it has none
-	Rule      *placement.Rule         // nil: its hosts are fixed
-	Drill     *drill.Status           // nil: it has had none, and none is planned
-	Move      *replicamove.Status     // of its replica; nil: there is none
+	Backups   *backupplan.Status      // nil if it has neither a plan nor a backup
+	Objective *availability.Objective // nil if it has none
+	Rule      *placement.Rule         // nil if its hosts are fixed
+	Drill     *drill.Status           // nil if it has had none and none is scheduled
+	Move      *replicamove.Status     // of its replica; nil if there is none
 	Labels    labels.Labels
 
-	SnapshotSchedule *snapshotplan.Status // nil: it has none
+	SnapshotSchedule *snapshotplan.Status // nil if it has none
 }
 
 // Process is a process of a guest, on one of its hosts.
@@ -47,10 +47,10 @@ type Process struct {
 	peers.ProcessInfo
 }
 
-// OldCopy is what a guest has left on a host that is none of its own any more.
+// OldCopy is a guest's leftover data on a host that is no longer one of its hosts.
 type OldCopy struct{ Host, Path string }
 
-// Told is what the members say, by guest: there may be thousands.
+// ReportIndex indexes the members' status reports by guest, of which there may be thousands.
 type Told struct {
 	hosts     map[string]peers.HostInfo
 	names     []string // of hosts with old copies
@@ -59,7 +59,7 @@ type Told struct {
 	jobs      map[string][]hostinfo.DiskJob
 }
 
-// Sort makes Told of what the members say.
+// IndexReports builds a ReportIndex.
 func Sort(hosts map[string]peers.HostInfo) Told {
 	t := Told{hosts: hosts, processes: map[string]map[string][]peers.ProcessInfo{}}
 	t.snapshots, t.jobs = map[string][]hostinfo.Snapshot{}, map[string][]hostinfo.DiskJob{}
@@ -86,7 +86,7 @@ func Sort(hosts map[string]peers.HostInfo) Told {
 	return t
 }
 
-// Guest puts together what the cluster has decided about a guest, how it is, and what its hosts say.
+// Guest combines a guest's assignment and health with its hosts' reports.
 func (t *Told) Guest(a raftstate.Assignment, h health.Health) Guest {
 	g := Guest{Assignment: a, Health: h, Snapshots: hostinfo.SnapshotsOf(t.snapshots[a.Guest], a.Guest, a.Created), DiskJobs: t.jobs[a.Guest]}
 	for _, host := range a.Spec.Hosts {
@@ -105,14 +105,14 @@ func (t *Told) Guest(a raftstate.Assignment, h health.Health) Guest {
 	return g
 }
 
-// KnowBackups puts together what the cluster knows of the guest's backups, and what its processes say of one under way.
+// SetBackups sets Backups from the replicated state and the progress of a running backup.
 func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
 	var copying *backupplan.Running
 	for _, p := range g.Processes {
 		if p.Status == nil || p.Status.Backup == nil || p.Status.Backup.Done {
 			continue
 		}
-		if b := p.Status.Backup; copying == nil || s.Claim != nil && s.Claim.Host == p.Host { // one may have been ordered on the other host, too
+		if b := p.Status.Backup; copying == nil || s.Claim != nil && s.Claim.Host == p.Host { // a manual backup may be running on the other host too
 			copying = &backupplan.Running{Host: p.Host, Bytes: b.Bytes, Of: b.Of}
 		}
 	}
@@ -124,7 +124,7 @@ func (g *Guest) KnowBackups(s backupplan.State, now time.Time) {
 	g.Backups = s.Status(now, copying)
 }
 
-// KnowMove puts together the document of the guest's move, and what its primary says of the copy.
+// SetMove sets Move from the replica move's document and the primary's copy progress.
 func (g *Guest) KnowMove(d docstore.Document) {
 	m, is := replicamove.Of(d, &g.Assignment)
 	if !is {
@@ -138,7 +138,7 @@ func (g *Guest) KnowMove(d docstore.Document) {
 	}
 }
 
-// filling is how far the guest's replica is, as its primary tells; nil: none is being filled.
+// syncProgress returns the replica's sync progress as its primary reports it, or nil if none is syncing.
 func (g *Guest) filling(now time.Time) *readiness.Filling {
 	for _, p := range g.Processes {
 		if !g.Runs() || p.Host != g.Primary.Host || p.Status == nil || p.Status.Role != ipc.RolePrimary || p.Status.SyncTotal == 0 {

@@ -2,21 +2,21 @@ package clusterview
 
 import "github.com/pollux-ha/pollux/cluster/placement/eligibility"
 
-// Quorum is how well the cluster can decide.
+// Quorum describes the state of the Raft quorum.
 type Quorum struct {
 	Voters    int
-	Reachable int // that answer
+	Reachable int // voters that respond
 	Needed    int
-	Tolerates int // so many more voters may fail
+	Tolerates int // how many more voters may fail
 	Healthy   bool
-	Unmet     []string // members that were not found since the daemon's start, where there is no majority
+	Unmet     []string // members not found since the daemon started; set only without a quorum
 }
 
-// enoughVoters is how many there are where others stand by.
+// enoughVoters is the number of voters from which other members are standbys.
 const enoughVoters = 3
 
-// Decide completes a picture with what follows from its members: whether they can decide, and who of them stands by to vote. current says that this
-// member has a place in the cluster, and knows all that was decided.
+// ComputeQuorum sets Quorum and each member's Standby. current is true if this member is registered and has caught up
+// with the log.
 func (p *ClusterView) Decide(current bool) {
 	var votes eligibility.Votes
 	for _, m := range p.Members {
@@ -27,7 +27,7 @@ func (p *ClusterView) Decide(current bool) {
 	}
 	p.Quorum = Quorum{
 		Voters: len(votes), Reachable: len(votes.Who(true)), Needed: votes.Needed(), Tolerates: max(0, votes.Spare()),
-		// A leader may be taken for one although nothing is decided through it.
+		// A member may still be known as the leader although it commits nothing.
 		Healthy: current && p.Leader != "" && !p.Hosts[p.Leader].Stalled && votes.Decide(),
 	}
 	for i := range p.Members {

@@ -1,7 +1,8 @@
-// Package alarmrules finds all alarms of a moment in what one member knows then, and says which of them follow from others. It is pure.
+// Package alarmrules derives all current alarms from one member's cluster view, and links each to its cause. It is
+// pure.
 //
-// Find is the whole of it. hosts.go has the alarms about machines, cluster.go those about what all share, guests.go those about guests, and
-// because.go says what explains what.
+// Find is the entry point. hosts.go has the alarms about members, cluster.go the cluster-wide ones, guests.go those
+// about guests, and because.go the rules for causes.
 package alarmrules
 
 import (
@@ -12,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/maintenance"
 )
 
-// Find returns all alarms of a picture and those that somebody else has found, each after the one that it follows from. They have no dates yet: see alarms.Book.
+// Find returns the alarms of a cluster view together with others, with Because set. alarms.Book sets their start times
+// later.
 func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	all := append(slices.Clone(others), Hosts(f.Hosts)...)
 	all = append(all, voters(f.Members, f.Hosts)...)
@@ -69,7 +71,7 @@ func Find(f *clusterview.ClusterView, others ...alarms.Alarm) []alarms.Alarm {
 	return all
 }
 
-// raise completes an alarm.
+// raise sets an alarm's text and remedy, and completes it with alarms.New.
 func raise(a alarms.Alarm, text, remedy string) alarms.Alarm {
 	a.Text, a.Remedy = text, remedy
 	return alarms.New(a)

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// backups are the alarms of a guest whose plan does not bring what it should.
+// backups returns the alarms about a guest's backup plan.
 func backups(g *clusterview.Guest) (found []alarms.Alarm) {
 	b := g.Backups
 	if b == nil || b.Plan == nil {

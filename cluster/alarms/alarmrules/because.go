@@ -12,7 +12,8 @@ import (
 
 var silent = []string{alarms.VoterSilent, alarms.StandbySilent}
 
-// explain are the alarms, about the host of a guest's reason or about all, that end together with the reason.
+// causeCodes maps a guest's health reason to the alarms, about that reason's host or the whole cluster, that clear
+// together with it.
 var explain = map[string][]string{
 	health.NoMajority:   {alarms.NoMajority, alarms.NoSpareVoter, alarms.NoWitness},
 	health.HostSilent:   silent,
@@ -28,13 +29,14 @@ var explain = map[string][]string{
 	health.NoRoom:       {alarms.StateRoomShort, alarms.RoomShort},
 }
 
-// explainer finds the alarm that another one follows from, among those about machines and the cluster.
+// explainer finds an alarm's cause among the alarms about members and the cluster.
 type explainer struct {
 	ids   map[about]string
 	hosts map[string]peers.HostInfo
 }
 
-// about is a kind of alarm. Without a subject it is the first one about the host, and without a host the first one at all.
+// alarmKey selects an alarm. Without a subject it selects the first one about the host, and without a host the first
+// one with the code.
 type about struct{ code, host, subject string }
 
 func newExplainer(all []alarms.Alarm, hosts map[string]peers.HostInfo) *explainer {
@@ -53,7 +55,7 @@ func newExplainer(all []alarms.Alarm, hosts map[string]peers.HostInfo) *explaine
 	return e
 }
 
-// alarm is the identity of the alarm that another one follows from; "": it is a cause itself.
+// alarm returns the ID of the alarm that caused a, or "" if a is a root cause.
 func (e *explainer) alarm(a *alarms.Alarm) string {
 	switch a.Code {
 	case alarms.NoMajority, alarms.NoSpareVoter:
@@ -76,8 +78,8 @@ func (e *explainer) alarm(a *alarms.Alarm) string {
 	return ""
 }
 
-// reasons is the same for a guest. It follows from an alarm if nothing else would be left to do about it: what explains only one of several
-// reasons explains nothing.
+// reasons is like alarm for a guest's health reasons. It returns "" unless every reason is explained by an alarm,
+// because otherwise the guest needs attention of its own.
 func (e *explainer) reasons(all []health.Reason) (because string) {
 	for _, r := range all {
 		id := ""

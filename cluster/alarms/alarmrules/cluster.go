@@ -18,14 +18,13 @@ const (
 	// caWarning and certificateWarning are how long before an expiry there is an alarm. Daemons renew theirs long before that.
 	caWarning          = 365 * 24 * time.Hour
 	certificateWarning = 30 * 24 * time.Hour
-	// A token that is about to end raises an alarm for the last third of its time, and for two weeks at most.
+	// A token raises an alarm during the last third of its lifetime, for two weeks at most.
 	endsSoon      = 14 * 24 * time.Hour
 	endsSoonShare = 3
-	// startIt is what to do about a machine that does not answer.
-	startIt = "start its daemon there (`systemctl start pollux`), or repair the machine or its network"
+	startIt       = "start its daemon there (`systemctl start pollux`), or repair the machine or its network"
 )
 
-// voters are those who vote, or stand by to, and do not answer.
+// voters raises an alarm for each voter or standby voter that is not responding.
 func voters(members []clusterview.Member, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	for _, m := range members {
 		if _, answers := hosts[m.Name]; answers {
@@ -47,7 +46,7 @@ func voters(members []clusterview.Member, hosts map[string]peers.HostInfo) (all 
 	return all
 }
 
-// quorum is about a majority that is lost, or would be soon.
+// quorum raises alarms if the quorum is lost or at risk.
 func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (all []alarms.Alarm) {
 	witness := slices.ContainsFunc(members, func(m clusterview.Member) bool { return m.Role == pki.RoleWitness })
 	switch {
@@ -70,7 +69,7 @@ func quorum(self string, members []clusterview.Member, q clusterview.Quorum) (al
 	return all
 }
 
-// keys is about the CA's key, as far as those tell of it that answer. members is how many there are.
+// keys raises alarms about the CA key, based on the members that respond. members is the size of the cluster.
 func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 	var issuers []string
 	copied := false
@@ -93,7 +92,7 @@ func keys(hosts map[string]peers.HostInfo, members int) []alarms.Alarm {
 	return nil
 }
 
-// certificates are those that are soon not good any more.
+// certificates raises alarms for certificates that expire soon.
 func certificates(hosts map[string]peers.HostInfo, ca peers.Certificate, now time.Time) (all []alarms.Alarm) {
 	if left := ca.CA.NotAfter.Sub(now); left < caWarning {
 		all = append(all, raise(alarms.Alarm{Code: alarms.CAEnds}, "the cluster's CA expires on "+ca.CA.NotAfter.Format(time.DateOnly), "after that the members can't communicate, and you must create a new cluster"))
@@ -107,7 +106,7 @@ func certificates(hosts map[string]peers.HostInfo, ca peers.Certificate, now tim
 	return all
 }
 
-// tokens are those that end soon or have ended. Not everybody may hear of them.
+// tokens raises alarms for tokens that expire soon or have expired. Not every role may see them.
 func tokens(users []auth.User, now time.Time) (all []alarms.Alarm) {
 	for _, u := range users {
 		if u.ExpiresUnix == 0 || !u.HasToken() {

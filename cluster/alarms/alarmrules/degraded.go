@@ -15,7 +15,7 @@ var degradedRemedies = map[string]string{
 	ipc.PartLink:    "check the link's error counters, speed and other traffic",
 }
 
-// degraded names the slow parts under a guest.
+// degraded raises an alarm for each slow resource of a guest.
 func degraded(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, p := range g.Processes {
 		if p.Status == nil {

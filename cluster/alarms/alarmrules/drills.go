@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// overdueDrill tells of a guest that has not passed the drill that its plan asks for.
+// overdueDrill raises an alarm if a guest has not passed its scheduled drill.
 func overdueDrill(g *clusterview.Guest) []alarms.Alarm {
 	s := g.Drill
 	if s == nil || s.Overdue.IsZero() {

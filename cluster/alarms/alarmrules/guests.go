@@ -19,13 +19,11 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// guest is what somebody should do about a guest that does not run, or would not survive the loss of its host.
-//
-// away says of a host that somebody has it in maintenance.
+// guest raises an alarm if a guest is down or would not survive the loss of its host.
 func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
 	h := g.Health
 	line := h.Alarm(g.Assignment)
-	if line == "" || g.IsTrial() && !health.IsDown(h.State) { // a trial is there to be without protection now and then
+	if line == "" || g.IsTrial() && !health.IsDown(h.State) { // a trial guest loses protection by design
 		return nil
 	}
 	a := alarms.Alarm{Code: alarms.GuestNotProtected, Guest: g.Guest}
@@ -35,9 +33,9 @@ func guest(g *clusterview.Guest, away func(host string) bool) []alarms.Alarm {
 	case health.IsDown(h.State):
 		a.Code = alarms.GuestDown
 	case len(h.Reasons) == 0, !slices.ContainsFunc(g.Spec.Hosts, func(host string) bool { return host != g.Primary.Host && !away(host) }):
-		a.Severity = alarms.Careful // nothing is in its way to protection, or somebody wants it so
+		a.Severity = alarms.Careful // there is no obstacle to protection, or the lack is intended
 	}
-	var last time.Time // as long as not all of its hosts have failed, the guest is protected
+	var last time.Time // the guest was protected until the last of its hosts failed
 	for _, r := range h.Reasons {
 		if r.Since.After(last) {
 			last = r.Since.Time
@@ -56,7 +54,7 @@ func crashed(g *clusterview.Guest) []alarms.Alarm {
 	return []alarms.Alarm{raise(alarms.Alarm{Code: alarms.GuestCrashed, Guest: g.Guest}, fmt.Sprintf("guest %s is down: %s", g.Guest, r.Text), r.Remedy).Seen(r.Since.Time).Joined("; ")}
 }
 
-// halted is the alarm for a guest that has stopped without an order, and stays off.
+// halted raises an alarm for a guest that has stopped unexpectedly and stays off.
 func halted(a *raftstate.Assignment) []alarms.Alarm {
 	if a.Halted == "" || a.Desired == raftstate.DesiredRunning || a.IsTrial() {
 		return nil
@@ -65,7 +63,7 @@ func halted(a *raftstate.Assignment) []alarms.Alarm {
 		fmt.Sprintf("start it with `pollux guest start %s`, or confirm the stop with `pollux guest stop %s`", textfmt.Shell(a.Guest), textfmt.Shell(a.Guest))).Joined("; ")}
 }
 
-// alone tells of a guest that ends with its host because it has no other.
+// singleHost raises an alarm for a guest that has no second host.
 func alone(a *raftstate.Assignment) []alarms.Alarm {
 	if !readiness.Counts(a) || !readiness.IsAlone(a) {
 		return nil
@@ -75,7 +73,7 @@ func alone(a *raftstate.Assignment) []alarms.Alarm {
 		fmt.Sprintf("give it one (`pollux guest hosts %s %s,NEW`), or acknowledge this if it needs none", textfmt.Shell(a.Guest), textfmt.Shell(host))).Joined("; ")}
 }
 
-// unfit are hosts of a guest that can't run it.
+// incompatibleHosts raises an alarm for each of a guest's hosts that cannot run it.
 func unfit(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, host := range slices.Sorted(maps.Keys(g.Unfit)) {
 		all = append(all, raise(alarms.Alarm{Code: alarms.HostUnfit, Guest: g.Guest, Host: host}, fmt.Sprintf("guest %s: %s", g.Guest, g.Unfit[host]), ""))
@@ -83,7 +81,7 @@ func unfit(g *clusterview.Guest) (all []alarms.Alarm) {
 	return all
 }
 
-// disks are those that have failed under a guest.
+// disks raises alarms for a guest's damaged and suspect disks.
 func disks(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, p := range g.Processes {
 		if p.Status == nil {
@@ -98,7 +96,7 @@ func disks(g *clusterview.Guest) (all []alarms.Alarm) {
 	return all
 }
 
-// behaviour is what a guest does, or suffers, that its users would not see coming.
+// switchFrames raises alarms for the switch control frames that a guest sends.
 func behaviour(g *clusterview.Guest) (all []alarms.Alarm) {
 	for _, p := range g.Processes {
 		if p.Status == nil || p.Status.Role != ipc.RolePrimary {
@@ -113,8 +111,8 @@ func behaviour(g *clusterview.Guest) (all []alarms.Alarm) {
 	return all
 }
 
-// cards are network cards by which a guest has no connection, or soon may not. What is wrong with them on the replica's host is a reason for which
-// the guest is not protected, and told as that.
+// nics raises alarms for NICs that have lost their connection or are at risk. A failure on the replica's host is
+// reported instead as a reason why the guest is not protected.
 func cards(g *clusterview.Guest, hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	for _, host := range g.Spec.Hosts {
 		for _, c := range hosts[host].Cards[g.Guest] {
@@ -131,7 +129,7 @@ func cards(g *clusterview.Guest, hosts map[string]peers.HostInfo) (all []alarms.
 	return all
 }
 
-// objectives are guests that were unprotected for longer than they may be in a month, or nearly so.
+// objectives raises alarms for guests that have missed their monthly objective, or nearly so.
 func objectives(all []availability.Coverage) (found []alarms.Alarm) {
 	for _, c := range all {
 		a := alarms.Alarm{Code: alarms.ObjectiveMissed, Guest: c.Guest, Subject: c.Month}

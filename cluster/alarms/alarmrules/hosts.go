@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// lowSpace is how little room for a state directory is an alarm, in bytes.
+	// lowSpace is the free space in a state directory, in bytes, below which there is an alarm.
 	lowSpace = 64 << 20
-	// ClockSkew is how far a member's clock may be from that of the one that is asked.
+	// ClockSkew is the largest tolerated difference between the clocks of members.
 	ClockSkew = 3 * time.Second
 )
 
-// Hosts are alarms about machines that answer and are not as they should be. Every member raises the same ones.
+// Hosts returns the alarms about responding members. Every member raises the same ones.
 func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	current, right := upToDate(hosts), onTime(hosts)
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
@@ -52,7 +52,8 @@ func Hosts(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	return all
 }
 
-// upToDate is a member with the version that most run. Of two that are as frequent it is the last in the alphabet, for all who look.
+// versionReference returns a member that runs the most common version. A tie goes to the version that sorts last, so
+// that all members agree.
 func upToDate(hosts map[string]peers.HostInfo) (member string) {
 	run := map[string]int{}
 	for _, h := range hosts {
@@ -67,7 +68,7 @@ func upToDate(hosts map[string]peers.HostInfo) (member string) {
 	return member
 }
 
-// onTime is the member whose clock is in the middle. Of two clocks nobody can say which one is right.
+// clockReference returns the member with the median clock. With only two clocks it is unknown which is right.
 func onTime(hosts map[string]peers.HostInfo) string {
 	names := slices.SortedFunc(maps.Keys(hosts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(hosts[a].Ahead, hosts[b].Ahead), cmp.Compare(a, b))
@@ -78,7 +79,7 @@ func onTime(hosts map[string]peers.HostInfo) string {
 	return names[(len(names)-1)/2]
 }
 
-// networks are the networks of guests that hosts have lost, or that lack something.
+// networks raises alarms for guest networks that a host has lost or that have a warning.
 func networks(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	for host, info := range hosts {
 		for name, n := range info.Networks {
@@ -95,8 +96,8 @@ func networks(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	return all
 }
 
-// links are replication links that don't work as they should while another one carries the streams, or while only small packets get through. Each
-// is mentioned once, however many guests use it.
+// links raises alarms for replication links that are faulty while another carries the streams, or that pass only small
+// packets. Each link has one alarm, however many guests use it.
 func links(hosts map[string]peers.HostInfo) []alarms.Alarm {
 	all := map[string]alarms.Alarm{}
 	add := func(code, name, to, text, remedy string) {
@@ -127,7 +128,7 @@ func links(hosts map[string]peers.HostInfo) []alarms.Alarm {
 	return slices.Collect(maps.Values(all))
 }
 
-// keptOut are hosts that get no guests.
+// quarantined raises an alarm for each quarantined host.
 func keptOut(out []raftstate.Out) (all []alarms.Alarm) {
 	for _, o := range out {
 		text, remedy := eligibility.KeptOutWords(o)
@@ -136,13 +137,13 @@ func keptOut(out []raftstate.Out) (all []alarms.Alarm) {
 	return all
 }
 
-// fences are fence devices and watchdogs that would not help, or have not helped, as each member tells of its own.
+// fences raises alarms for fence devices and watchdogs that are unusable or have failed, from each member's own report.
 func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	type fencing struct {
 		hostinfo.FenceReport
 		by string
 	}
-	bad := map[string]fencing{} // the last one of each host: several members may have tried
+	bad := map[string]fencing{} // the latest failure per host; several members may have tried
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		f := hosts[name].Fencing
 		if f == nil {
@@ -174,7 +175,7 @@ func fences(hosts map[string]peers.HostInfo) (all []alarms.Alarm) {
 	return all
 }
 
-// maintained reminds of hosts that are in maintenance.
+// hostsInMaintenance raises a reminder for each host in maintenance.
 func maintained(hosts []maintenance.Host) (all []alarms.Alarm) {
 	for _, m := range hosts {
 		text, remedy := m.Words()

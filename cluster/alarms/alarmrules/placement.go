@@ -5,7 +5,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/placement"
 )
 
-// reserve tells that no further host could be lost, and of rules that are not kept. The first is one alarm, whichever host's loss would be the worst.
+// reserve raises an alarm for each violated placement rule, and one if the cluster cannot tolerate losing another host,
+// whichever host that is.
 func reserve(f *placement.Forecast) (all []alarms.Alarm) {
 	if f == nil {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/review"
 )
 
-// overdueReview tells that nobody has reviewed the events in the time that the last reviewer has named.
+// overdueReview raises an alarm if the event log was not reviewed by the date that the last reviewer set.
 func overdueReview(last *review.Review, now time.Time) []alarms.Alarm {
 	due := last.Due()
 	if due.IsZero() || now.Before(due) {

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// sites are the alarms about copies at other sites, and about those of other sites here.
+// sites returns the alarms about copies sent to or received from other sites.
 func sites(all []site.Status) (found []alarms.Alarm) {
 	for _, t := range all {
 		where, remedy := "at the site "+t.Name, "`pollux site list` and `pollux backup list` show the cause"
@@ -42,7 +42,7 @@ func sites(all []site.Status) (found []alarms.Alarm) {
 				text += ": " + textfmt.Text(c.Error)
 			}
 			a := alarms.Alarm{Code: alarms.SiteCopyOld, Subject: t.Name + "/" + c.Guest}
-			if t.To != nil { // the others are no guests of this cluster
+			if t.To != nil { // received copies belong to another cluster's guests
 				a.Guest = c.Guest
 			}
 			found = append(found, raise(a, text, remedy))

@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/storage/space"
 )
 
-// missedSnapshot tells of a guest whose schedule does not bring what it should.
+// missedSnapshot raises an alarm if a guest is missing scheduled snapshots.
 func missedSnapshot(g *clusterview.Guest) []alarms.Alarm {
 	s := g.SnapshotSchedule
 	if s == nil || !s.Missed {
@@ -32,8 +32,8 @@ func missedSnapshot(g *clusterview.Guest) []alarms.Alarm {
 		fmt.Sprintf("fix the cause; `pollux guest snapshot list %s` shows the next attempt", textfmt.Shell(g.Guest)))}
 }
 
-// snapshotRoom tells of hosts on which snapshots, with the next ones of the schedules, leave less than twice what belongs to the guests. That is before
-// one is refused.
+// snapshotSpace raises an alarm for each file system on which the next scheduled snapshots would leave less than twice
+// the guests' reserve, so that it comes before a snapshot is refused.
 func snapshotRoom(hosts map[string]peers.HostInfo, guests []clusterview.Guest) (found []alarms.Alarm) {
 	next := map[string]uint64{}
 	for i := range guests {
@@ -54,7 +54,7 @@ func snapshotRoom(hosts map[string]peers.HostInfo, guests []clusterview.Guest) (
 			if i > 0 {
 				alarm.Subject, where, coming = f.Path, name+" in "+f.Path, 0
 			}
-			if taken > 0 { // they will be spread like the present ones
+			if taken > 0 { // assume that new snapshots are distributed like the present ones
 				coming = uint64(float64(next[name]) * float64(here) / float64(taken))
 			}
 			if text := snapshotsFill(f, where, here, coming); text != "" {
@@ -65,7 +65,7 @@ func snapshotRoom(hosts map[string]peers.HostInfo, guests []clusterview.Guest) (
 	return found
 }
 
-// snapshotBytesOn is the part of all that snapshots take which is on file system i of a host.
+// snapshotBytesOn returns how many of all snapshot bytes are on file system i of a host.
 func snapshotBytesOn(h peers.HostInfo, i int, all uint64) (here uint64) {
 	for _, s := range h.Storage {
 		if slices.Contains(h.FileSystems[i].For, "storage "+s.Name) {
@@ -81,7 +81,7 @@ func snapshotBytesOn(h peers.HostInfo, i int, all uint64) (here uint64) {
 }
 
 func snapshotsFill(f hostinfo.FileSystem, where string, taken, next uint64) string {
-	if taken+next+f.SharedBytes < hostinfo.LittleRoom { // so little is not what fills it
+	if taken+next+f.SharedBytes < hostinfo.LittleRoom { // too small to be what fills it
 		return ""
 	}
 	if f.FreeBytes >= next+f.SharedBytes+2*space.Reserve(f.TotalBytes) {
@@ -100,7 +100,7 @@ func snapshotsFill(f hostinfo.FileSystem, where string, taken, next uint64) stri
 	return text
 }
 
-// lastPlanned is the room that the newest snapshot of a schedule takes.
+// lastPlanned returns the size of the newest scheduled snapshot.
 func lastPlanned(all []hostinfo.Snapshot) uint64 {
 	for _, n := range slices.Backward(all) {
 		if n.Planned {

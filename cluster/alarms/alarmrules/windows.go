@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// unbegun warns of hosts that people may take for free of guests, because their maintenance was to begin.
+// lateMaintenance warns of hosts whose maintenance should have started, because operators may assume that they have no
+// guests.
 func unbegun(p *clusterview.ClusterView) (all []alarms.Alarm) {
 	for _, m := range p.Members {
 		w := p.Unbegun(m.Name)

@@ -21,20 +21,20 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// What a webhook can be sent.
+// Webhook formats.
 const (
 	JSON     = "json"
-	Slack    = "slack" // Mattermost, Rocket.Chat and Google Chat take the same
+	Slack    = "slack" // also accepted by Mattermost, Rocket.Chat and Google Chat
 	Teams    = "teams"
 	Discord  = "discord"
 	Text     = "text"
 	Template = "template"
 )
 
-// Formats are all that a webhook can be sent.
+// Formats lists all webhook formats.
 var Formats = []string{JSON, Slack, Teams, Discord, Text, Template}
 
-// Limits of a receiver, each for itself. All of it has to have room in a replicated document as well.
+// Limits for a receiver's individual fields. The whole receiver must also fit in a replicated document.
 const (
 	addressesMax = 20
 	addressMax   = 254 // RFC 5321
@@ -53,13 +53,13 @@ const (
 	shownMax     = 60
 )
 
-// Microsoft 365 gives tokens for its mail server there, with all rights that the application has got.
+// Microsoft 365's token endpoint, and the scope that grants all of the application's rights on its mail server.
 const (
 	microsoftLogin = "login.microsoftonline.com"
 	microsoftScope = "https://outlook.office365.com/.default"
 )
 
-// Complete fills in what is usual where an administrator has said nothing.
+// SetDefaults fills in the settings that the administrator has left empty.
 func (r *Receiver) Complete() {
 	usual := func(s *string, v string) {
 		if *s == "" {
@@ -76,7 +76,7 @@ func (r *Receiver) Complete() {
 	case Email:
 		usual(&r.Security, StartTLS)
 		port(map[string]string{StartTLS: "587", TLS: "465"}[r.Security] + map[bool]string{true: "25"}[r.Security == Plain])
-		if a, err := mail.ParseAddress(r.User); err == nil && a.Address == r.User { // who logs in may often send as nobody else
+		if a, err := mail.ParseAddress(r.User); err == nil && a.Address == r.User { // many servers require the sender to match the login
 			usual(&r.From, r.User)
 		}
 		if len(r.To) > 0 {
@@ -105,7 +105,7 @@ func (r *Receiver) Complete() {
 	}
 }
 
-// Check says why there can't be such a receiver.
+// Check validates a receiver.
 func (r *Receiver) Check() error {
 	if err := names.User(r.Name); err != nil {
 		return errdefs.At("name", errors.New(strings.Replace(err.Error(), "a user's name", "a receiver's name", 1)))
@@ -140,7 +140,7 @@ func (r *Receiver) Check() error {
 	return errors.Join(r.checkWay(), r.checkWishes())
 }
 
-// CheckNew says why somebody can't order such a receiver, though one that is stored goes on as it is.
+// CheckNew is Check with further rules that apply only to new receivers. Stored ones keep working.
 func (r *Receiver) CheckNew() error {
 	if err := r.Check(); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (r *Receiver) CheckNew() error {
 	return nil
 }
 
-// IsOwn reports that a host is the sending member itself: nobody listens on that way.
+// IsLoopback reports whether host is the sending member itself, so that the connection cannot be intercepted.
 func IsOwn(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && a.IsLoopback()
@@ -307,7 +307,7 @@ func checkURL(text string) error {
 	return nil
 }
 
-// shownURL is as much of a URL as everybody may know.
+// redactURL returns the part of a URL that is not secret.
 func shownURL(text string) string {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" {

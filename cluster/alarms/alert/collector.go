@@ -11,16 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// What a collector can be sent, beside JSON.
+// Collector formats besides JSON.
 const (
 	ATNA = "atna" // DICOM audit messages, by syslog
 	FHIR = "fhir" // AuditEvents of release 4, by HTTP
 )
 
-// CollectorFormats are all that a collector can be sent.
+// CollectorFormats lists all collector formats.
 var CollectorFormats = []string{JSON, ATNA, FHIR}
 
-// checkCollector says why there can't be such a collector. Events name people and their addresses, so they leave a member over TLS only.
+// checkCollector validates a collector. Events contain people's names and addresses, so they leave a member only over
+// TLS.
 func (r *Receiver) checkCollector() error {
 	switch {
 	case !slices.Contains(CollectorFormats, r.Format):

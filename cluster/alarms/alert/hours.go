@@ -10,13 +10,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Schedule is when a receiver may be disturbed.
+// Schedule holds the hours during which a receiver may be notified.
 type Schedule struct {
 	zone  *time.Location
 	spans []span
 }
 
-// span is from one minute of a day to another one; it ends on the next day where it ends before it begins.
+// span is a range of minutes of the day. If to is before from, it ends on the next day.
 type span struct {
 	days     schedule.Days
 	from, to int
@@ -24,7 +24,7 @@ type span struct {
 
 const hoursForm = `specify days and times like "mon-fri 08:00-18:00", "sat,sun 10:00-16:00" or "daily 22:00-06:00"`
 
-// Schedule reads the receiver's hours.
+// Schedule parses the receiver's hours.
 func (r *Settings) Schedule() (Schedule, error) {
 	zone, err := schedule.Zone(r.Zone)
 	if err != nil {
@@ -59,7 +59,7 @@ func parseSpan(text string) (s span, err error) {
 	return s, err
 }
 
-// Open reports whether the receiver may be disturbed at a time.
+// Open reports whether the receiver may be notified at the given time.
 func (s Schedule) Open(at time.Time) bool {
 	if len(s.spans) == 0 {
 		return true
@@ -78,7 +78,7 @@ func (s Schedule) Open(at time.Time) bool {
 	return false
 }
 
-// Show writes a time as the receiver's clock has it.
+// Show formats a time in the receiver's time zone.
 func (s Schedule) Show(at time.Time) string {
 	zone := s.zone
 	if zone == nil {

@@ -6,8 +6,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// Keep takes over those secrets of the receiver in whose place r comes that are not given anew. Where they would go to somebody else, or on a way
-// that is protected otherwise, they have to be given: whoever changes that may not know them, and must not come by them.
+// InheritSecrets copies the secrets that r omits from old, the receiver that it replaces. If the destination or its
+// security has changed, they must be given again: the administrator may not know them, and must not be able to redirect
+// them.
 func (r *Receiver) Keep(old Receiver) error {
 	if r.Kind != old.Kind {
 		return errors.New("secrets can't be kept when the receiver's kind changes: remove the existing receiver, and add this one")
@@ -18,7 +19,7 @@ func (r *Receiver) Keep(old Receiver) error {
 	moved := now.Server != old.Server || now.Security != old.Security || now.User != old.User || now.CA != old.CA ||
 		now.Authentication != old.Authentication || now.Encryption != old.Encryption || now.TokenURL != old.TokenURL || now.ClientID != old.ClientID
 	if r.HasURL() {
-		if r.URL != "" { // and whoever is there gets only what is given with it
+		if r.URL != "" { // a new URL gets only the secrets that are given with it
 			return nil
 		}
 		if moved {
@@ -26,7 +27,7 @@ func (r *Receiver) Keep(old Receiver) error {
 		}
 		r.URL = old.URL
 	}
-	if r.Certificate != "" && r.Key == "" { // nobody gets it who is shown the certificate
+	if r.Certificate != "" && r.Key == "" { // presenting the certificate does not reveal the key
 		r.Key = old.Key
 	}
 	if r.ClientID != "" {

@@ -1,6 +1,7 @@
-// Package alert is about telling people and other systems of alarms: what a receiver is, and which ones an administrator may make.
+// Package alert defines the receivers of alarms, whether people or other systems, and validates their settings.
 //
-// server/notify/alertpolicy decides what is told to whom and when, server/notify/deliver brings it there, and server/notify joins both on a member.
+// server/notify/alertpolicy decides what is sent to whom and when, server/notify/deliver sends it, and server/notify
+// connects the two on a member.
 package alert
 
 import (
@@ -10,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// Kind is the way on which a receiver is reached.
+// Kind is the transport by which a receiver is reached.
 type Kind string
 
 // The kinds of receivers.
@@ -19,14 +20,14 @@ const (
 	Webhook   Kind = "webhook"
 	Syslog    Kind = "syslog"
 	SNMP      Kind = "snmp"
-	Heartbeat Kind = "heartbeat" // is told again and again that somebody watches, and nothing else
+	Heartbeat Kind = "heartbeat" // gets only periodic proof that monitoring is alive
 	Collector Kind = "collector" // gets the events of every member, and no alarms
 )
 
-// Kinds are all of them.
+// Kinds lists all kinds.
 var Kinds = []Kind{Email, Webhook, Syslog, SNMP, Heartbeat, Collector}
 
-// How a connection to a receiver is protected, or what it is.
+// Values of Settings.Security.
 const (
 	TLS      = "tls"
 	StartTLS = "starttls"
@@ -35,29 +36,29 @@ const (
 	UDP      = "udp"
 )
 
-// Receiver is somebody who is told of alarms, as an administrator has ordered it.
+// Receiver is a recipient of alarms, configured by an administrator.
 type Receiver struct {
 	Settings
 	Secrets
 }
 
-// Secrets are given once, and shown to nobody.
+// Secrets are write-only: they are never shown.
 type Secrets struct {
-	// Secret is the password of the user of a mail server, or the authentication passphrase of an SNMPv3 user. Of a webhook it becomes the header
-	// Authorization.
+	// Secret is the mail server password, the SNMPv3 authentication passphrase, or a webhook's Authorization header.
 	Secret string `json:"secret,omitempty"`
-	// Privacy is the passphrase by which messages to an SNMPv3 manager are encrypted.
+	// Privacy is the SNMPv3 encryption passphrase.
 	Privacy string `json:"privacy,omitempty"`
-	// URL is that of a webhook or a heartbeat: whoever has it can write there.
+	// URL is the address of a webhook or heartbeat. It is secret because it grants write access.
 	URL string `json:"url,omitempty"`
-	// ClientSecret is what a mail receiver with a ClientID gets its tokens for. It is not in Secret, which versions that know no tokens would give to
-	// the mail server as a password. They leave out a receiver that has a user and no Secret.
+	// ClientSecret obtains the tokens of a mail receiver with a ClientID. It is separate from Secret, which versions
+	// without token support would send to the mail server as a password. Those versions skip a receiver that has a user
+	// and no Secret.
 	ClientSecret string `json:"client_secret,omitempty"`
-	// Key belongs to Certificate, in PEM.
+	// Key is the private key of Certificate, in PEM.
 	Key string `json:"key,omitempty"`
 }
 
-// Settings are what may be known of a receiver. Which of them count depends on its kind.
+// Settings are the parts of a receiver that are not secret. Which ones apply depends on its kind.
 type Settings struct {
 	Name string `json:"name"`
 	Kind Kind   `json:"kind"`
@@ -66,14 +67,14 @@ type Settings struct {
 	Server string `json:"server,omitempty"`
 	// Security is "starttls", "tls" or "none" for email, "tls", "tcp" or "udp" for syslog.
 	Security string `json:"security,omitempty"`
-	// CA has certificates in PEM that the server's may be signed by, in place of those that the sending member's system trusts.
+	// CA holds the PEM certificates that verify the server, instead of the sending member's system roots.
 	CA string `json:"ca,omitempty"`
-	// Certificate is what the sending member shows a server that wants to know who comes, in PEM.
+	// Certificate is the TLS client certificate, in PEM.
 	Certificate string `json:"certificate,omitempty"`
-	// User is that of a mail server, or an SNMPv3 user.
+	// User is the mail server login or the SNMPv3 user.
 	User string `json:"user,omitempty"`
-	// TokenURL is where a mail server's user gets a token that it takes in place of a password, as ClientID and with the rights of Scope (OAuth 2.0,
-	// client credentials).
+	// TokenURL is the endpoint from which ClientID obtains a token with Scope, which replaces the mail password (OAuth
+	// 2.0 client credentials).
 	TokenURL string `json:"token_url,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	Scope    string `json:"scope,omitempty"`
@@ -82,38 +83,40 @@ type Settings struct {
 	To   []string `json:"to,omitempty"`
 	From string   `json:"from,omitempty"`
 
-	// Site is as much of the URL as may be known, as "https://chat.example/…". It is filled in from there.
+	// Site is the redacted URL, such as "https://chat.example/…". It is derived from URL.
 	Site string `json:"site,omitempty"`
 	// Format is what a webhook gets: "json", "slack", "teams", "discord", "text" or "template". Template is a text/template.
 	// A collector gets "json" or "atna" at its Server, or "fhir" at its URL.
 	Format   string `json:"format,omitempty"`
 	Template string `json:"template,omitempty"`
 
-	// Authentication is "sha", "sha256" or "sha512", Encryption "aes" or "none". Unconfirmed sends traps in place of informs, and nobody knows then
-	// whether they arrive.
+	// Authentication is "sha", "sha256" or "sha512", and Encryption "aes" or "none". Unconfirmed sends traps instead of
+	// informs, so delivery is not confirmed.
 	Authentication string `json:"authentication,omitempty"`
 	Encryption     string `json:"encryption,omitempty"`
 	Unconfirmed    bool   `json:"unconfirmed,omitempty"`
 
-	// Since is the time of the oldest events that a collector gets; zero: it gets all.
+	// Since is the time of the oldest events that a collector gets. If it is zero, it gets all.
 	Since time.Time `json:"since,omitzero"`
 
 	// EverySeconds is how often a heartbeat is sent.
 	EverySeconds int `json:"every_seconds,omitempty"`
 
-	// Heads has each member send the heads of the sealed logs once a day, by mail or syslog.
+	// Heads makes each member send the heads of the sealed logs once a day, by mail or syslog.
 	Heads bool `json:"heads,omitempty"`
 
-	// Severities and Guests are what the receiver wants to hear of; none: everything. An alarm that is about no guest in particular is for
-	// everybody.
+	// Severities and Guests filter the alarms; empty means all. An alarm that is not about a guest passes the Guests
+	// filter.
 	Severities []alarms.Severity `json:"severities,omitempty"`
 	Guests     []string          `json:"guests,omitempty"`
-	// AfterSeconds makes the receiver one of those who are told only of what nobody has acknowledged for so long.
+	// AfterSeconds makes this an escalation receiver, which gets only alarms that have been unacknowledged for that
+	// long.
 	AfterSeconds int `json:"after_seconds,omitempty"`
-	// RemindSeconds is how often the receiver is reminded of what nobody has acknowledged. 0: as usual for its kind; below 0: never.
+	// RemindSeconds is the interval of reminders about unacknowledged alarms. 0 means the default for the kind, and a
+	// negative value never.
 	RemindSeconds int `json:"remind_seconds,omitempty"`
-	// Hours are when the receiver may be disturbed, each as "mon-fri 08:00-18:00"; none: always. Zone is the time zone that they are meant in, as
-	// "Europe/Berlin"; empty: UTC.
+	// Hours are when the receiver may be notified, each like "mon-fri 08:00-18:00"; empty means always. Zone is their
+	// time zone, like "Europe/Berlin"; empty means UTC.
 	Hours []string `json:"hours,omitempty"`
 	Zone  string   `json:"zone,omitempty"`
 }
@@ -123,7 +126,8 @@ const (
 	usualHeartbeat = time.Minute
 )
 
-// Reminder is how often the receiver is reminded of alarms that nobody has acknowledged; 0: never. A program forgets nothing.
+// Reminder returns the interval of reminders about unacknowledged alarms, or 0 for none. By default only people are
+// reminded.
 func (r *Settings) Reminder() time.Duration {
 	switch {
 	case r.RemindSeconds > 0:
@@ -134,7 +138,7 @@ func (r *Settings) Reminder() time.Duration {
 	return 0
 }
 
-// Every is how often a heartbeat is sent.
+// Every returns the heartbeat interval.
 func (r *Settings) Every() time.Duration {
 	if r.EverySeconds == 0 {
 		return usualHeartbeat
@@ -142,21 +146,21 @@ func (r *Settings) Every() time.Duration {
 	return time.Duration(r.EverySeconds) * time.Second
 }
 
-// ForPeople reports that somebody reads the messages. He gets few, each with all that has happened; a program gets one for each alarm, at
-// once.
+// ForPeople reports whether a person reads the messages. People get few, batched messages. Software gets one per alarm,
+// immediately.
 func (r *Settings) ForPeople() bool {
 	return r.Kind == Email || r.Kind == Webhook && r.Format != JSON
 }
 
-// TakesAlarms reports that the receiver is one of alarms.
+// TakesAlarms reports whether the receiver gets alarms.
 func (r *Settings) TakesAlarms() bool { return r.Kind != Heartbeat && r.Kind != Collector }
 
-// HasURL reports that the receiver is reached by HTTP.
+// HasURL reports whether the receiver is reached by HTTP.
 func (r *Settings) HasURL() bool {
 	return r.Kind == Webhook || r.Kind == Heartbeat || r.Kind == Collector && r.Format == FHIR
 }
 
-// Wants reports that the receiver has asked to hear of such an alarm.
+// Wants reports whether an alarm passes the receiver's filters.
 func (r *Settings) Wants(a *alarms.Alarm) bool {
 	return r.TakesAlarms() &&
 		(len(r.Severities) == 0 || slices.Contains(r.Severities, a.Severity)) &&

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// LocalZone is the name of this machine's time zone, as "Europe/Berlin"; empty: it has none that other machines know.
+// LocalZone returns the name of this machine's time zone, like "Europe/Berlin", or "" if it has none that other
+// machines would know.
 func LocalZone() string {
 	name, set := os.LookupEnv("TZ")
 	if !set {
@@ -25,10 +26,11 @@ func LocalZone() string {
 	return name
 }
 
-// localZone is what Go calls the zone of whatever machine it runs on.
+// localZone is Go's name for the system's time zone.
 const localZone = "Local"
 
-// zoneOf is the time zone that is set below a root directory. Most systems link to it. Some copy the file, and write its name into another one.
+// zoneOf returns the time zone configured under a root directory. Most systems use a symlink. Some copy the zone file
+// and write its name to /etc/timezone.
 func zoneOf(root string) string {
 	if target, err := os.Readlink(filepath.Join(root, "etc/localtime")); err == nil {
 		_, name, _ := strings.Cut(target, "zoneinfo/")
@@ -40,5 +42,5 @@ func zoneOf(root string) string {
 	if _, err := os.Stat(filepath.Join(root, "etc/localtime")); err == nil {
 		return localZone
 	}
-	return "" // which is UTC
+	return "" // means UTC
 }

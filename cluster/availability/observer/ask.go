@@ -14,38 +14,38 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Call is the name of the question that members ask each other.
+// Call is the name of the RPC that returns a member's observations.
 const Call = "chronicle"
 
 const (
-	// answerMax bounds what a member tells, unpacked, and packedMax what goes over the wire.
+	// maxUnpackedBytes bounds a response after decompression, and maxPackedBytes on the wire.
 	answerMax = 3 * segmentMax
 	packedMax = 2 << 20
 	askTime   = 5 * time.Second
-	// freshFor is for how long what the members have said is not asked anew, and answersMax for how many questions that is kept.
+	// cacheTTL is how long the members' responses are cached, and maxCacheEntries for how many queries.
 	freshFor   = 10 * time.Second
 	answersMax = 16
 )
 
-// question is what a member is asked: for what it saw in a time.
+// query asks for a member's observations during a period.
 type question struct {
 	From  time.Time `json:"from"`
 	To    time.Time `json:"to"`
-	Guest string    `json:"guest,omitempty"` // empty: all
+	Guest string    `json:"guest,omitempty"` // empty means all
 	// Answered, if set, asks for the sealed copies instead, without the current logs of these members.
 	Answered []string `json:"answered,omitempty"`
 }
 
-// answer is a availability.Record with its entries packed.
+// response is an availability.Record with its entries compressed.
 type answer struct {
 	Member string    `json:"member"`
 	Until  time.Time `json:"until"`
-	Packed []byte    `json:"packed"` // lines, by gzip
-	// Sealed is the whole answer to a question with Answered.
+	Packed []byte    `json:"packed"` // gzipped lines
+	// Sealed is the whole response to a query with Answered.
 	Sealed []availability.Record `json:"sealed,omitempty"`
 }
 
-// own is what this member has written.
+// readLocal returns the lines that this member has written.
 func (c *Availability) own(ctx context.Context, q question) ([]byte, error) {
 	now := c.Now()
 	return fromDisk(ctx, c.reading, func() ([]byte, error) { return c.store.read(q.From, q.To, now, q.Guest) })
@@ -76,7 +76,7 @@ func fromDisk[T any](ctx context.Context, turn chan struct{}, read func() (T, er
 	}
 }
 
-// Answer tells another member what this one saw.
+// Answer handles Call.
 func (c *Availability) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q question
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -116,9 +116,9 @@ func unpack(a answer) (availability.Record, error) {
 	return availability.Record{Member: a.Member, Entries: parse(lines), Until: a.Until}, err
 }
 
-// answers are what the members have said last, by question.
+// historyCache caches the merged responses by query.
 type answers struct {
-	turn chan struct{} // holds one token
+	turn chan struct{} // semaphore of size 1
 	kept map[string]kept
 }
 
@@ -129,7 +129,8 @@ type kept struct {
 
 func (a *answers) init() { a.turn, a.kept = make(chan struct{}, 1), map[string]kept{} }
 
-// History is what present and former members know of a time, and of one guest only if one is named. It may be some seconds old.
+// History returns what present and former members observed during a period, for one guest, or all if guest is "". The
+// result may be some seconds old.
 func (c *Availability) History(ctx context.Context, from, to time.Time, guest string) (*availability.History, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*askTime)
 	defer cancel()
@@ -139,7 +140,7 @@ func (c *Availability) History(ctx context.Context, from, to time.Time, guest st
 	case <-ctx.Done():
 		return nil, fmt.Errorf("query the members' availability history: %w", ctx.Err())
 	}
-	// Who asks for the time up to now asks for the same a moment later.
+	// Truncate the times, so that repeated queries up to "now" hit the cache.
 	key := fmt.Sprint(from.Truncate(time.Minute).Unix(), to.Truncate(time.Minute).Unix(), guest)
 	for k, v := range c.answers.kept {
 		if c.Boot()-v.at > freshFor || len(c.answers.kept) >= answersMax && k != key {
@@ -157,7 +158,8 @@ func (c *Availability) History(ctx context.Context, from, to time.Time, guest st
 	return h, nil
 }
 
-// ask asks all members at once. The sealed copies stand in for those that do not answer, and for logs that have ended.
+// queryAll queries all members concurrently. Sealed copies replace the logs of members that do not respond, and logs
+// that have ended.
 func (c *Availability) ask(ctx context.Context, q question) (*availability.History, error) {
 	asker := ctx
 	ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -184,13 +186,13 @@ func (c *Availability) ask(ctx context.Context, q question) (*availability.Histo
 	until := c.until()
 	lines, err := c.own(ctx, q)
 	wg.Wait()
-	if err := asker.Err(); err != nil { // members were given up on too early, and others would get what is missing
+	if err := asker.Err(); err != nil { // the caller canceled early, and an incomplete result must not be cached
 		return nil, fmt.Errorf("query the members' availability history: %w", err)
 	}
 	if err != nil && len(records) == 0 {
 		return nil, err
 	}
-	if err == nil { // else the disk that has the copies fails
+	if err == nil { // otherwise the disk that holds the copies is failing
 		q.Answered = []string{c.Host}
 		for _, r := range records {
 			q.Answered = append(q.Answered, r.Member)

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/history"
 )
 
-// eventsMax is how many events of a guest a member tells at most, the newest.
+// maxEvents limits the events of a guest that are read from one member. The newest are kept.
 const eventsMax = 1000
 
 func guestKinds() []audit.Kind {
@@ -28,7 +28,7 @@ func collect(events iter.Seq2[audit.Event, error]) ([]availability.Event, error)
 	all := []availability.Event{}
 	for e, err := range events {
 		if damaged := (*audit.Broken)(nil); errors.As(err, &damaged) {
-			continue // that is an alarm of its own
+			continue // this has its own alarm
 		}
 		if err != nil {
 			return all, err
@@ -38,7 +38,8 @@ func collect(events iter.Seq2[audit.Event, error]) ([]availability.Event, error)
 	return all, nil
 }
 
-// EventsOf are the newest events of a guest from the logs of all members: from each so many at most. What can't be read in time is left out.
+// EventsOf returns a guest's newest events from the logs of all members, up to limit from each. Events that cannot be
+// read in time are omitted.
 func (c *Availability) EventsOf(ctx context.Context, guest string, since time.Time, limit int) []availability.Event {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()

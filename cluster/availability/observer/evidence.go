@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/incident/evidence"
 )
 
-// Evidence joins the records of a guest's takeovers and tests from all logs of all members. It says which are from copies, and which are missing.
+// Evidence merges the records of a guest's failovers and tests from all logs of all members. The report notes which
+// come from copies and which are missing.
 func (c *Availability) Evidence(ctx context.Context, guest string, until time.Time) *evidence.Report {
 	logs, members := evidence.Logs{Remarks: c.Logs.Caveats()}, c.Logs.Members()
 	parts, remarks, errs := make([]evidence.Part, len(members)), make([][]string, len(members)), make([]error, len(members))
@@ -55,7 +56,7 @@ func (c *Availability) evidenceOf(ctx context.Context, member, guest string, unt
 	return part, remarks, err
 }
 
-// provenance says where the records of a log are from, unless its member has sent them all.
+// provenance describes the source of a log's records, or returns "" if its member has sent them all.
 func provenance(l history.Log, member, self string) string {
 	switch {
 	case l.Copied:

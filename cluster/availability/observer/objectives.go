@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// objectivesEvery is how often guests are compared with their objectives: each time all members read their whole month. Objectives that
-	// have changed are looked at after objectivesSoon.
+	// objectivesInterval is how often guests are compared with their objectives, which makes every member read its
+	// whole month. A changed objective is noticed within objectivesPollInterval.
 	objectivesEvery = 5 * time.Minute
 	objectivesSoon  = 20 * time.Second
 )
@@ -32,31 +32,31 @@ func (c *Availability) Watch(ctx context.Context) {
 	}
 }
 
-// ComparedCall is the question for what a member has found.
+// ComparedCall is the RPC that returns a member's latest comparison.
 const ComparedCall = "compared"
 
-// comparison is how guests stand to some objectives.
+// comparison is the coverage of guests against a set of objectives.
 type comparison struct {
 	With  map[string]availability.Objective `json:"with"`
 	Found []availability.Coverage           `json:"found"`
 }
 
-// AnswerCompared answers ComparedCall.
+// AnswerCompared handles ComparedCall.
 func (c *Availability) AnswerCompared(context.Context, pki.Peer, []byte) (any, error) {
 	return c.compared.Load(), nil
 }
 
-// compare reports whether it could be done. If not, what was found last holds on.
+// compare updates the comparison and reports whether it succeeded. If not, the previous result stays.
 func (c *Availability) compare(ctx context.Context, wanted map[string]availability.Objective) bool {
 	var theirs comparison
 	if len(wanted) > 0 && c.AskOverseer(ctx, ComparedCall, struct{}{}, &theirs) {
 		c.compared.Store(&theirs)
-		return maps.Equal(theirs.With, wanted) // else it is about to look
+		return maps.Equal(theirs.With, wanted) // if not, the overseer will catch up shortly
 	}
 	all := []availability.Coverage{}
 	if len(wanted) > 0 {
 		now := c.Now()
-		from, to, _ := availability.Month("", now) // of a time that is one
+		from, to, _ := availability.Month("", now) // cannot fail for the current month
 		h, err := c.History(ctx, from, to, "")
 		if err != nil {
 			return false
@@ -72,7 +72,7 @@ func (c *Availability) compare(ctx context.Context, wanted map[string]availabili
 	return true
 }
 
-// Compared are the guests that have an objective, in the present month and as of the last minutes.
+// Compared returns this month's coverage of the guests that have an objective. It may be a few minutes old.
 func (c *Availability) Compared() []availability.Coverage {
 	if all := c.compared.Load(); all != nil {
 		return all.Found

@@ -1,7 +1,7 @@
-// Package observer keeps what this member sees of guests, and asks the others for what they saw. So the time without protection is known
-// whichever member is lost, or was away for a while.
+// Package observer records this member's observations of guests, and queries the other members for theirs. So the
+// unprotected time is known even if any one member is lost or was down for a while.
 //
-// Nothing waits for its files: one goroutine looks, and another one writes.
+// Sampling never waits for the disk: one goroutine samples, and another writes.
 package observer
 
 import (
@@ -23,18 +23,20 @@ import (
 )
 
 const (
-	// beatEvery is how often it is noted that the last looks still hold: so much is not known after a power failure.
+	// heartbeatInterval is how often the store records that the last observations still hold. A power failure loses up
+	// to this much.
 	beatEvery = time.Minute
-	// idleEvery is the time between two looks while no guest is meant to run: a start is a change, and has its look at once.
+	// idleInterval is the sampling interval while no guest is meant to run. A start triggers a sample at once.
 	idleEvery = 10 * time.Minute
-	// settle is the time from a change of a guest to the look at it. What changes meanwhile is one look.
+	// debounceDelay is the time from a guest's change to its sample. Further changes meanwhile share that sample.
 	settle = 200 * time.Millisecond
-	// jump is by how much the clock may differ from the time that has passed. Beyond that somebody has set it.
+	// clockStepThreshold is how far the wall clock may deviate from the elapsed time before it counts as stepped.
 	jump = 5 * time.Second
-	// queueMax bounds the batches that wait for the disk, and endTime the wait for them in the end.
+	// maxQueuedBatches bounds the batches that wait for the disk, and flushTimeout the wait for them at shutdown.
 	queueMax = 256
 	endTime  = 2 * time.Second
-	// A guest whose state changes all the time has so many entries, and more only where its state gets worse: what is kept errs to that side.
+	// Rate limit for the entries of a flapping guest. A change for the worse is always recorded, so the record errs on
+	// the pessimistic side.
 	entriesPerSecond, entriesBurst = 1.0 / 60, 200
 	guestsMax                      = 8192
 )
@@ -50,71 +52,73 @@ type Deps struct {
 	Logs *history.History
 	// Copies returns the sealed records of guests that this member holds. It may be nil.
 	Copies func() []seal.Copy
-	// Every is the time between two looks.
+	// Interval is the time between samples.
 	Every time.Duration
-	// Guests are all guests of the cluster, and Followed those that this member sees.
+	// Guests yields all guests of the cluster, and Followed those that this member observes.
 	Guests, Followed func() iter.Seq[*raftstate.Assignment]
 	Exists           func(guest string) bool
-	// Hear has the members say how they are, where that was long ago, and Judge decides by it how guests are.
+	// Refresh fetches the members' status reports if they are stale. Judge returns a function that evaluates a guest's
+	// health from them.
 	Hear  func(ctx context.Context)
 	Judge func() func(raftstate.Assignment) health.Health
-	// Majority says whether this member reaches one, and knows what it has decided.
+	// HasQuorum reports whether this member reaches a quorum and has caught up with the log.
 	Majority func() bool
-	// Hears says whether another member has answered this one lately.
+	// Responds reports whether another member has responded recently.
 	Hears func(member string) bool
-	// Maintained says whether a host is left by its guests for planned work.
+	// InMaintenance reports whether a host is in maintenance.
 	Maintained func(host string) bool
-	// Objectives are those of guests, by name.
+	// Objectives returns the guests' objectives by name.
 	Objectives func() map[string]availability.Objective
-	// Others are the other members, and Ask puts a question to one of them.
+	// Others returns the other members, and Ask queries one of them.
 	Others func() []string
 	Ask    func(ctx context.Context, member, what string, in, out any) error
-	// AskOverseer passes a question on to a member that follows all guests; false: this one has to answer it.
+	// AskOverseer forwards a query to a member that follows all guests. If it returns false, this member must handle
+	// the query.
 	AskOverseer func(ctx context.Context, what string, in, out any) bool
-	// Now is the clock that people set, and Boot the time since the machine was switched on.
+	// Now returns the wall clock, and Boot the monotonic time since boot.
 	Now  func() time.Time
 	Boot func() time.Duration
 }
 
-// Availability is the record of one member.
+// Availability records one member's observations.
 type Availability struct {
 	Deps
 	store   store
 	changed chan struct{}
-	reading chan struct{} // holds one token: a disk that hangs takes one goroutine, not one for each question
+	reading chan struct{} // semaphore: a hung disk blocks one goroutine, not one per query
 	queue   chan batch
-	written chan struct{} // closed when the writer has ended
+	written chan struct{} // closed when the writer has exited
 	answers answers
-	// compared are the guests with an objective, as Watch has found them last.
+	// compared is the latest result of Watch.
 	compared atomic.Pointer[comparison]
 
-	// lost is the first of the batches that are not in the files; nil: all are.
+	// lost is the first batch that is missing from the files, or nil if none is.
 	lost atomic.Pointer[mark]
 
-	// What follows belongs to the goroutine that looks.
+	// The following fields belong to the sampling goroutine.
 	number  uint64 // of the last batch
 	last    map[string]availability.Look
-	clock   time.Time     // of the last look
-	passed  time.Duration // since boot, then
-	beat    time.Duration // since boot, when the last one was written
+	clock   time.Time     // wall time of the last sample
+	passed  time.Duration // time since boot of the last sample
+	beat    time.Duration // time since boot of the last heartbeat
 	changes *throttle.Limiter
 }
 
-// mark tells batches apart.
+// batchID identifies a batch.
 type mark struct {
 	number uint64
 	at     time.Time
 }
 
-// batch is what is to be written at once. beat says that all up to its time is known.
+// batch holds entries that are written together. heartbeat records that the observations hold up to its time.
 type batch struct {
 	mark
 	entries []availability.Entry
-	now     []availability.Look // all that holds, for a new file
+	now     []availability.Look // all current observations, for a new file
 	beat    bool
 }
 
-// New makes an Availability that has seen nothing yet.
+// New returns an Availability with no observations.
 func New(p Deps) *Availability {
 	c := &Availability{
 		Deps: p, store: store{dir: p.Dir}, changed: make(chan struct{}, 1), reading: make(chan struct{}, 1), queue: make(chan batch, queueMax),
@@ -124,7 +128,7 @@ func New(p Deps) *Availability {
 	return c
 }
 
-// Nudge has it look soon, because a guest has changed. It does not block.
+// Nudge triggers a sample soon, because a guest has changed. It does not block.
 func (c *Availability) Nudge() {
 	select {
 	case c.changed <- struct{}{}:
@@ -132,9 +136,9 @@ func (c *Availability) Nudge() {
 	}
 }
 
-// Run looks at guests until ctx ends.
+// Run samples the guests until ctx ends.
 func (c *Availability) Run(ctx context.Context) {
-	go c.write() // which a disk may keep for ever
+	go c.write() // may block on the disk forever
 	defer func() {
 		c.look(ctx, true)
 		close(c.queue)
@@ -161,12 +165,12 @@ func (c *Availability) Run(ctx context.Context) {
 	}
 }
 
-// isMeant says that a guest runs, or should.
+// shouldRun reports whether a guest runs or is meant to.
 func isMeant(a *raftstate.Assignment) bool {
 	return a.Mode != raftstate.Stopped || a.Desired == raftstate.DesiredRunning || a.Halted != ""
 }
 
-// look notes what has changed since the last look. It returns whether any guest is meant to run.
+// sample queues the changes since the last sample. It reports whether any guest is meant to run.
 func (c *Availability) look(ctx context.Context, end bool) bool {
 	guests := slices.DeleteFunc(slices.Collect(c.Followed()), (*raftstate.Assignment).IsTrial)
 	busy := slices.ContainsFunc(guests, isMeant)
@@ -208,11 +212,11 @@ func (c *Availability) look(ctx context.Context, end bool) bool {
 		delete(c.last, guest)
 		if c.Exists(guest) {
 			b.entries = append(b.entries, availability.Entry{Look: new(availability.LookAway(guest, now))})
-		} else if l.State != availability.Stopped || l.Code != "" { // it was stopped and deleted since the last look
+		} else if l.State != availability.Stopped || l.Code != "" { // it was stopped and deleted since the last sample
 			b.entries = append(b.entries, availability.Entry{Look: &availability.Look{At: now, Guest: guest, State: availability.Stopped, Sight: l.Sight}})
 		}
 	}
-	busy = busy || c.lost.Load() != nil // until it is written what holds now
+	busy = busy || c.lost.Load() != nil // keep sampling until the current state is written
 	if b.beat = end || busy && (c.beat == 0 || boot-c.beat >= beatEvery); b.beat {
 		c.beat = boot
 	}

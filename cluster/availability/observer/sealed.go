@@ -15,8 +15,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/availability"
 )
 
-// OfArchive is what the members knew up to a time, as an archive proves it. A log that its member has given up counts beside the next one, and the
-// worse state counts: so a record that was changed afterwards makes no report better.
+// OfArchive returns the history up to a time, as an archive proves it. A log that its member has abandoned counts
+// alongside its successor, and the worse state wins, so altering a record afterwards cannot improve a report.
 func OfArchive(r *archive.Report, to time.Time) (*availability.History, error) {
 	var records []availability.Record
 	for _, l := range r.Logs {
@@ -35,7 +35,8 @@ func OfArchive(r *archive.Report, to time.Time) (*availability.History, error) {
 	return availability.Join(records), nil
 }
 
-// readSealed answers a question from a sealed log. The record ends at its last entry: the log does not say how long that state lasted.
+// readSealed evaluates a query against a sealed log. The record ends at its last entry, because the log does not show
+// how long that state lasted.
 func readSealed(member string, log iter.Seq2[[]byte, error], q question) (availability.Record, error) {
 	// The month before gives the initial state, and the month after shows that the member kept observing.
 	first, last := q.From.UTC().Format("2006-01"), q.To.UTC().AddDate(0, 1, 0).Format("2006-01")
@@ -96,7 +97,7 @@ func (c *Availability) fromCopies(ctx context.Context, q question) ([]availabili
 	})
 }
 
-// sealed is fromCopies at a member that keeps them. In a large cluster only the overseers do.
+// sealed runs fromCopies on a member that keeps copies. In a large cluster only the overseers do.
 func (c *Availability) sealed(ctx context.Context, q question) ([]availability.Record, error) {
 	if c.Copies == nil {
 		return nil, nil

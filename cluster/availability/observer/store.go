@@ -19,32 +19,34 @@ import (
 )
 
 const (
-	// segmentMax bounds the file of a month, in bytes. What comes after that is not written, and counts as not seen.
+	// maxSegmentBytes bounds a month's file. Later entries are dropped, and their time counts as unknown.
 	segmentMax = 32 << 20
-	// MonthsKept is how many files are kept: six whole years, the month before them, in which the first one begins in some time zones, and the present one.
+	// MonthsKept is how many files are kept: six whole years, the current month, and the month before the first, in
+	// which that begins in some time zones.
 	MonthsKept = 6*12 + 2
 	segment    = "2006-01.jsonl"
 	beatName   = "seen"
 )
 
-// store is a directory with a file for each month (by UTC), which only grows, and the time at which this member was last known to look. Each
-// file begins with all that was known then, so that none needs the one before.
+// store is a directory with an append-only file for each UTC month, and a heartbeat file with the time of the last
+// sample. Each month's file begins with all current observations, so it does not depend on the previous one.
 //
-// One goroutine writes. Others may read at the same time: a line that is not whole yet does not count.
+// One goroutine writes. Others may read concurrently, and ignore an incomplete last line.
 type store struct {
 	dir string
 	f   *os.File
-	// size is that of f, up to its last whole line.
+	// size is the length of f up to its last complete line.
 	size int64
 	full bool
 }
 
-// beat is the content of the file beatName.
+// heartbeat is the content of heartbeatFile.
 type beat struct {
 	At time.Time `json:"at"`
 }
 
-// lastSeen is when this member looked last; zero: never, as far as it knows. What a clock that was ahead has written does not count.
+// lastSeen returns the time of this member's last sample, or zero if it knows of none. It ignores times in the future,
+// written by a clock that was ahead.
 func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 	later := func(at time.Time) {
 		if at.After(last) && !at.After(now) {
@@ -56,7 +58,7 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 		return last, fmt.Errorf("read when guests were seen last: %w", err)
 	}
 	var b beat
-	if json.Unmarshal(data, &b) == nil { // a damaged one is like none: the last look tells as well
+	if json.Unmarshal(data, &b) == nil { // ignore a damaged file: the last entry gives a time too
 		later(b.At)
 	}
 	names, err := s.segments()
@@ -71,7 +73,7 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 			}
 			break
 		}
-		for _, e := range first { // the clock was set ahead then
+		for _, e := range first { // the clock was stepped forward then
 			if e.Away != nil {
 				later(e.Away.From)
 			}
@@ -80,7 +82,7 @@ func (s *store) lastSeen(now time.Time) (last time.Time, err error) {
 	return last, err
 }
 
-// ends are the first line and the last two of a file, as far as they can be read.
+// firstAndLast parses the first line and the last two lines of a file, skipping invalid ones.
 func ends(data []byte) (first, last []entry) {
 	data = data[:bytes.LastIndexByte(data, '\n')+1]
 	begin, _, _ := bytes.Cut(data, []byte("\n"))
@@ -91,7 +93,7 @@ func ends(data []byte) (first, last []entry) {
 	return entries(begin), entries(data[from:])
 }
 
-// entry is a availability.Entry with its time.
+// entry adds a time method to availability.Entry.
 type entry struct{ availability.Entry }
 
 func (e entry) time() time.Time {
@@ -108,7 +110,7 @@ func entries(lines []byte) (all []entry) {
 	return all
 }
 
-// seen makes all that was written durable, and notes that it holds up to a time.
+// writeHeartbeat syncs the file, and records that its observations hold up to at.
 func (s *store) seen(at time.Time) error {
 	if s.f == nil {
 		return nil
@@ -123,7 +125,7 @@ func (s *store) seen(at time.Time) error {
 	return durable.Rewrite(filepath.Join(s.dir, beatName), data, 0o600)
 }
 
-// open opens the file of the month of a time. fresh says that it was not open before.
+// open opens the file for the month of at. fresh is true if it was not already open.
 func (s *store) open(at time.Time) (fresh bool, err error) {
 	path := filepath.Join(s.dir, at.UTC().Format(segment))
 	if s.f != nil && s.f.Name() == path {
@@ -142,9 +144,9 @@ func (s *store) open(at time.Time) (fresh bool, err error) {
 		s.size = int64(bytes.LastIndexByte(data, '\n') + 1)
 		after := func(e entry) bool { return e.time().After(at) }
 		if first, last := ends(data); len(first) > 0 && !slices.ContainsFunc(append(first, last...), func(e entry) bool { return !after(e) }) {
-			s.size = 0 // a clock that was ahead has begun it
+			s.size = 0 // the file was started by a clock that was ahead
 		}
-		err = f.Truncate(s.size) // the rest was being written when the power went
+		err = f.Truncate(s.size) // drop a line torn by a power failure
 	}
 	if err == nil {
 		err = durable.SyncDir(s.dir)
@@ -186,10 +188,10 @@ func (s *store) segments() ([]string, error) {
 	return names, err
 }
 
-// errFull says that a month has had more changes than are kept.
+// errFull means that a month's file has reached its size limit.
 var errFull = fmt.Errorf("the availability history has reached its limit of %d MiB this month: the rest counts as unknown", segmentMax>>20)
 
-// write appends entries at a time. A file that is full ends with a line that says so.
+// write appends entries. If the file is full, it ends it with an Away entry at the given time.
 func (s *store) write(entries []availability.Entry, at time.Time) error {
 	if s.full {
 		return errFull
@@ -236,9 +238,9 @@ func (s *store) close() {
 	}
 }
 
-// read returns the lines that tell of a time, oldest first, and those of one guest only if one is named. They begin with what held at the
-// beginning of a file, or, if this member was away then, with what it saw last. The file after that time belongs to it, because it says until when
-// this member looked.
+// read returns the lines that cover a period, oldest first, for one guest or all if guest is "". They start with the
+// state at the beginning of a file or, if this member was not observing then, with its last observations. The file
+// after the period is included, because it shows until when this member observed.
 func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 	names, err := s.segments()
 	if err != nil {
@@ -257,7 +259,7 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 			continue
 		}
 		if name > now.UTC().Format(segment) {
-			break // a clock that was ahead has written it
+			break // written by a clock that was ahead
 		}
 		data, err := os.ReadFile(filepath.Join(s.dir, name))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -285,7 +287,8 @@ func (s *store) read(from, to, now time.Time, guest string) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// lastLooks writes how the guests were at the end of a file that were meant to run then, or one of them.
+// lastLooks writes a file's last observation of each guest that was meant to run at its end, or only of the named
+// guest.
 func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
 	data, err := os.ReadFile(filepath.Join(s.dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -307,7 +310,7 @@ func (s *store) lastLooks(name, guest string, out *bytes.Buffer) error {
 	return err
 }
 
-// parse reads lines. One that can't be read is left out: a later version may have written it.
+// parse parses lines. It skips invalid ones, which a newer version may have written.
 func parse(lines []byte) (all []availability.Entry) {
 	r := bufio.NewScanner(strings.NewReader(string(lines)))
 	r.Buffer(nil, 1<<20)

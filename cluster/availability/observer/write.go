@@ -9,11 +9,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/availability"
 )
 
-// write writes what is found, in its order.
+// write writes the queued batches in order.
 func (c *Availability) write() {
 	defer close(c.written)
 	defer c.store.close()
-	var told string // the last error, which is told once
+	var told string // each error is logged once
 	begun := false
 	for b := range c.queue {
 		err := c.put(b, &begun)
@@ -27,22 +27,23 @@ func (c *Availability) write() {
 	}
 }
 
-// put writes a batch. If that fails, the next one says since when nothing is known, and what holds again.
+// put writes a batch. If that fails, the next batch records the gap and repeats the current observations.
 func (c *Availability) put(b batch, begun *bool) error {
 	lost := c.lost.Load()
-	if lost != nil && lost.number >= b.number { // the disk hung when this one waited already
+	if lost != nil && lost.number >= b.number { // this batch was already queued when the disk hung
 		lost = nil
 	}
 	written, err := c.append(b, begun, lost)
 	if !written && c.lost.CompareAndSwap(nil, &b.mark) {
-		c.Nudge() // which looks seldom where no guest runs
+		c.Nudge() // sampling is rare while no guest runs
 	} else if written && lost != nil {
 		c.lost.CompareAndSwap(lost, nil)
 	}
 	return err
 }
 
-// append writes a batch after those that were lost, if any were. written may be true with an error: older files can't be deleted.
+// append writes a batch, preceded by a gap for any lost ones. written can be true with an error, if old files cannot be
+// deleted.
 func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, err error) {
 	var before []availability.Entry
 	if !*begun {
@@ -61,7 +62,7 @@ func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, e
 	}
 	if fresh || lost != nil {
 		for _, l := range b.now {
-			if l.At.Before(b.at) { // else it is among the entries
+			if l.At.Before(b.at) { // otherwise it is among the entries
 				if l.At.Before(since) {
 					l.At = since
 				}
@@ -83,7 +84,7 @@ func (c *Availability) append(b batch, begun *bool, lost *mark) (written bool, e
 	return true, err
 }
 
-// until is up to when it holds what the files say: this moment, or the one from which on they have nothing.
+// until returns the time up to which the files are valid: now, or the first lost batch.
 func (c *Availability) until() time.Time {
 	now := c.Now()
 	if lost := c.lost.Load(); lost != nil && lost.at.Before(now) {
@@ -92,7 +93,8 @@ func (c *Availability) until() time.Time {
 	return now
 }
 
-// away is the time since this member looked last, before this daemon was started. For as long as the machine was off no guest ran there.
+// downtime returns Away entries for the time between the previous daemon's last sample and now. The part before boot is
+// marked Off.
 func (c *Availability) away(now time.Time) ([]availability.Entry, error) {
 	last, err := c.store.lastSeen(now)
 	if err != nil || last.IsZero() {

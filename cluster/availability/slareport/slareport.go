@@ -1,4 +1,5 @@
-// Package slareport writes for how long guests were protected in a month, for people who did not run them: a table, a spreadsheet, or a page to print.
+// Package slareport formats the monthly availability of guests for readers who do not operate them: as a table, as CSV,
+// or as a printable page.
 package slareport
 
 import (
@@ -21,16 +22,16 @@ import (
 
 // Report is a month of all guests.
 type Report struct {
-	Month  time.Time // its begin, in the reader's time zone
+	Month  time.Time // its start, in the reader's time zone
 	Now    time.Time
 	Guests []availability.Coverage
 
-	// Incidents are those of the month, newest first. IncidentWarnings say why some may be missing.
+	// Incidents are the month's incidents, newest first. IncidentWarnings explain why some may be missing.
 	Incidents        []incident.Incident
 	IncidentWarnings []string
 }
 
-// New makes a report. now is in the reader's time zone; month is as 2026-12, or empty for the present one.
+// New returns a report. now is in the reader's time zone. month is like 2026-12, or empty for the current month.
 func New(month string, now time.Time, guests []availability.Coverage) (*Report, error) {
 	from, _, err := availability.Month(month, now)
 	if err != nil {
@@ -41,7 +42,7 @@ func New(month string, now time.Time, guests []availability.Coverage) (*Report, 
 	return &Report{Month: from, Now: now, Guests: guests}, nil
 }
 
-// Title names the month, and says up to when it is told where it is not over.
+// Title names the month, and the report's time if the month is not over.
 func (r *Report) Title() string {
 	t := r.Month.Format("January 2006")
 	if r.Now.Before(r.Month.AddDate(0, 1, 0)) {
@@ -50,7 +51,7 @@ func (r *Report) Title() string {
 	return t
 }
 
-// Ran are the guests that were meant to run in the month, as far as anybody knows.
+// Ran returns the guests known to have been meant to run in the month.
 func (r *Report) Ran() []availability.Coverage {
 	return slices.DeleteFunc(slices.Clone(r.Guests), func(c availability.Coverage) bool { return known(c)+c.UnknownSeconds == 0 })
 }
@@ -59,13 +60,13 @@ func known(c availability.Coverage) int64 { return c.ProtectedSeconds + c.Mirror
 
 func lacked(c availability.Coverage) int64 { return c.UnprotectedSeconds + c.DownSeconds }
 
-// Good says that all guests were protected for as long as they were meant to run, and that somebody has seen it all.
+// Good reports whether all guests were protected, and observed, for as long as they were meant to run.
 func (r *Report) Good() bool {
 	all := r.Ran()
 	return len(all) > 0 && !slices.ContainsFunc(all, func(c availability.Coverage) bool { return lacked(c)+c.UnknownSeconds > 0 })
 }
 
-// Headline is the whole report in a few words. It claims nothing of a time that nobody has seen.
+// Headline summarizes the report in one line. It makes no claim about unobserved time.
 func (r *Report) Headline() string {
 	all, month := r.Ran(), r.Month.Format("January 2006")
 	var from, to time.Time
@@ -130,10 +131,10 @@ func (r *Report) level() string {
 	return "mirrored"
 }
 
-// recent is how old a report may be that still tells of now.
+// recent is how old the last observation may be and still count as current.
 const recent = 2 * time.Minute
 
-// span says from when to when guests were seen. It is rounded to the side that claims less.
+// span describes the observed period. Its bounds are rounded inwards.
 func (r *Report) span(from, to time.Time) string {
 	month, end := r.Month.Format("January 2006"), r.Month.AddDate(0, 1, 0)
 	clock := func(t time.Time) string { return t.In(r.Month.Location()).Format("15:04 on 2 January 2006") }
@@ -152,10 +153,10 @@ func (r *Report) span(from, to time.Time) string {
 	return "from " + since + " to " + clock(to)
 }
 
-// Remarks are what one has to know beside the headline, in sentences.
+// Remarks returns the sentences that qualify the headline.
 func (r *Report) Remarks() (all []string) {
 	var unseen, never, starting, mirrored found
-	disputes := map[[2]string]*found{} // by who saw it, and who did not
+	disputes := map[[2]string]*found{} // by observers and dissenters
 	for _, c := range r.Guests {
 		switch {
 		case c.Starting:
@@ -198,7 +199,7 @@ func (r *Report) Remarks() (all []string) {
 	return all
 }
 
-// found are guests of which the same is to be told, with the longest time of one.
+// guestSet holds the guests that share a remark, and the longest time among them.
 type found struct {
 	guests  []string
 	longest int64
@@ -218,7 +219,7 @@ func (f *found) time() string {
 	return Time(f.longest)
 }
 
-// few names some things, or their number where there are many.
+// listOrCount lists names, or gives their number if there are many.
 func few(names []string) string {
 	if len(names) > 5 {
 		return textfmt.Count(len(names), "guest")
@@ -233,7 +234,8 @@ func and(names []string) string {
 	return strings.Join(names, "")
 }
 
-// Share is for how much of the time in which a guest was meant to run, and was seen, it was protected.
+// Share formats the percentage of the time in which a guest was protected, of the observed time in which it was meant
+// to run.
 func Share(c availability.Coverage) string { return share(c.ProtectedSeconds, known(c)) }
 
 func mirroredShare(c availability.Coverage) string { return share(c.MirroredSeconds, known(c)) }
@@ -242,11 +244,11 @@ func share(seconds, seen int64) string {
 	if seen == 0 {
 		return "-"
 	}
-	// Rounded down: 100 % is all of the time.
+	// Round down, so that 100 % means all of the time.
 	return strconv.FormatFloat(float64(seconds*100_000/seen)/1000, 'f', 3, 64) + " %"
 }
 
-// Time says a number of seconds as people do.
+// Time formats a number of seconds as a duration.
 func Time(seconds int64) string {
 	if seconds < 0 {
 		return "-" + Time(-seconds)
@@ -269,7 +271,7 @@ func Time(seconds int64) string {
 	return fmt.Sprintf("%dd%s", days, text)
 }
 
-// Objective and Left are what a guest may be without protection, and what is left of it.
+// Objective formats how long a guest may be unprotected.
 func Objective(c availability.Coverage) string {
 	if c.MaxSeconds == 0 {
 		return "-"
@@ -277,7 +279,7 @@ func Objective(c availability.Coverage) string {
 	return Time(c.MaxSeconds)
 }
 
-// Left is described at Objective.
+// Left formats what remains of a guest's objective.
 func Left(c availability.Coverage) string {
 	switch {
 	case c.MaxSeconds == 0:
@@ -288,7 +290,7 @@ func Left(c availability.Coverage) string {
 	return Time(c.LeftSeconds)
 }
 
-// Since is when a guest was seen first while it was meant to run, by the reader's clock.
+// Since formats when a guest was first observed while meant to run, in the reader's time zone.
 func (r *Report) Since(c availability.Coverage) string {
 	if c.Since.IsZero() {
 		return "-"
@@ -296,12 +298,12 @@ func (r *Report) Since(c availability.Coverage) string {
 	return c.Since.In(r.Month.Location()).Format("2006-01-02 15:04")
 }
 
-// Who says which members saw a state, and which did not.
+// Who describes which members observed a state, and which did not.
 func Who(d availability.Dispute) string {
 	return fmt.Sprintf("%s according to %s, but not to %s", d.State, and(d.Members), and(d.Others))
 }
 
-// Why is a cause, with what it did.
+// Why describes a cause and its effect.
 func Why(c availability.Cause) string {
 	switch {
 	case c.Down:
@@ -360,10 +362,10 @@ func (r *Report) Table(w io.Writer) {
 	})
 }
 
-// SeenColumns are the names of those that Seen fills: the last ones of each spreadsheet.
+// SeenColumns names the columns that Seen fills, which come last in each CSV file.
 var SeenColumns = []string{"since", "until", "disputed_seconds", "disputes", "mirrored_seconds"}
 
-// Seen is described at SeenColumns.
+// Seen returns the values of SeenColumns.
 func Seen(c availability.Coverage) []string {
 	clock := func(t time.Time) string {
 		if t.IsZero() {
@@ -407,5 +409,5 @@ var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"share": Share, "mirrored": mirroredShare, "time": Time, "objective": Objective, "left": Left, "why": Why, "who": Who,
 }).Parse(pageText))
 
-// HTML writes the report as a page that needs nothing else.
+// HTML writes the report as a self-contained page.
 func (r *Report) HTML(w io.Writer) error { return page.Execute(w, r) }

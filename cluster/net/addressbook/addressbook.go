@@ -28,7 +28,7 @@ const (
 	cardBytes = 512
 )
 
-// Contact is a member's contact record.
+// Card is a member's contact record.
 type Card struct {
 	Name           string `json:"name"`
 	Number         uint64 `json:"number"`
@@ -167,7 +167,7 @@ func (b *Book) Find(name string) (Card, bool) {
 	return e.card, ok
 }
 
-// Contacts returns the newest records of all other known members, sorted by name.
+// Cards returns the newest records of all other known members, sorted by name.
 func (b *Book) Cards() []Card {
 	b.mu.Lock()
 	defer b.mu.Unlock()
