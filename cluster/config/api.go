@@ -10,12 +10,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// nameMax is the longest name that DNS has.
 const nameMax = 253
 
 var dnsSyntax = regexp.MustCompile(`^[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?(\.[0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?)*$`)
 
-// validateAPI judges the keys that say how browsers find the API.
+// validateAPI validates the api_* keys.
 func (c Config) validateAPI() error {
 	var errs []error
 	need := func(ok bool, format string, a ...any) {
@@ -41,7 +40,7 @@ func (c Config) validateAPI() error {
 	return errors.Join(errs...)
 }
 
-// PageAddress is where browsers find the API, as NAME:PORT or IP:PORT; empty: nowhere.
+// PageAddress returns where browsers reach the API, as NAME:PORT or IP:PORT, or "" if it is not served over TCP.
 func (c Config) PageAddress() string {
 	_, port, err := net.SplitHostPort(c.APIAddress)
 	if c.APIName == "" || err != nil {
@@ -50,7 +49,7 @@ func (c Config) PageAddress() string {
 	return net.JoinHostPort(c.APIName, port)
 }
 
-// SiteCertificate opens the certificate that the site has for the API; nil: it has none.
+// SiteCertificate opens the site's certificate for the API, or returns nil if none is configured.
 func (c Config) SiteCertificate() *pki.Site {
 	if c.APICertificateFile == "" {
 		return nil

@@ -1,5 +1,5 @@
-// Package config reads the configuration of a Pollux daemon: one TOML file, strict, where an unknown
-// key is an error that names its line, the key and what is allowed there.
+// Package config reads a Pollux daemon's configuration from one TOML file. Parsing is strict: an unknown key is an
+// error that names the line, the key and the keys allowed there.
 package config
 
 import (
@@ -21,55 +21,54 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// Config is what a host or a witness is told. Host, port and path names are those of this machine.
+// Config is the configuration of a host or witness. Addresses and paths refer to this machine.
 type Config struct {
-	// Name is the host's name in the cluster; the same as in its certificate.
+	// Name is the member's name in the cluster. It must match its certificate.
 	Name string `toml:"name"`
-	// StateDir holds what must survive a power cut: pki/, raft/, events.jsonl, guests/<guest>/.
+	// StateDir holds what must survive a power failure: pki/, raft/, events.jsonl, guests/<guest>/.
 	StateDir string `toml:"state_dir"`
-	// RunDir holds what must not: pollux.sock and guests/<guest>-<incarnation>.{json,sock,log}.
+	// RunDir holds what must not survive one: pollux.sock and guests/<guest>-<incarnation>.{json,sock,log}.
 	RunDir string `toml:"run_dir"`
 	// ClusterAddress is the one TCP port of the control plane: Raft, RPC between daemons, joining.
 	ClusterAddress string `toml:"cluster_address"`
 	// GossipAddress is memberlist's, UDP and TCP.
 	GossipAddress string `toml:"gossip_address"`
-	// Peers are cluster addresses of other members, for when this one does not find them at those that it knows.
+	// Peers are cluster addresses of other members, tried when this member cannot reach them at their known addresses.
 	Peers []string `toml:"peers"`
-	// Movable says that this machine may be started elsewhere while it still runs here, as platforms do that restart virtual machines in
-	// another room. After each start it takes part only once all other voters have answered.
+	// Movable is true if this machine may be started elsewhere while it still runs here, as on platforms that restart
+	// VMs in another server room. After each start it then participates only once all other voters have responded.
 	Movable bool `toml:"movable"`
 	// ReplicationAddress is the IP address on which checkpoint streams are accepted. Hosts only.
 	ReplicationAddress string `toml:"replication_address"`
-	// ReplicationAddresses are the same for several links between the hosts, the preferred one first. Filled in from
-	// ReplicationAddress where that is given, and the other way round.
+	// ReplicationAddresses is the same for several links between the hosts, the preferred one first. Each of the two
+	// fields defaults from the other.
 	ReplicationAddresses []string `toml:"replication_addresses"`
-	// APIAddress is where the API is to be had over TLS, for users with a token. Left out: nowhere; then only
-	// the Unix socket has it.
+	// APIAddress is where the API is served over TLS to authenticated users. If it is empty, only the Unix socket
+	// serves it.
 	APIAddress string `toml:"api_address"`
-	// APIName is the DNS name by which browsers find this machine. Left out: they use the address.
+	// APIName is the DNS name by which browsers reach this machine. If it is empty, they use the address.
 	APIName string `toml:"api_name"`
-	// APICertificateFile and APIKeyFile are a certificate that the site has for it, with those of its issuers. Left out: browsers get the
-	// certificate that the cluster has issued, and warn.
+	// APICertificateFile and APIKeyFile hold the site's certificate chain and key for the API. Without them browsers
+	// get the cluster's certificate, and warn.
 	APICertificateFile string `toml:"api_certificate_file"`
 	APIKeyFile         string `toml:"api_key_file"`
-	// Bridges maps the names that guests use to this host's bridges. A name that is not in it is
-	// the bridge's own.
+	// Bridges maps the network names that guests use to this host's bridges. An unmapped name is the bridge's own.
 	Bridges map[string]string `toml:"bridges"`
 
 	// Storage maps the storage names of guests' disks to this host's directories.
 	Storage map[string]string `toml:"storage"`
 
-	// Firmware says where this host has OVMF. Left out: where Debian's package ovmf puts it.
+	// Firmware locates OVMF on this host. The defaults are the paths of Debian's ovmf package.
 	Firmware Firmware `toml:"firmware"`
 
-	// DataPlane says how guests' processes are kept from the host.
+	// DataPlane configures how guest processes are isolated from the host.
 	DataPlane DataPlane `toml:"dataplane"`
-	// Files says which files of this machine guests may have.
+	// Files restricts which of this machine's files guests may use.
 	Files Files `toml:"files"`
 	// Drills has the commands that drills may run here.
 	Drills Drills `toml:"drills"`
 
-	// Login says where users come from whom the cluster does not know by itself.
+	// Login configures external user directories and single sign-on.
 	Login Login `toml:"login"`
 
 	Fencing  Fencing  `toml:"fencing"`
@@ -84,35 +83,35 @@ type Config struct {
 	Log      Log      `toml:"log"`
 	Events   Events   `toml:"events"`
 
-	// Warnings are what the file has that is taken as it stands, but was hardly meant so. Parse fills them in.
+	// Warnings describe settings that are accepted but probably unintended. Parse sets them.
 	Warnings []string `toml:"-"`
-	// Program is the command that starts a data-plane process; the daemon adds
-	// "dataplane --config FILE". Empty: this program itself. Not in the file: tests set it.
+	// Program is the command that starts a data-plane process. The daemon appends "dataplane --config FILE". Empty
+	// means this executable. Only tests set it.
 	Program []string `toml:"-"`
-	// SysDir is where the kernel tells of its hardware. Not in the file: tests set it.
+	// SysDir is the sysfs mount point. Only tests set it.
 	SysDir string `toml:"-"`
 	// Clock replaces the system clock that dates and expires restore points, for tests.
 	Clock func() time.Time `toml:"-" json:"-"`
 }
 
-// Firmware names the two files of UEFI firmware, of OVMF's build with 4 MiB of flash memory.
+// Firmware locates the guests' firmware. Code and Vars are the UEFI files of OVMF's 4 MiB build.
 type Firmware struct {
 	Code string `toml:"code"`
-	Vars string `toml:"vars"` // the variables of a new guest
-	// SWTPM is the program behind guests' TPMs. Left out: where the package swtpm puts it.
+	Vars string `toml:"vars"` // template for a new guest's variables
+	// SWTPM is the TPM emulator. The default is the path of the swtpm package.
 	SWTPM string `toml:"swtpm"`
-	// BIOS and VGABIOS are SeaBIOS's. Left out: where Debian's package seabios puts them.
+	// BIOS and VGABIOS are SeaBIOS images. The defaults are the paths of Debian's seabios package.
 	BIOS    string `toml:"bios"`
 	VGABIOS string `toml:"vga_bios"`
 }
 
-// Where Debian's package ovmf has them.
+// Paths of Debian's ovmf package.
 const (
 	DefaultFirmwareCode = "/usr/share/OVMF/OVMF_CODE_4M.fd"
 	DefaultFirmwareVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
-// Missing says that a file of the firmware can't be found; nil: both are there.
+// Missing returns an error if a UEFI firmware file cannot be found.
 func (f Firmware) Missing() error {
 	for _, path := range []string{cmp.Or(f.Code, DefaultFirmwareCode), cmp.Or(f.Vars, DefaultFirmwareVars)} {
 		if _, err := os.Stat(path); err != nil {
@@ -132,53 +131,54 @@ func (f Firmware) MissingBIOS() error {
 	return nil
 }
 
-// DataPlane is for the processes that hold guests.
+// DataPlane configures the processes that run guests.
 type DataPlane struct {
-	// Confine is "auto" (a process is confined as far as this machine can, and says what is missing), "required" (or it
-	// does not start) or "off".
+	// Confine is "auto" (confine as far as this machine can, and report what is missing), "required" (otherwise do not
+	// start) or "off".
 	Confine string `toml:"confine"`
-	// Without are measures that this machine can't take. They raise no alarm, and are not required.
+	// Without lists confinement measures that this machine cannot apply. They raise no alarm, and are not required.
 	Without []string `toml:"without,omitempty"`
-	// FirstUser is the first of 65,536 numbers for the users that guests' processes run as. No account needs to have
-	// them, and none should.
+	// FirstUser is the first of 65,536 user IDs for guest processes. They need no accounts, and should have none.
 	FirstUser uint32 `toml:"first_user"`
-	// Strict ends a process at any system call that it is not known to need. Otherwise such a call fails.
+	// Strict kills a process at any system call that is not on the allowlist. Otherwise the call fails.
 	Strict bool `toml:"strict"`
 	// HugePages asks the kernel for guest memory in pages of 2 MiB.
 	HugePages bool `toml:"huge_pages"`
-	// DeltaCacheMiB limits the delta cache of each guest that runs here; 0: by the guest's size.
+	// DeltaCacheMiB limits the delta cache of each guest that runs here. 0 scales it with the guest's size.
 	DeltaCacheMiB int `toml:"delta_cache_mib,omitempty"`
-	// JournalBytes is the size of each guest's disk journal; 0: the default.
+	// JournalBytes is the size of each guest's disk journal. 0 means the default.
 	JournalBytes int64 `toml:"journal_bytes,omitempty"`
-	// TrustBlockDevices promises that only Pollux writes to guests' block devices. Their change records then survive a clean reboot.
+	// TrustBlockDevices promises that only Pollux writes to guests' block devices. Their change records then survive a
+	// clean reboot.
 	TrustBlockDevices bool `toml:"trust_block_devices,omitempty"`
 }
 
-// Timeouts are all optional. None of them decides anything: each only makes somebody ask.
+// Timeouts are all optional. No timeout decides anything: each only triggers a request.
 type Timeouts struct {
-	// RaftHeartbeat is how long a voter waits for word from the leader before it calls for an
-	// election; RaftElection bounds one election.
+	// RaftHeartbeat is how long a voter waits for contact from the leader before it starts an election. RaftElection
+	// bounds one election.
 	RaftHeartbeat Duration `toml:"raft_heartbeat"`
 	RaftElection  Duration `toml:"raft_election"`
-	// RaftLease is how long a leader goes on without word from a majority.
+	// RaftLease is how long a leader stays in office without contact from a quorum.
 	RaftLease Duration `toml:"raft_lease"`
-	// Standby is how long a voter may be away before a member that stands by gets a vote in its place.
+	// Standby is how long a voter may be unreachable before a standby replaces it.
 	Standby Duration `toml:"standby"`
 	// Propose bounds one proposal before its outcome is reported as unknown.
 	Propose Duration `toml:"propose"`
-	// Stop is how long a guest has to power off before it is forced.
+	// Stop is how long a guest has to power off before it is forced off.
 	Stop Duration `toml:"stop"`
-	// StopExtends says that Stop was left out: a guest that is visibly shutting down has longer.
+	// StopExtends is true if Stop was not set. A guest that is visibly shutting down then gets longer.
 	StopExtends bool `toml:"-"`
-	// Silence is how long a checkpoint stream may be silent before its ends ask Raft; StreamHeartbeat
-	// is the interval of heartbeats on an idle one.
+	// Silence is how long a checkpoint stream may be silent before its ends turn to Raft. StreamHeartbeat is the
+	// heartbeat interval on an idle stream.
 	Silence         Duration `toml:"silence"`
 	StreamHeartbeat Duration `toml:"stream_heartbeat"`
 }
 
-// fit chooses the one of Silence and StreamHeartbeat that was left out where the default does not go with the other: a guest's process refuses that.
+// reconcileDefaults derives whichever of Silence and StreamHeartbeat is unset, if its default conflicts with the other.
+// A data plane would reject that combination.
 func (t Timeouts) fit() Timeouts {
-	const beats = 4 // that a silence is longer than the interval of heartbeats, as by default
+	const beats = 4 // the ratio of the defaults
 	switch {
 	case t.StreamHeartbeat == 0 && t.Silence > 0 && t.Silence.D() < 2*ipc.DefaultHeartbeat:
 		t.StreamHeartbeat = max(t.Silence/beats, 1)
@@ -188,15 +188,15 @@ func (t Timeouts) fit() Timeouts {
 	return t
 }
 
-// Log says how much the daemon tells on its standard error.
+// Log configures the daemon's logging to standard error.
 type Log struct {
 	Level string `toml:"level"` // debug, info, warn or error
 }
 
-// Duration is a time.Duration that is written as in "300ms".
+// Duration is a time.Duration that is written like "300ms".
 type Duration time.Duration
 
-// D converts.
+// D returns d as a time.Duration.
 func (d Duration) D() time.Duration { return time.Duration(d) }
 
 func (d Duration) String() string { return time.Duration(d).String() }
@@ -214,12 +214,12 @@ func (d *Duration) UnmarshalText(b []byte) error {
 // MarshalText writes what UnmarshalText reads.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// The defaults. A LAN answers within a millisecond; the margin is for a machine that is out of breath.
+// Defaults. A LAN responds within a millisecond. The margin is for an overloaded machine.
 const (
 	DefaultStateDir      = "/var/lib/pollux"
 	DefaultRunDir        = "/run/pollux"
 	DefaultConfine       = "auto"
-	DefaultFirstUser     = 1_900_000_000 // above what systemd gives to containers, below what some programs take for negative
+	DefaultFirstUser     = 1_900_000_000 // above systemd's container range, below IDs that some software treats as negative
 	DefaultRaftHeartbeat = Duration(500 * time.Millisecond)
 	DefaultRaftElection  = Duration(500 * time.Millisecond)
 	DefaultRaftLease     = Duration(400 * time.Millisecond)
@@ -228,21 +228,21 @@ const (
 	DefaultStop          = DefaultShutdownStop
 )
 
-// MaxLinks bounds the links between two hosts, maxPeers the members to ask for the others.
+// MaxLinks bounds the replication links between two hosts, and maxPeers the entries of Peers.
 const (
 	MaxLinks = 8
 	maxPeers = 32
 )
 
-// ErrInvalid says that a configuration can't be used.
+// ErrInvalid means that a configuration cannot be used.
 var ErrInvalid = errors.New("configuration")
 
 var nameSyntax = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// ValidName says whether a host's name can be one: a DNS label in lower case.
+// ValidName reports whether name is a valid host name: a lower-case DNS label.
 func ValidName(name string) bool { return nameSyntax.MatchString(name) }
 
-// WithDefaults fills in what was left out.
+// WithDefaults returns c with defaults for all unset values.
 func (c Config) WithDefaults() Config {
 	str := func(s *string, d string) {
 		if *s == "" {
@@ -283,7 +283,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// Validate reports everything that is wrong at once.
+// Validate returns all errors in the configuration at once.
 func (c Config) Validate() error {
 	var errs []error
 	need := func(ok bool, format string, a ...any) {
@@ -383,7 +383,7 @@ func hostPort(s string) error {
 	return nil
 }
 
-// Paths of what lies in the two directories.
+// Paths within StateDir and RunDir.
 
 func (c Config) KeysDir() string         { return filepath.Join(c.StateDir, "keys") }
 func (c Config) PKIDir() string          { return filepath.Join(c.StateDir, "pki") }
@@ -395,15 +395,15 @@ func (c Config) LoadDir() string         { return filepath.Join(c.StateDir, "loa
 func (c Config) SealedDir() string       { return filepath.Join(c.StateDir, "sealed") }
 func (c Config) GuestsDir() string       { return filepath.Join(c.StateDir, "guests") }
 
-// CollectorsDir has how far each collector has got in the event log.
+// CollectorsDir stores each collector's position in the event log.
 func (c Config) CollectorsDir() string { return filepath.Join(c.StateDir, "collectors") }
 func (c Config) Socket() string        { return filepath.Join(c.RunDir, "pollux.sock") }
 func (c Config) ProcessDir() string    { return filepath.Join(c.RunDir, "guests") }
 
-// GuestDir is where this host's copy of a guest's disks lies.
+// GuestDir returns the directory of this host's copy of a guest's disks.
 func (c Config) GuestDir(guest string) string { return filepath.Join(c.GuestsDir(), guest) }
 
-// Bridge is this host's bridge for the name that a guest uses.
+// Bridge returns this host's bridge for a guest's network name.
 func (c Config) Bridge(name string) string {
 	if b, ok := c.Bridges[name]; ok {
 		return b
@@ -411,10 +411,10 @@ func (c Config) Bridge(name string) string {
 	return name
 }
 
-// MaxBytes is the size of the longest file that can be a configuration.
+// MaxBytes is the size limit of a configuration file.
 const MaxBytes = 1 << 20
 
-// Load reads, fills in and validates a file.
+// Load reads a file, applies defaults and validates the result.
 func Load(path string) (*Config, error) {
 	b, err := textfile.ReadFile(path, MaxBytes)
 	if err != nil {

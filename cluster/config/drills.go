@@ -10,10 +10,9 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// Drills is what this host offers to those who order drills.
+// Drills configures what drills may run on this host.
 type Drills struct {
-	// Commands are programs with their arguments, by the names under which a drill may run them as probes. They run as the daemon's user, so nobody
-	// can give one by the API.
+	// Commands maps probe names to command lines. They run as the daemon's user, so they cannot be set through the API.
 	Commands map[string][]string `toml:"commands,omitempty"`
 }
 

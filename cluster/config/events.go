@@ -10,16 +10,17 @@ import (
 
 // Events bounds this host's event log.
 type Events struct {
-	// SegmentBytes is the size of its file at which it is closed and a new one begins.
+	// SegmentBytes is the file size at which the log is rotated.
 	SegmentBytes int64 `toml:"segment_bytes"`
-	// KeepSegments is how many closed files are kept; 0: all.
+	// KeepSegments is how many rotated files are kept. 0 keeps all.
 	KeepSegments int `toml:"keep_segments"`
-	// WitnessURL is where a witness outside the cluster takes heads of logs (c2sp.org/tlog-witness), and WitnessKey the key of its cosignatures.
+	// WitnessURL is the address of an external witness that cosigns log heads (c2sp.org/tlog-witness), and WitnessKey
+	// its public key.
 	WitnessURL string `toml:"witness_url"`
 	WitnessKey string `toml:"witness_key"`
 }
 
-// The defaults and the bounds: a segment holds a few hundred thousand events.
+// Default and minimum segment size. A default segment holds a few hundred thousand events.
 const (
 	DefaultSegmentBytes = 64 << 20
 	minSegmentBytes     = 1 << 20

@@ -11,45 +11,44 @@ import (
 	"github.com/pollux-ha/pollux/fencing/fenceagent"
 )
 
-// Fencing is how hosts that have lost a guest are kept from doing harm, on top of the cluster's decision: it frees
-// what they hold sooner, and no guest waits for it. Without a device and a watchdog nothing of it happens.
+// Fencing configures how a host that has lost a guest is powered off, in addition to Raft's decision. That frees its
+// resources sooner, and no guest waits for it. It has no effect without a fence device or a watchdog.
 type Fencing struct {
-	// When is FenceAfterDecision, unless it is FenceOff.
+	// When is FenceAfterDecision (the default) or FenceOff.
 	When FenceWhen `toml:"when"`
-	// Patience is how long a host from which a guest was taken over has to show that it has stopped, before it
-	// is powered off.
+	// Patience is how long the old primary has after a failover to show that it has stopped, before it is powered off.
 	Patience Duration `toml:"patience"`
-	// Hosts are the devices with which this machine can switch others' power, by the host's name.
+	// Hosts maps other hosts' names to the devices that control their power.
 	Hosts map[string]FenceDevice `toml:"hosts"`
 
-	// Watchdog is the kernel's watchdog device, which resets this host when it hangs. Left out: none.
+	// Watchdog is the kernel watchdog device, which resets this host if it hangs. Empty means none.
 	Watchdog        string   `toml:"watchdog"`
 	WatchdogTimeout Duration `toml:"watchdog_timeout"`
 }
 
-// FenceWhen says when a host is powered off.
+// FenceWhen selects when a host is powered off.
 type FenceWhen string
 
 const (
-	FenceAfterDecision FenceWhen = "after-decision" // once the takeover is committed
-	FenceOff           FenceWhen = "off"            // only by an operator's order
+	FenceAfterDecision FenceWhen = "after-decision" // once the failover is committed
+	FenceOff           FenceWhen = "off"            // only at an operator's request
 )
 
-// FenceDevice is one host's power, by way of a standard fence agent.
+// FenceDevice controls one host's power through a standard fence agent.
 type FenceDevice struct {
 	Agent string `toml:"agent"` // absolute path of the agent
-	// Parameters go to the agent. Passwords go into SecretsFile: lines key=value, mode 0600.
+	// Parameters are passed to the agent. Passwords belong in SecretsFile, as key=value lines with mode 0600.
 	Parameters  map[string]string `toml:"parameters"`
 	SecretsFile string            `toml:"secrets_file"`
-	// Action is "off", or "reboot": off, and on again once off is confirmed.
+	// Action is "off", or "reboot", which powers on again once off is confirmed.
 	Action  string   `toml:"action"`
 	Timeout Duration `toml:"timeout"` // of one run of the agent
 	Retries *int     `toml:"retries"`
-	// Levels stand in the place of Agent where a host has several devices: ways to its power, tried in this order.
+	// Levels replaces Agent if a host has several devices. They are alternatives, tried in order.
 	Levels []FenceLevel `toml:"levels"`
 }
 
-// FenceLevel is devices that hold a host's power together, like those of its two power supplies.
+// FenceLevel is a set of devices that must all be switched off, such as those of two power supplies.
 type FenceLevel struct {
 	Devices []FencePart `toml:"devices"`
 }
@@ -61,34 +60,34 @@ type FencePart struct {
 	SecretsFile string            `toml:"secrets_file"`
 }
 
-// What a fence device does.
+// Values of FenceDevice.Action.
 const (
 	FenceActionOff    = "off"
 	FenceActionReboot = "reboot"
 )
 
-// Flapping says when a host is kept out that loses guests by faults again and again.
+// Flapping configures the quarantine of a host that repeatedly loses guests to faults.
 type Flapping struct {
 	Off    bool     `toml:"off"`
-	Faults int      `toml:"faults"` // so many
-	Within Duration `toml:"within"` // within this time
+	Faults int      `toml:"faults"` // threshold
+	Within Duration `toml:"within"` // window in which faults are counted
 }
 
-// Shutdown is what becomes of the guests whose primary is on this host when its daemon is told to end.
+// Shutdown configures what happens to the guests whose primary is on this host when its daemon is stopped.
 type Shutdown struct {
-	// Guests is ShutdownSwitchover, unless it is ShutdownStay.
+	// Guests is ShutdownSwitchover (the default) or ShutdownStay.
 	Guests string `toml:"guests"`
-	// Within bounds the switchovers; then the daemon ends whatever has become of them.
+	// Within bounds the switchovers. After it the daemon exits, whatever their outcome.
 	Within Duration `toml:"within"`
-	// Stop is how long a guest may take to shut down when the whole host does, where the guest has no time of its own.
+	// Stop is how long a guest may take to shut down when the host does, unless the guest has its own timeout.
 	Stop Duration `toml:"stop"`
-	// StopExtends says that Stop was left out: a Windows that is visibly at work has longer.
+	// StopExtends is true if Stop was not set. A Windows guest that is visibly busy then gets longer.
 	StopExtends bool `toml:"-"`
 }
 
 const (
-	ShutdownSwitchover = "switchover" // those that are protected go to their replicas
-	ShutdownStay       = "stay"       // they go on where they are, in processes of their own
+	ShutdownSwitchover = "switchover" // protected guests switch over to their replicas
+	ShutdownStay       = "stay"       // guests keep running here, in their own processes
 )
 
 // The defaults.
@@ -151,7 +150,7 @@ func (s Shutdown) withDefaults() Shutdown {
 	return s
 }
 
-// secretParameters are those whose value is a secret in every agent that has them.
+// secretParameters lists the parameters that are secret in every agent that has them.
 var secretParameters = []string{
 	"password", "passwd", "snmp_priv_passwd", "snmp-priv-passwd", "community", "token", "secret_key", "secret-key", "api_key", "api-key", "apikey", "tlskey",
 }
@@ -215,7 +214,7 @@ func (d FenceDevice) validate(name, self string) error {
 	return errors.Join(errs...)
 }
 
-// levels are the devices, in whichever way they were given.
+// levels returns the devices as levels, in whichever form they were configured.
 func (d FenceDevice) levels() []FenceLevel {
 	if len(d.Levels) > 0 {
 		return d.Levels
@@ -223,7 +222,7 @@ func (d FenceDevice) levels() []FenceLevel {
 	return []FenceLevel{{[]FencePart{{d.Agent, d.Parameters, d.SecretsFile}}}}
 }
 
-// Parts are all devices of all hosts.
+// Parts returns the devices of all hosts.
 func (f Fencing) Parts() (all []FencePart) {
 	for _, name := range slices.Sorted(maps.Keys(f.Hosts)) {
 		for _, level := range f.Hosts[name].levels() {
@@ -233,7 +232,8 @@ func (f Fencing) Parts() (all []FencePart) {
 	return all
 }
 
-// Open is the agents' side of it. secrets reads a SecretsFile. Levels whose secrets can't be read are left out, and the error says why.
+// Open converts d to the form that package fenceagent uses. secrets reads a SecretsFile. Levels whose secrets cannot be
+// read are omitted, and reported in the error.
 func (d FenceDevice) Open(secrets func(path string) (map[string]string, error)) (fenceagent.Levels, error) {
 	var levels fenceagent.Levels
 	var errs []error

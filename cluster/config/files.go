@@ -10,18 +10,19 @@ import (
 	"github.com/pollux-ha/pollux/storage/hostfile"
 )
 
-// Files says which of this machine's files those may name who make guests and look after them.
+// Files restricts which of this machine's files may be named when guests are created and managed.
 type Files struct {
-	// Boot are the directories from which guests' kernels and initial RAM disks come. Left out: from any, where root has made the guest;
-	// where a user of the API has, what every user of this machine may read.
+	// Boot lists the directories from which kernels and initrds may be loaded. If it is unset, a guest created by root
+	// may use any file, and one created by an API user any world-readable file.
 	Boot []string `toml:"boot,omitempty"`
-	// Dumps are the directories that guests' memory is dumped to. Left out: all but those of the system.
+	// Dumps lists the directories that guest memory may be dumped to. If it is unset, all but system directories are
+	// allowed.
 	Dumps []string `toml:"dumps,omitempty"`
-	// ImageReserveMiB is the free space in state_dir that library images never take. 0: the file system's reserve.
+	// ImageReserveMiB is the free space in state_dir that library images never take. 0 means the file system's reserve.
 	ImageReserveMiB uint32 `toml:"image_reserve_mib,omitempty"`
 }
 
-const maxFileDirs = 64 // of one kind
+const maxFileDirs = 64 // per list
 
 func (f Files) validate() error {
 	var errs []error
@@ -44,7 +45,7 @@ func (f Files) validate() error {
 	return errors.Join(errs...)
 }
 
-// BootFiles are the rules for what a guest boots from here. byUser says that a user of the API has named the files.
+// BootFiles returns the rules for a guest's boot files on this host. byUser is true if an API user has named the files.
 func (c Config) BootFiles(guest string, byUser bool) hostfile.Rules {
 	closed := []string{c.RunDir}
 	for _, path := range []string{c.APIKeyFile, c.Login.LDAP.SecretsFile, c.Login.OIDC.SecretsFile} {
@@ -60,12 +61,13 @@ func (c Config) BootFiles(guest string, byUser bool) hostfile.Rules {
 	return hostfile.Rules{Dirs: c.Files.Boot, Public: byUser, State: c.StateDir, Own: c.GuestDir(guest), Closed: closed}
 }
 
-// DumpTargets are the rules for where guests' memory is dumped to.
+// DumpTargets returns the rules for where guest memory may be dumped.
 func (c Config) DumpTargets() hostfile.Targets {
 	return hostfile.Targets{Dirs: c.Files.Dumps, Closed: []string{c.StateDir, c.RunDir}}
 }
 
-// OpenTarget opens a directory of backups or site copies. The daemon must not access one in any other way: its file server may hang.
+// OpenTarget opens a directory of backups or site copies. The daemon must not access one in any other way: its file
+// server may hang.
 func (c Config) OpenTarget(ctx context.Context, path string) (*fsproxy.Remote, error) {
 	return fsproxy.Open(ctx, c.DumpTargets(), path)
 }

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// idle finds settings that have no effect, because of others or for want of them. They are warnings: a configuration that was good for an earlier
-// version has to be for this one. A setting that says what holds without it is none.
+// ineffectiveSettings finds settings that have no effect, because of other settings or their absence. They are only
+// warnings, because a configuration that an earlier version accepted must stay valid. A setting that equals its default
+// is not reported.
 func (c Config) idle() (warnings []string) {
 	d := c.WithDefaults()
 	unset := Config{}.WithDefaults()
@@ -62,7 +63,7 @@ func (c Config) idle() (warnings []string) {
 	return append(warnings, c.idleProbes()...)
 }
 
-// idleProbes finds addresses of [network] for networks that no guest knows by that name.
+// ineffectiveProbes finds [network] probes under a name that no guest uses for that network.
 func (c Config) idleProbes() (warnings []string) {
 	for _, probe := range slices.Sorted(maps.Keys(c.Network.Probe)) {
 		bridge, _, _ := strings.Cut(probe, "/") // without the VLAN
@@ -79,14 +80,15 @@ func (c Config) idleProbes() (warnings []string) {
 	return warnings
 }
 
-// unusual finds times that were hardly meant so, as one in seconds that was meant in milliseconds. Each is taken as it stands.
+// unusualDurations warns of durations that are probably unintended, such as seconds instead of milliseconds. They are
+// still used as given.
 func (c Config) unusual() (warnings []string) {
 	t := c.Timeouts
 	for _, k := range []struct {
 		key         string
 		v           Duration
 		least, most time.Duration
-		effect      string // of a longer or shorter time
+		effect      string // what the duration controls
 	}{
 		{"timeouts.raft_heartbeat", t.RaftHeartbeat, 0, 30 * time.Second, "it is the time to detect a lost leader, during which the cluster can't make decisions"},
 		{"timeouts.raft_election", t.RaftElection, 0, time.Minute, "it is the time an election may take, during which the cluster can't make decisions"},
@@ -107,19 +109,19 @@ func (c Config) unusual() (warnings []string) {
 	return warnings
 }
 
-// within says whether a path is a directory or lies below it, by their names.
+// within reports whether path is dir or lexically below it.
 func within(path, dir string) bool {
 	way, err := filepath.Rel(dir, path)
 	return err == nil && way != ".." && !strings.HasPrefix(way, "../")
 }
 
-// loopback says whether an address with a port is one that only this machine reaches.
+// loopback reports whether a host:port address is a loopback address.
 func loopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	return err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// samePort says whether two addresses are the same, however they are written.
+// samePort reports whether two host:port addresses are equal, however they are written.
 func samePort(a, b string) bool {
 	ipA, portA, errA := net.SplitHostPort(a)
 	ipB, portB, errB := net.SplitHostPort(b)

@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// place is where a key stands in the file.
+// keyLocation is the position of a key in the file.
 type place struct {
-	table []string // its table, from the top on
+	table []string // path of its table from the top level
 	key   string
-	in    reflect.Type // what the table is read into: a structure, or a map whose keys are names
-	kind  reflect.Type // what the key's value is read into
+	in    reflect.Type // type of the table: a struct, or a map keyed by name
+	kind  reflect.Type // type of the key's value
 }
 
 func (p place) String() string { return strings.Join(append(slices.Clone(p.table), p.key), ".") }
 
-// walk visits all keys that have no keys below them.
+// walk visits all leaf keys.
 func walk(file map[string]any, visit func(place, any)) {
 	var look func(table []string, in reflect.Type, keys map[string]any)
 	look = func(table []string, in reflect.Type, keys map[string]any) {
@@ -42,8 +42,8 @@ func walk(file map[string]any, visit func(place, any)) {
 	look(nil, reflect.TypeFor[Config](), file)
 }
 
-// astray finds keys that are taken for something else than their names say: those that follow a table of names, as [bridges], and those that
-// are there twice, once with capitals.
+// misplacedKeys finds keys that are not read as their names suggest: settings that follow a table of names, such as
+// [bridges], and keys that appear twice in different case.
 func astray(file map[string]any) (warnings []string) {
 	last := map[string]string{}
 	walk(file, func(p place, v any) {
@@ -66,8 +66,8 @@ func astray(file map[string]any) (warnings []string) {
 	return warnings
 }
 
-// home says where a key belongs that stands in this table; "": nowhere else. It is looked for in the tables that this one is in, and at the top. A
-// table of names has only what is right above it confused with it.
+// placementHint returns advice on where a key found in this table belongs, or "" if it belongs nowhere else. It
+// searches the enclosing tables and the top level. For a table of names it searches only the immediate parent.
 func home(table []string, key string) string {
 	const before = "If you mean the setting of that name, move it up: "
 	for n := range slices.Backward(table) {
@@ -89,7 +89,7 @@ func home(table []string, key string) string {
 	return ""
 }
 
-// typeOf is what a table is read into; nil: there is no such table.
+// typeOf returns the type that a table is decoded into, or nil if there is no such table.
 func typeOf(table []string) reflect.Type {
 	t := reflect.TypeFor[Config]()
 	for _, key := range table {
@@ -127,13 +127,13 @@ func allowed(table []string) []string {
 	return keys
 }
 
-// keyOf is the name of a field in the file.
+// keyOf returns a field's TOML key.
 func keyOf(f reflect.StructField) string {
 	key, _, _ := strings.Cut(f.Tag.Get("toml"), ",")
 	return key
 }
 
-// field finds the field of a key as the decoder does, for which capitals make no difference.
+// field returns the type of a key's field. Like the decoder, it ignores case.
 func field(t reflect.Type, key string) (reflect.Type, bool) {
 	if t == nil || t.Kind() != reflect.Struct {
 		return nil, false

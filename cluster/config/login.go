@@ -12,43 +12,45 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Login says where users come from whom the cluster does not know by itself.
+// Login configures external sources of users.
 type Login struct {
 	LDAP LDAP `toml:"ldap"`
 	OIDC OIDC `toml:"oidc"`
 }
 
-// LDAP is the site's directory, as OpenLDAP or Active Directory.
+// LDAP configures the site's directory, such as OpenLDAP or Active Directory.
 type LDAP struct {
-	// URLs are its servers, asked in this order: ldaps://… or ldap://…, where StartTLS follows in any case. None: there is no directory.
+	// URLs are its servers, tried in order: ldaps://…, or ldap://…, which always uses StartTLS. Empty disables the
+	// directory.
 	URLs   []string `toml:"urls"`
-	CAFile string   `toml:"ca_file"` // of the servers' certificates; left out: those that the machine trusts
-	// BindDN is whom Pollux searches as; left out: nobody. The password is in SecretsFile, as password=….
+	CAFile string   `toml:"ca_file"` // verifies the servers; the default is the system's roots
+	// BindDN is the account for searches; empty means anonymous. Its password is in SecretsFile, as password=….
 	BindDN      string `toml:"bind_dn"`
 	SecretsFile string `toml:"secrets_file"`
 	Base        string `toml:"base"`
-	UserFilter  string `toml:"user_filter"` // {name} is what was typed
-	// GroupFilter finds the groups of a user, where {dn} is the user's entry. Left out: the user's attribute memberOf names them.
+	UserFilter  string `toml:"user_filter"` // {name} is the entered user name
+	// GroupFilter finds a user's groups, with {dn} for the user's entry. If it is empty, the user's memberOf attribute
+	// is used.
 	GroupFilter string `toml:"group_filter"`
-	// Roles are those of groups, by the groups' DN.
+	// Roles maps group DNs to roles.
 	Roles map[string]auth.Role `toml:"roles"`
 }
 
-// OIDC is a provider of single sign-on that speaks OpenID Connect.
+// OIDC configures an OpenID Connect single sign-on provider.
 type OIDC struct {
-	Issuer   string `toml:"issuer"` // https://…; left out: there is no provider
+	Issuer   string `toml:"issuer"` // https://…; empty disables the provider
 	ClientID string `toml:"client_id"`
 	// SecretsFile has client_secret=….
 	SecretsFile string               `toml:"secrets_file"`
 	CAFile      string               `toml:"ca_file"`
-	Button      string               `toml:"button"` // what the login page says
+	Button      string               `toml:"button"` // label on the login page
 	NameClaim   string               `toml:"name_claim"`
 	RolesClaim  string               `toml:"roles_claim"`
-	Scopes      []string             `toml:"scopes"` // beside openid and profile
+	Scopes      []string             `toml:"scopes"` // in addition to openid and profile
 	Roles       map[string]auth.Role `toml:"roles"`  // by the values of RolesClaim
 }
 
-// What a name and a user's entry are called in filters.
+// Placeholders for the user's name and DN in filters.
 const (
 	NameInFilter = "{name}"
 	DNInFilter   = "{dn}"

@@ -8,7 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/names"
 )
 
-// uselessBridges warns of bridges that can't exist. A host with such a line starts all the same: it may have guests that don't need it.
+// invalidBridges warns of bridge mappings with invalid names. The host still starts, because its guests may not need
+// them.
 func (c *Config) uselessBridges() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(c.Bridges)) {
 		if err := names.Network(name); err != nil {

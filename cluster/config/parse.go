@@ -33,7 +33,7 @@ func Parse(b []byte) (*Config, error) {
 	c.Warnings = slices.Concat(units, misplaced, c.uselessBridges(), c.idle(), c.unusual())
 	c = c.WithDefaults()
 	if err := c.Validate(); err != nil {
-		if len(misplaced) > 0 { // which may be why
+		if len(misplaced) > 0 { // they may be the cause
 			err = fmt.Errorf("%w\n%s", err, strings.Join(misplaced, "\n"))
 		}
 		return nil, err
@@ -81,7 +81,7 @@ func explain(err error, file []byte) error {
 	return err
 }
 
-// lookalikes are characters that word processors and web pages put in the place of others.
+// lookalikes are characters that word processors and web pages substitute for ASCII ones.
 var lookalikes = map[rune]string{
 	'\u00a0': "a no-break space: type a space", '\u202f': "a no-break space: type a space", '\u200b': "a zero-width space: delete it", '\ufeff': "a zero-width space: delete it",
 	'\u201c': "a typographic quotation mark: type \"", '\u201d': "a typographic quotation mark: type \"", '\u201e': "a typographic quotation mark: type \"",
@@ -89,7 +89,7 @@ var lookalikes = map[rune]string{
 	'\u2018': "a typographic quotation mark: type '", '\u2019': "a typographic quotation mark: type '",
 }
 
-// lookalike names the first such character of a line, which people can't tell from the right one.
+// lookalike describes the first such character in a line, which is hard to spot by eye.
 func lookalike(file []byte, line int) string {
 	lines := bytes.Split(file, []byte("\n"))
 	if line < 1 || line > len(lines) {

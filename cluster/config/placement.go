@@ -9,21 +9,22 @@ import (
 
 const (
 	labelsMax = 32
-	// memoryMiBMax is 64 TiB.
+	// maxMemoryMiB is 64 TiB.
 	memoryMiBMax = 1 << 26
 )
 
-// Placement is what this host is to the guests of the pool.
+// Placement describes this host to the scheduler of pool guests.
 type Placement struct {
-	// Room is where it stands, for guests whose copies are to be in two rooms.
+	// Room is the host's server room, for guests whose copies must be in different rooms.
 	Room string `toml:"room"`
-	// Labels are what guests' rules may ask for.
+	// Labels can be required by guests' placement rules.
 	Labels []string `toml:"labels,omitempty"`
-	// MemoryMiB is how much its guests may take in all. Left out: what it has, less a share for itself.
+	// MemoryMiB is the total memory available to guests. The default is the host's memory minus a reserve.
 	MemoryMiB int64 `toml:"memory_mib"`
 }
 
-// Memory is how many bytes guests may take on a host that has so many. The host keeps a sixteenth and at least 1 GiB, but no more than half.
+// Memory returns the bytes available to guests on a host with total bytes. By default the host reserves a sixteenth, at
+// least 1 GiB but no more than half.
 func (p Placement) Memory(total uint64) uint64 {
 	if p.MemoryMiB > 0 {
 		return uint64(p.MemoryMiB) << 20

@@ -11,22 +11,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Network says how a host watches the networks of its guests: the bridges that they use.
+// Network configures how a host monitors the bridges that its guests use.
 type Network struct {
 	Off bool `toml:"off"`
-	// Patience is how long a network has to be away before guests leave this host for it.
+	// Patience is how long a network must be down before guests are evacuated from this host.
 	Patience Duration `toml:"patience"`
-	// Probe are IPv4 addresses behind the bridges that answer as long as the network works, by the name that guests
-	// use for the bridge, followed by /ID for a VLAN. Without one the carrier of the bridge's cables has to do.
+	// Probe maps a guest network name, followed by /ID for a VLAN, to an IPv4 address that responds as long as the
+	// network works. Without a probe only the carrier of the bridge's uplinks is checked.
 	Probe map[string]netip.Addr `toml:"probe"`
 	// SkipPeerTest are networks, named as in Probe, in which this host exchanges no test frames with others.
 	SkipPeerTest []string `toml:"skip_peer_test"`
 }
 
-// Predict says from how many memory errors on a host's memory is taken to be about to fail.
+// Predict sets the number of memory errors from which a host's memory is predicted to fail.
 type Predict struct {
 	Off bool `toml:"off"`
-	// CorrectableErrors and UncorrectableErrors are of one memory module.
+	// CorrectableErrors and UncorrectableErrors are per memory module.
 	CorrectableErrors   int      `toml:"correctable_errors"`
 	UncorrectableErrors int      `toml:"uncorrectable_errors"`
 	Within              Duration `toml:"within"`
@@ -34,7 +34,7 @@ type Predict struct {
 
 // The defaults.
 const (
-	DefaultNetworkPatience     = Duration(5 * time.Second) // a cable that was pulled and put back, a port that negotiates anew
+	DefaultNetworkPatience     = Duration(5 * time.Second) // covers a replugged cable or a renegotiating port
 	DefaultCorrectableErrors   = 24
 	DefaultUncorrectableErrors = 1
 	DefaultPredictWithin       = Duration(24 * time.Hour)

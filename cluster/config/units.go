@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// leastMeant is the shortest time that somebody may have meant by a number without a unit.
+// minBareDuration is the shortest duration that a number without a unit can plausibly mean.
 const leastMeant = time.Millisecond
 
-// lookForUnits finds durations that are written as bare numbers. Those are nanoseconds, which hardly anybody means: one that comes
-// to less than leastMeant is an error, a larger one is accepted with a warning.
+// checkUnits finds durations written as bare numbers. They are nanoseconds, which is rarely intended: a value below
+// minBareDuration is an error, and a larger one a warning.
 func lookForUnits(file map[string]any) (warnings []string, err error) {
 	var errs []error
 	walk(file, func(p place, v any) {

@@ -1,3 +1,4 @@
-// Package hostinfo has the form in which hosts tell of themselves: their machine, file systems, links and fencing. Members send it to each other, and
-// the API shows it. Programs that use the API depend on this package, so it knows nothing of how the facts are found.
+// Package hostinfo defines the types in which hosts report their hardware, file systems, links and fencing. Members
+// exchange them, and the API returns them. API clients depend on this package, so it contains no code that collects the
+// data.
 package hostinfo

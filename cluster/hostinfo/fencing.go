@@ -12,8 +12,8 @@ type FenceStage string
 const (
 	FenceWaiting  FenceStage = "waiting"    // for the loser to stop by itself
 	FenceNeedless FenceStage = "not-needed" // the loser has stopped by itself
-	FenceRefused  FenceStage = "refused"    // the cluster needs the host, or could not be asked
-	FenceShooting FenceStage = "fencing"    // the agent is at work
+	FenceRefused  FenceStage = "refused"    // the cluster needs the host, or could not be reached
+	FenceShooting FenceStage = "fencing"    // the agent is running
 	FenceOff      FenceStage = "off"        // the agent has confirmed it
 	FenceCutOff   FenceStage = "cut-off"    // the agent has confirmed that the host has lost a network or a disk; it may still run
 	FenceFailed   FenceStage = "failed"     // the agent has not confirmed it
@@ -25,10 +25,10 @@ type FenceReport struct {
 	Stage  string    `json:"stage"` // a FenceStage
 	Guest  string    `json:"guest,omitempty"`
 	Time   time.Time `json:"time"`
-	Detail string    `json:"detail,omitempty" see:"operator"` // an agent's own words, or who has ordered it
+	Detail string    `json:"detail,omitempty" see:"operator"` // the agent's output, or who requested it
 }
 
-// Bad reports that the host may still be on although it should be off.
+// Bad reports whether the host may still be on although it should be off.
 func (r FenceReport) Bad() bool {
 	return r.Stage == string(FenceFailed) || r.Stage == string(FenceRefused)
 }
@@ -38,10 +38,10 @@ type FenceDevice struct {
 	Host   string `json:"host"`
 	Agent  string `json:"agent"`
 	Action string `json:"action"`
-	// Power is "on" or "off". It is missing if the device was not asked, or if Error says why it gave no answer.
+	// Power is "on" or "off". It is empty if the device was not queried, or if the query failed with Error.
 	Power string `json:"power,omitempty"`
-	Error string `json:"error,omitempty" see:"operator"` // in the agent's own words
-	// Since is when it was first found not to answer, where it is asked from time to time.
+	Error string `json:"error,omitempty" see:"operator"` // the agent's output
+	// Since is when a periodically probed device first failed to respond.
 	Since time.Time `json:"since,omitzero"`
 }
 

@@ -7,31 +7,32 @@ import (
 )
 
 const (
-	// LittleRoom is the number of free bytes below which somebody has to make room now. No guest moves for want of room to a host with less.
+	// CriticalFreeBytes is the free space below which an operator must act now. A guest that lacks space never moves to
+	// a host with less.
 	LittleRoom = 64 << 20
 	fewInodes  = 1000
-	// fullSoon is how long before a file system is full people are warned.
+	// fullWarningHorizon is how long before a file system is projected to be full a warning is given.
 	fullSoon = 14 * 24 * time.Hour
 )
 
 // FileSystem describes a file system that the product uses on a host.
 type FileSystem struct {
 	Path string `json:"path"` // the first of the paths in use on it
-	// For says what uses the file system: "state_dir", "run_dir", "storage NAME", "guest NAME".
+	// For lists what uses the file system: "state_dir", "run_dir", "storage NAME", "guest NAME".
 	For        []string `json:"for"`
 	TotalBytes uint64   `json:"total_bytes"`
-	FreeBytes  uint64   `json:"free_bytes"` // available to guests' processes, which are not root's
+	FreeBytes  uint64   `json:"free_bytes"` // available to guest processes, which do not run as root
 	Inodes     uint64   `json:"inodes,omitempty"`
 	FreeInodes uint64   `json:"free_inodes,omitempty"`
 	// PromisedBytes is how far the sparse disks of guests there can still grow. More than FreeBytes is overcommitted.
 	PromisedBytes uint64 `json:"promised_bytes,omitempty"`
 	// SharedBytes is the part of PromisedBytes that the disks share with snapshots or clones. Overwriting it needs new space.
 	SharedBytes uint64 `json:"shared_bytes,omitempty"`
-	// DaysLeft is when the file system is full at the rate of the last days. It is missing if that is not in sight.
+	// DaysLeft is the time until the file system is full at the recent growth rate, or nil if that is not foreseeable.
 	DaysLeft *float64 `json:"days_left,omitempty"`
 }
 
-// IsFull reports that next to nothing is left. Small file systems, such as a witness's /run, have a limit of their own.
+// IsFull reports whether almost no space is left. The limit is lower for small file systems, such as a witness's /run.
 func (f FileSystem) IsFull() bool { return f.FreeBytes < min(LittleRoom, f.TotalBytes/10) }
 
 // Trouble returns a warning if the file system is full or soon will be, else "".

@@ -1,40 +1,41 @@
 package hostinfo
 
-// Load is what a host has done, as counters: whoever hears two of them knows what happened between, however seldom he asks.
+// Load holds a host's cumulative counters, so any two readings give the load between them, however rarely they are
+// taken.
 type Load struct {
-	// Began tells daemons apart: the counters of the next one begin anew.
+	// Began identifies the daemon instance. The counters restart with the next one.
 	Began int64 `json:"began"`
-	// AtMs is when the counters were read, by a clock that nobody sets.
+	// AtMs is when the counters were read, by a monotonic clock.
 	AtMs int64 `json:"at_ms"`
 
 	CPUs int `json:"cpus"`
-	// BusyMs of AllMs were spent on work, by all processors together.
+	// BusyMs is the busy part of AllMs, summed over all CPUs.
 	BusyMs int64 `json:"busy_ms"`
 	AllMs  int64 `json:"all_ms"`
-	// GuestsMs and OverheadMs add up the Usage of all guests' processes, also of those that have ended.
+	// GuestsMs and OverheadMs sum the Usage of all guest processes, including those that have exited.
 	GuestsMs   int64 `json:"guests_ms"`
 	OverheadMs int64 `json:"overhead_ms"`
-	// WaitMs is for how long some thread was ready and had no processor; nil: the kernel does not tell.
+	// WaitMs is how long some runnable thread waited for a CPU, or nil if the kernel does not report it.
 	WaitMs *int64 `json:"wait_ms,omitempty"`
 
 	MemoryBytes    uint64 `json:"memory_bytes"`
 	AvailableBytes uint64 `json:"available_bytes"`
 
-	// Disk and Net are of physical devices; nil: the host sees none.
+	// Disk and Net count physical devices only. They are nil if the host has none.
 	Disk *Bytes `json:"disk,omitempty"`
 	Net  *Bytes `json:"net,omitempty"`
 }
 
-// Bytes are those that were read or received, and those that were written or sent.
+// Bytes counts the bytes read or received (In), and written or sent (Out).
 type Bytes struct {
 	In  uint64 `json:"in"`
 	Out uint64 `json:"out"`
 }
 
-// Usage is what a guest's process has taken of its host.
+// Usage is the resource usage of a guest's process.
 type Usage struct {
-	// AllMs is its processor time, and GuestMs the part of that in which the guest's own code ran. The rest is overhead: checkpoints and
-	// devices, or keeping a replica.
+	// AllMs is its CPU time, and GuestMs the part spent in guest code. The rest is overhead: checkpoints and devices,
+	// or maintaining a replica.
 	AllMs       int64  `json:"all_ms"`
 	GuestMs     int64  `json:"guest_ms"`
 	MemoryBytes uint64 `json:"memory_bytes"` // resident

@@ -14,9 +14,9 @@ type Storage struct {
 	Path string `json:"path"`
 	// ID is stored in the directory of a named storage.
 	ID string `json:"id,omitempty"`
-	// Forgotten says that an administrator has given it up. It then has a Problem, but no alarm.
+	// Forgotten is true if an administrator has abandoned it. It then has a Problem, but no alarm.
 	Forgotten bool `json:"forgotten,omitempty"`
-	// Problem says why it can't be used. The sizes are then 0.
+	// Problem is why it cannot be used. The sizes are then 0.
 	Problem    string `json:"problem,omitempty"`
 	TotalBytes uint64 `json:"total_bytes"`
 	FreeBytes  uint64 `json:"free_bytes"`
@@ -25,7 +25,8 @@ type Storage struct {
 	ClaimedBytes uint64 `json:"claimed_bytes,omitempty"`
 	StorageUse
 	ImageBytes uint64 `json:"image_bytes"`
-	// OtherBytes is the rest of the used space: logs, deleted guests, blocks that only reflink snapshots hold, other programs' files.
+	// OtherBytes is the rest of the used space: logs, deleted guests, blocks that only reflink snapshots hold, other
+	// programs' files.
 	OtherBytes uint64 `json:"other_bytes"`
 	// Guests are sorted by the space that they use, the largest first.
 	Guests []GuestStorage `json:"guests,omitempty"`
@@ -51,7 +52,7 @@ type Volume struct {
 	Modified time.Time `json:"modified"`
 }
 
-// StorageChange is the result of purging or giving up a storage.
+// StorageChange is the result of purging or abandoning a storage.
 type StorageChange struct {
 	Host    string `json:"host"`
 	Storage string `json:"storage"`

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// The questions that members ask each other.
+// Names of the RPCs between cosigners.
 const (
 	HeadsCall   = "seal-heads"
 	RecordsCall = "seal-records"
@@ -19,31 +19,31 @@ const (
 	AcceptCall  = "seal-accept"
 )
 
-// batchBytes is how much an answer has of records, and at most one record more.
+// batchBytes is the size of the records in one response, which may exceed it by one record.
 const batchBytes = 1 << 20
 
-// headsQuestion asks for the heads of a member's own logs, and for those that it holds of the asker's.
+// headsRequest asks for the heads of a member's own logs, and of its copies of the requester's.
 type headsQuestion struct {
-	Key string `json:"key"` // the asker's
-	// Known is the state of the last answer. While that holds, the next one waits.
+	Key string `json:"key"` // the requester's key
+	// Known is the State of the last response. The response is delayed until the state differs.
 	Known string `json:"known,omitempty"`
 	All   bool   `json:"all,omitempty"` // also the heads of third members
-	// Mine says that the asker keeps no copies: only what the member holds of the asker's logs is news to him.
+	// Mine is true if the requester keeps no copies, so only changes to its own logs end the wait.
 	Mine bool `json:"mine,omitempty"`
 }
 
 type headsAnswer struct {
 	Key string `json:"key"`
-	// Own are the logs that its files feed now, and Copies the others.
+	// Own are the logs that the member currently writes, and Copies the others.
 	Own    []signed     `json:"own"`
 	Copies []signed     `json:"copies"`
 	Counts []seal.Count `json:"counts,omitempty"`
-	// Stuck says why Own may lack what its files have.
+	// Stuck is why Own may lag behind the member's files.
 	Stuck string `json:"stuck,omitempty"`
 	State string `json:"state"`
 }
 
-// AnswerHeads answers HeadsCall.
+// AnswerHeads handles HeadsCall.
 func (n *Cosigner) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var q headsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -60,13 +60,14 @@ func (n *Cosigner) AnswerHeads(ctx context.Context, from pki.Peer, body []byte) 
 	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait)
 	defer cancel()
 	n.await(ctx, func() bool { return n.stateFor(from.Name, q.Mine) != q.Known })
-	state := n.stateFor(from.Name, q.Mine) // before the heads: what comes in between is news once more
+	state := n.stateFor(from.Name, q.Mine) // before the heads, so that a change in between is reported again
 	a := n.heads(from.Name, q.All)
 	a.State = state
 	return a, nil
 }
 
-// stateFor changes with all that is news to an asker. Each new head has it made for everybody who waits, so it is cheap.
+// etagFor returns a hash that changes whenever there is news for a requester. It must be cheap, because every new head
+// recomputes it for each waiting request.
 func (n *Cosigner) stateFor(asker string, mine bool) string {
 	state := sha256.New()
 	for _, b := range n.sealedLogsOf(asker) {
@@ -85,7 +86,7 @@ func (n *Cosigner) stateFor(asker string, mine bool) string {
 	return fmt.Sprintf("%x", state.Sum(nil)[:16])
 }
 
-// stuck says why this member's heads may lack what its files have; "": they don't. mu is held.
+// stuckReason returns why this member's heads may lag behind its files, or "". The caller holds mu.
 func (n *Cosigner) stuck() (why string) {
 	for _, o := range n.feeds {
 		switch f := n.own[o.kind]; {
@@ -101,7 +102,7 @@ func (n *Cosigner) stuck() (why string) {
 func (n *Cosigner) heads(asker string, all bool) *headsAnswer {
 	a, own := &headsAnswer{Key: n.key.String()}, map[*sealedLog]bool{}
 	n.mu.Lock()
-	a.Counts, a.Stuck = n.counts, n.stuck() // before the heads, which have the sums of those that are gone
+	a.Counts, a.Stuck = n.counts, n.stuck() // before the heads, which cover the summaries of removed counts
 	for _, o := range n.feeds {
 		if b := n.own[o.kind].book; b != nil {
 			a.Own, own[b] = append(a.Own, b.signed(b.state().head)), true
@@ -119,19 +120,19 @@ func (n *Cosigner) heads(asker string, all bool) *headsAnswer {
 	return a
 }
 
-// recordsQuestion asks for the records of a log from one on and before another, counted from 0.
+// recordsRequest asks for the records of a log in [From, To), counted from 0.
 type recordsQuestion struct {
 	Log  string `json:"log"`
 	From int64  `json:"from"`
 	To   int64  `json:"to"`
 }
 
-// recordsAnswer has the first of them, each with its newline.
+// recordsResponse holds the first of those records, each with its newline.
 type recordsAnswer struct {
 	Lines []byte `json:"lines"`
 }
 
-// AnswerRecords answers RecordsCall.
+// AnswerRecords handles RecordsCall.
 func (n *Cosigner) AnswerRecords(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q recordsQuestion
 	if err := json.Unmarshal(body, &q); err != nil {

@@ -26,51 +26,54 @@ import (
 
 const (
 	headFile = "head"
-	// markEvery is how many records lie between two places at which reading can begin.
+	// indexStride is the number of records between two index positions, at which reading can start.
 	markEvery = 256
-	// roomEvery is after how many bytes the room is looked at again.
+	// spaceCheckBytes is the number of bytes written between checks of the free space.
 	roomEvery = 8 << 20
 )
 
-// errDamaged says that the files of a copy are not what was written.
+// errDamaged means that the files of a copy differ from what was written.
 var errDamaged = errors.New("the copy is not what was signed")
 
-// sealedLog is this member's copy of one sealed log, which may be its own: a directory with the records, the newest head, and earlier heads.
+// sealedLog is this member's copy of one sealed log, which may be its own: a directory with the records, the newest
+// head, and earlier heads.
 //
-// Records are durable before the head that covers them, and that before anybody is shown it. Records behind the head don't count.
+// Records are durable before the head that covers them, and the head before it is published. Records beyond the head
+// are ignored.
 type sealedLog struct {
 	name seal.Name
 	key  seal.Key
 	dir  string
 
-	turn      chan struct{} // holds one token while the book grows
-	discarded bool          // another book has its directory now; guarded by turn
+	turn      chan struct{} // semaphore of size 1, held while appending
+	discarded bool          // another sealedLog has its directory now; guarded by appendLock
 
-	// The head that was kept last, and when. They belong to the cosigner's own goroutine.
+	// Size and time of the last permanently kept head. They belong to the cosigner's main goroutine.
 	keptSize int64
 	keptAt   time.Time
 
 	mu  sync.Mutex // never held while waiting for a disk
-	now *state     // nil: it has no head yet
+	now *state     // nil until it has a head
 }
 
-// state is a book at one moment. It is replaced, never changed.
+// state is an immutable snapshot of a sealedLog.
 type state struct {
 	head seal.Head
-	// seen is the newest head that has a cosignature. It is head, unless the log is this member's own and has just grown.
+	// cosignedHead is the newest head with a cosignature. It equals head, unless the log is this member's own and has
+	// just grown.
 	seen  seal.Head
 	end   mark
-	marks []mark // of each markEvery-th record
-	last  []byte // record
+	marks []mark // position of every indexStride-th record
+	last  []byte // the last record
 }
 
-// mark is the place of a record in the file, with the tree of those before it.
+// position is a record's offset in the file, with the Merkle tree of the records before it.
 type mark struct {
 	tree   seal.Tree
 	offset int64
 }
 
-// add moves the end past a record. Only a state that nobody else has yet may grow.
+// add advances the end past a record. The state must not have been published yet.
 func (s *state) add(record []byte) {
 	s.end.tree.Add(record)
 	s.end.offset += int64(len(record)) + 1
@@ -80,7 +83,7 @@ func (s *state) add(record []byte) {
 	}
 }
 
-// next is a state that may grow.
+// next returns a copy of s that can be appended to.
 func (s *state) next() *state {
 	if s == nil {
 		return &state{marks: []mark{{}}}
@@ -88,7 +91,7 @@ func (s *state) next() *state {
 	return &state{end: mark{s.end.tree.Clone(), s.end.offset}, marks: slices.Clip(s.marks), last: bytes.Clone(s.last)}
 }
 
-// size is the number of records.
+// size returns the number of records.
 func (s *state) size() int64 {
 	if s == nil {
 		return 0
@@ -96,7 +99,7 @@ func (s *state) size() int64 {
 	return s.head.Size
 }
 
-// unseen is a head that the book has, with only those cosignatures that would be news.
+// withNewCosignatures returns h, a head of this log, with only the cosignatures that would add information.
 func (s *state) unseen(h seal.Head) seal.Head {
 	if s != nil && s.seen.IsCosigned() && h.Size <= s.seen.Size {
 		news := slices.DeleteFunc(slices.Clone(h.Sigs[1:]), func(sig note.Signature) bool { return h.Size < s.seen.Size || s.seen.Has(sig) })
@@ -105,14 +108,14 @@ func (s *state) unseen(h seal.Head) seal.Head {
 	return h
 }
 
-// signed is a head with the key that has signed it, as it is stored and sent.
+// signed is a head with its signer's key, as it is stored and sent.
 type signed struct {
 	Key  string `json:"key"`
 	Head string `json:"head"`
 }
 
-// open checks the owner's signature, and no other. Where find has a book with the same head, that was checked before: members show each other
-// all their heads whenever one is new, and checking them each time would be a quarter of what a busy daemon does.
+// open verifies only the owner's signature. It skips that if find returns a log with the same head: members exchange
+// all their heads whenever one is new, and verifying them each time would be a quarter of a busy daemon's work.
 func (s signed) open(find func(seal.Name) *sealedLog) (seal.Key, seal.Head, error) {
 	key, err := seal.ParseKey(s.Key)
 	if err != nil {
@@ -125,7 +128,7 @@ func (s signed) open(find func(seal.Name) *sealedLog) (seal.Key, seal.Head, erro
 	return key, head, err
 }
 
-// endsAt says whether there is a book, and its newest head is that one, with the same signature by the same owner.
+// endsAt reports whether b is not nil and its newest head is h, with the same signature by the same owner.
 func (b *sealedLog) endsAt(key seal.Key, h seal.Head) bool {
 	if b == nil || b.key != key {
 		return false
@@ -140,7 +143,8 @@ func newBook(parent string, name seal.Name, key seal.Key) *sealedLog {
 	return &sealedLog{name: name, key: key, dir: filepath.Join(parent, name.Dir()), turn: make(chan struct{}, 1)}
 }
 
-// loadBook reads all records of a directory, and compares them with its head. fs.ErrNotExist: it has not come as far as a head.
+// loadSealedLog reads all records in a directory and verifies them against its head. It returns fs.ErrNotExist if no
+// head was written yet.
 func loadBook(ctx context.Context, dir string) (*sealedLog, error) {
 	text, err := os.ReadFile(filepath.Join(dir, headFile))
 	if err != nil {
@@ -175,7 +179,7 @@ func loadBook(ctx context.Context, dir string) (*sealedLog, error) {
 	if info, err := os.Stat(filepath.Join(dir, seal.HeadsFile)); err == nil && info.ModTime().Before(time.Now()) {
 		b.keptSize, b.keptAt = head.Size, info.ModTime()
 	}
-	if !head.IsCosigned() { // this member's own, whose cosignatures may be a long time coming
+	if !head.IsCosigned() { // this member's own log, whose next cosignature may take long
 		if kept, _ := b.kept(); len(kept) > 0 && kept[len(kept)-1].Size <= head.Size {
 			b.cosigned(kept[len(kept)-1])
 		}
@@ -200,7 +204,8 @@ func (b *sealedLog) publish(s *state, head seal.Head) {
 	b.now = s
 }
 
-// cosigned takes in the checked cosignatures of a head that the book has. They reach the disk with keep: their signers show them again.
+// addCosignatures merges the verified cosignatures of a head of this log. They are persisted only by keepHead, because
+// their signers send them again.
 func (b *sealedLog) cosigned(h seal.Head) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -234,7 +239,7 @@ func (b *sealedLog) read(from, to int64) iter.Seq2[[]byte, error] {
 	}
 }
 
-// damageOr tells what somebody has done to the files from a disk that fails.
+// classifyError wraps err in errDamaged, unless it is an I/O error of the disk.
 func damageOr(err error) error {
 	var ofDisk *fs.PathError
 	if err == nil || errors.As(err, &ofDisk) && !errors.Is(err, fs.ErrNotExist) {
@@ -243,7 +248,7 @@ func damageOr(err error) error {
 	return fmt.Errorf("%w: %w", errDamaged, err)
 }
 
-// records yields those of a state from one on, counted from 0.
+// records yields the records of a state starting at index from, counted from 0.
 func (b *sealedLog) records(s *state, from int64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if from >= s.size() {
@@ -278,12 +283,12 @@ func (b *sealedLog) check(ctx context.Context) error {
 	return nil
 }
 
-// has says whether a state begins with the records of a point.
+// hasPrefix reports whether a state begins with the records of a point.
 func (b *sealedLog) has(s *state, p seal.Point) (bool, error) {
 	if p.Size >= s.size() {
 		return s != nil && p == s.head.Point, nil
 	}
-	// The records up to the next known hash are read as well. So a damaged copy does not pass for the fault of somebody else.
+	// Also verify up to the next known hash, so that damage to this copy is not blamed on another member.
 	i := p.Size / markEvery
 	t, known := s.marks[i].tree.Clone(), s.end
 	if int(i+1) < len(s.marks) {
@@ -303,7 +308,7 @@ func (b *sealedLog) has(s *state, p seal.Point) (bool, error) {
 	return has, nil
 }
 
-// take waits for a token.
+// acquire acquires a semaphore, and returns the function that releases it.
 func take(ctx context.Context, turn chan struct{}) (done func(), err error) {
 	select {
 	case turn <- struct{}{}:
@@ -313,7 +318,8 @@ func take(ctx context.Context, turn chan struct{}) (done func(), err error) {
 	}
 }
 
-// grow appends the records that fill adds, all of them or none, under the head that sign gives for them. was is nil for a new book.
+// grow atomically appends the records that fill adds, under the head that sign returns for them. was is nil for a new
+// log.
 func (b *sealedLog) grow(ctx context.Context, fill func(was *state, add func(record []byte) error) error, sign func(*seal.Tree) (seal.Head, error)) error {
 	done, err := take(ctx, b.turn)
 	if err != nil {
@@ -348,7 +354,7 @@ func (b *sealedLog) grow(ctx context.Context, fill func(was *state, add func(rec
 	return nil
 }
 
-// writer appends to the records of a book. It opens the file for the first one.
+// writer appends records to a sealedLog. It opens the file on the first one.
 type writer struct {
 	*sealedLog
 	fresh  bool
@@ -356,7 +362,7 @@ type writer struct {
 	begin  int64
 	f      *os.File
 	out    *bufio.Writer
-	looked int64 // the offset at which the room was looked at
+	looked int64 // offset of the last free space check
 }
 
 func (w *writer) open() (err error) {
@@ -410,11 +416,11 @@ func (w *writer) add(record []byte) (err error) {
 		return err
 	}
 	w.s.add(record)
-	_, _ = w.out.Write(record) // the next call tells of an error
+	_, _ = w.out.Write(record) // the next call returns any error
 	return w.out.WriteByte('\n')
 }
 
-// close makes the records durable, or takes them back after an error.
+// close makes the records durable, or truncates them after an error.
 func (w *writer) close(err error) error {
 	if err == nil && w.f == nil {
 		err = w.open()
@@ -433,12 +439,12 @@ func (w *writer) close(err error) error {
 		err = durable.SyncDir(w.dir)
 	}
 	if err != nil {
-		_ = w.f.Truncate(w.begin) // else the next writer does it
+		_ = w.f.Truncate(w.begin) // if this fails, the next writer truncates
 	}
 	return err
 }
 
-// keep adds a head to those that stay for good.
+// keepHead appends a head to those that are kept permanently.
 func (b *sealedLog) keep(h seal.Head) error {
 	f, err := os.OpenFile(filepath.Join(b.dir, seal.HeadsFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -448,7 +454,8 @@ func (b *sealedLog) keep(h seal.Head) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// kept are the heads that keep has written, without what a crash has left of one. Nobody has checked their signatures.
+// keptHeads returns the heads that keepHead has written, ignoring one torn by a crash. Their signatures are not
+// verified.
 func (b *sealedLog) kept() ([]seal.Head, error) {
 	text, err := os.ReadFile(filepath.Join(b.dir, seal.HeadsFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -1,12 +1,14 @@
-// Package cosign sees to it that no member can rewrite its logs alone. Each member seals its own logs, keeps a copy of all others, and cosigns
-// their heads. All members do the same, and none leads. In a large cluster only some keep copies and cosign, and the others ask just these.
+// Package cosign prevents any member from rewriting its logs on its own. Each member seals its own logs, keeps copies
+// of the others', and cosigns their heads. There is no leader. In a large cluster only the overseers keep copies and
+// cosign, and the other members query only them.
 //
-// A member asks each other one for its heads, and the answer waits until there is a new one. It fetches the records that it lacks, checks them
-// against the head, makes them durable, and cosigns. The owner finds the cosignature in the answer to its own question. Logs of members that are gone
-// spread in the same way, so they outlast all machines that have seen them first.
+// A member long-polls each other member for its heads. It fetches the records that it lacks, verifies them against the
+// head, makes them durable, and cosigns. The owner receives the cosignature in the response to its own poll. Logs of
+// former members spread the same way, so they outlive the machines that first copied them.
 //
-// Invariants. Nobody waits for a cosigner: it only reads what others have made durable, and needs no majority. A head leaves only after its records are
-// durable, so no crash makes a member contradict itself. A copy only grows. Troubles and Status touch no file.
+// Invariants: Nothing waits for a cosigner, which only reads what others have made durable and needs no quorum. A head
+// is published only after its records are durable, so no crash makes a member contradict itself. A copy only grows.
+// Troubles and Status access no file.
 package cosign
 
 import (
@@ -31,25 +33,25 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Pace are the times of a cosigner.
+// Timing holds a cosigner's intervals and timeouts.
 type Pace struct {
-	Look    time.Duration // between two looks at this member's files
-	Compare time.Duration // between two comparisons of them with all that is sealed, at least
-	Rest    int64         // and so many times as long as the last one took
-	Wait    time.Duration // of an answer for a new head
-	Spread  time.Duration // between two questions for the logs of third members
-	Keep    time.Duration // between two heads of a log that stay for good
-	Silence time.Duration // after which a member that is there and shows no head is an alarm
-	Alone   time.Duration // after which records that nobody else has are one
+	Look    time.Duration // between polls of this member's files
+	Compare time.Duration // minimum between full comparisons of the files with the sealed log
+	Rest    int64         // the same, as a multiple of the last comparison's duration
+	Wait    time.Duration // how long a response waits for a new head
+	Spread  time.Duration // between queries for the logs of third members
+	Keep    time.Duration // between the heads of a log that are kept permanently
+	Silence time.Duration // until a live member that shows no head raises an alarm
+	Alone   time.Duration // until records that no other member has cosigned raise an alarm
 }
 
-// Usual is the pace of a daemon.
+// DefaultTiming is the timing that the daemon uses.
 var Usual = Pace{
 	Look: 250 * time.Millisecond, Compare: 10 * time.Second, Rest: 200,
 	Wait: 20 * time.Second, Spread: time.Minute, Keep: time.Hour, Silence: 5 * time.Minute, Alone: time.Hour,
 }
 
-// Other is another member whose version seals logs.
+// Peer is another member that seals logs.
 type Other struct {
 	Name  string
 	Alive bool
@@ -66,44 +68,44 @@ type Deps struct {
 	EventLog string
 	Events   *audit.Log
 	History  *audit.History
-	// Reports is the directory of this member's record of guests, which keeps the files of so many Months.
+	// Reports is the directory of this member's availability history, which keeps the files of the last Months months.
 	Reports string
 	Months  int
-	// Outside is a witness outside the cluster; nil: there is none.
+	// Outside is an external witness, or nil.
 	Outside *Outside
 	Others  func() []Other
-	// Overseers are the members that keep copies of all logs. It is nil, or returns nil, where all do.
+	// Overseers returns the members that keep copies of all logs. It is nil, or returns nil, if all members do.
 	Overseers func() []string
 	Ask       func(ctx context.Context, member, what string, in, out any) error
 }
 
-// Cosigner is that of one member.
+// Cosigner seals, copies and cosigns logs on one member.
 type Cosigner struct {
 	Deps
 	feeds   []*own
 	key     *seal.Signer  // set before opened is closed
-	opened  chan struct{} // closed once key, books and memory are read
-	reading chan struct{} // tokens for answers that read files: a disk that hangs takes no more goroutines than these
-	writing chan struct{} // one token, for the file of memory
+	opened  chan struct{} // closed once key, logs and memory are loaded
+	reading chan struct{} // semaphore for handlers that read files; bounds the goroutines that a hung disk blocks
+	writing chan struct{} // semaphore of size 1 for the state file
 
 	mu      sync.Mutex // never held while waiting for a disk or a member
 	books   map[seal.Name]*sealedLog
 	own     map[seal.Kind]*feeding
 	counts  []seal.Count // this member's
 	memory  memory
-	dirty   bool // memory is not saved
+	dirty   bool // memory has unsaved changes
 	watches map[string]*watch
-	woken   chan struct{}       // closed and replaced when a head is new
-	failing map[string]*failure // by what fails
-	alone   time.Duration       // for how long the same records of this member have been with nobody else
-	aloneAt int64               // how many were cosigned then
+	woken   chan struct{}       // closed and replaced on every new head
+	failing map[string]*failure // by failing activity
+	alone   time.Duration       // how long this member's newest records have lacked a cosignature
+	aloneAt int64               // the number of cosigned records during that time
 	ticked  time.Time
 }
 
-// readersMax is how many answers read files at once.
+// maxReaders limits the handlers that read files concurrently.
 const readersMax = 4
 
-// New makes a cosigner that has not touched a file yet.
+// New returns a cosigner. It does not access any file.
 func New(p Deps) *Cosigner {
 	return &Cosigner{
 		Deps: p, opened: make(chan struct{}), reading: make(chan struct{}, readersMax), writing: make(chan struct{}, 1),
@@ -117,7 +119,7 @@ func New(p Deps) *Cosigner {
 }
 
 const (
-	// retryRest is how many looks are left out after this member's files have failed.
+	// retryBackoffFactor multiplies the poll interval after an error on this member's files.
 	retryRest  = 8
 	scrubEvery = 24 * time.Hour
 )
@@ -133,7 +135,7 @@ func (n *Cosigner) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	defer func() {
 		work.Wait()
-		_ = n.save(context.Background()) // if that fails, the next daemon finds the same again
+		_ = n.save(context.Background()) // if this fails, the next daemon rediscovers the same state
 	}()
 	work.Go(func() {
 		for throttle.Sleep(ctx, scrubEvery) {
@@ -179,12 +181,12 @@ func (n *Cosigner) open(ctx context.Context) (err error) {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err == nil && b.name.Cluster == n.Cluster: // else the machine was in another cluster before
+		case err == nil && b.name.Cluster == n.Cluster: // otherwise it is from a cluster that the machine was in before
 			n.mu.Lock()
 			n.books[b.name] = b
 			n.mu.Unlock()
-		case err == nil, errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errDamaged): // a crash came before its first head
-		default: // also for a bad block: the others have the log
+		case err == nil, errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errDamaged): // a crash occurred before its first head
+		default: // including a bad block: the other members have the log
 			if err := n.putAside(dir, err); err != nil {
 				return err
 			}
@@ -193,7 +195,7 @@ func (n *Cosigner) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// ready waits until the cosigner has read its files. With large logs that takes some seconds after the daemon's start.
+// ready waits until the cosigner has loaded its files. With large logs that takes some seconds after startup.
 func (n *Cosigner) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.Pace.Wait)
 	defer cancel()
@@ -205,7 +207,7 @@ func (n *Cosigner) ready(ctx context.Context) error {
 	}
 }
 
-// book is the one of a name, which may have no head yet.
+// getOrCreate returns the log with the given name, which may have no head yet.
 func (n *Cosigner) book(name seal.Name, key seal.Key) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -215,7 +217,7 @@ func (n *Cosigner) book(name seal.Name, key seal.Key) *sealedLog {
 	return n.books[name]
 }
 
-// find is the book of a name; nil: there is none with a head.
+// find returns the log with the given name, or nil if there is none with a head.
 func (n *Cosigner) find(name seal.Name) *sealedLog {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -231,10 +233,10 @@ func (n *Cosigner) holds(b *sealedLog) bool {
 	return n.books[b.name] == b
 }
 
-// sealedLogs are all books with a head, in the order of their names.
+// sealedLogs returns all logs that have a head, sorted by name.
 func (n *Cosigner) sealedLogs() []*sealedLog { return n.sealedLogsOf("") }
 
-// sealedLogsOf are those of one member; "": of all.
+// sealedLogsOf is like sealedLogs for one member, or for all if member is "".
 func (n *Cosigner) sealedLogsOf(member string) (all []*sealedLog) {
 	n.mu.Lock()
 	for _, b := range n.books {
@@ -250,7 +252,7 @@ func (n *Cosigner) sealedLogsOf(member string) (all []*sealedLog) {
 	return all
 }
 
-// asidePrefix begins the name of a directory that Pollux does not read any more. Somebody may want to look into it.
+// asidePrefix starts the name of a directory that Pollux no longer reads, but keeps for inspection.
 const asidePrefix = "aside-"
 
 func (n *Cosigner) putAside(dir string, why error) error {
@@ -267,7 +269,8 @@ func (n *Cosigner) putAside(dir string, why error) error {
 	return nil
 }
 
-// discardIf forgets a book if an error says that its files are damaged. It is made again from this member's files, or from the others' copies.
+// discardIfDamaged drops a log if err wraps errDamaged. It is then rebuilt from this member's files or the other
+// members' copies.
 func (n *Cosigner) discardIf(err error, b *sealedLog) {
 	if !errors.Is(err, errDamaged) {
 		return
@@ -276,7 +279,7 @@ func (n *Cosigner) discardIf(err error, b *sealedLog) {
 	case b.turn <- struct{}{}:
 		defer func() { <-b.turn }()
 	default:
-		return // it grows just now; the next reader finds the same
+		return // it is being appended to; the next reader will find the damage
 	}
 	if n.holds(b) && n.putAside(b.dir, err) == nil {
 		b.discarded = true
@@ -286,14 +289,15 @@ func (n *Cosigner) discardIf(err error, b *sealedLog) {
 	}
 }
 
-// scrub reads all books again. One that is damaged is fetched anew while others still have it.
+// scrub verifies all logs, so that a damaged one is fetched again while others still have it.
 func (n *Cosigner) scrub(ctx context.Context) {
 	for _, b := range n.sealedLogs() {
 		n.discardIf(b.check(ctx), b)
 	}
 }
 
-// keepHeads keeps the first cosigned head of each log, and later ones from time to time. They show since when its records are fixed.
+// keepHeads permanently stores each log's first cosigned head, and later ones periodically. They prove since when its
+// records have been fixed.
 func (n *Cosigner) keepHeads() error {
 	for _, b := range n.sealedLogs() {
 		h := b.state().seen
@@ -309,13 +313,13 @@ func (n *Cosigner) keepHeads() error {
 	return nil
 }
 
-// wakeAll has waiting answers look again; mu is held.
+// wakeAll wakes all goroutines in await. The caller holds mu.
 func (n *Cosigner) wakeAll() {
 	close(n.woken)
 	n.woken = make(chan struct{})
 }
 
-// await waits until something holds that changes with heads. It reports false if ctx ends before.
+// await blocks until holds, which is rechecked on every new head, returns true. It returns false if ctx ends first.
 func (n *Cosigner) await(ctx context.Context, holds func() bool) bool {
 	for {
 		n.mu.Lock()

@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	// cosignTime is how long an archive waits for cosignatures of what it has just had written.
+	// cosignTimeout is how long an export waits for cosignatures of the events that it has just caused.
 	cosignTime = 10 * time.Second
-	// confirmedMax is how many heads fit into the event with which a member confirms an archive.
+	// maxConfirmedHeads is how many heads fit in the event with which a member confirms an archive.
 	confirmedMax = 250
 )
 
-// exportOptions is that for an archive.
+// exportOptions describes a requested archive.
 type exportOptions struct {
 	ID       string `json:"id"`
 	For      string `json:"for"`
 	Operator string `json:"operator"`
 }
 
-// Export gathers an archive of all logs. First each member that is there records the auditor's words, and the heads that it holds. So nobody can
-// hand out an earlier state, and this member can leave nothing out.
+// Export builds an archive of all logs. First each live member logs the auditor's label and the heads that it holds. So
+// an earlier state cannot be passed off as current, and this member cannot omit anything.
 func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive.Contents, error) {
 	w := exportOptions{ID: rand.Text(), For: words, Operator: operator}
 	if err := n.ready(ctx); err != nil {
@@ -59,7 +59,7 @@ func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive
 		return nil, fmt.Errorf("copy the logs of the other members: %w", failed)
 	}
 	n.awaitCosigned(ctx)
-	n.withEach(func(member string) { // for the cosignatures that they have given each other
+	n.withEach(func(member string) { // collect the cosignatures that they have given each other
 		var a headsAnswer
 		if n.ask(ctx, member, HeadsCall, headsQuestion{Key: n.key.String(), All: true}, &a) == nil {
 			_ = n.takeAll(ctx, member, slices.Concat(a.Own, a.Copies), false)
@@ -76,7 +76,7 @@ func (n *Cosigner) Export(ctx context.Context, words, operator string) (*archive
 	return c, ctx.Err()
 }
 
-// withEach does something for all other members that are there, at once.
+// forEachLivePeer calls do concurrently for all other live members, and waits.
 func (n *Cosigner) withEach(do func(member string)) {
 	var all sync.WaitGroup
 	for _, o := range n.Others() {
@@ -87,7 +87,7 @@ func (n *Cosigner) withEach(do func(member string)) {
 	all.Wait()
 }
 
-// awaitCosigned waits a while until somebody has cosigned all that this member has sealed by now.
+// awaitCosigned waits up to cosignTimeout until everything that this member has sealed so far is cosigned.
 func (n *Cosigner) awaitCosigned(ctx context.Context) {
 	if !slices.ContainsFunc(n.Others(), func(o Other) bool { return o.Alive }) {
 		return
@@ -126,7 +126,7 @@ func (n *Cosigner) pack(ctx context.Context, b *sealedLog, keys []seal.Key) (arc
 	return archive.Log{Key: b.key, Heads: heads, Bytes: s.end.offset, Records: b.records(s, 0)}, err
 }
 
-// AnswerConfirm answers ConfirmCall.
+// AnswerConfirm handles ConfirmCall.
 func (n *Cosigner) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var w exportOptions
 	if err := json.Unmarshal(body, &w); err != nil {
@@ -138,12 +138,12 @@ func (n *Cosigner) AnswerConfirm(ctx context.Context, from pki.Peer, body []byte
 	return n.confirm(ctx, from.Name, w)
 }
 
-// confirm records a wish for an archive, seals that, and returns all heads.
+// confirm logs and seals a request for an archive, and returns all heads.
 func (n *Cosigner) confirm(ctx context.Context, via string, w exportOptions) (*headsAnswer, error) {
 	if err := n.ready(ctx); err != nil {
 		return nil, err
 	}
-	// What was done to the files a moment ago is to be in the archive, too.
+	// Compare in full, so that the archive reflects even the latest tampering with the files.
 	for _, o := range n.feeds {
 		if err := n.feed(ctx, o, true); err != nil {
 			return nil, err

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// What a member may be found to have done to a log.
+// Kinds of findings about a member's log.
 const (
 	shorter      = "shorter"
 	otherRecords = "other-records"
@@ -28,7 +28,7 @@ const (
 	countsLost   = "counts-lost"
 )
 
-// found raises an alarm about a log's owner and records why, with heads that he has signed as proof.
+// addFinding raises an alarm about a log's owner, and logs the reason with the owner's signed heads as proof.
 func (n *Cosigner) found(log seal.Name, what, text string, proof ...seal.Head) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -58,7 +58,7 @@ func (n *Cosigner) foundOther(b *sealedLog, shown seal.Head) {
 	}
 }
 
-// goesOn notes which log a member writes. It reports false if that is one which the member had given up.
+// trackCurrent records which log a member writes. It returns false if the member had already abandoned that log.
 func (n *Cosigner) goesOn(log seal.Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,11 +85,12 @@ func (n *Cosigner) goesOn(log seal.Name) bool {
 	return true
 }
 
-// sumBefore is how far before the end of a log the sum of a count may be while the count is still shown, in bytes: a crash can come between
-// writing the one and removing the other.
+// summaryLookback is how many bytes before the end of a log a count's summary may be while the count is still reported.
+// A crash can occur between writing the summary and removing the count.
 const sumBefore = 1 << 20
 
-// judgeCounts sees to it that each event that a member had counted is still counted, or is summed up in a record of its log.
+// verifyCounts checks that every repeated event that a member had counted is still counted, or is summarized in its
+// log.
 func (n *Cosigner) judgeCounts(ctx context.Context, b *sealedLog, shown []seal.Count) error {
 	n.mu.Lock()
 	m := n.memory.Members[b.name.Member]
@@ -120,7 +121,7 @@ func (n *Cosigner) judgeCounts(ctx context.Context, b *sealedLog, shown []seal.C
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	// A watch is ended under this lock before the next one begins, which may have judged a later answer by now.
+	// A watch is canceled under this lock before the next one starts, which may have verified a later response by now.
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -139,23 +140,24 @@ func (n *Cosigner) judgeCounts(ctx context.Context, b *sealedLog, shown []seal.C
 	return nil
 }
 
-// TextMax bounds what an operator says about an archive or a finding, in bytes.
+// MaxTextBytes limits an operator's text about an archive or a finding.
 const TextMax = 500
 
-// acceptance is an operator's word on what a member has done.
+// acceptance is an operator's acceptance of the findings about a member.
 type acceptance struct {
 	Member   string `json:"member"`
 	Reason   string `json:"reason"`
 	Operator string `json:"operator"`
 }
 
-// Accepted tells how many findings about a member are no alarm any more, and which members were not reached. These keep theirs.
+// Accepted is the number of findings about a member that were accepted, and the members that were not reached. Those
+// keep their findings.
 type Accepted struct {
 	Findings int
 	Away     []string
 }
 
-// Accept ends the alarms about what a member has done to its logs so far, at all members that are there. The records stay.
+// Accept clears the alarms about a member's logs so far, on all live members. The event log records remain.
 func (n *Cosigner) Accept(ctx context.Context, member, reason, operator string) (all Accepted, err error) {
 	a := acceptance{member, reason, operator}
 	if all.Findings, err = n.accept(ctx, n.Member, a); err != nil {
@@ -171,7 +173,7 @@ func (n *Cosigner) Accept(ctx context.Context, member, reason, operator string) 
 	return all, nil
 }
 
-// AnswerAccept answers AcceptCall.
+// AnswerAccept handles AcceptCall.
 func (n *Cosigner) AnswerAccept(ctx context.Context, from pki.Peer, body []byte) (any, error) {
 	var a acceptance
 	if err := json.Unmarshal(body, &a); err != nil {
@@ -189,7 +191,7 @@ func (n *Cosigner) WouldAccept(ctx context.Context, member string) (all Accepted
 	return all, err
 }
 
-// unaccepted lists the findings about a member that an order given at via would accept.
+// unaccepted lists the findings about a member that a request made at via would accept.
 func (n *Cosigner) unaccepted(ctx context.Context, via, member string) ([]string, error) {
 	if via == member {
 		return nil, fmt.Errorf("%w: a member can't clear the alarms about its own log: run this command on another one", errdefs.ErrRefused)
@@ -213,7 +215,7 @@ func (n *Cosigner) accept(ctx context.Context, via string, a acceptance) (int, e
 	if err != nil {
 		return 0, err
 	}
-	err = n.record(ctx) // the findings come before what is said of them
+	err = n.record(ctx) // log the findings before their acceptance
 	findings := len(open)
 	if n.hasWithheld(ctx, a.Member) {
 		findings++
@@ -236,8 +238,8 @@ func (n *Cosigner) accept(ctx context.Context, via string, a acceptance) (int, e
 	return findings, n.save(ctx)
 }
 
-// hasWithheld reports whether this member has recorded that another one withheld its heads, and nobody has explained that since. The alarm ends by
-// itself, but the note stays in every archive.
+// hasWithheld reports whether this member has logged that another one withheld its heads, and that has not been
+// accepted since. The alarm clears by itself, but the record stays in every archive.
 func (n *Cosigner) hasWithheld(ctx context.Context, member string) bool {
 	last := audit.Query{Filter: audit.Filter{Kinds: []audit.Kind{audit.LogSeal}}, Newest: 1, Keep: func(e audit.Event) bool {
 		return e.Detail["what"] == seal.Withheld && e.Detail["member"] == member || e.Detail["what"] == seal.Accepted && e.Detail["name"] == member
@@ -250,7 +252,8 @@ func (n *Cosigner) hasWithheld(ctx context.Context, member string) bool {
 	return false
 }
 
-// ordered is the event of what an operator has asked for at a member. Of another member's operator there is only that member's word.
+// operatorEvent returns the event for an operator's request made at via. If that is another member, it is the actor,
+// because the operator's name is only its claim.
 func (n *Cosigner) ordered(ctx context.Context, kind audit.Kind, via, operator string, detail map[string]any) audit.Event {
 	origin.Of(ctx).Tell(detail)
 	if via != n.Member {

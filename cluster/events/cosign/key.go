@@ -15,10 +15,11 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// keyFile has the secret with which a member signs heads. It is not the key of its certificate, because each guest's process has that one.
+// keyFile holds the key with which a member signs heads. It is not the certificate's key, because every guest process
+// has that one.
 const keyFile = "seal.key"
 
-// OpenKey reads a member's key from the directory of its certificates, and makes one if there is none.
+// OpenKey reads a member's key from its PKI directory, or creates one.
 func OpenKey(dir, cluster, member string) (*seal.Signer, error) {
 	path := filepath.Join(dir, keyFile)
 	var seed [ed25519.SeedSize]byte
@@ -28,7 +29,7 @@ func OpenKey(dir, cluster, member string) (*seal.Signer, error) {
 		text = fmt.Appendf(nil, "%x\n", seed)
 		err = durable.WriteFile(path, text, 0o600)
 	} else if err == nil {
-		err = durable.SyncDir(dir) // who has made it may not have come so far
+		err = durable.SyncDir(dir) // its creator may have crashed before the sync
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the key that seals this member's logs: %w", err)

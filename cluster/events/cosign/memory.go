@@ -20,43 +20,43 @@ import (
 
 const (
 	memoryFile = "members.json"
-	// listMax bounds each list of memory. The oldest entries go, and the event log has them.
+	// maxListLen bounds each list in memory. The oldest entries are dropped, and remain in the event log.
 	listMax = 256
 )
 
-// memory is what a member knows of the others beside their logs.
+// memory is the persistent state that a member keeps about the others, apart from their logs.
 type memory struct {
 	Cluster string             `json:"cluster"`
 	Members map[string]*member `json:"members"`
-	// Keys are those that members have shown themselves, now or earlier. Only their cosignatures are kept.
+	// Keys are the keys that members have presented directly, now or earlier. Only their cosignatures are kept.
 	Keys     []string  `json:"keys,omitempty"`
 	Findings []Finding `json:"findings,omitempty"`
-	// Unwritten are details of log-seal events that the event log has not taken yet.
+	// Unwritten holds the details of log-seal events that are not in the event log yet.
 	Unwritten []map[string]any `json:"unwritten,omitempty"`
 
 	keys []seal.Key // Keys, parsed
 }
 
-// member is what another member has shown last.
+// member is what another member has last presented.
 type member struct {
 	Key    string            `json:"key"`
 	Serial string            `json:"serial"` // pki.Peer.JoinSerial
-	Logs   map[seal.Kind]int `json:"logs"`   // the numbers of those that it writes
+	Logs   map[seal.Kind]int `json:"logs"`   // numbers of the logs that it writes
 	Counts []count           `json:"counts,omitempty"`
 }
 
-// count is a count, and the size of the copy in bytes when it was shown first.
+// count is a seal.Count with the size of the copy, in bytes, when it was first reported.
 type count struct {
 	seal.Count
 	Offset int64 `json:"offset"`
 }
 
-// current is the log that the member writes; its zero value: none is known.
+// current returns the log that the member writes, or the zero Name if none is known.
 func (m *member) current(kind seal.Kind) seal.Name {
 	if m == nil || m.Logs[kind] == 0 {
 		return seal.Name{}
 	}
-	key, _ := seal.ParseKey(m.Key) // it was checked
+	key, _ := seal.ParseKey(m.Key) // validated earlier
 	return key.Log(kind, m.Logs[kind])
 }
 
@@ -84,7 +84,7 @@ func (n *Cosigner) load() error {
 	return nil
 }
 
-// parse reports whether what was read can be used.
+// parse validates the loaded state and parses its keys. It reports whether the state is usable.
 func (m *memory) parse() bool {
 	for _, text := range m.Keys {
 		key, err := seal.ParseKey(text)
@@ -126,7 +126,7 @@ func (n *Cosigner) save(ctx context.Context) error {
 	return nil
 }
 
-// note has a log-seal event written as soon as that is possible. It does not block.
+// note queues a log-seal event. It does not block.
 func (n *Cosigner) note(what string, detail map[string]any) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -142,7 +142,7 @@ func (n *Cosigner) noteLocked(what string, detail map[string]any) {
 	n.memory.Unwritten, n.dirty = append(n.memory.Unwritten, detail), true
 }
 
-// record writes what was noted.
+// flushEvents writes the queued events to the event log.
 func (n *Cosigner) record(ctx context.Context) error {
 	done, err := take(ctx, n.writing)
 	if err != nil {
@@ -165,7 +165,8 @@ func (n *Cosigner) record(ctx context.Context) error {
 	}
 }
 
-// meet notes the key that a member shows, and the serial number of the certificate with which it joined. A machine that replaces it has another of both.
+// learnKey records the key that a member presents, and the serial number of the certificate with which it joined. A
+// replacement machine differs in both.
 func (n *Cosigner) meet(key seal.Key, serial string) {
 	name, text := key.Member(), key.String()
 	n.mu.Lock()
@@ -202,7 +203,7 @@ func (n *Cosigner) hasMet(name string, key seal.Key) bool {
 	return m != nil && m.Key == key.String()
 }
 
-// cosigners are the keys whose cosignatures count here.
+// cosigners returns the keys whose cosignatures this member accepts.
 func (n *Cosigner) cosigners() []seal.Key {
 	keys := []seal.Key{n.key.Key}
 	if n.Outside != nil {
@@ -216,7 +217,7 @@ func (n *Cosigner) cosigners() []seal.Key {
 	return keys
 }
 
-// isComing says whether a member that is watched writes a log.
+// ownerWillSend reports whether a log is currently written by a watched member that responds.
 func (n *Cosigner) isComing(log seal.Name) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -224,9 +225,9 @@ func (n *Cosigner) isComing(log seal.Name) bool {
 	return w != nil && w.why == "" && n.memory.Members[log.Member].current(log.Kind) == log
 }
 
-// Finding is something that another member has done to its logs.
+// Finding is evidence that another member has tampered with its logs.
 type Finding struct {
-	ID       string    `json:"id"` // the same thing is found once
+	ID       string    `json:"id"` // deduplicates findings
 	Member   string    `json:"member"`
 	Text     string    `json:"text"`
 	At       time.Time `json:"at"`

@@ -17,17 +17,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Outside is a witness that others run, by c2sp.org/tlog-witness. It learns sizes and hashes, and no record.
+// Outside is an external witness that implements c2sp.org/tlog-witness. It learns sizes and hashes, but no records.
 type Outside struct {
 	URL    string // its submission prefix
 	Key    seal.Key
 	Client *http.Client
 }
 
-// witnessAnswerMax bounds what is read of its answer.
+// maxWitnessResponse bounds the witness's response, in bytes.
 const witnessAnswerMax = 16 << 10
 
-// showOutside has the witness cosign all logs that are written, also those of other members: so no member can keep its own log from it.
+// runExternalWitness has the witness cosign all current logs, including other members', so that no member can withhold
+// its own.
 func (n *Cosigner) showOutside(ctx context.Context) {
 	shown := map[seal.Name]int64{}
 	for rest := n.Pace.Keep / 120; throttle.Sleep(ctx, rest); {
@@ -51,10 +52,11 @@ func (n *Cosigner) showOutside(ctx context.Context) {
 	}
 }
 
-// witness has the head of a state cosigned, and keeps that. old is the size that the witness is thought to know; it returns the one that it knows.
+// witness has the head of a state cosigned, and keeps the result. old is the size that the witness is believed to know.
+// It returns the size that the witness now knows.
 func (n *Cosigner) witness(ctx context.Context, b *sealedLog, s *state, old int64) (int64, error) {
 	bare, _ := s.head.Cosigners(nil)
-	for range 3 { // other members show it the same log
+	for range 3 { // other members submit the same log
 		body := fmt.Appendf(nil, "old %d\n", old)
 		if old > 0 && old < bare.Size {
 			proof, err := tlog.ProveTree(bare.Size, old, seal.Hashes(b.records(s, 0)))

@@ -10,25 +10,27 @@ import (
 )
 
 const (
-	// restMax bounds the time between two comparisons of files that change, however long the last one took: its disk may have hung.
+	// maxCompareInterval bounds the time between comparisons of changing files, however long the last one took: the
+	// disk may have hung.
 	restMax = 10 * time.Minute
-	// countsMax bounds the counts that a member tells of.
+	// maxCounts bounds the counts that a member reports.
 	countsMax = 1024
 )
 
-// own is one of this member's logs, with the files that feed it.
+// ownLog is one of this member's logs, with the files that feed it.
 type own struct {
 	kind   seal.Kind
 	source source
-	turn   chan struct{} // holds one token while it is fed, and guards the fields below
+	turn   chan struct{} // semaphore of size 1, held while feeding; guards the fields below
 
-	book     *sealedLog // nil: not chosen yet
-	followed string     // the stamp of the files when they were read last; "": what is sealed of them has to be found out
-	compared string     // the same, when they were compared
+	book     *sealedLog // nil until chosen
+	followed string     // the files' stamp at the last read; "" forces a full comparison
+	compared string     // the files' stamp at the last full comparison
 	rested   time.Time
 }
 
-// feed seals what the files have, and begins the next log if they do not continue this one. thorough compares all of them in any case.
+// feed seals new lines from the files, and starts the next log if they do not continue this one. thorough forces a full
+// comparison.
 func (n *Cosigner) feed(ctx context.Context, o *own, thorough bool) error {
 	done, err := take(ctx, o.turn)
 	if err != nil {
@@ -47,7 +49,7 @@ func (n *Cosigner) feed(ctx context.Context, o *own, thorough bool) error {
 	}
 	var counts []seal.Count
 	if o.kind == seal.Events {
-		counts, err = n.counted(ctx) // before the lines: a count that is gone has its sum among them
+		counts, err = n.counted(ctx) // before the lines, which then include the summary of any removed count
 	}
 	if err == nil {
 		err = n.seal(ctx, o, stamp, thorough, shown)
@@ -61,7 +63,8 @@ func (n *Cosigner) feed(ctx context.Context, o *own, thorough bool) error {
 	return err
 }
 
-// seal has the files read. shown is a head of this member's that another member holds, and that this one did not seem to have.
+// seal reads the files into the log. conflict is a head signed by this member that another member holds, and that this
+// log does not seem to contain.
 func (n *Cosigner) seal(ctx context.Context, o *own, stamp string, thorough bool, shown *seal.Head) error {
 	err := errLost
 	if !thorough {
@@ -71,7 +74,7 @@ func (n *Cosigner) seal(ctx context.Context, o *own, stamp string, thorough bool
 	if errors.Is(err, errLost) {
 		began := time.Now()
 		if err = n.compare(ctx, o, o.book); errors.As(err, &how) {
-			// logrotate may have taken the file a moment ago. Its writer then puts it back, or says what is missing.
+			// logrotate may have just moved the file. Check makes the writer restore it, or log what is missing.
 			_ = n.Events.Check(ctx)
 			err = n.compare(ctx, o, o.book)
 		}
@@ -79,7 +82,7 @@ func (n *Cosigner) seal(ctx context.Context, o *own, stamp string, thorough bool
 	}
 	switch {
 	case errors.As(err, &how):
-		// What is sealed is read from this member's own copy, which may be the one that is damaged.
+		// The sealed records come from this member's own copy, which may be what is damaged.
 		if err := o.book.check(ctx); err != nil {
 			return err
 		}
@@ -103,7 +106,7 @@ func (n *Cosigner) growOwn(ctx context.Context, b *sealedLog, fill func(*state, 
 	return b.grow(ctx, fill, func(t *seal.Tree) (seal.Head, error) { return n.key.SignHead(b.name, t), nil })
 }
 
-// beginAnew seals the files as they stand, as the log after the one that ends at a point.
+// startNextLog seals the files as they are, as the successor of the log that ends at end.
 func (n *Cosigner) beginAnew(ctx context.Context, o *own, end seal.Point, why string) error {
 	o.book = n.book(end.Log.Next(), n.key.Key)
 	if err := n.compare(ctx, o, o.book); err != nil {
@@ -113,7 +116,7 @@ func (n *Cosigner) beginAnew(ctx context.Context, o *own, end seal.Point, why st
 	return nil
 }
 
-// newestOwn is the book of this member's key with the highest number, or a first one.
+// newestOwn returns the highest-numbered log of this member's key, or a new first one.
 func (n *Cosigner) newestOwn(kind seal.Kind) *sealedLog {
 	name := n.key.Log(kind, 1)
 	for _, b := range n.sealedLogs() {
@@ -126,7 +129,7 @@ func (n *Cosigner) newestOwn(kind seal.Kind) *sealedLog {
 
 func (n *Cosigner) counted(ctx context.Context) (all []seal.Count, err error) {
 	sums, err := n.History.Counted(ctx)
-	for _, e := range sums[:min(len(sums), countsMax)] { // new ones come at the end, so none that was told of drops out
+	for _, e := range sums[:min(len(sums), countsMax)] { // new counts come last, so none that was reported drops out
 		count, _ := e.Detail["count"].(uint64)
 		first, _ := e.Detail["first"].(time.Time)
 		all = append(all, seal.Count{Kind: string(e.Kind), Guest: e.Guest, Count: count, First: first})
@@ -134,15 +137,15 @@ func (n *Cosigner) counted(ctx context.Context) (all []seal.Count, err error) {
 	return all, err
 }
 
-// feeding is what others may know of one of this member's logs.
+// feedStatus is the published status of one of this member's logs.
 type feeding struct {
-	book  *sealedLog // nil: its files were not read yet
-	at    time.Time  // when they were looked at last
-	err   error      // of that
+	book  *sealedLog // nil until its files have been read
+	at    time.Time  // time of the last poll
+	err   error      // result of the last poll
 	shown *seal.Head
 }
 
-// fed publishes the outcome of a look at the files. counts is nil if they were not read.
+// publishFeed publishes the result of a poll. counts is nil if the files were not read.
 func (n *Cosigner) fed(o *own, counts *[]seal.Count, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -165,7 +168,7 @@ func (n *Cosigner) takeShown(kind seal.Kind) (h *seal.Head) {
 	return h
 }
 
-// show has feed look at a head of this member's key that the present log does not seem to have.
+// reportConflict makes feed examine a head signed by this member that the current log does not seem to contain.
 func (n *Cosigner) show(h seal.Head) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -23,24 +23,25 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// source are files that others write, and whose lines become the records of one of this member's logs.
+// source is a set of files, written elsewhere, whose lines become the records of one of this member's logs.
 type source interface {
-	// stamp is another text once anybody has written to them.
+	// stamp returns a string that changes whenever the files are written.
 	stamp() string
-	// compare goes through all that is sealed, and adds what the files have beyond that. A differs says that they do not continue it.
+	// compare checks the files against all sealed records, and adds the lines beyond them. It returns a mismatchError
+	// if the files do not continue the log.
 	compare(ctx context.Context, sealed iter.Seq2[[]byte, error], add func([]byte) error) error
-	// follow adds what has come since the last call, whose last record is given. errLost: only compare can tell what that is.
+	// follow adds the lines written since the record last. It returns errPositionLost if only compare can find them.
 	follow(ctx context.Context, last []byte, add func([]byte) error) error
 }
 
-// differs says how files are not what was sealed of them.
+// mismatchError describes how the files differ from what was sealed.
 type differs string
 
 func (d differs) Error() string { return string(d) }
 
 var errLost = errors.New("the files do not continue from the last sealed position")
 
-// tick is the step of the clock that file systems use, at most.
+// timestampGranularity is the coarsest step of file system timestamps.
 const tick = 10 * time.Millisecond
 
 func stampOf(paths ...string) string {
@@ -51,7 +52,7 @@ func stampOf(paths ...string) string {
 			continue
 		}
 		fmt.Fprintln(&b, st.Ino, st.Size, st.Ctim.Nano())
-		if time.Since(time.Unix(st.Ctim.Unix())).Abs() < tick { // the next change may get the same time
+		if time.Since(time.Unix(st.Ctim.Unix())).Abs() < tick { // the next change may get the same timestamp
 			fmt.Fprintln(&b, time.Now())
 		}
 	}
@@ -64,10 +65,10 @@ type eventSource struct {
 	history *audit.History
 }
 
-// stamp has the directory, which changes when counts are written and when segments come or go.
+// stamp includes the directory, which changes when counts are written and when segments are added or removed.
 func (e eventSource) stamp() string { return stampOf(e.path, e.path+".counts", filepath.Dir(e.path)) }
 
-// number is that of an event's line; 0: it has none.
+// seqOf returns the sequence number of an event's line, or 0 if it has none.
 func number(line []byte) uint64 {
 	rest, is := bytes.CutPrefix(line, []byte(`{"seq":`))
 	digits, _, _ := bytes.Cut(rest, []byte(","))
@@ -77,7 +78,7 @@ func number(line []byte) uint64 {
 	return 0
 }
 
-// through is the number of the last line that an event of that kind tells of, if the line is one.
+// through returns the "through" detail of a line, and whether the line is an event of the given kind.
 func through(line []byte, kind audit.Kind) (uint64, bool) {
 	var e struct {
 		Kind   audit.Kind
@@ -111,14 +112,15 @@ func (e eventSource) follow(ctx context.Context, last []byte, add func([]byte) e
 	return nil
 }
 
-// compare lets the files lack sealed lines only at their beginning, as far as a log-trim event says. A log-break excuses nothing. The files may have
-// more lines at the beginning and before a log-break, which somebody has put back.
+// compare allows sealed lines to be missing only at the start of the files, as far as a log-trim event covers them. A
+// log-break excuses nothing. The files may have extra lines at the start and before a log-break, which an operator has
+// restored.
 func (e eventSource) compare(ctx context.Context, sealed iter.Seq2[[]byte, error], add func([]byte) error) (err error) {
 	next, stop := iter.Pull2(sealed)
 	defer stop()
 	want, failed, more := next()
 	var matched, trimmed uint64
-	var gone uint64 // the last sealed line that is missing at the beginning
+	var gone uint64 // the last sealed line that is missing at the start
 	first := true
 	for line, err := range e.history.Raw(ctx, 0) {
 		if err != nil {
@@ -185,7 +187,7 @@ func (r *reportSource) files() (months []string, err error) {
 func (r *reportSource) path(month string) string { return filepath.Join(r.dir, month+reportSuffix) }
 
 func (r *reportSource) stamp() string {
-	months, _ := r.files() // whoever reads them says what is wrong
+	months, _ := r.files() // the next read reports the error
 	for i, month := range months {
 		months[i] = r.path(month)
 	}
@@ -269,7 +271,7 @@ func (r *reportSource) followFile(month string, add func([]byte) error) error {
 	case info.Size() == from:
 		return nil
 	}
-	// Its writer syncs it once a minute. A loss of power must not take back what is sealed.
+	// The writer syncs only once a minute, and a power failure must not undo what is sealed.
 	if err := errors.Join(f.Sync(), durable.SyncDir(r.dir)); err != nil {
 		return err
 	}

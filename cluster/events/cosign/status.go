@@ -14,13 +14,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// failure is something of this member's own that keeps going wrong.
+// failure is a persistent local error.
 type failure struct {
 	text   string
 	lasted time.Duration
 }
 
-// tell notes whether something has failed, and returns the error.
+// trackFailure records whether an activity has failed, and returns err.
 func (n *Cosigner) tell(what string, err error) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -50,8 +50,8 @@ func (n *Cosigner) unheard(w *watch, why error) {
 	w.why = textfmt.Short(why.Error(), TextMax)
 }
 
-// Troubles are the alarms about sealed logs that this member raises. The daemon asks every few seconds, and that is the clock of those which
-// need patience: a daemon that has stood still blames nobody for that time.
+// Troubles returns this member's alarms about sealed logs. The daemon calls it every few seconds, and those calls drive
+// the timeouts, so a stalled daemon does not blame others for the time that it lost.
 func (n *Cosigner) Troubles() (all []alarms.Trouble) {
 	add := func(code, subject, format string, a ...any) {
 		all = append(all, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
@@ -112,7 +112,7 @@ func (n *Cosigner) Troubles() (all []alarms.Trouble) {
 	return all
 }
 
-// Status is what a member holds.
+// Status lists the logs and findings that a member holds.
 type Status struct {
 	Logs     []LogStatus
 	Findings []Finding // oldest first
@@ -123,14 +123,14 @@ type LogStatus struct {
 	Head  seal.Point
 	Key   seal.Key
 	Bytes int64
-	// Current says that its owner writes it, or did when this member heard of him last.
+	// Current is true if its owner writes it, or did at the last contact.
 	Current bool
-	// Cosigned is how many of the records Cosigners have vouched for.
+	// Cosigned is the number of records that Cosigners have signed.
 	Cosigned  int64
 	Cosigners []seal.Cosigner
 }
 
-// Status is empty until the cosigner has read its files.
+// Status returns the zero Status until the cosigner has loaded its files.
 func (n *Cosigner) Status() (all Status) {
 	if !n.isOpen() {
 		return all
@@ -157,7 +157,7 @@ func (n *Cosigner) isCurrent(b *sealedLog) bool {
 	return n.own[b.name.Kind].book == b || n.memory.Members[b.name.Member].current(b.name.Kind) == b.name
 }
 
-// Cosigned has the newest cosigned head of each log that has records, as a checkpoint.
+// Cosigned returns the newest cosigned head of each non-empty log, in checkpoint format.
 func (n *Cosigner) Cosigned() (all []string) {
 	for _, b := range n.sealedLogs() {
 		if h := b.state().seen; h.IsCosigned() && h.Size > 0 {
@@ -167,8 +167,9 @@ func (n *Cosigner) Cosigned() (all []string) {
 	return all
 }
 
-// Unsent notes why heads do not reach somebody outside the cluster; nil: they do, or need not any more. If that lasts it is an alarm.
+// Unsent records why heads cannot be sent to an external recipient. A nil err means that they were sent, or no longer
+// need to be. A persistent error raises an alarm.
 func (n *Cosigner) Unsent(to string, err error) { _ = n.tell(unsent+to, err) }
 
-// unsent begins the name of such a failure.
+// unsentPrefix starts the key of such a failure.
 const unsent = "heads for "

@@ -14,25 +14,27 @@ import (
 )
 
 const (
-	// askTime is how long a member may take for an answer, beyond its wait for a new head.
+	// callTimeout is how long a member may take to respond, in addition to the long poll.
 	askTime = 15 * time.Second
-	// logsMax bounds the logs that a member takes on the word of a third one. It takes four times as many from their owners.
+	// maxThirdPartyLogs bounds the logs that a member accepts from members other than their owners. From owners it
+	// accepts four times as many.
 	logsMax = 512
-	// retryMax is how many looks are left out at most after a question has failed.
+	// maxBackoffFactor limits the backoff after a failed request, in poll intervals.
 	retryMax = 16
 )
 
-// watch is this member's look at another one that is there.
+// watch is the state of polling one live member.
 type watch struct {
 	cancel context.CancelFunc
-	asked  chan struct{} // it has put a question, so it answers again
-	// silent is for how long it has shown no head that this member could take, and why is the reason. Only time counts in which this daemon ran.
+	asked  chan struct{} // signals a request from that member, which shows that it is back
+	// silent is how long the member has shown no acceptable head, and why is the reason. Only time in which this daemon
+	// ran counts.
 	silent time.Duration
 	why    string
-	told   bool // the event log has that
+	told   bool // the silence is recorded in the event log
 }
 
-// overseers returns what says whether a member keeps copies of all logs.
+// overseers returns a function that reports whether a member keeps copies of all logs.
 func (n *Cosigner) overseers() func(member string) bool {
 	var some []string
 	if n.Overseers != nil {
@@ -41,7 +43,7 @@ func (n *Cosigner) overseers() func(member string) bool {
 	return func(member string) bool { return some == nil || slices.Contains(some, member) }
 }
 
-// startWatches has each member watched that is there, and whose logs this one keeps or that keeps this one's.
+// startWatches watches exactly the live members whose logs this member keeps, or that keep this member's.
 func (n *Cosigner) startWatches(ctx context.Context, work *sync.WaitGroup) {
 	keeps, wanted := n.overseers(), map[string]bool{}
 	for _, o := range n.Others() {
@@ -68,7 +70,7 @@ func (n *Cosigner) startWatches(ctx context.Context, work *sync.WaitGroup) {
 	}
 }
 
-// errOfOther marks a failure that another member has caused, as against one of this member's disk.
+// peerError marks a failure caused by another member, as opposed to this member's disk.
 type errOfOther struct{ error }
 
 func (e errOfOther) Unwrap() error { return e.error }
@@ -96,7 +98,7 @@ func (n *Cosigner) watch(ctx context.Context, member string, w *watch) {
 			}
 			continue
 		}
-		throttle.Sleep(ctx, n.Pace.Look) // two members that both fail would wake each other without a pause
+		throttle.Sleep(ctx, n.Pace.Look) // two failing members would otherwise wake each other in a busy loop
 		select {
 		case <-time.After(rest - n.Pace.Look):
 		case <-w.asked:
@@ -115,9 +117,11 @@ func (n *Cosigner) ask(ctx context.Context, member, what string, in, out any) er
 	return nil
 }
 
-// exchange asks a member for its heads once, takes what is new, and judges it. It returns the state of an answer that needs nothing further.
+// exchange requests a member's heads once, fetches new records and verifies them. It returns the response's state if
+// that was processed completely.
 func (n *Cosigner) exchange(ctx context.Context, member string, q headsQuestion) (state string, err error) {
-	// By the time of the answer a third member may have brought more. So the answer is held against what was here before the question.
+	// A third member may deliver more records meanwhile, so compare the response with the heads from before the
+	// request.
 	before := map[seal.Name]seal.Head{}
 	for _, b := range n.sealedLogsOf(member) {
 		before[b.name] = b.state().head
@@ -126,7 +130,8 @@ func (n *Cosigner) exchange(ctx context.Context, member string, q headsQuestion)
 	if err := n.ask(ctx, member, HeadsCall, q, &a); err != nil {
 		return "", err
 	}
-	// Third members' logs come first for this member's own sake: they may show that it has lost records. They tell nothing about that member.
+	// Sync the copies first, because they may show that this member has lost records. Their errors are no evidence
+	// against the sender.
 	_ = n.takeAll(ctx, member, a.Copies, false)
 	if q.Mine {
 		return a.State, nil
@@ -155,7 +160,8 @@ func (n *Cosigner) exchange(ctx context.Context, member string, q headsQuestion)
 	return a.State, nil
 }
 
-// takeOwn takes and judges a head that its owner shows as that of his present log. had is the head that this member had of it before.
+// syncFromOwner fetches and verifies a head that its owner presents as current. had is this member's previous head of
+// that log.
 func (n *Cosigner) takeOwn(ctx context.Context, key seal.Key, head, had seal.Head, counts []seal.Count) error {
 	member := head.Log.Member
 	if !n.goesOn(head.Log) {
@@ -185,8 +191,8 @@ func (n *Cosigner) count() int {
 	return len(n.books)
 }
 
-// takeAll takes what a member holds of logs that it does not write. Unless it is urgent, it leaves out new records that their owner will bring:
-// a member that gives them slowly could keep them from being taken at all.
+// syncCopies syncs from a member's copies of logs that it does not write. Unless urgent is set, it skips new records
+// that their owner will send: a member that served them slowly could block them altogether.
 func (n *Cosigner) takeAll(ctx context.Context, member string, all []signed, urgent bool) error {
 	var errs []error
 	for _, s := range all[:min(len(all), 4*logsMax)] {
@@ -207,9 +213,9 @@ func (n *Cosigner) takeAll(ctx context.Context, member string, all []signed, urg
 		err = n.take(ctx, member, b, key, head)
 		switch {
 		case !errors.Is(err, errOtherRecords) || b.state() == nil:
-		case key == n.key.Key && !b.state().head.IsCosigned(): // what this member had signed after it had lost records; its next log has that
+		case key == n.key.Key && !b.state().head.IsCosigned(): // signed by this member after it lost records; its next log has them
 			n.discardIf(fmt.Errorf("%w: the others hold what this member had signed before", errDamaged), b)
-		case key != n.key.Key && !more: // else it may be the records that are false, and not the head
+		case key != n.key.Key && !more: // with new records, those may be false rather than the head
 			n.foundOther(b, head)
 		}
 		errs = append(errs, err)
@@ -217,7 +223,8 @@ func (n *Cosigner) takeAll(ctx context.Context, member string, all []signed, urg
 	return errors.Join(errs...)
 }
 
-// writes says whether a head of this member's key is of the log that it writes, or of a later one. It takes care of such a head.
+// handleOwnHead handles a head signed by this member if it belongs to the current log or a later one, and reports
+// whether it did.
 func (n *Cosigner) writes(head seal.Head) bool {
 	n.mu.Lock()
 	b := n.own[head.Log.Kind].book
@@ -225,7 +232,7 @@ func (n *Cosigner) writes(head seal.Head) bool {
 	if b == nil || head.Log.Number < b.name.Number {
 		return b == nil
 	}
-	if has, _ := b.has(b.state(), head.Point); !has || head.Log != b.name { // feed finds out whether the copy is damaged
+	if has, _ := b.has(b.state(), head.Point); !has || head.Log != b.name { // feed determines whether the copy is damaged
 		n.show(head)
 		return true
 	}
@@ -233,8 +240,8 @@ func (n *Cosigner) writes(head seal.Head) bool {
 	return true
 }
 
-// takeCosignatures checks those that the book would keep. Each member shows all that it has again and again, and checking them each time would be
-// a tenth of what a busy daemon does.
+// mergeCosignatures verifies and adds only the cosignatures that the log would keep. Members resend all that they have,
+// and verifying them each time would be a tenth of a busy daemon's work.
 func (n *Cosigner) takeCosignatures(b *sealedLog, head seal.Head) {
 	if head, good := b.state().unseen(head).Cosigners(n.cosigners()); len(good) > 0 {
 		b.cosigned(head)
@@ -246,7 +253,7 @@ func (n *Cosigner) takeCosignatures(b *sealedLog, head seal.Head) {
 
 var errOtherRecords = errOfOther{errors.New("its records are not those that were signed before")}
 
-// take makes a book have the records of a head, which a member holds, and cosigns it.
+// syncLog fetches the records up to a head from a member, and cosigns the head.
 func (n *Cosigner) take(ctx context.Context, member string, b *sealedLog, key seal.Key, head seal.Head) (err error) {
 	defer func() { n.discardIf(err, b) }()
 	if b.key != key {
@@ -280,7 +287,7 @@ func (n *Cosigner) take(ctx context.Context, member string, b *sealedLog, key se
 	return nil
 }
 
-// fetch adds the records of a head from one on.
+// fetch adds the records of a head, starting at index from.
 func (n *Cosigner) fetch(ctx context.Context, member string, head seal.Head, from int64, add func([]byte) error) error {
 	for from < head.Size {
 		var a recordsAnswer
@@ -299,7 +306,7 @@ func (n *Cosigner) fetch(ctx context.Context, member string, head seal.Head, fro
 			return errOfOther{errors.New("it sent fewer records than were requested")}
 		}
 		if from < head.Size && member == head.Log.Member {
-			n.heard(member) // years of records take their time
+			n.heard(member) // copying years of records takes a while
 		}
 	}
 	return nil

@@ -16,17 +16,19 @@ import (
 )
 
 const (
-	// assignmentsMax bounds the decisions that wait for the event log. A witness that catches up gets thousands at once.
+	// maxPendingAssignments bounds the decisions that wait for the event log. A witness that catches up gets thousands
+	// at once.
 	assignmentsMax = 100_000
-	// assignmentsPause is the time from a write that has failed to the next.
+	// assignmentsRetryDelay is the delay after a failed write.
 	assignmentsPause = time.Second
-	// bySnapshot is the change of an assignment that came with a snapshot of Raft's state.
+	// bySnapshot is the "change" of an assignment that arrived in a Raft snapshot.
 	bySnapshot = "snapshot"
 )
 
-// Assignments is the witness's record of who may run each guest. It has no part in any guest, so its word is impartial. Raft never waits for it.
+// Assignments logs, on a witness, who may run each guest. A witness runs no guests, so its record is impartial. Raft
+// never waits for it.
 type Assignments struct {
-	cluster string // its ID: entries of another one have the same numbers
+	cluster string // cluster ID; another cluster reuses the same indexes
 	log     *zap.Logger
 	more    chan struct{}
 
@@ -34,12 +36,12 @@ type Assignments struct {
 	waiting []audit.Event
 }
 
-// NewAssignments makes the record of a cluster's witness.
+// NewAssignments returns the assignment recorder for a cluster's witness.
 func NewAssignments(cluster string, log *zap.Logger) *Assignments {
 	return &Assignments{cluster: cluster, log: log, more: make(chan struct{}, 1)}
 }
 
-// Take takes a decision that Raft has applied. It does not block.
+// Add queues a decision that Raft has applied. It does not block.
 func (r *Assignments) Take(d consensus.Decision) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,8 +81,8 @@ func (r *Assignments) event(d *consensus.Decision) audit.Event {
 	return audit.Event{Time: time.Now(), Kind: audit.Assignment, Guest: cmp.Or(d.Is.Guest, d.Was.Guest), Term: uint64(d.Is.Term), Actor: "daemon", Detail: detail}
 }
 
-// Run writes decisions until ctx ends. It leaves out those that the log has already. What is left at the end comes again at the next start,
-// from Raft's log.
+// Run writes decisions until ctx ends, skipping those already in the log. Any that remain are replayed from Raft's log
+// at the next start.
 func (r *Assignments) Run(ctx context.Context, to *audit.Log, history *audit.History) {
 	through, _ := r.newest(ctx, history, "")
 	for {
@@ -96,7 +98,7 @@ func (r *Assignments) Run(ctx context.Context, to *audit.Log, history *audit.His
 		for _, e := range events {
 			index, _ := e.Detail["index"].(uint64)
 			known := index <= through
-			if e.Detail["change"] == bySnapshot { // it has all guests under one number, and most of them as they were
+			if e.Detail["change"] == bySnapshot { // a snapshot has all guests under one index, most of them unchanged
 				newest, term := r.newest(ctx, history, e.Guest)
 				known = newest >= index || newest > 0 && term == e.Term
 			}
@@ -107,7 +109,7 @@ func (r *Assignments) Run(ctx context.Context, to *audit.Log, history *audit.His
 	}
 }
 
-// write waits for a log that can't be written. It returns false if ctx has ended first.
+// write retries while the log is unwritable. It returns false if ctx ends first.
 func (r *Assignments) write(ctx context.Context, to *audit.Log, e audit.Event) bool {
 	for {
 		err := to.Append(ctx, e)
@@ -126,7 +128,8 @@ func (r *Assignments) write(ctx context.Context, to *audit.Log, e audit.Event) b
 	}
 }
 
-// newest is the entry and the term of the last record of a guest, or of any; 0: there is none that can be read.
+// newest returns the Raft index and term of the last record of a guest, or of any guest if guest is "". It returns
+// zeros if none is readable.
 func (r *Assignments) newest(ctx context.Context, history *audit.History, guest string) (index, term uint64) {
 	for e, err := range history.Events(ctx, audit.Query{Filter: audit.Filter{Guest: guest, Kinds: []audit.Kind{audit.Assignment}}, Newest: 1}) {
 		if n, is := e.Detail["index"].(float64); is && e.Detail["cluster"] == r.cluster {

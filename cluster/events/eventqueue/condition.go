@@ -11,29 +11,30 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// damageStays is how long people are told that a line of the event log is not as it was written. The event that says so stays.
+// damageAlarmDuration is how long a modified line of the event log raises an alarm. The event that reports it is
+// permanent.
 const damageStays = 24 * time.Hour
 
-// Condition finds out what is wrong with the event log itself.
+// Condition detects problems with the event log itself.
 type Condition struct {
 	path    string
 	events  *audit.Log
 	records *Recorder
-	damaged atomic.Pointer[damage] // nil: none is known
+	damaged atomic.Pointer[damage] // nil if none is known
 }
 
-// damage is what is wrong with the event log's lines, and when that was found.
+// damage describes modified lines of the event log, and when they were found.
 type damage struct {
 	what  string
 	found time.Time
 }
 
-// NewCondition makes a Condition of the event log at path. records gets an event for each damage.
+// NewCondition returns a Condition for the event log at path. Each damage is logged through records.
 func NewCondition(path string, events *audit.Log, records *Recorder) *Condition {
 	return &Condition{path: path, events: events, records: records}
 }
 
-// Tend keeps the indexes of the event log until ctx ends. That reads each line once, and finds those that somebody has changed.
+// Tend maintains the event log's indexes until ctx ends. That reads each line once, and detects modified ones.
 func (c *Condition) Tend(ctx context.Context, history *audit.History) { history.Tend(ctx, c.isDamaged) }
 
 func (c *Condition) isDamaged(what string, found time.Time) {
@@ -41,11 +42,11 @@ func (c *Condition) isDamaged(what string, found time.Time) {
 	c.records.Note(audit.Fault, "", 0, map[string]any{"reason": "the event log was changed, or its disk has damaged it", "where": what})
 }
 
-// Troubles returns what is wrong with the event log now and what to do about it, for people.
+// Troubles returns the event log's current problems, with remedies.
 func (c *Condition) Troubles(ctx context.Context) (seen []alarms.Trouble) {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	_ = c.events.Check(ctx) // it remembers why not
+	_ = c.events.Check(ctx) // Unwritable returns the error below
 	add := func(code, subject, format string, a ...any) {
 		seen = append(seen, alarms.Trouble{Code: code, Subject: subject, Text: fmt.Sprintf(format, a...)})
 	}

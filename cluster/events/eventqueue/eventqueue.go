@@ -1,7 +1,7 @@
-// Package eventqueue writes into the event log what a daemon notes beside its work. Nobody waits for that: while the log can't be written the
-// events wait in memory, in their order.
+// Package eventqueue writes a daemon's events to the event log asynchronously. Callers never block: while the log is
+// unwritable, events wait in memory, in order.
 //
-// What may happen only once it is recorded, as an operator's order, goes to audit.Log.Append instead.
+// An action that must be logged before it happens, such as an operation, uses audit.Log.Append instead.
 package eventqueue
 
 import (
@@ -16,38 +16,38 @@ import (
 )
 
 const (
-	// settleEvery is how often sums of repeated events are looked for that are due.
+	// summarizeInterval is how often summaries of repeated events are written if they are due.
 	settleEvery = 10 * time.Second
 	// writeTimeout bounds the wait for one event to be written.
 	writeTimeout = 5 * time.Second
-	// queueMax bounds the events that were noted and not taken yet.
+	// maxQueued bounds the events that Run has not received yet.
 	queueMax = 1024
-	// lateMax bounds the events that wait for a log that can't be written. The newest are kept.
+	// maxBacklog bounds the events that wait for an unwritable log. The newest are kept.
 	lateMax = 1000
 )
 
-// Recorder takes events, from the start of the daemon on, and writes them while Run does.
+// Recorder accepts events from the daemon's start, and writes them while Run is running.
 type Recorder struct {
 	log   *zap.Logger
 	queue chan audit.Event
 }
 
-// New makes a recorder. log is told of events that get lost.
+// New returns a Recorder that reports lost events to log.
 func New(log *zap.Logger) *Recorder {
 	return &Recorder{log: log, queue: make(chan audit.Event, queueMax)}
 }
 
-// Note records something that the daemon has seen or done by itself. It does not block.
+// Note records an event with the daemon as its actor. It does not block.
 func (r *Recorder) Note(kind audit.Kind, guest string, term raftstate.Term, detail map[string]any) {
 	r.Add(audit.Event{Time: time.Now(), Kind: kind, Guest: guest, Term: uint64(term), Actor: "daemon", Detail: detail})
 }
 
-// TurnedAway records that somebody's request was refused for want of a right to it. It does not block.
+// AccessDenied records that a request was refused for lack of permission. It does not block.
 func (r *Recorder) TurnedAway(actor string, detail map[string]any) {
 	r.Add(audit.Event{Time: time.Now(), Kind: audit.Access, Actor: actor, Detail: detail})
 }
 
-// Add records an event of anybody. It does not block.
+// Add records an event with any actor. It does not block.
 func (r *Recorder) Add(e audit.Event) {
 	select {
 	case r.queue <- e:
@@ -56,7 +56,7 @@ func (r *Recorder) Add(e audit.Event) {
 	}
 }
 
-// Run writes events until ctx ends, and then those that were noted by that time. late are events from before, which come first.
+// Run writes events until ctx ends, and then drains the queue. late holds earlier events, which are written first.
 func (r *Recorder) Run(ctx context.Context, to *audit.Log, late []audit.Event) {
 	write := func() {
 		for len(late) > 0 {

@@ -25,7 +25,7 @@ func (h *History) open(c Copy) *audit.History {
 	return h.copies[c.Path]
 }
 
-// addCopies gives each stream its copy to fall back on, and adds a stream for each log that no member writes any more.
+// addCopies gives each stream its copy as a fallback, and adds a stream for each log that is no longer written.
 func (h *History) addCopies(ctx context.Context, streams []*stream, copies []Copy) []*stream {
 	members, later := len(streams), slices.Clone(copies)
 	if !slices.ContainsFunc(copies, func(c Copy) bool { return c.Member == h.p.Self && c.Current }) { // its own log is not sealed yet
@@ -37,7 +37,7 @@ func (h *History) addCopies(ctx context.Context, streams []*stream, copies []Cop
 			streams[i].copy, streams[i].ask = log, withTrimmed(streams[i].ask, log)
 			continue
 		}
-		// A log that was begun anew repeats lines of the one before.
+		// A restarted log repeats lines of its predecessor.
 		head, _, err := log.Head(ctx)
 		unique := []span{{max(1, log.Oldest()), head}}
 		for _, other := range later {
@@ -58,7 +58,8 @@ func (h *History) addCopies(ctx context.Context, streams []*stream, copies []Cop
 // pager returns the next page of a log.
 type pager func(context.Context, question) (page, error)
 
-// withTrimmed puts the lines that a member has deleted from the start of its log, and that the sealed copy still has, before its own.
+// withTrimmed puts the lines that a member has deleted from the start of its log, and that the sealed copy still has,
+// before its own.
 func withTrimmed(live pager, sealed *audit.History) pager {
 	return func(ctx context.Context, q question) (page, error) {
 		p, err := live(ctx, q)

@@ -1,10 +1,11 @@
-// Package history makes one history of the event logs of all members, when somebody asks for it. There is no common log: that would need a
-// majority before each record, and a takeover must not wait.
+// Package history merges the event logs of all members on demand. There is no shared log, because that would need a
+// quorum for each record, and a failover must not wait.
 //
-// A member that is away, and a log that no member writes any more, are read from this member's copies.
+// The log of an unreachable member, and a log that is no longer written, are read from this member's copies.
 //
-// Invariants. The lines are those of the logs, byte for byte, and those of one log keep their order, whatever its clock did. Nothing is left out
-// in silence: of each log the answer says how far it was read, or why it was not. Memory does not grow with the logs.
+// Invariants: Lines are returned byte for byte, and the lines of one log keep their order, whatever its clock did.
+// Nothing is omitted silently: for each log the result states how far it was read, or why it was not. Memory use does
+// not grow with the logs.
 package history
 
 import (
@@ -26,21 +27,22 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Call is the name of the question for a page of a member's event log.
+// Call is the name of the RPC that returns a page of a member's event log.
 const Call = "events"
 
 const (
-	// askTime is how long a member may take for a page. It may have to make the index of its log first.
+	// pageTimeout is how long a member may take for a page. It may have to index its log first.
 	askTime = 30 * time.Second
-	// doubts is how often in that time the asker looks whether the member is still there: people ask for events right after a host is lost.
+	// livenessChecks is how often during that time the caller checks that the member is still alive. Events are often
+	// queried right after a host is lost.
 	doubts = 15
 )
 
-// Member is another one.
+// Member is another member.
 type Member struct {
 	Name   string
-	Alive  bool // as far as gossip knows. Whoever asks one that is not waits, and hears nothing
-	Silent bool // it has not answered other questions lately
+	Alive  bool // according to gossip; a call to a dead member would only time out
+	Silent bool // it has not responded to other calls recently
 }
 
 // Deps holds the dependencies that the daemon provides.
@@ -63,12 +65,11 @@ type History struct {
 	shared map[[2]string]overlap     // by the names of two copies
 }
 
-// New makes a History.
 func New(p Deps) *History {
 	return &History{p: p, copies: map[string]*audit.History{}, shared: map[[2]string]overlap{}}
 }
 
-// Answer tells another member a page of this one's log.
+// Answer handles Call.
 func (h *History) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q question
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -80,44 +81,44 @@ func (h *History) Answer(ctx context.Context, _ pki.Peer, body []byte) (any, err
 	return read(ctx, h.p.Own, q)
 }
 
-// NewestMax bounds Query.Newest.
+// MaxNewest bounds Query.Newest.
 const NewestMax = 1 << 31
 
-// Query asks for a history.
+// Query selects events from the members' logs.
 type Query struct {
 	Selection
-	Member string // only its log; "": all
-	// After is where the asker has got to in each log. Newest does not apply to a log that it names.
+	Member string // only this member's logs; "" means all
+	// After is the caller's position in each log. Newest does not apply to a log that it names.
 	After map[string]uint64
-	// Reviewed has for each log the last line that is not wanted.
+	// Reviewed holds, for each log, the last line to exclude.
 	Reviewed map[string]review.Line
-	Before   map[string]uint64 // for each log, the first line that is not wanted any more
-	Newest   int               // at most so many, the newest; 0: all
-	// Patience is how long a member may take for a page before its copy is read; 0: askTime.
+	Before   map[string]uint64 // for each log, the exclusive upper bound
+	Newest   int               // at most this many, the newest; 0 means all
+	// Timeout is how long a member may take for a page before its copy is read instead. 0 means pageTimeout.
 	Patience time.Duration
 }
 
-// Log says what a history has of one log.
+// Log describes which part of one log a result covers.
 type Log struct {
 	Name string
-	// Through is the newest line that was looked at, and Hash its hash if that is the end of the log.
+	// Through is the newest line that was examined, and Hash its hash if that is the end of the log.
 	Through uint64
 	Hash    string
-	// First is the oldest line in the history, or else Through + 1: what comes before it is on the next page.
+	// First is the oldest line in the result, or Through+1 if there is none. Earlier lines are on the next page.
 	First uint64
-	// Missing says why the history lacks all of the log, or what follows Through; "": it does not.
+	// Missing is why the result lacks the whole log, or what follows Through. It is empty if nothing is missing.
 	Missing string
-	// Copied says that the member was not heard, and that its events are from this one's copy.
+	// Copied is true if the member did not respond, and its events are from this member's copy.
 	Copied bool
 }
 
-// End is what there is to say after the last line of a history.
+// End is the summary that follows the last line of a result.
 type End struct {
 	Logs  []Log
-	Older bool // Newest has left events out
+	Older bool // Newest has cut off older events
 }
 
-// Open asks all logs for their first pages. Its error says that the query can't be answered at all.
+// Open fetches the first page of every log. It returns an error only if the query cannot be answered at all.
 func (h *History) Open(ctx context.Context, q Query) (*Reader, error) {
 	if _, err := q.sieve(); err != nil {
 		return nil, fmt.Errorf("%w: %w", errdefs.ErrRefused, err)
@@ -150,7 +151,7 @@ func (h *History) Open(ctx context.Context, q Query) (*Reader, error) {
 	return r, ctx.Err()
 }
 
-// streams are those of all logs of a member, or of all members, by name.
+// streams returns the streams of a member's logs, or of all logs if member is "", sorted by name.
 func (h *History) streams(ctx context.Context, member string, patience time.Duration) []*stream {
 	all := []*stream{{Log: Log{Name: h.p.Self}, member: h.p.Self, ask: func(ctx context.Context, q question) (page, error) { return read(ctx, h.p.Own, q) }}}
 	for _, m := range h.p.Others() {
@@ -193,7 +194,8 @@ func (h *History) ask(ctx context.Context, m Member, q question, patience time.D
 	return p, nil
 }
 
-// Lines finds the lines that a reviewer has come to, by their numbers. Without any they are the newest ones of all logs that can be read.
+// Lines returns the lines that a reviewer has reached, given their sequence numbers by log. If numbers is empty, it
+// returns the newest line of every readable log.
 func (h *History) Lines(ctx context.Context, numbers map[string]uint64) (map[string]review.Line, error) {
 	streams, found := h.streams(ctx, "", askTime), map[string]review.Line{}
 	for name := range numbers {

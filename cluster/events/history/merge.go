@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// skew is by how much the clocks of members may differ before the terms of a guest stop putting its events right.
+	// maxClockSkew is the time difference up to which a guest's events are ordered by term instead of by time.
 	skew = 30 * time.Second
-	// toldMax bounds the changed lines that one history names.
+	// maxReportedDamages bounds the modified lines that one result reports.
 	toldMax = 10000
 )
 
@@ -22,14 +22,14 @@ type stream struct {
 	Log
 	member string // whose log it is
 	ask    pager
-	copy   *audit.History // for when the member does not answer; nil: there is none
+	copy   *audit.History // fallback if the member does not respond; may be nil
 	q      question
 	page   page
 
-	line    []byte // the next one; nil: there is none
+	line    []byte // the next line, or nil
 	event   audit.Event
-	damaged []string // not told yet
-	foreign bool     // it was told that a line names another member
+	damaged []string // not reported yet
+	foreign bool     // a line that names another member was already reported
 }
 
 func (s *stream) begin(ctx context.Context) {
@@ -53,7 +53,7 @@ func (s *stream) begin(ctx context.Context) {
 	s.advance(ctx)
 }
 
-// advance takes the next line. Another member's page is checked like a file of unknown origin.
+// advance moves to the next line. Another member's page is validated as untrusted input.
 func (s *stream) advance(ctx context.Context) {
 	s.line = nil
 	if len(s.page.Lines) == 0 && s.page.More {
@@ -87,7 +87,8 @@ func (s *stream) breakOff(why string) {
 	s.page, s.Through, s.Hash, s.Missing = page{}, s.q.After, "", why
 }
 
-// precedes says which of the next events of two logs comes first: the earlier one, but of one guest the one of the lower term.
+// precedes reports whether a comes before b. Events are ordered by time, except that those of one guest within
+// maxClockSkew are ordered by term.
 func precedes(a, b *audit.Event) bool {
 	if a.Guest == b.Guest && a.Term != b.Term && a.Term != 0 && b.Term != 0 && a.Time.Sub(b.Time).Abs() < skew {
 		return a.Term < b.Term
@@ -95,16 +96,16 @@ func precedes(a, b *audit.Event) bool {
 	return a.Time.Before(b.Time)
 }
 
-// Reader is one history.
+// Reader reads the merged result of a query.
 type Reader struct {
 	streams []*stream
-	skip    int // so many of the oldest lines are beyond the number that is wanted
+	skip    int // oldest lines to drop because they exceed Query.Newest
 	older   bool
-	told    map[string]bool // changed lines; two pages may name the same
+	told    map[string]bool // modified lines; two pages may report the same one
 }
 
-// Each hands on the lines, oldest first, until one of the two functions returns false. damaged hears of lines that were changed in a log, and are
-// left out.
+// Each calls line for each line, oldest first, and damaged for each modified line, which is omitted. It stops when
+// either returns false.
 func (r *Reader) Each(ctx context.Context, line func([]byte) bool, damaged func(string) bool) bool {
 	for ctx.Err() == nil {
 		var next *stream
@@ -133,8 +134,8 @@ func (r *Reader) Each(ctx context.Context, line func([]byte) bool, damaged func(
 	return false
 }
 
-// repeats reports whether another log of the same member is about to give the same line. That happens while a new log is not copied yet, and after
-// somebody has put missing lines back.
+// repeats reports whether another log of the same member is about to yield the same line. That happens while a new log
+// is not copied yet, and after missing lines were restored.
 func (r *Reader) repeats(s *stream) bool {
 	return slices.ContainsFunc(r.streams, func(o *stream) bool { return o != s && o.member == s.member && bytes.Equal(o.line, s.line) })
 }
@@ -151,7 +152,7 @@ func (r *Reader) tell(s *stream, damaged func(string) bool) bool {
 	return true
 }
 
-// End says what the history has of each log, once Each has come to its end.
+// End returns the summary for each log. Call it after Each has finished.
 func (r *Reader) End() End {
 	end := End{Older: r.older}
 	for _, s := range r.streams {

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// pageBytes is about how much of a log one answer has, and pageDamages how many changed lines it names.
+	// pageBytes is the approximate size of a page, and maxPageDamages the number of modified lines that it reports.
 	pageBytes   = 2 << 20
 	pageDamages = 100
 )
 
-// Selection says which events are wanted. Its zero value is for all.
+// Selection filters events. Its zero value selects all.
 type Selection struct {
 	Guest string       `json:"guest,omitempty"`
 	Actor string       `json:"actor,omitempty"`
@@ -31,45 +31,47 @@ type Selection struct {
 	Until time.Time    `json:"until,omitzero"`
 	Topic string       `json:"topic,omitempty"` // of eventtext.Topics
 	Order string       `json:"order,omitempty"` // an order_id
-	// Evidence, in place of a topic, leaves out what the evidence for Guest has no use for. Version 0.3.0 ignores it.
+	// Evidence, instead of a topic, omits events that the evidence report for Guest does not need. Version 0.3.0
+	// ignores it.
 	Evidence bool `json:"evidence,omitempty"`
 	// Incidents does the same for incidents. Version 0.4.0 ignores it.
 	Incidents bool `json:"incidents,omitempty"`
 }
 
-// question asks one log for its next page.
+// pageRequest asks one log for its next page.
 type question struct {
 	Selection
 	After uint64 `json:"after,omitempty"`
-	// AfterHash, if given, is that of the line After. A log that does not have that line is read from its beginning.
+	// AfterHash, if set, is the hash of line After. A log that lacks that line is read from its start.
 	AfterHash string `json:"after_hash,omitempty"`
 	Before    uint64 `json:"before,omitempty"`
-	Newest    int    `json:"newest,omitempty"` // 0: all
+	Newest    int    `json:"newest,omitempty"` // 0 means all
 
-	// These are for copies on this machine.
-	lags bool   // the asker may have seen more of the log than the copy has
-	only []span // the lines that no other log has; nil: all
+	// These apply only to local copies.
+	lags bool   // the caller may have seen more of the log than the copy has
+	only []span // the lines that no other log has; nil means all
 }
 
-// page is the oldest part of what a question asks for.
+// page is the oldest part of a request's result.
 type page struct {
 	Lines   [][]byte `json:"lines,omitempty"` // as they are in the log
 	Damaged []string `json:"damaged,omitempty"`
 	More    bool     `json:"more,omitempty"`
-	// Count is how many lines there are on all pages, and Older says that more would be without Newest. Both only with Newest.
+	// Count is the number of lines on all pages, and Older is true if Newest has cut off more. Both are set only with
+	// Newest.
 	Count int  `json:"count,omitempty"`
 	Older bool `json:"older,omitempty"`
-	// Through is the newest line that counts for the question, and Hash its hash if that is the end of the log.
+	// Through is the newest line that the request covers, and Hash its hash if that is the end of the log.
 	Through uint64 `json:"through"`
 	Hash    string `json:"hash,omitempty"`
-	// Oldest is the first line that the log still has; 0: unknown.
+	// Oldest is the first line that the log still has, or 0 if unknown.
 	Oldest uint64 `json:"oldest,omitempty"`
 }
 
-// sieve is a selection as a log takes it.
+// compiledSelection is a Selection as an audit.Query.
 type sieve struct {
 	query audit.Query
-	none  bool // no event can fit
+	none  bool // no event can match
 }
 
 func (s *Selection) sieve() (sieve, error) {
@@ -95,7 +97,7 @@ func (s *Selection) sieve() (sieve, error) {
 	return v, nil
 }
 
-// read answers a question from a log on this machine.
+// read serves a request from a local log.
 func read(ctx context.Context, log *audit.History, q question) (p page, err error) {
 	v, err := q.sieve()
 	if err != nil {
@@ -108,7 +110,7 @@ func read(ctx context.Context, log *audit.History, q question) (p page, err erro
 		return page{Through: q.After}, nil
 	}
 	if q.After > p.Through || q.AfterHash != "" && hashOf(ctx, log, q.After) != q.AfterHash {
-		q.After = 0 // the log has begun anew
+		q.After = 0 // the log was restarted
 	}
 	p.Oldest = log.Oldest()
 	if q.Before != 0 && q.Before <= p.Through {
@@ -134,7 +136,7 @@ func read(ctx context.Context, log *audit.History, q question) (p page, err erro
 	return p, err
 }
 
-// linesIn runs a query on each span of a log; nil: on all of it.
+// linesIn runs a query on each span of a log, or on all of it if spans is nil.
 func linesIn(ctx context.Context, log *audit.History, q audit.Query, spans []span) iter.Seq2[[]byte, error] {
 	if spans == nil {
 		return log.Lines(ctx, q)
@@ -175,7 +177,7 @@ func (p *page) fill(lines iter.Seq2[[]byte, error]) error {
 	return nil
 }
 
-// newest are the numbers of the last n lines.
+// newest returns the sequence numbers of the last n lines.
 func newest(lines iter.Seq2[[]byte, error], n int) (numbers []uint64, _ error) {
 	for line, err := range lines {
 		if err == nil {
@@ -187,14 +189,14 @@ func newest(lines iter.Seq2[[]byte, error], n int) (numbers []uint64, _ error) {
 	return numbers[max(0, len(numbers)-n):], nil
 }
 
-// number is that of a line of a log; 0: it has none.
+// seqOf returns a line's sequence number, or 0 if it has none.
 func number(line []byte) uint64 {
 	digits, _, _ := bytes.Cut(bytes.TrimPrefix(line, []byte(`{"seq":`)), []byte(","))
 	n, _ := strconv.ParseUint(string(digits), 10, 64)
 	return n
 }
 
-// hashOf is the hash of a line; "": the log does not have it whole.
+// hashOf returns the hash of a line, or "" if the log lacks it or it is damaged.
 func hashOf(ctx context.Context, log *audit.History, seq uint64) string {
 	for e, err := range log.Events(ctx, audit.Query{After: seq - 1, Before: seq + 1}) {
 		if err == nil {

@@ -1,4 +1,4 @@
-// Package review knows how far somebody has reviewed the events, and when the next review is due. It is pure.
+// Package review tracks how far the event logs have been reviewed, and when the next review is due. It is pure.
 package review
 
 import (
@@ -17,32 +17,32 @@ const (
 )
 
 const (
-	// Every is the time from one review to the next, until a reviewer names another.
+	// DefaultInterval is the time between reviews, until a reviewer sets another.
 	Every = 30 * 24 * time.Hour
-	// EveryMax bounds that time.
+	// MaxInterval bounds the time between reviews.
 	EveryMax = 3660 * 24 * time.Hour
-	// NoteMax bounds what a reviewer may note, in bytes.
+	// MaxNoteBytes limits a reviewer's note.
 	NoteMax = 1000
 )
 
-// Review is the last one.
+// Review is the record of the last review.
 type Review struct {
 	By   string    `json:"by"`
 	At   time.Time `json:"at"`
 	Note string    `json:"note,omitempty"`
-	// EverySeconds is how long after it the next one is due; 0: never.
+	// EverySeconds is the time until the next review is due. 0 means never.
 	EverySeconds int64 `json:"every_seconds,omitempty"`
 	// Through is how far each log has been reviewed, by its name.
 	Through map[string]Line `json:"through"`
 }
 
-// Line is one of a log. Its hash tells it from the line of that number in a log that has begun anew.
+// Line identifies a line of a log. Its hash distinguishes it from the line with that number in a restarted log.
 type Line struct {
 	Seq  uint64 `json:"seq"`
 	Hash string `json:"hash"`
 }
 
-// Of reads the stored document; nil: there has been no review.
+// Of parses the stored document. It returns nil if there has been no review.
 func Of(d docstore.Document) *Review {
 	var r Review
 	if json.Unmarshal(d.Body, &r) != nil || r.At.IsZero() || r.EverySeconds < 0 || r.EverySeconds > int64(EveryMax.Seconds()) {
@@ -51,7 +51,7 @@ func Of(d docstore.Document) *Review {
 	return &r
 }
 
-// Due is when the next review is due; zero: never. Nothing is due before the first one.
+// Due returns when the next review is due, or zero for never. Nothing is due before the first review.
 func (r *Review) Due() time.Time {
 	if r == nil || r.EverySeconds == 0 {
 		return time.Time{}
@@ -59,8 +59,8 @@ func (r *Review) Due() time.Time {
 	return r.At.Add(time.Duration(r.EverySeconds) * time.Second)
 }
 
-// Next is the review that follows this one, which may be nil. every is the reviewer's, in seconds: 0 keeps what was, and below 0 is never. A
-// log that through does not name stays reviewed as far as it was.
+// Next returns the review that follows r, which may be nil. every is the new interval in seconds: 0 keeps the current
+// one, and a negative value means never. A log that through does not name keeps its reviewed position.
 func (r *Review) Next(by, note string, at time.Time, every int64, through map[string]Line) (Review, error) {
 	next := Review{By: by, At: at.UTC(), Note: note, EverySeconds: max(every, 0), Through: map[string]Line{}}
 	switch {
