@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// lasting is how far apart the effects of a failing part, or the crashes of a guest, may be.
+	// recurrenceWindow is how far apart the effects of a failing component, or the crashes of a guest, may be in one
+	// incident.
 	lasting = time.Hour
-	// flaps incidents of one host and cause within lasting make the last one recurring.
+	// recurrenceThreshold incidents with the same host and cause within recurrenceWindow make the last one recurring.
 	flaps = 3
 	// maxRepeats bounds the crashes and repairs of one guest in a timeline.
 	maxRepeats = 3
 )
 
-// group has the records of one incident, oldest first.
+// group holds the records of one incident, oldest first.
 type group struct {
 	records []*Record
 	moved   map[string]bool // guests whose roles have changed
@@ -43,7 +44,8 @@ func Build(records []Record) []Incident {
 	return all
 }
 
-// groups does not depend on the diagnosis, so an incident keeps its ID when its cause becomes known.
+// groups partitions the records into incidents. It does not depend on the diagnosis, so an incident keeps its ID when
+// its cause becomes known.
 func (x *index) groups() (all []*group) {
 	latest, byReturn, byHost := map[key]*group{}, map[*Record]*group{}, map[string][]*group{}
 	var lost []*Record
@@ -98,7 +100,8 @@ func addLostReplicas(byHost map[string][]*group, lost []*Record) {
 	}
 }
 
-// takes reports whether a record continues a group. A guest that leaves a host for the second time has met another fault.
+// accepts reports whether a record continues a group. If a guest leaves a host for the second time, that is another
+// fault.
 func (g *group) takes(r *Record, window time.Duration) bool {
 	if g == nil || r.Effect.changesRoles() && g.moved[r.Guest] {
 		return false
@@ -106,7 +109,7 @@ func (g *group) takes(r *Record, window time.Duration) bool {
 	return cmp.Or(r.First, r.At()).Sub(g.records[len(g.records)-1].At()) <= window
 }
 
-// id is that of an incident that begins with this record.
+// id returns the ID of an incident that begins with this record.
 func (r *Record) id() string {
 	k := r.identity()
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%s %d %d", k.name, k.term, r.At().Unix())))
@@ -230,7 +233,8 @@ func (x *index) addRecovery(i *Incident, g *group) {
 	}
 }
 
-// addAcknowledgements also finds those from before a late log gave the incident an earlier first record.
+// addAcknowledgements also finds acknowledgements under an older ID, from before a late log gave the incident an
+// earlier first record.
 func (x *index) addAcknowledgements(i *Incident, g *group) {
 	for _, r := range g.records {
 		for _, ack := range x.by[key{MarkAcknowledged, r.id(), 0}] {

@@ -13,9 +13,9 @@ import (
 const (
 	// clockError is how far the clocks of two members may differ before a stall is no longer matched with a failover.
 	clockError = 2 * time.Second
-	// fenceWithin is how long after a failover a fencing belongs to it.
+	// fenceWindow is how long after a failover a fencing is attributed to it.
 	fenceWithin = 10 * time.Minute
-	// notablePressure and notableLatencyMS are the least that an explanation mentions.
+	// notablePressure and notableLatencyMS are the lowest values that an explanation mentions.
 	notablePressure, notableLatencyMS = 20, 100
 )
 
@@ -31,7 +31,7 @@ func (d *diagnosis) rank() int { return map[Cause]int{Unknown: -2, Unreachable: 
 // reportedCauses maps the codes that hosts report. Any other is a HostFault.
 var reportedCauses = map[raftstate.Cause]Cause{raftstate.CauseNetwork: Network, raftstate.CauseStall: Stall, raftstate.CauseMemory: Memory, raftstate.CauseDisk: Disk}
 
-// ownCause is what a record says by itself.
+// ownCause returns the cause that the record alone shows.
 func (r *Record) ownCause() Cause {
 	switch {
 	case r.Mark == MarkCrash:
@@ -46,7 +46,7 @@ func (r *Record) ownCause() Cause {
 	return cmp.Or(reportedCauses[cmp.Or(r.Cause, CauseOfText(r.Reason))], HostFault)
 }
 
-// advice has the title and the action for each cause. HOST and GUEST stand for the names.
+// advice holds the title and the action for each cause. HOST and GUEST are placeholders.
 var advice = map[Cause][2]string{
 	Unknown:     {"Host HOST stopped running a guest", "Check that HOST is up and reachable. If the cause stays unknown, create a support bundle."},
 	Unreachable: {"Host HOST failed", "Check the power and network of HOST and bring it back. Protection then resumes automatically."},
@@ -79,7 +79,7 @@ func (x *index) diagnose(r *Record) diagnosis {
 	return d
 }
 
-// investigate finds out why a host lost a guest without giving a reason.
+// investigate determines why a host lost a guest without reporting a reason.
 func (x *index) investigate(r *Record) (d diagnosis) {
 	host, at := r.host(), r.At()
 	clue := func(c *Record, text string) *Record {
@@ -132,7 +132,8 @@ func (x *index) investigate(r *Record) (d diagnosis) {
 	return d
 }
 
-// stallBefore returns the stall of the old primary that explains a failover, or else whether it is known to have run all the time.
+// stallBefore returns the stall of the old primary that explains a failover, or else whether it is known to have run
+// all the time.
 func (x *index) stallBefore(r *Record) (stall time.Duration, ran bool) {
 	loser := x.about(markLoser, r)
 	if loser == nil {
@@ -151,7 +152,8 @@ func (x *index) stallBefore(r *Record) (stall time.Duration, ran bool) {
 	return stall, false
 }
 
-// peakAround returns the highest values, and all retransmissions, of the samples that cover a moment or are next to it.
+// peakAround returns the highest values, and the total retransmissions, of the samples that cover or adjoin a point in
+// time.
 func peakAround(samples []Sample, at time.Time) (p Sample) {
 	for n, s := range samples {
 		if at.Sub(s.At) > SampleEvery || n > 0 && samples[n-1].At.Sub(at) > SampleEvery {
@@ -165,7 +167,7 @@ func peakAround(samples []Sample, at time.Time) (p Sample) {
 	return p
 }
 
-// notable is a sentence about unusual measurements, or "".
+// notable returns a sentence about unusual measurements, or "".
 func notable(host string, p Sample) string {
 	var found []string
 	add := func(value, least int64, format string) {

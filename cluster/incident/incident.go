@@ -1,7 +1,8 @@
 // Package incident groups what one fault caused, and finds its cause in the event logs of all members.
 //
-// Incidents have no store of their own. A Tracker decides which of Raft's decisions a member records, and Build makes the same incidents of
-// the same events, in whatever order they were read. A cause is named only if a record shows it. The package does no I/O and has no clock.
+// Incidents have no store of their own. A Tracker decides which of Raft's decisions a member records, and Build makes
+// the same incidents of the same events, in whatever order they were read. A cause is named only if a record shows it.
+// The package does no I/O and has no clock.
 package incident
 
 import (
@@ -19,7 +20,7 @@ type Cause string
 // The causes.
 const (
 	Unknown     Cause = "unknown"
-	Unreachable Cause = "host-unreachable" // the host stopped responding, and has not said why
+	Unreachable Cause = "host-unreachable" // the host stopped responding, for an unknown reason
 	HostDown    Cause = "host-down"        // its daemon and its guests ended without a shutdown
 	HostFault   Cause = "host-fault"       // it reported a fault of another kind
 	Process     Cause = "process-exit"
@@ -62,7 +63,7 @@ type Incident struct {
 	// Pending are the guests that have not recovered yet. RecoveredAt is when the last one did, if that is known.
 	Pending     []string  `json:"pending,omitempty"`
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
-	// Recurring says that the fault keeps coming back, so that its notifications are batched.
+	// Recurring is true if the fault keeps coming back. Its notifications are then batched.
 	Recurring    bool                    `json:"recurring,omitempty"`
 	Acknowledged *alarms.Acknowledgement `json:"acknowledged,omitempty"`
 
@@ -77,11 +78,11 @@ type Effect struct {
 	Outcome Outcome        `json:"outcome"`
 	At      time.Time      `json:"at"`
 	Host    string         `json:"host"`           // where it ran afterwards
-	Term    raftstate.Term `json:"term,omitempty"` // that the change began
+	Term    raftstate.Term `json:"term,omitempty"` // the term that the change started
 	Cause   Cause          `json:"cause"`
 	Count   int            `json:"count"` // of crashes or repairs
 	PauseUS int64          `json:"pause_us,omitempty"`
-	// LossPossible says that acknowledged writes may be missing.
+	// LossPossible is true if acknowledged writes may be missing.
 	LossPossible bool `json:"loss_possible,omitempty"`
 }
 
@@ -91,10 +92,10 @@ type Step struct {
 	Text string    `json:"text"`
 }
 
-// Open reports that some guest has not recovered yet.
+// Open reports whether some guest has not recovered yet.
 func (i Incident) Open() bool { return len(i.Pending) > 0 }
 
-// Brief leaves out the timeline and the measurements.
+// Brief returns the incident without its timeline and measurements.
 func (i Incident) Brief() Incident {
 	i.Timeline, i.Measurements = nil, nil
 	return i
@@ -113,7 +114,7 @@ func (i Incident) Revision() (n int) {
 	return n
 }
 
-// Severity is alarms.Careful if no guest failed over, restarted or crashed.
+// Severity is alarms.Critical if a guest failed over, restarted or crashed, and otherwise alarms.Warning.
 func (i Incident) Severity() alarms.Severity {
 	if len(i.guests(Continued, Restarted, Crashed)) > 0 {
 		return alarms.Act
@@ -129,7 +130,7 @@ func (i Incident) Only(guests []string) (Incident, bool) {
 	return i, len(i.Effects) > 0
 }
 
-// guests returns the sorted names of those with one of the outcomes.
+// guests returns the sorted names of the guests with one of the outcomes.
 func (i Incident) guests(outcomes ...Outcome) (names []string) {
 	for _, e := range i.Effects {
 		if slices.Contains(outcomes, e.Outcome) {

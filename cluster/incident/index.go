@@ -17,7 +17,7 @@ type key struct {
 	term raftstate.Term
 }
 
-// index has the records of all members without duplicates. Each list is ordered by time.
+// index holds the records of all members without duplicates. Each list is ordered by time.
 type index struct {
 	effects []*Record
 	by      map[key][]*Record
@@ -53,7 +53,7 @@ func newIndex(records []Record) *index {
 	return x
 }
 
-// identity is the same for all members' records of one decision.
+// identity returns a key that is the same for all members' records of one decision.
 func (r *Record) identity() key {
 	if r.Mark == MarkChange || r.Mark == MarkRecovered {
 		return key{r.Mark, r.Guest, r.Term}
@@ -109,7 +109,8 @@ func (x *index) recovery(change *Record) *Record {
 	return nil
 }
 
-// downSince returns when the host of a guest that has restarted without a failover was last known to run; zero: it did not go down.
+// downSince returns when the host of a guest that has restarted without a failover was last known to run, or zero if it
+// did not go down.
 func (x *index) downSince(change *Record) time.Time {
 	back := x.about(MarkMeasurements, change)
 	if change.Effect != Restarted || change.Reason != "" || back == nil || len(back.Samples) == 0 {

@@ -15,7 +15,7 @@ import (
 // Key, in the detail of an event, marks it as a part of incidents. Its value is a Mark.
 const Key = "incident"
 
-// Mark says what an event means for incidents.
+// Mark is an event's role in incidents.
 type Mark = string
 
 // The marks of audit.Incident events.
@@ -39,30 +39,31 @@ const (
 	markLoser        Mark = "loser" // the evidence of a process that learned of its failover
 )
 
-// Kinds are those of the events that may matter.
+// Kinds lists the event kinds that may be relevant.
 var Kinds = []audit.Kind{
 	audit.Incident, audit.Evidence, audit.Fault, audit.Heal, audit.Fence, audit.RoleChange, audit.Operator,
 	audit.GuestCrash, audit.GuestKept, audit.GuestReset, audit.GuestStop,
 }
 
-// Matters reports whether incidents have a use for an event. It depends only on which keys are present, so the log's index can apply it.
+// Matters reports whether an event is relevant to incidents. It depends only on which keys are present, so the log's
+// index can apply it.
 func Matters(e audit.Event) bool {
 	return e.Detail[Key] != nil || e.Kind == audit.Evidence && (e.Detail["decide_us"] != nil || e.Detail["stall_ms"] != nil)
 }
 
-// Detail is that of a marked event. Each mark uses some of the fields.
+// Detail is the detail of a marked event. Each mark uses some of the fields.
 type Detail struct {
 	Mark    Mark            `json:"incident"`
 	Reason  string          `json:"reason,omitempty"`
 	Cause   raftstate.Cause `json:"reported_cause,omitempty"` // the code for a Reported Reason
-	Process string          `json:"process,omitempty"`        // that lost the guest, or ended
+	Process string          `json:"process,omitempty"`        // the process that lost the guest, or exited
 	// Target is the host that the event is about, if that is not the one that recorded it.
 	Target string `json:"target,omitempty"`
 
 	Effect   Outcome   `json:"effect,omitempty"`
 	To       string    `json:"to,omitempty"`
 	Decided  time.Time `json:"decided,omitzero"`   // by the leader's clock, so it is the same in every log
-	Reported bool      `json:"reported,omitempty"` // Reason is the failing host's own
+	Reported bool      `json:"reported,omitempty"` // Reason comes from the failing host itself
 	Rewound  bool      `json:"rewound,omitempty"`  // the guest started from a disk that was not known to be current
 
 	// DelayMS is how long a mirror may have waited before it asked for the failover.
@@ -81,28 +82,28 @@ type Detail struct {
 	Revision int    `json:"revision,omitempty"`
 	Note     string `json:"note,omitempty"`
 
-	// Count and First are set by the log when it sums up repeated events.
+	// Count and First are set by the log when it summarizes repeated events.
 	Count int       `json:"count,omitempty"`
 	First time.Time `json:"first,omitzero"`
 }
 
-// Map is the detail as the event log takes it.
+// Map returns the detail in the form of audit.Event.Detail.
 func (d Detail) Map() (m map[string]any) {
-	b, _ := json.Marshal(d) // texts and numbers
+	b, _ := json.Marshal(d) // cannot fail: only strings and numbers
 	_ = json.Unmarshal(b, &m)
 	return m
 }
 
-// Record is an event that matters, decoded.
+// Record is a decoded relevant event.
 type Record struct {
 	Detail
 	Guest string
 	Term  raftstate.Term
 
-	event audit.Event // has its detail only if it is evidence
+	event audit.Event // keeps its detail only if it is evidence
 }
 
-// Read decodes an event, and reports false if it does not matter or is malformed.
+// Read decodes an event. It returns false if the event is irrelevant or malformed.
 func Read(e audit.Event) (Record, bool) {
 	r := Record{Guest: e.Guest, Term: raftstate.Term(e.Term), event: e}
 	switch {
@@ -118,14 +119,14 @@ func Read(e audit.Event) (Record, bool) {
 	return r, valid && (r.Mark != MarkAcknowledged || e.Kind == audit.Operator && e.Actor != "dataplane")
 }
 
-// At is when it happened.
+// At returns when it happened.
 func (r Record) At() time.Time { return cmp.Or(r.Decided, r.event.Time).UTC() }
 
 func (r *Record) delay() time.Duration {
 	return time.Duration(min(max(r.DelayMS, 0), math.MaxInt32)) * time.Millisecond
 }
 
-// host is the one that the record is about.
+// host returns the host that the record is about.
 func (r *Record) host() string {
 	host, _, _ := strings.Cut(r.Process, "/")
 	return cmp.Or(r.Target, host, r.event.Host)
@@ -141,10 +142,10 @@ type Measurements struct {
 	Samples []Sample `json:"samples"`
 }
 
-// SampleEvery is the usual time that a Sample covers.
+// SampleInterval is the usual time that a Sample covers.
 const SampleEvery = 5 * time.Second
 
-// Sample is what a host measured since the previous one. What its kernel does not report is 0.
+// Sample is what a host measured since the previous one. Values that its kernel does not report are 0.
 type Sample struct {
 	At      time.Time `json:"at"`
 	StallMS int64     `json:"stall_ms,omitempty"` // the longest delay of the daemon's timer

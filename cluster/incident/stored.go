@@ -22,7 +22,7 @@ var storedCauses = []struct {
 	{raftstate.CauseDisk, regexp.MustCompile(`\bdisks?\b|free space`)},
 }
 
-// CauseOfText returns the failing part that a reason without a code names.
+// CauseOfText returns the failing component that a reason without a code names.
 func CauseOfText(reason string) raftstate.Cause {
 	for _, c := range storedCauses {
 		if c.text.MatchString(reason) {

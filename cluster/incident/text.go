@@ -81,7 +81,8 @@ func (i Incident) loss() string {
 	return "Nothing was lost."
 }
 
-// Recovery says in a sentence how the guests are now; "" if they never lost their protection. clock formats a time.
+// Recovery describes the guests' current state in a sentence, or returns "" if they never lost their protection. clock
+// formats a time.
 func (i Incident) Recovery(clock func(time.Time) string) string {
 	switch {
 	case i.Open() && i.Cause == GuestCrash:
@@ -94,12 +95,12 @@ func (i Incident) Recovery(clock func(time.Time) string) string {
 	return "Protection was restored at " + clock(i.RecoveredAt) + "."
 }
 
-// Summary is the incident in a paragraph, without its explanation and action.
+// Summary returns the incident as a paragraph, without its explanation and action.
 func (i Incident) Summary(clock func(time.Time) string) string {
 	return strings.TrimSpace(fmt.Sprintf("%s at %s. %s %s %s", i.Title, clock(i.At), i.Impact, i.Loss, i.Recovery(clock)))
 }
 
-// AcknowledgedBy is the name of who acknowledged it, or "".
+// AcknowledgedBy returns the name of the user who acknowledged it, or "".
 func (i Incident) AcknowledgedBy() string {
 	if i.Acknowledged == nil {
 		return ""
@@ -107,7 +108,7 @@ func (i Incident) AcknowledgedBy() string {
 	return person(i.Acknowledged.By)
 }
 
-// Alarm is the incident in the form that receivers get.
+// Alarm returns the incident in the form that receivers get.
 func (i Incident) Alarm(clock func(time.Time) string) alarms.Alarm {
 	a := alarms.Alarm{
 		ID: i.ID, Code: alarms.Incident, Severity: i.Severity(), Host: i.Host, Subject: string(i.Cause), Since: i.At.Truncate(time.Second),

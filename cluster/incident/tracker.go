@@ -14,12 +14,12 @@ func AsEvacuation(c raftstate.Command, cause raftstate.Cause, why string) raftst
 	return c
 }
 
-// together is how far apart the effects of one sudden fault may be.
+// correlationWindow is how far apart the effects of one sudden fault may be.
 const together = 30 * time.Second
 
 // Tracker decides what a member records for incidents. It is not safe for concurrent use.
 type Tracker struct {
-	recorded map[string]raftstate.Term // the last change of each guest. Raft applies entries again after a restart
+	recorded map[string]raftstate.Term // term of each guest's last change; Raft replays entries after a restart
 	pending  map[string]bool
 	failed   map[string]time.Time // when each host last lost a guest
 	held     []Record             // recent symptoms, which matter only if their host loses a guest
@@ -41,7 +41,8 @@ func (t *Tracker) note(records []Record) []Record {
 	return records
 }
 
-// Decided takes a decision that Raft made at some time and that is applied now. A command without a kind can only end a recovery.
+// Decided handles a decision that Raft made at at and that is applied now, and returns the records to write. A command
+// without a kind can only complete a recovery.
 func (t *Tracker) Decided(c *raftstate.Command, was, is *raftstate.Assignment, at, now time.Time) (records []Record) {
 	r := Record{Guest: was.Guest, Term: max(is.Term, was.Term+1)}
 	if was.Guest == "" || r.Term <= t.recorded[r.Guest] {
@@ -67,7 +68,7 @@ func (t *Tracker) Decided(c *raftstate.Command, was, is *raftstate.Assignment, a
 	return records
 }
 
-// Gone takes the news that a member stopped responding.
+// Gone handles a member that has stopped responding, and returns the records to write.
 func (t *Tracker) Gone(member string, now time.Time) []Record {
 	r := Record{Detail: Detail{Mark: MarkUnreachable, Target: member}}
 	r.event.Time = now
@@ -86,7 +87,7 @@ func (t *Tracker) symptom(r Record) []Record {
 	return nil
 }
 
-// release forgets the symptoms of a host, and returns those since a time.
+// release removes the held symptoms of a host, and returns those since the given time.
 func (t *Tracker) release(host string, since time.Time) (records []Record) {
 	t.held = slices.DeleteFunc(t.held, func(r Record) bool {
 		if r.host() == host && !r.event.Time.Before(since) {
@@ -124,7 +125,7 @@ func change(c *raftstate.Command, was, is *raftstate.Assignment) Detail {
 	return d
 }
 
-// recovered reports that a guest has the protection that it is configured for, or needs none.
+// recovered reports whether a guest has the protection that it is configured for, or needs none.
 func recovered(a *raftstate.Assignment) bool {
 	if !a.Runs() {
 		return a.Desired != raftstate.DesiredRunning

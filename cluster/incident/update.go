@@ -6,15 +6,16 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Present is what the event log can't tell of a guest.
+// GuestState is a guest's current state, which the event log does not show.
 type Present struct {
-	Assignment raftstate.Assignment // zero: the guest does not exist
+	Assignment raftstate.Assignment // zero if the guest does not exist
 	Crashed    bool                 // it is down because it crashed
-	// ReplicaCutOff says that its replica's host lacks one of its networks.
+	// ReplicaCutOff is true if its replica's host lacks one of its networks.
 	ReplicaCutOff bool
 }
 
-// Update corrects incidents, newest first, by the present state. downOn returns the guests that are down with a host. It changes none of its arguments.
+// Update corrects incidents, given newest first, by the current state. downOn returns the guests that are down with a
+// host. Update does not modify its arguments.
 func Update(all []Incident, now func(guest string) Present, downOn func(host string) []string) []Incident {
 	all = slices.Clone(all)
 	crashedLater, failedLater := map[string]bool{}, map[string]bool{}
@@ -44,7 +45,7 @@ func Update(all []Incident, now func(guest string) Present, downOn func(host str
 	return all
 }
 
-// lasts reports that a guest has not recovered from an effect.
+// stillAffected reports whether a guest has not yet recovered from an effect.
 func (i Incident) lasts(e Effect, now func(guest string) Present) bool {
 	_, unrecorded := slices.BinarySearch(i.Pending, e.Guest)
 	switch {

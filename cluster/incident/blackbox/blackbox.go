@@ -1,5 +1,5 @@
-// Package blackbox writes a member's records for incidents: unplanned role changes, and on a host its last minutes of measurements.
-// Nothing waits for it, least of all a failover.
+// Package blackbox writes a member's records for incidents: unplanned role changes and, on a host, its last minutes of
+// measurements. Nothing waits for it, in particular no failover.
 package blackbox
 
 import (
@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	// writeDelay leaves the disk to the new primary's marker, for which the guest's output waits.
+	// writeDelay leaves the disk free for the new primary's marker, for which the guest's output waits.
 	writeDelay = 200 * time.Millisecond
-	// maxAge is the age beyond which a decision starts no incident: other members have recorded it, or it is from an earlier version.
+	// maxAge is the age beyond which a decision starts no incident: other members have recorded it, or it is from an
+	// earlier version.
 	maxAge = time.Hour
-	// maxQueued bounds the news that wait, and maxEarlier the records that are read at the start.
+	// maxQueued bounds the queued updates, and maxEarlier the records that are read at startup.
 	maxQueued, maxEarlier = 20_000, 5000
 )
 
@@ -34,29 +35,29 @@ type Deps struct {
 	Log     *zap.Logger
 	Records *eventqueue.Recorder
 	Events  *audit.History
-	// Votes reports that this member records the changes of all guests, not only of its own.
+	// Votes reports whether this member records the changes of all guests, not only of its own.
 	Votes    func() bool
 	Isolated func() bool
-	// Processes are those of the guests on this host.
+	// Processes returns the guest processes on this host.
 	Processes func() []string
 	Proc      string // where /proc is mounted
-	File      string // keeps the samples through a loss of power
+	File      string // keeps the samples across a power failure
 }
 
 // Recorder is a member's black box.
 type Recorder struct {
 	p      Deps
 	more   chan struct{}
-	wanted atomic.Bool // the measurements are to be logged
+	wanted atomic.Bool // the measurements should be logged
 
 	mu    sync.Mutex
 	queue []func(*incident.Tracker) []incident.Record
 }
 
-// New returns a Recorder that queues news until Run.
+// New returns a Recorder that queues updates until Run is called.
 func New(p Deps) *Recorder { return &Recorder{p: p, more: make(chan struct{}, 1)} }
 
-// Decided takes a decision that Raft has applied. It does not block.
+// Decided queues a decision that Raft has applied. It does not block.
 func (r *Recorder) Decided(d consensus.Decision) {
 	now := time.Now()
 	r.add(func(t *incident.Tracker) []incident.Record {
@@ -72,11 +73,11 @@ func (r *Recorder) Decided(d consensus.Decision) {
 	})
 }
 
-// Gone takes the news that a member stopped responding. It does not block.
+// Gone records that a member has stopped responding. It does not block.
 func (r *Recorder) Gone(member string) {
 	now := time.Now()
 	r.add(func(t *incident.Tracker) []incident.Record {
-		if r.p.Isolated() { // the fault may be here
+		if r.p.Isolated() { // the fault may be on this member
 			return nil
 		}
 		return t.Gone(member, now)
@@ -95,7 +96,7 @@ func (r *Recorder) add(news func(*incident.Tracker) []incident.Record) {
 	}
 }
 
-// Run records until ctx ends. Decisions that are left then come again at the next start, from Raft's log.
+// Run writes records until ctx ends. Decisions still queued then are replayed from Raft's log at the next start.
 func (r *Recorder) Run(ctx context.Context) {
 	tracker := incident.NewTracker(r.read(ctx, audit.Query{Filter: audit.Filter{Kinds: []audit.Kind{audit.Incident}}, Newest: maxEarlier}))
 	for {

@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/incident"
 )
 
-// counters are the kernel's at one moment. Those that it lacks are 0.
+// counters is one reading of the kernel's counters. Those that it lacks are 0.
 type counters struct {
 	at              time.Time
-	cpu, memory, io time.Duration // of pressure
+	cpu, memory, io time.Duration // pressure stall totals
 	retransmissions int64
 	disks           map[string]blockdevice.IOStats
 }
@@ -54,7 +54,7 @@ func (c counters) since(before counters) incident.Sample {
 		switch done := int64(is.ReadIOs + is.WriteIOs - was.ReadIOs - was.WriteIOs); {
 		case known && done > 0:
 			s.DiskLatencyMS = max(s.DiskLatencyMS, int64(is.ReadTicks+is.WriteTicks-was.ReadTicks-was.WriteTicks)/done)
-		case done == 0 && was.IOsInProgress > 0 && is.IOsInProgress > 0: // it hangs
+		case done == 0 && was.IOsInProgress > 0 && is.IOsInProgress > 0: // the disk hangs
 			s.DiskLatencyMS = max(s.DiskLatencyMS, elapsed.Milliseconds())
 		}
 	}

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// tick is the period of the timer that shows stalls, and idleTick that on a host without guests.
+	// tick is the period of the timer that detects stalls, and idleTick its period on a host without guests.
 	tick, idleTick = 50 * time.Millisecond, time.Second
 	maxSamples     = int(incident.History / incident.SampleEvery)
 	// lostPerEvent keeps an event within audit.MaxLine.
 	lostPerEvent = 500
 )
 
-// saved is the content of Parts.File.
+// saved is the content of Deps.File.
 type saved struct {
 	Boot      string            `json:"boot"`
 	Processes []string          `json:"processes"`
@@ -36,7 +36,7 @@ func (r *Recorder) Measure(ctx context.Context, adopted []string) {
 	id, _ := os.ReadFile(filepath.Join(r.p.Proc, "sys/kernel/random/boot_id")) // without it no reboot is claimed
 	state := saved{Boot: string(id), Processes: adopted}
 	toSave, done := make(chan saved, 1), make(chan struct{})
-	go func(initial saved) { // a slow disk must not pass for a stall
+	go func(initial saved) { // a slow disk must not look like a stall
 		defer close(done)
 		r.persist(ctx, initial, toSave)
 	}(state)
@@ -101,7 +101,7 @@ func (r *Recorder) persist(ctx context.Context, initial saved, states <-chan sav
 				r.wanted.Store(true)
 				asked = now
 			}
-			checked = now.Add(-time.Second) // an event is older than its line
+			checked = now.Add(-time.Second) // an event's time precedes its write
 		}
 	}
 }

@@ -9,23 +9,25 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 )
 
-// Most is how many records of one member a report is made of at most: the newest ones.
+// MaxRecords limits the records of one member in a report. The newest are kept.
 const Most = 5000
 
-// Part is what one member's log has for the evidence of a guest.
+// Part is one member's share of the evidence for a guest.
 type Part struct {
 	Events []audit.Event `json:"events"`
-	// Cut is the time of the newest record that was left out because there are too many; zero: none was.
+	// Cut is the time of the newest record that was omitted because of MaxRecords, or zero if none was.
 	Cut     time.Time `json:"cut,omitzero"`
 	Damaged int       `json:"damaged,omitempty"` // lines that do not match their hashes
 }
 
-// filters select the events that may matter for a guest, up to a time. Qualifications are about no guest, so there are two.
+// filters selects the events that may be relevant to a guest, up to a time. Qualifications are not about a guest, so
+// they need a filter of their own.
 func filters(guest string, until time.Time) []audit.Filter {
 	return []audit.Filter{{Kinds: []audit.Kind{audit.Qualification}, Until: until}, {Guest: guest, Kinds: kinds, Until: until}}
 }
 
-// Gather takes the records that matter out of a member's log. read yields the events of that log that a filter selects, oldest first.
+// Gather extracts the relevant records from a member's log. read yields the events of that log that a filter selects,
+// oldest first.
 func Gather(guest string, until time.Time, read func(audit.Filter) iter.Seq2[audit.Event, error]) (p Part, err error) {
 	for _, f := range filters(guest, until) {
 		var kept []audit.Event
@@ -49,7 +51,7 @@ func Gather(guest string, until time.Time, read func(audit.Filter) iter.Seq2[aud
 	return p, nil
 }
 
-// Add takes a member's part. A member speaks for itself only, whatever its lines say.
+// Add adds a member's part. Its events are attributed to that member, whatever host they name.
 func (l *Logs) Add(member string, p Part) {
 	l.Read = append(l.Read, member)
 	for _, e := range p.Events {

@@ -14,14 +14,14 @@ import (
 // Report is the evidence for one guest.
 type Report struct {
 	Guest   string  `json:"guest"`
-	Entries []Entry `json:"entries"` // the newest first
-	// Tested says when the plan for the loss of a host was last tested, and LastTest is that time.
+	Entries []Entry `json:"entries"` // newest first
+	// Tested describes when failover was last tested, and LastTest is that time.
 	Tested   string    `json:"tested"`
 	LastTest time.Time `json:"last_test,omitzero"`
 	Remarks  []string  `json:"remarks"` // where the records are from, and which may be missing
 }
 
-// Kind is what an entry is.
+// Kind is the kind of an entry.
 type Kind string
 
 // The kinds of entries.
@@ -32,17 +32,17 @@ const (
 	Qualification Kind = "qualification"
 )
 
-// Entry is a takeover, a switchover or a test.
+// Entry is a failover, a switchover or a test.
 type Entry struct {
 	Kind Kind      `json:"kind"`
 	At   time.Time `json:"at"`
-	// Test says that it was a test of the plan for the loss of a host, and Passed that it went well.
+	// Test is true if it was a test of failover, and Passed if that test succeeded.
 	Test   bool `json:"test"`
 	Passed bool `json:"passed"`
 
 	Outcome string   `json:"outcome"`           // in a few words
 	Summary string   `json:"summary,omitempty"` // in a sentence
-	Move    *Move    `json:"move,omitempty"`    // of a takeover or a switchover that was carried out
+	Move    *Move    `json:"move,omitempty"`    // set for a failover or switchover that was carried out
 	Facts   []Fact   `json:"facts,omitempty"`
 	Records []Record `json:"records"`
 }
@@ -53,55 +53,56 @@ type Fact struct {
 	Text  string `json:"text"`
 }
 
-// Record names a line of a member's event log.
+// Record identifies a line of a member's event log.
 type Record struct {
-	Of     string    `json:"of"` // whose word it is
+	Of     string    `json:"of"` // the role of its author
 	Member string    `json:"member"`
 	Seq    uint64    `json:"seq"`
 	Time   time.Time `json:"time"`
 	Hash   string    `json:"hash"`
 }
 
-// Basis is what the claim rests on that nothing was lost which anybody outside has seen.
+// Basis is the support for the claim that no externally visible state was lost.
 type Basis string
 
-// The bases of that claim.
+// The values of Basis.
 const (
 	Measured     Basis = "measured"     // the records of both hosts
-	Rule         Basis = "rule"         // that a primary lets out nothing unacknowledged: a record is missing
-	Unknown      Basis = "unknown"      // nothing: no record says that the guest went on
-	Contradicted Basis = "contradicted" // nothing: the records contradict the claim, or each other
+	Rule         Basis = "rule"         // the output commit rule, because a record is missing
+	Unknown      Basis = "unknown"      // none: no record shows that the guest resumed
+	Contradicted Basis = "contradicted" // none: the records contradict the claim, or each other
 )
 
-// Move is a guest's way from one host to the other.
+// Move is a guest's move from one host to the other.
 type Move struct {
-	Term  raftstate.Term `json:"term"`           // that it began
+	Term  raftstate.Term `json:"term"`           // the term that it started
 	From  string         `json:"from,omitempty"` // host
 	To    string         `json:"to"`
 	Basis Basis          `json:"basis"`
-	// Restarted says that the guest was mirrored and lost its memory. Basis then covers only its disks, and GapUS is not its downtime.
+	// Restarted is true if the guest was mirrored and lost its memory. Basis then covers only its disks, and GapUS is
+	// not its downtime.
 	Restarted bool `json:"restarted,omitempty"`
 	// GapUS is the sum of the phases that were measured.
 	GapUS          int64    `json:"gap_us,omitempty"`
 	Drill          string   `json:"drill,omitempty"`
 	Contradictions []string `json:"contradictions,omitempty"`
 
-	// What each has recorded; nil: nothing.
+	// Each party's record, or nil.
 	Survivor *Survivor `json:"survivor,omitempty"`
 	Loser    *Loser    `json:"loser,omitempty"`
 	Decision *Decision `json:"decision,omitempty"`
 }
 
-// Logs is what evidence is made of.
+// Logs is the input of Join.
 type Logs struct {
-	Events []audit.Event // of all members, in any order. Those that do not matter are ignored
+	Events []audit.Event // of all members, in any order; irrelevant ones are ignored
 	Read   []string      // the members whose logs were read
-	// Remarks say where they are from, and what is missing of them.
+	// Remarks describe where they are from, and what is missing.
 	Remarks []string
 }
 
-// near is how far apart the times of two records of one move may be where nothing else tells it from one of an earlier guest of that name, whose
-// terms had the same numbers. Records that name processes need no clock.
+// maxMatchDistance is how far apart two records of one move may be if only their time distinguishes it from a move of
+// an earlier guest with the same name and term numbers. Records that name processes need no clock.
 const near = time.Hour
 
 // move is a Move with the events that it is made of.
@@ -109,12 +110,12 @@ type move struct {
 	Move
 	kind Kind
 	at   time.Time
-	// The events; nil: there is none.
+	// The events; each may be nil.
 	ran, survivor, loser, decision, order, surrender, ended *audit.Event
-	others                                                  []*audit.Event // that contradict these
+	others                                                  []*audit.Event // events that contradict these
 }
 
-// Join makes the evidence for a guest.
+// Join builds the evidence for a guest.
 func Join(guest string, logs Logs) *Report {
 	var events []*audit.Event
 	for i := range logs.Events {
@@ -147,18 +148,18 @@ func Join(guest string, logs Logs) *Report {
 	return r
 }
 
-// primaryRun is one time of a process as the primary.
+// primaryRun is one period in which a process was the primary.
 type primaryRun struct {
 	process string
 	since   raftstate.Term
 }
 
-// joint holds the moves that were found so far.
+// joiner holds the moves found so far.
 type joint struct {
 	moves   []*move
 	byTerm  map[raftstate.Term][]*move
 	byLoser map[primaryRun][]*move
-	used    map[*audit.Event]bool // orders that were carried out
+	used    map[*audit.Event]bool // operations that were carried out
 }
 
 func (j *joint) add(m *move) *move {
@@ -166,7 +167,7 @@ func (j *joint) add(m *move) *move {
 	return m
 }
 
-// find is the move of a term that fits; nil: there is none.
+// find returns the move of a term for which fits is true, or nil.
 func (j *joint) find(term raftstate.Term, fits func(*move) bool) *move {
 	if i := slices.IndexFunc(j.byTerm[term], fits); i >= 0 {
 		return j.byTerm[term][i]
@@ -202,7 +203,7 @@ func (j *joint) survivor(e *audit.Event) {
 	if earlier := j.byLoser[from]; len(earlier) > 0 {
 		m := earlier[0]
 		if reflect.DeepEqual(*m.Survivor, s) && m.survivor.Host == e.Host {
-			return // a process writes a record again if it does not know whether it is there
+			return // a process repeats a record if it is unsure whether it was written
 		}
 		if m.Term == s.Term {
 			m.contradicted(e, "Two records disagree on where the guest resumed in term %d: on %s from epoch %d, or on %s from epoch %d.", s.Term, m.To, m.Survivor.Epoch, e.Host, s.Epoch)
@@ -216,7 +217,7 @@ func (j *joint) survivor(e *audit.Event) {
 	}
 }
 
-// decision takes the witness's word. Where no survivor has spoken, that alone makes a move.
+// addDecision adds the witness's record. Without a survivor's record, that alone creates a move.
 func (j *joint) decision(e *audit.Event) {
 	if e.Kind != audit.Assignment {
 		return
@@ -243,19 +244,20 @@ func (j *joint) decision(e *audit.Event) {
 	}
 }
 
-// ran takes the line that a process writes as soon as the guest runs. Of an earlier version's takeover there is no other.
+// addRan adds the event that a process logs as soon as the guest runs. It is the only record of an earlier version's
+// failover.
 func (j *joint) ran(e *audit.Event) {
 	if e.Kind != audit.Takeover && e.Kind != audit.Switchover {
 		return
 	}
-	// It has the term of the moment of its writing, which may be the next one already.
+	// The event has the term at the time of writing, which may already be the next one.
 	term := raftstate.Term(e.Term)
 	fits := func(m *move) bool {
 		return m.To == e.Host && m.ran == nil && m.near(e) && string(m.kind) == string(e.Kind)
 	}
 	m := cmp.Or(j.find(term, fits), j.find(term-1, fits))
 	switch {
-	case m == nil && e.Detail["count"] != nil: // the sum of repeated lines stands for no single move
+	case m == nil && e.Detail["count"] != nil: // a summary of repeated events is no single move
 		return
 	case m == nil:
 		m = j.add(&move{Move: Move{Term: term, To: e.Host}, kind: Kind(e.Kind)})
@@ -284,7 +286,8 @@ func (j *joint) loser(e *audit.Event) {
 	}
 }
 
-// ordered finds the switchover that e has requested in a term. Up to two mode changes precede that of a mirrored guest.
+// findRequested finds the switchover that e has requested in a term. Up to two mode changes precede that of a mirrored
+// guest.
 func (j *joint) ordered(e *audit.Event, term raftstate.Term, fits func(*move) bool) *move {
 	if e.Detail["mirrored"] != true {
 		return j.find(term+1, fits)
@@ -292,7 +295,8 @@ func (j *joint) ordered(e *audit.Event, term raftstate.Term, fits func(*move) bo
 	return cmp.Or(j.find(term+1, fits), j.find(term+2, fits), j.find(term+3, fits))
 }
 
-// cause takes what has led to a move. Of several orders the last one counts: those before it have failed.
+// addCause adds an event that led to a move. Of several operations the last one counts, because the earlier ones have
+// failed.
 func (j *joint) cause(e *audit.Event) {
 	term := raftstate.Term(e.Term)
 	switch {
@@ -311,7 +315,7 @@ func (j *joint) cause(e *audit.Event) {
 			m.surrender = e
 		}
 	case endsProcess(e):
-		for _, t := range []raftstate.Term{term, term + 1} { // the daemon may have seen the end before the takeover, or after it
+		for _, t := range []raftstate.Term{term, term + 1} { // the daemon may have seen the exit before or after the failover
 			if m := j.find(t, func(m *move) bool { return m.Survivor != nil && m.Survivor.From == text(e, "process") }); m != nil && m.From == e.Host {
 				m.ended = e
 			}
@@ -319,7 +323,7 @@ func (j *joint) cause(e *audit.Event) {
 	}
 }
 
-// judge sets the records beside each other.
+// crossCheck compares the records with each other, and sets Basis.
 func (m *move) judge() {
 	s, l, d := m.Survivor, m.Loser, m.Decision
 	m.Restarted = s != nil && s.Restarted || d != nil && d.Restarted || m.ran != nil && m.ran.Detail["restarted"] == true
@@ -367,7 +371,8 @@ func (m *move) judge() {
 	}
 }
 
-// Knows says whether any record names the guest. Qualifications are on the list of every guest, also of one that never was.
+// Knows reports whether any record names the guest. Qualifications do not count: they are listed for every guest, even
+// one that never existed.
 func (r *Report) Knows() bool {
 	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.Kind != Qualification })
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Of is the entry of the takeover or switchover that began a term; for 0 the newest takeover, or else the newest switchover. nil: there is none.
+// Of returns the entry of the failover or switchover that started a term, or nil. For term 0 it returns the newest
+// failover, or else the newest switchover.
 func (r *Report) Of(term uint64) *Entry {
 	var newest *Entry
 	for i := range r.Entries {
@@ -26,16 +27,16 @@ func (r *Report) Of(term uint64) *Entry {
 	return newest
 }
 
-// Page is one entry with all its facts, and the list.
+// Page is the list of entries, and optionally one entry with all its facts.
 type Page struct {
 	*Report
-	Shown *Entry // nil: the list alone
+	Shown *Entry // nil shows only the list
 }
 
-// width is that of a line on paper.
+// width is the line width, chosen for printing.
 const width = 110
 
-// Text writes the page for a terminal. Its texts have to be plain.
+// Text writes the page for a terminal. The caller must have sanitized its texts.
 func (p Page) Text(w io.Writer) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	defer t.Flush()
@@ -63,7 +64,7 @@ func (p Page) Text(w io.Writer) {
 	}
 }
 
-// wrapped breaks a text between its words.
+// wrapped wraps text at word boundaries.
 func wrapped(text string, most int, between string) string {
 	var b strings.Builder
 	line := 0
@@ -87,5 +88,5 @@ var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{"when": When, "plain": textfmt.Text}).Parse(pageText))
 
-// HTML writes the page so that it needs nothing else.
+// HTML writes the page as a self-contained document.
 func (p Page) HTML(w io.Writer) error { return page.Execute(w, p) }

@@ -11,10 +11,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// When writes a time so that it means the same wherever the page is read.
+// When formats a time in UTC, so that it is unambiguous wherever the page is read.
 func When(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// What is the entry's kind, for a list.
+// What returns the entry's kind, for a list.
 func (e Entry) What() string {
 	if e.Kind == Switchover && e.Test {
 		return "switchover (test)"
@@ -28,7 +28,7 @@ func (e Entry) What() string {
 	return string(e.Kind)
 }
 
-// Term is the one that a move has begun, for a list.
+// Term returns the term that a move started, for a list.
 func (e Entry) Term() string {
 	if e.Move == nil {
 		return "-"
@@ -36,7 +36,7 @@ func (e Entry) Term() string {
 	return fmt.Sprint(e.Move.Term)
 }
 
-// took writes microseconds with the digits that matter.
+// formatMicros formats microseconds with a useful precision.
 func took(us int64) string {
 	switch {
 	case us < 1e3:
@@ -74,7 +74,7 @@ var restartClaims = map[Basis]string{
 	Rule:     "restarted, memory and connections lost, acknowledged writes kept (by design, not measured)",
 }
 
-// entry tells a move. read are the members whose logs were there.
+// entry describes a move. read lists the members whose logs were available.
 func (m *move) entry(guest string, read []string) Entry {
 	e := Entry{Kind: m.kind, At: m.at, Move: &m.Move, Test: m.Drill != ""}
 	e.Passed = e.Test && (m.Basis == Measured || m.Basis == Rule)
@@ -277,14 +277,14 @@ func (m *move) clients() string {
 	return s + " The guest kept its connections."
 }
 
-// test makes an entry of a drill, a qualification, or a test's order that has moved nothing.
+// testEntry returns the entry for a drill, a qualification, or a test switchover that was not carried out.
 func test(e *audit.Event) (Entry, bool) {
 	entry := Entry{At: e.Time, Records: []Record{record(string(e.Kind), e)}}
 	switch e.Kind {
 	case audit.Drill:
 		outcome := text(e, "outcome")
 		entry.Kind, entry.Passed = Drill, outcome == "passed"
-		entry.Test = entry.Passed || outcome == "failed" // one that was broken off says nothing of the guest
+		entry.Test = entry.Passed || outcome == "failed" // an aborted drill proves nothing about the guest
 		entry.Outcome = fmt.Sprintf("%s on %s", outcome, e.Host)
 		if why := cmp.Or(text(e, "reason"), text(e, "text")); why != "" {
 			entry.Outcome += ": " + said(why)
@@ -294,7 +294,7 @@ func test(e *audit.Event) (Entry, bool) {
 			Verdict, Summary string
 			Machines         []string
 		}](e)
-		entry.Kind, entry.Test = Qualification, len(q.Machines) > 1 && q.Verdict != "incomplete" // one machine alone takes nothing over
+		entry.Kind, entry.Test = Qualification, len(q.Machines) > 1 && q.Verdict != "incomplete" // a single machine cannot test failover
 		entry.Passed = entry.Test && q.Verdict == "fit"
 		entry.Outcome = fmt.Sprintf("%s (%s), by %s: %s", q.Verdict, strings.Join(q.Machines, ", "), person(e), said(q.Summary))
 	case audit.Operator:
@@ -308,7 +308,7 @@ func test(e *audit.Event) (Entry, bool) {
 	return entry, true
 }
 
-// tested answers when the plan was last tested. The entries have the newest first.
+// lastTested describes when failover was last tested. entries must be sorted newest first.
 func tested(entries []Entry) (string, time.Time) {
 	last := slices.IndexFunc(entries, func(e Entry) bool { return e.Test })
 	if last < 0 {

@@ -1,5 +1,5 @@
-// Package collector fills a timeseries.Store with what this member hears of hosts and of the processes of guests, wherever they are, and keeps it in
-// files. So a member has the plots of guests also when their host was lost. What it has missed it asks of others.
+// Package collector fills a timeseries.Store from the status reports of hosts and guest processes across the cluster,
+// and saves it to files. So a member can plot a guest even after its host was lost. Gaps are filled from other members.
 package collector
 
 import (
@@ -20,13 +20,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Call is the question for what another member knows of a guest or a host.
+// Call is the RPC that returns another member's series of a guest or host.
 const Call = "series"
 
 const (
-	// lookEvery is how often the recorder sees to it that it hears anything, and judges its host. Less than half of what makes a gap.
+	// checkInterval is how often the recorder checks its host's load, and that reports still arrive. It is less than
+	// half the silence that causes a gap.
 	lookEvery = 20 * time.Second
-	// fillWithin is how long a plot waits for other members.
+	// fillTimeout is how long a plot waits for other members.
 	fillWithin = 500 * time.Millisecond
 )
 
@@ -35,17 +36,17 @@ type Deps struct {
 	Name string // of this member
 	Dir  string // of its files
 	Log  *zap.Logger
-	// Pace is the least time between two readings of a host. What it says in between is passed over.
+	// MinInterval is the shortest time between two readings of a host. Reports in between are ignored.
 	Pace  time.Duration
 	Guest func(name string) (raftstate.Assignment, bool)
-	// Hear has the hosts say how they are. It is for times in which nobody else asks them.
+	// Poll requests reports from the hosts. It is called only if nothing else does.
 	Hear func(context.Context)
-	// Others are the members that are asked for what this one has missed.
+	// Others returns the members that are asked to fill gaps.
 	Others func() []string
 	Ask    func(ctx context.Context, member, what string, in, out any) error
 }
 
-// Recorder may be used by several goroutines.
+// Recorder collects metrics. It is safe for concurrent use.
 type Recorder struct {
 	p     Deps
 	begun time.Time
@@ -59,7 +60,7 @@ type Recorder struct {
 	takeovers takeovers
 }
 
-// New makes an empty Recorder.
+// New returns an empty Recorder.
 func New(p Deps) *Recorder {
 	r := &Recorder{p: p, begun: time.Now(), store: timeseries.NewStore()}
 	r.now = func() timeseries.Time {
@@ -70,8 +71,8 @@ func New(p Deps) *Recorder {
 	return r
 }
 
-// Take notes what a host has just said. Those who look for a guest's replica come by here, so it waits for nobody who reads a month of figures:
-// the next counters make up for these.
+// Record adds a host's status report. It is on the path that finds a guest's replica, so it drops the reading rather
+// than wait for a long query. The next counters make up for it.
 func (r *Recorder) Take(host peers.HostInfo) {
 	if host.Name == r.p.Name {
 		r.counting.Lock()
@@ -87,7 +88,7 @@ func (r *Recorder) Take(host peers.HostInfo) {
 	}
 }
 
-// Run has the recorder hear of hosts while no guest runs, and judges this one, until ctx ends.
+// Run checks this host's load, and polls for reports while no guest runs, until ctx ends.
 func (r *Recorder) Run(ctx context.Context) {
 	for throttle.Sleep(ctx, lookEvery) {
 		if !r.look() {
@@ -96,7 +97,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// look judges this host, and says whether it was heard lately.
+// checkHost updates this host's busy state, and reports whether it has a recent reading.
 func (r *Recorder) look() (heard bool) {
 	r.busy.Store(new(r.busy.Load().Next(r.Load([]string{r.p.Name}, timeseries.BusySeconds*time.Second))))
 	r.mu.Lock()
@@ -104,7 +105,7 @@ func (r *Recorder) look() (heard bool) {
 	return r.store.Told(r.p.Name, lookEvery.Seconds()/2, r.now())
 }
 
-// Busy says what of this host is nearly all in use.
+// Busy returns a fault for each resource of this host that is nearly exhausted.
 func (r *Recorder) Busy() (all []alarms.Trouble) {
 	b := r.busy.Load()
 	if b.CPU != "" {
@@ -116,8 +117,8 @@ func (r *Recorder) Busy() (all []alarms.Trouble) {
 	return all
 }
 
-// Load returns the means of some hosts and of the guests on them over the last time; 0: between their last two readings. Guests that were
-// deleted are left out.
+// Load returns the mean load of some hosts and their guests over the last period, or between their last two readings if
+// last is 0. Deleted guests are omitted.
 func (r *Recorder) Load(hosts []string, last time.Duration) timeseries.Load {
 	exists := func(g timeseries.Guest) bool {
 		a, ok := r.p.Guest(g.Name)
@@ -131,12 +132,12 @@ func (r *Recorder) Load(hosts []string, last time.Duration) timeseries.Load {
 	return r.store.Over(hosts, exists, int64(last/time.Second), r.now())
 }
 
-// OfGuest returns what a guest did until now.
+// OfGuest returns a guest's series over the last period.
 func (r *Recorder) OfGuest(ctx context.Context, a raftstate.Assignment, last time.Duration) timeseries.Series {
 	return r.series(ctx, timeseries.Question{Guest: guestOf(a)}, last)
 }
 
-// OfHost returns what a host did until now.
+// OfHost returns a host's series over the last period.
 func (r *Recorder) OfHost(ctx context.Context, host string, last time.Duration) timeseries.Series {
 	return r.series(ctx, timeseries.Question{Host: host}, last)
 }
@@ -155,7 +156,7 @@ func (r *Recorder) series(ctx context.Context, q timeseries.Question, last time.
 	for i, member := range others {
 		wg.Go(func() {
 			var s timeseries.Series
-			if r.p.Ask(ctx, member, Call, q, &s) == nil { // else it is silent, or of a version that keeps none
+			if r.p.Ask(ctx, member, Call, q, &s) == nil { // otherwise it is unresponsive, or its version keeps no series
 				theirs[i] = s
 			}
 		})
@@ -173,7 +174,7 @@ func (r *Recorder) answer(q timeseries.Question) timeseries.Series {
 	return r.store.Series(q)
 }
 
-// Answer answers Call.
+// Answer handles Call.
 func (r *Recorder) Answer(_ context.Context, _ pki.Peer, body []byte) (any, error) {
 	var q timeseries.Question
 	if err := json.Unmarshal(body, &q); err != nil {
@@ -182,7 +183,7 @@ func (r *Recorder) Answer(_ context.Context, _ pki.Peer, body []byte) (any, erro
 	return r.answer(q), nil
 }
 
-// Takeovers are those of guests that have moved to this host since its daemon started.
+// Takeovers returns the failover and switchover times of guests that have moved to this host since its daemon started.
 func (r *Recorder) Takeovers() Takeovers {
 	r.counting.Lock()
 	defer r.counting.Unlock()

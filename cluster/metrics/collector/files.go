@@ -22,19 +22,19 @@ import (
 )
 
 const (
-	// saveEvery is how much a daemon loses that does not end in order.
+	// saveInterval bounds the data that a crash loses.
 	saveEvery = 10 * time.Minute
-	// lastSaveWithin is how long a daemon that ends waits for its disk.
+	// finalSaveTimeout is how long a closing daemon waits for its disk.
 	lastSaveWithin = 3 * time.Second
-	// spareBytes are left to Raft's log and the guests, which need them more.
+	// spareBytes is the free space left to Raft's log and the guests, which need it more.
 	spareBytes = 2 * hostinfo.LittleRoom
 )
 
-// Keep takes what an earlier daemon has saved, and saves what changes: now and then, and when ctx ends. Nothing else waits for the disk.
+// Persist loads the saved store, and saves changes periodically and when ctx ends. Nothing else waits for the disk.
 func (r *Recorder) Keep(ctx context.Context) {
 	restored, err := taskgroup.UnlessHung(ctx, func() (*timeseries.Store, error) { return r.restore(), nil })
 	if err != nil {
-		return // what was heard meanwhile must not take the place of the files
+		return // the readings since startup must not overwrite the files
 	}
 	r.mu.Lock()
 	r.store = restored
@@ -57,7 +57,7 @@ func (r *Recorder) Keep(ctx context.Context) {
 	}
 }
 
-// restore reads the files. One that is of no use leaves a gap.
+// restore reads the files. An unusable one leaves a gap.
 func (r *Recorder) restore() *timeseries.Store {
 	store := timeseries.NewStore()
 	for _, name := range store.Files() {
@@ -72,14 +72,14 @@ func (r *Recorder) restore() *timeseries.Store {
 	}
 	entries, _ := os.ReadDir(r.p.Dir)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".") { // of a daemon that ended while it wrote
+		if strings.HasPrefix(e.Name(), ".") { // a temporary file left by a crash
 			_ = os.Remove(filepath.Join(r.p.Dir, e.Name()))
 		}
 	}
 	return store
 }
 
-// save writes files, and takes those from the map that it has written.
+// save writes files, and removes those that it has written from the map.
 func (r *Recorder) save(files map[string][]byte) error {
 	for name, file := range files {
 		if err := durable.MkdirAll(r.p.Dir, 0o700); err != nil {

@@ -14,8 +14,8 @@ func guestOf(a raftstate.Assignment) timeseries.Guest {
 	return timeseries.Guest{Name: a.Guest, Created: a.Created}
 }
 
-// readings are what a host has said of itself and its processes. What an earlier version does not tell is left out. heard is the time in
-// seconds by this member's steady clock: processes tell their counters without one.
+// readings converts a host's status report. Values that an earlier version does not report are omitted. receivedAt is
+// this member's monotonic time in seconds, because processes report their counters without a time.
 func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, bool), heard float64) []timeseries.Reading {
 	all := make([]timeseries.Reading, 0, 1+len(host.Processes))
 	var replicaBytes float64
@@ -24,7 +24,7 @@ func readings(host peers.HostInfo, guest func(string) (raftstate.Assignment, boo
 		if !exists || p.Status == nil {
 			continue
 		}
-		// A process that becomes the primary again counts anew, and has another term then.
+		// A process that becomes the primary again restarts its counters, and has a new term.
 		r := timeseries.Reading{Key: timeseries.Key{Kind: timeseries.Replica, Host: host.Name, Guest: guestOf(a)}, Source: fmt.Sprint(p.ProcessID, " ", p.Status.Term)}
 		if p.Status.Role == ipc.RolePrimary {
 			r.Kind = timeseries.Primary
@@ -65,7 +65,7 @@ func readStatus(r *timeseries.Reading, s *ipc.Status, heard float64) {
 		count(timeseries.NetReceived, t.NetReceived)
 		count(timeseries.NetSent, t.NetSent)
 	}
-	// A guest's caches are in use for its host, and to be had for its programs.
+	// A guest's caches count as used for its host, but as available to its applications.
 	if b := s.Balloon; b != nil && b.Available > 0 && b.Available <= b.Total {
 		r.Amounts[timeseries.MemoryInGuest] = timeseries.Level(float64(b.Total - b.Available))
 	}

@@ -8,19 +8,20 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Takeovers are how long it took until guests ran on a host that they had moved to: from their old host's last sign of life after a loss,
-// and from its word in a planned switchover.
+// Takeovers holds histograms of the time until a moved guest ran: from the old host's last sign of life in a failover,
+// and from its handover in a switchover.
 type Takeovers struct{ Losses, Switchovers ipc.Histogram }
 
-// takeovers counts those of this member's host.
+// failoverCounter counts the failovers and switchovers to this member's host.
 type takeovers struct {
 	Takeovers
-	// known is how long the guest of each process took to run after its last takeover, in µs; 0: it has had none. That stays with a process
-	// until the next one, whatever else it decides.
+	// known is each process's last activation time in µs, or 0 if it has had none. It persists until the next
+	// activation, whatever else the process decides.
 	known map[raftstate.ProcessID]float64
 }
 
-// take counts what is new to a daemon that runs for some time. What older processes tell first was counted by the one before it.
+// update counts the new activations. uptime is this daemon's: the first report of an older process was already counted
+// by the previous daemon.
 func (t *takeovers) take(host peers.HostInfo, runs time.Duration) {
 	known := map[raftstate.ProcessID]float64{}
 	for _, p := range host.Processes {

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// BusySeconds is the time over which a host is judged: what is over sooner is no reason to move guests.
+	// BusySeconds is the window over which a host's load is evaluated. A shorter peak is no reason to move guests.
 	BusySeconds = 15 * 60
-	// The shares above which a host is nearly full, and by how much it has to be below them until it is not any more.
+	// The utilizations above which a host is busy, and the hysteresis for leaving that state.
 	busyCPU, busyMemory, busyMargin = 0.85, 0.90, 0.05
-	// culpritsMax is how many guests are named.
+	// maxCulprits is how many guests are named.
 	culpritsMax = 3
 )
 
-// Busy says in words what of a host is nearly all in use, and by whom; "": it is not.
+// Busy describes a host's nearly exhausted resources, and what uses them. A field is empty if that resource is not.
 type Busy struct{ CPU, Memory string }
 
-// Next judges a host anew. load is that of this host alone, over BusySeconds.
+// Next re-evaluates a host. load covers only this host, over BusySeconds.
 func (was Busy) Next(load Load) (is Busy) {
 	if len(load.Hosts) != 1 || load.Hosts[0].Seconds < 0.8*BusySeconds {
 		return is
@@ -38,14 +38,15 @@ func (was Busy) Next(load Load) (is Busy) {
 		if share := host[Memory.String()] / all; above(share, busyMemory, was.Memory) {
 			is.Memory = fmt.Sprintf("%.0f %% of its memory was in use in the last %d minutes%s: little is left for guests that grow",
 				100*share, minutes, culprits(load.Guests, share, func(g Figures) float64 {
-					return max(g.Values[Memory.String()], g.Values[ReplicaMemory.String()]) / all // it has been one of the two at a time
+					return max(g.Values[Memory.String()], g.Values[ReplicaMemory.String()]) / all // it was either primary or replica at any time
 				}))
 		}
 	}
 	return is
 }
 
-// culprits names those who have the largest shares of a host, of which used is in use. What is no guest counts as one of them.
+// culprits names the largest consumers of a host whose utilization is used. Everything other than guests counts as one
+// consumer.
 func culprits(guests []Figures, used float64, shareOf func(Figures) float64) string {
 	type culprit struct {
 		name  string

@@ -8,14 +8,14 @@ import (
 	"hash/crc32"
 )
 
-// The file of a page is magic, the page's number in 8 bytes, its rows, and a CRC-32 of all that. A row is a rowHead, the names of its host and
-// its guest, and its points. The lowest byte of a number comes first.
+// A page's file consists of magic, the page number in 8 bytes, its rows, and a CRC-32 of all that. A row is a rowHead,
+// the names of its host and guest, and its points. Numbers are little-endian.
 const (
 	magic      = "pollux load 1\n"
 	frameBytes = len(magic) + 8 + crc32.Size
 	nameMax    = 255
 
-	// PageBytesMax bounds a file. Guests take no more than guestBytesMax of it.
+	// MaxPageBytes bounds a file. Guests' rows take at most maxGuestBytes of it.
 	PageBytesMax  = 1536 << 10
 	guestBytesMax = 1280 << 10
 )
@@ -23,7 +23,7 @@ const (
 type rowHead struct {
 	Kind                  Kind
 	HostBytes, GuestBytes uint8
-	Codes                 uint8 // of a point: another version may have more lines, or fewer
+	Codes                 uint8 // per point; another version may have more or fewer metrics
 	Created               uint64
 }
 
@@ -37,7 +37,7 @@ func rowBytes(k Key) int {
 
 func (r *ring) file(slot int) string { return fmt.Sprintf("%s.%02d", r.name, slot) }
 
-// Files are the names of all files that a Store can have.
+// Files returns the names of all files that a Store can have.
 func (s *Store) Files() (all []string) {
 	for _, r := range s.rings {
 		for slot := range r.pages {
@@ -74,7 +74,7 @@ func (p *page) encode() []byte {
 
 var errDamaged = errors.New("it is damaged, or from a later version")
 
-// Restore takes a file that Changed has returned.
+// Restore loads a file that Changed has returned.
 func (s *Store) Restore(name string, file []byte) error {
 	p, err := decode(file)
 	if err != nil {
@@ -101,7 +101,7 @@ func decode(file []byte) (*page, error) {
 			return nil, errDamaged
 		}
 		host, guest := string(rest.Next(int(h.HostBytes))), string(rest.Next(int(h.GuestBytes)))
-		var r row // nil: it is left out
+		var r row // nil if the row is skipped
 		if h.Kind < kinds {
 			r = p.row(Key{h.Kind, host, Guest{guest, h.Created}})
 		}

@@ -1,41 +1,43 @@
-// Package timeseries keeps the load of guests and hosts, and what protection has cost them, for the last hour, day and month. Plots are made of it.
+// Package timeseries stores the load of guests and hosts, and the overhead of protection, for the last hour, day and
+// month. It is the source of the plots.
 //
-// It is pure. Whoever hears of a host gives a Store its counters and the time. Counters may come at any pace: what they have grown by is
-// spread evenly over the time between. A time of which nobody has told is not known, which is something else than zero.
+// It is pure: the caller passes a host's counters and the time to a Store. Readings may arrive at any interval, and
+// their growth is spread evenly over the time between them. A period without readings is unknown, which differs from
+// zero.
 package timeseries
 
-// Line is something that is measured.
+// Metric is a measured quantity.
 type Line uint8
 
-// Lines. Shares go from 0 to 1, and cores are seconds of processor time a second.
+// The metrics. Ratios go from 0 to 1, and cores are CPU seconds per second.
 const (
-	Epochs  Line = iota // a second
-	Pause               // of the guest for an epoch, in ms
-	Latency             // that holding output has added, in ms
-	Dirty               // bytes a second
-	Stream              // bytes a second
+	Epochs  Line = iota // per second
+	Pause               // guest pause per epoch, in ms
+	Latency             // added by holding output, in ms
+	Dirty               // bytes per second
+	Stream              // bytes per second
 
-	CPU           // the share of its processors that a guest or a host has used
-	CPUPeak       // the highest CPU between two readings
-	CPUWait       // the share of time in which a thread of a host waited for a processor
-	GuestCores    // that guests' own code has taken
-	OverheadCores // that checkpoints and devices have taken; on a host, replicas too
+	CPU           // utilization of a guest's or host's CPUs
+	CPUPeak       // the highest CPU value of any interval between readings
+	CPUWait       // ratio of time in which a host thread waited for a CPU
+	GuestCores    // used by guest code
+	OverheadCores // used by checkpoints and devices; on a host, also by replicas
 	ReplicaCores
-	CPUs // that a host has
+	CPUs // number of CPUs of a host
 
-	Memory        // bytes of the host's that are in use
-	MemoryInGuest // by the guest's own word
+	Memory        // host memory in use, in bytes
+	MemoryInGuest // as reported by the guest
 	ReplicaMemory
-	MemoryTotal // that a host has
+	MemoryTotal // of a host
 
-	DiskRead // bytes a second, like the next three
+	DiskRead // bytes per second, like the next three
 	DiskWritten
 	NetReceived
 	NetSent
 	lines
 )
 
-// names are those of the lines in answers.
+// names holds the metrics' names in responses.
 var names = [lines]string{
 	Epochs: "epochs_per_second", Pause: "pause_ms", Latency: "added_latency_ms", Dirty: "dirty_bytes_per_second", Stream: "stream_bytes_per_second",
 	CPU: "cpu_ratio", CPUPeak: "cpu_peak_ratio", CPUWait: "cpu_wait_ratio", GuestCores: "guest_cores", OverheadCores: "overhead_cores",
@@ -45,13 +47,13 @@ var names = [lines]string{
 	NetReceived: "net_received_bytes_per_second", NetSent: "net_sent_bytes_per_second",
 }
 
-// String is the line's name in answers.
+// String returns the metric's name in responses.
 func (l Line) String() string { return names[l] }
 
-// Kind is what a reading is of.
+// Kind is the subject of a reading.
 type Kind uint8
 
-// Kinds. Files have these numbers.
+// The kinds. Their numbers are part of the file format.
 const (
 	Host Kind = iota
 	Primary
@@ -59,7 +61,7 @@ const (
 	kinds
 )
 
-// linesOf are those that are kept of each kind. Files have them in this order, so a new one goes to the end.
+// metricsOf lists the metrics stored for each kind. Files use this order, so append new ones at the end.
 var linesOf = [kinds][]Line{
 	Host: {CPU, CPUPeak, CPUWait, GuestCores, OverheadCores, CPUs, Memory, ReplicaMemory, MemoryTotal, DiskRead, DiskWritten, NetReceived, NetSent},
 	Primary: {Epochs, Pause, Latency, Dirty, Stream, CPU, CPUPeak, GuestCores, OverheadCores, Memory, MemoryInGuest,
@@ -67,44 +69,46 @@ var linesOf = [kinds][]Line{
 	Replica: {ReplicaCores, ReplicaMemory},
 }
 
-// Guest is a guest, and no later one of its name.
+// Guest identifies a guest. Created distinguishes it from a later one of the same name.
 type Guest struct {
 	Name    string `json:"name"`
 	Created uint64 `json:"created"`
 }
 
-// Key is a host, or a guest's process on it.
+// Key identifies a host, or a guest's process on it.
 type Key struct {
 	Kind  Kind
 	Host  string
-	Guest Guest // zero: it is the host
+	Guest Guest // zero for the host itself
 }
 
-// Reading is what a host says of itself or of a process.
+// Reading holds the values that a host reports for itself or a process.
 type Reading struct {
 	Key
-	// Source tells apart those who count: the counters of another one have nothing to do with the last ones.
+	// Source identifies the producer of the counters. Counters from different sources are not comparable.
 	Source  string
 	Amounts [lines]Amount
 }
 
-// Amount is what a reading has of a line. The zero value is nothing.
+// Amount is a reading's value of one metric. The zero Amount means absent.
 type Amount struct {
 	told       bool
 	level      bool
 	value, per float64
 }
 
-// Level is an amount that stands for itself.
+// Gauge returns an instantaneous value.
 func Level(v float64) Amount { return Amount{told: true, level: true, value: v} }
 
-// Counted is an amount of two counters, such as bytes and seconds. The line is the growth of the first for each unit that the second has grown.
+// Rate returns a pair of counters, such as bytes and seconds. The metric is the growth of v divided by the growth of
+// per.
 func Counted(v, per float64) Amount { return Amount{told: true, value: v, per: per} }
 
-// unknown stands for a value that nobody knows. All others are 0 or more.
+// unknown marks a missing value. All other values are at least 0.
 const unknown = -1
 
-// between is what has happened from one reading to the next. False: they are not of the same counters.
+// between returns the metrics for the interval between two readings. It returns false if their counters are not
+// comparable.
 func between(a, b *Reading) (values [lines]float64, ok bool) {
 	if a.Source != b.Source {
 		return values, false
@@ -121,13 +125,13 @@ func between(a, b *Reading) (values [lines]float64, ok bool) {
 			values[l] = (is.value - was.value) / (is.per - was.per)
 		}
 	}
-	// The kernel counts in ticks, and one more may fall into a short time than fits there.
+	// The kernel counts in ticks, so a short interval can appear to exceed 100 %.
 	values[CPU], values[CPUWait] = min(values[CPU], 1), min(values[CPUWait], 1)
 	values[CPUPeak] = values[CPU]
 	return values, true
 }
 
-// means are those of all lines over some time; of CPUPeak it is the most.
+// means accumulates the time-weighted mean of each metric, and the maximum of CPUPeak.
 type means struct{ sum, seconds [lines]float64 }
 
 func (m *means) add(l Line, v, seconds float64) {

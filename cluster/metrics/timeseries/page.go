@@ -2,7 +2,7 @@ package timeseries
 
 import "math"
 
-// A value is kept as its logarithm in two bytes, to 0.1 %: 0 stands for "not known", 1 for zero or next to nothing.
+// code is a value stored as its logarithm in two bytes, accurate to 0.1 %. 0 means unknown, and 1 zero or nearly so.
 type code uint16
 
 const (
@@ -28,14 +28,14 @@ func (c code) value() float64 {
 // pagePoints is how many steps a page has.
 const pagePoints = 12
 
-// point is what is known of one step: for how many seconds of it there were readings, and then the lines of its kind.
+// point is the data of one step: the number of seconds covered by readings, followed by the metrics of its kind.
 type point []code
 
 func (p point) seconds() float64 { return p[0].value() }
 
-// addTo adds the point to the means of a longer time. step is its own length.
+// addTo adds the point to the means of a longer period. step is the point's length in seconds.
 func (p point) addTo(m *means, kind Kind, step int64) (seconds float64) {
-	seconds = min(p.seconds(), float64(step)) // more after a clock was set back
+	seconds = min(p.seconds(), float64(step)) // it can be more after the clock was set back
 	for i, l := range linesOf[kind] {
 		if c := p[1+i]; c != 0 {
 			m.add(l, c.value(), seconds)
@@ -53,7 +53,7 @@ func (p point) set(m *means, kind Kind, seconds float64) {
 	}
 }
 
-// row is the points of one key in a page.
+// row holds the points of one key in a page.
 type row []code
 
 func newRow(kind Kind) row { return make(row, pagePoints*(1+len(linesOf[kind]))) }
@@ -63,15 +63,16 @@ func (r row) at(i int64) point {
 	return point(r[i*n : (i+1)*n])
 }
 
-// page has some steps of everybody. It is what is saved as a file, and what is forgotten at once.
+// page holds pagePoints steps of all keys. It is the unit of saving and of expiry.
 type page struct {
-	number  int64 // of pages since 1970
+	number  int64 // counted from the Unix epoch
 	rows    map[Key]row
-	bytes   int  // that the rows take in its file
+	bytes   int  // size of the rows in its file
 	changed bool // since it was saved
 }
 
-// row is that of a key, a new one if need be; nil: the page is full. Guests leave room for hosts.
+// row returns the row of a key, creating it if necessary, or nil if the page is full. Part of a page is reserved for
+// hosts.
 func (p *page) row(k Key) row {
 	r := p.rows[k]
 	if r != nil {
@@ -89,7 +90,7 @@ func (p *page) row(k Key) row {
 	return r
 }
 
-// ring has the pages of some time. Each page says which time it is of, so a clock that is wrong for a while spoils only the pages that are
+// ring is a ring buffer of pages. Each page records its own time, so a temporarily wrong clock spoils only the pages
 // written meanwhile.
 type ring struct {
 	name  string
@@ -101,12 +102,12 @@ func newRing(name string, step, span int64) ring {
 	return ring{name, step, make([]*page, span/step/pagePoints+1)}
 }
 
-// span is how many seconds back it has all steps.
+// span returns how many seconds back the ring has every step.
 func (r *ring) span() int64 { return int64(len(r.pages)-1) * pagePoints * r.step }
 
 func (r *ring) slot(number int64) int { return int(uint64(number) % uint64(len(r.pages))) }
 
-// open returns the page of a step for writing. It takes the place of one of another time.
+// open returns the page of a step for writing. It replaces any page of another time in that slot.
 func (r *ring) open(step int64) *page {
 	number := step / pagePoints
 	p := &r.pages[r.slot(number)]
@@ -117,7 +118,7 @@ func (r *ring) open(step int64) *page {
 	return *p
 }
 
-// each calls visit for the points that are known of wanted keys, from one step to before another.
+// each calls visit for the known points of the wanted keys in the steps [from, to).
 func (r *ring) each(from, to int64, wanted func(Key) bool, visit func(k Key, step int64, p point)) {
 	for _, p := range r.pages {
 		if p == nil {

@@ -6,22 +6,23 @@ import (
 	"slices"
 )
 
-// Question asks for the lines of a host, or of a guest on whichever hosts it was.
+// Query asks for the series of a host, or of a guest on all hosts that it was on.
 type Question struct {
 	Host    string `json:"host,omitempty"`
 	Guest   Guest  `json:"guest,omitzero"`
 	Seconds int64  `json:"seconds"` // how far back; a month at most
-	Now     int64  `json:"now"`     // seconds since 1970
+	Now     int64  `json:"now"`     // Unix time
 }
 
-// Series are lines over some time.
+// Series holds the values of metrics over a period.
 type Series struct {
-	From        int64                `json:"from"` // when the first value begins
+	From        int64                `json:"from"` // start of the first step, in Unix time
 	StepSeconds int64                `json:"step_seconds"`
-	Values      map[string][]float64 `json:"values"` // by the line's name, of each as many; negative: not known
+	Values      map[string][]float64 `json:"values"` // by metric name, all of equal length; negative means unknown
 }
 
-// steps returns the finest ring that has the last seconds, and which of its steps those are. The last one may not be over.
+// steps returns the finest ring that covers the last seconds, and the range of its steps. The last step may be
+// incomplete.
 func (s *Store) steps(seconds, now int64) (r *ring, from, to int64) {
 	for i := range s.rings {
 		if r = &s.rings[i]; seconds <= r.span() {
@@ -32,7 +33,7 @@ func (s *Store) steps(seconds, now int64) (r *ring, from, to int64) {
 	return r, to - (min(max(seconds, 1), r.span())+r.step-1)/r.step, to
 }
 
-// Series answers a question.
+// Series evaluates a query.
 func (s *Store) Series(q Question) Series {
 	r, from, to := s.steps(q.Seconds, q.Now)
 	wanted, asked := func(k Key) bool { return k.Kind != Host && k.Guest == q.Guest }, slices.Concat(linesOf[Primary], linesOf[Replica])
@@ -52,7 +53,7 @@ func (s *Store) Series(q Question) Series {
 	return out
 }
 
-// rounded has four digits: no more are kept.
+// rounded rounds to four significant digits, which is the stored precision.
 func rounded(v float64) float64 {
 	if v <= 0 {
 		return v
@@ -64,10 +65,10 @@ func rounded(v float64) float64 {
 	return math.Round(v*math.Pow10(digits)) / math.Pow10(digits)
 }
 
-// HasGaps says whether there is a step of which nothing is known.
+// HasGaps reports whether any step is unknown.
 func (s Series) HasGaps() bool { return slices.Contains(s.Values[Memory.String()], unknown) }
 
-// Fill takes from another answer to the same question what this one does not know.
+// Fill fills unknown values from another result of the same query.
 func (s Series) Fill(other Series) {
 	if other.From != s.From || other.StepSeconds != s.StepSeconds {
 		return
@@ -82,7 +83,7 @@ func (s Series) Fill(other Series) {
 	}
 }
 
-// MeanAndMost sums up values as answers have them, where nil is not known.
+// MeanAndMax returns the mean and maximum of values in their API form, where nil is unknown.
 func MeanAndMost(values []*float64) (mean, most float64, known bool) {
 	n := 0.0
 	for _, v := range values {
@@ -93,24 +94,24 @@ func MeanAndMost(values []*float64) (mean, most float64, known bool) {
 	return mean / max(n, 1), most, n > 0
 }
 
-// Figures are the load of a host or a guest, in one number for each line.
+// Figures is the load of a host or guest, with one number for each metric.
 type Figures struct {
 	Name string
 	// Hosts are those on which a guest ran, and Replicas those that had its replica.
 	Hosts, Replicas []string
-	// Cores is what all processes of a guest have taken of the hosts together. Times in which it was not there count as zero.
+	// Cores is the CPU usage of all of a guest's processes together. Periods in which it was absent count as zero.
 	Cores float64
-	// Seconds is how much of the time is known: of a guest, while it ran.
+	// Seconds is how much of the period is covered. For a guest that is the time in which it ran.
 	Seconds float64
-	// Values are the means, by the line's name, over the time for which the line is known. One that is not is missing.
+	// Values maps metric names to their means over the time in which they are known. Unknown metrics are omitted.
 	Values map[string]float64
 }
 
-// Load is that of some hosts, by name, and of the guests on them, the busiest first.
-// Members send it to each other, so its fields keep their names.
+// Load is the load of some hosts, sorted by name, and of their guests, busiest first. Members send it to each other, so
+// its fields must keep their names.
 type Load struct{ Hosts, Guests []Figures }
 
-// Now returns what happened between the last two readings of some hosts. guests says which guests are of interest.
+// Now returns the load between the last two readings of some hosts. guests selects the guests to include.
 func (s *Store) Now(hosts []string, guests func(Guest) bool, now Time) Load {
 	t := tally{}
 	for _, host := range hosts {
@@ -131,7 +132,7 @@ func (s *Store) Now(hosts []string, guests func(Guest) bool, now Time) Load {
 	return t.load(hosts, guests)
 }
 
-// Over is Now for the last seconds.
+// Over is like Now for the last seconds.
 func (s *Store) Over(hosts []string, guests func(Guest) bool, seconds int64, now Time) Load {
 	r, from, to := s.steps(seconds, int64(now.Wall))
 	wanted, t := map[string]bool{}, tally{}
@@ -145,7 +146,7 @@ func (s *Store) Over(hosts []string, guests func(Guest) bool, seconds int64, now
 	return t.load(hosts, guests)
 }
 
-// tally adds up what is known of each key.
+// tally accumulates the totals of each key.
 type tally map[Key]*total
 
 type total struct {
@@ -180,7 +181,7 @@ func (t tally) load(hosts []string, wanted func(Guest) bool) (out Load) {
 	return out
 }
 
-// guest puts the processes of a guest together.
+// guest combines the processes of a guest.
 func (t tally) guest(name string, keys []Key) Figures {
 	slices.SortFunc(keys, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Kind, b.Kind)) })
 	f, all := Figures{Name: name}, means{}

@@ -5,47 +5,49 @@ import "maps"
 const (
 	hourSeconds = 60 * 60
 	daySeconds  = 24 * hourSeconds
-	// MonthSeconds is how far back anything is known.
+	// MonthSeconds is the retention.
 	MonthSeconds = 30 * daySeconds
-	// silenceSeconds is how long a host may say nothing. After that nobody knows when its counters grew.
+	// silenceSeconds is the longest interval between readings of a host. After a longer one it is unknown when its
+	// counters grew.
 	silenceSeconds = 60
 	rings          = 3
 )
 
-// Time is a moment by two clocks, in seconds. Spans are measured by the steady one alone, so setting the other makes no spike.
+// Time is a point in time on two clocks, in seconds. Intervals use only the monotonic one, so stepping the wall clock
+// causes no spike.
 type Time struct {
-	Wall   float64 // since 1970
-	Steady float64 // since any moment
+	Wall   float64 // Unix time
+	Steady float64 // monotonic, from any origin
 }
 
-// Store has the lines of all guests and hosts. Whoever owns it guards it.
+// Store holds the series of all guests and hosts. It is not safe for concurrent use.
 type Store struct {
-	rings [rings]ring // from the finest on
+	rings [rings]ring // finest first
 	hosts map[string]*heard
 }
 
-// heard is what a host has said last.
+// hostState holds a host's last readings.
 type heard struct {
-	at     float64 // by the steady clock
-	took   float64 // seconds since the time before
+	at     float64 // monotonic time
+	took   float64 // seconds since the previous readings
 	tracks map[Key]*track
 }
 
 type track struct {
 	last Reading
-	// recent is what happened between the last two readings; nil: not known.
+	// recent holds the metrics between the last two readings, or nil if they are unknown.
 	recent *[lines]float64
 	open   [rings]openStep
 }
 
-// openStep is the step of a ring that readings are added to, more exactly than a point has it.
+// openStep accumulates a ring's current step, with more precision than a point has.
 type openStep struct {
 	step    int64
-	seconds float64 // 0: there is none
+	seconds float64 // 0 if no step is open
 	means
 }
 
-// NewStore makes an empty Store.
+// NewStore returns an empty Store.
 func NewStore() *Store {
 	return &Store{
 		rings: [rings]ring{newRing("hour", 10, hourSeconds), newRing("day", 120, daySeconds), newRing("month", hourSeconds, MonthSeconds)},
@@ -53,13 +55,13 @@ func NewStore() *Store {
 	}
 }
 
-// Told says whether a host has told something within the last seconds.
+// HasRecent reports whether a host has a reading within the last seconds.
 func (s *Store) Told(host string, seconds float64, now Time) bool {
 	h := s.hosts[host]
 	return h != nil && now.Steady-h.at < seconds
 }
 
-// Tell takes all readings of a host.
+// Add records all readings of a host.
 func (s *Store) Tell(host string, readings []Reading, now Time) {
 	maps.DeleteFunc(s.hosts, func(_ string, h *heard) bool { return now.Steady-h.at > silenceSeconds })
 	before, is := s.hosts[host], &heard{at: now.Steady, tracks: make(map[Key]*track, len(readings))}
@@ -83,14 +85,14 @@ func (s *Store) Tell(host string, readings []Reading, now Time) {
 	}
 }
 
-// spread adds values that have held for some time to the steps of that time.
+// spread adds values that held during an interval to the steps that it covers.
 func (o *openStep) spread(r *ring, k Key, values *[lines]float64, from, to float64) {
 	for from = max(from, 0); from < to; {
 		step := int64(from) / r.step
 		end := min(to, float64((step+1)*r.step))
 		if row := r.open(step).row(k); row != nil {
 			p := row.at(step % pagePoints)
-			if o.seconds == 0 || o.step != step { // an earlier process or daemon may have begun it
+			if o.seconds == 0 || o.step != step { // an earlier process or daemon may have started this step
 				*o = openStep{step: step}
 				o.seconds = p.addTo(&o.means, k.Kind, r.step)
 			}
