@@ -11,78 +11,81 @@ import (
 	"time"
 )
 
-// MaxLine bounds a line, its newline included, in bytes.
+// MaxLine is the maximum length of a line in bytes, including its newline.
 const MaxLine = 64 << 10
 
-// Kind says what an event is about.
+// Kind is the type of an event.
 type Kind string
 
-// The kinds that Pollux writes. Detail holds what is particular to each; "reason" is in most of them.
+// The kinds that Pollux writes. The keys of Detail follow each colon; most kinds also have "reason".
 const (
-	DaemonStart Kind = "daemon-start" // the host daemon is up: version
-	DaemonStop  Kind = "daemon-stop"  // the host daemon ends in an orderly way
+	DaemonStart Kind = "daemon-start" // the daemon has started: version
+	DaemonStop  Kind = "daemon-stop"  // the daemon is shutting down gracefully
 	GuestStart  Kind = "guest-start"  // a data-plane process is about to run the guest
-	GuestStop   Kind = "guest-stop"   // the guest stops for good: power-off, operator's order
-	GuestReset  Kind = "guest-reset"  // the guest boots again: reason
-	GuestKept   Kind = "guest-kept"   // the guest has died and stands still, as its policy is: event
+	GuestStop   Kind = "guest-stop"   // the guest stops and stays off: power-off, operator's request
+	GuestReset  Kind = "guest-reset"  // the guest reboots: reason
+	GuestKept   Kind = "guest-kept"   // the guest has crashed and is paused, by its policy: event
 	GuestCrash  Kind = "guest-crash"  // the guest's kernel has crashed and handles that itself: reason
-	GuestDump   Kind = "guest-dump"   // the guest's memory was written to a file of this host: path, bytes
-	GuestBackup Kind = "guest-backup" // the guest's disks were copied to files of this host: path
-	Protect     Kind = "protect"      // a replica becomes entitled to take over: epoch, replica
-	GoSolo      Kind = "go-solo"      // output does not wait any more
-	RoleChange  Kind = "role-change"  // this host's part in a guest changes: from, to
+	GuestDump   Kind = "guest-dump"   // the guest's memory was written to a file on this host: path, bytes
+	GuestBackup Kind = "guest-backup" // the guest's disks were copied to files on this host: path
+	Protect     Kind = "protect"      // a replica becomes eligible for failover: epoch, replica
+	GoSolo      Kind = "go-solo"      // output is no longer held
+	RoleChange  Kind = "role-change"  // this host's role for a guest changes: from, to
 	Takeover    Kind = "takeover"     // the replica becomes primary because the primary is lost: epoch
-	Switchover  Kind = "switchover"   // roles exchanged by order: epoch
-	Surrender   Kind = "surrender"    // the primary gives the guest away because of its own fault
+	Switchover  Kind = "switchover"   // the roles are exchanged on request: epoch
+	Surrender   Kind = "surrender"    // the primary hands the guest over because of its own fault
 	Fault       Kind = "fault"        // something is broken: what, where
-	Heal        Kind = "heal"         // a page or block was replaced with the twin's copy
+	Heal        Kind = "heal"         // a page or block was repaired from the peer's copy
 	Fence       Kind = "fence"        // a host is powered off, or fences itself: agent, target, outcome
 	DiskMark    Kind = "disk-mark"    // a disk copy becomes current, outdated or inconsistent
 	Membership  Kind = "membership"   // a host or witness joins, leaves, or changes its vote
 	Operator    Kind = "operator-order"
-	Alert       Kind = "alert"      // a receiver was told of alarms, or can't be reached: receiver, new, over, still, error
-	Access      Kind = "access"     // somebody was turned away from the API or from joining: from, reason
-	LogRepair   Kind = "log-repair" // the rest of an unfinished append was cut off: bytes, text
+	Alert       Kind = "alert"      // a receiver was notified of alarms, or is unreachable: receiver, new, over, still, error
+	Access      Kind = "access"     // an API request or a join was denied: from, reason
+	LogRepair   Kind = "log-repair" // a torn append was truncated: bytes, text
 	LogTrim     Kind = "log-trim"   // the oldest segment of the log is deleted: file, from, through, hash
-	LogBreak    Kind = "log-break"  // somebody has moved, cut or replaced the log: reason, and the last line before that: through, hash
-	// What a guest's process has measured of a takeover or a switchover: its role, "survivor" or "loser", epochs and times.
+	LogBreak    Kind = "log-break"  // the log was moved, truncated or replaced: reason, and the last known line: through, hash
+	// A guest process's measurements of a failover or switchover: its role, "survivor" or "loser", epochs and times.
 	Evidence Kind = "evidence"
 	// `pollux qualify` has made a report: verdict, summary, machines, version, and the report's file and sha256.
 	Qualification Kind = "qualification"
-	// What has come of an order, also of one that was refused at once: what, outcome, reason, order_id, address.
+	// The outcome of an operation, including one that was refused at once: what, outcome, reason, order_id, address.
 	OrderOutcome Kind = "order-outcome"
 	// A task has ended on this member: task, order_id, what, name, began, outcome, reason, stop_order.
 	TaskEnd Kind = "task-end"
-	// Somebody has read, exported or reviewed events: what, address, and which ones.
+	// A user has read, exported or reviewed events: what, address, and the selection.
 	LogUsed Kind = "log-used"
-	// Somebody has looked at what the guest shows: what, address.
+	// A user has viewed the guest's output: what, address.
 	GuestViewed Kind = "guest-viewed"
-	// A witness has applied a change of who may run the guest: change, index, mode, primary, replica, and from_ each what was before.
+	// A witness has applied a change of who may run the guest: change, index, mode, primary, replica, and the previous
+	// values with the prefix from_.
 	Assignment Kind = "assignment"
-	// Something about sealed logs: what, and member or log.
+	// An event about sealed logs: what, and member or log.
 	LogSeal Kind = "log-seal"
 	// A restore, a revert or a clone has ended on this host: what, from, error.
 	GuestRestore Kind = "guest-restore"
-	// A snapshot was made on this host, has failed, or is gone: what, snapshot, error.
+	// A snapshot on this host was created, has failed, or was deleted: what, snapshot, error.
 	GuestSnapshot Kind = "guest-snapshot"
-	// The memory of a suspended guest was written to a file of this host: path, bytes, seconds; or error.
+	// The memory of a suspended guest was written to a file on this host: path, bytes, seconds; or error.
 	GuestSuspend Kind = "guest-suspend"
-	// A process of the guest has got a disk or a network card for hot plug, or has given one up: device, slot, outcome.
+	// A guest's process has acquired or released a hot-plug disk or NIC: device, slot, outcome.
 	GuestDevice Kind = "guest-device"
-	// An export of the guest's disks on this host is over: reason, seconds, kept_bytes.
+	// An export of the guest's disks on this host has ended: reason, seconds, kept_bytes.
 	GuestExport Kind = "guest-export"
-	// What a plan for backups has done: outcome, and path or error.
+	// An action of a backup plan: outcome, and path or error.
 	BackupPlan Kind = "backup-plan"
-	// What has come of a copy of a guest at another site, or of one from there: site, outcome, and number, path or error.
+	// The outcome of copying a guest to or from another site: site, outcome, and number, path or error.
 	SiteCopy Kind = "site-copy"
-	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, answer_seconds or reason, and what has come of its comparison.
+	// A fork of the guest's replica was probed on this host: id, outcome, epoch, probes, answer_seconds or reason, and
+	// the result of its comparison.
 	Drill Kind = "drill"
 
-	// A part of an incident, named by "incident": an unplanned change of roles, a recovery, an unreachable host, or a host's measurements.
+	// A part of an incident, named by "incident": an unplanned change of roles, a recovery, an unreachable host, or a
+	// host's measurements.
 	Incident Kind = "incident"
 )
 
-// Kinds are all of them.
+// Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
 		DaemonStart, DaemonStop, GuestStart, GuestStop, GuestReset, GuestKept, GuestDump, GuestBackup, GuestExport, Protect, GoSolo, RoleChange, Takeover, Switchover,
@@ -98,8 +101,8 @@ func Kinds() []Kind {
 	}
 }
 
-// Event is one line. Of an event to be appended, Kind is required; Seq, Host, Prev and Hash are
-// set by the log, and so is Time where it is zero.
+// Event is one line of the log. To append one, Kind is required. The log sets Seq, Host, Prev and Hash, and Time if it
+// is zero.
 type Event struct {
 	Seq    uint64         `json:"seq"`
 	Time   time.Time      `json:"time"`
@@ -107,7 +110,7 @@ type Event struct {
 	Kind   Kind           `json:"kind"`
 	Guest  string         `json:"guest,omitempty"`
 	Term   uint64         `json:"term,omitempty"`
-	Actor  string         `json:"actor,omitempty"` // who: "daemon", "dataplane", or the operator's user name
+	Actor  string         `json:"actor,omitempty"` // "daemon", "dataplane", or the operator's user name
 	Detail map[string]any `json:"detail,omitempty"`
 	Prev   string         `json:"prev"`
 	Hash   string         `json:"hash"`
@@ -134,7 +137,7 @@ func (e *Event) encode() ([]byte, error) {
 	if err := enc.Encode(e); err != nil {
 		return nil, fmt.Errorf("encode the event: %w", err)
 	}
-	// What json wrote ends in an empty hash.
+	// The JSON ends in an empty hash.
 	body := b.Bytes()[:b.Len()-len(hashHead)-len(hashTail)]
 	sum := sha256.Sum256(body)
 	e.Hash = hex.EncodeToString(sum[:])
@@ -145,8 +148,7 @@ func (e *Event) encode() ([]byte, error) {
 	return line, nil
 }
 
-// decode parses a line, newline included, and checks it against its own hash. The reason that it gives is
-// for people.
+// decode parses a line, including its newline, and verifies its hash. Its error is human-readable.
 func decode(line []byte) (Event, error) {
 	if len(line) < hashSize || len(line) > MaxLine || !bytes.HasSuffix(line, []byte(hashTail)) {
 		return Event{}, errors.New("is not an event line")
@@ -165,19 +167,19 @@ func decode(line []byte) (Event, error) {
 	if err := d.Decode(&e); err != nil {
 		return Event{}, fmt.Errorf("is not valid JSON: %w", err)
 	}
-	// A line that this package did not write may repeat a member; the bytes must say what Event says.
+	// A forged line may repeat a member, so the raw prefix must match the decoded Seq.
 	if !bytes.HasPrefix(line, seqPrefix(e.Seq)) {
 		return Event{}, errors.New("does not begin with its sequence number")
 	}
 	return e, nil
 }
 
-// seqPrefix is the beginning of the line with that number.
+// seqPrefix returns the prefix of the line with the given number.
 func seqPrefix(seq uint64) []byte {
 	return append(strconv.AppendUint([]byte(`{"seq":`), seq, 10), `,"time":"`...)
 }
 
-// follows says what is wrong with e as the line after the one with that number and hash.
+// checkFollows returns an error unless e is the successor of the line with the given number and hash.
 func (e *Event) follows(seq uint64, hash string) error {
 	if e.Seq != seq+1 {
 		return fmt.Errorf("has sequence number %d, expected %d: lines are missing, moved or repeated", e.Seq, seq+1)

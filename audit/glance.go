@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// glance is the content of a line with its detail undecoded. Its byte slices are parts of the line.
+// rawEvent is a parsed line whose detail is not decoded. Its byte slices alias the line.
 type glance struct {
 	seq                uint64
 	time               time.Time
@@ -25,7 +25,7 @@ var (
 	prevSize = len(prevHead) + 2*sha256.Size + len(`"`)
 )
 
-// look is a faster decode for a search through many lines. It checks the hash of each, and takes a tenth of the time.
+// parseRaw is a faster decode for searching many lines. It still verifies the hash, and takes a tenth of the time.
 func look(line []byte) (glance, error) {
 	if len(line) < hashSize+prevSize || len(line) > MaxLine || !bytes.HasSuffix(line, []byte(hashTail)) {
 		return glance{}, errors.New("is not an event line")
@@ -41,7 +41,7 @@ func look(line []byte) (glance, error) {
 	return g, nil
 }
 
-// lookClosely is the slow way: it accepts every form of JSON, and says what is wrong with a line.
+// parseRawSlow is the fallback of parseRaw. It accepts any valid JSON, and explains what is wrong with a line.
 func lookClosely(line []byte) (glance, error) {
 	e, err := decode(line)
 	if err != nil {
@@ -51,7 +51,7 @@ func lookClosely(line []byte) (glance, error) {
 	return glance{e.Seq, e.Time, []byte(e.Kind), []byte(e.Guest), []byte(e.Actor), []byte(e.Prev), []byte(e.Hash), detail}, err
 }
 
-// glimpse is a faster decode for a check of all lines. It refuses what decode refuses. For most events it leaves
+// decodeFast is a faster decode for verifying all lines. It rejects what decode rejects. For most events it leaves
 // detail, host, guest, term and actor empty.
 func glimpse(line []byte) (Event, error) {
 	g, err := look(line)
@@ -66,7 +66,8 @@ func glimpse(line []byte) (Event, error) {
 	}
 }
 
-// parse reads a line as encode writes it. It reports false for any other, and for names that JSON has to escape.
+// parse parses a line exactly as encode writes it. It returns false for any other form, and for names with JSON
+// escapes.
 func (g *glance) parse(body []byte) bool {
 	body, prev := body[:len(body)-prevSize], body[len(body)-prevSize:]
 	if !bytes.HasPrefix(prev, prevHead) || prev[len(prev)-1] != '"' || bytes.IndexByte(prev, '\\') >= 0 {
@@ -94,7 +95,7 @@ func (g *glance) parse(body []byte) bool {
 	return g.time.UnmarshalText(at) == nil
 }
 
-// members reads the members of a JSON object, one after the other.
+// memberParser reads the members of a JSON object in order.
 type members struct {
 	rest []byte
 	bad  bool
@@ -119,7 +120,7 @@ func (m *members) number(head string) uint64 {
 	return n
 }
 
-// text is a string's value, if the string has no escapes.
+// text returns a string's value, and sets bad if it has escapes.
 func (m *members) text(head string) []byte {
 	m.skip(head)
 	end := bytes.IndexByte(m.rest, '"')

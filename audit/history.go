@@ -20,70 +20,71 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// History answers questions about a log while others write to it. It reads from the end, and uses an index if only some
-// events are wanted. Its methods are safe for concurrent use.
+// History queries a log while others write to it. It reads from the end, and uses an index for filtered queries. It is
+// safe for concurrent use.
 //
-// It checks what it reads: each line against its own hash, and against the next line, which repeats that hash. Verify
-// checks all of the log.
+// It verifies what it reads: each line against its own hash, and against the next line, which repeats that hash. Verify
+// checks the whole log.
 type History struct {
 	path string
-	dir  string // of the indexes on disk; empty: they are in memory only
+	dir  string // directory of the indexes; empty keeps them in memory only
 
-	turn  chan struct{} // holds one token; whoever has it may change indexes
-	hurry atomic.Int32  // number of questions that wait for an index
+	turn  chan struct{} // holds one token, whose owner may change indexes
+	hurry atomic.Int32  // number of queries waiting for an index
 
 	mu      sync.Mutex
-	indexes map[uint64]*index // by the number of the file's first line; they are replaced, never changed
+	indexes map[uint64]*index // by the number of the file's first line; replaced, never modified
 }
 
-// Query selects events by their content and by their numbers.
+// Query selects events by their content and sequence numbers.
 type Query struct {
 	Filter
 	After  uint64 // only events with a higher number
-	Before uint64 // only events with a lower number; 0: no bound
-	Newest int    // at most so many, the newest ones; 0: all
+	Before uint64 // only events with a lower number; 0 means no bound
+	Newest int    // at most this many, the newest; 0 means all
 	Order  string // only events with this order_id
-	// Keep selects among the events that meet all other conditions; nil: all.
+	// Keep, if not nil, filters the events that meet all other conditions.
 	Keep func(Event) bool
-	// MayKeep lets the index rule out events that Keep would reject. It sees only Kind, Guest, Actor and the keys of Detail.
-	// Each value there is true, except "outcome", and "what" of orders and their outcomes.
+	// MayKeep lets the index rule out events that Keep would reject. It sees only Kind, Guest, Actor and the keys of
+	// Detail. Each value there is true, except "outcome", and "what" of operations and their outcomes.
 	MayKeep func(Event) bool
 
 	admitted map[outline]bool // results of MayKeep
 }
 
 const (
-	// indexesBytes is about how much memory the indexes may take. Those that find no room are read from disk each time.
+	// maxIndexBytes is the approximate memory limit of the indexes. Those that do not fit are read from disk each time.
 	indexesBytes = 32 << 20
-	// tailBytes is how much is read at first where the newest events are wanted.
+	// tailBytes is the size of the first read when searching from the end.
 	tailBytes = 16 << 10
-	// saveBytes is how much a file grows before its index is saved again.
+	// indexSaveBytes is how much a file grows before its index is saved again.
 	saveBytes = 16 << 20
-	// tendInterval is how often Tend looks for what is not in an index yet.
+	// tendInterval is how often Tend checks for lines that are not indexed yet.
 	tendInterval = time.Minute
-	// settleTime bounds the wait for a writer. A writer whose disk hangs keeps the file locked all the time.
+	// writerWaitTimeout bounds the wait for a writer, which keeps the file locked if its disk hangs.
 	settleTime = 500 * time.Millisecond
 )
 
-// OpenHistory makes a History of the log at path, which need not be there yet. It keeps its indexes in a directory beside the log (path + ".index").
+// OpenHistory returns a History of the log at path, which need not exist yet. It stores its indexes in the directory
+// path + ".index".
 func OpenHistory(path string) *History {
 	h := &History{path: path, dir: path + ".index", turn: make(chan struct{}, 1), indexes: map[uint64]*index{}}
 	h.turn <- struct{}{}
 	return h
 }
 
-// part is one file of the log.
+// logFile is one file of the log.
 type part struct {
 	path   string
 	first  uint64   // number of its first line
-	f      *os.File // the file at the log's path; nil: a closed segment, which is opened when it is needed
-	end    int64    // where its last whole line ends; -1: not known yet
+	f      *os.File // the active file; nil for a closed segment, which is opened on demand
+	end    int64    // end of its last complete line; -1 until known
 	closed bool
-	// modified is when a closed segment was written last.
+	// modified is a closed segment's modification time.
 	modified time.Time
 }
 
-// name is what Broken.File is for the part.
+// name returns the file's name for Broken.File.
 func (p *part) name() string {
 	if p.closed {
 		return filepath.Base(p.path)
@@ -91,7 +92,7 @@ func (p *part) name() string {
 	return ""
 }
 
-// open opens the part's file. done has to be called in the end.
+// open opens the file. The caller must call done.
 func (p *part) open() (f *os.File, done func(), err error) {
 	if p.f != nil {
 		return p.f, func() {}, nil
@@ -107,7 +108,7 @@ func (p *part) open() (f *os.File, done func(), err error) {
 	return f, func() { f.Close() }, nil
 }
 
-// parts lists the files of the log, oldest first. The one at the log's path is open, and has to be closed.
+// files lists the files of the log, oldest first. The active file is open, and the returned function closes it.
 func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 	for {
 		active, err := os.Open(h.path)
@@ -123,10 +124,10 @@ func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 		for _, s := range segs {
 			parts = append(parts, part{path: s.path, first: s.first, end: -1, closed: true})
 		}
-		if active == nil { // a writer begins the next one just now
+		if active == nil { // a writer is just starting the next file
 			return parts, func() {}, nil
 		}
-		if same, err := sameFile(active, h.path); err != nil || !same { // it was closed between the two looks
+		if same, err := sameFile(active, h.path); err != nil || !same { // it was rotated between the open and the listing
 			active.Close()
 			continue
 		}
@@ -141,8 +142,8 @@ func (h *History) parts(ctx context.Context) ([]part, func(), error) {
 	}
 }
 
-// Head is the number and the hash of the newest event; 0: there is none. Use them for Query.After, or keep the hash
-// elsewhere as a proof. If the last line is damaged, the hash is empty.
+// Head returns the number and hash of the newest event, or 0 if there is none. Use them for Query.After, or store the
+// hash elsewhere as a proof. If the last line is damaged, the hash is empty.
 func (h *History) Head(ctx context.Context) (uint64, string, error) {
 	parts, done, err := h.parts(ctx)
 	if err != nil {
@@ -175,7 +176,7 @@ func (h *History) Head(ctx context.Context) (uint64, string, error) {
 	return p.first, "", nil
 }
 
-// Oldest is the number of the first event that the files still have; 0: unknown.
+// Oldest returns the number of the first event that the files still have, or 0 if it is unknown.
 func (h *History) Oldest() uint64 {
 	if segments, _ := segmentsOf(h.path); len(segments) > 0 {
 		return segments[0].first
@@ -188,8 +189,8 @@ func (h *History) Oldest() uint64 {
 	return numberAt(f, 0)
 }
 
-// Wait waits until there are events after the one with that number, or until the log does not reach that far any more.
-// It returns the number of the newest event. It returns after when ctx is done.
+// Wait blocks until the log has events numbered above after, or no longer reaches that number, and returns the number
+// of the newest event. If ctx is done first, it returns after.
 func (h *History) Wait(ctx context.Context, after uint64) (uint64, error) {
 	t := time.NewTicker(followInterval)
 	defer t.Stop()
@@ -205,7 +206,7 @@ func (h *History) Wait(ctx context.Context, after uint64) (uint64, error) {
 			if err == nil && head != after {
 				return head, nil
 			}
-			if time.Since(began) < settleTime { // else a line may be there that was not durable yet
+			if time.Since(began) < settleTime { // otherwise there may be a line that was not durable yet
 				seen = st
 			}
 		}
@@ -217,7 +218,7 @@ func (h *History) Wait(ctx context.Context, after uint64) (uint64, error) {
 	}
 }
 
-// Events is Lines, with each line as an Event.
+// Events is like Lines, but decodes each line.
 func (h *History) Events(ctx context.Context, q Query) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for line, err := range h.Lines(ctx, q) {
@@ -232,15 +233,14 @@ func (h *History) Events(ctx context.Context, q Query) iter.Seq2[Event, error] {
 	}
 }
 
-// Lines yields the lines of the selected events as they are in the log, oldest first. Each is valid until the next one.
-// For a line that was changed it yields a *Broken, and goes on with the next line if the caller does. Any other error
-// ends it.
+// Lines yields the raw lines of the selected events, oldest first. Each is valid until the next one. For a modified
+// line it yields a *Broken, and continues if the caller does. Any other error ends the sequence.
 func (h *History) Lines(ctx context.Context, q Query) iter.Seq2[[]byte, error] {
 	return h.lines(ctx, q, h.choose)
 }
 
-// Check is Lines, but reads and checks all lines after q.After, also those that are not selected. It uses no index, and
-// writes none.
+// Check is like Lines, but reads and verifies all lines after q.After, including those not selected. It neither uses
+// nor writes an index.
 func (h *History) Check(ctx context.Context, q Query) iter.Seq2[[]byte, error] {
 	return h.lines(ctx, q, func(ctx context.Context, parts []part, q *Query) ([]piece, int, error) {
 		pieces, _, err := h.choose(ctx, parts, &Query{After: q.After})
@@ -271,13 +271,13 @@ func (h *History) lines(ctx context.Context, q Query, choose func(context.Contex
 
 func (h *History) failed(err error) error { return fmt.Errorf("read %s: %w", h.path, err) }
 
-// piece is a run of whole lines in one of the parts.
+// lineRange is a range of complete lines in one file.
 type piece struct {
 	part     int
 	from, to int64
 }
 
-// follows says that no line is between p and before.
+// follows reports whether p directly follows before.
 func (p piece) follows(before piece, parts []part) bool {
 	if p.part == before.part {
 		return p.from == before.to
@@ -285,11 +285,11 @@ func (p piece) follows(before piece, parts []part) bool {
 	return p.part == before.part+1 && p.from == 0 && before.to == parts[before.part].end
 }
 
-// choose finds the pieces that hold the wanted events, the newest first. It also returns how many of the oldest events
-// in them are beyond the wanted number.
+// choose finds the ranges that hold the selected events, newest first. It also returns how many of the oldest events in
+// them exceed q.Newest.
 func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []piece, over int, err error) {
 	found := 0
-	// take reports whether older pieces are wanted, too.
+	// take reports whether older ranges are needed too.
 	take := func(f io.ReaderAt, p piece) (bool, error) {
 		first := numberAt(f, p.from)
 		if q.Before != 0 && first >= q.Before {
@@ -315,7 +315,7 @@ func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []
 		}
 		more, err := h.chooseIn(ctx, p, q, &want, func(f io.ReaderAt, from, to int64) (bool, error) { return take(f, piece{i, from, to}) })
 		if errors.Is(err, fs.ErrNotExist) {
-			break // it was deleted just now, and so were those before it
+			break // it was just deleted, and so were the older ones
 		}
 		if err != nil {
 			return nil, 0, err
@@ -330,7 +330,7 @@ func (h *History) choose(ctx context.Context, parts []part, q *Query) (pieces []
 	return pieces, over, nil
 }
 
-// chooseIn goes through one part from its end, for as long as take wants more.
+// chooseIn walks one file backwards as long as take returns true.
 func (h *History) chooseIn(ctx context.Context, p *part, q *Query, want *int64, take func(f io.ReaderAt, from, to int64) (bool, error)) (bool, error) {
 	f, done, err := p.open()
 	if err != nil {
@@ -374,7 +374,7 @@ func chooseFrom(f io.ReaderAt, p *part, x *index, q *Query, want *int64, take fu
 	return true, nil
 }
 
-// has says whether the query selects the event, apart from the number of events.
+// has reports whether the query selects the event, ignoring Newest.
 func (q *Query) has(g *glance, line []byte) bool {
 	return g.seq > q.After && (q.Before == 0 || g.seq < q.Before) && q.matches(g) && q.keeps(g, line)
 }
@@ -389,25 +389,25 @@ func (q *Query) count(f io.ReaderAt, from, to int64) (n int, err error) {
 	return n, err
 }
 
-// walk goes through pieces of the log. It yields a line once it has seen the next one.
+// walker iterates over ranges of the log. It yields a line only after checking it against the next one.
 type walk struct {
 	q     *Query
-	skip  int // number of wanted lines to leave out
+	skip  int // number of selected lines to skip
 	yield func([]byte, error) bool
 	over  bool // the caller wants no more lines
 
-	// The line that was seen last.
-	ok     bool // it is whole, and the next line has to continue it
+	// The last line visited.
+	ok     bool // it is intact, and the next line must continue it
 	seq    uint64
 	hash   []byte
 	part   *part
-	at     int64  // where it begins there
-	wanted []byte // the line, where it is still to be handed out
+	at     int64  // its offset in file
+	wanted []byte // the line, if it is still to be yielded
 
 	told place // the last line that was reported
 }
 
-// place is a line of a part, by its number from 1 and by where it begins.
+// linePosition locates a line in a file by its number, from 1, and its offset.
 type place struct {
 	part *part
 	line uint64
@@ -442,7 +442,7 @@ func (w *walk) run(ctx context.Context, parts []part, pieces []piece) error {
 	return nil
 }
 
-// leave looks at the line after a piece, where the next piece does not begin with it.
+// checkSuccessor checks the last line of a range against the following one, if the next range does not start with that.
 func (w *walk) leave(f io.ReaderAt, parts []part, p piece) error {
 	to := p.to
 	if to == parts[p.part].end {
@@ -468,7 +468,7 @@ func (w *walk) leave(f io.ReaderAt, parts []part, p piece) error {
 	return err
 }
 
-// see takes the next line.
+// visit processes the next line.
 func (w *walk) see(line []byte, p *part, at int64) {
 	g, bad := look(line)
 	if bad == nil {
@@ -494,7 +494,7 @@ func (w *walk) see(line []byte, p *part, at int64) {
 	}
 }
 
-// judge checks that the next line continues the one that was seen last.
+// checkLink checks that next continues the last line visited.
 func (w *walk) judge(next *glance) {
 	if w.ok && string(next.kind) != string(LogBreak) && next.seq == w.seq+1 && !bytes.Equal(next.prev, w.hash) {
 		w.wanted = w.wanted[:0]
@@ -525,8 +525,8 @@ func (w *walk) tell(p *part, at int64, reason string) {
 	w.over = !w.yield(nil, &Broken{Line: w.told.line, Offset: at, File: p.name(), Reason: reason})
 }
 
-// eachRaw hands on the lines of f that begin between two offsets, until fn returns false: each with its offset and its
-// size. A line that is too long for the log comes as nil.
+// eachRaw calls fn with each line of f that starts between two offsets, and its offset and size, until fn returns
+// false. A line longer than MaxLine is passed as nil.
 func eachRaw(f io.ReaderAt, from, to int64, fn func(line []byte, at, size int64) bool) error {
 	r := bufio.NewReaderSize(io.NewSectionReader(f, from, to-from+MaxLine), MaxLine)
 	for at := from; at < to; {
@@ -549,8 +549,8 @@ func eachRaw(f io.ReaderAt, from, to int64, fn func(line []byte, at, size int64)
 	return nil
 }
 
-// cut finds where a line begins so that about want bytes of whole lines are between it and to, where another one begins or the file ends. It
-// does not go below low.
+// lineStartBefore returns the start of a line about want bytes before to, which is the start of another line or the end
+// of the file. The result is at least low.
 func cut(f io.ReaderAt, low, to, want int64) (int64, error) {
 	for ; to-want > low; want *= 2 {
 		r := bufio.NewReader(io.NewSectionReader(f, to-want-1, want)) // without the last byte, which ends the last line
@@ -565,7 +565,7 @@ func cut(f io.ReaderAt, low, to, want int64) (int64, error) {
 	return low, nil
 }
 
-// numberAt is the number of the line that begins at that offset; 0: that can't be read.
+// seqAt returns the number of the line that starts at an offset, or 0 if it is unreadable.
 func numberAt(f io.ReaderAt, at int64) uint64 {
 	b := make([]byte, len(seqPrefix(1<<63)))
 	n, _ := f.ReadAt(b, at)
@@ -576,7 +576,7 @@ func numberAt(f io.ReaderAt, at int64) uint64 {
 	return 0
 }
 
-// settledEnd is where the last line ends that is durable in f, the file at the log's path.
+// settledEnd returns the end of the last durable line in f, the active file.
 func settledEnd(ctx context.Context, f *os.File) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
@@ -592,16 +592,16 @@ func settledEnd(ctx context.Context, f *os.File) (int64, error) {
 	if err != nil || len(line) == 0 {
 		return end, err
 	}
-	// A crash may have left the end of the last line without all that precedes it. If the file is locked, a writer is
-	// still at work on that line.
+	// A crash may have left the end of the last line without all that precedes it. If the lock is unavailable, a writer
+	// is still working on that line.
 	if !locked || end == st.Size() && bytes.IndexByte(line, 0) >= 0 {
 		end -= int64(len(line))
 	}
 	return end, nil
 }
 
-// lastLine is the last complete line of f, and the offset of its end. If the line is too long for the log, it is only a
-// part of it.
+// lastLine returns the last complete line of f, and the offset of its end. A line that is too long for the log is
+// returned only in part.
 func lastLine(f io.ReaderAt, size int64) (end int64, line []byte, err error) {
 	b := make([]byte, min(size, 2*MaxLine))
 	if _, err := f.ReadAt(b, size-int64(len(b))); err != nil && len(b) > 0 {
@@ -617,10 +617,11 @@ func lastLine(f io.ReaderAt, size int64) (end int64, line []byte, err error) {
 	return size - int64(len(b)-n), b[bytes.LastIndexByte(b[:n-1], '\n')+1 : n], nil
 }
 
-// errInterrupted says that work on an index gave way to a question that waits for one.
+// errInterrupted means that background indexing has yielded to a query that waits for an index.
 var errInterrupted = errors.New("interrupted")
 
-// index is that of a part, up to date. pause is called between two stretches of making it, and may end that: what is there then is kept.
+// index returns the up-to-date index of a file. pause is called between stretches, and can stop the work by returning
+// an error. The progress so far is kept.
 func (h *History) index(ctx context.Context, p *part, f io.ReaderAt, pause func(worked time.Duration) error) (*index, error) {
 	if x := h.known(p.first); x.fits(p, f) && x.done(p) {
 		return x, nil
@@ -631,11 +632,11 @@ func (h *History) index(ctx context.Context, p *part, f io.ReaderAt, pause func(
 		return nil, ctx.Err()
 	}
 	defer func() { h.turn <- struct{}{} }()
-	x := h.known(p.first) // another question may have made it meanwhile
+	x := h.known(p.first) // another query may have built it meanwhile
 	if !x.fits(p, f) {
 		x, _ = loadIndex(h.indexPath(p.first))
 	}
-	if !x.fits(p, f) || p.closed && !x.Closed { // a segment is read once more when it is closed: it may have been changed since
+	if !x.fits(p, f) || p.closed && !x.Closed { // reread a segment once it is closed: it may have been modified since
 		x = &index{First: p.first, Closed: p.closed}
 	}
 	next := *x
@@ -650,13 +651,13 @@ func (h *History) index(ctx context.Context, p *part, f io.ReaderAt, pause func(
 		next.Modified = p.modified
 	}
 	if grown := next.covered() - next.saved; !next.Modified.Equal(x.Modified) || grown >= saveBytes {
-		_ = next.save(h.indexPath(p.first)) // if that fails, the index is made again later
+		_ = next.save(h.indexPath(p.first)) // if this fails, the index is rebuilt later
 	}
 	h.keep(p.first, &next)
 	return &next, err
 }
 
-// noPause is the pause of a question that itself waits for the index.
+// noPause is the pause function of a query, which is itself waiting for the index.
 func noPause(time.Duration) error { return nil }
 
 func (h *History) indexPath(first uint64) string {
@@ -669,7 +670,7 @@ func (h *History) known(first uint64) *index {
 	return h.indexes[first]
 }
 
-// keep remembers an index, and forgets others where all would take too much memory.
+// cacheIndex caches an index, and evicts others to stay within maxIndexBytes.
 func (h *History) keep(first uint64, x *index) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -689,10 +690,9 @@ func (h *History) keep(first uint64, x *index) {
 	}
 }
 
-// Tend keeps the indexes up to date until ctx is done, with a quarter of a processor at most, so that a question finds
-// them there. For that it reads and checks each line once, and the lines of a closed segment again if somebody has
-// written to the file. It calls damaged once for each file with a line that has been changed, with the time at which
-// that was found.
+// Tend keeps the indexes up to date for queries until ctx is done, using at most a quarter of a CPU. It reads and
+// verifies each line once, and rereads a closed segment if that was written to. It calls damaged once for each file
+// with a modified line, with the time of the discovery.
 func (h *History) Tend(ctx context.Context, damaged func(what string, found time.Time)) {
 	told := map[string]bool{}
 	for ctx.Err() == nil {
@@ -715,7 +715,7 @@ func (h *History) Tend(ctx context.Context, damaged func(what string, found time
 func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) error {
 	parts, done, err := h.parts(ctx)
 	if err != nil {
-		return err // there is no log yet, or its writers report what is wrong
+		return err // there is no log yet, or its writers report the problem
 	}
 	defer done()
 	pause := func(worked time.Duration) error {
@@ -729,7 +729,7 @@ func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) err
 		return nil
 	}
 	there := map[string]bool{}
-	var next *index // of the part behind
+	var next *index // of the following file
 	for i := len(parts) - 1; i >= 0; i-- {
 		p := &parts[i]
 		there[filepath.Base(h.indexPath(p.first))] = true
@@ -739,7 +739,7 @@ func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) err
 		}
 		x, err := h.index(ctx, p, f, pause)
 		if err == nil {
-			whole := *x // lines that do not fill a stretch yet are checked, too
+			whole := *x // also check the lines that do not fill a stretch yet
 			for at := x.covered(); at < p.end && err == nil; {
 				var s stretch
 				s, err = whole.read(f, at, p.end)
@@ -759,10 +759,10 @@ func (h *History) tend(ctx context.Context, damaged func(string, time.Time)) err
 		}
 		next = x
 	}
-	// Those of deleted segments, and what a crash has left of writing one.
+	// Remove the indexes of deleted segments, and those left incomplete by a crash.
 	entries, err := os.ReadDir(h.dir)
 	for _, e := range entries {
-		if !there[strings.TrimSuffix(e.Name(), ".new")] { // one that is just being written has that ending
+		if !there[strings.TrimSuffix(e.Name(), ".new")] { // the suffix of an index that is being written
 			err = errors.Join(err, os.Remove(filepath.Join(h.dir, e.Name())))
 		}
 	}

@@ -16,12 +16,12 @@ import (
 	"time"
 )
 
-// An index says what the lines in each stretch of a file are about, so that a search for a few events reads only a few
-// stretches. Everything in it follows from the log. If it is missing, damaged or belongs to another file, it is made
-// anew. It only rules out what need not be read: every event that is shown comes from the log and is checked there.
+// An index summarizes the lines in each stretch of a file, so that a selective query reads only a few stretches. It is
+// derived entirely from the log, and is rebuilt if it is missing, damaged or belongs to another file. It only rules out
+// what need not be read: every returned event comes from the log and is verified there.
 
 const (
-	// stretchBytes is how much of a file one entry of its index stands for, at least.
+	// stretchBytes is the minimum size of the part of a file that one index entry covers.
 	stretchBytes = 256 << 10
 	// blockBytes divides a stretch into as many blocks as posting.Blocks has bits.
 	blockBytes = stretchBytes / 32
@@ -30,22 +30,22 @@ const (
 
 // index is the index of one file of the log.
 type index struct {
-	First     uint64 // number of its first line; 0: that can't be read
-	Prev      string // what that line continues; empty: a log-break, which says so itself
+	First     uint64 // number of its first line; 0 if that is unreadable
+	Prev      string // prev of that line; empty for a log-break, which describes its own predecessor
 	Stretches []stretch
 	Outlines  []outline
-	Seq       uint64 // number and hash of the last line that is in the index
+	Seq       uint64 // number and hash of the last indexed line
 	Hash      string
-	Damage    string    // what is wrong with the first broken line; empty: nothing
+	Damage    string    // what is wrong with the first broken line, if any
 	Found     time.Time // when Damage was found
-	Closed    bool      // the file was closed when the index was begun
-	Modified  time.Time // when the file was written last; set once it is closed and all in the index
+	Closed    bool      // the file was closed when indexing began
+	Modified  time.Time // the file's modification time; set once it is closed and fully indexed
 	saved     int64     // offset up to which the index is saved on disk
 }
 
-// stretch is a run of whole lines.
+// stretch is a range of complete lines.
 type stretch struct {
-	From, To   int64 // bytes
+	From, To   int64 // byte offsets
 	First      uint64
 	Begin, End time.Time // of the earliest and the latest event
 	Blocks     []uint32  // where each block of whole lines begins, relative to From
@@ -54,15 +54,15 @@ type stretch struct {
 	Damaged    bool
 }
 
-// posting says which blocks of a stretch have events with an outline.
+// posting records which blocks of a stretch have events with an outline.
 type posting struct {
 	Outline uint32 // in index.Outlines
-	Blocks  uint32 // a bit for each
+	Blocks  uint32 // bit mask
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// covered is how much of the file is in the index.
+// covered returns how many bytes of the file are indexed.
 func (x *index) covered() int64 {
 	if len(x.Stretches) == 0 {
 		return 0
@@ -70,7 +70,7 @@ func (x *index) covered() int64 {
 	return x.Stretches[len(x.Stretches)-1].To
 }
 
-// bytes is about how much memory the index takes.
+// memorySize estimates the index's memory use in bytes.
 func (x *index) bytes() int {
 	n := 256 + 192*len(x.Outlines)
 	for i := range x.Stretches {
@@ -101,7 +101,7 @@ func (x *index) candidates(s *stretch, q *Query) iter.Seq2[int64, int64] {
 	}
 }
 
-// blocks has a bit for each block of a stretch that may hold selected events.
+// blocks returns the mask of a stretch's blocks that may hold selected events.
 func (x *index) blocks(s *stretch, q *Query) (blocks uint32) {
 	if s.End.Before(q.Since) || !q.Until.IsZero() && !s.Begin.Before(q.Until) {
 		return 0
@@ -134,16 +134,16 @@ func (x *index) post(blocks map[outline]uint32) []posting {
 	return all
 }
 
-// reaches says whether there is enough in the index: all of a file that is closed, and else all but what fills no stretch yet.
+// isCaughtUp reports whether the index covers all of a closed file, or all of an active one except less than a stretch.
 func (x *index) reaches(p *part) bool {
 	behind := p.end - x.covered()
 	return behind <= 0 || !p.closed && behind < stretchBytes+MaxLine
 }
 
-// done says whether nothing is left to do for the part.
+// done reports whether the file needs no more indexing.
 func (x *index) done(p *part) bool { return x.reaches(p) && x.Modified.IsZero() != p.closed }
 
-// extend adds the part of f after the end of the index. between is called after each stretch and may end it.
+// extend indexes the rest of f. between is called after each stretch, and can stop the work by returning an error.
 func (x *index) extend(f io.ReaderAt, p *part, between func() error) error {
 	for !x.reaches(p) {
 		s, err := x.read(f, x.covered(), p.end)
@@ -158,7 +158,7 @@ func (x *index) extend(f io.ReaderAt, p *part, between func() error) error {
 	return nil
 }
 
-// read makes the stretch that begins at from.
+// read builds the stretch that starts at from.
 func (x *index) read(f io.ReaderAt, from, end int64) (stretch, error) {
 	s := stretch{From: from, To: from}
 	blocks, orders := map[outline]uint32{}, map[uint32]bool{}
@@ -176,7 +176,7 @@ func (x *index) read(f io.ReaderAt, from, end int64) (stretch, error) {
 				x.Damage, x.Found = fmt.Sprintf("event %d (byte %d) %v", x.Seq+1, at, bad), time.Now()
 			}
 		}
-		if g.seq == 0 { // it can't be read
+		if g.seq == 0 { // the line is unreadable
 			x.Seq, x.Hash = x.Seq+1, ""
 			return s.To-s.From < stretchBytes
 		}
@@ -202,14 +202,14 @@ func (x *index) read(f io.ReaderAt, from, end int64) (stretch, error) {
 	return s, err
 }
 
-// fits says whether the index, which may be nil, belongs to the part, or to its beginning. A closed segment that
-// somebody has written to is read anew.
+// matchesFile reports whether the index, which may be nil, belongs to the file or a prefix of it. It is false for a
+// closed segment that was written to since.
 func (x *index) fits(p *part, f io.ReaderAt) bool {
 	if x == nil || x.First != p.first || x.covered() > p.end || !x.Modified.IsZero() && !x.Modified.Equal(p.modified) {
 		return false
 	}
 	if x.Hash == "" {
-		return x.covered() > 0 // the last line can't be read
+		return x.covered() > 0 // the last line is unreadable
 	}
 	tail := make([]byte, hashSize)
 	_, err := f.ReadAt(tail, x.covered()-int64(hashSize))

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// ParseLine reads one line of a log, with its newline, and checks it against its own hash. Its error completes a sentence that begins with the
-// line: "was changed: …".
+// ParseLine parses one line of a log, including its newline, and verifies its hash. Its error completes a sentence
+// whose subject is the line: "was changed: …".
 func ParseLine(line []byte) (Event, error) {
 	if bytes.IndexByte(line, '\n') != len(line)-1 {
 		return Event{}, errors.New("is not one line")

@@ -17,13 +17,13 @@ import (
 )
 
 var (
-	// ErrClosed says that the log has been closed.
+	// ErrClosed means that the log has been closed.
 	ErrClosed = errors.New("event log is closed")
-	// ErrUncertain says that the event may or may not be in the log. The change must not be made.
+	// ErrUncertain means that the event may or may not be in the log. The change must not be made.
 	ErrUncertain = errors.New("outcome of writing to the event log is not known")
 )
 
-// file is what a Log needs of its file; tests put a failing one in its place.
+// file is what a Log needs of its file. Tests substitute one that fails.
 type file interface {
 	io.ReaderAt
 	io.WriterAt
@@ -34,26 +34,26 @@ type file interface {
 	Fd() uintptr
 }
 
-// Log is a log that is open for writing. Its methods are safe for concurrent use, and so are several Logs,
-// in one process or many, on the same file.
+// Log is a log that is open for writing. It is safe for concurrent use, and so are several Logs on the same file, in
+// one process or many.
 type Log struct {
 	path, host string
 	f          file
-	turn       chan struct{} // holds one token; whoever has it may use the fields below
+	turn       chan struct{} // holds one token, whose owner may use the fields below
 	now        func() time.Time
 
-	watch  func(path string, sync func() error) error // runs each fsync; nil: it is called directly
+	watch  func(path string, sync func() error) error // wraps each fsync, if not nil
 	limits Limits
 	head   head
-	rows   rows   // rows of repeated events, as the log has them; nil: not known yet
-	loaded bool   // head is of f
-	taken  string // what somebody has done to the file; set until it is known where to go on
-	owed   *Event // the log-break event that has to be written before any other
+	rows   rows   // bursts of repeated events, derived from the log; nil until read
+	loaded bool   // head refers to f
+	taken  string // what another program has done to the file; set until resume has run
+	owed   *Event // the log-break event that must be written before any other
 	trims  bool   // there may be more segments than are kept
-	told   bool   // the log says already that they can't be deleted
-	broken error  // set by a failure after which the file's content is not known
+	told   bool   // a failure to delete segments is already logged
+	broken error  // set by a failure after which the file's content is unknown
 	closed bool
-	wrote  bool // a line was written in the present turn
+	wrote  bool // the current exclusive call has written a line
 
 	headSeen  atomic.Pointer[head]
 	lastBreak atomic.Pointer[Event]
@@ -67,12 +67,12 @@ type head struct {
 	size int64
 }
 
-// Open opens the log at path for writing, and creates it if there is none. host goes into each event. The rest of an
-// unfinished append is cut off and logged; other damage at the end of the log is an error of type *Broken. Open does
-// not look at older lines: Verify does.
+// Open opens the log at path for writing, and creates it if necessary. host is recorded in each event. A torn append is
+// truncated and logged. Other damage at the end of the log is an error of type *Broken. Open does not check older
+// lines; Verify does.
 func Open(path, host string) (*Log, error) { return OpenLimited(path, host, Limits{}) }
 
-// OpenLimited is Open for the one of a log's writers that keeps it within limits.
+// OpenLimited is like Open, for the one writer of a log that enforces its limits.
 func OpenLimited(path, host string, limits Limits) (*Log, error) {
 	f, err := openFile(path)
 	if err != nil {
@@ -96,7 +96,7 @@ func newLog(path, host string, limits Limits) *Log {
 	return l
 }
 
-// begin finds the end of the log in f, which it closes where that fails.
+// begin finds the end of the log in f. It closes f on failure.
 func (l *Log) begin(ctx context.Context, f file) error {
 	l.f = f
 	err := l.locked(ctx, l.finishRepair)
@@ -112,7 +112,7 @@ func (l *Log) begin(ctx context.Context, f file) error {
 	return nil
 }
 
-// Watch has each fsync of this Log done by watch, which tells how long one takes.
+// Watch makes each fsync of this Log run through watch, which can measure its duration.
 func (l *Log) Watch(watch func(path string, sync func() error) error) {
 	<-l.turn
 	defer func() { l.turn <- struct{}{} }()
@@ -126,14 +126,13 @@ func (l *Log) sync() error {
 	return l.watch(l.path, l.f.Sync)
 }
 
-// Append adds an event and returns nil once it is durable. On any error the change that the event stands
-// for must not be made. A cancelled ctx ends the wait; where the event may have reached the file by then,
-// the error wraps ErrUncertain.
+// Append adds an event and returns nil once it is durable. After any error the change that the event describes must not
+// be made. Canceling ctx ends the wait. If the event may have reached the file by then, the error wraps ErrUncertain.
 func (l *Log) Append(ctx context.Context, e Event) error {
 	return l.inTurn(ctx, func() error { return l.write(e) })
 }
 
-// inTurn runs something that writes at the end of the log, while nobody else writes.
+// exclusive runs write at the end of the log, excluding all other writers.
 func (l *Log) inTurn(ctx context.Context, write func() error) error {
 	select {
 	case <-l.turn:
@@ -158,7 +157,7 @@ func (l *Log) inTurn(ctx context.Context, write func() error) error {
 	}
 }
 
-// append runs with the turn.
+// append does the work of exclusive. The caller holds sem.
 func (l *Log) append(ctx context.Context, write func() error) error {
 	if l.closed {
 		return ErrClosed
@@ -194,8 +193,8 @@ func (l *Log) append(ctx context.Context, write func() error) error {
 	return nil
 }
 
-// Head is the number and the hash of the newest line that this Log knows of: what an operator keeps
-// elsewhere to prove later that nothing was cut off.
+// Head returns the number and hash of the newest line that this Log knows of. An operator can store them elsewhere to
+// prove later that the log was not truncated.
 func (l *Log) Head() (seq uint64, hash string) {
 	h := l.headSeen.Load()
 	return h.seq, h.hash
@@ -206,8 +205,7 @@ func (l *Log) publish() {
 	l.headSeen.Store(&h)
 }
 
-// Close closes the file; what has been appended is durable already. It waits for an Append that is
-// under way.
+// Close waits for any Append in progress, and closes the file. All appended events are already durable.
 func (l *Log) Close() error {
 	<-l.turn
 	defer func() { l.turn <- struct{}{} }()
@@ -221,7 +219,7 @@ func (l *Log) Close() error {
 	return l.f.Close()
 }
 
-// locked runs fn while no other process writes, with l.head as of the file at the log's path.
+// locked runs fn with the active file locked against other processes, and with l.head referring to that file.
 func (l *Log) locked(ctx context.Context, fn func() error) error {
 	for {
 		if err := l.lock(ctx); err != nil {
@@ -242,7 +240,7 @@ func (l *Log) locked(ctx context.Context, fn func() error) error {
 		if err == nil {
 			err = fn()
 		}
-		_ = unix.Flock(int(l.f.Fd()), unix.LOCK_UN) // it can't fail on a descriptor that took the lock
+		_ = unix.Flock(int(l.f.Fd()), unix.LOCK_UN) // cannot fail on a descriptor that holds the lock
 		if !errors.Is(err, errClosedSegment) {
 			return err
 		}
@@ -251,8 +249,8 @@ func (l *Log) locked(ctx context.Context, fn func() error) error {
 
 func (l *Log) lock(ctx context.Context) error { return lockFile(ctx, l.f, unix.LOCK_EX) }
 
-// lockFile takes the lock of a file, as how says. Others hold it for one append at a time. A wait for this kind of lock
-// can't be cancelled, so the function asks for it again and again, a little later each time.
+// lockFile takes a flock of type how. Other processes hold it for one append at a time. A blocking flock cannot be
+// canceled, so lockFile polls with backoff.
 func lockFile(ctx context.Context, f interface{ Fd() uintptr }, how int) error {
 	fd := int(f.Fd())
 	for wait := 100 * time.Microsecond; ; wait = min(2*wait, 10*time.Millisecond) {
@@ -276,8 +274,8 @@ func lockFile(ctx context.Context, f interface{ Fd() uintptr }, how int) error {
 	}
 }
 
-// catchUp takes in what other processes have appended since l.head, and repairs the end of the file where a
-// crash interrupted one of them. The file is locked. kept is what an interrupted repair had cut off.
+// catchUp reads what other processes have appended since l.head, and repairs the end of the file if a crash interrupted
+// one of them. kept is what an interrupted repair had truncated. The file is locked.
 func (l *Log) catchUp(kept []byte) error {
 	st, err := l.f.Stat()
 	if err != nil {
@@ -305,9 +303,9 @@ func (l *Log) catchUp(kept []byte) error {
 	}
 }
 
-// take moves the end of the log past a line that another process has appended.
+// advance moves the head past a line that another process has appended.
 func (l *Log) take(line []byte) error {
-	e, err := decode(line) // refuses one that did not fit into the buffer
+	e, err := decode(line) // rejects a line that did not fit in the buffer
 	if err == nil {
 		err = e.follows(l.head.seq, l.head.hash)
 	}
@@ -328,7 +326,7 @@ func (l *Log) saw(e Event) {
 	}
 }
 
-// readOn takes in what others had appended to a file to which nobody appends any more, up to the first damage.
+// drainOldFile reads the remaining lines of a file that is no longer appended to, up to the first damage.
 func (l *Log) readOn() {
 	r := bufio.NewReaderSize(io.NewSectionReader(l.f, l.head.size, math.MaxInt64-l.head.size), MaxLine)
 	for {
@@ -351,7 +349,7 @@ func (l *Log) write(e Event) error {
 		return fmt.Errorf("%w: %w", errEvent, err)
 	}
 	if _, err := l.f.WriteAt(line, l.head.size); err != nil {
-		// The line was not acknowledged. If the truncation fails too, the next writer cuts it off.
+		// The line was not acknowledged. If the truncation fails too, the next writer truncates it.
 		return errors.Join(explain(err), l.f.Truncate(l.head.size))
 	}
 	if err := l.sync(); err != nil {
@@ -360,7 +358,7 @@ func (l *Log) write(e Event) error {
 		return errors.Join(l.broken, l.f.Truncate(l.head.size))
 	}
 	l.head, l.wrote = head{e.Seq, e.Hash, l.head.size + int64(len(line))}, true
-	if e, err := decode(line); err == nil { // take in the event as other readers see it
+	if e, err := decode(line); err == nil { // observe the event as other readers will see it
 		l.saw(e)
 	}
 	return nil

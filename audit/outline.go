@@ -13,7 +13,7 @@ type outline struct {
 	Detail             string // a JSON object
 }
 
-// outline also returns the event's order_id, as JSON.
+// outline returns the event's outline, and its order_id as JSON.
 func (g *glance) outline() (o outline, order []byte) {
 	isOrder := string(g.kind) == string(Operator) || string(g.kind) == string(OrderOutcome)
 	detail := append(make([]byte, 0, 256), '{')

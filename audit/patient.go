@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// errEvent says that this event can't be written, though the log can.
+// errInvalidEvent means that this event cannot be written, although the log is writable.
 var errEvent = errors.New("invalid event")
 
-// failure says why and since when nothing can be written.
+// failure records why and since when the log is unwritable.
 type failure struct {
 	err   error
 	since time.Time
 }
 
-// OpenPatient is OpenLimited for a daemon, which goes on without its event log: guests must not depend on it. If the
-// log can't be opened, Unwritable says why, and each use tries again.
+// OpenPatient is OpenLimited for a daemon, which must keep running without its event log because guests must not depend
+// on it. If the log cannot be opened, Unwritable returns the reason, and each use retries.
 func OpenPatient(path, host string, limits Limits) *Log {
 	l := newLog(path, host, limits)
 	l.note(context.Background(), l.reopen(context.Background()))
@@ -32,10 +32,10 @@ func (l *Log) reopen(ctx context.Context) error {
 	return l.begin(ctx, f)
 }
 
-// note remembers whether the log could be written.
+// recordResult records whether the log could be written.
 func (l *Log) note(ctx context.Context, err error) {
 	switch {
-	case err == nil && !l.wrote: // nothing was written, so this says nothing about the log
+	case err == nil && !l.wrote: // nothing was written, so this proves nothing
 	case err == nil:
 		l.failure.Store(nil)
 	case errors.Is(err, errEvent), ctx.Err() != nil:
@@ -46,7 +46,7 @@ func (l *Log) note(ctx context.Context, err error) {
 	}
 }
 
-// Unwritable says why nothing can be written to the log; nil: the last event was written, or none was tried.
+// Unwritable returns why the log cannot be written, or nil if the last write succeeded or none was attempted.
 func (l *Log) Unwritable() error {
 	if f := l.failure.Load(); f != nil {
 		return f.err
@@ -54,8 +54,8 @@ func (l *Log) Unwritable() error {
 	return nil
 }
 
-// Check looks whether somebody has moved or replaced the file, and then goes on with a log-break event. If the last
-// event could not be written, it tries to write one that says so.
+// Check detects whether the file was moved or replaced, and then continues with a log-break event. If the last write
+// failed, it tries to write an event about that failure.
 func (l *Log) Check(ctx context.Context) error {
 	return l.inTurn(ctx, func() error {
 		f := l.failure.Load()

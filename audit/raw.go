@@ -13,11 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Raw yields the lines of the log as they stand, also changed ones, for whoever keeps a copy of it. It begins at the line with the number from or
-// some way before that, and goes to the end. Each line has its newline, and is valid until the next one. What has no end, or is too long for a line,
-// is left out. An error ends it.
+// Raw yields the log's lines unverified, including modified ones, for a caller that keeps a copy. It starts at or
+// somewhat before line from, and runs to the end. Each line includes its newline, and is valid until the next one.
+// Unterminated and overlong lines are skipped. An error ends the sequence.
 //
-// No crash takes back a line that Raw has yielded, and it yields each that was acknowledged. For that it waits for a writer until ctx is done.
+// Every yielded line survives a crash, and every acknowledged line is yielded. For that Raw waits for a writer until
+// ctx is done.
 func (h *History) Raw(ctx context.Context, from uint64) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		if err := h.raw(ctx, from, func(line []byte) bool { return yield(line, nil) }); err != nil {
@@ -69,7 +70,7 @@ func (h *History) raw(ctx context.Context, from uint64, yield func([]byte) bool)
 	return nil
 }
 
-// durableEnd is where the last line of a file ends that no writer will cut off. All before it is on the disk.
+// durableEnd returns the end of the last line that no writer will truncate, and makes everything before it durable.
 func durableEnd(ctx context.Context, f *os.File) (end int64, err error) {
 	err = unwritten(ctx, f, func() error {
 		st, err := f.Stat()
@@ -77,7 +78,7 @@ func durableEnd(ctx context.Context, f *os.File) (end int64, err error) {
 			return err
 		}
 		var line []byte
-		if end, line, err = lastLine(f, st.Size()); end == st.Size() && bytes.IndexByte(line, 0) >= 0 { // a crash has left its end, and not all before that
+		if end, line, err = lastLine(f, st.Size()); end == st.Size() && bytes.IndexByte(line, 0) >= 0 { // a crash has left the line's end, but not all before it
 			end -= int64(len(line))
 		}
 		return err
@@ -85,10 +86,10 @@ func durableEnd(ctx context.Context, f *os.File) (end int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return end, f.Sync() // a writer may have been killed before it did that
+	return end, f.Sync() // a writer may have been killed before its own sync
 }
 
-// unwritten does something while nobody writes to the log whose file is f.
+// withSharedLock runs do while writers of f are locked out.
 func unwritten(ctx context.Context, f *os.File, do func() error) error {
 	if err := lockFile(ctx, f, unix.LOCK_SH); err != nil {
 		return err
@@ -97,7 +98,8 @@ func unwritten(ctx context.Context, f *os.File, do func() error) error {
 	return do()
 }
 
-// Counted returns the events that are only counted so far, as the sums that will stand for them if no more come. No crash takes them back.
+// Counted returns the events that are only counted so far, as the summaries that would be written if no more came. They
+// survive a crash.
 func (h *History) Counted(ctx context.Context) ([]Event, error) {
 	f, err := os.Open(h.path)
 	if err != nil {
@@ -110,7 +112,7 @@ func (h *History) Counted(ctx context.Context) ([]Event, error) {
 		return err
 	})
 	var kept counts
-	if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(b, &kept) != nil { // the next writer says that it is damaged
+	if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(b, &kept) != nil { // the next writer reports the damage
 		return nil, nil
 	}
 	if err == nil {

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Broken is the error for a line that is not as it was written.
+// Broken is the error for a line that differs from what was written.
 type Broken struct {
-	Line   uint64 // of the file, counted from 1; 0 where only the end of the log was looked at
+	Line   uint64 // in its file, from 1; 0 if only the end of the log was examined
 	Offset int64  // of its first byte in the file
-	File   string // the name of a closed segment; "": the file at the log's path
+	File   string // name of a closed segment; "" for the active file
 	Reason string
-	// Torn says that the line is the rest of an append that a crash interrupted, and no sign of tampering. The next
-	// process that writes to the log cuts it off.
+	// Torn is true if the line is the remainder of an append interrupted by a crash, and not a sign of tampering. The
+	// next writer truncates it.
 	Torn bool
 }
 
@@ -40,21 +40,22 @@ func (b *Broken) Error() string {
 // Summary is the result of a verification.
 type Summary struct {
 	Events uint64    `json:"events"`
-	From   uint64    `json:"from,omitempty"` // number of the first event; those before it were deleted, as log-trim events say
+	From   uint64    `json:"from,omitempty"` // number of the first event; earlier ones were deleted, as log-trim events record
 	First  time.Time `json:"first,omitzero"`
 	Last   time.Time `json:"last,omitzero"`
 	Head   string    `json:"head"` // hash of the last line
 }
 
-// Verify checks every line of the log at path, closed segments included, and that each continues the one before, and
-// that only segments of which the log says so are deleted. It reports the first broken line as a *Broken; the Summary
-// then covers the lines before it. If all lines are whole, but an event says that somebody has taken others away, the
-// error is a *Missing. Writers may go on meanwhile: Verify covers what was there at the call.
+// Verify checks every line of the log at path, including closed segments: its hash, that it continues the previous
+// line, and that every deleted segment has a log-trim event. It returns the first broken line as a *Broken, and the
+// Summary then covers the lines before it. If all lines are intact but a log-break event shows that others were
+// removed, the error is a *Missing. Writers may continue meanwhile: Verify covers what was there when it was called.
 func Verify(path string) (Summary, error) {
 	return VerifyWithProgress(path, func(Summary) error { return nil })
 }
 
-// VerifyWithProgress is Verify with a call of progress after each line. An error from it ends the check, and is returned.
+// VerifyWithProgress is like Verify, and calls progress after each line. An error from progress ends the check, and is
+// returned.
 func VerifyWithProgress(path string, progress func(Summary) error) (Summary, error) {
 	var stopped error
 	s := Summary{Head: genesis}
@@ -96,7 +97,7 @@ func VerifyWithProgress(path string, progress func(Summary) error) (Summary, err
 	return s, nil
 }
 
-// trims says whether e records the deletion of a segment whose last line has that number and hash.
+// trims reports whether e records the deletion of a segment whose last line has the given number and hash.
 func (e *Event) trims(seq uint64, hash string) bool {
 	through, ok := e.Detail["through"].(float64)
 	return e.Kind == LogTrim && ok && uint64(through) == seq && e.Detail["hash"] == hash
@@ -105,9 +106,9 @@ func (e *Event) trims(seq uint64, hash string) bool {
 // Filter selects events. Its zero value selects all.
 type Filter struct {
 	Guest string    // events of this guest
-	Kinds []Kind    // events of these kinds; none: all
-	Since time.Time // at or after this moment
-	Until time.Time // before this moment; zero: no bound
+	Kinds []Kind    // events of these kinds; empty means all
+	Since time.Time // at or after this time
+	Until time.Time // before this time; zero means no bound
 	Actor string    // events of this actor
 }
 
@@ -120,8 +121,8 @@ func (f *Filter) inTime(t time.Time) bool {
 	return !t.Before(f.Since) && (f.Until.IsZero() || t.Before(f.Until))
 }
 
-// Read goes through the events that are in the log at path. For a broken line it yields a *Broken, and goes on with the
-// next line if the caller does.
+// Read yields the events of the log at path that f selects. For a broken line it yields a *Broken, and continues if the
+// caller does.
 func Read(path string, f Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		err := scan(path, decode, func(e Event, err error) bool {
@@ -137,10 +138,10 @@ func Read(path string, f Filter) iter.Seq2[Event, error] {
 	}
 }
 
-// followInterval is how often Follow looks for new events.
+// followInterval is how often Follow polls for new events.
 const followInterval = 200 * time.Millisecond
 
-// Follow is Read, and then waits for further events until ctx is done.
+// Follow is like Read, and then waits for further events until ctx is done.
 func Follow(ctx context.Context, path string, f Filter) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		log, err := openAll(path)
@@ -194,8 +195,8 @@ func Follow(ctx context.Context, path string, f Filter) iter.Seq2[Event, error] 
 	}
 }
 
-// scan hands every line to fn, as decode has it, broken ones as an error, until fn returns false. It returns the first
-// broken line, or what kept it from reading.
+// scan decodes every line and calls fn with the event, or with an error for a broken line, until fn returns false. It
+// returns the first broken line's error, or a read error.
 func scan(path string, decode func([]byte) (Event, error), fn func(Event, error) bool) error {
 	log, err := openAll(path)
 	if err != nil {
@@ -225,10 +226,10 @@ func scan(path string, decode func([]byte) (Event, error), fn func(Event, error)
 	return first
 }
 
-// scanner goes through a log, in one run or several.
+// scanner reads a log sequentially, in one or more runs.
 type scanner struct {
 	decode func(line []byte) (Event, error)
-	file   string // the closed segment's name; "": the file at the log's path
+	file   string // name of the closed segment; "" for the active file
 	offset int64
 	line   uint64
 	closed bool // the file will not grow any more
@@ -236,12 +237,12 @@ type scanner struct {
 	hash   string
 }
 
-// begin goes on at the beginning of another file.
+// begin continues at the start of another file.
 func (s *scanner) begin(name string) {
 	s.file, s.offset, s.line, s.closed = name, 0, 0, false
 }
 
-// run goes on to the present end of the file. It returns false if fn did.
+// run reads to the current end of the file. It returns false if fn did.
 func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 	end, err := settledSize(f)
 	if err != nil {
@@ -278,7 +279,7 @@ func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 		}
 		s.line++
 		if bad == nil {
-			if e.Kind != LogBreak { // a log-break event says itself what it continues, and Verify compares that
+			if e.Kind != LogBreak { // a log-break event names its own predecessor, which Verify checks
 				bad = e.follows(s.seq, s.hash)
 			}
 			s.seq, s.hash = e.Seq, e.Hash
@@ -298,7 +299,7 @@ func (s *scanner) run(f *os.File, fn func(Event, error) bool) (bool, error) {
 	}
 }
 
-// tail says what is wrong with the last line, which has no end or is damaged.
+// classifyTail describes the last line, which is unterminated or damaged.
 func (s *scanner) tail(line []byte) *Broken {
 	b := &Broken{Line: s.line + 1, Offset: s.offset, File: s.file, Reason: notTorn(line, s.seq+1, s.offset)}
 	if b.Reason == "" && s.file == "" {
@@ -310,8 +311,8 @@ func (s *scanner) tail(line []byte) *Broken {
 	return b
 }
 
-// prevOf reads from the line after a broken one which hash it continues. So only the broken line is reported, and not
-// its neighbour too.
+// prevOf returns the prev of the line after a broken one, so that only the broken line is reported, and not its
+// successor too.
 func prevOf(r *bufio.Reader, otherwise string) string {
 	b, _ := r.Peek(r.Size())
 	if i := bytes.IndexByte(b, '\n'); i >= 0 {
@@ -337,7 +338,7 @@ func skipLine(r *bufio.Reader) (int64, error) {
 	}
 }
 
-// settledSize is the size of the file at a moment at which nobody was appending.
+// settledSize returns the size of the file while no append is in progress.
 func settledSize(f *os.File) (int64, error) {
 	for {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_SH)
@@ -357,14 +358,13 @@ func settledSize(f *os.File) (int64, error) {
 	return st.Size(), nil
 }
 
-// readHead finds the last line of the log and checks it. What follows it, without a newline, is not
-// looked at.
+// readHead finds and verifies the last line of the log. It ignores any unterminated data after it.
 func readHead(f file) (head, error) {
 	st, err := f.Stat()
 	if err != nil {
 		return head{}, err
 	}
-	// Room for the rest of an append, a whole line before it, and that line's predecessor's newline.
+	// Enough for a torn append, a whole line before it, and the preceding newline.
 	start := max(0, st.Size()-2*MaxLine-1)
 	b := make([]byte, st.Size()-start)
 	if _, err := f.ReadAt(b, start); err != nil && len(b) > 0 {

@@ -14,18 +14,18 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// The events that Record has counted are in a file beside the log (path + ".counts") until a line sums them up: it is
-// replaced, durably, under the log's lock, before Record returns. The sum is written to the log first and then removed
-// from the file. After a crash between the two, the next writer finds the sum in the log.
+// countsPath returns the file that holds the events which Record has counted, until a line summarizes them. It is
+// replaced durably, under the log's lock, before Record returns. A summary is first written to the log and then removed
+// from the file. After a crash between the two, the next writer finds the summary in the log.
 
 func (l *Log) countsPath() string { return l.path + ".counts" }
 
-// recentBytes is how much of the log's end is read to find the present rows.
+// recentBytes is how much of the log's tail is read to find the current bursts.
 const recentBytes = 256 << 10
 
-// Record is Append for events that may repeat without anybody's order. If the log has had the same event lately, Record
-// only counts it, and a later event says how many there were, and from when to when. Record returns nil once the event,
-// or its count, is durable. Events of kinds that record orders always get a line of their own.
+// Record is like Append for events that may repeat on their own. If the log has had the same event recently, Record
+// only counts it, and a later event states how many there were, and from when to when. Record returns nil once the
+// event or its count is durable. Events that record operations always get their own line.
 func (l *Log) Record(ctx context.Context, e Event) error {
 	if !e.counted() {
 		return l.Append(ctx, e)
@@ -39,7 +39,7 @@ func (l *Log) Record(ctx context.Context, e Event) error {
 	return l.inTurn(ctx, func() error { return l.record(e) })
 }
 
-// Settle writes the sums that are due. A process that keeps a log open calls it regularly.
+// Settle writes the summaries that are due. A process that keeps a log open must call it regularly.
 func (l *Log) Settle(ctx context.Context) error {
 	if _, err := os.Stat(l.countsPath()); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -75,12 +75,12 @@ func (l *Log) record(e Event) error {
 		return l.write(e)
 	}
 	if err := l.keepCounts(l.rows.add(kept, e)); err != nil {
-		return l.write(e) // there may be room in the log, but no inode for the counts
+		return l.write(e) // the log may have space although there is no inode for the counts
 	}
 	return nil
 }
 
-// settle writes the sums that are due, and returns what is still only counted.
+// writeDueSummaries writes the summaries that are due, and returns the remaining counts.
 func (l *Log) settle(now time.Time) (counts, error) {
 	if l.rows == nil {
 		if err := l.readRows(); err != nil {
@@ -110,7 +110,7 @@ func (l *Log) settle(now time.Time) (counts, error) {
 	return left, l.keepCounts(left)
 }
 
-// readRows finds out from the end of the log which rows there are.
+// readBursts reconstructs the current bursts from the tail of the log.
 func (l *Log) readRows() error {
 	start := max(0, l.head.size-recentBytes)
 	b := make([]byte, l.head.size-start)
@@ -122,7 +122,7 @@ func (l *Log) readRows() error {
 	}
 	l.rows = rows{}
 	for line := range bytes.Lines(b) {
-		if e, err := decode(line); err == nil { // a broken line is reported by whoever verifies the log
+		if e, err := decode(line); err == nil { // Verify reports broken lines
 			l.saw(e)
 		}
 	}
@@ -141,7 +141,7 @@ func (l *Log) readCounts() (counts, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
 	if err := d.Decode(&kept); err != nil {
-		// It was damaged by somebody else: it is replaced as a whole.
+		// The file is replaced atomically, so something else has damaged it.
 		err = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": fmt.Sprintf("%s is damaged: the event repeat counts are lost", filepath.Base(l.countsPath()))}})
 		return nil, errors.Join(err, l.keepCounts(nil))
 	}

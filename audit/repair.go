@@ -13,21 +13,23 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// A crash in the middle of an append leaves part of a line. Cutting it off is itself logged, and a crash in
-// the middle of that must not lose the fact. The steps, all under the file's lock:
+// tornPath returns the file that holds a torn line during its repair.
 //
-//  1. the part goes into a file beside the log (path + ".torn"), durably;
-//  2. the log is cut, durably;
-//  3. a log-repair event that holds the part is appended;
-//  4. the file of step 1 goes.
+// A crash during an append leaves part of a line. Truncating it is itself logged, and a crash during that must not lose
+// the fact. The steps, all under the file's lock:
 //
-// Whoever opens the log and finds that file continues with step 3. After a crash between 3 and 4 the repair is in the
-// log twice.
+//  1. the torn part is written durably to path + ".torn";
+//  2. the log is truncated durably;
+//  3. a log-repair event that holds the torn part is appended;
+//  4. the file of step 1 is removed.
+//
+// A process that opens the log and finds that file continues with step 3. After a crash between 3 and 4 the repair is
+// logged twice.
 
 func (l *Log) tornPath() string { return l.path + ".torn" }
 
-// repair cuts off tail, the bytes behind l.head. kept is what an interrupted repair had cut off before: it
-// was not logged yet, or the tail is the rest of logging it.
+// repair truncates tail, the bytes after l.head. kept is what an interrupted repair had truncated before: it is not
+// logged yet, or tail is the torn attempt to log it.
 func (l *Log) repair(tail, kept []byte) error {
 	if reason := notTorn(tail, l.head.seq+1, l.head.size); reason != "" {
 		return &Broken{Line: l.head.seq + 1, Offset: l.head.size, Reason: reason}
@@ -53,8 +55,7 @@ func (l *Log) repair(tail, kept []byte) error {
 	return l.logRepair(tail)
 }
 
-// finishRepair goes on with a repair that a crash has interrupted, and begins one where the log ends in
-// an unfinished append.
+// finishRepair resumes a repair that a crash has interrupted, and starts one if the log ends in a torn append.
 func (l *Log) finishRepair() error {
 	kept, err := os.ReadFile(l.tornPath())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -65,7 +66,7 @@ func (l *Log) finishRepair() error {
 	if err := l.catchUp(kept); err != nil {
 		return err
 	}
-	if interrupted && l.head.seq == before { // otherwise the repair was started again, and is done
+	if interrupted && l.head.seq == before { // otherwise the repair was restarted, and is done
 		return l.logRepair(kept)
 	}
 	return nil
@@ -78,7 +79,7 @@ func (l *Log) logRepair(tail []byte) error {
 		"reason": "the last line had no end, as after a crash in the middle of an append; it is not known whether it had been acknowledged",
 		"bytes":  len(tail),
 		"sha256": hex.EncodeToString(sum[:]),
-		// JSON may need six bytes for one.
+		// JSON may escape one byte as six.
 		"text": string(text[:min(len(text), MaxLine/8)]),
 	}})
 	if err != nil {
@@ -90,14 +91,13 @@ func (l *Log) logRepair(tail []byte) error {
 	return nil
 }
 
-// sector is what a disk writes as a whole, in bytes.
+// sectorSize is the unit that a disk writes atomically, in bytes.
 const sector = 512
 
-// notTorn says why tail, all that follows the line before seq from that offset of the file on, can't be the
-// rest of an unfinished append; "" means that it is one. Append writes a line at once, its newline last, and
-// acknowledges it after that: so a part without the newline was never acknowledged, and neither was one with
-// whole sectors that the disk has not written. Those, and blocks that the file system had only allocated,
-// read as zeros, which no line contains.
+// notTorn returns why tail cannot be a torn append of line seq at the given offset, or "" if it is one. Append writes a
+// line in one call, newline last, and only then acknowledges it. So a part without the newline was never acknowledged,
+// and neither was one with whole unwritten sectors. Those, like blocks that were only allocated, read as zeros, which
+// no line contains.
 func notTorn(tail []byte, seq uint64, offset int64) string {
 	part := bytes.TrimRight(tail, "\x00")
 	holes := bytes.IndexByte(part, 0) >= 0
@@ -117,7 +117,7 @@ func notTorn(tail []byte, seq uint64, offset int64) string {
 	return ""
 }
 
-// wholeSectors says whether no sector of p, which begins at that offset of its file, is zero only in part.
+// wholeSectors reports whether no sector of p, which starts at the given file offset, is partly zero.
 func wholeSectors(p []byte, offset int64) bool {
 	for len(p) > 0 {
 		n := min(sector-int(offset%sector), len(p))

@@ -13,68 +13,70 @@ import (
 	"time"
 )
 
-// A daemon that restarts in a loop, a link that comes and goes, or a stranger who keeps trying would fill the log.
-// Record writes the first events of such a row at once, counts the following ones, and sums them up in one event.
+// A daemon that restarts in a loop, a flapping link or a persistent unauthenticated client would fill the log. Record
+// writes the first events of such a burst at once, counts the rest, and summarizes them in one event.
 //
-// A row consists of events that say the same about the same guest, apart from numbers, with less than rowRest between
-// two of them. A sum is written when the row is over, and before that after sumFirst, then after twice that time, and
-// so on up to sumMax. It is the newest event of those that it stands for, with three more members in its detail: count,
-// and the times of the first and the last one.
+// A burst consists of events about the same guest that differ only in numbers, with gaps shorter than burstGap. A
+// summary is written when the burst ends, and before that after firstSummaryDelay, which then doubles up to
+// maxSummaryDelay. It is the newest of the summarized events, with three more members in its detail: the count, and the
+// times of the first and the last event.
 const (
 	rowRest  = 10 * time.Minute
 	sumFirst = time.Minute
 	sumMax   = time.Hour
-	// linesOfGuest is how many events of a row about a guest are written before any is counted: an auditor wants to see
-	// each move of the guest from one host to the other.
+	// guestFreeLines is how many events of a burst about a guest are written before any is counted, because an auditor
+	// wants to see each move of the guest between hosts.
 	linesOfGuest = 10
-	// These limit the number of rows of one kind within sumMax: for callers that were turned away, for one guest, and
-	// for the rest, which names members. New events beyond that share one row, so that a caller who makes up a new name
-	// each time gets no further lines.
-	varietyOfStrangers = 16 // also the limit for refusals of one user
+	// These limit the number of bursts of one kind within maxSummaryDelay: for denied clients, for one guest, and for
+	// the rest, which is about members. Further events share one burst, so that a client gets no more lines by
+	// inventing a new name each time.
+	varietyOfStrangers = 16 // also the limit for denials of one user
 	varietyOfGuest     = 32
 	varietyOfMembers   = 4096
 )
 
-// Members of a sum's detail.
+// Members of a summary's detail.
 const (
 	detailCount   = "count"
 	detailFirst   = "first"
 	detailLast    = "last"
-	detailVarious = "various" // true: the events differed in more than numbers
-	// detailUnsaid is how many other events an event already stands for: callers that limit their own events count
-	// them, too.
+	detailVarious = "various" // true if the events differed in more than numbers
+	// detailSuppressed is how many other events an event already represents, as counted by callers that rate limit
+	// their own events.
 	detailUnsaid = "not_mentioned_before"
 )
 
-// counted says whether events of a kind may be counted. Orders, and events about the log itself, always get a line.
+// counted reports whether events of a kind may be counted. Operations, and events about the log itself, always get a
+// line.
 func (k Kind) counted() bool {
 	switch k {
 	case Operator, TaskEnd, Qualification, Drill, GuestDump, GuestBackup, GuestExport, GuestRestore, GuestSnapshot, BackupPlan, Assignment, LogRepair, LogTrim, LogBreak:
 		return false
 	case LogSeal:
 		return false
-	case Evidence, Incident: // their numbers are what they are for
+	case Evidence, Incident: // their numbers are their content
 		return false
 	}
 	return true
 }
 
-// counted is the same for one event. The outcome of an order that has a line has one, too.
+// counted is like Kind.counted for one event. The outcome of an operation that has a line gets one too.
 func (e *Event) counted() bool {
 	return e.Kind.counted() && (e.Kind != OrderOutcome || e.Detail["order_id"] == nil)
 }
 
-// row is the state of one row, as the log has it.
+// burst is the state of one burst of repeated events.
 type row struct {
 	group string // kind and guest of its events
-	free  int    // how many lines the row gets before events are counted
-	lines int    // how many lines the row has
+	free  int    // lines that it gets before events are counted
+	lines int    // lines that it has
 	line  time.Time
 	last  time.Time // of the newest event, counted ones included
-	sums  time.Time // time up to which the row is summed up
+	sums  time.Time // time up to which it is summarized
 }
 
-// rows holds the rows by the content of their events. It follows from the lines of the log, so that all writers agree.
+// bursts holds the bursts by the content of their events. It is derived from the log's lines, so that all writers
+// agree.
 type rows map[string]row
 
 func newRow(e Event) row {
@@ -85,8 +87,8 @@ func newRow(e Event) row {
 	return r
 }
 
-// group is the kind and the guest of an event. Refusals of a user are a group of their own, so that strangers, of whom
-// there may be any number, can't use up the lines for users.
+// group returns the kind and guest of an event as a key. Each user's denials form their own group, so that
+// unauthenticated clients, whose number is unlimited, cannot use up the lines for users.
 func group(e Event) string {
 	if e.Kind == Access && strings.HasPrefix(e.Actor, "user:") {
 		return string(e.Kind) + " " + e.Actor
@@ -94,13 +96,13 @@ func group(e Event) string {
 	return string(e.Kind) + " " + e.Guest
 }
 
-// over says whether a row had ended before the events of a stretch of time. A row with a time in the future was written
-// with a wrong clock, and does not count any more.
+// ended reports whether a burst had ended before the events from first to last. A burst with a time in the future was
+// written with a wrong clock, and counts as ended.
 func (r row) over(first, last time.Time) bool {
 	return first.Sub(r.last) >= rowRest || later(r.last, r.line).Sub(last) >= rowRest
 }
 
-// due says whether the row may get another line now.
+// due reports whether the burst may get another line now.
 func (r row) due(now time.Time) bool {
 	if r.lines < r.free || r.over(now, now) {
 		return true
@@ -112,7 +114,7 @@ func (r row) due(now time.Time) bool {
 	return now.Sub(r.line) >= min(wait, sumMax)
 }
 
-// saw updates the rows with a line of the log.
+// observe updates the bursts with a line of the log.
 func (rs rows) saw(e Event) {
 	if !e.counted() {
 		return
@@ -135,7 +137,7 @@ func (rs rows) saw(e Event) {
 	rs[key] = r
 }
 
-// summed returns the times of the first and the last event that a sum stands for.
+// summarySpan returns the times of a summary's first and last event. ok is false if e is not a summary.
 func summed(e Event) (first, last time.Time, ok bool) {
 	from, isText := e.Detail[detailFirst].(string)
 	to, areTexts := e.Detail[detailLast].(string)
@@ -156,7 +158,7 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// of finds the row of an event.
+// keyOf returns the key of an event's burst.
 func (rs rows) of(e Event, now time.Time) string {
 	g := group(e)
 	if e.Detail[detailVarious] == true {
@@ -185,21 +187,22 @@ func (rs rows) of(e Event, now time.Time) string {
 	return key
 }
 
-// old says that a row does not count any more, not even towards the number of rows.
+// expired reports whether a burst no longer counts, even towards the limit on bursts.
 func (r row) old(now time.Time) bool { return now.Sub(r.last).Abs() >= sumMax }
 
 func (rs rows) prune(now time.Time) {
 	maps.DeleteFunc(rs, func(_ string, r row) bool { return r.old(now) })
 }
 
-// names are members of a detail whose values are names, or numbers that identify something. In all other members a
+// identifyingKeys are the members of a detail whose values are names or identifying numbers. In all other members a
 // number is a measurement.
 var names = []string{"member", "target", "network", "bridge", "version", "link", "disk", "session"}
 
-// severalAddresses replaces the address in a sum of events that did not all come from one.
+// severalAddresses replaces the address in a summary of events from different addresses.
 const severalAddresses = "several addresses"
 
-// addressKeys are the members of a detail that say where a request came from. In other kinds "from" is a host, a role or a file.
+// addressKeys returns the members of a detail that hold a request's source address. In other kinds "from" is a host, a
+// role or a file.
 func (k Kind) addressKeys() []string {
 	if k == Access {
 		return []string{"address", "forwarded_for", "from"}
@@ -218,7 +221,7 @@ func withoutPort(address any) string {
 
 const gistBytes = 200 // of each text
 
-// gist is the content of an event without the parts that differ each time.
+// fingerprint returns the content of an event without the parts that differ each time.
 func gist(e Event) string {
 	said := []string{e.Actor}
 	for name, v := range e.Detail {
@@ -237,8 +240,8 @@ func gist(e Event) string {
 	return strings.Join(said, "\n")
 }
 
-// withoutNumbers replaces the words of a text that begin with a digit, and those that are long hexadecimal numbers or end in the number of a
-// process, as files of guests do. Names like host-1 stay.
+// withoutNumbers masks the words of a text that begin with a digit, are long hexadecimal numbers, or end in a process's
+// incarnation number, as guests' file names do. Names like host-1 are kept.
 func withoutNumbers(text string) string {
 	var b strings.Builder
 	for len(text) > 0 {
@@ -263,7 +266,7 @@ func withoutNumbers(text string) string {
 	return b.String()
 }
 
-// idDigits is how many digits the number of a guest's process has in names of files.
+// idDigits is the length of a process's incarnation number in file names.
 const idDigits = 16
 
 func isHex(word string) bool { return strings.Trim(word, "0123456789abcdef") == "" }
@@ -272,9 +275,9 @@ func isWord(r rune) bool {
 	return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == '-' || r == '_'
 }
 
-// tally stands for the events of one row that have no line yet.
+// tally counts the events of one burst that have no line yet.
 type tally struct {
-	Row    string         `json:"row"` // the row's key in rows
+	Row    string         `json:"row"` // key in bursts
 	Kind   Kind           `json:"kind"`
 	Guest  string         `json:"guest,omitempty"`
 	Term   uint64         `json:"term,omitempty"`
@@ -285,7 +288,7 @@ type tally struct {
 	Last   time.Time      `json:"last"`
 }
 
-// sum is the event that stands for all of them.
+// summary returns the event that represents all of them.
 func (t tally) sum() Event {
 	detail := map[string]any{detailCount: t.Count, detailFirst: t.First, detailLast: t.Last}
 	for name, v := range t.Detail {
@@ -299,8 +302,8 @@ func (t tally) sum() Event {
 // counts are the tallies that have no line yet.
 type counts []tally
 
-// heed adds tallies that were saved earlier. It leaves out those whose sum is in the log already: a crash had kept them
-// from being removed.
+// restore merges saved tallies into the bursts. It drops those whose summary is already in the log because a crash
+// prevented their removal.
 func (rs rows) heed(kept counts) counts {
 	return slices.DeleteFunc(kept, func(t tally) bool {
 		r, known := rs[t.Row]
@@ -316,7 +319,7 @@ func (rs rows) heed(kept counts) counts {
 	})
 }
 
-// add counts an event in its row.
+// add counts an event in its burst.
 func (rs rows) add(all counts, e Event) counts {
 	key := rs.of(e, e.Time)
 	i := slices.IndexFunc(all, func(t tally) bool { return t.Row == key })
@@ -340,7 +343,9 @@ func (rs rows) add(all counts, e Event) counts {
 		t.Detail[detailUnsaid] = unsaid
 	}
 	r := rs[key]
-	if !t.Last.After(r.sums) { // the clock was set back, or two events were recorded at once. Without this, heed would take the event for one of the last sum
+	// The clock was set back, or two events were recorded at once. Without this, restore would treat the event as
+	// already summarized.
+	if !t.Last.After(r.sums) {
 		t.Last = r.sums.Add(1)
 	}
 	r.last = later(r.last, e.Time)
@@ -349,13 +354,13 @@ func (rs rows) add(all counts, e Event) counts {
 }
 
 func number(v any) int64 {
-	n, _ := strconv.ParseInt(fmt.Sprint(v), 10, 64) // 0 if v is no number
+	n, _ := strconv.ParseInt(fmt.Sprint(v), 10, 64) // 0 if v is not a number
 	return n
 }
 
 const (
-	tallyText   = 1 << 10 // bytes of each text that a sum repeats, at most
-	tallyDetail = 8 << 10 // bytes of everything that a sum repeats, at most
+	tallyText   = 1 << 10 // bytes of each text in a summary
+	tallyDetail = 8 << 10 // bytes of a summary's whole detail
 )
 
 func shortened(detail map[string]any) map[string]any {

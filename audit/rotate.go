@@ -13,27 +13,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A log grows in segments. Closing one and beginning the next:
+// A log grows in segments. Rotation has three steps:
 //
-//  1. under the file's lock it is renamed, durably: its name ends in the number of its first line;
-//  2. a new one is made at the log's path, durably;
-//  3. under the new one's lock the first line continues the last one of the segment before.
+//  1. under its lock, the active file is durably renamed to end in the number of its first line;
+//  2. a new file is durably created at the log's path;
+//  3. under the new file's lock, its first line continues the last line of the previous segment.
 //
-// A crash between 1 and 2 leaves no file at the log's path: whoever opens the log makes it. A process that
-// still has the closed file open finds another one at the path, and goes on there.
+// A crash between 1 and 2 leaves no file at the log's path, and the next process to open the log creates it. A process
+// that still has the closed file open finds another one at the path, and continues there.
 //
-// A segment that is not to be kept is deleted after a log-trim event that holds the number and the hash of its last
-// line. The first remaining segment continues exactly that line, so nobody can remove more without being noticed.
+// An expired segment is deleted after a log-trim event that holds the number and hash of its last line. The first
+// remaining segment continues exactly that line, so removing more is detected.
 
 // Limits bound the log's size.
 type Limits struct {
-	// SegmentBytes is the size of the file at which it is closed and a new one begins; 0: never.
+	// SegmentBytes is the file size at which the log is rotated. 0 means never.
 	SegmentBytes int64
-	// KeepSegments is how many closed segments are kept; 0: all.
+	// KeepSegments is how many closed segments are kept. 0 means all.
 	KeepSegments int
 }
 
-// errClosedSegment says that this Log has just closed the segment that it had open.
+// errClosedSegment means that this Log has just closed the segment that it had open.
 var errClosedSegment = errors.New("the segment was closed")
 
 // openFile opens the file at the log's path, and creates it if there is none.
@@ -49,8 +49,8 @@ func openFile(path string) (*os.File, error) {
 	return f, nil
 }
 
-// follow makes sure that l.f is the file at the log's path. It reports false where it was not, and is now: then
-// it has to be locked again. l.f is locked.
+// followRotation makes l.f the file at the log's path. It returns false if it had to switch files, and the new one must
+// then be locked. l.f is locked.
 func (l *Log) follow() (bool, error) {
 	same, err := sameFile(l.f, l.path)
 	if same {
@@ -78,8 +78,8 @@ func (l *Log) follow() (bool, error) {
 	return false, old.Close() // this also releases the lock
 }
 
-// isClosedSegment says whether the open file is a segment that a writer has closed since, or closed and deleted. If
-// somebody else has moved the file, the next one does not continue it.
+// isClosedSegment reports whether a writer has since closed the open file as a segment, and perhaps deleted it. If
+// another program has moved the file instead, the next one does not continue it.
 func (l *Log) isClosedSegment() (bool, error) {
 	st, err := l.f.Stat()
 	if err != nil {
@@ -98,7 +98,7 @@ func (l *Log) isClosedSegment() (bool, error) {
 	return ok && sys.Nlink == 0 && len(segs) > 0, nil
 }
 
-// load finds the end of the file at the log's path, which is locked: once for each file.
+// load finds the end of the active file, once per file. The file is locked.
 func (l *Log) load() error {
 	if l.loaded {
 		return nil
@@ -132,7 +132,7 @@ func (l *Log) load() error {
 	return nil
 }
 
-// rotate closes the segment if it is large enough. If that fails, the file goes on growing.
+// rotate closes the segment if it is large enough. If that fails, the file keeps growing.
 func (l *Log) rotate() error {
 	if l.limits.SegmentBytes <= 0 || l.head.size < l.limits.SegmentBytes {
 		return nil
@@ -147,17 +147,17 @@ func (l *Log) rotate() error {
 	}
 	to := segmentPath(l.path, e.Seq)
 	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return nil // another file has that name already, and is not replaced
+		return nil // never replace another file of that name
 	}
 	if err := os.Rename(l.path, to); err != nil {
 		return nil //nolint:nilerr // the log goes on in this file
 	}
-	// The name of the new file must not outlast a loss of power that takes back the old one's.
+	// Make the rename durable first, so that a power failure cannot keep the new file and undo the rename.
 	if err := syncDir(filepath.Dir(l.path)); err != nil {
 		return fmt.Errorf("close a segment of the log: %w", explain(err))
 	}
 	next, err := openFile(l.path)
-	if err != nil { // for example, no inode is left: the log goes on in this file
+	if err != nil { // for example, no inode is left: continue in this file
 		if err := unix.Renameat2(unix.AT_FDCWD, to, unix.AT_FDCWD, l.path, unix.RENAME_NOREPLACE); err != nil && !errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("continue with the segment that was closed last: %w", explain(err))
 		}
@@ -169,7 +169,7 @@ func (l *Log) rotate() error {
 	return errors.Join(errClosedSegment, next.Close())
 }
 
-// keep calls trim. If that fails, keep says so in the log, once, and tries again when the next segment is closed.
+// tryTrim calls trim. It logs a failure once, and retries when the next segment is closed.
 func (l *Log) keep() {
 	err := l.trim()
 	if err == nil {
@@ -184,7 +184,7 @@ func (l *Log) keep() {
 	_ = l.write(Event{Kind: Fault, Actor: "audit", Detail: map[string]any{"reason": "old segments of the event log are not deleted: " + err.Error()}})
 }
 
-// trim deletes the oldest segments, of which there are more than are kept: each after an event that says so.
+// trim deletes the oldest segments beyond KeepSegments, each after a log-trim event.
 func (l *Log) trim() error {
 	if !l.trims || l.limits.KeepSegments <= 0 {
 		return nil

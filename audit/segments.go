@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// segment is a part of the log that has been closed: the file at path, whose first line has that number.
+// segment is a closed file of the log, with the number of its first line.
 type segment struct {
 	path  string
 	first uint64
@@ -21,7 +21,7 @@ type segment struct {
 
 const seqDigits = 20 // of the largest uint64
 
-// segmentPath is the path of the log's closed segment that begins with that line.
+// segmentPath returns the path of the closed segment that starts with the given line.
 func segmentPath(path string, first uint64) string {
 	return fmt.Sprintf("%s.%0*d", path, seqDigits, first)
 }
@@ -49,7 +49,7 @@ func segmentsOf(path string) ([]segment, error) {
 	return out, nil
 }
 
-// inherit returns the head for an empty file: the end of the newest closed segment.
+// previousHead returns the head for an empty file: the end of the newest closed segment.
 func inherit(path string) (head, error) {
 	segs, err := segmentsOf(path)
 	if err != nil {
@@ -70,15 +70,14 @@ func inherit(path string) (head, error) {
 	return head{seq: h.seq, hash: h.hash}, nil
 }
 
-// opened is the log as it is found at one moment: its closed segments that hold nothing newer than the file at
-// its path, and that file.
+// openedLog is a consistent set of a log's open files: the active one, and the closed segments before it.
 type opened struct {
 	files  []*os.File // oldest first
-	active bool       // the last one is the file at the log's path
+	active bool       // the last one is the active file
 	first  uint64     // number of the first line, from the first file's name; 1 if there is only one file
 }
 
-// name is what scanner.file is for file i.
+// name returns the value of scanner.file for file i.
 func (o *opened) name(i int) string {
 	if o.active && i == len(o.files)-1 {
 		return ""
@@ -86,8 +85,8 @@ func (o *opened) name(i int) string {
 	return filepath.Base(o.files[i].Name())
 }
 
-// scanner is one for the first file: it takes what its first line continues from that line, where segments
-// before it were deleted.
+// scanner returns a scanner for the first file. If earlier segments were deleted, it takes the previous hash from that
+// file's first line.
 func (o *opened) scanner() (*scanner, error) {
 	s := &scanner{decode: decode, hash: genesis, file: o.name(0)}
 	if o.first == 1 {
@@ -103,8 +102,8 @@ func (o *opened) scanner() (*scanner, error) {
 	return s, nil
 }
 
-// next goes on to the file behind log.files[0], which has been read to its end: to the next that was open from the
-// beginning, or to one that a writer has begun since. It reports false where there is none.
+// next advances from log.files[0], which has been read to its end, to the next open file, or to one that a writer has
+// started since. It returns false if there is none.
 func (s *scanner) next(log *opened, path string) (bool, error) {
 	if len(log.files) > 1 {
 		if err := log.files[0].Close(); err != nil {
@@ -121,7 +120,7 @@ func (s *scanner) next(log *opened, path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if !s.closed { // it was closed after it had been read
+	if !s.closed { // it was closed after it was read: read its remainder first
 		s.closed = true
 		return true, nil
 	}
@@ -148,13 +147,13 @@ func (o *opened) Close() error {
 	return err
 }
 
-// openAll opens the log at path for reading. Segments that are being deleted meanwhile are left out.
+// openAll opens the log at path for reading. It skips segments that are deleted meanwhile.
 func openAll(path string) (*opened, error) {
 	var active *os.File
 	o := &opened{first: 1}
 	var segs []segment
 	var err error
-	for { // until no segment was closed between the two looks
+	for { // retry if the log was rotated between the open and the listing
 		if active, err = os.Open(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -162,7 +161,7 @@ func openAll(path string) (*opened, error) {
 		if segs, err = segmentsOf(path); err != nil || missing != nil && len(segs) == 0 {
 			return nil, errors.Join(missing, err, closeIf(active))
 		}
-		if active == nil { // a crash, or a writer at this moment, is between closing a segment and beginning the next
+		if active == nil { // a crash or a concurrent writer is between steps 1 and 2 of a rotation
 			break
 		}
 		if same, err := sameFile(active, path); err == nil && same {
@@ -196,7 +195,7 @@ func closeIf(f *os.File) error {
 	return f.Close()
 }
 
-// sameFile says whether f is what is at path now.
+// sameFile reports whether f is the file that is now at path.
 func sameFile(f interface{ Stat() (fs.FileInfo, error) }, path string) (bool, error) {
 	st, err := f.Stat()
 	if err != nil {

@@ -12,24 +12,24 @@ import (
 	"time"
 )
 
-// Other programs may take a log away: logrotate renames the file, or copies and empties it, or somebody makes room. The
-// next writer then goes on with a log-break event. It continues the last line that the writer knows of, and repeats
-// that line's number and hash in its detail. So the missing part can be identified and put back. If it is still beside
-// the log, the writer that closes segments makes it a segment, and nothing is missing.
+// Other programs may take a log away: logrotate renames the file, or copies and empties it, or an operator frees up
+// space. The next writer then continues with a log-break event, which follows the last line that the writer knows of
+// and repeats that line's number and hash in its detail. So the missing part can be identified and restored. If it is
+// still in the log's directory, the writer that rotates the log turns it into a segment, and nothing is missing.
 
 // Members of a log-break event's detail.
 const (
-	breakThrough = "through" // number of the last line before it that its writer knows of
+	breakThrough = "through" // number of the last line that the writer knew of
 	breakHash    = "hash"    // of that line
 )
 
-// breakTold is how long Taken tells of a break.
+// breakReportDuration is how long Taken reports a break.
 const breakTold = 24 * time.Hour
 
-// Missing is the error for lines that somebody has taken away, as an event of the log says.
+// Missing is the error for lines that were removed, according to a log-break event.
 type Missing struct {
 	Through uint64 // number of the last of them
-	Event   Event  // the log-break event that says so
+	Event   Event  // the log-break event
 }
 
 func (m *Missing) Error() string {
@@ -37,7 +37,8 @@ func (m *Missing) Error() string {
 		m.Event.Seq, m.Through, m.Event.Seq, m.Event.Time.Format(time.RFC3339), m.Event.Detail["reason"])
 }
 
-// missing says whether a log-break event does not continue the line with that number and hash, or knows of later ones.
+// missing returns a *Missing if e is a log-break event that does not continue the line with the given number and hash,
+// or knows of later lines.
 func (e *Event) missing(seq uint64, hash string) *Missing {
 	if e.Kind != LogBreak {
 		return nil
@@ -49,7 +50,8 @@ func (e *Event) missing(seq uint64, hash string) *Missing {
 	return &Missing{Through: max(uint64(through), e.Seq-1), Event: *e}
 }
 
-// cut says what has become of the file since this Log wrote to it or read it; "": nothing. The file is locked.
+// detectTampering describes how the file was truncated or overwritten since this Log last used it, or returns "". The
+// file is locked.
 func (l *Log) cut() (string, error) {
 	if !l.loaded || l.head.size == 0 {
 		return "", nil
@@ -75,9 +77,8 @@ func (l *Log) cut() (string, error) {
 	return "", nil
 }
 
-// resume finds out where to go on in a file that is not, or not any more, what this Log has known. own is the end of
-// the lines that are in it. Unless another writer has logged already what has happened, l.owed gets the event for it.
-// The file is locked.
+// resume determines where to continue in a file that is no longer what this Log knew. own is the end of the lines in
+// it. Unless another writer has already logged the break, resume sets l.pendingBreak. The file is locked.
 func (l *Log) resume(own head) (head, error) {
 	known, reason := l.head, l.taken
 	if own.seq != 0 {
@@ -85,7 +86,7 @@ func (l *Log) resume(own head) (head, error) {
 		if there {
 			l.taken = ""
 			if first.Kind == LogBreak {
-				_, _ = l.putBack(head{seq: first.Seq - 1, hash: first.Prev}) // its writer may have had no permission for that; Verify reports what stays missing
+				_, _ = l.putBack(head{seq: first.Seq - 1, hash: first.Prev}) // its writer may have lacked permission for this; Verify reports what stays missing
 			}
 			return own, nil
 		}
@@ -109,14 +110,14 @@ func (l *Log) resume(own head) (head, error) {
 	return own, nil
 }
 
-// more says whether behind the end of the lines in the file there is more than a part of one.
+// hasExtraData reports whether more than a partial line follows end.
 func (l *Log) more(end head) bool {
 	rest, err := io.ReadAll(io.NewSectionReader(l.f, end.size, MaxLine))
 	return err != nil || len(rest) == MaxLine || bytes.IndexByte(rest, '\n') >= 0
 }
 
-// payUp writes the log-break event that is owed. If that fails, the next call finds out again where to go on, because
-// another writer may have written meanwhile.
+// writePendingBreak writes the pending log-break event. If that fails, the next call determines again where to
+// continue, because another writer may have written meanwhile.
 func (l *Log) payUp() error {
 	if l.owed == nil {
 		return nil
@@ -131,7 +132,7 @@ func (l *Log) payUp() error {
 	return nil
 }
 
-// continues returns the first line of the file, and says whether it has the known line or begins behind it.
+// continues returns the first event of the file, and whether the file contains the known line or starts after it.
 func (l *Log) continues(known head) (first Event, there bool) {
 	st, err := l.f.Stat()
 	if err != nil {
@@ -148,7 +149,7 @@ func (l *Log) continues(known head) (first Event, there bool) {
 	return first, err == nil && there
 }
 
-// eachLine hands on the events of a file of the log until one is broken, or fn returns false.
+// eachLine calls fn for each event in a file of the log, until one is broken or fn returns false.
 func eachLine(f io.Reader, fn func(Event) bool) error {
 	r := bufio.NewReaderSize(f, MaxLine)
 	for {
@@ -166,11 +167,11 @@ func eachLine(f io.Reader, fn func(Event) bool) error {
 	}
 }
 
-// putBack looks beside the log for a file that has the known line, and makes it a closed segment again. It returns the end of that file;
-// its zero value says that there is none.
+// restoreSegment searches the log's directory for a file that contains the known line, and makes it a closed segment.
+// It returns the end of that file, or the zero head if there is none.
 func (l *Log) putBack(known head) (head, error) {
 	if l.limits.SegmentBytes <= 0 || known.seq == 0 {
-		return head{}, nil // others may not
+		return head{}, nil // only the writer that rotates the log may do this
 	}
 	dir, name := filepath.Dir(l.path), filepath.Base(l.path)
 	entries, err := os.ReadDir(dir)
@@ -193,7 +194,8 @@ func (l *Log) putBack(known head) (head, error) {
 	return head{}, nil
 }
 
-// wholeFile returns the number of a file's first line and its end, if all its lines are a part of the log that has the known one.
+// wholeFile returns the number of a file's first line and its end, if its lines form an intact chain that contains the
+// known line.
 func wholeFile(path string, known head) (first uint64, end head) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -218,8 +220,8 @@ func wholeFile(path string, known head) (first uint64, end head) {
 	return first, end
 }
 
-// Taken says what other programs have done to the log in the last day, as its events say; "": nothing that this Log
-// knows of.
+// Taken describes what other programs have done to the log in the last day, according to its events. It returns "" if
+// this Log knows of nothing.
 func (l *Log) Taken() string {
 	e := l.lastBreak.Load()
 	if e == nil || l.now().Sub(e.Time) > breakTold {

@@ -17,7 +17,7 @@ import (
 	"github.com/pollux-ha/pollux/audit/seal"
 )
 
-// log is what is known of one whose records are what its owner has signed.
+// verifiedLog describes a log whose records match its owner's signatures.
 type log struct {
 	name  seal.Name
 	key   seal.Key
@@ -25,7 +25,7 @@ type log struct {
 	heads []head
 	has   map[seal.Point]bool
 	chain chain
-	// seals are its log-seal events, and confirms those that confirm this archive.
+	// seals are its log-seal events, and confirms the events that confirm this archive.
 	seals, confirms []event
 }
 
@@ -34,7 +34,7 @@ type head struct {
 	cosigners []seal.Cosigner
 }
 
-// event is what a verifier reads of a line of an event log.
+// event holds the fields of an event log line that a verifier needs.
 type event struct {
 	Seq        uint64
 	Time       time.Time
@@ -46,16 +46,16 @@ type event struct {
 	}
 }
 
-// chain follows the hashes that join the lines of an event log. They may have been broken before the log was sealed.
+// chain checks the hash chain of an event log, which may have been broken before the log was sealed.
 type chain struct {
 	lines int64
 	last  event
-	flaw  int64 // the first line that is not as it should be; 0: none
+	flaw  int64 // the first invalid line; 0 if there is none
 }
 
 func (c *chain) next(record []byte) event {
 	var e event
-	_ = json.Unmarshal(record, &e) // other kinds have other types in their details; what is no event has no hash
+	_ = json.Unmarshal(record, &e) // other kinds have other types in their details; a line that is no event fails the hash check
 	body, ends := bytes.CutSuffix(record, []byte(`,"hash":"`+e.Hash+`"}`))
 	sum := sha256.Sum256(body)
 	follows := c.lines == 0 || e.Seq == c.last.Seq+1 && e.Prev == c.last.Hash
@@ -120,7 +120,7 @@ func (v *verifier) readLog(dir string) (*log, error) {
 	return l, nil
 }
 
-// readRoots finds out which of some points a log has.
+// readRoots determines which of the points a log contains.
 func (v *verifier) readRoots(l *log, points []seal.Point) error {
 	points = slices.DeleteFunc(slices.Clone(points), func(p seal.Point) bool { return p.Log != l.name || l.has[p] })
 	if len(points) == 0 {
@@ -130,7 +130,7 @@ func (v *verifier) readRoots(l *log, points []seal.Point) error {
 	return err
 }
 
-// scan goes through the records of a log, and notes the points that it has.
+// scan reads the records of a log, and notes which of the points it contains.
 func (v *verifier) scan(l *log, points []seal.Point, each func(record []byte)) (size int64, err error) {
 	f, err := v.open(path.Join(l.name.Dir(), seal.RecordsFile))
 	if err != nil {
@@ -156,16 +156,16 @@ func (v *verifier) scan(l *log, points []seal.Point, each func(record []byte)) (
 	return t.Size(), nil
 }
 
-// Record is an event of an archive that was verified.
+// Record is an event from a verified archive.
 type Record struct {
 	audit.Event
 	Log  string // the directory
 	Line int64  // in its records, from 1
-	// Cosigned says that another member has vouched for it.
+	// Cosigned is true if a cosignature covers it.
 	Cosigned bool
 }
 
-// Records yields those of one of the report's logs. Each is valid until the next one.
+// Records yields the records of one of the report's logs. Each is valid until the next one.
 func (r *Report) Records(l LogReport) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		f, err := r.open(path.Join(l.Log, seal.RecordsFile))
@@ -178,8 +178,8 @@ func (r *Report) Records(l LogReport) iter.Seq2[[]byte, error] {
 	}
 }
 
-// Events yields the events of all proven logs that a filter selects, one log after the other. An event that is in two logs of its member comes once.
-// Host is the member that has signed it.
+// Events yields the events that a filter selects from all proven logs, log by log. An event that is in two logs of its
+// member is yielded once. Host is the member that has signed it.
 func (r *Report) Events(filter audit.Filter) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		seen := map[[sha256.Size]byte]bool{}
@@ -194,7 +194,7 @@ func (r *Report) Events(filter audit.Filter) iter.Seq2[Record, error] {
 					return
 				}
 				e := Record{Log: l.Log, Line: line, Cosigned: line <= l.Cosigned}
-				if json.Unmarshal(record, &e.Event) != nil || !filter.Match(e.Event) { // a note of the report tells of what is no event
+				if json.Unmarshal(record, &e.Event) != nil || !filter.Match(e.Event) { // the report has a note about lines that are not events
 					continue
 				}
 				sum := sha256.Sum256(append([]byte(l.Member), record...))

@@ -2,7 +2,7 @@ package archive
 
 import "io/fs"
 
-// Progress is told how far a step has come. An error from it ends the work, and is returned.
+// Progress is called with the progress of a step. An error from it ends the work, and is returned.
 type Progress func(step string, done, total int64) error
 
 func (p Progress) report(step string, done, total int64) error {

@@ -20,28 +20,29 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfile"
 )
 
-// Trust is what the auditor brings.
+// Trust holds the auditor's own inputs.
 type Trust struct {
-	// Keys are those that he has noted. Without any the archive's own count, and it can only be shown to be whole in itself.
+	// Keys are the keys that the auditor has recorded. If there are none the archive's own are used, which proves only
+	// its internal consistency.
 	Keys []seal.Key
-	// For are the words that he has asked the archive to be made for; "": any.
+	// For is the label that the auditor has requested for the archive. "" accepts any.
 	For string
-	// Heads are those that have left the cluster earlier. The archive has to continue them.
+	// Heads are heads that left the cluster earlier. The archive must continue them.
 	Heads []seal.Point
 }
 
-// Report tells what an archive proves.
+// Report describes what an archive proves.
 type Report struct {
 	For string    `json:"for"`
-	At  time.Time `json:"at"` // when it was asked for, by the slowest clock of those who have confirmed it
+	At  time.Time `json:"at"` // when it was requested, by the slowest clock among the confirming members
 	By  string    `json:"by"` // the member that has packed it
-	// Confirmed are the members whose logs have the auditor's words.
+	// Confirmed lists the members whose logs record the auditor's label.
 	Confirmed []string `json:"confirmed"`
-	// Keys are those that it was verified with. KeysGiven is false if they are the archive's own.
+	// Keys are the keys that it was verified with. KeysGiven is false if they are the archive's own.
 	Keys      []string    `json:"keys"`
 	KeysGiven bool        `json:"keys_given"`
 	Logs      []LogReport `json:"logs"`
-	// Notes are what the auditor should ask about. They are proven, too.
+	// Notes are findings that the auditor should ask about. They are proven too.
 	Notes []string `json:"notes"`
 
 	open func(name string) (fs.File, error)
@@ -53,24 +54,26 @@ type LogReport struct {
 	Member  string `json:"member"`
 	Kind    string `json:"kind"`
 	Records int64  `json:"records"`
-	// Current says that its member has confirmed the archive, and was writing this log then.
+	// Current is true if its member has confirmed the archive, and was writing this log then.
 	Current bool `json:"current"`
-	// Cosigned is how many of them the Cosigners have vouched for. Since and Until are the times of the first cosignature and of the last one.
+	// Cosigned is the number of records that the Cosigners have signed. Since and Until are the times of the first and
+	// last cosignature.
 	Cosigned  int64     `json:"cosigned"`
 	Cosigners []string  `json:"cosigners"`
 	Since     time.Time `json:"since,omitzero"`
 	Until     time.Time `json:"until,omitzero"`
 }
 
-// smallMax bounds the files that are read whole. A head for each hour of fifty years fits.
+// maxSmallFileBytes bounds the files that are read whole. It fits an hourly head for fifty years.
 const smallMax = 256 << 20
 
-// Verify checks an archive. An error says why it proves nothing.
+// Verify checks an archive. An error means that it proves nothing.
 func Verify(files fs.FS, t Trust) (*Report, error) {
 	return VerifyWithProgress(files, t, nil)
 }
 
-// VerifyWithProgress is Verify for a caller who shows progress or may give up. progress also covers later reads of the report's records.
+// VerifyWithProgress is like Verify, for a caller that shows progress or may cancel. progress also covers later reads
+// of the report's records.
 func VerifyWithProgress(files fs.FS, t Trust, progress Progress) (*Report, error) {
 	v := &verifier{files: files, progress: progress, logs: map[seal.Name]*log{}}
 	v.r = &Report{open: v.open, KeysGiven: len(t.Keys) > 0, Notes: []string{}}
@@ -113,7 +116,7 @@ func (v *verifier) note(format string, a ...any) {
 	v.r.Notes = append(v.r.Notes, fmt.Sprintf(format, a...))
 }
 
-// open refuses what is no plain file: a pipe would never end.
+// open opens a regular file. Anything else is refused, because a pipe would never end.
 func (v *verifier) open(name string) (fs.File, error) {
 	info, err := fs.Stat(v.files, name)
 	if err != nil || !info.Mode().IsRegular() {
@@ -179,7 +182,7 @@ func (v *verifier) readManifest() error {
 	return nil
 }
 
-// where says more about a file that was changed, if it can.
+// locateChange returns a message suffix that locates the change in a modified file, or "".
 func (v *verifier) where(name string) string {
 	f, err := v.open(name)
 	if err != nil {
@@ -197,8 +200,8 @@ func (v *verifier) where(name string) string {
 	return ""
 }
 
-// trust finds the keys that follow from the auditor's: each that two members with trusted keys have named. One member alone could invent its own
-// cosigners.
+// deriveTrust extends the auditor's keys by each key that two members with trusted keys have named. One member alone
+// could invent its own cosigners.
 func (v *verifier) trust(given []seal.Key) error {
 	if len(given) == 0 {
 		given = v.keys
@@ -233,9 +236,10 @@ func (v *verifier) trust(given []seal.Key) error {
 	return nil
 }
 
-// confirmations holds the archive against what the members have recorded when it was asked for, and against the auditor's own heads.
+// checkConfirmations checks the archive against the heads that the members logged when it was requested, and against
+// the auditor's own heads.
 func (v *verifier) confirmations(t Trust) error {
-	claims := map[seal.Point][]string{} // and who makes them
+	claims := map[seal.Point][]string{} // to the members that claim them
 	for _, p := range t.Heads {
 		claims[p] = []string{""}
 	}
@@ -278,7 +282,8 @@ func (v *verifier) confirmations(t Trust) error {
 		if claims[p][0] == "" {
 			who = "a head of yours has"
 		}
-		// An owner who has signed two versions has had to give the log up. An archive has one of them, which another member has to hold as well.
+		// An owner that has signed two versions has had to abandon the log. An archive has one of them, which another
+		// member must hold as well.
 		if l == nil || v.logs[p.Log.Next()] == nil || claims[p][0] == "" || !slices.ContainsFunc(claims[l.end], func(m string) bool { return m != p.Log.Member }) {
 			return fmt.Errorf("%s %d records of %s, and the archive has fewer or others", who, p.Size, p.Log.Dir())
 		}
@@ -332,7 +337,7 @@ func (v *verifier) describe() {
 			}
 		}
 	}
-	told := map[string]bool{} // a log that was begun anew has the records of the one before
+	told := map[string]bool{} // a restarted log repeats the records of its predecessor
 	v.r.Notes = slices.DeleteFunc(v.r.Notes, func(n string) bool {
 		was := told[n]
 		told[n] = true
@@ -340,7 +345,7 @@ func (v *verifier) describe() {
 	})
 }
 
-// strangers names files that somebody has added. File managers do, so they are no fault.
+// noteExtraFiles notes the files that were added to the archive. File managers add some, so they are not an error.
 func (v *verifier) strangers() error {
 	return fs.WalkDir(v.files, ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && name != manifestFile && !slices.Contains(v.listed, name) {
@@ -350,7 +355,7 @@ func (v *verifier) strangers() error {
 	})
 }
 
-// ParseKeys reads keys as people note them: one in a line, with empty lines and lines that begin with #.
+// ParseKeys parses a list of keys, one per line. It ignores empty lines and lines that begin with #.
 func ParseKeys(text []byte) (keys []seal.Key, err error) {
 	for line := range strings.FieldsFuncSeq(string(textfile.Decode(text)), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
@@ -372,7 +377,7 @@ func ParseKeys(text []byte) (keys []seal.Key, err error) {
 
 var pointSyntax = regexp.MustCompile(`(pollux/[0-9a-z]+/[0-9a-z-]+/[0-9a-f]{8}/(?:events|reports)/[1-9][0-9]*)\s+([0-9]+)\s+([0-9A-Za-z+/]{43}=)`)
 
-// FindHeads finds heads in any text: mails, lines of a syslog server, checkpoints of a witness.
+// FindHeads extracts heads from any text, such as mails, syslog lines or a witness's checkpoints.
 func FindHeads(text []byte) (all []seal.Point, err error) {
 	for _, m := range pointSyntax.FindAllSubmatch(textfile.Decode(text), -1) {
 		p, err := seal.ParsePoint(string(bytes.Join(m[1:], []byte(" "))))

@@ -1,13 +1,14 @@
-// Package archive packs sealed logs for an auditor, and verifies such a directory far from the cluster. verify.py does the same without this program.
+// Package archive packs sealed logs for an auditor, and verifies such a directory without access to the cluster.
+// verify.py does the same without Pollux.
 //
-//	manifest              the archive's ID and the SHA-256 of each other file, signed by the member that has packed it
-//	keys                  all keys that have signed anything here. They prove nothing: the auditor brings his own
+//	manifest              the archive's ID and the SHA-256 of each other file, signed by the member that packed it
+//	keys                  all keys that have signed anything here. They prove nothing: auditors bring their own
 //	verify.py
 //	LOG/records.jsonl     for each log, in the directory of seal.Name.Dir
 //	LOG/checkpoints       its heads, the smallest first. The last one covers all records
 //
-// The manifest shows changes by anybody else. What the member itself has changed or left out shows by the cosignatures, and by the heads that the
-// other members have recorded for this archive.
+// The manifest reveals changes by third parties. Changes and omissions by the packing member are revealed by the
+// cosignatures, and by the heads that the other members have logged for this archive.
 package archive
 
 import (
@@ -32,14 +33,15 @@ const (
 	manifestFile = "manifest"
 	keysFile     = "keys"
 	scriptFile   = "verify.py"
-	// manifestHead is the first line of a manifest. No log has that name, so that the signature can't pass for that of a head.
+	// manifestHead is the first line of a manifest. No log has that name, so the signature cannot pass for that of a
+	// head.
 	manifestHead = "pollux archive 1"
 )
 
 //go:embed verify.py
 var script []byte
 
-// Contents are what an archive will have.
+// Contents is the input of an archive.
 type Contents struct {
 	ID     string
 	Signer *seal.Signer
@@ -47,7 +49,7 @@ type Contents struct {
 	Logs   []Log
 }
 
-// Log is one of them.
+// Log is one log of an archive.
 type Log struct {
 	Key     seal.Key
 	Heads   []seal.Head
@@ -55,7 +57,7 @@ type Log struct {
 	Records iter.Seq2[[]byte, error]
 }
 
-// Write writes the archive as a tar file, of which the manifest is the last part.
+// Write writes the archive as a tar file, with the manifest last.
 func (c *Contents) Write(w io.Writer) error {
 	t, now := tar.NewWriter(w), time.Now().Truncate(time.Second)
 	manifest := manifestHead + "\n" + c.ID + "\n"
@@ -118,7 +120,8 @@ func (l *Log) write(w io.Writer) error {
 	return nil
 }
 
-// Unpack writes what Write has written into a directory that is there and empty. It makes nothing outside of that, and only plain files.
+// Unpack extracts what Write has written into an existing empty directory. It creates only regular files, and nothing
+// outside that directory.
 func Unpack(r io.Reader, dir string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -15,16 +15,17 @@ import (
 )
 
 const (
-	nameBytes = 200  // of a value in a sentence, at most
-	textBytes = 2000 // of a reason
+	nameBytes = 200
+	textBytes = 2000 // for {key:text}
 )
 
-// event is an event as sentences read it.
+// event adds rendering methods to audit.Event.
 type event struct{ audit.Event }
 
-// say fills a form. {guest}, {member}, {actor} and {term} are the event's own, with {member} the one in whose log it is; any other {key}
-// is of its detail, and so is {.member}. A value is quoted if it could pass for more than one word, unless it is asked for as {key:text}.
-// {key:host} is the host of a process, and {key:ms} a timeout. What stands in [brackets] is left out if one of its values is missing.
+// render expands a template. {guest}, {member}, {actor} and {term} are the event's own fields, where {member} is the
+// log's owner. Any other {key} comes from its detail, and so does {.member}. A value is quoted if it could pass for
+// more than one word, unless it is written as {key:text}. {key:host} is the host of a process, and {key:ms} a timeout.
+// Text in [brackets] is omitted if one of its values is missing.
 func (e *event) say(form string) string {
 	var b strings.Builder
 	for form != "" {
@@ -86,11 +87,11 @@ func timeout(ms string) string {
 	}
 }
 
-// value is what a key of a form stands for; "": it is missing.
+// value returns the value of a template key, or "" if it is missing.
 func (e *event) value(key string) string {
 	switch key {
 	case "guest":
-		return cmp.Or(e.Guest, e.text("no_guest")) // what a refused order has named
+		return cmp.Or(e.Guest, e.text("no_guest")) // the name given in a refused operation
 	case "member":
 		return e.Host
 	case "actor":
@@ -104,7 +105,7 @@ func (e *event) value(key string) string {
 	return e.text(strings.TrimPrefix(key, "."))
 }
 
-// text is a member of the detail as text; "": it is missing. Lists are joined by commas.
+// text returns a member of the detail as text, or "" if it is missing. Lists are joined by commas.
 func (e *event) text(key string) string {
 	if v := e.Detail[key]; v != nobody {
 		return flat(v)
@@ -112,7 +113,7 @@ func (e *event) text(key string) string {
 	return ""
 }
 
-// nobody is how the log names a process where there is none.
+// noProcess is how the log names an absent process.
 const nobody = "nobody"
 
 func flat(v any) string {
@@ -141,7 +142,7 @@ func flat(v any) string {
 
 func (e *event) has(key string) bool { return e.text(key) != "" }
 
-// by fills the form that a member of the detail chooses, or else the one under "".
+// renderBy expands the template selected by a member of the detail, or else the one under "".
 func (e *event) by(key string, forms map[string]string) string {
 	form, known := forms[e.text(key)]
 	if !known {
@@ -150,7 +151,7 @@ func (e *event) by(key string, forms map[string]string) string {
 	return e.say(form)
 }
 
-// Word quotes a text that would else pass for something more than itself, like the name `x, from 10.0.0.7`.
+// Word quotes a text that could otherwise pass for more than one value, like the name `x, from 10.0.0.7`.
 func Word(s string) string {
 	if s = textfmt.Text(s); s == "" || strings.ContainsAny(s, "=\"") || strings.ContainsFunc(s, unicode.IsSpace) {
 		return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"`

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/audit/opinfo"
 )
 
-// undeclared are the orders that are no operation of the API.
+// undeclared holds the wording of operations that the API does not declare.
 var undeclared = map[string]opinfo.Audit{
 	"log in":                   {Verb: "log in", Past: "logged in", Object: "at {member}[ as {role}]"},
 	"log out":                  {Verb: "log out", Past: "logged out", Object: "at {member}"},
@@ -17,10 +17,10 @@ var undeclared = map[string]opinfo.Audit{
 
 func wording(what string) opinfo.Audit { return cmp.Or(opinfo.Of(what).Audit, undeclared[what]) }
 
-// Knows says whether an order has words of its own. Any other is quoted.
+// Knows reports whether an operation has its own wording. Any other is quoted.
 func Knows(what string) bool { return wording(what).Verb != "" }
 
-// phrase returns what the order is for, and what it has done.
+// phrase describes the operation in the infinitive and in the past tense.
 func (e *event) phrase() (to, done string) {
 	what := e.text("what")
 	p := wording(what)
@@ -39,13 +39,13 @@ func (e *event) phrase() (to, done string) {
 	return p.Verb + rest, p.Past + rest
 }
 
-// Order says what the order of an event is for, like "move ehr from a to b".
+// Order describes an event's operation, like "move ehr from a to b".
 func Order(of audit.Event) string {
 	to, _ := (&event{of}).phrase()
 	return to
 }
 
-// who names the actor. A name that only another member has told is said to be that.
+// who names the actor. A name that is only another member's claim is marked as such.
 func (e *event) who() string {
 	member, is := strings.CutPrefix(e.Actor, memberPrefix)
 	switch {
@@ -59,7 +59,7 @@ func (e *event) who() string {
 	return "member " + Word(member)
 }
 
-// where says from where the actor has asked.
+// where describes the source of the request.
 func (e *event) where() string {
 	if e.text("address") != "socket" {
 		return e.say("[, from {address}][ (forwarded for {forwarded_for})][, through {.member}]")
@@ -77,7 +77,7 @@ func (e *event) where() string {
 func order(e *event) string {
 	to, done := e.phrase()
 	switch what := e.text("what"); {
-	case e.has("order") || what == "": // a guest's process has written it
+	case e.has("order") || what == "": // written by a guest's process
 		return e.say("the process of {guest} on {member} received a request[, {order}][: {outcome}][: {what:text}][: {reason:text}]")
 	case what == "log in" && !e.has("address"):
 		return e.who() + " " + done + e.say("[, from {from}]")

@@ -1,5 +1,5 @@
-// Package eventtext says what an event means, in a sentence: "ada moved ehr from a to b, from 10.0.0.7". Tables, pages and collectors all show
-// these. They are for people and may change; programs read the event itself.
+// Package eventtext renders an event as a sentence: "ada moved ehr from a to b, from 10.0.0.7". Tables, pages and
+// collectors all show these sentences. They are meant for people and may change. Software should read the event itself.
 package eventtext
 
 import (
@@ -10,26 +10,27 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 )
 
-// How actors are named who have shown who they are.
+// Prefixes of authenticated actors.
 const (
 	userPrefix   = "user:"
 	memberPrefix = "member:"
 )
 
-// Damaged is the kind of what stands for a line that was changed, where events are listed.
+// Damaged is the kind of the placeholder for a modified line in event listings.
 const Damaged audit.Kind = "damaged"
 
-// Sentence says what happened, in one line without a full stop. It is safe for a terminal, whatever the event holds.
+// Sentence describes an event in one line without a full stop. The result is safe for a terminal, whatever the event
+// holds.
 func Sentence(of audit.Event) string {
 	e := &event{of}
 	tell, known := kinds[e.Kind]
-	if !known { // a later version has written it
+	if !known { // written by a newer version
 		tell = form("{member} recorded an event of kind " + strings.NewReplacer("{", "", "[", "").Replace(Word(string(e.Kind))) + "[ about {guest}][: {what:text}][: {reason:text}]")
 	}
 	return tell(e) + e.repeats()
 }
 
-// kinds has a sentence for each kind of event.
+// kinds maps each event kind to its renderer.
 var kinds = map[audit.Kind]func(*event) string{
 	audit.DaemonStart: form("the daemon of {member} started[, version {version}]"),
 	audit.DaemonStop:  form("the daemon of {member} stopped"),
@@ -139,7 +140,7 @@ func unlessError(good, bad string) func(*event) string {
 	}
 }
 
-// repeats says for how many others an event stands.
+// repeats returns a suffix about the other events that this one summarizes, or "".
 func (e *event) repeats() string {
 	var said []string
 	if first, last := e.time("first"), e.time("last"); e.has("count") && !first.IsZero() && !last.IsZero() {
@@ -169,7 +170,7 @@ func (e *event) time(key string) time.Time {
 	return t
 }
 
-// moment names its zone, as a sentence may be read anywhere.
+// formatTime includes the zone, because a sentence may be read anywhere.
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
 func guestStart(e *event) string {
@@ -205,7 +206,7 @@ func snapshot(e *event) string {
 	})
 }
 
-// roles says who may run a guest.
+// roles describes who may run a guest.
 func (e *event) roles() string {
 	return e.by("mode", map[string]string{
 		"":          "{guest} is {mode}[ on {primary:host}]",
@@ -240,7 +241,8 @@ func roleChange(e *event) string {
 	})
 }
 
-// lateAfter is how long after a decision its record says when that was made.
+// decisionDelayThreshold is how much later than its decision an event must be for the sentence to include the
+// decision's time.
 const lateAfter = time.Minute
 
 func assignment(e *event) string {
@@ -352,7 +354,7 @@ func logUsed(e *event) string {
 	return e.who() + did + e.say("[ in the log of {of_member}][ (only {selection})][ through {through}]") + e.where() + e.say("[, for {for}][, and noted {note}]")
 }
 
-// Task describes work like the order for it. name is the host or site that it concerns.
+// Task describes a task like the operation that starts it. name is the host or site that it concerns.
 func Task(what, guest, name string) string {
 	detail := map[string]any{"what": what}
 	if name != "" {

@@ -7,22 +7,22 @@ import (
 	"github.com/pollux-ha/pollux/audit/opinfo"
 )
 
-// Topic is a question of auditors that no kind of events answers alone.
+// Topic is a selection of events for auditors that no single kind provides.
 type Topic struct {
 	Name  string
-	About string // for people
-	// Kinds are those that its events can have; none: any.
+	About string // human-readable description
+	// Kinds lists the kinds that its events can have. Empty means any.
 	Kinds []audit.Kind
 	has   func(*event) bool
 }
 
-// The topics of a review. Each event is of exactly one of the two.
+// The topics of a review. Each event belongs to exactly one of the two.
 const (
 	Exceptions = "exceptions"
 	Routine    = "routine"
 )
 
-// Topics are all of them.
+// Topics returns all topics.
 func Topics() []Topic {
 	orders := []audit.Kind{audit.Operator, audit.OrderOutcome}
 	return []Topic{
@@ -38,7 +38,7 @@ func Topics() []Topic {
 	}
 }
 
-// TopicNamed finds a topic.
+// TopicNamed looks a topic up by name.
 func TopicNamed(name string) (Topic, bool) {
 	all := Topics()
 	if i := slices.IndexFunc(all, func(t Topic) bool { return t.Name == name }); i >= 0 {
@@ -47,19 +47,19 @@ func TopicNamed(name string) (Topic, bool) {
 	return Topic{}, false
 }
 
-// Has says whether an event is of the topic.
+// Has reports whether an event belongs to the topic.
 func (t *Topic) Has(e audit.Event) bool {
 	return (len(t.Kinds) == 0 || slices.Contains(t.Kinds, e.Kind)) && t.has(&event{e})
 }
 
-// MayHave is Has for audit.Query.MayKeep. So a topic may depend only on the values that the index keeps, and on the presence of other keys.
-// Routine depends on their absence, and is most of the log anyway.
+// MayHave is Has for audit.Query.MayKeep. So a topic may depend only on the values that the index keeps, and on the
+// presence of other keys. Routine depends on their absence, and is most of the log anyway.
 func (t *Topic) MayHave(outline audit.Event) bool { return t.Name == Routine || t.Has(outline) }
 
-// isOrder leaves out the steps that a daemon or a guest's process takes for an order.
+// isOrder excludes the steps that a daemon or a guest's process logs for an operation.
 func isOrder(e *event) bool { return e.Actor != "daemon" && e.Actor != "dataplane" }
 
-// flagged says whether the event is an order with a flag, or its outcome.
+// flagged reports whether the event is an operation with the given flag, or its outcome.
 func (e *event) flagged(f opinfo.Flags) bool {
 	return (e.Kind == audit.Operator || e.Kind == audit.OrderOutcome) && opinfo.Of(e.text("what")).Is(f)
 }
@@ -79,7 +79,7 @@ func isAboutUsers(e *event) bool { return e.flagged(opinfo.Users) }
 
 func isAboutLog(e *event) bool { return e.Kind != audit.LogSeal || isException(e) }
 
-// isException says that something has gone wrong, or that somebody has done what is dangerous or gives access.
+// isException reports whether an event is a failure, or an action that is dangerous or grants access.
 func isException(e *event) bool {
 	switch e.Kind {
 	case audit.Access, audit.Takeover, audit.Surrender, audit.GoSolo, audit.Fault, audit.GuestKept, audit.GuestCrash, audit.GuestDump, audit.GuestExport, audit.GuestViewed,
@@ -87,7 +87,7 @@ func isException(e *event) bool {
 		return true
 	case audit.Fence:
 		return e.has("stage") || e.has("reason")
-	case audit.LogSeal: // keys and heads have none of these
+	case audit.LogSeal: // events about keys and heads have neither
 		return e.has("reason") || e.has("error")
 	case audit.Drill:
 		return e.text("outcome") != "passed"

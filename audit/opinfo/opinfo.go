@@ -1,5 +1,6 @@
-// Package opinfo describes operations to the packages below the API, which can't import their declarations: the event log, the task list and
-// hosts that receive a forwarded command. Its table is generated from the declarations in package api.
+// Package opinfo describes operations to the packages below the API, which can't import their declarations: the event
+// log, the task list and hosts that receive a forwarded command. Its table is generated from the declarations in
+// package api.
 package opinfo
 
 // Flags classify an operation's events.
@@ -9,12 +10,12 @@ const (
 	Data      Flags = 1 << iota // audit topic: it reads or copies a guest's data
 	Users                       // audit topic: it changes who has access
 	Exception                   // audit topic: a review lists it first
-	Forwarded                   // a host accepts it from other members as an dispatch.Order
+	Forwarded                   // a host accepts it from other members as a dispatch.Order
 	Urgent                      // it runs even if the event log can't be written
 )
 
-// Audit is how the event log presents an operation: "start", "started", "{guest}[ on {host}]". Object is a template of package words.
-// Past claims only what holds when the request is answered, so for a task it is "began to ...".
+// Audit is how the event log presents an operation: "start", "started", "{guest}[ on {host}]". Object is a template of
+// package eventtext. Past claims only what holds when the request is answered, so for a task it is "began to ...".
 type Audit struct {
 	Verb, Past, Object string
 	Flags              Flags

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Count stands for events that a member has counted, and has not summed up in a record yet. Other members remember it until they see that record.
+// Count represents repeated events that a member has counted but not yet summarized in a record. Other members remember
+// it until they see that record.
 type Count struct {
 	Kind  string    `json:"kind"`
 	Guest string    `json:"guest,omitempty"`
@@ -14,12 +15,12 @@ type Count struct {
 	First time.Time `json:"first"`
 }
 
-// Covers says whether it stands for all events of an earlier count.
+// Covers reports whether c includes all events of an earlier count.
 func (c Count) Covers(earlier Count) bool {
 	return c.Kind == earlier.Kind && c.Guest == earlier.Guest && c.First.Equal(earlier.First) && c.Count >= earlier.Count
 }
 
-// SumOf is the count that a record of an event log sums up, if it is a sum.
+// SumOf returns the count that an event log record summarizes, and whether the record is a summary.
 func SumOf(record []byte) (Count, bool) {
 	var e struct {
 		Kind, Guest string

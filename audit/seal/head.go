@@ -16,13 +16,13 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// Signed is a text with signatures, which nobody has checked by making it: a signed note.
+// Signed is a signed note. Constructing one does not verify its signatures.
 type Signed struct {
 	Text string
 	Sigs []note.Signature
 }
 
-// ParseSigned reads a note. Each note has one way to be written, so that no byte of it can change unnoticed.
+// ParseSigned parses a note. It accepts only the canonical encoding, so that no byte can change unnoticed.
 func ParseSigned(b []byte) (Signed, error) {
 	_, err := note.Open(b, nil)
 	var unknown *note.UnverifiedNoteError
@@ -41,18 +41,19 @@ func ParseSigned(b []byte) (Signed, error) {
 	return s, nil
 }
 
-// Bytes is the note.
+// Bytes returns the encoded note.
 func (s Signed) Bytes() []byte {
-	b, _ := note.Sign(&note.Note{Text: s.Text, Sigs: s.Sigs}) // it fails for what is neither parsed nor signed here
+	b, _ := note.Sign(&note.Note{Text: s.Text, Sigs: s.Sigs}) // fails only for a note that was neither parsed nor signed here
 	return b
 }
 
-// Sign signs a text, which ends in a newline, as the owner of a log does.
+// Sign signs a text, which must end in a newline, as the owner of a log.
 func (s *Signer) Sign(text string) Signed {
 	return Signed{text, []note.Signature{s.signature(typeNote, ed25519.Sign(s.secret, []byte(text)))}}
 }
 
-// Cosign says that the key's owner has seen a head at a time, and that it continues all that he has seen of that log before.
+// Cosign attests that the key's owner saw a head at the given time, and that it continues everything seen of that log
+// before.
 func (s *Signer) Cosign(h Head, at time.Time) note.Signature {
 	seconds := uint64(max(at.Unix(), 0))
 	return s.signature(typeCosignature, append(binary.BigEndian.AppendUint64(nil, seconds), ed25519.Sign(s.secret, cosigned(h, seconds))...))
@@ -63,12 +64,12 @@ func (k Key) signature(typ byte, sig []byte) note.Signature {
 	return note.Signature{Name: k.Name, Hash: id, Base64: base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, id), sig...))}
 }
 
-// mine is the signature without the key's ID; nil: it is of another key or type.
+// signatureBytes returns the signature without the key ID, or nil if it has another key or type.
 func (k Key) mine(typ byte, sig note.Signature) []byte {
 	if sig.Name != k.Name || sig.Hash != k.id(typ) {
 		return nil
 	}
-	raw, _ := base64.StdEncoding.DecodeString(sig.Base64) // it was parsed
+	raw, _ := base64.StdEncoding.DecodeString(sig.Base64) // validated when parsed
 	return raw[4:]
 }
 
@@ -76,18 +77,18 @@ func cosigned(h Head, seconds uint64) []byte {
 	return fmt.Appendf(nil, "cosignature/v1\ntime %d\n%s", seconds, h.Text)
 }
 
-// HasSigned says whether the first signature of a note is this key's.
+// HasSigned reports whether the first signature of a note is valid and by this key.
 func (k Key) HasSigned(s Signed) bool {
 	return !k.Outside && len(s.Sigs) > 0 && ed25519.Verify(k.public[:], []byte(s.Text), k.mine(typeNote, s.Sigs[0]))
 }
 
-// timeMax is the end of the year 9999, behind which times can't be written.
+// maxUnixTime is the end of the year 9999, after which times cannot be encoded.
 const timeMax = 253402300799
 
-// HasCosigned says whether a signature is this key's cosignature of a head, and of which time.
+// HasCosigned reports whether sig is this key's cosignature of a head, and returns its time.
 func (k Key) HasCosigned(h Head, sig note.Signature) (time.Time, bool) {
 	raw := k.mine(typeCosignature, sig)
-	if len(raw) < 8 || k.Name == h.Log.keyName() { // nobody is his own witness, whichever key he takes
+	if len(raw) < 8 || k.Name == h.Log.keyName() { // a member cannot cosign its own log, with any key
 		return time.Time{}, false
 	}
 	seconds := binary.BigEndian.Uint64(raw)
@@ -97,14 +98,14 @@ func (k Key) HasCosigned(h Head, sig note.Signature) (time.Time, bool) {
 	return time.Unix(int64(seconds), 0).UTC(), true
 }
 
-// Point says what the first records of a log are.
+// Point identifies a prefix of a log by its size and Merkle root.
 type Point struct {
 	Log  Name
 	Size int64
 	Root tlog.Hash
 }
 
-// String is the point in one line, as records and messages have it.
+// String returns the point in the one-line form used in records and messages.
 func (p Point) String() string { return fmt.Sprintf("%s %d %s", p.Log, p.Size, p.Root) }
 
 func (p Point) text() string { return fmt.Sprintf("%s\n%d\n%s\n", p.Log, p.Size, p.Root) }
@@ -116,7 +117,7 @@ func ParsePoint(line string) (p Point, err error) {
 	if p.Log, err = ParseName(origin); err != nil {
 		return Point{}, err
 	}
-	p.Size, _ = strconv.ParseInt(size, 10, 64) // what is not as it should be is not written back in the same way
+	p.Size, _ = strconv.ParseInt(size, 10, 64) // invalid values fail the round trip below
 	p.Root, _ = tlog.ParseHash(root)
 	if p.Size < 0 || p.String() != line {
 		return Point{}, fmt.Errorf("a head of %s has no size and hash", p.Log.Dir())
@@ -124,19 +125,19 @@ func ParsePoint(line string) (p Point, err error) {
 	return p, nil
 }
 
-// Head is a point with the signature of the log's owner, and then with cosignatures.
+// Head is a point signed by the log's owner, followed by any cosignatures.
 type Head struct {
 	Point
 	Signed
 }
 
-// SignHead signs a log of this key as the tree has it.
+// SignHead signs the current state of the tree as a head of one of this key's logs.
 func (s *Signer) SignHead(log Name, t *Tree) Head {
 	p := Point{log, t.Size(), t.Root()}
 	return Head{p, s.Sign(p.text())}
 }
 
-// ParseHead reads a checkpoint. It checks no signature.
+// ParseHead parses a checkpoint. It verifies no signature.
 func ParseHead(b []byte) (Head, error) {
 	s, err := ParseSigned(b)
 	if err != nil {
@@ -149,7 +150,7 @@ func ParseHead(b []byte) (Head, error) {
 	return Head{p, s}, err
 }
 
-// ParseHeads reads the heads of a log that were written one after the other. whole is false if anything else is among them, which is left out.
+// ParseHeads parses the concatenated heads of a log. It skips any other data, and then returns whole as false.
 func ParseHeads(log Name, b []byte) (all []Head, whole bool) {
 	first := []byte(log.String() + "\n")
 	pieces := bytes.Split(b, first)
@@ -165,13 +166,14 @@ func ParseHeads(log Name, b []byte) (all []Head, whole bool) {
 	return all, whole
 }
 
-// Cosigner is who has cosigned a head, and when by his own clock.
+// Cosigner is a key that has cosigned a head, with the time by its own clock.
 type Cosigner struct {
 	Key Key
 	At  time.Time
 }
 
-// Cosigners checks the cosignatures of a head. It returns the head with only those that are good and by one of the keys.
+// Cosigners verifies the cosignatures of a head. It returns the head with only the valid ones by one of keys, and their
+// signers.
 func (h Head) Cosigners(keys []Key) (Head, []Cosigner) {
 	sigs, good := h.Sigs[1:], []Cosigner(nil)
 	h.Sigs = h.Sigs[:1:1]
@@ -186,18 +188,18 @@ func (h Head) Cosigners(keys []Key) (Head, []Cosigner) {
 	return h, good
 }
 
-// IsCosigned says whether it has any cosignature.
+// IsCosigned reports whether the head has any cosignature.
 func (h Head) IsCosigned() bool { return len(h.Sigs) > 1 }
 
-// Has says whether the head has a signature by the key of that one.
+// Has reports whether the head has a signature by the same key as sig.
 func (h Head) Has(sig note.Signature) bool {
 	return slices.ContainsFunc(h.Sigs, func(s note.Signature) bool { return s.Name == sig.Name && s.Hash == sig.Hash })
 }
 
-// cosignersMax bounds the cosignatures of a head.
+// maxCosigners bounds the cosignatures of a head.
 const cosignersMax = 16
 
-// With is the head with further cosignatures, which were checked. Of each key the first one stays.
+// With returns the head with further cosignatures, which the caller has verified. For each key the first one is kept.
 func (h Head) With(sigs ...note.Signature) Head {
 	for _, sig := range sigs {
 		if !h.Has(sig) && len(h.Sigs) <= cosignersMax {

@@ -1,7 +1,8 @@
-// Package seal has the forms in which logs are sealed: keys, the Merkle tree over a log's records (RFC 9162, 2.1), and its signed heads
-// (c2sp.org/tlog-checkpoint, c2sp.org/tlog-cosignature). It opens no file and has no clock.
+// Package seal defines the formats of sealed logs: keys, the Merkle tree over a log's records (RFC 9162, 2.1), and its
+// signed heads (c2sp.org/tlog-checkpoint, c2sp.org/tlog-cosignature). It opens no file and reads no clock.
 //
-// seal/notary keeps sealed logs on a member and exchanges them with the others. seal/archive packs them for an auditor, and verifies that.
+// Package cluster/events/cosign keeps sealed logs on a member and exchanges them with the others. Package audit/archive
+// packs them for an auditor, and verifies the result.
 package seal
 
 import (
@@ -16,14 +17,14 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// The types of signatures, by c2sp.org/signed-note.
+// Signature types of c2sp.org/signed-note.
 const (
 	typeNote        = 1
 	typeCosignature = 4
 )
 
-// Key is the public half of a key that signs heads. A member's key signs the heads of its own logs, and cosigns those of the others. The key of a
-// witness outside the cluster only cosigns.
+// Key is a public key that signs heads. A member's key signs the heads of its own logs, and cosigns those of the
+// others. An external witness's key only cosigns.
 type Key struct {
 	Name    string // of a member: pollux/CLUSTER/MEMBER
 	Outside bool
@@ -56,10 +57,10 @@ func (k Key) String() string {
 	return fmt.Sprintf("%s+%08x+%s", k.Name, k.ID(), base64.StdEncoding.EncodeToString(k.typed(k.ownType())))
 }
 
-// ID tells keys of one name apart.
+// ID distinguishes keys with the same name.
 func (k Key) ID() uint32 { return k.id(k.ownType()) }
 
-// Member is whose key it is; "": that of a witness outside.
+// Member returns the key's owner, or "" for an external witness.
 func (k Key) Member() string {
 	if k.Outside {
 		return ""
@@ -67,10 +68,10 @@ func (k Key) Member() string {
 	return k.Name[strings.LastIndexByte(k.Name, '/')+1:]
 }
 
-// Owns says whether a log is one that this key signs.
+// Owns reports whether a log belongs to this key.
 func (k Key) Owns(log Name) bool { return !k.Outside && k.Name == log.keyName() && k.ID() == log.Key }
 
-// Log is the name of one of the key's logs.
+// Log returns the name of one of the key's logs.
 func (k Key) Log(kind Kind, number int) Name {
 	cluster, _, _ := strings.Cut(strings.TrimPrefix(k.Name, "pollux/"), "/")
 	return Name{Cluster: cluster, Member: k.Member(), Key: k.ID(), Kind: kind, Number: number}
@@ -90,13 +91,13 @@ func (k Key) id(typ byte) uint32 {
 	return binary.BigEndian.Uint32(sum[:])
 }
 
-// Signer is a key with its secret half.
+// Signer is a Key with its private key.
 type Signer struct {
 	Key
 	secret ed25519.PrivateKey
 }
 
-// NewSigner makes the key of a member from its secret.
+// NewSigner derives a member's key from a seed.
 func NewSigner(cluster, member string, seed [ed25519.SeedSize]byte) *Signer {
 	secret := ed25519.NewKeyFromSeed(seed[:])
 	return &Signer{Key{Name: Name{Cluster: cluster, Member: member}.keyName(), public: [ed25519.PublicKeySize]byte(secret[ed25519.SeedSize:])}, secret}

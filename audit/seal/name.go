@@ -8,17 +8,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Kind says what the records of a log are.
+// Kind is the type of a log's records.
 type Kind string
 
 // A member has a log of each kind.
 const (
 	Events  Kind = "events"  // the lines of its event log
-	Reports Kind = "reports" // what it has seen of the protection of guests, of which reports are made
+	Reports Kind = "reports" // its observations of guests' protection, from which reports are made
 )
 
-// Name is that of a sealed log. A log only grows. A member whose files do not continue its log any more begins one with the next number, and a
-// machine that replaces a member has another key.
+// Name identifies a sealed log. A log only grows. A member whose files no longer continue its log starts one with the
+// next number, and a machine that replaces a member has another key.
 type Name struct {
 	Cluster, Member string
 	Key             uint32 // the ID of the key that signs it
@@ -28,7 +28,7 @@ type Name struct {
 
 var originSyntax = regexp.MustCompile(`^` + memberSyntax + `/([0-9a-f]{8})/(events|reports)/([1-9][0-9]{0,8})$`)
 
-// ParseName reads an origin.
+// ParseName parses an origin line.
 func ParseName(origin string) (Name, error) {
 	m := originSyntax.FindStringSubmatch(origin)
 	if m == nil {
@@ -39,15 +39,15 @@ func ParseName(origin string) (Name, error) {
 	return Name{Cluster: m[1], Member: m[2], Key: uint32(key), Kind: Kind(m[4]), Number: number}, nil
 }
 
-// String is the log's origin: the first line of its heads.
+// String returns the log's origin: the first line of its heads.
 func (n Name) String() string {
 	return fmt.Sprintf("%s/%08x/%s/%d", n.keyName(), n.Key, n.Kind, n.Number)
 }
 
-// Dir is the name of the log's directory, on members and in archives. People know the log by it.
+// Dir returns the name of the log's directory, on members and in archives. It is also the name shown to users.
 func (n Name) Dir() string { return fmt.Sprintf("%s.%08x.%s.%d", n.Member, n.Key, n.Kind, n.Number) }
 
-// Next is the log that its owner begins when he gives this one up.
+// Next returns the log that the owner starts when it abandons this one.
 func (n Name) Next() Name {
 	n.Number++
 	return n
@@ -61,12 +61,13 @@ const (
 	HeadsFile   = "checkpoints"
 )
 
-// Copy is a sealed log as a member keeps it, for another member or for itself. It may lag a second behind its owner's files.
+// Copy is a sealed log as a member stores it, for another member or for itself. It may lag a second behind its owner's
+// files.
 type Copy struct {
-	Name   string // Name.Dir, which no other log has, and no member
+	Name   string // Name.Dir, which is unique among logs and member names
 	Member string
 	Path   string // of its records
-	// Current says that it is the log which the member writes, or wrote last. The others are of machines that it has replaced, or are what it had
-	// before its log was cut or rewritten.
+	// Current is true for the log that the member writes, or wrote last. The others belong to machines that it has
+	// replaced, or date from before its log was truncated or rewritten.
 	Current bool
 }

@@ -13,25 +13,26 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
-// RecordMax bounds a record, in bytes.
+// MaxRecordBytes limits the size of a record.
 const RecordMax = 1 << 20
 
-// Tree is what has to be known of a Merkle tree to let it grow: the roots of its complete subtrees, the largest first. The zero value is empty.
+// Tree is the state needed to append to a Merkle tree: the roots of its complete subtrees, largest first. The zero
+// value is an empty tree.
 type Tree struct {
 	size  int64
 	peaks []tlog.Hash
 }
 
-// Size is the number of records.
+// Size returns the number of records.
 func (t *Tree) Size() int64 { return t.size }
 
-// Clone is a tree that grows on its own.
+// Clone returns an independent copy.
 func (t *Tree) Clone() Tree { return Tree{t.size, slices.Clone(t.peaks)} }
 
 // Add appends a record, which is a line without its newline.
 func (t *Tree) Add(record []byte) { t.add(record, func(int, tlog.Hash) {}) }
 
-// add tells of each subtree that the record completes.
+// add appends a record, and calls complete for each subtree that it completes.
 func (t *Tree) add(record []byte, complete func(level int, root tlog.Hash)) {
 	h := tlog.RecordHash(record)
 	complete(0, h)
@@ -43,7 +44,7 @@ func (t *Tree) add(record []byte, complete func(level int, root tlog.Hash)) {
 	t.peaks, t.size = append(t.peaks, h), t.size+1
 }
 
-// Root is the hash of all records.
+// Root returns the Merkle root of all records.
 func (t *Tree) Root() tlog.Hash {
 	if t.size == 0 {
 		return sha256.Sum256(nil)
@@ -55,7 +56,7 @@ func (t *Tree) Root() tlog.Hash {
 	return h
 }
 
-// Hashes is for tlog.ProveRecord and tlog.ProveTree. It goes through the records once for each proof.
+// Hashes returns a HashReader for tlog.ProveRecord and tlog.ProveTree. It reads the records once per proof.
 func Hashes(records iter.Seq2[[]byte, error]) tlog.HashReader {
 	return tlog.HashReaderFunc(func(indexes []int64) ([]tlog.Hash, error) {
 		var t Tree
@@ -80,10 +81,10 @@ func Hashes(records iter.Seq2[[]byte, error]) tlog.HashReader {
 	})
 }
 
-// ErrNoEnd says that the last record lacks its newline.
+// ErrUnterminated means that the last record lacks its newline.
 var ErrNoEnd = errors.New("the last record has no end")
 
-// Records yields the lines of r without their newlines. Each is valid until the next one. An error ends it.
+// Records yields the lines of r without their newlines. Each is valid until the next one. An error ends the sequence.
 func Records(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		s := bufio.NewScanner(r)
