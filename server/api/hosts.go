@@ -79,8 +79,8 @@ func guestMoves(all []membership.Move) []console.GuestMove {
 var RemoveMember = declare(Declaration{
 	Name: "remove a member", Route: "DELETE /api/v1/members/{name}", Summary: "Remove or revoke a member",
 	Roles: admins, Confirm: "removing a member",
-	Audit:   logged("remove", "removed", "{name} from quarantine", opinfo.Exception),
-	Aliases: aliases{"revoke a member": logged("revoke", "revoked", "{name} from quarantine", opinfo.Exception)},
+	Audit:   logged("remove", "removed", "the member {name}", opinfo.Exception),
+	Aliases: aliases{"revoke a member": logged("revoke", "revoked", "the member {name}", opinfo.Exception)},
 }, func(c *call, q *console.RemoveMemberRequest, was *console.Member) (_ action, err error) {
 	members, remove := c.d.Members(), c.d.Members().Remove
 	m, _ := c.d.Node().Member(c.name)

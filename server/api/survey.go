@@ -10,7 +10,7 @@ import (
 var SurveyHost = declare(Declaration{
 	Name: "survey", Route: "POST /api/v1/members/{name}/survey", Summary: "Inspect a host's hardware and clock",
 	Roles: admins, Quiet: true,
-	Audit: logged("survey", "surveyed", "{name} from quarantine", 0),
+	Audit: logged("survey", "surveyed", "the host {name}", 0),
 }, func(c *call, q *console.SurveyRequest, out *console.Survey) (action, error) {
 	return func() (err error) {
 		if q.Brief {
