@@ -8,17 +8,17 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// Alarm is one thing that somebody should do something about: GET /api/v1/alarms.
+// Alarm is a condition that needs an operator's attention: GET /api/v1/alarms.
 type Alarm = alarms.Alarm
 
-// AcknowledgeRequest says that somebody sees to an alarm: POST /api/v1/alarms/{id}/acknowledge. DELETE takes it back.
+// AcknowledgeRequest acknowledges an alarm: POST /api/v1/alarms/{id}/acknowledge. DELETE withdraws the acknowledgement.
 type AcknowledgeRequest struct {
 	Note     string `json:"note,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// Alarms lists what somebody should do something about.
+// Alarms lists the active alarms.
 func (c *Client) Alarms(ctx context.Context) ([]Alarm, error) {
 	a, err := call[[]Alarm](ctx, c, http.MethodGet, "/alarms", nil)
 	if err != nil {
@@ -27,10 +27,10 @@ func (c *Client) Alarms(ctx context.Context) ([]Alarm, error) {
 	return *a, nil
 }
 
-// AlarmGroup is a cause with the guests that suffer from it: GET /api/v1/alarms/causes.
+// AlarmGroup is a cause and the guests that it affects: GET /api/v1/alarms/causes.
 type AlarmGroup = alarms.Group
 
-// AlarmsByCause has one alarm for each cause.
+// AlarmsByCause lists the active alarms, grouped by cause.
 func (c *Client) AlarmsByCause(ctx context.Context) ([]AlarmGroup, error) {
 	a, err := call[[]AlarmGroup](ctx, c, http.MethodGet, "/alarms/causes", nil)
 	if err != nil {
@@ -39,12 +39,12 @@ func (c *Client) AlarmsByCause(ctx context.Context) ([]AlarmGroup, error) {
 	return *a, nil
 }
 
-// Acknowledge says that somebody sees to an alarm.
+// Acknowledge records that an alarm is being handled.
 func (c *Client) Acknowledge(ctx context.Context, id string, r AcknowledgeRequest) (*Alarm, error) {
 	return call[Alarm](ctx, c, http.MethodPost, "/alarms/"+url.PathEscape(id)+"/acknowledge", r)
 }
 
-// Unacknowledge takes that back.
+// Unacknowledge withdraws the acknowledgement of an alarm.
 func (c *Client) Unacknowledge(ctx context.Context, id string, r AcknowledgeRequest) (*Alarm, error) {
 	return call[Alarm](ctx, c, http.MethodDelete, "/alarms/"+url.PathEscape(id)+"/acknowledge", r)
 }

@@ -8,11 +8,11 @@ import (
 	"go.uber.org/zap"
 )
 
-// Apart answers the API's socket on a machine that can't take part in its cluster: the status says why, and what to do about it. All
-// else is refused with that.
+// Apart serves the API socket on a machine that can't take part in its cluster. The status gives the reason and the
+// remedy. Except for /livez, all other requests are refused with the same text.
 type Apart struct{ http *Server }
 
-// ServeApart begins to answer on l, which it closes in the end. s says in Apart why.
+// ServeApart starts serving on l and takes ownership of it. s.Apart must hold the reason.
 func ServeApart(l net.Listener, s ClusterStatus, log *zap.Logger) *Apart {
 	s.Members, s.Guests, s.Alarms = []Member{}, []Guest{}, []string{s.Apart}
 	reply := func(w http.ResponseWriter, status int, v any) {
@@ -29,5 +29,5 @@ func ServeApart(l net.Listener, s ClusterStatus, log *zap.Logger) *Apart {
 	return &Apart{Serve(l, mux, log)}
 }
 
-// Close ends it.
+// Close stops the server and closes its listener.
 func (a *Apart) Close() error { return a.http.Close() }

@@ -6,11 +6,12 @@ import (
 	"net/url"
 )
 
-// BackupRequest has a guest's disks copied, as of one moment, into new files on a host: POST /api/v1/guests/{name}/backup. It does not wait
-// for them: the status of that host's process (backup), or BackupBegun.Job, says how far it is.
+// BackupRequest copies a guest's disks, as of one point in time, into new files on a host: POST
+// /api/v1/guests/{name}/backup. It does not wait. Progress is reported in the status of that host's process (backup),
+// or by BackupBegun.Job.
 type BackupRequest struct {
-	Directory string `json:"directory"` // that is there, on that host
-	// Series has the files be the next ones of a series in the directory, which hold what has changed since the last backup there.
+	Directory string `json:"directory"` // must exist on that host
+	// Series appends an incremental backup to the series in the directory.
 	Series   bool   `json:"series,omitempty"`
 	Host     string `json:"host,omitempty"`      // empty: the replica's, or the primary's if there is none
 	NoFreeze bool   `json:"no_freeze,omitempty"` // do not ask the guest agent to freeze the file systems
@@ -20,7 +21,7 @@ type BackupRequest struct {
 	AllowUnencrypted bool `json:"allow_unencrypted,omitempty"`
 }
 
-// BackupBegun says where a backup is made.
+// BackupBegun identifies a backup that has started.
 type BackupBegun struct {
 	Host string `json:"host"`
 	// Job is the ID of the DiskJob that backs up a stopped guest.
@@ -29,7 +30,7 @@ type BackupBegun struct {
 	Task string `json:"task,omitempty"`
 }
 
-// Backup has a guest's disks copied into new files on a host. It does not wait for them.
+// Backup starts copying a guest's disks into new files on a host. It does not wait.
 func (c *Client) Backup(ctx context.Context, name string, r BackupRequest) (*BackupBegun, error) {
 	return call[BackupBegun](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup", r)
 }

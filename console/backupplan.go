@@ -9,16 +9,16 @@ import (
 )
 
 type (
-	// BackupPlan says when a guest is backed up, where to, and how many backups are kept.
+	// BackupPlan defines when and where a guest is backed up, and how many backups are kept.
 	BackupPlan = backupplan.Plan
-	// Backups is a guest's plan, its last good backup, and the one under way.
+	// Backups is a guest's plan, its last successful backup, and the one in progress.
 	Backups = backupplan.Status
 )
 
 // SetBackupPlanRequest creates or changes the plan of a guest: POST /api/v1/guests/{name}/backup-plan.
 type SetBackupPlanRequest struct {
 	BackupPlan
-	// AllowDeletion accepts that backups are deleted which the current plan keeps by its calendar.
+	// AllowDeletion confirms the deletion of backups that the current plan's calendar retains.
 	AllowDeletion bool   `json:"allow_deletion,omitempty"`
 	Operator      string `json:"operator,omitempty"`
 	DryRun        bool   `json:"dry_run,omitempty"`
@@ -28,7 +28,7 @@ type SetBackupPlanRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// BackupOrder is an order about the backups of a guest of which the route says all.
+// BackupOrder is the body of backup operations that are fully specified by their route.
 type BackupOrder struct {
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
@@ -41,17 +41,17 @@ func (c *Client) SetBackupPlan(ctx context.Context, name string, r SetBackupPlan
 	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-plan", r)
 }
 
-// RemoveBackupPlan ends the plan of a guest. Its backups stay. The answer is how things were before.
+// RemoveBackupPlan removes a guest's plan and returns the previous state. Its backups are kept.
 func (c *Client) RemoveBackupPlan(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
 	return call[Backups](ctx, c, http.MethodDelete, "/guests/"+url.PathEscape(name)+"/backup-plan", r)
 }
 
-// RunBackupPlan has the plan of a guest make a backup now. It does not wait for it. The answer is how things were before.
+// RunBackupPlan starts a backup under a guest's plan now, and returns the previous state. It does not wait.
 func (c *Client) RunBackupPlan(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
 	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-run", r)
 }
 
-// StopBackup stops the backup of a guest that is under way, planned or not. The answer is how things were before.
+// StopBackup stops a guest's running backup, scheduled or not, and returns the previous state.
 func (c *Client) StopBackup(ctx context.Context, name string, r BackupOrder) (*Backups, error) {
 	return call[Backups](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/backup-stop", r)
 }

@@ -6,7 +6,8 @@ import (
 	"net/url"
 )
 
-// SetSwitchControlRequest says whether a guest may speak to switches as one of them, on all its network cards: POST /api/v1/guests/{name}/switch-control.
+// SetSwitchControlRequest sets whether a guest may send switch control frames on any of its NICs: POST
+// /api/v1/guests/{name}/switch-control.
 type SetSwitchControlRequest struct {
 	SwitchControl bool   `json:"switch_control"`
 	Operator      string `json:"operator,omitempty"`
@@ -15,7 +16,7 @@ type SetSwitchControlRequest struct {
 	Revision string `json:"revision,omitempty"`
 }
 
-// SetSwitchControl says whether a guest may speak to switches as one of them.
+// SetSwitchControl sets whether a guest may send switch control frames.
 func (c *Client) SetSwitchControl(ctx context.Context, name string, r SetSwitchControlRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/switch-control", r)
 }

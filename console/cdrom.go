@@ -10,12 +10,13 @@ import (
 
 // SetCDROMRequest changes the medium in a guest's drive, also while it runs: POST /api/v1/guests/{name}/cdrom.
 type SetCDROMRequest struct {
-	Medium   string `json:"medium"` // path of the image on every host of the guest; empty: the drive is empty from now on
+	// Medium is the path of the image on every host of the guest. Empty ejects the medium.
+	Medium   string `json:"medium"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 	// Drive is 0, or 1 for a guest with drives on SATA.
 	Drive int `json:"drive,omitempty"`
-	// Bus gives a guest that is stopped drives of that kind. Empty: those that it has, or those that suit its system.
+	// Bus sets the drive type of a stopped guest. If empty, the guest keeps its drives, or gets those that suit its OS.
 	Bus raftstate.Bus `json:"bus,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.
 	Revision string `json:"revision,omitempty"`

@@ -24,24 +24,25 @@ import (
 // Client talks to a daemon, over its Unix socket or, as a user, over TLS. Errors are *Error.
 type Client struct {
 	where string // the socket's path, or NAME@ADDRESS
-	base  string // of all URLs
-	token string // empty: over the socket
+	base  string // prefix of all URLs
+	token string // empty for the Unix socket
 	http  *http.Client
-	// operator is who asks at the socket; empty: he does not say.
+	// operator names the caller on the Unix socket; empty if unspecified.
 	operator string
 }
 
-// OperatorHeader names who asks at the Unix socket, escaped as in a query, for the event log. Orders say that in their bodies.
+// OperatorHeader carries the query-escaped name of a caller on the Unix socket, for the event log. Operations carry it
+// in their bodies.
 const OperatorHeader = "Pollux-Operator"
 
-// NewOperatorClient is NewClient for somebody who says who he is.
+// NewOperatorClient is like NewClient, but sends the operator's name with each request.
 func NewOperatorClient(socket, operator string) *Client {
 	c := NewClient(socket)
 	c.operator = operator
 	return c
 }
 
-// NewClient makes a client of the daemon that listens on socket (run_dir/pollux.sock).
+// NewClient returns a client of the daemon that listens on socket (run_dir/pollux.sock).
 func NewClient(socket string) *Client {
 	var d net.Dialer
 	return &Client{where: socket, base: "http://pollux", http: &http.Client{Transport: &http.Transport{
@@ -52,13 +53,14 @@ func NewClient(socket string) *Client {
 	}}}
 }
 
-// NewTransportClient makes a client whose transport connects and authenticates by itself.
+// NewTransportClient returns a client whose transport handles connection and authentication.
 func NewTransportClient(transport http.RoundTripper) *Client {
 	return &Client{where: "the API", base: "http://pollux", http: &http.Client{Transport: transport}}
 }
 
-// NewUserClient makes a client of a member's API (api_address) for the user whose token it is, or the token of his session. at is in the
-// form of NAME@ADDRESS:PORT; the token is shown only to the member of that name, of the token's own cluster.
+// NewUserClient returns a client of a member's API (api_address) that authenticates with a user's API token or session
+// token. at has the form NAME@ADDRESS:PORT. The token is sent only to the member of that name in the token's own
+// cluster.
 func NewUserClient(at, token string) (*Client, error) {
 	name, address, _ := strings.Cut(at, "@")
 	if _, _, err := net.SplitHostPort(address); err != nil || names.Machine(name) != nil {
@@ -78,17 +80,17 @@ func NewUserClient(at, token string) (*Client, error) {
 	}
 	return &Client{where: at, base: "https://" + address, token: token, http: &http.Client{
 		Transport: &http.Transport{TLSClientConfig: pki.APIClientConfig(cluster, name), DisableKeepAlives: true},
-		// The token goes to where it was meant for, and nowhere else.
+		// Don't follow redirects, which could leak the token.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }
 
-// Status tells of the whole cluster.
+// Status returns the status of the cluster.
 func (c *Client) Status(ctx context.Context) (*ClusterStatus, error) {
 	return call[ClusterStatus](ctx, c, http.MethodGet, "/status", nil)
 }
 
-// Guests lists all guests, by name.
+// Guests lists all guests, sorted by name.
 func (c *Client) Guests(ctx context.Context) ([]Guest, error) {
 	g, err := call[[]Guest](ctx, c, http.MethodGet, "/guests", nil)
 	if err != nil {
@@ -97,12 +99,12 @@ func (c *Client) Guests(ctx context.Context) ([]Guest, error) {
 	return *g, nil
 }
 
-// Guest tells of one guest.
+// Guest returns one guest.
 func (c *Client) Guest(ctx context.Context, name string) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodGet, "/guests/"+url.PathEscape(name), nil)
 }
 
-// Create makes a guest.
+// Create creates a guest.
 func (c *Client) Create(ctx context.Context, r CreateRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests", r)
 }
@@ -117,7 +119,7 @@ func (c *Client) Stop(ctx context.Context, name string, r StopRequest) (*Guest, 
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/stop", r)
 }
 
-// Delete forgets a stopped guest. The answer is what it was.
+// Delete deletes a stopped guest and returns its last state.
 func (c *Client) Delete(ctx context.Context, name string, r DeleteRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodDelete, "/guests/"+url.PathEscape(name), r)
 }
@@ -132,7 +134,7 @@ func (c *Client) Protect(ctx context.Context, name string, r ProtectRequest) (*G
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/protect", r)
 }
 
-// SetCPU chooses a stopped guest's CPU anew.
+// SetCPU changes or recomputes a stopped guest's CPU model.
 func (c *Client) SetCPU(ctx context.Context, name string, r SetCPURequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/cpu", r)
 }
@@ -142,12 +144,13 @@ func (c *Client) Token(ctx context.Context, r TokenRequest) (*Token, error) {
 	return call[Token](ctx, c, http.MethodPost, "/tokens", r)
 }
 
-// RemoveMember takes a machine out of the cluster.
+// RemoveMember removes a member from the cluster.
 func (c *Client) RemoveMember(ctx context.Context, name string, r RemoveMemberRequest) (*Member, error) {
 	return call[Member](ctx, c, http.MethodDelete, "/members/"+url.PathEscape(name), r)
 }
 
-// Events reads the newest events of the asked host's log, oldest first. limit 0: 100; guest "": all.
+// Events returns the newest events of the connected host's log, oldest first. A limit of 0 means 100, and an empty
+// guest means all.
 func (c *Client) Events(ctx context.Context, limit int, guest string) ([]Event, error) {
 	q := url.Values{}
 	if limit > 0 {
@@ -165,12 +168,12 @@ func (c *Client) Events(ctx context.Context, limit int, guest string) ([]Event, 
 
 const maxAnswerBytes = 64 << 20
 
-// do sends a request. The answer, whatever it is, has to be closed.
+// do sends a request. The caller must close the response body, whatever the status.
 func (c *Client) do(ctx context.Context, method, path string, body any) (*http.Response, error) {
 	return c.send(ctx, method, path, http.Header{}, body)
 }
 
-// send is do with headers of its own.
+// send is like do, with extra headers.
 func (c *Client) send(ctx context.Context, method, path string, header http.Header, body any) (*http.Response, error) {
 	var r io.Reader
 	contentType := "application/json"

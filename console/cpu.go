@@ -1,6 +1,6 @@
 package console
 
-// CPU is a processor: what a host can give to guests, or what a guest sees.
+// CPU describes the CPU model that a host can offer to guests, or that a guest sees.
 type CPU struct {
 	Policy   string   `json:"policy,omitempty"` // of a guest: "pair", "host", "x86-64-v3"
 	Vendor   string   `json:"vendor"`
@@ -14,19 +14,19 @@ type CPU struct {
 	PhysBits int      `json:"phys_bits"`
 	TSCKHz   int      `json:"tsc_khz"`
 	HyperV   bool     `json:"hyperv,omitempty"` // a guest sees Hyper-V's interface; a host offers it
-	// Of a host:
+	// Hosts only:
 	TSCScaling bool   `json:"tsc_scaling,omitempty"`
 	MSRList    string `json:"msr_list,omitempty"` // a digest of the registers that its KVM lists
 	Kernel     string `json:"kernel,omitempty"`
 	Microcode  string `json:"microcode,omitempty"`
-	// Problem says why nothing is known of it.
+	// Problem is the reason why the CPU is unknown.
 	Problem string `json:"problem,omitempty"`
 }
 
-// SetCPURequest chooses a stopped guest's CPU anew: POST /api/v1/guests/{name}/cpu.
+// SetCPURequest changes or recomputes a stopped guest's CPU model: POST /api/v1/guests/{name}/cpu.
 type SetCPURequest struct {
-	Policy   string `json:"policy,omitempty"` // empty: the guest's own, computed again
-	HyperV   *bool  `json:"hyperv,omitempty"` // whether it is to see Hyper-V's interface; nil: as so far
+	Policy   string `json:"policy,omitempty"` // empty: recompute with the current policy
+	HyperV   *bool  `json:"hyperv,omitempty"` // expose the Hyper-V interface; nil: unchanged
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.

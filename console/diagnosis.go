@@ -5,17 +5,17 @@ import (
 	"net/http"
 )
 
-// MemoryErrorsRequest tells the asked host of errors of its memory that its kernel does not count: POST
-// /api/v1/memory-errors. They count as those that it does.
+// MemoryErrorsRequest reports memory errors that the receiving host's kernel does not count: POST
+// /api/v1/memory-errors. They are treated like those that it does count.
 type MemoryErrorsRequest struct {
-	Module      string `json:"module"` // as the reporter calls it
+	Module      string `json:"module"` // the reporter's name for it
 	Corrected   uint64 `json:"corrected,omitempty"`
 	Uncorrected uint64 `json:"uncorrected,omitempty"`
 	Operator    string `json:"operator,omitempty"`
 	DryRun      bool   `json:"dry_run,omitempty"`
 }
 
-// ReportMemoryErrors tells the asked host of errors of its memory.
+// ReportMemoryErrors reports memory errors of the connected host.
 func (c *Client) ReportMemoryErrors(ctx context.Context, r MemoryErrorsRequest) error {
 	_, err := call[struct{}](ctx, c, http.MethodPost, "/memory-errors", r)
 	return err

@@ -25,7 +25,7 @@ func (c *Client) Encryption(ctx context.Context) (*Encryption, error) {
 	return call[Encryption](ctx, c, http.MethodGet, "/encryption", nil)
 }
 
-// EnableEncryption has all new backups, site copies and memory files encrypted.
+// EnableEncryption turns on encryption for all new backups, site copies and memory files.
 func (c *Client) EnableEncryption(ctx context.Context, r EncryptionKeyRequest) (*Encryption, error) {
 	return call[Encryption](ctx, c, http.MethodPost, "/encryption/enable", r)
 }

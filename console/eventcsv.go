@@ -9,12 +9,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// EventCSVHead is the first line of a table of events for spreadsheets.
+// EventCSVHead returns the header line of a CSV table of events.
 func EventCSVHead() string {
 	return textfmt.CSV("seq", "time", "host", "kind", "guest", "term", "actor", "detail")
 }
 
-// CSV is the event as a line of such a table, without its line end.
+// CSV returns the event as a CSV line, without a line terminator.
 func (e *Event) CSV() string {
 	number := func(n uint64) string {
 		if n == 0 {
@@ -27,7 +27,7 @@ func (e *Event) CSV() string {
 		var b strings.Builder
 		text := json.NewEncoder(&b)
 		text.SetEscapeHTML(false)
-		_ = text.Encode(e.Detail) // it was JSON
+		_ = text.Encode(e.Detail) // can't fail: it was decoded from JSON
 		detail = strings.TrimSpace(b.String())
 	}
 	return textfmt.CSV(number(e.Seq), e.Time.UTC().Format(time.RFC3339Nano), e.Host, e.Kind, e.Guest, number(uint64(e.Term)), e.Actor, detail)

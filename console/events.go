@@ -17,9 +17,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// Event is one line of a host's event log: GET /api/v1/events?limit=N. EventQuery has what else can be asked for; the newest are given.
+// Event is one line of a host's event log. GET /api/v1/events?limit=N returns the newest. EventQuery lists the other
+// filters.
 type Event struct {
-	Seq    uint64         `json:"seq,omitempty"` // its number in that log.
+	Seq    uint64         `json:"seq,omitempty"` // sequence number in that log
 	Time   time.Time      `json:"time"`
 	Host   string         `json:"host"`
 	Kind   string         `json:"kind"`
@@ -29,46 +30,48 @@ type Event struct {
 	Detail map[string]any `json:"detail,omitempty"`
 }
 
-// Logged is the event as the log has it, without its hashes.
+// Logged converts the event to its audit form, without hashes.
 func (e *Event) Logged() audit.Event {
 	return audit.Event{Seq: e.Seq, Time: e.Time, Host: e.Host, Kind: audit.Kind(e.Kind), Guest: e.Guest, Term: uint64(e.Term), Actor: e.Actor, Detail: e.Detail}
 }
 
-// Sentence says what happened, for people. Its words may change.
+// Sentence returns a readable description of the event. The wording may change.
 func (e *Event) Sentence() string { return eventtext.Sentence(e.Logged()) }
 
-// EventQuery says which events are wanted: GET /api/v1/events/log. Its zero value is for all.
+// EventQuery selects events: GET /api/v1/events/log. The zero value selects all.
 type EventQuery struct {
 	Guest, Actor string
-	Kinds        []string  // kind=, once for each
-	Since, Until time.Time // in the form of RFC 3339: at or after the one, before the other
-	After        uint64    // those with a higher number, for whoever has the others already
-	Before       uint64    // those with a lower number
-	Limit        int       // the newest, so many at most
-	// Wait is how long to wait, a minute at most, where there is none behind After (wait_seconds).
+	Kinds        []string  // kind=, repeated
+	Since, Until time.Time // RFC 3339; Since is inclusive, Until exclusive
+	After        uint64    // only higher sequence numbers
+	Before       uint64    // only lower sequence numbers
+	Limit        int       // at most this many of the newest
+	// Wait is how long to wait, up to a minute, if there is no event after After (wait_seconds).
 	Wait time.Duration
 }
 
-// EventsEnd is the last line of the answer to GET /api/v1/events/log, as {"end":{…}}. An answer without it has broken off.
+// EventsEnd is the last line of the response to GET /api/v1/events/log, as {"end":{…}}. A response without it is
+// truncated.
 //
-// The lines before it are those of the event log, byte for byte: whoever keeps them can check their hashes. One that was changed there is left out, and
-// {"damaged":"…"} says so in its place. {"error":{…}} ends an answer that can't go on.
+// The preceding lines are byte-for-byte those of the event log, so their hashes can be verified. A line that was
+// altered in the log is replaced by {"damaged":"…"}. {"error":{…}} ends a response that can't continue.
 type EventsEnd struct {
-	Events  uint64 `json:"events"`  // in this answer
-	Through uint64 `json:"through"` // number of the newest event that was looked at, for the next question's After
-	Hash    string `json:"hash"`    // of its line, where that is the last one of the log
-	// Warnings are what was asked for and is in no event of this log, nor anywhere else as far as the member knows.
+	Events uint64 `json:"events"` // in this response
+	// Through is the number of the newest event examined. Pass it as After in the next query.
+	Through uint64 `json:"through"`
+	Hash    string `json:"hash"` // of that event's line, if it is the last in the log
+	// Warnings name query values that occur in no event of this log and are otherwise unknown to the member.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// EventsNotice is a line of that answer that is none of the event log.
+// EventsNotice is a line of that response that is not an event.
 type EventsNotice struct {
 	End     *EventsEnd `json:"end,omitempty"`
 	Damaged string     `json:"damaged,omitempty"`
 	Error   *Error     `json:"error,omitempty"`
 }
 
-// isEvent tells a line of the event log from an EventsNotice.
+// isEvent reports whether line is an event rather than an EventsNotice.
 func isEvent(line []byte) bool { return bytes.HasPrefix(line, []byte(`{"seq":`)) }
 
 func (q *EventQuery) values() url.Values {
@@ -92,7 +95,7 @@ func (q *EventQuery) values() url.Values {
 	return v
 }
 
-// Filter is the question as the event log has it, but for numbers.
+// Filter converts the query to an audit filter, without the sequence numbers and the limit.
 func (q *EventQuery) Filter() audit.Filter {
 	kinds := make([]audit.Kind, len(q.Kinds))
 	for i, k := range q.Kinds {
@@ -101,8 +104,9 @@ func (q *EventQuery) Filter() audit.Filter {
 	return audit.Filter{Guest: q.Guest, Actor: q.Actor, Kinds: kinds, Since: q.Since, Until: q.Until}
 }
 
-// EventLog hands the lines of the asked host's event log to fn, oldest first; each is good until fn returns. damaged hears of lines that were
-// changed there. Where it returns an error, not all events have come.
+// EventLog calls fn with each line of the connected host's event log, oldest first. A line is valid only until fn
+// returns. damaged is called for lines that were altered in the log. After an error, the events received are
+// incomplete.
 func (c *Client) EventLog(ctx context.Context, q EventQuery, fn func(line []byte) error, damaged func(what string)) (*EventsEnd, error) {
 	resp, err := c.do(ctx, http.MethodGet, "/events/log?"+q.values().Encode(), nil)
 	if err != nil {
@@ -115,7 +119,7 @@ func (c *Client) EventLog(ctx context.Context, q EventQuery, fn func(line []byte
 	return readEvents[EventsEnd](resp.Body, fn, damaged)
 }
 
-// readEvents reads an answer that consists of lines of event logs, and ends in a T.
+// readEvents reads a response that consists of event log lines and ends with a T.
 func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged func(what string)) (*T, error) {
 	r := bufio.NewReaderSize(answer, 2*audit.MaxLine)
 	for n := 0; ; n++ {
@@ -149,7 +153,7 @@ func readEvents[T any](answer io.Reader, fn func(line []byte) error, damaged fun
 	}
 }
 
-// answeredError is the error that an answer tells of.
+// responseError decodes the error in a response.
 func answeredError(resp *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {

@@ -10,26 +10,29 @@ import (
 	"github.com/pollux-ha/pollux/cluster/ipc"
 )
 
-// ExportDisksHeader names the guest's disks in the answer to an ExportRequest, with commas between them. One that is read-only has no name.
+// ExportDisksHeader lists the guest's disks, comma-separated, in the response to an ExportRequest. A read-only disk has
+// an empty name.
 const ExportDisksHeader = "Pollux-Disks"
 
-// ExportRequest asks for one moment of a protected guest's disks: POST /api/v1/guests/{name}/export, at the Unix socket of the host with its replica.
-// The answer is 101, and from then on the connection speaks an internal protocol, for `pollux guest export`.
+// ExportRequest asks for a point-in-time view of a protected guest's disks: POST /api/v1/guests/{name}/export, on the
+// Unix socket of the replica's host. The response is 101, after which the connection speaks the internal protocol of
+// `pollux guest export`.
 type ExportRequest struct {
-	// RoomBytes is how much overwritten data is kept in memory, and TimeoutSeconds when the export ends at the latest; 0: the defaults.
+	// RoomBytes limits the overwritten data kept in memory, and TimeoutSeconds the duration of the export. 0 selects
+	// the default.
 	RoomBytes      int64  `json:"room_bytes,omitempty"`
 	TimeoutSeconds int64  `json:"timeout_seconds,omitempty"`
 	Operator       string `json:"operator,omitempty"`
 	DryRun         bool   `json:"dry_run,omitempty"`
 }
 
-// Export is one under way.
+// Export is an export in progress.
 type Export struct {
 	Host string `json:"host"`
 	ipc.Export
 }
 
-// Exported is the export of the guest's disks that is under way; nil: there is none.
+// Exported returns the running export of the guest's disks, or nil.
 func (g *Guest) Exported() *Export {
 	for _, p := range g.Processes {
 		if p.Status != nil && p.Status.Export != nil {
@@ -39,7 +42,7 @@ func (g *Guest) Exported() *Export {
 	return nil
 }
 
-// Export begins one, which lasts until conn is closed. disks are the names of ExportDisksHeader.
+// Export starts an export, which lasts until conn is closed. disks are the names from ExportDisksHeader.
 func (c *Client) Export(ctx context.Context, name string, r ExportRequest) (conn io.ReadWriteCloser, disks []string, err error) {
 	resp, err := c.do(ctx, http.MethodPost, "/guests/"+url.PathEscape(name)+"/export", r)
 	if err != nil {
@@ -56,7 +59,7 @@ func (c *Client) Export(ctx context.Context, name string, r ExportRequest) (conn
 	return conn, strings.Split(resp.Header.Get(ExportDisksHeader), ","), nil
 }
 
-// StopExport ends the export of a guest's disks, and tells which one that was. It does not wait.
+// StopExport stops the export of a guest's disks and returns it. It does not wait.
 func (c *Client) StopExport(ctx context.Context, name string, r BackupOrder) (*Export, error) {
 	return call[Export](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/export-stop", r)
 }

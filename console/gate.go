@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// strangersMax bounds the connections on which no good token was shown yet. Where one more comes, the oldest
-	// of the busiest address goes.
+	// maxUnauthenticated limits the connections that have not yet presented a valid token. At the limit, a new one
+	// evicts the oldest of the address with the most.
 	strangersMax = 128
-	// userConnsMax bounds the connections of one user.
+	// maxUserConns limits the connections of one user.
 	userConnsMax = 32
 )
 
-// gate is the API's TCP port: it hands out connections whose TLS handshake is done.
+// tlsListener is the API's TCP listener. Accept returns only connections that have completed the TLS handshake.
 type gate struct {
 	l         net.Listener
 	config    *tls.Config
@@ -39,8 +39,8 @@ type gate struct {
 	users map[string]int // open connections, by user
 }
 
-// ListenTLS opens the API's TCP port, also on an address that this machine does not have at the moment: guests have to start while the network from
-// which people look at them is down.
+// ListenTLS opens the API's TCP port, even on an address that this machine does not currently have, because guests must
+// start while the management network is down.
 func ListenTLS(address string, id *pki.Identity, log *zap.Logger) (net.Listener, error) {
 	early := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1) }) // for IPv6 as well
@@ -95,7 +95,7 @@ func (g *gate) Accept() (net.Conn, error) {
 
 func (g *gate) Addr() net.Addr { return g.l.Addr() }
 
-// Close closes the port and the connections that nobody has taken. The others are the taker's to close.
+// Close closes the port and the connections that Accept has not returned. Callers of Accept close the others.
 func (g *gate) Close() error {
 	g.cancel()
 	err := g.l.Close()
@@ -107,11 +107,12 @@ func (g *gate) Close() error {
 	return err
 }
 
-// Visitor is a connection to the port of ListenTLS: a stranger's, until a user's token was shown on it.
+// Visitor is a connection accepted by ListenTLS. It counts as unauthenticated until Admit succeeds.
 type Visitor interface {
 	net.Conn
-	// Admit takes the connection as a user's. False: the user has too many, or it has become another's. A browser keeps its connections when
-	// somebody else logs in.
+	// Admit assigns the connection to a user. It returns false if the user has too many, or if the connection is closed
+	// or belongs to another user. A browser's connection may change users, because browsers reuse connections across
+	// logins.
 	Admit(user string, browser bool) bool
 }
 
@@ -159,7 +160,7 @@ func (v *visitor) Close() error {
 	return v.Conn.Close()
 }
 
-// forget has the connection be nobody's. Both locks are held.
+// releaseUser removes the connection from its user's count. The caller holds v.mu and the listener's mu.
 func (v *visitor) forget() {
 	if v.user == "" {
 		return

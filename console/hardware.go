@@ -8,9 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// SetHardwareRequest changes what a guest is made of: POST /api/v1/guests/{name}/hardware. What is missing or 0 stays as it is. While the guest runs,
-// disks can become larger, network cards can change their bridge and lose their cable, and both can come and go. The rest waits in the
-// guest's Assignment until it has stopped.
+// SetHardwareRequest changes a guest's virtual hardware: POST /api/v1/guests/{name}/hardware. Omitted and zero fields
+// are unchanged. While the guest runs, disks can grow, NICs can change bridge and be disconnected, and both can be
+// added and removed. Other changes are pending in the guest's Assignment until it stops.
 type SetHardwareRequest struct {
 	raftstate.Hardware
 	// Revision is the Guest.HardwareRevision that the change is based on. If it is no longer current, the error has CodeOutdated.
@@ -21,7 +21,7 @@ type SetHardwareRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// SetHardware changes what a guest is made of.
+// SetHardware changes a guest's virtual hardware.
 func (c *Client) SetHardware(ctx context.Context, name string, r SetHardwareRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/hardware", r)
 }

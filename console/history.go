@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/events/review"
 )
 
-// Places are numbers of events, by the names of their logs. As text they are like a:120,b:88.
+// Places maps log names to event sequence numbers. Its text form is like a:120,b:88.
 type Places map[string]uint64
 
 func (p Places) String() string {
@@ -26,7 +26,7 @@ func (p Places) String() string {
 	return strings.Join(all, ",")
 }
 
-// ParsePlaces reads that text. Of an empty one there are none.
+// ParsePlaces parses the text form of Places. Empty text gives an empty map.
 func ParsePlaces(text string) (Places, error) {
 	p := Places{}
 	for place := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
@@ -40,24 +40,25 @@ func ParsePlaces(text string) (Places, error) {
 	return p, nil
 }
 
-// HistoryQuery says which events of all members are wanted: GET /api/v1/history. Its zero value is for all.
+// HistoryQuery selects events from the logs of all members: GET /api/v1/history. The zero value selects all.
 type HistoryQuery struct {
 	Guest, Actor string
-	Kinds        []string  // kind=, once for each
-	Since, Until time.Time // in the form of RFC 3339: at or after the one, before the other
-	Member       string    // those in its log
+	Kinds        []string  // kind=, repeated
+	Since, Until time.Time // RFC 3339; Since is inclusive, Until exclusive
+	Member       string    // only this member's log
 	About        string    // a topic: orders, refused, data, users, log, exceptions or routine
-	Order        string    // the records of the order with this order_id
-	// After is for whoever has the others already: HistoryEnd.Through of the answer before. Limit applies only to logs that it does not name.
+	Order        string    // only records with this order_id
+	// After selects newer events: pass HistoryEnd.Through of the previous response. Limit applies only to logs that it
+	// does not name.
 	After Places
-	// Before is for the next page: HistoryEnd.First of the answer before.
+	// Before selects the next page: pass HistoryEnd.First of the previous response.
 	Before      Places
-	SinceReview bool // those that the last review has not covered (since_review=1)
-	Limit       int  // the newest, so many at most
-	Export      bool // they are kept, as the event log is to say (export=1)
+	SinceReview bool // only events not covered by the last review (since_review=1)
+	Limit       int  // at most this many of the newest
+	Export      bool // record the query as an export in the event log (export=1)
 }
 
-// Values is the query as a URL has it.
+// Values returns the query as URL parameters.
 func (q *HistoryQuery) Values() url.Values {
 	v := (&EventQuery{Guest: q.Guest, Actor: q.Actor, Kinds: q.Kinds, Since: q.Since, Until: q.Until, Limit: q.Limit}).values()
 	is := map[bool]string{true: "1"}
@@ -71,7 +72,7 @@ func (q *HistoryQuery) Values() url.Values {
 	return v
 }
 
-// Selection says in words which events of its logs the query leaves; "": all.
+// Selection describes the query's filters in words. It returns "" if there are none.
 func (q *HistoryQuery) Selection() string {
 	var said []string
 	say := func(is bool, format string, a ...any) {
@@ -93,37 +94,38 @@ func (q *HistoryQuery) Selection() string {
 	return strings.Join(said, ", ")
 }
 
-// HistoryEnd is the last line of the answer to GET /api/v1/history, as {"end":{…}}. The lines before it are as with EventsEnd, but of several logs.
+// HistoryEnd is the last line of the response to GET /api/v1/history, as {"end":{…}}. The preceding lines are as for
+// EventsEnd, but come from several logs.
 type HistoryEnd struct {
-	Events uint64 `json:"events"` // in this answer
+	Events uint64 `json:"events"` // in this response
 	SHA256 string `json:"sha256"` // of their lines
-	// Selection says in words which events were asked for; missing: all that the Logs have.
+	// Selection describes the query's filters; empty if all events of Logs were selected.
 	Selection string       `json:"selection,omitempty"`
 	Logs      []HistoryLog `json:"logs"`
-	Older     bool         `json:"older,omitempty"`  // the limit has left events out
-	Review    *Review      `json:"review,omitempty"` // the last one; missing: there has been none
+	Older     bool         `json:"older,omitempty"`  // the limit cut off older events
+	Review    *Review      `json:"review,omitempty"` // the latest; nil if there is none
 	Warnings  []string     `json:"warnings,omitempty"`
 }
 
-// HistoryLog says what a history has of one log. That which a member writes has the member's name. One that has ended has the name of its
-// sealed copy.
+// HistoryLog describes the part of one log that a history covers. An active log is named after its member, a closed one
+// after its sealed copy.
 type HistoryLog struct {
 	Name    string `json:"name"`
-	Through uint64 `json:"through"`        // number of the newest event that was looked at
+	Through uint64 `json:"through"`        // number of the newest event examined
 	Hash    string `json:"hash,omitempty"` // of its line, if that is the last one of the log
 	First   uint64 `json:"first,omitempty"`
-	// Missing says why the events after Through are not in the history; missing: they are.
+	// Missing is the reason why events after Through are absent; empty if none are.
 	Missing string `json:"missing,omitempty"`
-	// Copied says that the member was not heard, and that its events are from the asked member's copy.
+	// Copied is true if the member was unreachable and its events come from the receiving member's copy.
 	Copied bool `json:"copied,omitempty"`
 }
 
-// Through says how far each log was read, of which anything was.
+// Through returns how far each log was read. It omits logs that could not be read at all.
 func (e *HistoryEnd) Through() Places {
 	return e.places(func(l HistoryLog) uint64 { return l.Through })
 }
 
-// First says where the history begins in each log: older events are before that.
+// First returns the first event of the history in each log.
 func (e *HistoryEnd) First() Places {
 	return e.places(func(l HistoryLog) uint64 { return l.First })
 }
@@ -138,7 +140,7 @@ func (e *HistoryEnd) places(of func(HistoryLog) uint64) Places {
 	return p
 }
 
-// Gaps say in words which logs the history lacks, wholly or in part.
+// Gaps describes the logs that are wholly or partly missing from the history.
 func (e *HistoryEnd) Gaps() (said []string) {
 	for _, l := range e.Logs {
 		switch {
@@ -153,7 +155,7 @@ func (e *HistoryEnd) Gaps() (said []string) {
 	return said
 }
 
-// History hands the events of all members to fn, as EventLog does with those of one.
+// History is like EventLog for the events of all members.
 func (c *Client) History(ctx context.Context, q HistoryQuery, fn func(line []byte) error, damaged func(what string)) (*HistoryEnd, error) {
 	resp, err := c.do(ctx, http.MethodGet, "/history?"+q.Values().Encode(), nil)
 	if err != nil {
@@ -166,20 +168,21 @@ func (c *Client) History(ctx context.Context, q HistoryQuery, fn func(line []byt
 	return ReadHistory(resp.Body, fn, damaged)
 }
 
-// ReadHistory reads such an answer.
+// ReadHistory reads a response to GET /api/v1/history.
 func ReadHistory(answer io.Reader, fn func(line []byte) error, damaged func(what string)) (*HistoryEnd, error) {
 	return readEvents[HistoryEnd](answer, fn, damaged)
 }
 
-// Review is what somebody has said of the events up to some numbers: that he has read them.
+// Review records that a user has read the events up to given sequence numbers.
 type Review = review.Review
 
 // ReviewRequest records a review: POST /api/v1/reviews.
 type ReviewRequest struct {
-	// Through is how far the reviewer has read, as HistoryEnd.Through has told him; missing: all that there is now.
+	// Through is how far the reviewer has read, from HistoryEnd.Through. If empty, it covers all current events.
 	Through Places `json:"through,omitempty"`
 	Note    string `json:"note,omitempty"`
-	// NextSeconds is when the next review is due, and each after it. 0: as before, at first 30 days; below 0: never.
+	// NextSeconds is the interval between reviews from now on. 0 keeps the current one, initially 30 days; negative
+	// means never.
 	NextSeconds int64  `json:"next_seconds,omitempty"`
 	DryRun      bool   `json:"dry_run,omitempty"`
 	Operator    string `json:"operator,omitempty"`

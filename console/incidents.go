@@ -10,22 +10,23 @@ import (
 	"github.com/pollux-ha/pollux/cluster/incident"
 )
 
-// Incident is one fault with what it did to guests. Only GET /api/v1/incidents/{id} includes its timeline and measurements.
+// Incident is one fault and its effects on guests. Only GET /api/v1/incidents/{id} includes its timeline and
+// measurements.
 type Incident = incident.Incident
 
-// Incidents is the answer to GET /api/v1/incidents, newest first.
+// Incidents is the response to GET /api/v1/incidents, newest first.
 type Incidents struct {
 	Incidents []Incident `json:"incidents"`
 	// More is how many the limit has left out.
 	More int `json:"more,omitempty"`
-	// Warnings say whose records may be missing.
+	// Warnings name the members whose records may be missing.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // MaxIncidents is the highest limit of an IncidentsQuery.
 const MaxIncidents = 10000
 
-// IncidentsQuery selects incidents. Its zero value is for the newest 50.
+// IncidentsQuery selects incidents. The zero value selects the newest 50.
 type IncidentsQuery struct {
 	Guest          string
 	Unacknowledged bool
@@ -59,7 +60,7 @@ func (c *Client) Incident(ctx context.Context, id string) (*Incident, error) {
 	return call[Incident](ctx, c, http.MethodGet, "/incidents/"+url.PathEscape(id), nil)
 }
 
-// AcknowledgeIncident records that somebody has seen an incident.
+// AcknowledgeIncident marks an incident as seen.
 func (c *Client) AcknowledgeIncident(ctx context.Context, id string, r AcknowledgeRequest) (*Incident, error) {
 	return call[Incident](ctx, c, http.MethodPost, "/incidents/"+url.PathEscape(id)+"/acknowledge", r)
 }

@@ -6,13 +6,13 @@ import (
 	"net/url"
 )
 
-// LabelsRequest changes a guest's tags or its note: POST /api/v1/guests/{name}/labels. What it does not name stays, and a request that changes
-// nothing is no error. The answer is the guest as it is then, or would be.
+// LabelsRequest changes a guest's tags or note: POST /api/v1/guests/{name}/labels. Omitted fields are unchanged, and a
+// request that changes nothing succeeds. The response is the resulting guest, also for a dry run.
 type LabelsRequest struct {
-	Tags       *[]string `json:"tags,omitempty"` // replace all that it has
+	Tags       *[]string `json:"tags,omitempty"` // replaces all tags
 	AddTags    []string  `json:"add_tags,omitempty"`
 	RemoveTags []string  `json:"remove_tags,omitempty"`
-	Note       *string   `json:"note,omitempty"` // empty: it has none any more
+	Note       *string   `json:"note,omitempty"` // empty removes the note
 	Operator   string    `json:"operator,omitempty"`
 	DryRun     bool      `json:"dry_run,omitempty"`
 	// Revision, if set, is the one that the change is based on. If it is no longer current, the error has CodeOutdated.

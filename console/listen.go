@@ -21,7 +21,7 @@ const (
 	readTimeout    = 30 * time.Second
 )
 
-// Listen opens the API's socket. Only its owner may use it: whoever can, can do anything to the guests.
+// Listen opens the API's Unix socket. Only its owner may connect, because access gives full control of the guests.
 func Listen(path string) (net.Listener, error) {
 	if len(path) > 107 {
 		return nil, fmt.Errorf("the path of the API's socket is too long for Linux (%s): choose a shorter run_dir", path)
@@ -32,7 +32,7 @@ func Listen(path string) (net.Listener, error) {
 			c.Close()
 			return nil, fmt.Errorf("another daemon runs with this run_dir: it is listening on %s", path)
 		}
-		// Left behind by one that died.
+		// The socket was left behind by a daemon that died.
 		if rerr := os.Remove(path); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
 			return nil, fmt.Errorf("remove the stale socket: %w", rerr)
 		}
@@ -47,16 +47,17 @@ func Listen(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// Server answers requests that come to the listeners of this package.
+// Server serves requests on the listeners of this package.
 type Server struct {
 	api  backend // a daemon's API server; nil: http serves a plain handler
 	http *http.Server
 	wg   sync.WaitGroup
 }
 
-// Serve begins to answer on l, which it closes in the end. Origin tells h where a request comes from.
+// Serve starts serving on l and takes ownership of it. h can get a request's connection from Origin.
 //
-// If h is a *daemon.Daemon, Serve serves that daemon's API. The program must then link package api, as package member does.
+// If h is a *daemon.Daemon, Serve serves that daemon's API. The binary must then link package api, as package member
+// does.
 func Serve(l net.Listener, h http.Handler, log *zap.Logger) *Server {
 	if api := serveDaemon(l, h, log); api != nil {
 		return &Server{api: api}
@@ -68,7 +69,7 @@ func Serve(l net.Listener, h http.Handler, log *zap.Logger) *Server {
 	return s
 }
 
-// ServeAlso answers on one more listener, and closes it in the end.
+// ServeAlso serves on an additional listener and takes ownership of it.
 func (s *Server) ServeAlso(l net.Listener) {
 	if s.api != nil {
 		s.api.ServeAlso(l)
@@ -77,7 +78,7 @@ func (s *Server) ServeAlso(l net.Listener) {
 	s.wg.Go(func() { _ = s.http.Serve(l) })
 }
 
-// Close ends it. Whoever waits for an answer is cut off.
+// Close stops the server and drops the connections of pending requests.
 func (s *Server) Close() error {
 	if s.api != nil {
 		return s.api.Close()
@@ -89,12 +90,12 @@ func (s *Server) Close() error {
 
 type originKey struct{}
 
-// WithOrigin notes by which connection requests come.
+// WithOrigin stores a connection in the context of its requests.
 func WithOrigin(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, originKey{}, c)
 }
 
-// Origin is the connection by which a request has come: a *net.UnixConn, or a Visitor.
+// Origin returns the connection on which a request arrived: a *net.UnixConn or a Visitor.
 func Origin(ctx context.Context) net.Conn {
 	c, _ := ctx.Value(originKey{}).(net.Conn)
 	return c

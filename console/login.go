@@ -4,12 +4,12 @@ package console
 type LoginRequest struct {
 	Name     string `json:"name,omitempty"`
 	Password string `json:"password,omitempty"`
-	// Code is a one-time code, for users who are asked for one.
+	// Code is a one-time code, for users who have them enabled.
 	Code string `json:"code,omitempty"`
 	// Token is a user's API token.
 	Token string `json:"token,omitempty"`
-	// Cookie has the answer set a cookie in place of telling the session's token.
+	// Cookie makes the response set a cookie instead of returning the session token.
 	Cookie bool `json:"cookie,omitempty"`
-	// Operator is not asked for: it is not known yet who this is.
+	// Operator is not required, because the caller is not known yet.
 	Operator string `json:"operator,omitempty"`
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/maintenance"
 )
 
-// MaintenanceRequest has the guests of a host leave it for planned work, and keeps them away until it is taken back:
-// POST /api/v1/members/{name}/maintenance. It answers when no guest runs there any more, or after WaitSeconds with CodeTimeout; the host is in
-// maintenance all the same, and its guests go on leaving.
+// MaintenanceRequest evacuates a host for planned work and keeps guests off it until maintenance ends: POST
+// /api/v1/members/{name}/maintenance. It responds when no guest runs there any more, or with CodeTimeout after
+// WaitSeconds, in which case the host is still in maintenance and the evacuation continues.
 type MaintenanceRequest struct {
 	On   bool   `json:"on"`
-	Note string `json:"note,omitempty"` // what is done there, for the others
-	// Until, with On, is when it ends by itself; missing: it lasts until it is taken back.
+	Note string `json:"note,omitempty"` // describes the work for other operators
+	// Until, with On, is when maintenance ends automatically. If zero, it lasts until it is turned off.
 	Until    time.Time `json:"until,omitzero"`
 	Operator string    `json:"operator,omitempty"`
 	Wait
@@ -26,26 +26,26 @@ type MaintenanceRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// HostMaintenance is the answer.
+// HostMaintenance is the response to a MaintenanceRequest.
 type HostMaintenance struct {
 	Host  string    `json:"host"`
 	On    bool      `json:"on"`
 	Until time.Time `json:"until,omitzero"`
-	// Guests are those that have something on the host, and what becomes of each.
+	// Guests has the outcome for each guest with a copy on the host.
 	Guests []GuestFate `json:"guests"`
 	// Warnings name the backup plans that stop meanwhile.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// GuestFate is what becomes of a guest whose host is in maintenance.
+// GuestFate is the outcome for a guest whose host is in maintenance.
 type GuestFate = maintenance.GuestOutcome
 
-// Maintenance is the planned work for which a host is left alone.
+// Maintenance describes a host's current maintenance.
 type Maintenance struct {
 	Since time.Time `json:"since"`
 	By    string    `json:"by,omitempty"`
 	Note  string    `json:"note,omitempty"`
-	Until time.Time `json:"until,omitzero"` // when it ends by itself; missing: it does not
+	Until time.Time `json:"until,omitzero"` // when it ends automatically; zero: never
 }
 
 // Maintain begins or ends maintenance of a host.

@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// SetModeRequest says how a guest's answers may leave: POST /api/v1/guests/{name}/mode.
+// SetModeRequest sets a guest's replication mode: POST /api/v1/guests/{name}/mode.
 type SetModeRequest struct {
 	// Mode is "checkpoints", "lockstep", "always-lockstep" or "mirror".
 	Mode     raftstate.OutputMode `json:"mode"`
@@ -21,12 +21,13 @@ type SetModeRequest struct {
 	Revision string `json:"revision,omitempty"`
 }
 
-// SetMode says how a guest's answers may leave. The answer's warnings say what that costs.
+// SetMode sets a guest's replication mode. The response's warnings describe the cost.
 func (c *Client) SetMode(ctx context.Context, name string, r SetModeRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/mode", r)
 }
 
-// Lockstep says in sentences how the answers of a guest leave whose mode allows lockstep, why, what that saves and what it costs. It is nil of any other.
+// Lockstep returns sentences on whether the guest is in lockstep, why not, and what lockstep saves and costs. It
+// returns nil if the guest's mode does not allow lockstep.
 func (g *Guest) Lockstep() (said []string) {
 	if !g.Spec.Mode.Runs() {
 		return nil

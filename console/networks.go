@@ -14,7 +14,7 @@ type Network struct {
 	Hosts  []NetworkHost `json:"hosts"` // of those guests
 }
 
-// NetworkHost says whether a host reaches a network.
+// NetworkHost reports whether a host reaches a network.
 type NetworkHost struct {
 	Host  string       `json:"host"`
 	State NetworkState `json:"state"`

@@ -11,11 +11,11 @@ import (
 // Objective is how long a guest may be unprotected or down in a month.
 type Objective = availability.Objective
 
-// SetObjectiveRequest says how long a guest may be unprotected or down in a month: POST /api/v1/guests/{name}/objective. The answer is its Coverage
-// of the present month.
+// SetObjectiveRequest sets how long a guest may be unprotected or down in a month: POST
+// /api/v1/guests/{name}/objective. The response is its Coverage for the current month.
 type SetObjectiveRequest struct {
-	UnprotectedMaxSeconds int64 `json:"unprotected_max_seconds"` // 0: it has no objective any more
-	// CountMaintenance has the time count in which it lacks protection because a host is in maintenance.
+	UnprotectedMaxSeconds int64 `json:"unprotected_max_seconds"` // 0 removes the objective
+	// CountMaintenance also counts the time that the guest is unprotected because a host is in maintenance.
 	CountMaintenance bool   `json:"count_maintenance,omitempty"`
 	Operator         string `json:"operator,omitempty"`
 	DryRun           bool   `json:"dry_run,omitempty"`
@@ -25,7 +25,7 @@ type SetObjectiveRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// SetObjective says how long a guest may be unprotected or down in a month.
+// SetObjective sets how long a guest may be unprotected or down in a month.
 func (c *Client) SetObjective(ctx context.Context, name string, r SetObjectiveRequest) (*Coverage, error) {
 	return call[Coverage](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/objective", r)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// SetPanicRequest says what becomes of a guest that has died: POST /api/v1/guests/{name}/on-panic.
+// SetPanicRequest sets what happens when a guest crashes: POST /api/v1/guests/{name}/on-panic.
 type SetPanicRequest struct {
 	OnPanic  raftstate.PanicPolicy `json:"on_panic"` // "restart", "stop" or "keep"
 	Operator string                `json:"operator,omitempty"`
@@ -17,7 +17,7 @@ type SetPanicRequest struct {
 	Revision string `json:"revision,omitempty"`
 }
 
-// SetPanic says what becomes of a guest that has died.
+// SetPanic sets what happens when a guest crashes.
 func (c *Client) SetPanic(ctx context.Context, name string, r SetPanicRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/on-panic", r)
 }

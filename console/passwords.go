@@ -11,39 +11,40 @@ import (
 const (
 	LoginToken    = "token"
 	LoginPassword = "password"
-	LoginCode     = "one-time code" // beside the password
+	LoginCode     = "one-time code" // in addition to the password
 )
 
-// SetPasswordRequest gives a user a password: POST /api/v1/users/{name}/password. It ends the sessions that the one before has begun.
+// SetPasswordRequest sets a user's password: POST /api/v1/users/{name}/password. It ends the sessions opened with the
+// old one.
 type SetPasswordRequest struct {
 	Password string `json:"password"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// ChangePasswordRequest gives the caller another password: POST /api/v1/session/password. The answer is a new session.
+// ChangePasswordRequest changes the caller's password: POST /api/v1/session/password. The response is a new session.
 type ChangePasswordRequest struct {
-	Password string `json:"password"` // the one before
+	Password string `json:"password"` // the old password
 	Code     string `json:"code,omitempty"`
 	New      string `json:"new"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// SetCodesRequest has a user be asked for one-time codes, or for none any more: POST /api/v1/users/{name}/codes.
+// SetCodesRequest enables or disables one-time codes for a user: POST /api/v1/users/{name}/codes.
 type SetCodesRequest struct {
 	Off      bool   `json:"off,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// Codes are what a program needs that shows a user's one-time codes. They are told this once.
+// Codes holds the secret for a user's authenticator app. It is returned only once.
 type Codes struct {
 	Name string `json:"name"`
-	URI  string `json:"uri,omitempty"` // otpauth://…; missing: no codes are asked for
+	URI  string `json:"uri,omitempty"` // otpauth://…; empty if codes are disabled
 }
 
-// UserSession is a session that goes on: GET /api/v1/sessions.
+// UserSession is an active session: GET /api/v1/sessions.
 type UserSession struct {
 	ID    string    `json:"id"`
 	User  string    `json:"user"`
@@ -61,12 +62,12 @@ type EndSessionsRequest struct {
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// SetPassword gives a user a password.
+// SetPassword sets a user's password.
 func (c *Client) SetPassword(ctx context.Context, name string, r SetPasswordRequest) (*User, error) {
 	return call[User](ctx, c, http.MethodPost, "/users/"+url.PathEscape(name)+"/password", r)
 }
 
-// SetCodes has a user be asked for one-time codes.
+// SetCodes enables or disables one-time codes for a user.
 func (c *Client) SetCodes(ctx context.Context, name string, r SetCodesRequest) (*Codes, error) {
 	return call[Codes](ctx, c, http.MethodPost, "/users/"+url.PathEscape(name)+"/codes", r)
 }
@@ -80,7 +81,7 @@ func (c *Client) Sessions(ctx context.Context) ([]UserSession, error) {
 	return *all, nil
 }
 
-// EndSessions ends sessions of a user, and tells which.
+// EndSessions ends sessions of a user and returns them.
 func (c *Client) EndSessions(ctx context.Context, name string, r EndSessionsRequest) ([]UserSession, error) {
 	all, err := call[[]UserSession](ctx, c, http.MethodPost, "/users/"+url.PathEscape(name)+"/logout", r)
 	if err != nil {

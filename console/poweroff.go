@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/raftstate"
 )
 
-// SetPoweroffRequest says what happens when a guest powers itself off: POST /api/v1/guests/{name}/on-poweroff.
+// SetPoweroffRequest sets what happens when a guest powers itself off: POST /api/v1/guests/{name}/on-poweroff.
 type SetPoweroffRequest struct {
 	OnPoweroff raftstate.PoweroffPolicy `json:"on_poweroff"` // "stop" or "restart"
 	Operator   string                   `json:"operator,omitempty"`
@@ -17,7 +17,7 @@ type SetPoweroffRequest struct {
 	Revision string `json:"revision,omitempty"`
 }
 
-// SetPoweroff says what happens when a guest powers itself off.
+// SetPoweroff sets what happens when a guest powers itself off.
 func (c *Client) SetPoweroff(ctx context.Context, name string, r SetPoweroffRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/on-poweroff", r)
 }

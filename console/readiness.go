@@ -7,10 +7,11 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health/readiness"
 )
 
-// Readiness is the answer to GET /api/v1/readiness: would a takeover succeed now, may a host be switched off, what may fail next.
+// Readiness is the response to GET /api/v1/readiness: whether a failover would succeed now, whether a host may be
+// powered off, and which further failures are tolerated.
 type Readiness = readiness.Cluster
 
-// Readiness tells what may fail now without harm.
+// Readiness returns which failures the cluster would tolerate now.
 func (c *Client) Readiness(ctx context.Context) (*Readiness, error) {
 	return call[Readiness](ctx, c, http.MethodGet, "/readiness", nil)
 }

@@ -6,8 +6,9 @@ import (
 	"net/url"
 )
 
-// RenewGuestRequest has a guest's replica replaced by one that runs the program that is installed on its host now:
-// POST /api/v1/guests/{name}/renew. The guest is without protection until that has been filled; the answer waits for it.
+// RenewGuestRequest replaces a guest's replica with one that runs the version now installed on its host: POST
+// /api/v1/guests/{name}/renew. The guest is unprotected until the new replica is synced, and the response waits for
+// that.
 type RenewGuestRequest struct {
 	Operator string `json:"operator,omitempty"`
 	Wait

@@ -29,7 +29,7 @@ func (c *Client) RestorePoints(ctx context.Context, name string) (*RestorePoints
 	return call[RestorePoints](ctx, c, http.MethodGet, "/guests/"+url.PathEscape(name)+"/restore-points", nil)
 }
 
-// ScanBackups has all hosts search a directory for backups of a guest, and lists the guest's restore points.
+// ScanBackups makes all hosts search a directory for backups of a guest, and lists the guest's restore points.
 func (c *Client) ScanBackups(ctx context.Context, name string, r ScanRequest) (*RestorePoints, error) {
 	return call[RestorePoints](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/scan-backups", r)
 }

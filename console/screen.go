@@ -11,37 +11,39 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// ScreenPicture is what a guest's screen shows: GET /api/v1/guests/{name}/screen. With after=NEXT of an earlier answer it has what has changed
-// since, and with wait=SECONDS the answer waits for a change. It has nothing that a takeover could undo.
+// ScreenPicture is a frame of a guest's screen: GET /api/v1/guests/{name}/screen. With after=NEXT from an earlier
+// response it holds only the changes, and wait=SECONDS waits for a change. It never shows anything that a failover
+// could undo.
 type ScreenPicture = display.Picture
 
-// ScreenInput is what somebody has done with a guest's keyboard and mouse, and ScreenEvent one thing of it.
+// ScreenInput is a batch of keyboard and mouse events, and ScreenEvent is one of them.
 type (
 	ScreenInput = display.Input
 	ScreenEvent = display.Event
 )
 
-// ScreenRequest gives a guest input: POST /api/v1/guests/{name}/screen. The answer is empty, and comes when no takeover can lose the input. A
-// request that has failed may be sent again as it is: each event counts once.
+// ScreenRequest sends input to a guest: POST /api/v1/guests/{name}/screen. The empty response is sent once a failover
+// can no longer lose the input. A failed request may be retried unchanged: each event is applied once.
 type ScreenRequest struct {
 	ScreenInput
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// Screen reads what has changed on a guest's screen after an earlier picture, and waits for a change. Without one it reads all.
+// Screen returns the changes to a guest's screen since an earlier frame, waiting up to wait for one. If after is empty,
+// it returns the whole screen.
 func (c *Client) Screen(ctx context.Context, name, after string, wait time.Duration) (*ScreenPicture, error) {
 	q := url.Values{"after": {after}, "wait": {strconv.FormatFloat(wait.Seconds(), 'f', 3, 64)}}
 	return call[ScreenPicture](ctx, c, http.MethodGet, "/guests/"+url.PathEscape(name)+"/screen?"+q.Encode(), nil)
 }
 
-// TypeOnScreen gives a guest input.
+// TypeOnScreen sends keyboard and mouse input to a guest.
 func (c *Client) TypeOnScreen(ctx context.Context, name string, r ScreenRequest) error {
 	_, err := call[struct{}](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/screen", r)
 	return err
 }
 
-// Screenshot is a guest's screen as a PNG file: GET /api/v1/guests/{name}/screenshot.
+// Screenshot returns a guest's screen as a PNG file: GET /api/v1/guests/{name}/screenshot.
 func (c *Client) Screenshot(ctx context.Context, name string) ([]byte, error) {
 	resp, err := c.do(ctx, http.MethodGet, "/guests/"+url.PathEscape(name)+"/screenshot", nil)
 	if err != nil {

@@ -8,44 +8,45 @@ import (
 	"time"
 )
 
-// Series are what a guest or a host did over some time.
+// Series holds the time series of a guest or a host.
 type Series struct {
 	From        time.Time `json:"from"`
 	StepSeconds int64     `json:"step_seconds"`
-	// Values are the means over each step, by names that end with their unit (docs/load.md). Nil stands for what is not known.
+	// Values are the means over each step, keyed by names that end with their unit (docs/load.md). Nil means unknown.
 	Values map[string][]*float64 `json:"values"`
 }
 
-// Load is how busy hosts and guests are, or were.
+// Load is the current or past load of hosts and guests.
 type Load struct {
 	Hosts  []HostLoad  `json:"hosts"`
 	Guests []GuestLoad `json:"guests"` // the busiest first
 }
 
-// HostLoad is that of a host.
+// HostLoad is the load of a host.
 type HostLoad struct {
 	Name string `json:"name"`
-	// KnownSeconds is how much of the time is known.
+	// KnownSeconds is how much of the period has data.
 	KnownSeconds float64 `json:"known_seconds"`
-	// Values are means over that time, with the names of Series. What is not known is missing.
+	// Values are means over that time, keyed as in Series. Unknown values are omitted.
 	Values map[string]float64 `json:"values"`
 }
 
-// GuestLoad is that of a guest on the hosts that were asked for.
+// GuestLoad is the load of a guest on the selected hosts.
 type GuestLoad struct {
 	Name string `json:"name"`
 	// Hosts are those on which it ran, and Replicas those that had its replica.
 	Hosts    []string `json:"hosts,omitempty"`
 	Replicas []string `json:"replicas,omitempty"`
-	// Cores is how many processors of the hosts it has kept busy, with its checkpoints and its replica. Times in which it was not there count as zero.
+	// Cores is the mean number of host CPUs that it used, including checkpoints and its replica. Time when it was
+	// absent counts as zero.
 	Cores float64 `json:"cores"`
-	// KnownSeconds is for how much of the time it is known to have run there.
+	// KnownSeconds is how long it is known to have run there.
 	KnownSeconds float64 `json:"known_seconds"`
-	// Values are means over the time in which it was there, with the names of Series. What is not known is missing.
+	// Values are means over the time when it was present, keyed as in Series. Unknown values are omitted.
 	Values map[string]float64 `json:"values"`
 }
 
-// Series returns what a guest did during the last minutes, 30 days at most.
+// Series returns a guest's time series for the given number of minutes, at most 30 days.
 func (c *Client) Series(ctx context.Context, name string, minutes int) (*Series, error) {
 	return call[Series](ctx, c, http.MethodGet, "/guests/"+url.PathEscape(name)+"/series?minutes="+strconv.Itoa(minutes), nil)
 }
@@ -55,7 +56,8 @@ func (c *Client) HostSeries(ctx context.Context, name string, minutes int) (*Ser
 	return call[Series](ctx, c, http.MethodGet, "/members/"+url.PathEscape(name)+"/series?minutes="+strconv.Itoa(minutes), nil)
 }
 
-// Load returns that of a host, or of all with "", and of the guests there: over the last minutes, or with 0 over the last seconds.
+// Load returns the load of a host and its guests over the given number of minutes. An empty host means all, and 0
+// minutes means the last few seconds.
 func (c *Client) Load(ctx context.Context, host string, minutes int) (*Load, error) {
 	q := url.Values{}
 	if host != "" {

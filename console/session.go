@@ -10,9 +10,9 @@ import (
 type Session struct {
 	Name string    `json:"name"`
 	Role auth.Role `json:"role"`
-	// Session is its id; missing: the request has shown a token.
+	// Session is the session ID; empty if the request used a token.
 	Session string `json:"session,omitempty"`
-	// Ends is when it ends, and IdleUntil when it does so if it is not used until then.
+	// Ends is when the session expires, and IdleUntil when it expires if unused.
 	Ends      time.Time `json:"ends,omitzero"`
 	IdleUntil time.Time `json:"idle_until,omitzero"`
 }
@@ -20,6 +20,6 @@ type Session struct {
 // LoggedIn is a new session.
 type LoggedIn struct {
 	Session
-	// Token is what to show as a bearer token; missing where a cookie was asked for.
+	// Token is the bearer token; empty if a cookie was requested.
 	Token string `json:"token,omitempty"`
 }

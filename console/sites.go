@@ -12,20 +12,21 @@ import (
 type (
 	// Site is another cluster that this one sends copies of guests to, or takes copies from.
 	Site = site.Status
-	// SiteSettings are what an administrator says of a site.
+	// SiteSettings is the configuration of a site.
 	SiteSettings = site.Settings
-	// SiteTo says how copies are sent.
+	// SiteTo configures how copies are sent.
 	SiteTo = site.To
-	// SiteFrom says how copies are kept.
+	// SiteFrom configures how copies are kept.
 	SiteFrom = site.From
 )
 
-// SetSiteRequest adds a site, or changes its settings: POST /api/v1/sites. With From, the host that is asked takes the copies.
+// SetSiteRequest adds a site, or changes its settings: POST /api/v1/sites. With From, the host that handles the request
+// receives the copies.
 type SetSiteRequest struct {
 	SiteSettings
 	// AllowDeletion confirms that From keeps copies for fewer periods than before.
 	AllowDeletion bool `json:"allow_deletion,omitempty"`
-	// Token goes with To, and is what the other site has answered; empty: the present one stays.
+	// Token, with To, is the token that the other site issued. If empty, the current one is kept.
 	Token string `json:"token,omitempty"`
 	// KeepToken, with From, changes only the settings of an existing site.
 	KeepToken bool   `json:"keep_token,omitempty"`
@@ -37,35 +38,36 @@ type SetSiteRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// SiteSet is the answer to a SetSiteRequest.
+// SiteSet is the response to a SetSiteRequest.
 type SiteSet struct {
 	SiteSettings
-	// Token goes with From, and is for the other site. It is told this once.
+	// Token, with From, is for the other site. It is returned only once.
 	Token string `json:"token,omitempty"`
 }
 
-// SiteOrder is an order about a site of which the route says all.
+// SiteOrder is the body of site operations that are fully specified by their route.
 type SiteOrder struct {
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// SiteTakeoverRequest has the guests of a site restored and started: POST /api/v1/sites/{name}/takeover, at the host with the copies. It does not wait.
+// SiteTakeoverRequest restores and starts the guests of a site: POST /api/v1/sites/{name}/takeover, on the host with
+// the copies. It does not wait.
 type SiteTakeoverRequest struct {
-	// Bridges says for each bridge of the guests which one it is here.
+	// Bridges maps the guests' bridges to local ones.
 	Bridges map[string]string `json:"bridges,omitempty"`
 	Guests  []string          `json:"guests,omitempty"` // empty: all
-	// Before leaves out the copies that have arrived since.
+	// Before excludes copies that arrived after this time.
 	Before time.Time `json:"before,omitzero"`
 	// AcceptOlder names the guests that may be restored from an older copy because a newer one is damaged. A dry run marks them.
 	AcceptOlder []string `json:"accept_older,omitempty"`
-	// Confirm is the site's name: the operator's word that it is off.
+	// Confirm is the site's name. With it the operator asserts that the site is down.
 	Confirm  string `json:"confirm,omitempty"`
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// SiteTakeover says what a takeover does, or would do.
+// SiteTakeover describes what a site failover does, or would do.
 type SiteTakeover struct {
 	Guests   []site.Taken `json:"guests"` // in their order
 	Warnings []string     `json:"warnings,omitempty"`
@@ -85,17 +87,17 @@ func (c *Client) SetSite(ctx context.Context, r SetSiteRequest) (*SiteSet, error
 	return call[SiteSet](ctx, c, http.MethodPost, "/sites", r)
 }
 
-// RevokeSite ends the token with which a site deposits copies, and lists the sites.
+// RevokeSite revokes the token with which a site uploads copies, and lists the sites.
 func (c *Client) RevokeSite(ctx context.Context, name string, r SiteOrder) (*[]Site, error) {
 	return call[[]Site](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/revoke", r)
 }
 
-// RemoveSite forgets a site, and lists the others. No file is deleted.
+// RemoveSite removes a site, and lists the others. No file is deleted.
 func (c *Client) RemoveSite(ctx context.Context, name string, r SiteOrder) (*[]Site, error) {
 	return call[[]Site](ctx, c, http.MethodDelete, "/sites/"+url.PathEscape(name), r)
 }
 
-// TakeOverSite has the guests of a site restored and started.
+// TakeOverSite restores and starts the guests of a site.
 func (c *Client) TakeOverSite(ctx context.Context, name string, r SiteTakeoverRequest) (*SiteTakeover, error) {
 	return call[SiteTakeover](ctx, c, http.MethodPost, "/sites/"+url.PathEscape(name)+"/takeover", r)
 }

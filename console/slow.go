@@ -6,9 +6,9 @@ import (
 	"net/url"
 )
 
-// SetSlowRequest says what becomes of a guest whose replica can't keep up: POST /api/v1/guests/{name}/on-slow-replica.
+// SetSlowRequest sets what happens when a guest's replica can't keep up: POST /api/v1/guests/{name}/on-slow-replica.
 type SetSlowRequest struct {
-	// DropReplicaMS is as in the guest's spec: how long it waits until it goes on without a replica for a while; 0: for ever.
+	// DropReplicaMS is how long the guest waits before it temporarily runs solo, as in its spec. 0 means forever.
 	DropReplicaMS uint32 `json:"drop_replica_ms"`
 	// MirrorAfterMS is the alternative: how long it waits until it falls back to mirror mode for a while.
 	MirrorAfterMS uint32 `json:"mirror_after_ms,omitempty"`
@@ -18,7 +18,7 @@ type SetSlowRequest struct {
 	Revision string `json:"revision,omitempty"`
 }
 
-// SetSlow says what becomes of a guest whose replica can't keep up.
+// SetSlow sets what happens when a guest's replica can't keep up.
 func (c *Client) SetSlow(ctx context.Context, name string, r SetSlowRequest) (*Guest, error) {
 	return call[Guest](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/on-slow-replica", r)
 }

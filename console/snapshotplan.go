@@ -9,14 +9,14 @@ import (
 )
 
 type (
-	// SnapshotPlan says when a guest gets a snapshot, and for how long that is kept.
+	// SnapshotPlan defines when snapshots of a guest are taken, and how long they are kept.
 	SnapshotPlan = snapshotplan.Plan
-	// SnapshotSchedule is a guest's SnapshotPlan with what has come of it.
+	// SnapshotSchedule is a guest's SnapshotPlan with its results.
 	SnapshotSchedule = snapshotplan.Status
 )
 
-// ScheduleSnapshotsRequest creates or changes the schedule of a guest: POST /api/v1/guests/{name}/snapshot-schedule. Without When it has
-// none afterwards, and its snapshots stay until they expire.
+// ScheduleSnapshotsRequest creates or changes a guest's schedule: POST /api/v1/guests/{name}/snapshot-schedule. An
+// empty When removes the schedule; its snapshots stay until they expire.
 type ScheduleSnapshotsRequest struct {
 	SnapshotPlan
 	// AllowDeletion confirms a shorter lock for future snapshots.
@@ -29,12 +29,12 @@ type ScheduleSnapshotsRequest struct {
 	Reset bool `json:"reset,omitempty"`
 }
 
-// SnapshotsScheduled is the answer to a ScheduleSnapshotsRequest.
+// SnapshotsScheduled is the response to a ScheduleSnapshotsRequest.
 type SnapshotsScheduled struct {
-	Schedule *SnapshotSchedule `json:"schedule,omitempty"` // missing: the guest has none
+	Schedule *SnapshotSchedule `json:"schedule,omitempty"` // nil if the guest has none
 }
 
-// ScheduleSnapshots sets or ends a guest's schedule for snapshots.
+// ScheduleSnapshots sets or removes a guest's snapshot schedule.
 func (c *Client) ScheduleSnapshots(ctx context.Context, name string, r ScheduleSnapshotsRequest) (*SnapshotsScheduled, error) {
 	return call[SnapshotsScheduled](ctx, c, http.MethodPost, "/guests/"+url.PathEscape(name)+"/snapshot-schedule", r)
 }

@@ -14,31 +14,31 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// StatusQuery chooses the guests in the answer to GET /api/v1/status: those that fit all that is given. The rest of the answer is about the whole
-// cluster in any case.
+// StatusQuery selects the guests in the response to GET /api/v1/status: those that match all given filters. The rest of
+// the response always covers the whole cluster.
 type StatusQuery struct {
-	Guests []string // guest: one of these names, which may have *, ? and [a-z] in them
-	Hosts  []string // host: it runs on one of these or has its replica there; one that does not run, its current disk
+	Guests []string // guest: one of these names, which may contain *, ? and [a-z]
+	Hosts  []string // host: its primary or replica, or without a primary its current disk, is on one of these
 	States []string // state: one of these
 	Tags   []string // tag: all of these
 	AtRisk bool     // at_risk: it is among ClusterStatus.AtRisk
-	// Limit is how many the answer has at most; 0: all. After has it begin behind that name, which no guest needs to have.
+	// Limit is the page size; 0 means all. The page starts after the name After, which need not exist.
 	Limit int
 	After string
 }
 
-// StatusPage says which part of the guests a status has.
+// StatusPage describes which guests a status contains.
 type StatusPage struct {
 	Total    int `json:"total"`    // in the cluster
 	Matching int `json:"matching"` // on all pages
-	// Next is the After of the next page; missing: this is the last one.
+	// Next is the After of the next page; empty on the last page.
 	Next string `json:"next,omitempty"`
 }
 
-// queryValuesMax bounds each list of a StatusQuery, and queryValueMax each value, in bytes.
+// maxQueryValues limits each list of a StatusQuery, and maxQueryValueBytes each value.
 const queryValuesMax, queryValueMax = 100, 100
 
-// Values is the query of the request. It is empty where all guests are wanted.
+// Values returns the query as URL parameters. It is empty if all guests are selected.
 func (q StatusQuery) Values() url.Values {
 	v := url.Values{}
 	for key, values := range map[string][]string{"guest": q.Guests, "host": q.Hosts, "state": q.States, "tag": q.Tags} {
@@ -88,12 +88,12 @@ func ParseStatusQuery(v url.Values) (q StatusQuery, err error) {
 	return q, nil
 }
 
-// Select leaves the guests in a status that the query asks for. It does not change the list that the status had.
+// Select filters the guests of a status by the query. It does not modify the original slice.
 func (q StatusQuery) Select(s *ClusterStatus) error {
 	if len(q.Values()) == 0 || s.Apart != "" {
 		return nil
 	}
-	for _, host := range q.Hosts { // a slip of the pen must not look like a host without guests
+	for _, host := range q.Hosts { // a typo must not appear as a host without guests
 		if !slices.ContainsFunc(s.Members, func(m Member) bool { return m.Name == host }) && !slices.ContainsFunc(s.Guests, func(g Guest) bool { return isOn(&g, host) }) {
 			return Errorf(CodeInvalid, "there is no host %s: `pollux status` lists all", textfmt.Text(host))
 		}
@@ -138,8 +138,8 @@ func isOn(g *Guest, host string) bool {
 	return g.Primary == host || g.Replica == host || g.Primary == "" && g.CurrentDisk == host
 }
 
-// StatusOf is Status with some of the guests. If unless is the Revision of an earlier answer to the same query and there is nothing new since,
-// the status is nil.
+// StatusOf is like Status for the selected guests. It returns a nil status if unless is the Revision of an earlier
+// response to the same query and nothing has changed.
 func (c *Client) StatusOf(ctx context.Context, q StatusQuery, unless string) (*ClusterStatus, error) {
 	header, where := http.Header{}, "/status"
 	if unless != "" {

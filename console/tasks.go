@@ -9,32 +9,34 @@ import (
 	"github.com/pollux-ha/pollux/cluster/operations/tasks"
 )
 
-// Task is an order of somebody, or long work that the cluster has begun by itself.
+// Task is a user's operation, or long-running work that the cluster started itself.
 type Task = tasks.Task
 
-// Tasks is the answer to GET /api/v1/tasks: those that run, those that are planned, and those of the last day, each with the newest first.
+// Tasks is the response to GET /api/v1/tasks: running tasks, planned tasks, and those of the last day, each group
+// newest first.
 type Tasks struct {
 	Tasks []Task `json:"tasks"`
 	// More is how many the limit has left out.
 	More int `json:"more,omitempty"`
-	// Warnings say whose orders may be missing.
+	// Warnings name the members whose operations may be missing.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// TasksQuery says which tasks are wanted. Its zero value is for the first 50.
+// TasksQuery selects tasks. The zero value selects the first 50.
 type TasksQuery struct {
 	Guest string
 	Open  bool // only those that run or are planned (open=1)
 	Limit int
 }
 
-// StopTaskRequest stops a task by the order that ends such work: POST /api/v1/tasks/{id}/stop. It does not wait, and the answer is the task as it was.
+// StopTaskRequest stops a task with the stop operation for its kind: POST /api/v1/tasks/{id}/stop. It does not wait,
+// and the response is the task's previous state.
 type StopTaskRequest struct {
 	Operator string `json:"operator,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// Tasks tells what is going on, whichever member has taken the orders.
+// Tasks lists the tasks of all members.
 func (c *Client) Tasks(ctx context.Context, q TasksQuery) (*Tasks, error) {
 	v := url.Values{}
 	if q.Guest != "" {

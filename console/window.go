@@ -12,8 +12,8 @@ import (
 // MaintenanceWindow is when a host is to be in maintenance.
 type MaintenanceWindow = maintenanceplan.Window
 
-// PlanMaintenanceRequest has a host's maintenance begin and end by itself: POST /api/v1/members/{name}/maintenance-window. A host has one window,
-// and this replaces it.
+// PlanMaintenanceRequest schedules a host's maintenance: POST /api/v1/members/{name}/maintenance-window. A host has one
+// window, and this replaces it.
 type PlanMaintenanceRequest struct {
 	From     time.Time `json:"from"`
 	Until    time.Time `json:"until"`
@@ -32,7 +32,7 @@ type CallOffMaintenanceRequest struct {
 	DryRun   bool   `json:"dry_run,omitempty"`
 }
 
-// PlannedMaintenance is the answer to both.
+// PlannedMaintenance is the response to scheduling or cancelling a window.
 type PlannedMaintenance struct {
 	Host   string            `json:"host"`
 	Window MaintenanceWindow `json:"window"`
@@ -40,7 +40,7 @@ type PlannedMaintenance struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// PlanMaintenance has a host's maintenance begin and end by itself.
+// PlanMaintenance schedules a host's maintenance.
 func (c *Client) PlanMaintenance(ctx context.Context, host string, r PlanMaintenanceRequest) (*PlannedMaintenance, error) {
 	return call[PlannedMaintenance](ctx, c, http.MethodPost, "/members/"+url.PathEscape(host)+"/maintenance-window", r)
 }
