@@ -8,8 +8,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// Admit issues a join token at the machine that holds the cluster's CA, without its daemon. The daemon
-// must run by the time the token is used.
+// Admit issues a join token on the machine that holds the cluster's CA, without its daemon. The daemon must run by the
+// time the token is used.
 func Admit(cfg *config.Config, name string, role pki.Role, valid time.Duration) (string, error) {
 	id, err := pki.Load(cfg.PKIDir())
 	if err != nil {

@@ -20,18 +20,20 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// A machine may have a cluster and no place in it: it was removed, revoked or given up, or its certificate has ended. Its daemon takes part in
-// nothing then. It stays, so that `pollux status` can say why, and begins anew once the machine has joined again.
+// A machine is inactive if it was removed, revoked or given up, or if its certificate has expired. Its daemon then
+// takes no part in the cluster. It keeps running, so that `pollux status` can show the reason, and restarts once the
+// machine has rejoined.
 
-// apartEvery is how often such a daemon looks whether its machine has joined again.
+// rejoinPollInterval is how often an inactive daemon checks whether its machine has rejoined.
 const apartEvery = time.Second
 
-// isApart says whether an error of a daemon means that its machine has no place in its cluster now.
+// isInactive reports whether a daemon's error means that its machine is inactive.
 func isApart(err error) bool {
 	return errors.Is(err, consensus.ErrRemoved) || errors.Is(err, pki.ErrEnded)
 }
 
-// apart is why this machine has no place in its cluster, by what it keeps; nil: it has one, as far as it knows, or there is no cluster.
+// checkActive returns an error if the local state shows that this machine is inactive. It returns nil if there is no
+// cluster.
 func apart(cfg *config.Config) error {
 	if err := consensus.Removed(cfg.RaftDir()); err != nil {
 		return err
@@ -42,7 +44,7 @@ func apart(cfg *config.Config) error {
 	return nil
 }
 
-// wayBack is what to do about it.
+// rejoinAdvice returns the reason why the machine is inactive, with the remedy.
 func wayBack(cfg *config.Config, role pki.Role, why error) string {
 	join := fmt.Sprintf("issue a token on the host that has the CA's key (`pollux token %s --role %s`), and use it here (`pollux join --token-file FILE`)", textfmt.Shell(cfg.Name), textfmt.Shell(string(role)))
 	if errors.Is(why, pki.ErrEnded) {
@@ -51,7 +53,7 @@ func wayBack(cfg *config.Config, role pki.Role, why error) string {
 	return fmt.Sprintf("%v. It runs no guest and has no vote. To add it again, %s. Its old state, including guest disks, is then moved aside: check whether it has data that the others lack", why, join)
 }
 
-// standApart tells why this machine has no place in its cluster until it has one, or ctx ends.
+// waitUntilActive serves the reason why this machine is inactive, until it is active again or ctx is done.
 func (p Program) standApart(ctx context.Context, cfg *config.Config, role pki.Role, why error, manager *manager, log *zap.Logger) error {
 	if errors.Is(why, pki.ErrEnded) {
 		err := pki.Revive(cfg.PKIDir())
@@ -84,7 +86,7 @@ func (p Program) standApart(ctx context.Context, cfg *config.Config, role pki.Ro
 	return api.Close()
 }
 
-// serveApart has `pollux status` say why this machine takes no part in its cluster.
+// serveInactive serves a status that shows `pollux status` why this machine is inactive.
 func (p Program) serveApart(cfg *config.Config, role pki.Role, text string, log *zap.Logger) (*console.Apart, error) {
 	l, err := console.Listen(cfg.Socket())
 	if err != nil {
@@ -97,29 +99,30 @@ func (p Program) serveApart(cfg *config.Config, role pki.Role, text string, log 
 	return console.ServeApart(l, s, log.Named("api")), nil
 }
 
-// saying does something while whoever asks is told what this machine waits for. An error says that the socket can't be had, and that nothing was done.
+// serveReasonDuring calls do while serving the reason why this machine is waiting. If the socket can't be opened, it
+// returns an error without calling do.
 func (p Program) saying(cfg *config.Config, role pki.Role, why error, log *zap.Logger, do func()) error {
 	api, err := p.serveApart(cfg, role, why.Error(), log)
 	if err != nil {
 		return err
 	}
 	do()
-	_ = api.Close() // nobody needs it any more
+	_ = api.Close() // no longer needed
 	return nil
 }
 
 const (
-	joiningDir = "pki.joining" // certificates of a new membership, until those of the old one are put aside
-	formerDir  = "former"      // what a machine had as a member that it is no more
+	joiningDir = "pki.joining" // new certificates, until the old ones are moved aside
+	formerDir  = "former"      // state of a previous membership
 )
 
-// joinAgain takes a machine back whose membership was ended: as a new one, with nothing of what it had.
+// joinAgain rejoins a removed machine as a new member, without any of its old state.
 func joinAgain(ctx context.Context, cfg *config.Config, token string) (c *pki.Cluster, issuer, former string, err error) {
 	if err := movable(cfg.GuestsDir(), cfg.StateDir); err != nil {
 		return nil, "", "", err
 	}
 	fresh := filepath.Join(cfg.StateDir, joiningDir)
-	if err := os.RemoveAll(fresh); err != nil { // of a join that was cut off
+	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted join
 		return nil, "", "", fmt.Errorf("create the directory for new certificates: %w", err)
 	}
 	if c, issuer, err = pki.Join(ctx, fresh, cfg.Name, token); err != nil {
@@ -131,8 +134,8 @@ func joinAgain(ctx context.Context, cfg *config.Config, token string) (c *pki.Cl
 	return c, issuer, former, nil
 }
 
-// putAside replaces a membership by a new one. The log's directory says that the old one has ended, so it goes last: whatever was cut off
-// before is done again by the next join.
+// replaceMembership moves the old state aside and installs the new certificates. The Raft directory records the
+// removal, so it moves last: after an interruption, the next join repeats the work.
 func putAside(cfg *config.Config, fresh string) (former string, err error) {
 	former, err = durable.Unused(func(n int) string { return filepath.Join(cfg.StateDir, fmt.Sprintf("%s-%d", formerDir, n)) })
 	if err == nil {
@@ -158,7 +161,7 @@ func putAside(cfg *config.Config, fresh string) (former string, err error) {
 	return former, aside(cfg.RaftDir())
 }
 
-// movable refuses a directory on a file system of its own: it can't be put aside.
+// checkMovable returns an error if dir is a non-empty separate file system, which can't be renamed.
 func movable(dir, parent string) error {
 	var in, out syscall.Stat_t
 	if err := syscall.Lstat(dir, &in); errors.Is(err, fs.ErrNotExist) {

@@ -12,12 +12,13 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// manager is the service manager of this machine, if one started the daemon (sd_notify(3)). It kills a daemon that takes too long to start or to
-// end, so it is told all the time that more is needed (EXTEND_TIMEOUT_USEC): a log may be long, a disk slow, and guests need minutes to shut down.
+// manager notifies the service manager, if one started the daemon (sd_notify(3)). The service manager kills a daemon
+// that starts or stops too slowly, so the timeout is extended repeatedly (EXTEND_TIMEOUT_USEC): a log may be long, a
+// disk slow, and guests need minutes to shut down.
 type manager struct {
-	socket  string // "": there is none
+	socket  string // empty if there is no service manager
 	log     *zap.Logger
-	started func() // ends the requests for time to start
+	started func() // stops extending the start timeout
 }
 
 const (
@@ -25,28 +26,28 @@ const (
 	needsFor   = time.Minute
 )
 
-// newManager says that the daemon is starting, until it is ready.
+// newManager returns a manager that extends the start timeout until the daemon is ready.
 func newManager(socket string, log *zap.Logger) *manager {
 	m := &manager{socket: socket, log: log}
 	m.started = m.needsTime()
 	return m
 }
 
-// ready says that the daemon has started, and what it waits for; "": nothing. One that may wait for long is ready, too: others than the service
-// manager end that, and nothing that starts after it should wait.
+// ready reports that the daemon has started, with what it is waiting for, if anything. A daemon that may wait for long
+// also reports ready: the service manager can't end that wait, and units ordered after it should not be delayed.
 func (m *manager) ready(waitsFor string) {
 	m.started()
 	m.tell("READY=1\nSTATUS=" + textfmt.Text(waitsFor))
 }
 
-// ends says that the daemon is ending, until the function that it returns is called.
+// stopping reports that the daemon is stopping, and extends the timeout until done is called.
 func (m *manager) ends() (done func()) {
 	m.started()
 	m.tell("STOPPING=1")
 	return m.needsTime()
 }
 
-// needsTime has the service manager wait until the function that it returns is called.
+// extendTimeout keeps extending the service manager's timeout until done is called.
 func (m *manager) needsTime() (done func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var over sync.WaitGroup
@@ -65,17 +66,17 @@ func (m *manager) needsTime() (done func()) {
 	}
 }
 
-// notifyTimeout bounds a word to the service manager.
+// notifyTimeout limits the time to send one notification.
 const notifyTimeout = time.Second
 
-// tell tells the service manager something.
+// notify sends a state to the service manager.
 func (m *manager) tell(state string) {
 	if m.socket == "" {
 		return
 	}
 	c, err := net.Dial("unixgram", m.socket)
 	if err == nil {
-		_ = c.SetDeadline(time.Now().Add(notifyTimeout)) // a service manager that hangs takes no more after a few messages
+		_ = c.SetDeadline(time.Now().Add(notifyTimeout)) // writes to a hung service manager block after a few messages
 		_, err = c.Write([]byte(state))
 		c.Close()
 	}

@@ -1,5 +1,5 @@
-// Package member makes a machine a member of a cluster: it founds one, joins one, leaves and comes back, and runs the daemon with its API.
-// The parts of the daemon are packages of cluster, the API is console; this one joins them.
+// Package member manages a machine's cluster membership: it creates, joins, rejoins and recovers a cluster, and runs
+// the daemon together with its API and web console.
 package member
 
 import (
@@ -29,35 +29,37 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// Program is what a member's daemon has to know of the program that it is a part of.
+// Program holds what the daemon needs from the binary that embeds it.
 type Program struct {
-	Version string // what members tell each other
-	// HostCPU finds out what CPU this machine can give to guests. Without it guests have no CPU models.
+	Version string // reported to other members
+	// HostCPU probes the CPU that this machine can offer to guests. Without it guests have no CPU models.
 	HostCPU cpumodel.Probe
 	// MemoryGuard protects guest memory on a host. Without it the host's settings are neither changed nor checked.
 	MemoryGuard *memguard.Guard
-	// notifySocket is that of the service manager; "": the environment names it.
+	// notifySocket is the service manager's socket. If empty, NOTIFY_SOCKET is used.
 	notifySocket string
 }
 
-// RunHost runs the daemon of a host until ctx ends. It returns nil after a clean end; guests go on.
+// RunHost runs the daemon of a host until ctx is done. It returns nil after a clean shutdown. Guests keep running.
 func (p Program) RunHost(ctx context.Context, cfg *config.Config) error {
 	return p.run(ctx, cfg, pki.RoleHost)
 }
 
-// RunWitness runs the daemon of a witness until ctx ends: a voter that runs no guest.
+// RunWitness runs the daemon of a witness, a voter without guests, until ctx is done.
 func (p Program) RunWitness(ctx context.Context, cfg *config.Config) error {
 	p.HostCPU, p.MemoryGuard = nil, nil
 	return p.run(ctx, cfg, pki.RoleWitness)
 }
 
-// A daemon that has run for longer than anewAtOnce is opened anew at once, another one after anewPause: it may end as soon again.
+// A daemon that ran for longer than stableUptime is restarted at once. Otherwise it waits restartDelay, because it may
+// fail again as quickly.
 const (
 	anewAtOnce = time.Minute
 	anewPause  = time.Second
-	// barredPause is how long a member that may be a copy waits until it asks the others once more whether it may take part.
+	// blockedRetryDelay is how long a member that may be a clone waits before it asks the others again whether it may
+	// take part.
 	barredPause = 3 * time.Second
-	// tooOldPause is longer, because each attempt joins the cluster and is logged.
+	// tooOldRetryDelay is longer, because each attempt joins the cluster and is logged.
 	tooOldPause = time.Minute
 )
 
@@ -68,16 +70,16 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 	}
 	log = logging.Thin(log)
 	defer func() { _ = log.Sync() }()
-	defer zap.RedirectStdLog(log)() // what libraries say where they were given no log
+	defer zap.RedirectStdLog(log)() // for libraries that use the standard logger
 	manager := newManager(cmp.Or(p.notifySocket, os.Getenv("NOTIFY_SOCKET")), log)
 	defer manager.started()
-	var waits error // for what it has to wait until it may take part
+	var waits error // why the member may not take part yet
 	for {
 		begun := time.Now()
 		err = p.runOnce(ctx, cfg, role, waits, manager, log)
 		waits = nil
 		if isApart(err) {
-			if ctx.Err() != nil { // its stop has not failed, whether the word came a moment before or after it
+			if ctx.Err() != nil { // the shutdown is clean, whether the error came just before or after it
 				log.Warn("this machine is not active in its cluster", zap.Error(err))
 				return nil
 			}
@@ -91,7 +93,7 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 		}
 		barred := errors.Is(err, consensus.ErrCopied) || errors.Is(err, consensus.ErrMoved) || errors.Is(err, consensus.ErrPeerTooOld)
 		if barred && ctx.Err() != nil {
-			return nil // it was told to end while it waited, and has nothing to end
+			return nil // it was stopped while waiting, and has nothing to shut down
 		}
 		if !barred && !errors.Is(err, consensus.ErrStalled) && !errors.Is(err, consensus.ErrReverted) || ctx.Err() != nil {
 			return err
@@ -119,15 +121,16 @@ func (p Program) run(ctx context.Context, cfg *config.Config, role pki.Role) err
 	}
 }
 
-// runOnce runs the daemon until ctx ends, or until it can't go on. An error that wraps consensus.ErrStalled or ErrReverted
-// says that a new one can, ErrCopied, ErrMoved or ErrPeerTooOld that a later one may. waits is what such a later one may still have to wait for; nil: nothing is known.
+// runOnce runs the daemon until ctx is done or the daemon fails. After consensus.ErrStalled or ErrReverted a new daemon
+// can start at once; after ErrCopied, ErrMoved or ErrPeerTooOld it may succeed later. waitReason is such an error from
+// the previous attempt, or nil.
 func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role, waits error, manager *manager, log *zap.Logger) (err error) {
 	for _, dir := range []string{cfg.StateDir, cfg.GuestsDir(), cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return fmt.Errorf("create the daemon's directories: %w", advise(err))
 		}
 	}
-	// The socket first: another daemon in the same run_dir is found out before anything is touched.
+	// Open the socket first, to detect another daemon in the same run_dir before touching anything.
 	var d *daemon.Daemon
 	open := func() { d, err = daemon.OpenWithGuard(cfg, role, p.Version, p.HostCPU, p.MemoryGuard, log) }
 	if waits != nil {
@@ -160,7 +163,7 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 			}
 			return all
 		}))
-		api.ServeAlso(remote) // nobody asks for a page before there are any
+		api.ServeAlso(remote) // after Mount, so that no request arrives before the pages exist
 	}
 	api.Announce(cfg.PageAddress(), cfg.ClusterAddress)
 	manager.ready("")
@@ -169,13 +172,13 @@ func (p Program) runOnce(ctx context.Context, cfg *config.Config, role pki.Role,
 		defer manager.ends()()
 		d.Evacuation().Leave()
 		log.Info("daemon is stopping; guests keep running")
-	case err = <-d.GivenUp(): // the machine has no place in the cluster any more, and the daemon stays to say so
+	case err = <-d.GivenUp(): // the machine is no longer a member; the process stays to report that
 	case err = <-d.Stalled():
 	}
 	return errors.Join(err, api.Close(), d.Close())
 }
 
-// advise adds what to do about an error of the file system.
+// withAdvice adds a remedy to a file system error.
 func advise(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
@@ -188,7 +191,7 @@ func advise(err error) error {
 	return err
 }
 
-// InitResult tells what Init has made.
+// InitResult describes the cluster that Init created.
 type InitResult struct {
 	ClusterID     string `json:"cluster_id"`
 	CAFingerprint string `json:"ca_fingerprint"` // SHA-256 of the CA's certificate, hexadecimal
@@ -196,8 +199,8 @@ type InitResult struct {
 	SealKey string `json:"seal_key"`
 }
 
-// Init makes a new cluster with cfg's machine as its first host: the CA, the machine's certificate,
-// the gossip key. It refuses where a cluster is already. No daemon needs to run, and none is started.
+// Init creates a cluster with cfg's machine as its first host: the CA, the machine's certificate and the gossip key. It
+// fails if a cluster already exists. It neither needs nor starts a daemon.
 func Init(cfg *config.Config) (*InitResult, error) {
 	if cfg.ReplicationAddress == "" {
 		return nil, fmt.Errorf("%w: replication_address is not set: a host needs it for checkpoint streams", config.ErrInvalid)
@@ -209,7 +212,8 @@ func Init(cfg *config.Config) (*InitResult, error) {
 	return &InitResult{ClusterID: c.ID, CAFingerprint: fingerprint, SealKey: sealKey(cfg, c)}, nil
 }
 
-// sealKey makes the key of a new member; "": that has failed. The machine is a member all the same, and its daemon tries again and says what is wrong.
+// sealKey creates a new member's log signing key, and returns "" on failure. The machine is a member regardless; its
+// daemon retries and reports the error.
 func sealKey(cfg *config.Config, c *pki.Cluster) string {
 	key, err := cosign.OpenKey(cfg.PKIDir(), c.ID, cfg.Name)
 	if err != nil {
@@ -218,21 +222,21 @@ func sealKey(cfg *config.Config, c *pki.Cluster) string {
 	return key.String()
 }
 
-// JoinResult tells what Join has been given.
+// JoinResult describes the membership that Join obtained.
 type JoinResult struct {
 	ClusterID string `json:"cluster_id"`
 	Role      string `json:"role"`   // "host" or "witness": the token decides
-	Issuer    string `json:"issuer"` // the host that let it in
-	// Former is where the old state of a machine lies that was a member before.
+	Issuer    string `json:"issuer"` // the host that admitted it
+	// Former is the directory with the old state, if the machine was a member before.
 	Former string `json:"former,omitempty"`
 	// SealKey is as in InitResult.
 	SealKey string `json:"seal_key"`
 }
 
-// Join takes cfg's machine into the cluster of the token, which `pollux token` has issued on a running
-// host for a machine of this name. Afterwards the daemon can be started; it enters the cluster's Raft
-// configuration by itself. A machine whose membership was ended joins as a new one, and one whose certificate has ended gets another: their
-// daemons may run, and go on by themselves.
+// Join adds cfg's machine to a cluster, with a token that `pollux token` issued on a running host for a machine of this
+// name. The daemon can then be started, and adds itself to the Raft configuration. A removed machine joins as a new
+// member, and one with an expired certificate gets a new one. In both cases the daemon may be running, and resumes by
+// itself.
 func Join(ctx context.Context, cfg *config.Config, token string) (*JoinResult, error) {
 	var former string
 	var c *pki.Cluster

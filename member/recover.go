@@ -23,39 +23,39 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// RecoverOrder is an operator's order to go on without members that will not come back.
+// RecoverOrder is an operator's request to continue without members that will not come back.
 type RecoverOrder struct {
 	Lost     []string // names of the members that are given up
-	Loss     string   // what the operator accepts to lose, in his words
+	Loss     string   // the operator's description of the accepted loss
 	Operator string
-	DryRun   bool // check, and do nothing
+	DryRun   bool // only check
 }
 
-// RecoverResult tells what the cluster goes on with.
+// RecoverResult describes the state from which the cluster continues.
 type RecoverResult struct {
-	Member  string   `json:"member"` // whose log it is
+	Member  string   `json:"member"` // the member whose Raft log is used
 	GivenUp []string `json:"given_up"`
-	// Powered are those of them whose machine has power: it refuses connections. Guests may run there.
+	// Powered lists those of GivenUp that refuse connections, and so are powered on. Guests may run there.
 	Powered []string `json:"powered,omitempty"`
-	Entry   uint64   `json:"entry"` // the newest in that log
-	// Guests are those of which a copy was on a member that was given up.
+	Entry   uint64   `json:"entry"` // the last index in that log
+	// Guests are those that had a copy on a member that was given up.
 	Guests []RecoveredGuest `json:"guests"`
 }
 
-// RecoveredGuest is a guest as the member that goes on knows it.
+// RecoveredGuest is a guest as the surviving member knows it.
 type RecoveredGuest struct {
 	Name string         `json:"name"`
 	Mode raftstate.Mode `json:"mode"`
-	// Loss is what may be lost of it, and Next what becomes of it.
+	// Loss describes what it may have lost, and Next what happens to it.
 	Loss string `json:"loss"`
 	Next string `json:"next"`
 }
 
-// reachTimeout is how long a member has to answer before it counts as silent.
+// probeTimeout is how long a member has to respond before it counts as unreachable.
 const reachTimeout = 3 * time.Second
 
-// Recover makes this machine, whose daemon must not run, the one from which the cluster goes on when a majority of its
-// voters is lost for good. The event log has it before it is done.
+// Recover restarts the cluster from this machine's state after a majority of voters is permanently lost. The daemon
+// must not be running. The recovery is written to the event log first.
 func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *RecoverResult, err error) {
 	id, err := pki.Load(cfg.PKIDir())
 	if err != nil {
@@ -120,8 +120,8 @@ func Recover(ctx context.Context, cfg *config.Config, o RecoverOrder) (result *R
 // guestsPerEvent keeps an event far below audit.MaxLine, however long the names are.
 const guestsPerEvent = 40
 
-// record writes an operator's order with the guests that it touches: the first of them with the order itself, the others in events
-// that follow.
+// logRecovery logs the operation with the affected guests. Those that don't fit in the first event follow in further
+// events.
 func record(ctx context.Context, events *audit.Log, operator string, detail map[string]any, guests []RecoveredGuest) error {
 	what := detail["what"]
 	for i := 0; i == 0 || i < len(guests); i += guestsPerEvent {
@@ -136,14 +136,14 @@ func record(ctx context.Context, events *audit.Log, operator string, detail map[
 	return nil
 }
 
-// refuse: a machine that is no member any more would begin the cluster a second time.
+// refuseRemoved returns the error for a recovery on a removed machine, which would create a second cluster.
 func refuse(why error) error {
 	return fmt.Errorf("%w: %w: the cluster can't be recovered from here. `pollux status` shows how this machine can rejoin", errdefs.ErrRefused, why)
 }
 
-// reach asks all members that this machine has ever heard of how they are; those that are silent are missing in the answer. Who has only
-// moved is not silent, and neither is who takes the connection and can't answer. powered are silent ones whose machine refuses connections. An
-// error wraps consensus.ErrRemoved: one of them says that this machine is no member any more.
+// probeMembers queries the Raft status of every member that this machine knows of. answers omits only the unreachable
+// ones: a member that changed its address, or that accepts the connection but can't respond, is included. powered lists
+// the members that refuse connections. removed wraps consensus.ErrRemoved if one reports that this machine was removed.
 func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []consensus.Member) (answers map[string]consensus.Status, powered []string, outcast error) {
 	client := rpc.NewClient(id)
 	ways := map[string]bool{} // in the form of rpc.At
@@ -162,7 +162,7 @@ func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []
 		}
 	}
 	for _, address := range cfg.Peers {
-		ways[address] = true // whoever is there
+		ways[address] = true // any member at that address
 	}
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
@@ -199,7 +199,7 @@ func reach(ctx context.Context, id *pki.Identity, cfg *config.Config, members []
 	return answers, powered, outcast
 }
 
-// mayRecover says why a member must not go on by itself. answers are the others that are there.
+// checkRecoverable returns an error if this member must not continue alone. answers has the other reachable members.
 func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self string, lost []string) error {
 	is := func(name string) bool {
 		_, answers := answers[name]
@@ -217,7 +217,7 @@ func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self s
 	if there > voters/2 {
 		return fmt.Errorf("%w: %d of %d voters are reachable, including this one, which is a quorum: start the daemon, and remove lost members with `pollux member remove`", errdefs.ErrRefused, there, voters)
 	}
-	// Whoever this machine does not reach may well reach the others.
+	// A member that this machine can't reach may still reach the others.
 	for _, name := range slices.Sorted(maps.Keys(answers)) {
 		known := slices.ContainsFunc(r.Members, func(m consensus.Member) bool { return m.Name == name })
 		switch leader := answers[name].Leader; {
@@ -237,7 +237,7 @@ func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self s
 			return fmt.Errorf("%w: %s is responding; only lost members can be given up", errdefs.ErrRefused, name)
 		}
 	}
-	// Whoever is silent may have gone on with the others, and would bring back what they have decided.
+	// An unreachable member may have continued with the others, and would bring back their decisions.
 	for _, m := range r.Members {
 		if !is(m.Name) && !slices.Contains(lost, m.Name) {
 			return fmt.Errorf("%w: %s is not responding: bring it back, or give it up as well", errdefs.ErrRefused, m.Name)
@@ -251,7 +251,7 @@ func mayRecover(r consensus.Remains, answers map[string]consensus.Status, self s
 	return nil
 }
 
-// recovered tells of the guests that a loss of members touches.
+// affectedGuests describes the guests that the loss of members affects.
 func recovered(guests []raftstate.Assignment, lost []string) []RecoveredGuest {
 	all := []RecoveredGuest{}
 	for _, a := range guests {
