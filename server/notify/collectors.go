@@ -17,26 +17,26 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// lagKind is that of the documents by which members say that a collector lacks their events. Each is named "MEMBER RECEIVER", and is there for as long as
-// that lasts: while all is well nothing is posted.
+// lagKind is the kind of the documents by which a member reports that a collector lacks its events. Each is named
+// "MEMBER RECEIVER" and exists only during the lag, so nothing is posted in normal operation.
 const lagKind = "alert-lag"
 
-// Lag says that a collector has lacked a member's events for longer than Parts.Patience.
+// Lag records that a collector has lacked a member's events for longer than Deps.LagTimeout.
 type Lag struct {
 	Member string    `json:"member"`
 	Since  time.Time `json:"since"`
 	Error  string    `json:"error"`
 }
 
-// forwarders are those of this member.
+// forwarders holds this member's forwarders.
 type forwarders struct {
 	mu      sync.Mutex
 	all     map[string]*forwarder // by the collector's name
-	lagging map[string]bool       // as the event log has it
+	lagging map[string]bool       // as last written to the event log
 	sharing bool
 }
 
-// forward has this member's events go to the collectors, and the others know where that takes too long.
+// forward sends this member's events to the collectors, and shares any lag with the other members.
 func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.WaitGroup) {
 	cs := &d.forwarders
 	cs.mu.Lock()
@@ -66,7 +66,7 @@ func (d *Notifier) forward(ctx context.Context, collectors []Entry, under *sync.
 		switch _, shared := wanted[doc]; {
 		case lag != nil && !shared:
 			wanted[doc] = lag
-		case lag != nil, p.Tried.IsZero(): // the document store is right, or nobody knows better yet
+		case lag != nil, p.Tried.IsZero(): // the document is correct, or no attempt has finished yet
 			delete(wanted, doc)
 		}
 		if (lag != nil) != cs.lagging[e.Name] {
@@ -109,7 +109,7 @@ func (d *Notifier) shareLags(ctx context.Context, wanted map[string]*Lag) {
 	d.forwarders.sharing = false
 }
 
-// Progress is how this member is doing with each collector.
+// Progress returns this member's progress with each collector.
 func (d *Notifier) Progress() map[string]Progress {
 	d.forwarders.mu.Lock()
 	defer d.forwarders.mu.Unlock()
@@ -120,7 +120,7 @@ func (d *Notifier) Progress() map[string]Progress {
 	return all
 }
 
-// Lags are those of a collector, the longest first. A member that is away has an alarm of its own.
+// Lags returns a collector's lags, longest first. It omits absent members, which have their own alarm.
 func (d *Notifier) Lags(collector string) (all []Lag) {
 	own := d.Progress()[collector]
 	for _, member := range d.Alive() {
@@ -135,7 +135,7 @@ func (d *Notifier) Lags(collector string) (all []Lag) {
 	return all
 }
 
-// lagAlarm says that a collector lacks events, if it does.
+// lagAlarm returns an alarm if a collector lacks events.
 func (d *Notifier) lagAlarm(collector string) []alarms.Alarm {
 	lags := d.Lags(collector)
 	if len(lags) == 0 {

@@ -21,49 +21,50 @@ import (
 	"github.com/pollux-ha/pollux/storage/durable"
 )
 
-// batchMax is how many events go to a collector at once. So many may come twice after a failure.
+// maxBatch is how many events are sent at once, and so how many may be duplicated after a failure.
 const batchMax = 200
 
-// place is how far a collector has got in this member's event log. The log itself holds what waits, so nothing is dropped however long that takes.
+// cursor is a collector's position in this member's event log. The log itself is the queue, so nothing is dropped
+// however long delivery takes.
 type place struct {
-	// For is a digest of what the collector gets, and where. Another one begins anew.
+	// For is a digest of the collector's format and destination. If it changes, forwarding starts over.
 	For     string    `json:"for"`
 	Began   time.Time `json:"began"`
 	Through uint64    `json:"through"`
-	Hash    string    `json:"hash,omitempty"` // of that line; "": it is not known
+	Hash    string    `json:"hash,omitempty"` // of that line; empty if unknown
 }
 
 func destination(r *alert.Receiver) string {
-	at, _, _ := strings.Cut(r.URL, "?") // what follows may be a key, which changes
+	at, _, _ := strings.Cut(r.URL, "?") // the query may hold a key, which changes
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %s %s %d", r.Format, r.Server, at, r.Since.Unix())))
 }
 
-// Progress is how a member is doing with a collector.
+// Progress is a member's forwarding status for one collector.
 type Progress struct {
-	Waiting uint64    // events that have not arrived
-	Since   time.Time // since when the oldest of them waits; zero: none does
-	Last    time.Time // when some have arrived; zero: none has since the daemon's start
+	Waiting uint64    // undelivered events
+	Since   time.Time // since when the oldest has waited; zero if none
+	Last    time.Time // last delivery; zero if none since the daemon started
 	Tried   time.Time // zero: no attempt has ended yet
 	Error   string    // of the last attempt
 }
 
-// forwarder brings this member's events to one collector.
+// forwarder sends this member's events to one collector.
 type forwarder struct {
 	notifier *Notifier
 	name     string
 
-	// These belong to the goroutine that runs the notifier.
+	// Owned by the notifier's goroutine.
 	version uint64
 	cancel  context.CancelFunc
-	done    chan struct{} // closed when no round is under way
+	done    chan struct{} // closed when no round is running
 
-	at place // belongs to the round
+	at place // owned by the running round
 
 	mu       sync.Mutex
 	progress Progress
 }
 
-// step begins a round, unless one is under way. That of a collector that was changed is ended.
+// step starts a round unless one is running. It cancels the round of a collector whose settings have changed.
 func (c *forwarder) step(ctx context.Context, e Entry, under *sync.WaitGroup) {
 	if c.done != nil {
 		if c.version != e.version {
@@ -149,7 +150,8 @@ func (c *forwarder) round(ctx context.Context, r alert.Receiver) error {
 	return nil
 }
 
-// waits notes how many events wait, and when the oldest of them was written. None has waited before the collector was there, whatever the clock said then.
+// setBacklog records the number of undelivered events and the time of the oldest. The time is clamped to when the
+// collector was added, whatever the event's clock said.
 func (c *forwarder) waits(n uint64, oldest time.Time) {
 	if oldest.Before(c.at.Began) {
 		oldest = c.at.Began
@@ -164,8 +166,8 @@ func (c *forwarder) waits(n uint64, oldest time.Time) {
 	})
 }
 
-// head is the number of the newest event. A log that does not have the line any more that was sent last is another one, as after a restore of this
-// machine, and is sent from its beginning.
+// head returns the number of the newest event. If the log no longer has the line that was sent last, it was replaced,
+// for example by a restore of this machine, and is sent from its beginning.
 func (c *forwarder) head(ctx context.Context) (uint64, error) {
 	head, hash, err := c.notifier.Events.Head(ctx)
 	if err != nil {
@@ -186,7 +188,8 @@ func (c *forwarder) head(ctx context.Context) (uint64, error) {
 	return head, nil
 }
 
-// read reads the next events, and says up to which number it has looked. Lines that were changed are left out: they have an alarm of their own.
+// read returns the next batch of events and the number of the last one examined. It skips altered lines, which raise
+// their own alarm.
 func (c *forwarder) read(ctx context.Context, r *alert.Receiver, head uint64) (events []eventformat.Event, through uint64, err error) {
 	for line, err := range c.notifier.Events.Lines(ctx, audit.Query{Filter: audit.Filter{Since: r.Since}, After: c.at.Through, Before: head + 1}) {
 		if errors.As(err, new(*audit.Broken)) {
@@ -208,7 +211,7 @@ func (c *forwarder) read(ctx context.Context, r *alert.Receiver, head uint64) (e
 
 func (c *forwarder) path() string { return filepath.Join(c.notifier.Dir, c.name+".json") }
 
-// load reads the place. Where that fails, everything is sent again: twice is better than never.
+// load reads the cursor. If that fails, everything is sent again: duplicates are better than gaps.
 func (c *forwarder) load() {
 	b, err := os.ReadFile(c.path())
 	if err != nil || json.Unmarshal(b, &c.at) != nil {
@@ -216,7 +219,7 @@ func (c *forwarder) load() {
 	}
 }
 
-// move goes on to a place. If it can't be kept, events come twice after the daemon's next start.
+// advance sets and saves the cursor. If saving fails, events are sent again after the next restart.
 func (c *forwarder) move(to place) {
 	c.at = to
 	b, err := json.Marshal(to)

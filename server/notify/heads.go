@@ -13,27 +13,27 @@ const (
 	headsRetry = 5 * time.Minute
 )
 
-// Heads are those of the sealed logs that this member holds. Unlike alarms they are sent by each member: one that has something to hide can't keep
-// them in the cluster.
+// Heads gives access to the heads of the sealed logs that this member holds. Unlike alarms, every member sends them, so
+// that a dishonest member can't keep them inside the cluster.
 type Heads struct {
-	// All are the cosigned ones, as checkpoints.
+	// All returns the cosigned heads, as checkpoints.
 	All func() []string
-	// Last is when this member has sent them to a receiver before its daemon began; zero: never.
+	// Last returns when this member last sent them to a receiver before the daemon started; zero if never.
 	Last func(ctx context.Context, receiver string) time.Time
-	// Note records that they were sent, or for the first time why not.
+	// Note logs a delivery, or the first of a series of failures.
 	Note func(receiver string, err error)
-	// Failing is told why they don't arrive; nil: they do, or are not wanted any more.
+	// Failing receives the delivery error, or nil if the heads arrived or are no longer wanted.
 	Failing func(receiver string, err error)
 }
 
-// errand is the heads' way to one receiver.
+// headsDelivery is the state of sending heads to one receiver.
 type errand struct {
 	version     uint64
 	sent, tried time.Time
 	failed      bool
 }
 
-// RunHeads sends the heads once a day to the receivers that want them, until ctx ends.
+// RunHeads sends the heads once a day to the receivers that want them, until ctx is done.
 func (d *Notifier) RunHeads(ctx context.Context, h Heads) {
 	errands := map[string]*errand{}
 	for throttle.Sleep(ctx, lookEvery) {
@@ -54,7 +54,7 @@ func (d *Notifier) sendHeads(ctx context.Context, h Heads, before map[string]*er
 			e = &errand{version: r.version}
 		}
 		errands[r.Name] = e
-		if now.Sub(e.sent).Abs() < headsEvery || now.Sub(e.tried) < headsRetry { // a clock that was ahead does not stop them
+		if now.Sub(e.sent).Abs() < headsEvery || now.Sub(e.tried) < headsRetry { // Abs: a clock that was ahead must not suppress them
 			continue
 		}
 		all := h.All()

@@ -23,12 +23,13 @@ import (
 
 const (
 	lookEvery = 5 * time.Second
-	// A record is shared at most once in shareEvery. That is less than another member waits before it sends the same.
+	// A record is shared at most once per shareInterval, which is less than the time after which another member sends
+	// the same message.
 	shareEvery = time.Minute
 	shareTime  = 10 * time.Second
 )
 
-// Run looks at the alarms until ctx ends, and has receivers told. look returns all alarms that there are now.
+// Run polls the alarms and notifies receivers until ctx is done. getAlarms returns all active alarms.
 func (d *Notifier) Run(ctx context.Context, look func(context.Context) ([]alarms.Alarm, error)) {
 	var under sync.WaitGroup
 	defer under.Wait()
@@ -69,7 +70,7 @@ func (d *Notifier) Run(ctx context.Context, look func(context.Context) ([]alarms
 	}
 }
 
-// line are the members that take turns with a receiver.
+// candidates returns the members that take turns sending to a receiver.
 func (d *Notifier) line(r alertpolicy.Record) []string {
 	if d.Overseers == nil {
 		return d.Alive()
@@ -77,35 +78,36 @@ func (d *Notifier) line(r alertpolicy.Record) []string {
 	return alertpolicy.Line(d.Alive(), d.Overseers(), r)
 }
 
-// onDuty says whether this member is one of them. To look at the alarms it has to ask all others.
+// onDuty reports whether this member is a candidate for the receiver. Only candidates evaluate the alarms, because that
+// queries all members.
 func (d *Notifier) onDuty(e Entry) bool {
 	if c := d.clerks[e.Name]; c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.sending || c.changed { // the others have yet to hear what it has done
+		if c.sending || c.changed { // it has results that are not shared yet
 			return true
 		}
 	}
 	return slices.Contains(d.line(readRecord(d.DocumentStore.Document(recordKind, e.Name), e.version)), d.Member)
 }
 
-// sender sees to one receiver on this member.
+// sender handles one receiver on this member.
 type sender struct {
 	notifier *Notifier
 	receiver alert.Receiver
 	version  uint64
 
-	mu sync.Mutex // below is what goroutines that send and share change
-	// known is the record as the document store has it, and mine with what this member has done since.
+	mu sync.Mutex // guards the fields below
+	// known is the record in the document store, and mine is known plus this member's later changes.
 	known, mine alertpolicy.Record
-	posted      alertpolicy.Record // what was shared last
+	posted      alertpolicy.Record // the record shared last
 	seen        uint64             // version of the document that known is from
-	changed     bool               // mine has what the document store has not
+	changed     bool               // mine has unshared changes
 	sending     bool
 	sharing     bool
-	shared      time.Time            // the last attempt
-	due         map[string]time.Time // since when there is something to tell, by what it is
-	beat        time.Time            // the last heartbeat
+	shared      time.Time            // the last attempt to share
+	due         map[string]time.Time // when each pending item became due
+	beat        time.Time
 }
 
 func (c *sender) step(ctx context.Context, now time.Time, under *sync.WaitGroup) {
@@ -121,7 +123,7 @@ func (c *sender) step(ctx context.Context, now time.Time, under *sync.WaitGroup)
 	}
 }
 
-// learn takes in what others have done; mu is held.
+// mergeShared merges the changes of other members into mine. The caller holds mu.
 func (c *sender) learn(doc docstore.Document) {
 	if doc.Version == c.seen && c.mine.For == c.version {
 		return
@@ -131,7 +133,7 @@ func (c *sender) learn(doc docstore.Document) {
 	case c.mine.For != c.version:
 		c.mine = theirs
 	case err == nil && bytes.Equal(b, doc.Body):
-		theirs = c.posted // which knows more than has room in the document store
+		theirs = c.posted // has detail that did not fit in the document
 		b, err = json.Marshal(c.mine)
 		c.changed = err != nil || !bytes.Equal(b, doc.Body)
 	case c.changed:
@@ -140,15 +142,16 @@ func (c *sender) learn(doc docstore.Document) {
 		c.mine = theirs
 	}
 	c.known, c.seen = theirs, doc.Version
-	// Somebody sees to the receiver, so this member's turn comes later. A record from before level 5 has no incidents.
+	// Another member is serving the receiver, so restart the wait for this member's turn. Incidents are exempt: a
+	// record from before level 5 has none.
 	maps.DeleteFunc(c.due, func(what string, _ time.Time) bool { return !strings.HasPrefix(what, alarms.Incident+" ") })
 }
 
-// tell sends what there is to tell, if it is this member's turn; mu is held.
+// sendDue sends the pending message if it is this member's turn. The caller holds mu.
 func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup) {
 	d, next, to := c.notifier, c.mine, c.receiver
 	var message alertpolicy.Message
-	var again []int // addresses that have not got what the others have; nil: the message is for all
+	var again []int // addresses to retry; nil: the message is for all
 	if c.receiver.Kind == alert.Heartbeat {
 		if now.Sub(c.beat) < c.receiver.Every() {
 			return
@@ -166,10 +169,10 @@ func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup)
 	}
 	wait := alertpolicy.Turn(d.Member, d.line(c.mine), d.Leader(), c.mine, now)
 	if wait == alertpolicy.Never {
-		c.due = nil // a pause for all: each one's turn comes after it
+		c.due = nil // all members are backing off; turns restart afterwards
 		return
 	}
-	if c.waits(now, message) < wait || wait > 0 && c.receiver.Kind == alert.Heartbeat { // nobody sees the heartbeats of another member
+	if c.waits(now, message) < wait || wait > 0 && c.receiver.Kind == alert.Heartbeat { // other members' heartbeats are not visible
 		return
 	}
 	c.sending = true
@@ -178,7 +181,7 @@ func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup)
 		letter := d.letter(message, false)
 		err := d.Send(ctx, to, letter)
 		if ctx.Err() != nil {
-			return // the daemon ends; if it has arrived, another member sends it once more
+			return // shutting down; if it arrived, another member sends a duplicate
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -188,14 +191,14 @@ func (c *sender) tell(ctx context.Context, now time.Time, under *sync.WaitGroup)
 		} else if c.receiver.Kind == alert.Email {
 			next = next.Missed(message, letter.At.Unix(), misses(err, places(c.receiver.To)))
 		}
-		if c.seen != seen { // others have told something meanwhile
+		if c.seen != seen { // another member has sent something meanwhile
 			next = alertpolicy.Merge(c.mine, before, next)
 		}
 		c.done(letter, next, err, again != nil)
 	})
 }
 
-// places are those of a whole list.
+// indexes returns all indexes of a list.
 func places(all []string) []int {
 	numbers := make([]int, len(all))
 	for i := range all {
@@ -204,7 +207,7 @@ func places(all []string) []int {
 	return numbers
 }
 
-// addresses are those at some places of a list.
+// addresses returns the elements of all at the given indexes.
 func addresses(all []string, places []int) (some []string) {
 	for _, i := range places {
 		if i < len(all) {
@@ -214,11 +217,12 @@ func addresses(all []string, places []int) (some []string) {
 	return some
 }
 
-// misses are the addresses that a letter has not reached, by their place in the receiver's list. The letter went to those at places.
+// misses returns the addresses that a letter did not reach, by their index in the receiver's list. indexes are those
+// that it was sent to.
 func misses(err error, places []int) (all []alertpolicy.Miss) {
 	some, reached := deliver.Missed(err)
 	for _, m := range some {
-		// Where the server goes on to others, those for whom there was no time come next. Otherwise all of them wait.
+		// If the server accepted other addresses, the untried ones are retried next. Otherwise all of them back off.
 		all = append(all, alertpolicy.Miss{Address: places[m.Place], Tried: m.Tried || !reached, Refused: m.Refused, Text: m.Text})
 	}
 	if len(some) == 0 && !reached {
@@ -229,7 +233,8 @@ func misses(err error, places []int) (all []alertpolicy.Miss) {
 	return all
 }
 
-// waits says for how long something of a message has waited to be told; mu is held. What others have told meanwhile is in it no more.
+// pendingFor returns the longest time that an item of m has been due. m no longer includes what other members have
+// sent. The caller holds mu.
 func (c *sender) waits(now time.Time, m alertpolicy.Message) (longest time.Duration) {
 	due := map[string]time.Time{}
 	since := func(what string) {
@@ -271,7 +276,8 @@ func (c *sender) wishes(now time.Time) alertpolicy.Subscription {
 	}
 }
 
-// done notes what has become of a letter; mu is held. again says that it was for addresses that had not got what the others have.
+// recordResult records the outcome of a delivery. again is true for a retry to addresses that missed an earlier
+// message. The caller holds mu.
 func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, again bool) {
 	d, at := c.notifier, l.At.Unix()
 	detail := map[string]any{"receiver": c.receiver.Name, "kind": string(c.receiver.Kind)}
@@ -280,7 +286,7 @@ func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, agai
 	if arrived && c.receiver.Kind == alert.Heartbeat {
 		c.beat = l.At
 		if c.mine.By == d.Member && !wasFailing {
-			return // as before: nobody has to know each one
+			return // unchanged; individual heartbeats are not recorded
 		}
 	}
 	if err != nil {
@@ -289,9 +295,9 @@ func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, agai
 	}
 	c.changed = true
 	switch {
-	case again: // when the others were told stays as it was
+	case again: // a retry does not change the time of the last delivery
 		if c.mine = next; !arrived {
-			return // which is known since the address was late for the first time
+			return // already logged at the address's first miss
 		}
 	case !arrived:
 		c.mine = c.mine.Failed(d.Member, at, err.Error())
@@ -310,7 +316,7 @@ func (c *sender) done(l deliver.Letter, next alertpolicy.Record, err error, agai
 	d.Note(detail)
 }
 
-// idsMax is how many alarms of a message an event names.
+// maxLoggedIDs is how many alarm IDs of each list an event names.
 const idsMax = 20
 
 func ids(all []alarms.Alarm) []string {
@@ -321,7 +327,7 @@ func ids(all []alarms.Alarm) []string {
 	return out
 }
 
-// share has the other members know; mu is held.
+// share posts this member's record to the document store. The caller holds mu.
 func (c *sender) share(ctx context.Context, now time.Time, doc docstore.Document, under *sync.WaitGroup) {
 	c.sharing, c.shared = true, now
 	mine := c.mine

@@ -1,10 +1,11 @@
-// Package notify has a member tell receivers of alarms. It keeps the receivers in the document store, looks at the alarms again and again, and sends what
-// server/notify/alertpolicy has decided.
+// Package notify sends alerts to receivers. It keeps the receivers in the document store, polls the alarms, and sends
+// what package alertpolicy decides.
 //
-// Invariants. Every member looks, and one sends; the others do so after it. What was sent is in the document store, at most once a minute for each
-// receiver, so that another member can go on. Without a majority a member goes on by itself, and tells the others later.
+// One member sends, and the others step in after a delay. What was sent is posted to the document store, at most once a
+// minute per receiver, so that another member can continue. Without a quorum a member continues alone and shares its
+// record later.
 //
-// Collectors are different: each member sends its own event log, at least once and in order (courier.go).
+// Collectors are different: each member sends its own event log, in order and at least once (forwarder.go).
 package notify
 
 import (
@@ -34,49 +35,52 @@ const (
 	recordKind   = "alert-record"
 )
 
-// receiversMax bounds the receivers of a cluster.
+// maxReceivers limits the receivers of a cluster.
 const receiversMax = 50
 
-// DocumentStore is where members share documents, as consensus.Node has it.
+// DocumentStore is the replicated document store, as consensus.Node implements it.
 type DocumentStore interface {
 	Document(kind, name string) docstore.Document
 	Documents(kind string) []docstore.Document
 	Post(ctx context.Context, old docstore.Document, body any, by string) error
 }
 
-// Deps are what a notifier works with.
+// Deps are a Notifier's dependencies.
 type Deps struct {
-	Member        string // this one
-	Cluster       string // its id
+	Member        string // this member's name
+	Cluster       string // the cluster's ID
 	DocumentStore DocumentStore
-	// Alive are the members that this one sees, itself included, and Leader the one that leads; empty: none is known.
+	// Alive returns the members that this one sees, including itself. Leader returns the Raft leader, or "" if none is
+	// known.
 	Alive  func() []string
 	Leader func() string
-	// Overseers are the members that tell receivers as long as one of them can. It is nil, or returns nil, where all do.
+	// Overseers returns the members that send alerts as long as one of them can. If it is nil or returns nil, all
+	// members do.
 	Overseers func() []string
-	// Pages are the addresses of members' pages, that of this one first.
+	// Pages returns the URLs of the members' web consoles, this member's first.
 	Pages func() []string
-	// Now is one sentence about the whole cluster as it is now. It may be left out.
+	// Now returns a one-sentence summary of the cluster. It may be nil.
 	Now func() string
-	// Incidents returns all incidents, newest first. It may be left out.
+	// Incidents returns all incidents, newest first. It may be nil.
 	Incidents func(context.Context) []incident.Incident
-	// Order writes an operator's order into the event log before it is carried out, and Note what the notifier itself has done.
+	// LogOperation writes an operator's operation to the event log before it is carried out. Note logs the notifier's
+	// own actions.
 	Order func(ctx context.Context, operator, what string, detail map[string]any) error
 	Note  func(detail map[string]any)
 	Log   *zap.Logger
-	// Send is deliver.Send where it is left out.
+	// Send defaults to deliver.Send.
 	Send func(context.Context, alert.Receiver, deliver.Letter) error
 
-	// Events is this member's event log, and Dir where it keeps how far each collector has got in it.
+	// Events is this member's event log, and Dir the directory for each collector's position in it.
 	Events *audit.History
 	Dir    string
-	// Patience is how long an event may wait for a collector before that is an alarm.
+	// LagTimeout is how long an event may wait for a collector before an alarm is raised.
 	Patience time.Duration
-	// SendEvents is deliver.Events where it is left out.
+	// SendEvents defaults to deliver.Events.
 	SendEvents func(context.Context, alert.Receiver, []eventformat.Event) (arrived int, err error)
 }
 
-// Notifier tells receivers of alarms.
+// Notifier sends alerts to receivers.
 type Notifier struct {
 	Deps
 	watch  alertpolicy.Watch
@@ -85,7 +89,7 @@ type Notifier struct {
 	forwarders forwarders
 }
 
-// New makes a notifier. Nothing is sent until Run.
+// New returns a Notifier. Nothing is sent until Run is called.
 func New(p Deps) *Notifier {
 	if p.Send == nil {
 		p.Send = deliver.Send
@@ -96,14 +100,14 @@ func New(p Deps) *Notifier {
 	return &Notifier{Deps: p, clerks: map[string]*sender{}, forwarders: forwarders{all: map[string]*forwarder{}, lagging: map[string]bool{}}}
 }
 
-// Entry is a receiver with what it was told.
+// Entry is a receiver with its delivery record.
 type Entry struct {
 	alert.Receiver
 	Record  alertpolicy.Record
 	version uint64
 }
 
-// Receivers lists them, by name, secrets included.
+// Receivers lists the receivers, sorted by name, including their secrets.
 func (d *Notifier) Receivers() []Entry {
 	var all []Entry
 	for _, doc := range d.DocumentStore.Documents(ReceiverKind) {
@@ -126,7 +130,7 @@ func entry(receiver, record docstore.Document) (Entry, error) {
 	return e, err
 }
 
-// readRecord is the record of a receiver as it is in the document store. That of a former receiver of the same name does not count.
+// readRecord decodes a receiver's record. It ignores the record of an earlier receiver with the same name.
 func readRecord(doc docstore.Document, receiver uint64) alertpolicy.Record {
 	var r alertpolicy.Record
 	if len(doc.Body) == 0 || json.Unmarshal(doc.Body, &r) != nil || r.For != receiver {
@@ -144,7 +148,7 @@ func (d *Notifier) Find(name string) (Entry, error) {
 	return entry(doc, d.DocumentStore.Document(recordKind, name))
 }
 
-// CheckAdd says why a receiver can't be added, or can't replace the one of its name.
+// CheckAdd returns an error if a receiver can't be added, or can't replace the one with its name.
 func (d *Notifier) CheckAdd(r alert.Receiver, replace bool) error {
 	if err := errors.Join(r.CheckNew(), errdefs.At("template", deliver.CheckTemplate(r))); err != nil {
 		return err
@@ -166,7 +170,7 @@ func (d *Notifier) CheckAdd(r alert.Receiver, replace bool) error {
 	return nil
 }
 
-// Add makes a receiver, or changes it.
+// Add creates or replaces a receiver.
 func (d *Notifier) Add(ctx context.Context, r alert.Receiver, replace bool, operator string) error {
 	if err := d.CheckAdd(r, replace); err != nil {
 		return err
@@ -178,7 +182,7 @@ func (d *Notifier) Add(ctx context.Context, r alert.Receiver, replace bool, oper
 	return d.DocumentStore.Post(ctx, doc, r, operator)
 }
 
-// Remove ends a receiver.
+// Remove deletes a receiver.
 func (d *Notifier) Remove(ctx context.Context, name, operator string) error {
 	doc := d.DocumentStore.Document(ReceiverKind, name)
 	if err := d.Order(ctx, operator, "remove a receiver of alerts", map[string]any{"name": name}); err != nil {
@@ -195,12 +199,12 @@ func (d *Notifier) Remove(ctx context.Context, name, operator string) error {
 	return nil
 }
 
-// Test sends a test from this member, and says what went wrong.
+// Test sends a test message from this member.
 func (d *Notifier) Test(ctx context.Context, e Entry) error {
 	err := d.Send(ctx, e.Receiver, d.letter(alertpolicy.Message{}, true))
 	since, _ := e.Record.Failing()
 	if (err == nil || deliver.IsPartly(err)) && (since != 0 || len(e.Record.Late) > 0) {
-		// The others try again at once, and the alarm ends.
+		// Make the other members retry at once, and clear the alarm.
 		if err := d.DocumentStore.Post(ctx, d.DocumentStore.Document(recordKind, e.Name), e.Record.Mended(time.Now().Unix()), ""); err != nil {
 			d.Log.Info("share that a receiver can be reached", zap.String("receiver", e.Name), zap.Error(err))
 		}
@@ -216,7 +220,7 @@ func (d *Notifier) letter(m alertpolicy.Message, test bool) deliver.Letter {
 	return l
 }
 
-// Alarms are receivers that can't be reached, or not at all of their addresses.
+// Alarms returns alarms for receivers that are wholly or partly unreachable, and for lagging collectors.
 func (d *Notifier) Alarms() (all []alarms.Alarm) {
 	for _, e := range d.Receivers() {
 		if e.Kind == alert.Collector {
@@ -229,7 +233,7 @@ func (d *Notifier) Alarms() (all []alarms.Alarm) {
 		}
 		since, why := e.Record.Failing()
 		if since == 0 {
-			// The other addresses hear of this one: that is why the subject is not just the receiver's name.
+			// The remaining addresses must receive this alarm, so its subject differs from the receiver's name.
 			for i, l := range e.Record.Unreached() {
 				if i < len(e.To) && (since == 0 || l.Since < since) {
 					since, why = l.Since, e.To[i]+": "+l.Text

@@ -17,19 +17,19 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// acknowledgements is the kind of the documents that keep them, each under the alarm's identity.
+// ackKind is the document kind of acknowledgements. Each is named after its alarm's ID.
 const acknowledgements = "acknowledgement"
 
-// acknowledged is what such a document says.
+// ackDocument is the body of such a document.
 type acknowledged struct {
 	alarms.Acknowledgement
-	// Member has taken the acknowledgement, and takes it away once the alarm is over. Not every member hears of every alarm.
+	// Member accepted the acknowledgement, and removes it once the alarm clears. Not every member sees every alarm.
 	Member string `json:"member"`
-	// Severity is that of the alarm then. Who sees to what can wait does not see to it when it is urgent.
+	// Severity is that of the alarm when it was acknowledged. The acknowledgement does not cover a higher one.
 	Severity alarms.Severity `json:"severity,omitempty"`
 }
 
-// Acknowledge keeps on all members what somebody has said about an alarm; nil takes it back.
+// Acknowledge replicates an alarm's acknowledgement to all members. Nil withdraws it.
 func (o *Overview) Acknowledge(ctx context.Context, a alarms.Alarm, said *alarms.Acknowledgement, operator string) error {
 	var body any
 	if said != nil {
@@ -38,7 +38,7 @@ func (o *Overview) Acknowledge(ctx context.Context, a alarms.Alarm, said *alarms
 	return o.d.Node().Post(ctx, o.d.Node().Document(acknowledgements, a.ID), body, operator)
 }
 
-// Acknowledged returns alarms with what people have said about them.
+// Acknowledged returns a copy of the alarms with their current acknowledgements.
 func (o *Overview) Acknowledged(all []alarms.Alarm) []alarms.Alarm {
 	return match(all, o.d.Node().Documents(acknowledgements))
 }
@@ -61,14 +61,14 @@ func match(all []alarms.Alarm, documents []docstore.Document) []alarms.Alarm {
 	return all
 }
 
-// tend looks at the alarms until ctx ends, four times within the time after which one is over, also while nobody asks for them: so it is known since
-// when there are any. It takes acknowledgements away whose alarms are over.
+// pollAlarms evaluates the alarms four times per clearing delay until ctx is done, so that their start times are known
+// even if no client asks. It removes the acknowledgements of cleared alarms.
 func (o *Overview) tend(ctx context.Context) {
 	for throttle.Sleep(ctx, o.d.Alarms().Patience/4) {
 		if !o.d.Reports().Oversees() && len(o.seenTo()) == 0 {
-			continue // the overseers tell it since when
+			continue // the overseers supply the start times
 		}
-		o.RefreshIncidents(time.Second) // a status does not wait long for them
+		o.RefreshIncidents(time.Second) // status requests wait only briefly for them
 		if _, err := o.Now(ctx); err != nil {
 			continue
 		}
@@ -80,7 +80,8 @@ func (o *Overview) tend(ctx context.Context) {
 	}
 }
 
-// seenTo are the alarms whose acknowledgements this member sees to: its own, and as the leader those of members that are gone.
+// ownedAcks returns the IDs of the alarms whose acknowledgements this member must remove: its own, and on the leader
+// those of former members.
 func (o *Overview) seenTo() []string {
 	var members []string
 	for _, m := range o.d.Node().Members() {
@@ -92,7 +93,7 @@ func (o *Overview) seenTo() []string {
 	})
 }
 
-// settled are those of them that are over.
+// clearedAcks returns those of ownedAcks whose alarms have cleared.
 func (o *Overview) settled() []string {
 	over := o.d.Alarms().Over(o.seenTo(), fencing.Boot())
 	if len(over) == 0 {
@@ -101,8 +102,8 @@ func (o *Overview) settled() []string {
 	return withoutAlone(over, o.d.Node().EachGuest())
 }
 
-// withoutAlone leaves out the alarms of guests that still have no second host, and are stopped for a while. Who has said once that such a guest needs
-// none is not asked at each of its starts.
+// exceptSingleHost omits the alarms of guests that still have no second host and are merely stopped, so that an
+// operator need not acknowledge them again after each start.
 func withoutAlone(over []string, guests iter.Seq[*raftstate.Assignment]) []string {
 	stay := map[string]bool{}
 	for a := range guests {
@@ -113,7 +114,7 @@ func withoutAlone(over []string, guests iter.Seq[*raftstate.Assignment]) []strin
 	return slices.DeleteFunc(over, func(id string) bool { return stay[id] })
 }
 
-// seenTo are the alarms whose acknowledgements were taken by one of some members.
+// acksBy returns the IDs of the alarms acknowledged on a member for which by returns true.
 func seenTo(documents []docstore.Document, by func(member string) bool) (ids []string) {
 	for _, d := range documents {
 		var a acknowledged

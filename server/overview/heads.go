@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/server/notify"
 )
 
-// sendHeads has the heads of the sealed logs leave the cluster until ctx ends.
+// sendHeads sends the heads of the sealed logs to external receivers until ctx is done.
 func (o *Overview) sendHeads(ctx context.Context) {
 	n := o.d.Cosigner()
 	o.desk.RunHeads(ctx, notify.Heads{
@@ -32,7 +32,7 @@ func (o *Overview) sendHeads(ctx context.Context) {
 			o.d.Records().Note(audit.LogSeal, "", 0, detail)
 		},
 		Failing: func(receiver string, err error) {
-			if err != nil { // what its server has answered is for operators, and everybody sees alarms
+			if err != nil { // the server's reply is for operators only, and all users see alarms
 				err = errUndelivered
 			}
 			n.Unsent("the receiver "+receiver, err)

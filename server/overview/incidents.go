@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// incidentRecordsMax bounds the events that incidents are built from, the newest.
+	// maxIncidentRecords limits incidents to this many of the newest events.
 	incidentRecordsMax = 20_000
 	// incidentTimeout is how long a member may take before its sealed copy is read instead.
 	incidentTimeout = 5 * time.Second
@@ -24,8 +24,8 @@ type incidentCache struct {
 	journal *Journal[incident.Record]
 
 	mu            sync.Mutex
-	running, next chan struct{} // closed when that read has ended; nil: there is none
-	began         time.Time     // the last read that has ended
+	running, next chan struct{} // closed when that read ends; nil if there is none
+	began         time.Time     // start of the last completed read
 	all           []incident.Incident
 	warnings      []string
 }
@@ -35,7 +35,7 @@ func newIncidentCache(h *history.History) *incidentCache {
 	return &incidentCache{journal: newJournal(h, q, 0, "records", incident.Read), warnings: []string{"the event logs have not been read yet"}}
 }
 
-// RefreshIncidents returns a channel that is closed once the incidents are at most so old. It does not block.
+// RefreshIncidents returns a channel that is closed once the incidents are no older than age. It does not block.
 func (o *Overview) RefreshIncidents(age time.Duration) <-chan struct{} {
 	c := o.incidents
 	c.mu.Lock()
@@ -77,7 +77,8 @@ func (c *incidentCache) read(ctx context.Context) {
 	}
 }
 
-// Incidents waits for a refresh, but at most for patience. It returns the incidents, newest first, and warnings of what may be missing.
+// Incidents waits up to timeout for a refresh. It returns the incidents, newest first, and warnings about what may be
+// missing.
 func (o *Overview) Incidents(ctx context.Context, refreshed <-chan struct{}, patience time.Duration) ([]incident.Incident, []string) {
 	select {
 	case <-refreshed:

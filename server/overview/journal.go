@@ -14,16 +14,16 @@ import (
 // dated is a decoded event.
 type dated interface{ At() time.Time }
 
-// Journal has some records from the event logs of all members. It is only a cache: the members are asked for what is new.
+// Journal caches selected records from the event logs of all members, and fetches only new ones.
 type Journal[R dated] struct {
 	query   history.Query
 	period  time.Duration // how far back it goes; 0: as far as query.Newest allows
-	noun    string        // for what may be missing
+	noun    string        // names the records in warnings
 	decode  func(audit.Event) (R, bool)
 	history *history.History
-	turn    chan struct{} // has a place for the one who reads
+	turn    chan struct{} // a mutex whose wait can be cancelled
 
-	records []R               // by time. Whoever changes them makes new ones
+	records []R               // sorted by time; copy on write
 	through map[string]uint64 // by log
 	missing []string
 	version int // counts the reads that found something
@@ -34,7 +34,7 @@ func newJournal[R dated](h *history.History, q history.Query, period time.Durati
 	return &Journal[R]{query: q, period: period, noun: noun, decode: decode, history: h, turn: make(chan struct{}, 1), through: map[string]uint64{}}
 }
 
-// Records returns the records as they were at most so long ago, and which logs are missing in them.
+// Records returns the records, refreshed if they are older than age, and warnings about missing logs.
 func (j *Journal[R]) Records(ctx context.Context, age time.Duration) (records []R, missing []string, err error) {
 	wanted := time.Now().Add(-age)
 	select {
@@ -66,7 +66,7 @@ func (j *Journal[R]) read(ctx context.Context) error {
 			}
 		}
 		return true
-	}, func(string) bool { return true }) // a changed line has an alarm of its own
+	}, func(string) bool { return true }) // an altered line raises its own alarm
 	if !whole {
 		return ctx.Err()
 	}

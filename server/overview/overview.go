@@ -1,6 +1,5 @@
-// Package overview is how the cluster is, for whoever is told of it: pages, programs, figures and receivers of alarms. All of them read the same View.
-//
-// overview.go makes it of a picture. acknowledge.go keeps what people have said about alarms, and receivers.go has receivers told of them.
+// Package overview builds the view of the cluster that the web console, the API, metrics and alert receivers all share,
+// so that they agree. It also stores alarm acknowledgements, caches incidents, and runs the notifier.
 package overview
 
 import (
@@ -21,38 +20,38 @@ import (
 	"github.com/pollux-ha/pollux/server/notify"
 )
 
-// View is how the cluster is at one moment, as the asked member knows it. It is shared: nobody may change it. Nothing is hidden in it: whoever shows
-// it to a user has to leave out what he may not know.
+// View is the state of the cluster at one point in time, as this member knows it. It is shared and must not be
+// modified. It is not redacted: callers must remove what a user may not see.
 type View struct {
 	*clusterview.ClusterView
-	Alarms    []alarms.Alarm // causes before what follows from them, with what people have said about them
+	Alarms    []alarms.Alarm // causes before their effects, with acknowledgements
 	Readiness readiness.Cluster
 }
 
 const (
-	// viewEvery is how often a view is made at most, however many ask for one, while nothing changes.
+	// viewMaxAge is how long a view is reused while nothing changes.
 	viewEvery = time.Second
-	// changedEvery is how often a view is made at most while guests or members change.
+	// minViewInterval is the minimum time between views while guests or members change.
 	changedEvery = 200 * time.Millisecond
 )
 
-// Overview looks at the cluster, and has people told.
+// Overview builds views of the cluster and sends alerts.
 type Overview struct {
 	d         *daemon.Daemon
 	log       *zap.Logger
 	desk      *notify.Notifier
 	incidents *incidentCache
 
-	making sync.Mutex // held while a view is made that others wait for
+	making sync.Mutex // held while a shared view is built
 	last   *View
-	next   <-chan struct{} // closed: something has changed since the last view was begun
+	next   <-chan struct{} // closed once something has changed since the last view was started
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
-// New makes an Overview. pages are the addresses of the members' pages, for those who are told of alarms.
+// New returns an Overview. pages returns the URLs of the members' web consoles, for use in alerts.
 func New(d *daemon.Daemon, log *zap.Logger, pages func() []string) *Overview {
 	o := &Overview{d: d, log: log, incidents: newIncidentCache(d.History())}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
@@ -60,7 +59,7 @@ func New(d *daemon.Daemon, log *zap.Logger, pages func() []string) *Overview {
 	return o
 }
 
-// Begin has it look at the alarms, and tell receivers of them, until Close.
+// Start polls the alarms and notifies receivers in the background, until Close.
 func (o *Overview) Begin() {
 	ctx := o.ctx
 	o.wg.Go(func() { o.tellReceivers(ctx) })
@@ -68,16 +67,16 @@ func (o *Overview) Begin() {
 	o.wg.Go(func() { o.sendHeads(ctx) })
 }
 
-// Close ends that.
+// Close stops the background work and waits for it.
 func (o *Overview) Close() {
 	o.cancel()
 	o.wg.Wait()
 }
 
-// Desk has the receivers of alarms.
+// Notifier returns the notifier, which manages the alert receivers.
 func (o *Overview) Desk() *notify.Notifier { return o.desk }
 
-// Now is a view that is at most a second old.
+// Now returns a view that is at most a second old.
 func (o *Overview) Now(ctx context.Context) (*View, error) {
 	o.making.Lock()
 	defer o.making.Unlock()
@@ -96,16 +95,16 @@ func (o *Overview) Now(ctx context.Context) (*View, error) {
 	next := o.Changes()
 	v := o.Look(o.d.Reports().Soon(ctx))
 	if err := ctx.Err(); err != nil {
-		return nil, err // members may have been given up on too early
+		return nil, err // the view may lack members that had no time to respond
 	}
 	o.last, o.next = v, next
 	return v, nil
 }
 
-// Changes is closed as soon as a guest has changed its state or its host, or a member has fallen silent or answers again.
+// Changes returns a channel that is closed when a guest changes state or host, or a member stops or resumes responding.
 func (o *Overview) Changes() <-chan struct{} { return o.d.Reports().Changes() }
 
-// Look makes a view of what the members say.
+// BuildView builds a view from the members' reports.
 func (o *Overview) Look(hosts map[string]peers.HostInfo) *View {
 	p := o.d.ClusterView(hosts)
 	all := alarmrules.Find(p, o.desk.Alarms()...)
@@ -115,7 +114,7 @@ func (o *Overview) Look(hosts map[string]peers.HostInfo) *View {
 	return &View{p, all, p.Readiness(all)}
 }
 
-// date has the alarms know since when they are there, as this member knows it or one of the others.
+// setAlarmTimes sets when each alarm began, from this member's records and those of other members whose clocks agree.
 func (o *Overview) date(all []alarms.Alarm, hosts map[string]peers.HostInfo) {
 	var told []map[string]int64
 	for name, h := range hosts {

@@ -12,10 +12,10 @@ import (
 	"github.com/pollux-ha/pollux/server/notify"
 )
 
-// collectorStandbys is how many times [timeouts] standby an event may wait for a collector: long enough for its server to restart.
+// collectorStandbys is how long an event may wait for a collector, in multiples of [timeouts] standby: long enough for
+// its server to restart.
 const collectorStandbys = 12
 
-// newDesk makes what tells receivers of alarms.
 func (o *Overview) newDesk(pages func() []string) *notify.Notifier {
 	return notify.New(notify.Deps{
 		Member: o.d.Name(), Cluster: o.d.ClusterID(), DocumentStore: o.d.Node(), Log: o.log.Named("alert"), Pages: pages,
@@ -35,21 +35,21 @@ func (o *Overview) newDesk(pages func() []string) *notify.Notifier {
 	})
 }
 
-// sentence says how the whole cluster is, as the overview does.
+// sentence returns the one-sentence summary of the cluster.
 func (o *Overview) sentence() string {
 	ctx, cancel := context.WithTimeout(context.Background(), sentenceTime)
 	defer cancel()
 	v, err := o.Now(ctx)
 	if err != nil {
-		return "" // the alarms are told without it
+		return "" // alerts are sent without it
 	}
 	return v.Readiness.Sentence
 }
 
-// sentenceTime bounds the wait for it. Mostly it was just made, for the alarms.
+// sentenceTimeout limits the wait for a view. Usually one was just built for the alarms.
 const sentenceTime = 3 * time.Second
 
-// Alive are the members that answer, this one first.
+// Alive returns the members that are alive according to gossip, this one first.
 func (o *Overview) Alive() []string {
 	all := []string{o.d.Name()}
 	for _, m := range o.d.Gossip().Members() {
@@ -60,16 +60,16 @@ func (o *Overview) Alive() []string {
 	return all
 }
 
-// overseers are the members that look at the alarms all the time; nil: all do.
+// overseers returns the members that evaluate the alarms continuously; nil if all do.
 func (o *Overview) overseers() []string {
 	some := o.d.Node().Overseers()
 	if !slices.Contains(some, o.d.Name()) && o.d.Reports().Oversees() {
-		return nil // it hears none of them
+		return nil // it reaches none of them
 	}
 	return some
 }
 
-// tellReceivers has them told of alarms until ctx ends.
+// runNotifier sends alerts until ctx is done.
 func (o *Overview) tellReceivers(ctx context.Context) {
 	o.desk.Run(ctx, func(ctx context.Context) ([]alarms.Alarm, error) {
 		v, err := o.Now(ctx)

@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	// tasksFor is how far back tasks are listed, as far as that takes no more than recordsMax events.
+	// Tasks are listed for taskRetention, from at most maxTaskRecords events.
 	tasksFor   = 24 * time.Hour
 	recordsMax = 10000
 )
 
-// TaskJournal has the recent records of tasks.
+// TaskJournal caches the recent records of tasks.
 type TaskJournal = Journal[tasks.Record]
 
-// NewTaskJournal makes one that has read nothing yet.
+// NewTaskJournal returns an empty TaskJournal.
 func NewTaskJournal(h *history.History) *TaskJournal {
 	return newJournal(h, history.Query{Selection: history.Selection{Kinds: tasks.Kinds}, Newest: recordsMax}, tasksFor, "operations", tasks.Read)
 }
 
-// Tasks are those of a view. The records have to be from before it, or at most a moment younger.
+// Tasks lists the tasks of a view. The records must have been read before the view was built, or just after.
 func (v *View) Tasks(records []tasks.Record) []tasks.Task {
 	f := v.Activity()
 	f.Records = records

@@ -6,7 +6,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// incidents returns the newest ones, with timelines and measurements for as many as there is time.
+// incidents returns the newest incidents, with timelines and measurements for as many as time allows.
 func incidents(ctx context.Context, c *console.Client) (*console.Incidents, error) {
 	all, err := c.Incidents(ctx, console.IncidentsQuery{})
 	if err != nil {

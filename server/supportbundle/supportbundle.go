@@ -1,5 +1,5 @@
-// Package supportbundle writes a support bundle: a tar.gz archive with the cluster's status and each member's part (cluster/host/support).
-// Whatever cannot be collected is listed in the archive's README.txt, and is no error.
+// Package supportbundle writes a support bundle: a tar.gz archive with the cluster's status and each member's part
+// (cluster/host/support). Whatever cannot be collected is listed in the archive's README.txt, and is no error.
 package supportbundle
 
 import (
@@ -31,39 +31,39 @@ const (
 
 	answerTime = 20 * time.Second
 	memberTime = support.Time + 20*time.Second
-	parallel   = 8 // members that are asked at once
+	parallel   = 8 // members queried concurrently
 )
 
-// ErrNoMember says that Options.Members names one that the cluster does not have.
+// ErrNoMember means that Options.Members names an unknown member.
 var ErrNoMember = errors.New("no such member")
 
-// ErrNoGuest says the same of Options.GuestData.
+// ErrNoGuest means that Options.GuestData names an unknown guest.
 var ErrNoGuest = errors.New("no such guest")
 
-// Name is the name of a bundle written now, without the extension.
+// Name returns the name for a bundle written now, without the extension.
 func Name() string { return "pollux-support-" + time.Now().UTC().Format("20060102T150405Z") }
 
-// Options say what to collect.
+// Options selects what to collect.
 type Options struct {
 	Client  *console.Client
-	Version string   // of this program
+	Version string   // of this binary
 	Members []string // empty: all
 	// GuestData names the guests whose screens, serial output and general registers are included, in Operator's name.
 	GuestData []string
 	Operator  string
-	// AsViewer removes from an answer of the API what may hold a secret.
+	// AsViewer removes fields that may hold secrets from an API response.
 	AsViewer func(answer any) any
 	// Local collects this machine's part without its daemon. It is nil if the client is for another machine.
 	Local func(context.Context) (name string, part hostinfo.Support)
-	// Extra are further files of this machine's.
+	// Extra holds additional local files.
 	Extra hostinfo.Support
 }
 
-// Result says what a bundle has.
+// Result describes a bundle's contents.
 type Result struct {
-	Members []string `json:"members"` // of which it has files
+	Members []string `json:"members"` // members with files in the bundle
 	Missing []string `json:"missing"`
-	// GuestData names the guests of which it has data.
+	// GuestData names the guests whose data is included.
 	GuestData []string `json:"guest_data,omitempty"`
 }
 
@@ -75,7 +75,7 @@ type archive struct {
 	time  time.Time
 	room  int
 	names map[string]bool
-	err   error // of writing
+	err   error // the first write error
 	Result
 }
 
@@ -186,7 +186,7 @@ func (a *archive) guestData(ctx context.Context, o Options, guest string) {
 	}
 }
 
-// refilter applies this version's filter to the logs of another version. That of 0.4.0 leaves notes in sentences.
+// refilter applies this version's filter to the logs of another version. The filter of 0.4.0 leaves notes in sentences.
 func refilter(part hostinfo.Support, version string) hostinfo.Support {
 	if slices.Contains(part.Files, hostinfo.SupportFile{Name: "version.txt", Text: version + "\n"}) {
 		return part
@@ -199,7 +199,8 @@ func refilter(part hostinfo.Support, version string) hostinfo.Support {
 	return part
 }
 
-// collect gets a member's part, or else what older members and the other members' copies of its event log can tell.
+// collect fetches a member's part. If that fails, it falls back to what older members support, and to other members'
+// copies of the event log.
 func collect(ctx context.Context, o Options, m console.Member, status *console.ClusterStatus) (part hostinfo.Support) {
 	asked, cancel := context.WithTimeout(ctx, memberTime)
 	defer cancel()
@@ -231,7 +232,7 @@ func collect(ctx context.Context, o Options, m console.Member, status *console.C
 		return nil
 	}, func(string) {})
 	add("events.jsonl", support.Log(lines), err)
-	if survey, err := o.Client.Survey(ctx, m.Name, console.SurveyRequest{Brief: true}); err == nil { // otherwise it is unreachable, as said above
+	if survey, err := o.Client.Survey(ctx, m.Name, console.SurveyRequest{Brief: true}); err == nil { // otherwise it is unreachable, which is already noted
 		text, err := support.Answer(survey)
 		add("survey.json", text, err)
 	}
@@ -260,7 +261,7 @@ func (a *archive) member(name string, part hostinfo.Support) {
 	a.Members = append(a.Members, name)
 }
 
-// fileName matches the names that a member may give its files. They must not lead out of its directory.
+// fileName matches the file names that a member may use. They must not escape its directory.
 var fileName = regexp.MustCompile(`^(guests/)?[a-z0-9][a-z0-9._-]{0,120}$`)
 
 func (a *archive) part(dir string, part hostinfo.Support) {

@@ -17,7 +17,7 @@ var (
 	routesFile []byte
 )
 
-// descriptions are by route pattern, by "package.Type.key" or by "common.key".
+// descriptions is keyed by route pattern, "package.Type.key" or "common.key".
 var descriptions = sync.OnceValue(func() map[string]string {
 	all := mustDecode[string](routesFile)
 	for owner, keys := range mustDecode[map[string]string](keysFile) {
@@ -30,7 +30,7 @@ var descriptions = sync.OnceValue(func() map[string]string {
 
 func mustDecode[T any](file []byte) (table map[string]T) {
 	if err := toml.Unmarshal(file, &table); err != nil {
-		panic(err) // the file is part of the program
+		panic(err) // the file is embedded
 	}
 	return table
 }

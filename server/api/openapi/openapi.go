@@ -1,5 +1,5 @@
-// Package openapi describes the API for other programs, in OpenAPI 3.1. The routes and their roles come from package api, the schemas from the
-// types that are sent.
+// Package openapi generates the OpenAPI 3.1 description of the API. The routes and their roles come from package api,
+// and the schemas from the Go types that are sent.
 package openapi
 
 import (
@@ -18,14 +18,14 @@ import (
 //go:embed about.txt
 var about string
 
-// codes are those of all errors.
+// codes lists all error codes.
 var codes = []console.Code{
 	console.CodeInvalid, console.CodeNoSuchGuest, console.CodeExists, console.CodeNoQuorum, console.CodeUnprotected, console.CodeTimeout,
 	console.CodeUnknown, console.CodeNeedsConfirmation, console.CodeRefused, console.CodeOutdated, console.CodeUnauthorized, console.CodeForbidden, console.CodeTooMany,
 	console.CodeUnavailable, console.CodeFailed,
 }
 
-// failures say what the statuses of errors mean.
+// failures describes the HTTP error statuses.
 var failures = map[int]string{
 	http.StatusBadRequest:           "The request is malformed or invalid.",
 	http.StatusUnauthorized:         "The token is missing or invalid.",
@@ -39,7 +39,7 @@ var failures = map[int]string{
 	http.StatusGatewayTimeout:       "The operation timed out, or its outcome is unknown. Check the state before retrying.",
 }
 
-// Describe is the document about some routes, for encoding/json.
+// Describe returns the OpenAPI document for the routes, ready for encoding/json.
 func Describe(routes []Operation, version string) map[string]any {
 	return describe(routes, version, newMeanings())
 }
@@ -131,7 +131,8 @@ func (s *schemas) content(b Body) object {
 	return object{b.Media: object{"schema": s.orNull(b.Type)}}
 }
 
-// identify names an operation for generated clients, by its route alone, so that the name stays: POST /guests/{name}/start is postGuestStart.
+// operationID names an operation for generated clients. It depends only on the route, so it is stable: POST
+// /guests/{name}/start is postGuestStart.
 func identify(method string, words []string) string {
 	id := strings.ToLower(method)
 	for _, w := range words {

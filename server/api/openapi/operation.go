@@ -6,22 +6,22 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Operation is what a route takes and gives.
+// Operation describes a route's request and response.
 type Operation struct {
 	Pattern, Summary string
-	Roles            []auth.Role // who may ask it; none: it wants no user's token
+	Roles            []auth.Role // who may call it; empty: no user token is needed
 	Query            []Parameter
 	Request, Answer  Body
-	Tagged           bool // the answer has an ETag
+	Tagged           bool
 }
 
-// Body is that of a request or an answer.
+// Body describes the body of a request or response.
 type Body struct {
-	Media string       // "": there is none
-	Type  reflect.Type // nil: it is not one value of JSON
+	Media string       // empty if there is no body
+	Type  reflect.Type // nil unless the body is a single JSON value
 }
 
-// Has reports that the body is a struct with such a field.
+// Has reports whether the body is a struct with the field.
 func (b Body) Has(field string) bool {
 	if b.Type == nil || b.Type.Kind() != reflect.Struct {
 		return false
@@ -30,11 +30,11 @@ func (b Body) Has(field string) bool {
 	return has
 }
 
-// Parameter is one of a query.
+// Parameter is a query parameter.
 type Parameter struct {
 	Name, About string
 	Type        reflect.Type
 }
 
-// JSON is a body with one value of type T.
+// JSON returns a body with one value of type T.
 func JSON[T any]() Body { return Body{"application/json", reflect.TypeFor[T]()} }

@@ -15,21 +15,22 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// object is a part of the document.
+// object is a JSON object in the document.
 type object = map[string]any
 
-// schemas says in JSON Schema what encoding/json makes of types.
+// schemas builds JSON Schemas for Go types as encoding/json encodes them.
 type schemas struct {
 	named map[string]object
 	types map[string]reflect.Type
-	// asked is true while the types of requests are described, which come first. A request may leave out any key, so that a type which is
-	// in one, also if it is in answers too, requires none.
+	// inRequest is true while request types are described, which happens first. A request may omit any key, so a type
+	// used in a request has no required keys, even if responses use it too.
 	asked bool
 
 	meanings meanings
 }
 
-// closed are the words that a type is limited to. Other texts with few values, like a guest's state, get new ones from version to version.
+// enums lists the types with a fixed set of values. Other strings with few values, like a guest's state, gain new ones
+// between versions.
 var closed = map[reflect.Type]any{reflect.TypeFor[auth.Role](): auth.Roles, reflect.TypeFor[console.Code](): codes}
 
 func (s *schemas) of(t reflect.Type) object {
@@ -79,7 +80,7 @@ func (s *schemas) of(t reflect.Type) object {
 	panic(fmt.Sprintf("%v has no form in JSON", t))
 }
 
-// orNull is the schema of a value that is written even if it is nil.
+// orNull returns the schema of a value that is encoded even if it is nil.
 func (s *schemas) orNull(t reflect.Type) object {
 	o := s.of(t)
 	if k := t.Kind(); k != reflect.Pointer && k != reflect.Slice && k != reflect.Map || len(o) == 0 {
@@ -97,7 +98,7 @@ func (s *schemas) refer(t reflect.Type) object {
 	name := cmp.Or(schemaNames[t], t.Name())
 	switch known := s.types[name]; known {
 	case nil:
-		s.types[name] = t // before its fields, one of which may lead back to it
+		s.types[name] = t // before its fields, which may refer back to it
 		s.named[name] = s.keys(t)
 	case t:
 	default:
@@ -106,7 +107,7 @@ func (s *schemas) refer(t reflect.Type) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-// keys is the schema of a struct.
+// keys returns the schema of a struct.
 func (s *schemas) keys(t reflect.Type) object {
 	properties, always := s.fields(t)
 	o := object{"type": "object", "properties": properties}
@@ -116,7 +117,8 @@ func (s *schemas) keys(t reflect.Type) object {
 	return o
 }
 
-// fields are the keys of a struct, and whether each is always written. Those of embedded structs give way to its own.
+// fields returns the keys of a struct, and whether each is always encoded. Its own fields take precedence over embedded
+// ones.
 func (s *schemas) fields(t reflect.Type) (properties object, always map[string]bool) {
 	properties, always = object{}, map[string]bool{}
 	for f := range t.Fields() {

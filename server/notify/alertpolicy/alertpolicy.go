@@ -1,8 +1,8 @@
-// Package alertpolicy decides what a receiver is told of alarms, when, and by which member. It is pure: a look at the alarms and the receiver's
-// record go in, a message and the next record come out.
+// Package alertpolicy decides which alarms a receiver is sent, when, and by which member. It is pure: it maps the
+// observed alarms and the receiver's record to a message and the next record.
 //
-// Invariants. Whoever was told of an alarm is told that it is over. What was over before anybody was told of it is not told, unless it is an
-// incident. Each message has everything that there is to tell, so that there are few of them.
+// A receiver that was sent an alarm is also sent its end. An alarm that clears before it was sent is dropped, unless it
+// is an incident. Each message includes everything that is pending, to keep messages few.
 package alertpolicy
 
 import (
@@ -14,36 +14,38 @@ import (
 )
 
 const (
-	// An alarm is told once none of its severity has come for settle, or after three times as long: what breaks together is told together. For a
-	// program each alarm is told once it has lasted for blink.
+	// An alarm is sent once no new alarm of its severity has appeared for the settle time, or after three times as
+	// long, so that related alarms share a message. Automated receivers get each alarm once it has lasted for debounce.
 	settleAct     = 10 * time.Second
 	settleCareful = time.Minute
 	blink         = 3 * time.Second
-	// An alarm is over once it was away for calm; for twice as long with each time that it has come back within steady, calmMax at most.
+	// An alarm is over once it has been absent for clearDelay. The delay doubles, up to maxClearDelay, each time the
+	// alarm returns within flapWindow.
 	calm, calmMax = time.Minute, 16 * time.Minute
 	steady        = time.Hour
-	// People get messages at least gapLeast apart. While there is always something to tell the gap doubles, up to gapMost, and gapAct where
-	// somebody has to come, or has no reason to any more.
+	// Messages to people are at least minGap apart. While there is always something to send, the gap doubles up to
+	// maxGap, or up to maxUrgentGap if a critical alarm begins or ends.
 	gapLeast, gapMost, gapAct = time.Minute, 16 * time.Minute, 2 * time.Minute
-	// atOnceMost is how many new alarms a message to a program has at most, and how many that are over. Some need a packet and an answer for
-	// each: if time runs out in the middle, all of them are told once more. What is left comes with the next look.
+	// maxImmediateBatch limits the new alarms, and separately the cleared ones, in a message to an automated receiver.
+	// Some protocols need a round trip for each alarm, and after a timeout all are sent again. The rest follows with
+	// the next poll.
 	atOnceMost = 100
-	// busy gaps without a message end that.
+	// The gap is reset after gapResetFactor gaps without a message.
 	busy = 3
-	// usualCareful is how often people are reminded, at most, where nothing has to be done at once.
+	// warningReminder is the minimum interval between reminders if nothing is urgent.
 	usualCareful = 24 * time.Hour
 )
 
-// Subscription are what a receiver wants.
+// Subscription describes what a receiver wants.
 type Subscription struct {
 	Wants func(*alarms.Alarm) bool
-	// Open reports whether the receiver may be disturbed now.
+	// Open is true if the receiver may be notified now.
 	Open bool
-	// After is how long an alarm has to go without an acknowledgement before the receiver is told of it.
+	// After is how long an alarm must remain unacknowledged before it is sent.
 	After time.Duration
-	// Remind is how often the receiver is reminded of what nobody has acknowledged; 0: never.
+	// Remind is the interval between reminders of unacknowledged alarms; 0 means never.
 	Remind time.Duration
-	// AtOnce wants each alarm as soon as it is there, whatever else may come: for programs.
+	// AtOnce sends each alarm without waiting for related ones. It is for automated receivers.
 	AtOnce bool
 	// Incident returns an incident as the receiver gets it, and false if it does not want it.
 	Incident func(incident.Incident) (alarms.Alarm, bool)
@@ -51,37 +53,37 @@ type Subscription struct {
 	Created time.Time
 }
 
-// Message is what a receiver is told.
+// Message is the content of a notification.
 type Message struct {
-	New   []alarms.Alarm // that the receiver has not heard of, or only that they can wait
+	New   []alarms.Alarm // not sent before, or only with a lower severity
 	Over  []alarms.Alarm
-	Still []alarms.Alarm // that the receiver has heard of before
-	// OverToo is how many more are over that nobody has the words of any more.
+	Still []alarms.Alarm // sent before and still active
+	// OverToo counts further cleared alarms whose text is no longer known.
 	OverToo int
 }
 
-// Empty reports that there is nothing to tell.
+// Empty reports whether there is nothing to send.
 func (m *Message) Empty() bool { return len(m.New)+len(m.Over)+len(m.Still)+m.OverToo == 0 }
 
-// Reminder reports that it has nothing new.
+// Reminder reports whether the message has nothing new.
 func (m *Message) Reminder() bool { return len(m.New)+len(m.Over)+m.OverToo == 0 }
 
-// sight is what a member has seen of one alarm.
+// observation is what a member has observed of one alarm.
 type sight struct {
 	alarm alarms.Alarm
-	came  time.Time // the last time, or when it became urgent
-	gone  time.Time // zero: it is there
-	times int       // that it has come, until it has stayed as it is for steady
+	came  time.Time // when it last appeared or became more severe
+	gone  time.Time // zero while it is active
+	times int       // appearances; reset after flapWindow without a change
 }
 
-// Watch is what a member has seen of all alarms. Its zero value has seen nothing.
+// Watch holds a member's observations of all alarms. The zero value is ready to use.
 type Watch struct {
 	begun     time.Time
 	sights    map[uint32]*sight
 	incidents map[uint32]watchedIncident
 }
 
-// Look tells of all alarms that there are at a time.
+// Observe records all alarms that are active at a time.
 func (w *Watch) Look(at time.Time, all []alarms.Alarm) {
 	if w.sights == nil {
 		w.begun, w.sights = at, map[uint32]*sight{}
@@ -117,7 +119,7 @@ func (w *Watch) Look(at time.Time, all []alarms.Alarm) {
 	}
 }
 
-// isOver reports that an alarm which a receiver was told of has gone for good, as far as anybody can know.
+// isOver reports whether an alarm that was sent has been absent for its clearing delay.
 func (w *Watch) isOver(k uint32, at time.Time) bool {
 	s := w.sights[k]
 	if s == nil {
@@ -126,7 +128,7 @@ func (w *Watch) isOver(k uint32, at time.Time) bool {
 	return !s.gone.IsZero() && at.Sub(s.gone) >= min(calm<<min(s.times-1, 10), calmMax)
 }
 
-// Decide says what a receiver has to be told at the time of the last look, and the record once that is delivered.
+// Decide returns the message due to a receiver at the time of the last observation, and the record after its delivery.
 func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Record) {
 	var m Message
 	if !wish.Open || w.sights == nil {
@@ -137,7 +139,7 @@ func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Reco
 	since := at.Sub(time.Unix(r.At, 0))
 	gap := time.Duration(r.Gap) * time.Second
 	urgent := due || slices.ContainsFunc(m.New, isUrgent)
-	for k, a := range r.told { // whoever has got up waits for the end, too
+	for k, a := range r.told { // the end of a critical alarm is urgent too
 		urgent = urgent || a.Severity == alarms.Act && w.isOver(k, at)
 	}
 	if urgent {
@@ -199,7 +201,7 @@ func (w *Watch) Decide(at time.Time, wish Subscription, r Record) (Message, Reco
 	return m, next
 }
 
-// news are the alarms that the receiver has to hear of now. due says that a message is sent anyway.
+// newAlarms returns the alarms to send now. due is true if a message is sent anyway.
 func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news []alarms.Alarm) {
 	type wait struct{ newest, oldest time.Duration }
 	waits := map[alarms.Severity]wait{}
@@ -208,7 +210,7 @@ func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news 
 			continue
 		}
 		lasts := at.Sub(s.came)
-		// A member that has just started has seen nothing for long, and the alarm may be old.
+		// A member that just started has observed the alarm only briefly, though it may be old.
 		if wish.After > 0 && max(lasts, age(at, s.alarm)) < wish.After {
 			continue
 		}
@@ -236,7 +238,8 @@ func (w *Watch) news(at time.Time, wish Subscription, r Record, due bool) (news 
 	return news
 }
 
-// silenced reports whether an acknowledgement keeps an alarm from being sent. An intruder must not hide a reduced retention that way.
+// silenced reports whether an acknowledgement keeps an alarm from being sent. An intruder must not hide a reduced
+// retention that way.
 func silenced(a alarms.Alarm) bool { return a.Acknowledged != nil && a.Code != alarms.RetentionReduced }
 
 func age(at time.Time, a alarms.Alarm) time.Duration {
@@ -246,7 +249,7 @@ func age(at time.Time, a alarms.Alarm) time.Duration {
 	return at.Sub(a.Since)
 }
 
-// still are the alarms that the receiver has heard of and that go on, but for those that are told as new.
+// stillActive returns the alarms that were sent before and are still active, except those in news.
 func (w *Watch) still(wish Subscription, r Record, news []alarms.Alarm) (still []alarms.Alarm) {
 	again := make(map[uint32]bool, len(news))
 	for _, a := range news {

@@ -7,19 +7,20 @@ import (
 )
 
 const (
-	// failureCounts is how long a member that could not reach a receiver stands behind the others; longer, the longer it has failed.
+	// A member that could not reach a receiver ranks last for as long as it has been failing, within these limits.
 	failureCounts, failureCountsMost = 10 * time.Minute, time.Hour
-	// turn is how much longer each member waits than the one before it, where nobody has told the receiver what there is to tell: that one may
-	// hang, or reach neither the receiver nor a majority.
+	// turnDelay is how much longer each member waits than the one before it for a pending message to be sent. That
+	// member may hang, or reach neither the receiver nor a quorum.
 	turn = 90 * time.Second
-	// Where all have failed there is a pause between two attempts, a quarter of the time since when it is so.
+	// If all members have failed, they back off for a quarter of the time that they have been failing, within these
+	// limits.
 	pauseLeast, pauseMost = 30 * time.Second, 15 * time.Minute
-	// Never is longer than anybody waits: it is looked at again before.
+	// Never is longer than any wait. The caller asks again before then.
 	Never = 365 * 24 * time.Hour
 )
 
-// Line are those of the members that are alive who take turns with a receiver: the overseers, and who has reached it last. Once all of these have
-// failed, everybody does. overseers are nil where all members are.
+// Candidates returns the live members that take turns sending to a receiver: the overseers, and the member that reached
+// it last. If all of these have failed, or overseers is nil, it returns all live members.
 func Line(alive, overseers []string, r Record) []string {
 	line := slices.DeleteFunc(slices.Clone(alive), func(m string) bool { return m != r.By && !slices.Contains(overseers, m) })
 	if overseers == nil || !slices.ContainsFunc(line, func(m string) bool { return r.Failures[m].At == 0 }) {
@@ -28,8 +29,9 @@ func Line(alive, overseers []string, r Record) []string {
 	return line
 }
 
-// Turn is how long after a message was due a member sends it itself. The first in line sends at once: who has reached the receiver before, then
-// the leader, then the others by name. alive are the members that this one sees, itself included.
+// SendDelay returns how long after a message is due this member sends it. The first member sends at once. The order is:
+// the member that reached the receiver last, the leader, then the others by name. alive has the members that this one
+// sees, including itself.
 func Turn(self string, alive []string, leader string, r Record, at time.Time) time.Duration {
 	rank := func(m string) int {
 		switch f, has := r.Failures[m]; {
@@ -44,7 +46,7 @@ func Turn(self string, alive []string, leader string, r Record, at time.Time) ti
 	}
 	line := slices.Clone(alive)
 	slices.SortFunc(line, func(a, b string) int {
-		// Of those that have all failed, the one comes first that has not tried for the longest time.
+		// Among failed members, the one with the oldest attempt comes first.
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(r.Failures[a].At, r.Failures[b].At), cmp.Compare(a, b))
 	})
 	if len(line) > 0 && rank(line[0]) == failed {
@@ -63,5 +65,5 @@ func Turn(self string, alive []string, leader string, r Record, at time.Time) ti
 	return time.Duration(max(0, slices.Index(line, self))) * turn
 }
 
-// failed is the place in line of whoever could not reach the receiver lately.
+// rankFailed is the rank of a member that recently failed to reach the receiver.
 const failed = 3

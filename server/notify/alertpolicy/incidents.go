@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// An incident waits for its other guests and its cause, and for people also for the alarms that follow from it.
+	// An incident is delayed until its other guests and its cause are known. For people it also waits for the resulting
+	// alarms.
 	incidentSettle, incidentSettlePeople = 10 * time.Second, 30 * time.Second
 	// recurringGap is how long after any message a recurring incident causes another.
 	recurringGap = 15 * time.Minute
@@ -27,7 +28,7 @@ type watchedIncident struct {
 	came, active time.Time
 }
 
-// LookIncidents takes all incidents, newest first.
+// ObserveIncidents records all incidents, given newest first.
 func (w *Watch) LookIncidents(at time.Time, all []incident.Incident) {
 	known := w.incidents
 	w.incidents = map[uint32]watchedIncident{}
@@ -44,8 +45,8 @@ func (w *Watch) LookIncidents(at time.Time, all []incident.Incident) {
 	}
 }
 
-// keys are what a record has once the incident's beginning was delivered, or the end of its revision. An incident begins anew when it becomes
-// urgent or another guest crashes.
+// keys returns the keys that a record holds once the incident's beginning, or the end of its revision, was delivered.
+// An incident begins again when it becomes urgent or another guest crashes.
 func (s *watchedIncident) keys() (begun, ended uint32) {
 	crashed := 0
 	if s.Cause == incident.GuestCrash {
@@ -54,7 +55,7 @@ func (s *watchedIncident) keys() (begun, ended uint32) {
 	return key(fmt.Sprint(s.ID, s.Severity(), crashed)), key(fmt.Sprint(s.ID, "/", s.Revision()))
 }
 
-// recorded is when it was last added to. After an outage that is long after it began.
+// recorded returns when the incident was last extended. After an outage, that is long after it began.
 func (s *watchedIncident) recorded() time.Time {
 	if len(s.Effects) > 0 && s.Effects[len(s.Effects)-1].At.After(s.At) {
 		return s.Effects[len(s.Effects)-1].At
@@ -62,7 +63,8 @@ func (s *watchedIncident) recorded() time.Time {
 	return s.At
 }
 
-// unsentIncidents returns what a receiver lacks, and whether that is due. Otherwise it only joins a message that is sent anyway.
+// unsentIncidents returns the incidents that a receiver lacks, and whether they are due. If not, they only join a
+// message that is sent anyway.
 func (w *Watch) unsentIncidents(at time.Time, wish Subscription, r Record) (m Message, due bool) {
 	settle := incidentSettlePeople
 	if wish.AtOnce {
@@ -93,7 +95,7 @@ func (w *Watch) unsentIncidents(at time.Time, wish Subscription, r Record) (m Me
 	return m, due
 }
 
-// sentIncidents is what a record remembers once a message is delivered.
+// sentIncidents returns the record's incident keys after m is delivered.
 func (w *Watch) sentIncidents(set keySet, m Message) keySet {
 	keys := set.list()
 	for _, a := range m.New {
@@ -106,7 +108,7 @@ func (w *Watch) sentIncidents(set keySet, m Message) keySet {
 		begun, ended := s.keys()
 		keys = append(slices.DeleteFunc(keys, func(k uint32) bool { return k == begun || k == ended }), ended)
 	}
-	// Keys of unknown incidents go first, but only for lack of space: this member may lack a log.
+	// Keys of unknown incidents are dropped first, but only for lack of space: this member may lack a log.
 	current := map[uint32]int{}
 	for _, s := range w.incidents {
 		begun, ended := s.keys()
@@ -151,7 +153,8 @@ func (s keySet) merge(base, mine keySet) keySet {
 	return newKeySet(append(kept, slices.DeleteFunc(mine.list(), func(k uint32) bool { return base.has(k) || s.has(k) })...))
 }
 
-// missedIncidents lists the incidents of a message in Over, whose keys stay until they are delivered. It returns the rest of the message.
+// missedIncidents lists the incidents of a message in Over, whose keys stay until they are delivered. It returns the
+// rest of the message.
 func (l *Late) missedIncidents(m Message) Message {
 	missed := func(a alarms.Alarm) bool {
 		if a.Code == alarms.Incident && !slices.Contains(l.Over, key(a.ID)) {

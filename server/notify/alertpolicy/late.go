@@ -11,17 +11,17 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Late is what is known of one address of a receiver that lacks something which others of its addresses have got: a mail server has put it off
-// or refused it, or there was no time for it. Versions that know nothing of this leave it out, and try the address with the next message.
+// Late describes one address of a receiver that missed a message which other addresses got: the mail server deferred or
+// refused it, or time ran out. Older versions ignore it, and try the address with the next message.
 type Late struct {
-	// Since is when the first message was sent that it lacks, and At the last attempt to reach it; 0: there was none. Both are in Unix seconds.
+	// Since is when the first missed message was sent. At is the last attempt, or 0. Both are in Unix seconds.
 	Since int64 `json:"since"`
 	At    int64 `json:"at,omitempty"`
-	// Text is what the server has said, and Refused that it will say so again.
+	// Text is the server's reply. Refused is true if the rejection is permanent.
 	Text    string `json:"text,omitempty"`
 	Refused bool   `json:"refused,omitempty"`
-	// New and Over are the alarms, as a record numbers them, of whose beginning and end the address has not heard. At most lateKeys of each are
-	// listed: further new ones are told among those that are still open, and OverToo is the number of further ones that are over.
+	// New and Over are the keys of the alarms whose beginning or end the address missed, at most maxLateKeys of each.
+	// Further new alarms are sent as still open, and OverToo counts further cleared ones.
 	New     []uint32 `json:"new,omitempty"`
 	Over    []uint32 `json:"over,omitempty"`
 	OverToo int      `json:"over_too,omitempty"`
@@ -29,7 +29,7 @@ type Late struct {
 
 // Miss is an address that a message has not reached.
 type Miss struct {
-	Address int // its place in the receiver's list
+	Address int // index in the receiver's list
 	Tried   bool
 	Refused bool
 	Text    string
@@ -38,19 +38,19 @@ type Miss struct {
 const (
 	lateKeys    = 8
 	lateTextMax = 80
-	// An address that was put off is tried again after half of the time since when it is so: lists of unknown senders let it through after some
-	// minutes. One that was refused is tried with each message to the others, and now and then.
+	// A deferred address is retried after half the time that it has been deferred, because greylisting accepts it after
+	// some minutes. A refused address is retried with each message to the others, and after refusedRetryDelay.
 	againLeast, againMost, againRefused = time.Minute, 15 * time.Minute, time.Hour
-	// lateTold is how long an address is put off until somebody has to know.
+	// lateAlarmAfter is how long an address may be deferred before an alarm is raised.
 	lateTold = 10 * time.Minute
 )
 
-// Missed is the record after a message that was sent to all addresses and has not reached some of them.
+// Missed returns the record after a message to all addresses failed to reach some of them.
 func (r Record) Missed(m Message, at int64, misses []Miss) Record {
 	r = r.clone()
 	late := map[int]Late{}
 	for i, l := range r.Late {
-		// The message has listed all that is open. What was over before it is still to be told, and what was away for a moment.
+		// The message listed all active alarms. Alarms that cleared earlier, or were briefly absent, are still owed.
 		away := slices.DeleteFunc(slices.Clone(l.New), func(k uint32) bool {
 			_, open := r.told[k]
 			return !open || m.has(k)
@@ -73,26 +73,26 @@ func (r Record) Missed(m Message, at int64, misses []Miss) Record {
 		for _, a := range m.New {
 			l.begins(key(a.ID))
 		}
-		l.New = slices.DeleteFunc(l.New, func(k uint32) bool { // of some that are over nobody has the words
+		l.New = slices.DeleteFunc(l.New, func(k uint32) bool { // some cleared alarms have no known text
 			_, open := r.told[k]
 			return !open
 		})
 		if l = l.tried(miss, at); l.Refused || len(l.New)+len(l.Over)+l.OverToo > 0 {
-			late[miss.Address] = l // one that is refused stays known, until a message arrives there
+			late[miss.Address] = l // a refused address is kept until a message reaches it
 		}
 	}
 	r.Late = late
 	return r
 }
 
-// has reports that a message tells of an alarm that is open.
+// has reports whether the message lists the alarm as active.
 func (m *Message) has(k uint32) bool {
 	is := func(a alarms.Alarm) bool { return key(a.ID) == k }
 	return slices.ContainsFunc(m.New, is) || slices.ContainsFunc(m.Still, is)
 }
 
 func (l *Late) begins(k uint32) {
-	if i := slices.Index(l.Over, k); i >= 0 { // it has not heard that it was over meanwhile
+	if i := slices.Index(l.Over, k); i >= 0 { // the address missed its end, so the two cancel
 		l.Over = slices.Delete(l.Over, i, i+1)
 	} else if !slices.Contains(l.New, k) && len(l.New) < lateKeys {
 		l.New = append(l.New, k)
@@ -100,7 +100,7 @@ func (l *Late) begins(k uint32) {
 }
 
 func (l *Late) ends(k uint32) {
-	if i := slices.Index(l.New, k); i >= 0 { // it has never heard of it
+	if i := slices.Index(l.New, k); i >= 0 { // the address missed its beginning, so the two cancel
 		l.New = slices.Delete(l.New, i, i+1)
 	} else if len(l.Over) < lateKeys {
 		l.Over = append(l.Over, k)
@@ -116,7 +116,7 @@ func (l Late) tried(miss Miss, at int64) Late {
 	return l
 }
 
-// due reports that it is time to try an address again.
+// due reports whether it is time to retry the address.
 func (l Late) due(at time.Time, r Record) bool {
 	pause := min(max(time.Duration(l.At-l.Since)*time.Second/2, againLeast), againMost)
 	if l.Refused {
@@ -125,12 +125,13 @@ func (l Late) due(at time.Time, r Record) bool {
 	return l.At == 0 || at.Sub(time.Unix(l.At, 0)) >= pause
 }
 
-// Again says which addresses it is time to try again, and what they have still to be told. All of them lack the same; others come later.
+// Retry returns addresses that are due for a retry, and the message that they missed. All returned addresses missed the
+// same; others follow in later calls.
 func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []int, m Message) {
 	if !wish.Open || w.sights == nil {
 		return nil, m
 	}
-	// Those come first that were not tried for the longest time, so that one at which a server hangs keeps nobody else from his.
+	// Oldest attempt first, so that an address on which the server hangs does not starve the others.
 	line := slices.SortedFunc(maps.Keys(r.Late), func(a, b int) int { return cmp.Or(cmp.Compare(r.Late[a].At, r.Late[b].At), cmp.Compare(a, b)) })
 	for _, i := range line {
 		l := r.Late[i]
@@ -152,7 +153,7 @@ func (w *Watch) Again(at time.Time, wish Subscription, r Record) (addresses []in
 	return addresses, m
 }
 
-// lacks is what an address has not got.
+// missing returns the message that an address has missed.
 func (w *Watch) lacks(wish Subscription, r Record, l Late) (m Message) {
 	for _, k := range l.New {
 		if s := w.sights[k]; s != nil && s.gone.IsZero() {
@@ -180,7 +181,7 @@ func (w *Watch) lacks(wish Subscription, r Record, l Late) (m Message) {
 	return m
 }
 
-// Caught is the record after a message that Again has made was sent to those addresses, and has not reached some of them.
+// Retried returns the record after a message from Retry was sent to addresses, with the given misses.
 func (r Record) Caught(addresses []int, m Message, at int64, misses []Miss) Record {
 	r = r.clone()
 	for _, i := range addresses {
@@ -192,7 +193,7 @@ func (r Record) Caught(addresses []int, m Message, at int64, misses []Miss) Reco
 			r.Late[i] = l.tried(misses[k], at)
 			continue
 		}
-		// What was away just then is told if it comes back.
+		// An alarm that was absent just then is sent if it returns.
 		l.New = slices.DeleteFunc(slices.Clone(l.New), m.has)
 		if len(l.New) == 0 {
 			delete(r.Late, i)
@@ -204,7 +205,7 @@ func (r Record) Caught(addresses []int, m Message, at int64, misses []Miss) Reco
 	return r
 }
 
-// Unreached are the addresses of which somebody has to know that messages do not arrive there, since when, and why.
+// Unreached returns the addresses whose delivery failures warrant an alarm.
 func (r Record) Unreached() (all map[int]Late) {
 	all = map[int]Late{}
 	for i, l := range r.Late {
@@ -215,7 +216,7 @@ func (r Record) Unreached() (all map[int]Late) {
 	return all
 }
 
-// mergeLate joins what others have found of late addresses with what this member has.
+// mergeLate is a three-way merge of the late addresses.
 func mergeLate(shared, base, mine map[int]Late) map[int]Late {
 	m := maps.Clone(shared)
 	if m == nil {
@@ -228,7 +229,7 @@ func mergeLate(shared, base, mine map[int]Late) map[int]Late {
 		case reflect.DeepEqual(l, before): // nothing new
 		case !there || reflect.DeepEqual(theirs, before):
 			m[i] = l
-		default: // both have tried: it lacks what either says
+		default: // both sides changed it: take the union of New
 			for _, k := range l.New {
 				if !slices.Contains(theirs.New, k) && len(theirs.New) < lateKeys {
 					theirs.New = append(slices.Clip(theirs.New), k)

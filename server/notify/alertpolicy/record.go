@@ -13,65 +13,68 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Record is what a receiver has been told, and who has tried. All members share it, so that another one can go on. Times are in Unix seconds.
+// Record is a receiver's delivery state: what was sent, and which members have failed. All members share it, so that
+// another can continue. Times are in Unix seconds.
 type Record struct {
-	// For is the version of the receiver that it is about. One that was made anew, or changed, has heard of nothing.
+	// For is the version of the receiver. A new or changed receiver starts with an empty record.
 	For uint64 `json:"for,omitempty"`
 	// At is when the last message was delivered, and By the member that did it.
 	At int64  `json:"at,omitempty"`
 	By string `json:"by,omitempty"`
-	// Gap is how long after that message the next one has to wait, in seconds. It grows while there is much to tell.
+	// Gap is the minimum time from that message to the next, in seconds. It grows while messages are frequent.
 	Gap int64 `json:"gap,omitempty"`
-	// Trouble is what was wrong with that delivery, though it has arrived. Only versions that know no Late write it.
+	// Trouble is a problem with that delivery, although it arrived. Only versions without Late write it.
 	Trouble string `json:"trouble,omitempty"`
-	// Late are the addresses that lack something which the others have got, by their place in the receiver's list.
+	// Late has the addresses that missed something, by their index in the receiver's list.
 	Late map[int]Late `json:"late,omitempty"`
 	// Failures are the members that could not reach the receiver, by name, each with its last failure.
 	Failures map[string]Failure `json:"failures,omitempty"`
-	// MendedAt is when somebody has shown that the receiver can be reached. Failures before that count no more.
+	// MendedAt is when a test last reached the receiver. Earlier failures are ignored.
 	MendedAt int64 `json:"mended,omitempty"`
-	// Incidents are apart from the alarms, which a member of version 0.4.0 would report as cleared.
+	// Incidents are kept separately from the alarms, because a member of version 0.4.0 would report them as cleared.
 	Incidents keySet `json:"incidents,omitempty"`
 
 	told map[uint32]alarms.Alarm
 }
 
-// Failure says why a member could not reach a receiver.
+// Failure describes why a member could not reach a receiver.
 type Failure struct {
-	Since int64  `json:"since"` // since when it has failed each time
+	Since int64  `json:"since"` // the first of the consecutive failures
 	At    int64  `json:"at"`
 	Text  string `json:"text"`
 }
 
 const (
-	// fullMax alarms are recorded with their words, those first that want somebody now. Of the others there is a number each, as many as have
-	// room, which is about 2,000: their end is told in other words if the member that tells it has not seen them itself.
+	// Up to maxFullAlarms alarms are stored with their text, critical ones first. The others are stored as keys, as
+	// many as fit, which is about 2,000. Their end is reported without text if the sending member has not observed them
+	// itself.
 	fullMax, fullBytesMax = 12, 5 << 10
 	storedMax             = 15 << 10
-	restMax               = 9 << 10 // of all but the alarms; beyond it the words of mail servers are left out
+	restMax               = 9 << 10 // of everything but the alarms; above it, mail server replies are dropped
 	textMax               = 160
 	failureMax            = 200
 	failuresMax           = 6
 )
 
-// key stands for an alarm in a record. Two of a thousand alarms have the same one in one of eight thousand clusters.
+// key hashes an alarm ID for use in a record. With a thousand alarms, the chance of a collision is one in eight
+// thousand.
 func key(id string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(id))
 	return h.Sum32()
 }
 
-// stored is a record as it is written.
+// stored is the JSON form of a record.
 type stored struct {
 	plainRecord
 	Told []alarms.Alarm `json:"told,omitempty"`
 	More string         `json:"more,omitempty"`
-	Acts int            `json:"acts,omitempty"` // how many of More are urgent: the first ones
+	Acts int            `json:"acts,omitempty"` // this many of the first keys in More are critical
 }
 
 type plainRecord Record
 
-// MarshalJSON writes a record within the limits of a document that all members share.
+// MarshalJSON encodes a record within the size limit of a replicated document.
 func (r Record) MarshalJSON() ([]byte, error) {
 	s := stored{plainRecord: plainRecord(r)}
 	keys := slices.SortedFunc(maps.Keys(r.told), func(a, b uint32) int {
@@ -135,10 +138,10 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// Told is how many alarms the receiver has been told of that are not over for him.
+// ActiveCount returns the number of alarms that were sent to the receiver and not yet reported as cleared.
 func (r Record) Told() int { return len(r.told) }
 
-// Failing says since when nobody has reached the receiver, and why; 0: the last attempt has reached it.
+// Failing returns since when and why deliveries have been failing. since is 0 if the last attempt succeeded.
 func (r Record) Failing() (since int64, why string) {
 	if r.Trouble != "" {
 		return r.At, r.Trouble
@@ -163,7 +166,7 @@ func (r Record) clone() Record {
 	return r
 }
 
-// Delivered is the record once a member has delivered something.
+// Delivered returns the record after a successful delivery by a member.
 func (r Record) Delivered(by string, at int64) Record {
 	r = r.clone()
 	r.At, r.By, r.Trouble = at, by, ""
@@ -171,18 +174,18 @@ func (r Record) Delivered(by string, at int64) Record {
 	return r
 }
 
-// Mended is the record once somebody has shown that the receiver can be reached: nobody stands behind the others any more.
+// Recovered returns the record after a successful test, with all failures cleared.
 func (r Record) Mended(at int64) Record {
 	r = r.clone()
 	r.Failures, r.Trouble, r.MendedAt = nil, "", at
-	for i, l := range r.Late { // they are tried again at once
+	for i, l := range r.Late { // retry them at once
 		l.At, l.Text, l.Refused = 0, "", false
 		r.Late[i] = l
 	}
 	return r
 }
 
-// Failed is the record once a member could not deliver something.
+// Failed returns the record after a failed delivery by a member.
 func (r Record) Failed(by string, at int64, why string) Record {
 	r = r.clone()
 	f, again := r.Failures[by]
@@ -190,7 +193,7 @@ func (r Record) Failed(by string, at int64, why string) Record {
 		f.Since = at
 	}
 	f.At, f.Text = at, textfmt.Short(why, failureMax)
-	if !again && len(r.Failures) >= failuresMax { // of members that are gone since long
+	if !again && len(r.Failures) >= failuresMax { // evict the oldest, probably of a former member
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(r.Failures)), func(a, b string) int {
 			return cmp.Or(cmp.Compare(r.Failures[a].At, r.Failures[b].At), cmp.Compare(a, b))
 		})
@@ -200,7 +203,7 @@ func (r Record) Failed(by string, at int64, why string) Record {
 	return r
 }
 
-// Merge is the shared record with what a member has done since it knew base, and could not share until now: mine.
+// Merge applies this member's unshared changes, from base to mine, to the shared record.
 func Merge(shared, base, mine Record) Record {
 	m := shared.clone()
 	for k, a := range mine.told {

@@ -1,8 +1,8 @@
-// Package deliver brings messages about alarms to receivers: by mail, to webhooks, syslog servers and SNMP managers. It also sends heartbeats,
-// and brings events to collectors.
+// Package deliver sends alerts to receivers by mail, webhook, syslog and SNMP. It also sends heartbeats, and events to
+// collectors.
 //
-// Invariants. Whatever alarms say stays a text: it adds no header, no line of a log, no command and no key. Nothing is sent to any other place than
-// the one that an administrator has named: redirects are not followed. An error names no secret.
+// The text of an alarm can't inject a header, log line, command or key. Data goes only to the destination that an
+// administrator configured: redirects are not followed. Errors contain no secrets.
 package deliver
 
 import (
@@ -24,41 +24,42 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/alertpolicy"
 )
 
-// Letter is what a receiver gets.
+// Letter is a message with the context needed to deliver it.
 type Letter struct {
 	alertpolicy.Message
-	// Test says that there are no alarms in it: somebody wants to see whether it arrives.
+	// Test marks a test message, which has no alarms.
 	Test bool
 	// Heads are checkpoints of sealed logs. A letter with them has no alarms either.
 	Heads []string
 	At    time.Time
-	// Now is one sentence about the whole cluster, as its pages begin with. It may name any guest.
+	// Now is the one-sentence summary of the cluster. It may name any guest.
 	Now string
 	// From is the member that sends it.
 	From string
 	// Cluster is the cluster's id.
 	Cluster string
-	// Pages are the addresses of the members' pages, as "https://10.77.1.1:7702", that of the sender first.
+	// Pages are the URLs of the members' web consoles, such as "https://10.77.1.1:7702", the sender's first.
 	Pages []string
 }
 
 const (
-	// timeout bounds a delivery, and in one of mail the way to the server.
+	// timeout limits a delivery, or for mail the connection setup.
 	timeout = 30 * time.Second
-	// mailTime bounds a delivery of mail to all addresses, and mailStep that to one: servers that look for viruses take their time, and whoever hangs up
-	// before they answer sends the same mail again. Other members wait for longer than mailTime before they send it, too (alertpolicy.Turn).
+	// mailTimeout limits a mail delivery to all addresses, and mailStepTimeout to one. Servers that scan for viruses
+	// are slow, and disconnecting before their reply causes a duplicate. Other members wait longer than mailTimeout
+	// before they send too (alertpolicy.SendDelay).
 	mailTime, mailStep = 70 * time.Second, 55 * time.Second
 )
 
 // Miss is an address that a letter has not reached.
 type Miss struct {
 	Place   int  // in the receiver's list
-	Tried   bool // otherwise there was no time for it
-	Refused bool // for good; otherwise the server may take it later
+	Tried   bool // false if time ran out first
+	Refused bool // permanently; otherwise the server may accept it later
 	Text    string
 }
 
-// missed is the error of a delivery that has not reached all addresses.
+// partialError is the error of a delivery that did not reach all addresses.
 type missed struct {
 	error
 	misses  []Miss
@@ -67,7 +68,7 @@ type missed struct {
 
 func (m *missed) Unwrap() error { return m.error }
 
-// Missed returns the addresses that a letter has not reached. reached says that it has reached others.
+// Missed returns the addresses that a letter did not reach, and whether it reached any.
 func Missed(err error) (misses []Miss, reached bool) {
 	var m *missed
 	if !errors.As(err, &m) {
@@ -76,13 +77,14 @@ func Missed(err error) (misses []Miss, reached bool) {
 	return m.misses, m.reached
 }
 
-// IsPartly reports that a letter has reached some addresses, and that the others are refused: trying them again soon is of no use.
+// IsPartly reports whether a letter reached some addresses and all others were refused, so that an early retry is
+// pointless.
 func IsPartly(err error) bool {
 	misses, reached := Missed(err)
 	return err != nil && reached && !slices.ContainsFunc(misses, func(m Miss) bool { return !m.Refused })
 }
 
-// Send delivers a letter. The error says what went wrong and, where that is known, what to do about it.
+// Send delivers a letter. An error includes a remedy if one is known.
 func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 	limit := timeout
 	if r.Kind == alert.Email {
@@ -113,7 +115,7 @@ func Send(ctx context.Context, r alert.Receiver, l Letter) error {
 	return explain(err, r)
 }
 
-// public takes away what only operators may read.
+// redact removes what only operators may read.
 func public(all []alarms.Alarm) []alarms.Alarm {
 	out := make([]alarms.Alarm, len(all))
 	for i, a := range all {
@@ -123,7 +125,7 @@ func public(all []alarms.Alarm) []alarms.Alarm {
 	return out
 }
 
-// explain adds what to do, and takes away secrets that a library or the other side has repeated.
+// explain adds a remedy to err, and removes secrets that a library or the server has echoed.
 func explain(err error, r alert.Receiver) error {
 	if err == nil {
 		return nil
@@ -171,7 +173,7 @@ func isTimeout(err error) bool {
 	return errors.As(err, &t) && t.Timeout()
 }
 
-// told is an error in other words.
+// explainedError wraps an error with a different message.
 type told struct {
 	text string
 	err  error
@@ -188,8 +190,8 @@ func tlsConfig(r alert.Receiver, host string) *tls.Config {
 		roots.AppendCertsFromPEM([]byte(r.CA))
 	}
 	c := pki.Outside(roots, host)
-	if pair, err := tls.X509KeyPair([]byte(r.Certificate), []byte(r.Key)); err == nil { // it was checked when it was ordered
-		// Also where the server names other authorities: it may know this very certificate.
+	if pair, err := tls.X509KeyPair([]byte(r.Certificate), []byte(r.Key)); err == nil { // validated when the receiver was added
+		// Send it even if the server names other CAs: it may pin this certificate.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 	return c

@@ -20,7 +20,8 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/eventformat"
 )
 
-// Events delivers events to a collector, in their order. It returns how many of them have arrived for certain; of the others some may have.
+// Events delivers events to a collector in order. It returns how many have certainly arrived; some of the rest may have
+// too.
 func Events(ctx context.Context, r alert.Receiver, events []eventformat.Event) (arrived int, err error) {
 	if r.Format == alert.FHIR {
 		arrived, err = postEvents(ctx, r, events)
@@ -40,7 +41,7 @@ func testCollector(ctx context.Context, r alert.Receiver, l Letter) error {
 	return err
 }
 
-// postEvents creates one AuditEvent after the other. The answer to each says whether it has arrived.
+// postEvents creates one AuditEvent at a time. Each response confirms one event.
 func postEvents(ctx context.Context, r alert.Receiver, events []eventformat.Event) (int, error) {
 	u, err := url.Parse(r.URL)
 	if err != nil {
@@ -63,12 +64,12 @@ func postEvents(ctx context.Context, r alert.Receiver, events []eventformat.Even
 	return len(events), nil
 }
 
-// listenLeast is for how long a syslog server that has been sent everything gets to hang up by itself, at least.
+// minCloseWait is the minimum time after the last write in which a disconnect by the syslog server is detected.
 const listenLeast = 200 * time.Millisecond
 
-// writeEvents sends events over a connection of their own. Syslog confirms nothing, and what is written to a connection that has died is lost
-// without an error. So they count as arrived only if the server has kept the connection open until this side ended it, and has then ended it in an
-// orderly way, too: TCP resets a connection that is closed with unread data.
+// writeEvents sends events over a new connection. Syslog has no acknowledgements, and writes to a dead connection are
+// lost silently. The events therefore count as delivered only if the server keeps the connection open until this side
+// closes it, and then closes it cleanly: TCP resets a connection that is closed with unread data.
 func writeEvents(ctx context.Context, r alert.Receiver, events []eventformat.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -106,7 +107,7 @@ func confirmed(ctx context.Context, c net.Conn, listen time.Duration) error {
 		layers = append(layers, secure.NetConn())
 	}
 	for _, l := range layers {
-		// TCP may have nothing left to close, where the server has answered the end of TLS at once. Reading shows how it has ended.
+		// TCP may already be closed if the server answered the TLS close at once. The reads below show how it ended.
 		if err := l.(interface{ CloseWrite() error }).CloseWrite(); err != nil && l == c {
 			return err
 		}

@@ -9,13 +9,14 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/eventformat"
 )
 
-// headsText is the mail with a member's heads. Each stays the checkpoint that it is, whose first three lines are short enough not to be broken.
+// headsText returns the mail body with a member's heads. Each is a verbatim checkpoint, whose first three lines are too
+// short to be wrapped.
 func headsText(l Letter) string {
 	return fmt.Sprintf("Keep this message where the administrators of the cluster %s can't change it. It contains the heads of the logs that %s holds.\n"+
 		"Any later archive must be consistent with them: pollux events verify DIR --heads FILE\n\n%s", l.Cluster, l.From, strings.Join(l.Heads, "\n"))
 }
 
-// syslogLines are the letter by RFC 5424, in lines of at most so many bytes.
+// syslogLines formats the letter as RFC 5424 lines of at most limit bytes.
 func syslogLines(l Letter, most int) (all []string) {
 	for _, e := range events(l) {
 		all = append(all, syslogLine(e, l, most))

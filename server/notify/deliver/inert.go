@@ -10,8 +10,8 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
-// inert is a letter whose texts call nobody in a chat and hide no link, whoever has typed them: operators' notes are in it. The signs that would are
-// replaced with some that look alike.
+// sanitizeForChat returns a letter whose texts, which include operators' notes, can't mention users or hide links in a
+// chat. The active characters are replaced with lookalikes.
 func inert(l Letter, format string) Letter {
 	for _, list := range []*[]alarms.Alarm{&l.New, &l.Over, &l.Still} {
 		*list = slices.Clone(*list)
@@ -27,10 +27,12 @@ func inert(l Letter, format string) Letter {
 	return l
 }
 
-// everybody calls a whole channel or room even behind a letter, where other names are a part of a mail address.
+// broadcastMention matches mentions of a whole channel. These work even after a letter, where other names are part of a
+// mail address.
 var everybody = regexp.MustCompile(`^(?i)@(all|channel|everyone|group|here|room|team)\b`)
 
-// tame takes away what chats would act on: "@name" and "@room", "<at>" and "<!channel>", "[words](URL)". Mail addresses stay.
+// defang neutralizes chat markup: "@name" and "@room", "<at>" and "<!channel>", "[words](URL)". Mail addresses are
+// unchanged.
 func tame(s, format string) string {
 	if !strings.ContainsAny(s, "@<]") {
 		return s

@@ -22,11 +22,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// passwordWays are the ways to log in that are tried first. The connection is encrypted, and whatever keeps a server's passwords can check one that
-// it gets as it is. Servers also offer ways that do not work with their accounts, as Exchange does with NTLM and Postfix with CRAM-MD5.
+// passwordMechanisms are the SMTP authentication mechanisms to try first. The connection is encrypted, and any password
+// backend can verify a plain password. Servers also offer mechanisms that don't work with their accounts, such as NTLM
+// in Exchange and CRAM-MD5 in Postfix.
 var passwordWays = []mail.SMTPAuthType{mail.SMTPAuthPlain, mail.SMTPAuthLogin, mail.SMTPAuthSCRAMSHA256, mail.SMTPAuthSCRAMSHA1, mail.SMTPAuthCramMD5}
 
-// sendMail gives each address a mail of its own, so that one that is refused keeps nobody else from his.
+// sendMail sends a separate mail to each address, so that a refused one does not affect the others.
 func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 	r.From = asDialled(r.From)
 	letters := make([]*mail.Msg, len(r.To))
@@ -41,11 +42,11 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 		return err
 	}
 	m := &missed{}
-	var server *smtp.Client // nil: there is no connection, or none that is of use
-	fresh := true           // it has had no mail yet, taken or not
+	var server *smtp.Client // nil without a usable connection
+	fresh := true           // no mail was attempted on this connection yet
 	defer func() {
 		if server != nil {
-			_ = server.Quit() // whatever the server says when it is left
+			_ = server.Quit() // the reply does not matter
 		}
 	}()
 	var problems []string
@@ -64,18 +65,18 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 		err = c.SendWithSMTPClient(server, letter)
 		if letter.IsDelivered() {
 			m.reached, fresh = true, false
-			if err != nil { // it does not go on to the next mail
+			if err != nil { // the connection is unusable for the next mail
 				server = hangUp(server)
 			}
 			continue
 		}
-		code := 0 // it has hung, or cut the connection
+		code := 0 // 0: the server hung or disconnected
 		if refusal, ok := errors.AsType[*mail.SendError](err); ok {
 			code = refusal.ErrorCode()
 		}
 		if code == 0 || code == closing {
 			server = hangUp(server)
-			if !fresh && !isTimeout(err) && ctx.Err() == nil { // many servers hear of some mails over a connection, and end it
+			if !fresh && !isTimeout(err) && ctx.Err() == nil { // many servers limit the mails per connection
 				i--
 				continue
 			}
@@ -83,7 +84,7 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 		}
 		fresh = false
 		text := err.Error()
-		if code != 0 { // the library says before it at which command, and after it who was meant
+		if code != 0 { // strip the command and the recipients, which the library adds
 			_, text, _ = strings.Cut(text, ": ")
 			text, _, _ = strings.Cut(text, ", affected ")
 		}
@@ -103,23 +104,23 @@ func sendMail(ctx context.Context, r alert.Receiver, l Letter) error {
 	return m
 }
 
-// closing is the answer of a server that ends the connection (RFC 5321, 4.2.3).
+// smtpClosing is the reply of a server that closes the connection (RFC 5321, 4.2.3).
 const closing = 421
 
-// needsUnicode reports that an address of a mail has other characters than ASCII before its domain.
+// needsUnicode reports whether an address of the mail has a non-ASCII local part.
 func needsUnicode(m *mail.Msg) bool {
 	from, _ := m.GetSender(false)
 	to, _ := m.GetRecipients()
 	return slices.ContainsFunc(append(to, from), func(a string) bool { return ascii(a) != a })
 }
 
-// hangUp leaves a server that does not answer.
+// disconnect closes the connection without QUIT, and returns nil.
 func hangUp(server *smtp.Client) *smtp.Client {
 	_ = server.Close()
 	return nil
 }
 
-// asDialled is an address with its domain as every mail server knows it: "münchen.example" is "xn--mnchen-3ya.example" there.
+// punycodeDomain converts an address's domain to ASCII: "münchen.example" becomes "xn--mnchen-3ya.example".
 func asDialled(address string) string {
 	at := strings.LastIndexByte(address, '@')
 	if domain, err := idna.Lookup.ToASCII(address[at+1:]); err == nil {
@@ -128,7 +129,7 @@ func asDialled(address string) string {
 	return address
 }
 
-// mailClient prepares the way of some mails to a mail server.
+// mailClient returns a client configured to send the given mails.
 func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*mail.Client, error) {
 	host, port, err := net.SplitHostPort(r.Server)
 	if err != nil {
@@ -145,7 +146,7 @@ func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*ma
 		}),
 	}
 	if !slices.ContainsFunc(letters, needsUnicode) {
-		// Whoever asks for SMTPUTF8 without need gets the mail back where a server on its way has none.
+		// Requesting SMTPUTF8 needlessly bounces the mail at any relay that lacks it.
 		options = append(options, mail.WithoutSMTPUTF8())
 	}
 	switch r.Security {
@@ -172,8 +173,8 @@ func mailClient(ctx context.Context, r alert.Receiver, letters []*mail.Msg) (*ma
 	return c, nil
 }
 
-// connect reaches a mail server. The connection ends with the whole delivery: the library has a time for each step, and a server that hangs
-// would take it for each address.
+// connect dials a mail server. The connection is closed when whole is done: the library's timeout is per step, so a
+// hung server would use it up for each address.
 func connect(dial, whole context.Context, network, address string, r alert.Receiver, host string) (net.Conn, error) {
 	dial, cancel := context.WithTimeout(dial, timeout)
 	defer cancel()
@@ -200,13 +201,13 @@ func write(r alert.Receiver, l Letter, to string) (*mail.Msg, error) {
 	}
 	m.Subject(subject(l))
 	m.SetDateWithValue(l.At)
-	// No answer from somebody's holidays, and no notice that it was read.
+	// Suppress out-of-office replies and read receipts.
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetGenHeader("X-Auto-Response-Suppress", "All")
 	_, domain, _ := strings.Cut(r.From, "@")
 	m.SetMessageIDWithValue(fmt.Sprintf("%d.%s.%s@%s", l.At.UnixNano(), l.From, r.Name, domain))
 	if first := firstOf(l); first.ID != "" {
-		// Mail programs show together what belongs to an alarm.
+		// Lets mail clients thread the messages of an alarm.
 		m.SetGenHeader(mail.HeaderReferences, fmt.Sprintf("<%s.%s@%s>", textfmt.Shell(first.ID), l.Cluster, domain))
 	}
 	if urgent(l.New) {
@@ -225,8 +226,8 @@ func firstOf(l Letter) alarms.Alarm {
 	return alarms.Alarm{}
 }
 
-// greeting is how this machine calls itself: by its full name, or by its address, as RFC 5321 has it. Many servers refuse a name without
-// a domain.
+// heloName returns this machine's fully qualified name, or else its address literal (RFC 5321). Many servers refuse a
+// name without a domain.
 func greeting(server string) string {
 	if name, err := os.Hostname(); err == nil && strings.Contains(strings.Trim(name, "."), ".") && !strings.HasPrefix(name, "localhost") {
 		return name

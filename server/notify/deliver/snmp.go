@@ -25,7 +25,7 @@ const (
 	oidUpTime        = ".1.3.6.1.2.1.1.3.0"
 )
 
-// notifications are numbered by what has happened.
+// notifications maps event types to notification numbers.
 var notifications = map[string]int{"raised": 1, "cleared": 2, "open": 3, "test": 4}
 
 const (
@@ -34,18 +34,19 @@ const (
 	snmpTimeout = 3 * time.Second
 )
 
-// clockOrigin is when the clock of the cluster's SNMP engine has begun: 2025-01-01. All members count from there, so that a manager sees one
-// engine whoever sends.
+// clockOrigin is the start of the cluster's SNMP engine clock: 2025-01-01. All members count from it, so that a manager
+// sees one engine whichever member sends.
 const clockOrigin = 1735689600
 
-// engineID is the cluster's as an SNMP engine, in the form of RFC 3411 for enterprises: number, octets, our own 8.
+// engineID returns the cluster's SNMP engine ID in the enterprise format of RFC 3411: enterprise number, format
+// "octets", and 8 bytes derived from the cluster ID.
 func engineID(cluster string) string {
 	n, _ := strconv.Atoi(enterprise)
 	sum := sha256.Sum256([]byte(cluster))
 	return string(append([]byte{0x80 | byte(n>>24), byte(n >> 16), byte(n >> 8), byte(n), 5}, sum[:8]...))
 }
 
-// EngineID is what an SNMP manager has to be told to take traps that nobody confirms, in hexadecimal digits.
+// EngineID returns the hexadecimal engine ID that an SNMP manager needs to accept unconfirmed traps.
 func EngineID(cluster string) string { return fmt.Sprintf("%x", engineID(cluster)) }
 
 func sendSNMP(ctx context.Context, r alert.Receiver, l Letter) error {
@@ -91,7 +92,7 @@ func sendSNMP(ctx context.Context, r alert.Receiver, l Letter) error {
 	return nil
 }
 
-// snmpAdvice says what to do about what managers refuse.
+// snmpAdvice adds the likely cause to a manager's rejection.
 func snmpAdvice(err error) error {
 	switch {
 	case errors.Is(err, gosnmp.ErrUnknownUsername):
@@ -106,7 +107,7 @@ func snmpAdvice(err error) error {
 	return err
 }
 
-// variables are the objects of a notification, in the order of the MIB.
+// variables returns the objects of a notification, in the order of the MIB.
 func variables(e event, l Letter, upTime uint32) []gosnmp.SnmpPDU {
 	severity := 2
 	if e.Severity == alarms.Act {

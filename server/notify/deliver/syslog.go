@@ -29,18 +29,18 @@ const (
 )
 
 const (
-	datagramMax = 2048 // bytes: what a receiver should take, by RFC 5424
+	datagramMax = 2048 // bytes that a receiver should accept (RFC 5424)
 	lineMax     = 8192
 	closeWait   = 2 * time.Second
 )
 
-// event is one alarm's news, as programs get it.
+// event is one alarm's change, for automated receivers.
 type event struct {
 	alarms.Alarm
 	what string // "raised", "cleared", "open" or "test"
 }
 
-// events are the letter for programs, one for each alarm.
+// events splits a letter into one event per alarm.
 func events(l Letter) (all []event) {
 	if l.Test {
 		all = append(all, event{alarms.Alarm{ID: "test", Code: "test", Severity: alarms.Careful, Text: "This is a test. Nothing has happened."}, "test"})
@@ -57,7 +57,7 @@ func events(l Letter) (all []event) {
 	return all
 }
 
-// syslogLine is an event by RFC 5424.
+// syslogLine formats an event as an RFC 5424 line.
 func syslogLine(e event, l Letter, most int) string {
 	severity := sevWarning
 	switch {
@@ -77,7 +77,7 @@ func syslogLine(e event, l Letter, most int) string {
 			b.WriteString(eventformat.Parameter(p[0], textfmt.Short(p[1], textMax/4)))
 		}
 	}
-	b.WriteString("] \xef\xbb\xbf") // the mark by which the message is known to be UTF-8
+	b.WriteString("] \xef\xbb\xbf") // the BOM marks the message as UTF-8
 	text := map[string]string{"cleared": "Cleared: ", "open": "Still open: "}[e.what] + e.Text
 	if e.Remedy != "" && e.what != "cleared" {
 		text += " Action: " + e.Remedy
@@ -85,7 +85,7 @@ func syslogLine(e event, l Letter, most int) string {
 	return b.String() + textfmt.Short(text, max(most-b.Len(), 3))
 }
 
-// token is a word of a syslog header.
+// token converts s to a syslog header field.
 func token(s string) string {
 	if s = strings.ReplaceAll(ascii(s), " ", "?"); s != "" {
 		return s
@@ -93,11 +93,11 @@ func token(s string) string {
 	return "-"
 }
 
-// errUnknown is wrapped where a server has asked who comes, nobody has said so, and it went no further. The server's own words may get lost: it says
-// them after the handshake of TLS 1.3, and hangs up.
+// errNoClientCert is added to an error if the server requested a client certificate and none was sent. The server's own
+// alert may be lost: in TLS 1.3 it comes after the handshake, just before the disconnect.
 var errUnknown = errors.New("it requested a client certificate, and none is configured")
 
-// withSyslog connects to a syslog server, for as long as talk takes.
+// withSyslog calls talk with a connection to the syslog server.
 func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error) (err error) {
 	network := "tcp"
 	if r.Security == alert.UDP {
@@ -112,7 +112,7 @@ func withSyslog(ctx context.Context, r alert.Receiver, talk func(net.Conn) error
 	defer c.Close()
 	raw := c
 	defer context.AfterFunc(ctx, func() {
-		if errors.Is(ctx.Err(), context.Canceled) { // a daemon that ends waits for no server
+		if errors.Is(ctx.Err(), context.Canceled) { // don't delay the daemon's shutdown
 			raw.Close()
 		}
 	})()
@@ -166,7 +166,8 @@ func sendSyslog(ctx context.Context, r alert.Receiver, l Letter) error {
 	})
 }
 
-// leave ends a connection and waits until the server does so, too. Syslog has no other sign that something has arrived.
+// closeAndWait half-closes the connection and waits for the server to close it. Syslog has no other confirmation of
+// delivery.
 func leave(c net.Conn, server string) error {
 	if w, ok := c.(interface{ CloseWrite() error }); ok {
 		if err := w.CloseWrite(); err != nil {

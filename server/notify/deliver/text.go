@@ -14,11 +14,11 @@ import (
 
 const (
 	subjectMax = 140 // bytes
-	fullMax    = 25  // alarms with all that is known of them; of more there is a number
+	fullMax    = 25  // alarms shown in full; the rest are counted
 	textMax    = 500 // bytes of one text of an alarm
 )
 
-// subject is the letter in a line.
+// subject returns a one-line summary of the letter.
 func subject(l Letter) string {
 	word, first, others := "", alarms.Alarm{}, len(l.New)+len(l.Over)+l.OverToo
 	switch {
@@ -48,21 +48,23 @@ func subject(l Letter) string {
 	return product + word + textfmt.Short(first.Text, subjectMax-len(product+word+more)) + more
 }
 
-// urgent reports that one of some alarms wants somebody now. The first is their cause, which may be able to wait by itself.
+// urgent reports whether any alarm is critical. The first one is their cause, and may itself be only a warning.
 func urgent(all []alarms.Alarm) bool {
 	return slices.ContainsFunc(all, func(a alarms.Alarm) bool { return a.Severity == alarms.Act })
 }
 
-// detail is how much a text says of the alarms of each list.
+// detail is the level of detail for each list of alarms.
 type detail struct {
-	full  int // of so many all that is known
-	brief int // of so many further ones a line; of the rest there is a number
+	full  int // alarms shown in full
+	brief int // further alarms shown as one line; the rest are counted
 }
 
-// details are tried one after the other where a text has a limit: what the first alarms want is worth more than a line for each.
+// details are tried in order until the text fits its limit. Full detail for the first alarms is worth more than a line
+// for each.
 var details = []detail{{fullMax, 0}, {10, 15}, {5, 20}, {3, 20}, {2, 15}, {1, 15}, {1, 8}, {1, 3}, {0, 8}, {0, 3}, {0, 1}, {0, 0}}
 
-// body is the letter for people: what has happened to whom, since when, what to do, and where to look. It has at most so many bytes; 0: any number.
+// body returns the letter as text for people: what happened to what, since when, the remedy, and links. It has at most
+// limit bytes; 0 means no limit.
 func body(r alert.Receiver, l Letter, most int) (text string) {
 	if len(l.Heads) > 0 {
 		return headsText(l)
@@ -77,7 +79,7 @@ func body(r alert.Receiver, l Letter, most int) (text string) {
 
 func compose(r alert.Receiver, l Letter, d detail) string {
 	var b strings.Builder
-	s, _ := r.Schedule() // it was checked; otherwise the times are in UTC
+	s, _ := r.Schedule() // validated earlier; otherwise times are in UTC
 	if l.Test {
 		fmt.Fprintf(&b, "This is a test: %s reaches the receiver %s. Nothing has happened.\n", l.From, r.Name)
 	}
@@ -175,7 +177,7 @@ func fullText(a alarms.Alarm) string {
 	return textfmt.Short(a.Text, textMax)
 }
 
-// page is where the alarm is seen in a browser.
+// alarmURL returns the alarm's page in the web console.
 func page(a alarms.Alarm, l Letter) string {
 	switch {
 	case len(l.Pages) == 0:
@@ -190,7 +192,7 @@ func page(a alarms.Alarm, l Letter) string {
 	return l.Pages[0] + "/"
 }
 
-// span is a time for people.
+// ago formats an elapsed time.
 func span(d time.Duration) string {
 	switch {
 	case d < time.Minute:

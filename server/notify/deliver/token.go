@@ -16,13 +16,14 @@ import (
 	"github.com/pollux-ha/pollux/cluster/pki"
 )
 
-// fetchToken gets what a mail server takes in place of a password. It is good for about an hour, and used for one delivery.
+// fetchToken gets an OAuth 2 access token for the mail server. It is valid for about an hour, and used for one
+// delivery.
 func fetchToken(ctx context.Context, r alert.Receiver) (string, error) {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
 		roots = x509.NewCertPool()
 	}
-	roots.AppendCertsFromPEM([]byte(r.CA)) // the mail server may have one of the site, and the giver of tokens one of the world
+	roots.AppendCertsFromPEM([]byte(r.CA)) // the mail server may use a private CA, and the token endpoint a public one
 	c := &http.Client{
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: pki.Outside(roots, ""), DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -22,30 +22,29 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Document is what a webhook gets in the format "json", and what a template is made from.
+// Document is the body of a webhook in the format "json", and the data for templates.
 type Document struct {
-	Version  int       `json:"version"` // of this form: 1. Keys may be added to it
-	Event    string    `json:"event"`   // "new", "over", "reminder" or "test"; "new" if some are over, too
+	Version  int       `json:"version"` // of this format: 1. Keys may be added
+	Event    string    `json:"event"`   // "new", "over", "reminder" or "test"; "new" takes precedence
 	Receiver string    `json:"receiver"`
 	Cluster  string    `json:"cluster"`
-	Member   string    `json:"member"` // that sends it
+	Member   string    `json:"member"` // the sender
 	At       time.Time `json:"at"`
-	Subject  string    `json:"subject"` // the whole in one line
-	Text     string    `json:"text"`    // the whole for people, in lines
+	Subject  string    `json:"subject"` // one-line summary
+	Text     string    `json:"text"`    // the full text for people
 	New      []Item    `json:"new"`
 	Over     []Item    `json:"over"`
 	Still    []Item    `json:"still"`
-	// OverToo is how many more are over of which nobody knows any more what they were.
+	// OverToo counts further cleared alarms whose text is no longer known.
 	OverToo int `json:"over_too,omitempty"`
 }
 
-// Item is an alarm with its page.
+// Item is an alarm with a link to its page.
 type Item struct {
 	alarms.Alarm
 	Link string `json:"link,omitempty"`
 }
 
-// newDocument makes the document of a letter.
 func newDocument(r alert.Receiver, l Letter) Document {
 	items := func(all []alarms.Alarm) []Item {
 		out := make([]Item, len(all))
@@ -81,7 +80,7 @@ const (
 	answerMax   = 64 << 10
 )
 
-// payload is what a webhook gets, and its type.
+// payload returns a webhook's body and content type.
 func payload(r alert.Receiver, l Letter) (b []byte, contentType string, err error) {
 	if r.ForPeople() {
 		l = inert(l, r.Format)
@@ -116,10 +115,11 @@ func payload(r alert.Receiver, l Letter) (b []byte, contentType string, err erro
 
 const plainText = "text/plain; charset=utf-8"
 
-// form is what HTML forms send: names and values, with everything else than letters, digits and a few signs escaped.
+// form matches a URL-encoded form.
 var form = regexp.MustCompile(`^[\w.*%+~-]+=[\w.*%+~-]*(&[\w.*%+~-]+=[\w.*%+~-]*)*$`)
 
-// typeOf tells what a template has made. Gateways refuse the right text of the wrong type.
+// detectContentType returns the content type of a rendered template. Gateways refuse a correct body with the wrong
+// type.
 func typeOf(b []byte) string {
 	b = bytes.TrimSpace(b)
 	switch {
@@ -133,7 +133,7 @@ func typeOf(b []byte) string {
 	return plainText
 }
 
-// escapeSlack keeps texts from calling people or making links.
+// escapeSlack prevents mentions and links.
 var escapeSlack = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 func fillTemplate(text string, d Document) ([]byte, error) {
@@ -153,16 +153,16 @@ func fillTemplate(text string, d Document) ([]byte, error) {
 	return w.Bytes(), err
 }
 
-// short is a text in at most so many bytes.
+// short truncates text to at most limit bytes.
 func short(most int, text string) string {
-	const more = "..." // an SMS with any sign beyond the usual ones has room for half as much
+	const more = "..." // a character outside the GSM alphabet halves the capacity of an SMS
 	if len(text) <= most {
 		return text
 	}
 	return string(textfmt.WholeRunes([]byte(text[:max(0, most-len(more))]))) + more
 }
 
-// CheckTemplate says why a template can't be filled in.
+// CheckTemplate returns an error if the receiver's template can't be rendered.
 func CheckTemplate(r alert.Receiver) error {
 	if r.Format != alert.Template {
 		return nil
@@ -201,7 +201,7 @@ func callWebhook(ctx context.Context, r alert.Receiver, l Letter) error {
 	})
 }
 
-// beat tells a monitoring system that somebody watches.
+// sendHeartbeat shows a monitoring system that alerting works.
 func beat(ctx context.Context, r alert.Receiver) error {
 	return ask(ctx, r, http.MethodGet, nil, func(http.Header) {})
 }
@@ -246,17 +246,18 @@ func ask(ctx context.Context, r alert.Receiver, method string, b []byte, headers
 	}
 }
 
-// pauseMost is how long a delivery waits where the other side asks for patience; who wants more is asked again with the next attempt.
+// maxRetryAfter is the longest Retry-After that a delivery waits for. A longer one is left to the next attempt.
 const pauseMost = 10 * time.Second
 
-// retryAfter is for how long the other side wants to be left alone (RFC 9110, 10.2.3), if that is short. Chats limit how often one may write.
+// retryAfter returns the delay that the server requests (RFC 9110, 10.2.3), and whether it is short enough to wait for.
+// Chat services limit the message rate.
 func retryAfter(a *http.Response, now time.Time) (time.Duration, bool) {
 	text := a.Header.Get("Retry-After")
 	if text == "" || a.StatusCode != http.StatusTooManyRequests && a.StatusCode != http.StatusServiceUnavailable {
 		return 0, false
 	}
 	pause := pauseMost + 1
-	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds <= pauseMost.Seconds() { // Discord has parts of seconds
+	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds <= pauseMost.Seconds() { // Discord sends fractions
 		pause = time.Duration(seconds * float64(time.Second))
 	} else if at, err := http.ParseTime(text); err == nil {
 		pause = at.Sub(now)
@@ -264,10 +265,10 @@ func retryAfter(a *http.Response, now time.Time) (time.Duration, bool) {
 	return max(pause, pauseLeast), pause <= pauseMost
 }
 
-// pauseLeast keeps who asks for no pause at all from being asked without end.
+// minRetryAfter prevents a busy loop if the server requests no delay.
 const pauseLeast = 500 * time.Millisecond
 
-// judge says what an answer means.
+// checkResponse returns an error unless the response means success.
 func judge(host string, a *http.Response, said []byte) error {
 	words := textfmt.Short(strings.TrimSpace(string(said)), answerShown)
 	var verdict struct {
@@ -276,7 +277,7 @@ func judge(host string, a *http.Response, said []byte) error {
 	}
 	switch {
 	case a.StatusCode < 300:
-		// Slack's API and Rocket.Chat say so in the answer that they have not taken it.
+		// Slack's API and Rocket.Chat report a rejection in the body.
 		if json.Unmarshal(said, &verdict) == nil && (verdict.OK != nil && !*verdict.OK || verdict.Success != nil && !*verdict.Success) {
 			return fmt.Errorf("%s rejected it: %s", host, words)
 		}
@@ -291,7 +292,7 @@ func judge(host string, a *http.Response, said []byte) error {
 	return fmt.Errorf("%s returned %s: %s", host, a.Status, words)
 }
 
-// ascii is a text for a header.
+// ascii replaces everything but printable ASCII with "?", for use in a header.
 func ascii(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {

@@ -5,7 +5,7 @@ import (
 	"encoding/xml"
 )
 
-// dicomBytes is the size beyond which a message does without the event's line: common collectors take 8 KiB.
+// maxDICOMBytes is the size above which a message omits the event's log line. Common collectors accept 8 KiB.
 const dicomBytes = 7500
 
 // The parts of an audit message, in the order of its schema.
@@ -73,7 +73,7 @@ func pair(kind string, value []byte) valuePair {
 	return valuePair{kind, base64.StdEncoding.EncodeToString(value)}
 }
 
-// DICOM is the event as an audit message.
+// DICOM formats the event as a DICOM audit message.
 func DICOM(e Event) []byte {
 	b := e.dicom(true)
 	if len(b) > dicomBytes {
@@ -114,11 +114,11 @@ func (e *Event) dicom(withLine bool) []byte {
 		m.Objects = append(m.Objects, object{ID: guest, Type: systemObject, IDType: code{"guest", "guest", true}.dicom(), Name: guest})
 	}
 	m.Objects = append(m.Objects, record)
-	if is == securityAlert { // each of its objects says what the alert is about
+	if is == securityAlert { // each object must carry the alert's description
 		for i := range m.Objects {
 			m.Objects[i].Details = append(m.Objects[i].Details, pair("Alert Description", []byte(name(m.Event.Description))))
 		}
 	}
-	b, _ := xml.Marshal(m) // of texts
+	b, _ := xml.Marshal(m) // can't fail: only plain values
 	return append([]byte(`<?xml version="1.0" encoding="UTF-8"?>`), b...)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/audit"
 )
 
-// Systems of codes.
+// Code systems.
 const (
 	terminology  = "http://terminology.hl7.org/CodeSystem/"
 	dicomCodes   = "http://dicom.nema.org/resources/ontology/DCM"
@@ -43,7 +43,8 @@ type (
 	concept struct {
 		Coding []coding `json:"coding"`
 	}
-	// reference has no address: nothing here is a resource of the collector's, which would refuse one that it can't find.
+	// reference has no URL: nothing here is a resource of the collector, which would refuse a reference that it can't
+	// resolve.
 	reference struct {
 		Identifier identifier `json:"identifier"`
 		Display    string     `json:"display,omitempty"`
@@ -92,7 +93,7 @@ func named(kind, value string) reference {
 	return reference{identifier{"urn:pollux:" + kind, value}, value}
 }
 
-// pattern is one of BALP's, for a request that has succeeded: what it calls the action, and the three who take part.
+// pattern is a BALP pattern for a successful request: its action, and the types of its three agents.
 type pattern struct {
 	profile, action      string
 	client, server, user coding
@@ -109,7 +110,8 @@ var (
 	deletes = pattern{"Delete", "D", application.fhir(), custodian, author}
 )
 
-// pattern finds the one that fits. BALP has none for what fails, for what nobody has asked for, and for a client without an address.
+// pattern returns the matching BALP pattern. There is none for failures, for events without a requestor, and for
+// clients without an address.
 func (e *Event) pattern() (pattern, bool) {
 	is, _ := e.meaning()
 	verb, _, _ := strings.Cut(strings.ReplaceAll(e.text("what"), "-", " "), " ")
@@ -128,7 +130,7 @@ func (e *Event) pattern() (pattern, bool) {
 	return pattern{}, false
 }
 
-// FHIR is the event as an AuditEvent of release 4, in JSON.
+// FHIR formats the event as a FHIR R4 AuditEvent in JSON.
 func FHIR(e Event) []byte {
 	is, particular := e.meaning()
 	member := named("member", e.member())
@@ -162,11 +164,12 @@ func FHIR(e Event) []byte {
 		}
 	}
 	r.Entity = e.entities(fits)
-	b, _ := json.Marshal(r) // of texts
+	b, _ := json.Marshal(r) // can't fail: only plain values
 	return b
 }
 
-// entities are what the event is about, the order that it belongs to, and its own line. A pattern wants exactly one system object.
+// entities returns the event's subject, its operation, and its log line. A BALP pattern requires exactly one system
+// object.
 func (e *Event) entities(inPattern bool) (all []entity) {
 	about := entity{Type: coding{terminology + "audit-entity-type", systemObject, "System Object"}, Role: coding{terminology + "object-role", domainResource, "Domain Resource"}}
 	switch {

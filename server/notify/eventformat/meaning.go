@@ -1,8 +1,8 @@
-// Package eventformat writes an event of the log as collectors want it: for syslog (RFC 5424), as a DICOM audit message (PS3.15 A.5, which IHE ATNA uses), and as
-// a FHIR R4 AuditEvent, by the patterns of IHE BALP where one fits.
+// Package eventformat formats log events for collectors: as syslog (RFC 5424), as a DICOM audit message (PS3.15 A.5,
+// which IHE ATNA uses), and as a FHIR R4 AuditEvent, following an IHE BALP pattern where one applies.
 //
-// Invariants. Each form names the member, the number and the hash of the event's line, so that a collector can see gaps and repetitions. Whatever an
-// event holds stays a value. No form claims a profile that it does not meet.
+// Each format includes the member and the event's number and hash, so that a collector can detect gaps and duplicates.
+// Event content can't escape its field. No output claims a profile that it does not meet.
 package eventformat
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Event is an event with what the forms need beside it.
+// Event is an event with the context that the formats need.
 type Event struct {
 	audit.Event
 	Line    []byte // as it is in the log, without its newline
@@ -31,7 +31,7 @@ const (
 	sentenceBytes = 1000
 )
 
-// name is a text of the event as a value of a form, none of which may be empty, or begin or end with a space.
+// name normalizes text for use as a value. The formats forbid empty values and leading or trailing spaces.
 func name(s string) string { return strings.Join(strings.Fields(textfmt.Short(s, nameBytes)), " ") }
 
 func (e *Event) text(key string) string {
@@ -43,7 +43,7 @@ func (e *Event) sentence() string { return textfmt.Short(eventtext.Sentence(e.Ev
 
 func (e *Event) member() string { return cmp.Or(name(e.Host), "unknown") }
 
-// log names the log that has the event.
+// log returns the URN of the event's log.
 func (e *Event) log() string {
 	return "urn:pollux:" + token(e.Cluster, nameBytes) + ":" + token(e.Host, nameBytes)
 }
@@ -51,7 +51,7 @@ func (e *Event) log() string {
 // idHashDigits is how much of the line's hash an identifier has.
 const idHashDigits = 16
 
-// id names the event. It includes the hash, because a restored or reinstalled member uses its numbers again.
+// id returns the event's URN. It includes the hash, because a restored or reinstalled member reuses sequence numbers.
 func (e *Event) id() string {
 	return "urn:pollux:" + token(e.Cluster, nameBytes) + ":" + token(e.Hash, idHashDigits) + ":" + token(e.Host, nameBytes) + ":" + strconv.FormatUint(e.Seq, 10)
 }
@@ -61,7 +61,7 @@ func (e *Event) isSeal(whats ...string) bool {
 	return e.Kind == audit.LogSeal && slices.Contains(whats, e.text("what"))
 }
 
-// person is who has asked for what the event tells; "": Pollux did it by itself.
+// person returns the user who caused the event, or "" if Pollux acted by itself.
 func (e *Event) person() string {
 	if e.Actor == "daemon" || e.Actor == "dataplane" {
 		return ""
@@ -69,17 +69,17 @@ func (e *Event) person() string {
 	return name(strings.TrimPrefix(e.Actor, "user:"))
 }
 
-// How DICOM and FHIR say what kind of address one is.
+// Address type codes, in DICOM and FHIR alike.
 const (
 	machineName = "1"
 	ipAddress   = "2"
 )
 
-// from is where the person has asked from, and what kind of address that is; "": it is not known.
+// from returns the user's address and its type code, or "" if unknown.
 func (e *Event) from() (address, kind string) {
 	address = e.text("address")
 	if address == "" && (e.Kind == audit.Access || e.text("what") == "log in") {
-		address = e.text("from") // which is a host or a file in other events
+		address = e.text("from") // in other events "from" is a host or a file
 	}
 	if at, err := netip.ParseAddrPort(address); err == nil {
 		address = at.Addr().String()
@@ -97,7 +97,7 @@ func (e *Event) from() (address, kind string) {
 
 // Outcomes, in DICOM and FHIR alike.
 const (
-	success        = "0" // also where it is not known
+	success        = "0" // also if unknown
 	minorFailure   = "4"
 	seriousFailure = "8"
 )
@@ -141,7 +141,8 @@ var (
 	source      = dcm("110153", "Source Role ID")
 )
 
-// meaning says what the event is, by DICOM's codes where one fits, and what it is in particular. The last of those is always its own kind.
+// classify returns the event's type, as a DICOM code if one fits, and its subtypes. The last subtype is always the
+// event's own kind.
 func (e *Event) meaning() (is code, particular []code) {
 	kind := token(string(e.Kind), nameBytes)
 	own, what := code{kind, kind, true}, e.text("what")
@@ -171,7 +172,7 @@ func (e *Event) meaning() (is code, particular []code) {
 	return own, []code{own}
 }
 
-// token is a word of printable ASCII, as the header of syslog and a URI want it.
+// token converts s to at most limit bytes of printable ASCII without spaces, for syslog headers and URIs.
 func token(s string, most int) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {

@@ -17,17 +17,17 @@ const (
 	sevNotice        = 5
 )
 
-// moment has the six digits that RFC 5424 allows at most.
+// timeLayout has six fractional digits, the most that RFC 5424 allows.
 const moment = "2006-01-02T15:04:05.000000Z"
 
 var escapeParameter = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `]`, `\]`)
 
-// Parameter is one of structured data, with the space before it.
+// Parameter formats a structured data parameter, with a leading space.
 func Parameter(name, value string) string {
 	return " " + name + `="` + escapeParameter.Replace(value) + `"`
 }
 
-// header is that of a message up to its structured data. Its time is the event's, however late it is sent.
+// header returns a message's header, up to its structured data. The timestamp is the event's, however late it is sent.
 func (e *Event) header(facility int, id string) string {
 	severity := sevNotice
 	if e.outcome() != success {
@@ -36,8 +36,8 @@ func (e *Event) header(facility int, id string) string {
 	return fmt.Sprintf("<%d>1 %s %s pollux - %s ", 8*facility+severity, e.Time.UTC().Format(moment), token(e.Host, 255), token(id, 32))
 }
 
-// Syslog is a message whose text is the event's line, byte for byte, so that a collector can check the chain of hashes. No mark of UTF-8 stands before
-// it, because parsers of JSON refuse that.
+// Syslog returns a message whose text is the event's log line, byte for byte, so that a collector can verify the hash
+// chain. It has no BOM, because JSON parsers reject one.
 func Syslog(e Event) []byte {
 	m := e.header(facilityAudit, string(e.Kind)) + "[event@" + Enterprise
 	for _, p := range [][2]string{{"cluster", name(e.Cluster)}, {"seq", strconv.FormatUint(e.Seq, 10)}, {"guest", name(e.Guest)}, {"actor", name(e.Actor)}, {"text", e.sentence()}} {
@@ -48,7 +48,7 @@ func Syslog(e Event) []byte {
 	return append([]byte(m+"] "), e.Line...)
 }
 
-// ATNA is a DICOM audit message for syslog, as IHE's transaction ITI-20 wants it.
+// ATNA returns a DICOM audit message in syslog format, as IHE transaction ITI-20 requires.
 func ATNA(e Event) []byte {
 	return append([]byte(e.header(facilitySecurity, "IHE+RFC-3881")+"- \xef\xbb\xbf"), DICOM(e)...)
 }

@@ -7,16 +7,16 @@ const (
 	paramMax  = 9999
 )
 
-// parser is where in a control sequence the text is (ECMA-48, and what a VT220 and xterm add).
+// parser is the state of the control sequence parser (ECMA-48, with VT220 and xterm extensions).
 type parser struct {
 	state  func(*Screen, rune)
 	params [paramsMax]int
 	count  int
-	mark   rune // a private mark, as "?"
+	mark   rune // private marker, such as "?"
 	middle rune // an intermediate byte; 0: none
 }
 
-// Write shows text. It may end anywhere in a control sequence, but in no character.
+// Write processes terminal output. text may end within a control sequence, but not within a character.
 func (s *Screen) Write(text string) {
 	for _, r := range text {
 		if r != 0x1b && r != 'c' {
@@ -60,18 +60,18 @@ func (s *Screen) control(r rune) {
 	}
 }
 
-// move2 moves the cursor without a look at the lines that scroll.
+// moveAbsolute moves the cursor, ignoring the scroll region.
 func (s *Screen) move2(row, col int) {
 	s.at.row, s.at.col, s.at.wraps = min(max(row, 0), s.rows-1), min(max(col, 0), s.cols-1), false
 }
 
-// escape is behind ESC.
+// escape handles the character after ESC.
 func (s *Screen) escape(r rune) {
 	s.parser.state = nil
 	switch r {
 	case '[':
 		s.parser.state = (*Screen).sequence
-	case ']', 'P', '_', '^', 'X': // a title and other texts, which nobody sees
+	case ']', 'P', '_', '^', 'X': // titles and other control strings are ignored
 		s.parser.state = func(s *Screen, r rune) {
 			if r == '\a' { // or ESC \
 				s.parser.state = nil
@@ -106,7 +106,7 @@ func (s *Screen) escape(r rune) {
 
 func (s *Screen) which() int { return b2i(&s.now[0] == &s.alt[0]) }
 
-// sequence is behind ESC [.
+// csi handles the characters after ESC [.
 func (s *Screen) sequence(r rune) {
 	p := &s.parser
 	switch {
@@ -134,7 +134,7 @@ func (s *Screen) sequence(r rune) {
 	}
 }
 
-// do carries a control sequence out.
+// dispatchCSI executes a control sequence.
 func (s *Screen) do(final rune) {
 	p := &s.parser
 	switch {
@@ -150,7 +150,7 @@ func (s *Screen) do(final rune) {
 	case p.mark != 0:
 		return
 	}
-	n := max(p.params[0], 1) // how often, and the first of two places
+	n := max(p.params[0], 1) // the repeat count, or the first coordinate
 	at, line := &s.at, s.now[s.at.row]
 	switch final {
 	case 'A', 'B', 'e':
@@ -242,7 +242,7 @@ func (s *Screen) do(final rune) {
 	}
 }
 
-// shift2 takes lines out for good: they have not left at the top.
+// deleteLines deletes lines without adding them to the scrollback.
 func (s *Screen) shift2(from, n int) {
 	gone := len(s.gone)
 	s.shift(from, n)
@@ -289,7 +289,7 @@ func (s *Screen) mode(n int, on bool) {
 	}
 }
 
-// answerMax is how much the terminal answers until somebody takes it, in bytes: a program may ask without end.
+// maxReplyBytes limits the unread replies, because a guest may send queries without end.
 const answerMax = 256
 
 func (s *Screen) answer(text string) {

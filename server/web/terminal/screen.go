@@ -1,8 +1,8 @@
-// Package terminal is the screen of a terminal, as far as programs on a Linux console use one: text, colours, the cursor, and a second screen for
-// programs that fill it. It does no I/O.
+// Package terminal emulates as much of a terminal as programs on a Linux console use: text, colours, the cursor, and
+// the alternate screen. It does no I/O.
 //
-// What is written to it comes from a guest, which nobody trusts. It costs at most the memory of the screen and of the lines that wait to be taken,
-// and it comes out as text with a style, never as markup.
+// Its input comes from an untrusted guest. Memory use is bounded by the screen and the unread scrollback, and the
+// output is styled text, never markup.
 package terminal
 
 import (
@@ -10,46 +10,46 @@ import (
 	"unicode"
 )
 
-// waiting is how many lines that have left the screen wait to be taken. Of more, the newest remain.
+// maxScrollback is how many scrolled-off lines are kept until they are read. The oldest are dropped.
 const waiting = 2000
 
-// cell is one place on the screen.
+// cell is one character position.
 type cell struct {
 	r     rune // 0: empty, or the right half of a wide character
-	mark  rune // that is combined with r
+	mark  rune // combining character
 	style style
 }
 
 type cursor struct {
 	row, col int
-	wraps    bool // a character stands in the last column: the next one begins a line
+	wraps    bool // the last column is written; the next character wraps
 	style    style
-	lines    [2]bool // G0 and G1 are the characters that lines are drawn with
-	shift    int     // which of them is used
+	lines    [2]bool // whether G0 and G1 are the line-drawing set
+	shift    int     // the active set, G0 or G1
 }
 
 // Screen is what a terminal shows.
 type Screen struct {
 	cols, rows int
 	main, alt  [][]cell
-	now        [][]cell // one of them
+	now        [][]cell // main or alt
 	at         cursor
 	saved      [2]cursor // of main and alt
-	top, end   int       // the lines that scroll
+	top, end   int       // the scroll region
 	tabs       []bool
 	parser     parser
 	gone       []Line
 	reply      []byte
 
 	fresh  bool // nothing was written since the last reset
-	second bool // alt was used since then
+	second bool // alt was used since the last reset
 
-	returns bool // the guest ends lines with a carriage return, too: else each begins at the left
+	returns bool // the guest has sent CR; until then LF implies CR
 
 	insert, origin, noWrap, hidden, arrows, paste bool
 }
 
-// New makes an empty screen.
+// New returns an empty screen.
 func New(cols, rows int) *Screen {
 	s := &Screen{cols: max(2, cols), rows: max(2, rows)}
 	s.reset()
@@ -57,7 +57,7 @@ func New(cols, rows int) *Screen {
 }
 
 func (s *Screen) reset() {
-	if s.fresh { // a guest may write it again and again
+	if s.fresh { // a guest may send resets in a loop
 		return
 	}
 	was := *s
@@ -95,9 +95,9 @@ func (s *Screen) blank() [][]cell {
 func (s *Screen) put(r rune) {
 	switch {
 	case r < 0x300:
-	case unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp): // it would change how the text around it is read
+	case unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp): // format characters would affect the surrounding text
 		return
-	case unicode.In(r, unicode.Mn, unicode.Me): // it stands on the one before
+	case unicode.In(r, unicode.Mn, unicode.Me): // combines with the previous character
 		if col := s.at.col - b2i(!s.at.wraps); col >= 0 {
 			s.now[s.at.row][col].mark = r
 		}
@@ -116,7 +116,7 @@ func (s *Screen) put(r rune) {
 	if s.insert {
 		copy(line[min(s.at.col+width, s.cols):], line[s.at.col:])
 	}
-	if s.at.col > 0 && line[s.at.col].r == 0 && isWide(line[s.at.col-1].r) { // half of it is no character
+	if s.at.col > 0 && line[s.at.col].r == 0 && isWide(line[s.at.col-1].r) { // the right half of a wide character is overwritten
 		line[s.at.col-1].r = 0
 	}
 	line[s.at.col] = cell{r: r, style: s.at.style}
@@ -128,7 +128,7 @@ func (s *Screen) put(r rune) {
 	}
 }
 
-// feed moves the cursor down, and the text up where there is no line left.
+// lineFeed moves the cursor down, scrolling at the bottom of the region.
 func (s *Screen) feed() {
 	s.at.wraps = false
 	switch {
@@ -139,7 +139,7 @@ func (s *Screen) feed() {
 	}
 }
 
-// back moves the cursor up, and the text down where there is no line left.
+// reverseIndex moves the cursor up, scrolling at the top of the region.
 func (s *Screen) back() {
 	s.at.wraps = false
 	switch {
@@ -150,10 +150,10 @@ func (s *Screen) back() {
 	}
 }
 
-// scroll moves the lines that scroll up by n, or down.
+// scroll scrolls the region up by n lines, or down if n is negative.
 func (s *Screen) scroll(n int) { s.shift(s.top, n) }
 
-// shift takes n lines out at a line, and puts empty ones in at the end of those that scroll; below 0 the other way round.
+// shift deletes n lines at row from and appends blank ones to the scroll region. A negative n inserts lines instead.
 func (s *Screen) shift(from, n int) {
 	if from < s.top || from >= s.end {
 		return
@@ -186,14 +186,14 @@ func rotate(lines [][]cell, n int) {
 	copy(lines[copy(lines, lines[n:]):], first)
 }
 
-// clear empties cells, which keep the background that is set.
+// clear erases cells with the current background colour.
 func (s *Screen) clear(cells []cell) {
 	for i := range cells {
 		cells[i] = cell{style: style{bg: s.at.style.bg}}
 	}
 }
 
-// move puts the cursor somewhere, counted from 0.
+// move sets the cursor's zero-based position, honouring origin mode.
 func (s *Screen) move(row, col int) {
 	low, high := 0, s.rows-1
 	if s.origin {
@@ -203,7 +203,8 @@ func (s *Screen) move(row, col int) {
 	s.at.row, s.at.col, s.at.wraps = min(max(row, low), high), min(max(col, 0), s.cols-1), false
 }
 
-// turn changes to the second screen or back. clean empties the second one, and remembers the cursor.
+// switchBuffer switches to the alternate screen or back. With clean, entering clears it and saves the cursor, and
+// leaving restores the cursor.
 func (s *Screen) turn(second, clean bool) {
 	if second == (&s.now[0] == &s.alt[0]) {
 		return
@@ -225,13 +226,13 @@ func (s *Screen) turn(second, clean bool) {
 	}
 }
 
-// isWide says whether a character takes two places: those of East Asia, and pictures.
+// isWide reports whether a character takes two cells: East Asian characters and emoji.
 func isWide(r rune) bool {
 	return r >= 0x1100 && (r <= 0x115f || r >= 0x2e80 && r <= 0xa4cf && r != 0x303f || r >= 0xac00 && r <= 0xd7a3 || r >= 0xf900 && r <= 0xfaff ||
 		r >= 0xfe30 && r <= 0xfe6f || r >= 0xff00 && r <= 0xff60 || r >= 0xffe0 && r <= 0xffe6 || r >= 0x1f300 && r <= 0x1f64f || r >= 0x1f900 && r <= 0x1f9ff || r >= 0x20000 && r <= 0x3fffd)
 }
 
-// drawn are the characters with which a VT100 draws lines, from "_" to "~".
+// lineDrawing is the VT100 line-drawing set, from "_" to "~".
 var drawn = []rune(" ◆▒␉␌␍␊°±␤␋┘┐┌└┼⎺⎻─⎼⎽├┤┴┬│≤≥π≠£·")
 
 func b2i(b bool) int {
@@ -241,7 +242,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-// Lines are what the screen shows, from the top.
+// Lines returns the visible lines, from the top.
 func (s *Screen) Lines() []Line {
 	all := make([]Line, s.rows)
 	for i, l := range s.now {
@@ -254,19 +255,19 @@ func (s *Screen) Lines() []Line {
 	return all
 }
 
-// Gone are the lines that have left the screen at its top since the last call.
+// Gone returns the lines that have scrolled off the top since the last call.
 func (s *Screen) Gone() []Line {
 	gone := s.gone
 	s.gone = nil
 	return gone[max(0, len(gone)-waiting):]
 }
 
-// Reply is what the terminal answers to questions of the program since the last call, as if it were typed.
+// Reply returns the terminal's replies to queries since the last call, to be sent as input.
 func (s *Screen) Reply() string {
 	reply := s.reply
 	s.reply = nil
 	return string(reply)
 }
 
-// Keys says what the program wants of keys: arrows as applications have them, and pasted text between marks.
+// Keys reports whether application cursor keys and bracketed paste are enabled.
 func (s *Screen) Keys() (arrows, paste bool) { return s.arrows, s.paste }

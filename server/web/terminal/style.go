@@ -6,22 +6,23 @@ import (
 	"strings"
 )
 
-// Line is a line of text in pieces, without the empty rest of it.
+// Line is a line of text as styled runs, without trailing blanks.
 type Line []Run
 
-// Run is text of one style. Style is a list of classes: f0 to f15 for a colour of the text, b0 to b15 for one behind it, and bold, under and cursor.
+// Run is text of one style. Style is a list of CSS classes: f0 to f15 for the foreground, b0 to b15 for the background,
+// and bold, under and cursor.
 type Run struct {
 	Style string `json:"s,omitempty"`
 	Text  string `json:"t"`
 }
 
-// style is how a character looks. Colours are one more than their numbers; 0 is the usual one.
+// style is a character's attributes. Colours are stored as their number plus one; 0 is the default.
 type style struct {
 	fg, bg              uint8
 	bold, under, turned bool
 }
 
-// The colours, as style.css has them: of text, and behind it. The usual ones are the last.
+// The colours, as in style.css. The last of each is the default.
 var (
 	texts   = [17]int{0x000000, 0xff7b72, 0x56d364, 0xe3b341, 0x79c0ff, 0xd2a8ff, 0x56d4dd, 0xc9d1d9, 0x9aa5b0, 0xffa198, 0x7ee787, 0xf2cc60, 0xa5d6ff, 0xe2c5ff, 0xb3f0ff, 0xffffff, 0xeceff2}
 	behinds = [17]int{0x000000, 0x8b1a13, 0x1a5e2a, 0x6b4a00, 0x0b3d91, 0x5b2a86, 0x0b5c63, 0xc9d1d9, 0x57606a, 0xb3261e, 0x1b6e3c, 0x8a5000, 0x0b5cad, 0x7b3fb0, 0x0c6670, 0xffffff, 0x111417}
@@ -29,7 +30,7 @@ var (
 
 const usual = 16
 
-// readable says which text can be read on what.
+// readable is true for each foreground and background with enough contrast.
 var readable = func() (all [17][17]bool) {
 	for fg := range texts {
 		for bg := range behinds {
@@ -39,7 +40,7 @@ var readable = func() (all [17][17]bool) {
 	return all
 }()
 
-// classes are the style as a page has it. Text that could not be read on its background gets another colour.
+// classes returns the style's CSS classes. It replaces a foreground that would be unreadable on its background.
 func (s style) classes(cursor bool) string {
 	fg, bg := int(s.fg)-1, int(s.bg)-1
 	if fg < 0 {
@@ -48,7 +49,7 @@ func (s style) classes(cursor bool) string {
 	if bg < 0 {
 		bg = usual
 	}
-	if s.turned != cursor { // the cursor turns what is there
+	if s.turned != cursor { // the cursor inverts the cell
 		switch {
 		case fg == usual && bg == usual:
 			fg, bg = 0, 7
@@ -84,7 +85,7 @@ func (s style) classes(cursor bool) string {
 	return strings.Join(all, " ")
 }
 
-// contrast is that of WCAG 2.2.
+// contrast returns the contrast ratio as defined by WCAG 2.2.
 func contrast(a, b int) float64 {
 	x, y := light(a), light(b)
 	return (max(x, y) + 0.05) / (min(x, y) + 0.05)
@@ -101,7 +102,7 @@ func light(rgb int) float64 {
 	return 0.2126*part(16) + 0.7152*part(8) + 0.0722*part(0)
 }
 
-// runs are the cells of a line. cursor is where it stands; -1: not there.
+// runs converts a row of cells to a Line. cursor is the cursor's column, or -1.
 func runs(cells []cell, cursor int) Line {
 	last := len(cells)
 	for last > 0 && last-1 != cursor && (cells[last-1].r == 0 || cells[last-1].r == ' ') && cells[last-1].style.bg == 0 && !cells[last-1].style.turned && !cells[last-1].style.under {
@@ -137,7 +138,7 @@ func runs(cells []cell, cursor int) Line {
 	return line
 }
 
-// render sets the style: SGR.
+// render applies an SGR sequence.
 func (s *style) render(p []int) {
 	for i := 0; i < len(p); i++ {
 		switch n := p[i]; {
@@ -181,7 +182,8 @@ func (s *style) render(p []int) {
 	}
 }
 
-// mixed is the nearest of the 16 colours to one of 256, or of any, and how many parameters have named it.
+// extendedColour returns the nearest of the 16 colours to a 256-colour or RGB value, and the number of parameters
+// consumed.
 func mixed(p []int) (colour uint8, used int) {
 	switch {
 	case len(p) >= 2 && p[0] == 5:
