@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// noteMax bounds what somebody may say about an alarm or an incident, in bytes.
+// maxNoteBytes limits the note of an acknowledgement.
 const noteMax = 1000
 
 func checkAcknowledgementNote(note string) error {
@@ -79,12 +79,12 @@ func (s *Server) findAlarm(r *http.Request) (alarms.Alarm, error) {
 	return all[i], nil
 }
 
-// heard are the alarms that the caller may know of, as he may read them.
+// visibleAlarms returns the alarms that the caller may see, redacted for the caller's role.
 func heard(r *http.Request, all []alarms.Alarm) []alarms.Alarm {
 	return visible(r, slices.DeleteFunc(slices.Clone(all), func(a alarms.Alarm) bool { return !mayHear(r, a) })).([]alarms.Alarm)
 }
 
-// sentences are alarms as the status has them.
+// alarmLines formats alarms for the status.
 func sentences(all []alarms.Alarm) []string {
 	texts := make([]string, 0, len(all))
 	for _, a := range all {

@@ -108,7 +108,7 @@ var AdoptBackups = declare(Declaration{
 	}, err
 })
 
-// expiringMax limits the points in a response. Its warning counts all.
+// maxExpiring limits the restore points listed in a response. The warning counts all of them.
 const expiringMax = 1000
 
 // retentionEffect describes changes of plans, with one warning for all guests that are affected alike.

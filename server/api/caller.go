@@ -35,15 +35,15 @@ func sessionOf(r *http.Request) (*sessions.Session, bool) {
 	return s, is
 }
 
-// shown is a user, and how he was known.
+// credential is an authenticated user, and what the user authenticated with.
 type shown struct {
-	text   string // what he has shown
+	text   string // the token or session as presented
 	user   auth.User
-	signer auth.Signer // his token or his session
-	cookie bool        // his browser has shown it by itself
+	signer auth.Signer // the parsed token or session
+	cookie bool        // it came in a cookie
 }
 
-// in has a request know its caller.
+// attach returns ctx with the caller and its signer.
 func (s shown) in(ctx context.Context) context.Context {
 	if s.signer != nil {
 		ctx = auth.WithSigner(ctx, s.signer)
@@ -51,7 +51,7 @@ func (s shown) in(ctx context.Context) context.Context {
 	return context.WithValue(ctx, callerKey{}, s.user)
 }
 
-// identify finds out which user has sent a request. Who shows something wrong is counted, by address.
+// identify authenticates a request. Failures are rate-limited by address.
 func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	text, ok := bearer(r)
 	if !ok && len(r.Header.Values("Authorization")) == 0 {
@@ -73,7 +73,7 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	switch {
 	case err == nil:
 		return s, nil
-	case errors.Is(err, sessions.ErrEnded): // it was a good one, and nobody guesses those
+	case errors.Is(err, sessions.ErrEnded): // it was valid once, so it is not a guess
 		return s, console.Errorf(console.CodeUnauthorized, "%v", err)
 	case !errors.Is(err, auth.ErrToken) && !errors.Is(err, sessions.ErrSession):
 		return s, err
@@ -89,7 +89,7 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	}
 	g.refusals.stranger(from, why, g.now())
 	switch {
-	case ended != nil: // whoever shows that very token may know
+	case ended != nil: // the holder of the token may learn that it expired
 		return s, console.Errorf(console.CodeUnauthorized, "%v", ended)
 	case what == "session":
 		return s, console.Errorf(console.CodeUnauthorized, "invalid session: log in again")
@@ -97,7 +97,7 @@ func (g *guard) identify(r *http.Request, from string) (s shown, err error) {
 	return s, console.Errorf(console.CodeUnauthorized, "invalid token: the user was removed, or the token was modified or belongs to another cluster")
 }
 
-// known finds the user to whom a token or a session belongs.
+// authenticate returns the user to whom a token or session belongs.
 func (g *guard) known(text string) (auth.Signer, auth.User, error) {
 	if strings.HasPrefix(text, sessions.Prefix) {
 		return g.session(text)
@@ -112,7 +112,7 @@ func (g *guard) known(text string) (auth.Signer, auth.User, error) {
 	return nil, u, nil
 }
 
-// bearer is the one token that a request shows (RFC 6750, section 2.1).
+// bearer returns the request's bearer token, if it has exactly one (RFC 6750, section 2.1).
 func bearer(r *http.Request) (string, bool) {
 	all := r.Header.Values("Authorization")
 	if len(all) != 1 {

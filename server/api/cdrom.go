@@ -41,7 +41,7 @@ var SetCDROM = declare(Declaration{
 	return func() error { return c.Register.Set(c.ctx, c.name, guests.CDROM(drive, q.Drive), q.Operator) }, c.d.Node().CheckCommand(raftstate.Command{CDROM: drive, Drive: q.Drive})
 })
 
-// asksAsUser says that a user of the API asks, and not root on one of the hosts.
+// isAPIUser reports whether the caller is an API user rather than root on a host.
 func asksAsUser(r *http.Request) bool {
 	_, is := r.Context().Value(callerKey{}).(auth.User)
 	return is

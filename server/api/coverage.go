@@ -11,18 +11,17 @@ import (
 )
 
 const (
-	// timelineHours is how long a timeline is if nobody says it, and timelineHoursMax the longest.
 	timelineHours    = 24
 	timelineHoursMax = 31 * 24
-	// marksMax is how many events of each member a timeline has at most, and storyEvents and storyDays are how far a story looks back.
+	// maxMarks limits a timeline's events per member. storyEvents and storyDays limit how far back a story goes.
 	marksMax    = 500
 	storyEvents = 300
 	storyDays   = 90
-	// zoneMax is by how much a month of any time zone may begin earlier or later than one of UTC.
+	// maxZoneOffset is the most by which the start of a month can differ between time zones.
 	zoneMax = 26 * time.Hour
 )
 
-// monthOf reads which month is asked for, and when it begins and ends.
+// parseMonth returns the requested month and its bounds.
 func monthOf(v url.Values, now time.Time) (month string, from, to time.Time, err error) {
 	if from, to, err = availability.Month(v.Get("month"), now); err != nil {
 		return "", from, to, console.Errorf(console.CodeInvalid, "month %q: specify one like 2026-12", v.Get("month"))
@@ -87,7 +86,7 @@ func (s *Server) timeline(r *http.Request) (any, error) {
 	return &console.Timeline{Spans: availability.Spans(h.Of(name, from, now)), Marks: availability.Marks(events)}, nil
 }
 
-// story tells of a guest's last change. Who has ordered it stands in the event log, so it is for those who may read that.
+// story summarizes a guest's last change. It names the user from the event log, so it requires access to that log.
 func (s *Server) story(r *http.Request) (any, error) {
 	a, err := s.d.Node().Find(r.PathValue("name"))
 	if err != nil {
@@ -96,7 +95,7 @@ func (s *Server) story(r *http.Request) (any, error) {
 	now := time.Now()
 	from, refreshed := now.AddDate(0, 0, -storyDays), s.refreshIncidents(r)
 	scene := availability.Scene{Guest: a.Guest, Events: s.d.Availability().EventsOf(r.Context(), a.Guest, from, storyEvents), Location: now.Location()}
-	if h, err := s.d.Availability().History(r.Context(), from, now, a.Guest); err == nil { // else it tells less
+	if h, err := s.d.Availability().History(r.Context(), from, now, a.Guest); err == nil { // otherwise the story has less detail
 		scene.Before = h.Of(a.Guest, from, now)
 	}
 	s.d.Reports().Around(r.Context(), a, askTimeout)

@@ -18,7 +18,7 @@ func asCPU(m *cpu.Model) *console.CPU {
 	}
 }
 
-// guestCPU is what a guest sees; nil where it sees whatever its host has.
+// guestCPU returns the CPU model that a guest sees, or nil if it sees whatever its host has.
 func guestCPU(s raftstate.CPUSpec) *console.CPU {
 	if s.Model == "" {
 		return nil
@@ -32,7 +32,7 @@ func guestCPU(s raftstate.CPUSpec) *console.CPU {
 	return c
 }
 
-// hostCPU is what a host can give to guests.
+// hostCPU returns the CPU model that a host can offer to guests.
 func (s *Server) hostCPU(name string) *console.CPU {
 	h, err := s.d.Guests().Processors.Of(name)
 	if err != nil {

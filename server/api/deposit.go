@@ -16,7 +16,8 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// deposit answers another site. Its token is no user's, so it opens nothing but these endpoints, and no user's opens them.
+// deposit wraps a handler for requests from another site. Site tokens are valid only for these endpoints, and user
+// tokens are not valid for them.
 func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) func(*http.Request) (any, error) {
 	return func(r *http.Request) (any, error) {
 		v, outside := console.Origin(r.Context()).(console.Visitor)
@@ -24,7 +25,7 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 		if !outside || !shown {
 			return nil, console.Errorf(console.CodeUnauthorized, "authentication required: send a site token to api_address as Authorization: Bearer TOKEN")
 		}
-		if !s.d.Node().Current() { // it may not have heard that the token was revoked, or issued
+		if !s.d.Node().Current() { // it may have missed that the token was revoked or issued
 			return nil, console.Errorf(console.CodeNoQuorum, "its daemon has not caught up with its cluster")
 		}
 		t, known := s.d.Guests().Sites.Depositor(token)
@@ -38,7 +39,7 @@ func (s *Server) deposit(answer func(*http.Request, *site.Site) (any, error)) fu
 	}
 }
 
-// wrongSite counts a wrong token of a site like that of a user.
+// badSiteToken counts an invalid site token like an invalid user token.
 func (g *guard) wrongSite(r *http.Request, from string) error {
 	why := refused("stranger", r, from, "a wrong token of a site")
 	if wait := g.failures.Take(from, g.now()); wait > 0 {
@@ -65,14 +66,14 @@ func (s *Server) offerCopy(r *http.Request, t *site.Site) (any, error) {
 	return s.d.Guests().Sites.Offer(r.Context(), t, p), nil
 }
 
-// withBytes answers a request whose body is for a place in an image.
+// withBytes wraps a handler whose request body is data for an offset in an image.
 func withBytes(take func(_ context.Context, _ *site.Site, guest, sum string, at int64, body []byte) sitesync.Answer) func(*http.Request, *site.Site) (any, error) {
 	return func(r *http.Request, t *site.Site) (any, error) {
 		at, err := strconv.ParseInt(r.PathValue("at"), 10, 64)
 		if err != nil {
 			return nil, console.Errorf(console.CodeInvalid, "the image offset is not a number")
 		}
-		// What has come before the line broke, or the time for a request ran out, is kept.
+		// Keep what arrived before the connection broke or the request timed out.
 		body, cut := io.ReadAll(r.Body)
 		a := take(context.WithoutCancel(r.Context()), t, r.PathValue("guest"), r.PathValue("sum"), at, body)
 		a.Busy = a.Busy || cut != nil

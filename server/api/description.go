@@ -7,10 +7,10 @@ import (
 	"github.com/pollux-ha/pollux/server/api/openapi"
 )
 
-// Description is the OpenAPI document of this program's API, for encoding/json.
+// Description returns the OpenAPI document of this version's API, ready for encoding/json.
 func Description(version string) map[string]any { return openapi.Describe(Routes(), version) }
 
-// Routes are all routes but those of pages.
+// Routes returns all routes except those of the web console.
 func Routes() (routes []openapi.Operation) {
 	for _, e := range new(Server).endpoints() {
 		if _, path, _ := strings.Cut(e.pattern, " "); ofAPI(path) {

@@ -13,13 +13,15 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// A question about events that names what does not exist has an empty answer, which looks like good news. So whoever asks is told. What can't exist
-// is an error. Of the rest nobody can be certain: a guest may have been deleted years ago, and its events with the oldest part of the log.
+// An event query that names something nonexistent has an empty result, which could be mistaken for good news. A name
+// that can't exist is therefore an error. Others get only a warning: a guest may have been deleted years ago, and its
+// events trimmed from the log.
 
-// damagedKind is of the events that stand for lines that were changed.
+// damagedKind is the kind of the placeholder events for altered lines.
 const damagedKind = "damaged"
 
-// doubts says what in the question nobody knows. Whoever asks for what comes after events that he has was told before.
+// queryWarnings returns warnings about unknown names in a query. Follow-up queries, with After, get none: the first one
+// had them.
 func (s *Server) doubts(ctx context.Context, q *console.EventQuery) (warnings []string, err error) {
 	if q.After > 0 {
 		return nil, nil
@@ -34,7 +36,7 @@ func (s *Server) doubts(ctx context.Context, q *console.EventQuery) (warnings []
 	})
 }
 
-// doubtsOf is the same by whether a guest exists, and whether the log has any event that a filter selects.
+// checkEventQuery implements queryWarnings. has reports whether any event matches a filter.
 func doubtsOf(q *console.EventQuery, exists func(guest string) bool, has func(audit.Filter) (bool, error)) (warnings []string, err error) {
 	var impossible []string
 	if q.Guest != "" && !exists(q.Guest) {
@@ -52,7 +54,7 @@ func doubtsOf(q *console.EventQuery, exists func(guest string) bool, has func(au
 		if kind == damagedKind || slices.Contains(audit.Kinds(), audit.Kind(kind)) {
 			continue
 		}
-		there, err := has(audit.Filter{Kinds: []audit.Kind{audit.Kind(kind)}}) // a version before this one may have had it
+		there, err := has(audit.Filter{Kinds: []audit.Kind{audit.Kind(kind)}}) // an older version may have logged it
 		if err != nil {
 			return nil, err
 		}
@@ -65,7 +67,7 @@ func doubtsOf(q *console.EventQuery, exists func(guest string) bool, has func(au
 		if len(impossible) == len(q.Kinds) {
 			return nil, console.Errorf(console.CodeInvalid, "%s", text)
 		}
-		warnings = append(warnings, text) // the others are what was wanted until now
+		warnings = append(warnings, text) // the other kinds are still valid
 	}
 	if q.Actor != "" {
 		there, err := has(audit.Filter{Actor: q.Actor})
@@ -88,13 +90,13 @@ func kindNames() string {
 	return strings.Join(all, ", ")
 }
 
-// cautious is an answer without room for warnings: they go into the header.
+// withWarnings wraps a response that has no field for warnings. They go into the header.
 type cautious struct {
 	answer   any
 	warnings []string
 }
 
-// tell adds the warnings as RFC 7234, 5.5 has them.
+// setHeader adds the warnings as Warning headers (RFC 7234, 5.5).
 func (c cautious) tell(h http.Header) {
 	for _, w := range c.warnings {
 		h.Add("Warning", fmt.Sprintf("299 pollux %+q", w))

@@ -56,7 +56,7 @@ var ScheduleDrills = declare(Declaration{
 	return func() error { return c.Control.PlanDrills(c.ctx, c.name, out.Plan, q.Operator) }, err
 })
 
-// drills adds what has come of a guest's drills.
+// drills adds the metrics of a guest's drills.
 func (e *exposition) drills(guest string, s *drill.Status) {
 	if s == nil || s.Last == nil {
 		return

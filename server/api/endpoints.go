@@ -16,24 +16,25 @@ import (
 	"github.com/pollux-ha/pollux/internal/throttle"
 )
 
-// Endpoint is where a member answers over TLS: its api_address, as others reach it.
+// Endpoint is a member's api_address, as others reach it.
 type Endpoint struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // like 10.77.1.1:7702
 }
 
 const (
-	// doorKind is of the documents that tell members' api_address, each under the member's name.
+	// endpointKind is the kind of the documents that hold each member's api_address, named after the member.
 	doorKind = "api-address"
-	// announceEvery is how often a member tries until the others know its own.
+	// announceInterval is the time between attempts to publish this member's address.
 	announceEvery = 5 * time.Second
 	announceFor   = 10 * time.Second
 )
 
-// doorSyntax is that of a host and a port. Addresses stand in headers and links of pages, and another member has said them.
+// addressSyntax matches a host and port. Addresses come from other members, and end up in headers and links.
 var doorSyntax = regexp.MustCompile(`^([0-9A-Za-z.-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$`)
 
-// Endpoints are those of all members, by name, so that whoever talks to one that dies can go on with another one.
+// Endpoints returns the endpoints of all members, sorted by name, so that a client can switch to another if its member
+// dies.
 func (s *Server) Endpoints() []Endpoint { return doors(s.d.Node()) }
 
 func doors(n *consensus.Node) (all []Endpoint) {
@@ -47,8 +48,8 @@ func doors(n *consensus.Node) (all []Endpoint) {
 	return all
 }
 
-// Announce has all members know this one's api_address, as soon as they can. An address that means any of the machine's stands for the one
-// by which the other members reach it. Without an address they forget the one that there was.
+// Announce publishes this member's api_address in the background, retrying until it succeeds. A wildcard host is
+// replaced by that of clusterAddress. An empty address withdraws the published one.
 func (s *Server) Announce(address, clusterAddress string) {
 	d := Endpoint{Name: s.d.Name()}
 	if address != "" {
@@ -74,7 +75,8 @@ func (s *Server) Announce(address, clusterAddress string) {
 	})
 }
 
-// announce has the document store say what the door is, if it can be changed now.
+// announce posts the endpoint to the document store, if that is writable now. It reports whether the document is up to
+// date.
 func announce(ctx context.Context, d Endpoint, n *consensus.Node) (known bool, err error) {
 	old := n.Document(doorKind, d.Name)
 	var was Endpoint

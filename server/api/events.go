@@ -20,17 +20,17 @@ import (
 const (
 	eventsDefault = 100
 	eventsMax     = 10000
-	// eventsWaitMax bounds how long an answer waits for further events.
+	// maxEventsWait limits how long a request waits for new events.
 	eventsWaitMax = time.Minute
 )
 
-// line is how it is sent.
+// line encodes a notice as one line of a response.
 func line(n console.EventsNotice) []byte {
-	b, _ := json.Marshal(n) // of texts and numbers
+	b, _ := json.Marshal(n) // can't fail: only strings and numbers
 	return append(b, '\n')
 }
 
-// lines is an answer that may be longer than memory. Each line is good until the next one.
+// lines is a streamed response that may not fit in memory. Each line is valid until the next one.
 type lines iter.Seq[[]byte]
 
 func (l lines) send(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func (l lines) send(w http.ResponseWriter, r *http.Request) {
 	_ = out.Flush()
 }
 
-// taken writes an answer of which each part has to be taken in time.
+// deadlineWriter sets a new deadline for each write to a remote client.
 type taken struct {
 	http.ResponseWriter
 	r *http.Request
@@ -57,7 +57,7 @@ func (t taken) Write(p []byte) (int, error) {
 	return t.ResponseWriter.Write(p)
 }
 
-// eventQuery takes what is asked for.
+// eventQuery parses the query parameters.
 func eventQuery(v url.Values) (q console.EventQuery, err error) {
 	number := func(name string, most uint64) (n uint64) {
 		if t := v.Get(name); t != "" && err == nil {
@@ -83,7 +83,7 @@ func eventQuery(v url.Values) (q console.EventQuery, err error) {
 	return q, err
 }
 
-// ofLog is the question as the event log has it.
+// auditQuery converts the query for the event log.
 func ofLog(q *console.EventQuery) audit.Query {
 	return audit.Query{Filter: q.Filter(), After: q.After, Before: q.Before, Newest: q.Limit}
 }
@@ -108,8 +108,8 @@ func (s *Server) events(r *http.Request) (any, error) {
 	return cautious{found, warnings}, err
 }
 
-// newest gives the last of some events. A line that was changed in the log is told of among them, of kind "damaged" and without a number, as if
-// it were of the same time as the event before it, or else of that behind it.
+// newest returns the last limit events. An altered line appears as an event of kind "damaged" without a number, with
+// the time of the preceding event, or else of the following one.
 func newest(events iter.Seq2[audit.Event, error], limit int) ([]console.Event, error) {
 	all := []console.Event{}
 	for e, err := range events {
@@ -132,7 +132,7 @@ func newest(events iter.Seq2[audit.Event, error], limit int) ([]console.Event, e
 	return all, nil
 }
 
-// eventLog gives all events that are wanted, however many there are.
+// eventLog streams all matching events.
 func (s *Server) eventLog(r *http.Request) (any, error) {
 	q, err := eventQuery(r.URL.Query())
 	if err != nil {

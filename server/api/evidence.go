@@ -9,10 +9,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// drillMax bounds the words by which an operator says that a switchover is a test, in bytes.
+// maxDrillBytes limits the description of a switchover that is a test.
 const drillMax = 200
 
-// evidence is for those who may read the event log, of which it is made. A guest that was deleted still has its evidence.
+// evidence is derived from the event log, and requires access to it. It also works for deleted guests.
 func (s *Server) evidence(r *http.Request) (any, error) {
 	q, err := eventQuery(r.URL.Query())
 	if err != nil {

@@ -47,11 +47,11 @@ func (s *Server) serveExport(x *exports.Export) page {
 			x.Close()
 			return
 		}
-		_ = conn.SetDeadline(time.Time{}) // if the reader has gone, Carry finds that out
+		_ = conn.SetDeadline(time.Time{}) // Carry detects a reader that has gone
 		fmt.Fprintf(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: pollux-export\r\n%s: %s\r\n\r\n", console.ExportDisksHeader, strings.Join(x.Disks, ","))
 		ctx, cancel := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer cancel()
-		go func() { // closing the server does not end a connection that was taken from it
+		go func() { // closing the server does not close a hijacked connection
 			select {
 			case <-s.ended:
 				cancel()
@@ -78,7 +78,7 @@ var StopExport = declare(Declaration{
 	return c.forward(x.Host, dispatch.Order{}), nil
 })
 
-// export adds the one of a guest's disks.
+// export adds the metric of a guest's running export.
 func (e *exposition) export(guest string, x *console.Export) {
 	if x != nil && x.RoomBytes > 0 {
 		e.gauge("pollux_guest_export_room_used_ratio", float64(min(x.KeptBytes, x.RoomBytes))/float64(x.RoomBytes), guest)

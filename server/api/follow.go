@@ -70,7 +70,7 @@ func (s *Server) follow(r *http.Request, lane tasks.Lane, g goal, before raftsta
 	}
 }
 
-// reached compares a guest with the goal. An error says that the goal will not be reached.
+// reached reports whether a guest has reached the goal. An error means that it never will.
 func (g goal) reached(before, a raftstate.Assignment, elapsed time.Duration, state func() string) (bool, error) {
 	if done, err := guests.Switched(before, a); g == goalSwitched && (done || err != nil) {
 		return done, err
@@ -96,7 +96,7 @@ func (g goal) reached(before, a raftstate.Assignment, elapsed time.Duration, sta
 	return false, supersededIf(g != goalSuspended && wanted == (g == goalStopped))
 }
 
-// renewed reports that a guest has a new replica, with its memory unless it may stay mirrored.
+// renewed reports whether a guest has a new replica, including its memory unless it may stay mirrored.
 func renewed(before, a raftstate.Assignment) bool {
 	return a.Mode == raftstate.Protected && len(a.Gone) == 0 && a.RoleChanges() > before.RoleChanges() && !a.AwaitsMemory()
 }

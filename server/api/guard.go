@@ -20,32 +20,32 @@ import (
 const userPrefix = auth.UserPrefix
 
 const (
-	// What one address may ask in all, with a good token or without, and how often it may show a bad one before
-	// it is not even looked at. A good token is good all the same: nobody is kept out by his neighbour's failures.
+	// Rate limits per address: for all requests, and for invalid tokens. A valid token is accepted regardless, so
+	// failures by others at the same address lock no user out.
 	addressPerSecond, addressBurst = 50, 200
 	failurePerSecond, failureBurst = 0.5, 10
-	// What one user may ask, and have under way at once: orders may be waited for.
+	// Limits per user: the request rate, and concurrent requests, since operations may wait for their outcome.
 	userPerSecond, userBurst = 20, 100
 	userBusyMax              = 16
 	addressesMax             = 4096
 	usersMax                 = 512
 )
 
-// guard tells who sends a request, and whether it is to be answered.
+// guard authenticates, authorizes and rate-limits requests.
 type guard struct {
-	who          func(token string) (auth.User, error) // ErrToken: nobody's
+	who          func(token string) (auth.User, error) // returns ErrToken for an unknown token
 	session      func(shown string) (*sessions.Session, auth.User, error)
 	requiresCode func(auth.User) bool
 	now          func() time.Time
 	refusals     refusals
-	// fewer is closed as soon as somebody may do less than before.
+	// permissionsReduced returns a channel that is closed when any user loses a permission.
 	fewer    func() <-chan struct{}
 	watchers watchers
 
 	addresses, failures, users *throttle.Limiter
 
 	mu   sync.Mutex
-	busy map[string]int // requests under way, by user
+	busy map[string]int // requests in progress, by user
 }
 
 func newGuard(who func(string) (auth.User, error), record func(string, map[string]any)) *guard {
@@ -65,8 +65,8 @@ func fromOutside(r *http.Request) bool {
 	return yes
 }
 
-// let says whether a request is to be answered. Where it is, the request that is returned knows its caller, and
-// done has to be called in the end.
+// admit returns an error if a request must be rejected. Otherwise the returned request carries its caller, and done
+// must be called when it ends.
 func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), err error) {
 	nothing := func() {}
 	if u, asks := r.Context().Value(insideKey{}).(auth.User); asks {
@@ -84,7 +84,7 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	from := throttle.Address(v.RemoteAddr())
 	counted := from
 	if e.open && e.pattern != livez {
-		counted += " to log in" // whoever wants to can, however much others ask behind the same proxy or NAT
+		counted += " to log in" // a separate limit, so that other traffic behind a proxy or NAT can't block logins
 	}
 	wait := g.addresses.Take(counted, g.now())
 	if e.open && wait == 0 {
@@ -113,7 +113,7 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	}
 	r, leave := g.watchers.add(r.WithContext(who.in(r.Context())), who)
 	select {
-	case <-fewer: // somebody was removed since the look at who this is
+	case <-fewer: // permissions were reduced since identify
 		if g.role(who.text) != u.Role {
 			leave()
 			return nil, nil, console.Errorf(console.CodeUnauthorized, "%v", sessions.ErrEnded)
@@ -140,18 +140,18 @@ func (g *guard) let(r *http.Request, e endpoint) (_ *http.Request, done func(), 
 	}, nil
 }
 
-// proxied reports that a proxy has passed the request on. One connection of it has requests of many users.
+// proxied reports whether the request came through a proxy, whose connections carry requests of many users.
 func proxied(r *http.Request) bool {
 	return slices.ContainsFunc([]string{"X-Forwarded-For", "Forwarded", "Via"}, func(name string) bool { return r.Header.Get(name) != "" })
 }
 
-// followsPage reports that a request lasts as long as somebody has a page open. It does not count as under way: else a user with many open pages
-// could give no more orders. userConnsMax bounds them.
+// isLiveStream reports whether a request lasts as long as a page is open. It does not count as in flight, or a user
+// with many open pages could not run operations. The limit on a user's connections bounds these.
 func followsPage(r *http.Request, e endpoint) bool {
 	return e.pattern == "/" && r.Method == http.MethodGet && (r.URL.Path == "/live" || strings.HasPrefix(r.URL.Path, "/live/"))
 }
 
-// permit says why a user may not ask something.
+// permit returns an error if the user's role does not allow the endpoint.
 func (g *guard) permit(r *http.Request, e endpoint, u auth.User, from string) error {
 	if e.open || slices.Contains(e.allow, u.Role) {
 		return nil
@@ -178,7 +178,7 @@ func tooMany(wait time.Duration, format string, a ...any) *console.Error {
 	return e
 }
 
-// headers are what HTTP wants to go with some errors.
+// setErrorHeaders sets the headers that HTTP requires with some errors.
 func headers(w http.ResponseWriter, e *console.Error) {
 	switch e.Code {
 	case console.CodeUnauthorized:
@@ -188,7 +188,7 @@ func headers(w http.ResponseWriter, e *console.Error) {
 	}
 }
 
-// need says that one thing of what an endpoint does is for a role.
+// requireRole returns an error unless the caller has the role that one feature of an endpoint needs.
 func need(r *http.Request, role auth.Role, what string) error {
 	if u, ok := r.Context().Value(callerKey{}).(auth.User); ok && u.Role != role {
 		return console.Errorf(console.CodeForbidden, "permission denied: the role of %s is %s; %s requires: %s", u.Name, u.Role, what, role)
@@ -196,8 +196,8 @@ func need(r *http.Request, role auth.Role, what string) error {
 	return nil
 }
 
-// sign puts a user's name into his request, whatever he says there. Who comes through the Unix socket says
-// himself who he is, but he is no user.
+// setOperator overwrites the request's Operator with the authenticated user. A caller on the Unix socket names itself,
+// but can't claim to be a user or a member.
 func sign(r *http.Request, request any) error {
 	u, isUser := r.Context().Value(callerKey{}).(auth.User)
 	f := reflect.ValueOf(request).Elem()

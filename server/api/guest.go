@@ -28,7 +28,7 @@ var CreateGuest = declare(Declaration{
 			return nil, err
 		}
 	}
-	q.Spec.UserFiles = false // who asks is who names them
+	q.Spec.UserFiles = false // derived from the caller, not taken from the request
 	q.Spec = q.Spec.StoredVLANs()
 	q.Spec.Mode = q.Spec.Mode.Stored()
 	q.Spec.OnPoweroff = q.Spec.OnPoweroff.Stored()
@@ -49,7 +49,7 @@ var CreateGuest = declare(Declaration{
 		if err := c.pool(c.r, q); err != nil {
 			return err
 		}
-		// Also where none is wanted: a former guest of that name may have left one.
+		// Even without an objective: a former guest of that name may have left one.
 		if err := c.postObjective(c.ctx, q.Name, objective, q.Operator); err != nil {
 			return fmt.Errorf("the guest was created without its objective; set it with `pollux guest objective %s TIME`: %w", textfmt.Shell(q.Name), err)
 		}
@@ -81,8 +81,8 @@ var DeleteGuest = declare(Declaration{
 	}, err
 })
 
-// checkNew says why a guest can't be made, and completes its spec. a is the guest as it would be. Boot files that a user has named for an
-// original stay a user's in its copy.
+// checkNew validates a new guest and completes its spec. a is the assignment that it would have. Boot files that a user
+// named for the original still count as user-named in a copy.
 func (s *Server) checkNew(r *http.Request, name string, spec *raftstate.Spec, start bool) (a raftstate.Assignment, warnings []string, err error) {
 	if err := s.d.Guests().Register.CheckCreate(name, *spec); err != nil {
 		if errors.Is(err, errdefs.ErrRefused) {
@@ -116,7 +116,7 @@ func (s *Server) checkNew(r *http.Request, name string, spec *raftstate.Spec, st
 	return a, append(warnings, modeWarnings(*spec)...), err
 }
 
-// planned is a guest as it would be after an order that is only tried, or as it was before it was deleted.
+// planned returns a guest as it would be after a dry run, or as it was before its deletion.
 func (s *Server) planned(a raftstate.Assignment) console.Guest {
 	g := s.d.ViewGuest(a, nil)
 	return asGuest(&g)

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// consoleBytes is how much of it there is where nobody says how much: 32 KiB. ipc.ConsoleMax is the most.
+// defaultConsoleBytes is how much output is returned by default. The limit is ipc.ConsoleMax.
 const consoleBytes = 32 << 10
 
 func (s *Server) guestConsole(r *http.Request) (any, error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// handoverFor is how long another member takes what a page holds for the case that its own member dies. Scripts of the page can read that, unlike
-// the session's cookie, so it ends soon.
+// handoverLifetime is the validity of the token that a page holds in case its member dies. It is short because scripts
+// can read it, unlike the session cookie.
 const handoverFor = 3 * time.Minute
 
 func (s *Server) handOver(r *http.Request) (any, error) {

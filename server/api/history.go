@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// historyQuery takes what is asked for.
+// historyQuery parses the query parameters.
 func historyQuery(v url.Values) (q console.HistoryQuery, err error) {
 	after, before := v.Get("after"), v.Get("before")
 	v.Del("after")
@@ -47,7 +47,7 @@ func historyQuery(v url.Values) (q console.HistoryQuery, err error) {
 	return q, err
 }
 
-// ofLogs is the question as the members' logs have it.
+// toHistoryQuery converts the query for the members' logs.
 func ofLogs(q *console.HistoryQuery, last *review.Review) history.Query {
 	f := (&console.EventQuery{Kinds: q.Kinds}).Filter()
 	wanted := history.Query{
@@ -64,14 +64,14 @@ func (s *Server) lastReview() *review.Review {
 	return review.Of(s.d.Node().Document(review.Kind, review.Name))
 }
 
-// history gives the events of all members that are wanted, however many there are.
+// history streams the matching events of all members.
 func (s *Server) history(r *http.Request) (any, error) {
 	q, err := historyQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
 	end := console.HistoryEnd{Selection: q.Selection(), Review: s.lastReview()}
-	var unknown []string // to this member, which matters only if no other one has such events either
+	var unknown []string // to this member; reported only if no member has a matching event
 	if len(q.After) == 0 {
 		if end.Warnings, err = s.doubts(r.Context(), &console.EventQuery{Kinds: q.Kinds}); err == nil {
 			unknown, err = s.doubts(r.Context(), &console.EventQuery{Guest: q.Guest, Actor: q.Actor})
@@ -104,12 +104,13 @@ func (s *Server) history(r *http.Request) (any, error) {
 		for _, l := range read.Logs {
 			end.Logs = append(end.Logs, console.HistoryLog(l))
 		}
-		b, _ := json.Marshal(map[string]any{"end": end}) // of texts and numbers
+		b, _ := json.Marshal(map[string]any{"end": end}) // can't fail: only strings and numbers
 		yield(append(b, '\n'))
 	}), nil
 }
 
-// usedLog records that somebody reads or exports events. It is called when the answer is settled, which so does not tell of itself.
+// recordLogUse logs that the caller reads or exports events. It is called once the response's range is fixed, so that
+// the response does not include this record.
 func (s *Server) usedLog(r *http.Request, q *console.HistoryQuery) {
 	detail := map[string]any{"what": "read"}
 	set := func(key, text string) {
@@ -117,7 +118,7 @@ func (s *Server) usedLog(r *http.Request, q *console.HistoryQuery) {
 			detail[key] = textfmt.Short(text, reasonBytes)
 		}
 	}
-	if set("of_guest", q.Guest); !q.Export { // the record stands for an hour of reading, whatever else is selected in it
+	if set("of_guest", q.Guest); !q.Export { // one record covers an hour of reading, whatever the other filters
 		s.book.looked(r, audit.LogUsed, "", detail)
 		return
 	}

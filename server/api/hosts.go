@@ -37,7 +37,7 @@ var SetHosts = declare(Declaration{
 		}
 	}
 	return func() error {
-		if err := c.d.Placer().SetRule(c.ctx, c.before, nil, q.Operator); err != nil { // who names its hosts takes it out of the pool
+		if err := c.d.Placer().SetRule(c.ctx, c.before, nil, q.Operator); err != nil { // naming its hosts takes it out of the pool
 			return err
 		}
 		if err := c.Places.Set(c.ctx, c.name, q.Hosts, q.Operator); err != nil || !wanted(q.Wait) {

@@ -119,7 +119,7 @@ func (c *call) beginImport(job *library.Import, reviewed *images.ImportPlan, cre
 			create.Spec.Clock, create.Spec.ClockOffset = raftstate.ClockUTC, converted.Spec.ClockOffset
 		}
 		err = c.delegate(c.r.WithContext(detached), CreateGuest.Request("", create), envelope{operator: c.operator}, nil)
-		if note := textfmt.Short(converted.NewSince(reviewed), 1900); err == nil && note != "" { // nobody watches the task's end
+		if note := textfmt.Short(converted.NewSince(reviewed), 1900); err == nil && note != "" { // the task ends unattended, so keep this in the note
 			return true, c.delegate(c.r.WithContext(detached), SetLabels.Request(create.Name, console.LabelsRequest{Note: &note}), envelope{operator: c.operator}, nil)
 		}
 		return err != nil && explain(err).Code == console.CodeUnknown, err

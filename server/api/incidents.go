@@ -17,7 +17,7 @@ import (
 
 const (
 	incidentsShown, incidentsInStatus = 50, 3
-	// A query about incidents waits this long for the members' logs, and the status or a page that long.
+	// How long to wait for the members' logs: in an incident query, and in the status or a page.
 	incidentsWait, incidentsBriefWait = 8 * time.Second, 300 * time.Millisecond
 )
 
@@ -27,7 +27,7 @@ type incidentSource interface {
 	Incidents(ctx context.Context, refreshed <-chan struct{}, patience time.Duration) ([]incident.Incident, []string)
 }
 
-// refreshIncidents begins to read what is new. Open pages and polling programs share a result.
+// refreshIncidents starts reading new records. Open pages and polling clients share a result.
 func (s *Server) refreshIncidents(r *http.Request) <-chan struct{} {
 	if ofPage(r) || r.Header.Get(ifNoneMatch) != "" {
 		return s.incidentLog.RefreshIncidents(time.Second)
@@ -54,7 +54,8 @@ func selectIncidents(all []console.Incident, q console.IncidentsQuery) console.I
 	return out
 }
 
-// leadingIncidents are the unacknowledged ones that the status shows: open ones first, then by severity and the newest.
+// leadingIncidents returns the unacknowledged incidents that the status shows: open ones first, then by severity, then
+// the newest.
 func leadingIncidents(all []console.Incident) console.Incidents {
 	all = slices.DeleteFunc(all, func(i console.Incident) bool { return i.Acknowledged != nil })
 	rank := func(i console.Incident) int {
@@ -130,7 +131,8 @@ var AcknowledgeIncident = declare(Declaration{
 	}, nil
 })
 
-// incidents adds the unacknowledged incidents, and the last failover of each existing guest. Unlike alarms, both outlast the recovery.
+// incidents adds the unacknowledged incidents, and the last failover of each existing guest. Unlike alarms, both
+// outlast the recovery.
 func (e *exposition) incidents(all []console.Incident, guests []console.Guest) {
 	counts, failovers := map[[3]string]float64{}, map[string]int64{}
 	for _, i := range all {

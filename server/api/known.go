@@ -9,15 +9,16 @@ import (
 	"strings"
 )
 
-// A browser in which somebody has logged in before is known for that. Its wrong passwords are counted by themselves, so that nobody behind the same
-// address, and no program there with an old password, keeps its user out.
+// A browser in which a user has logged in before gets a device cookie. Its failed logins are counted separately, so
+// that neither other users at the same address nor a script with an old password can lock the user out.
 
 const (
 	knownCookie  = "__Host-pollux-known"
 	knownSeconds = 180 * 24 * 60 * 60
 )
 
-// known makes and checks what such a browser shows. The key ends with the daemon: after that the next login counts like that of another browser.
+// knownBrowsers issues and verifies device cookies. The key lasts only until the daemon restarts; the next login then
+// counts as from an unknown browser.
 type known struct{ key [32]byte }
 
 func newKnown() *known {
@@ -32,13 +33,13 @@ func (k *known) sign(user, id string) string {
 	return id + "." + hex.EncodeToString(m.Sum(nil))
 }
 
-// remember has a browser be known for a user.
+// remember sets the device cookie for a user.
 func (k *known) remember(h http.Header, user string) {
 	c := http.Cookie{Name: knownCookie, Value: k.sign(user, rand.Text()), Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: knownSeconds}
 	h.Add("Set-Cookie", c.String())
 }
 
-// place is where an attempt to log in as a user comes from: his own browser, or whoever is behind an address.
+// limitKey returns the rate limit key for a login attempt: the user's known browser, or else the address.
 func (k *known) place(r *http.Request, user, from string) string {
 	c, err := r.Cookie(knownCookie)
 	if err != nil {

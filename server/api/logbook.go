@@ -11,15 +11,17 @@ import (
 )
 
 const (
-	// useAgain is how long after a record of somebody's reading the next one follows, however often he reads: pages refresh, and collectors poll.
+	// readLogInterval is the minimum time between records of the same read access, because pages refresh and collectors
+	// poll.
 	useAgain = time.Hour
-	// usesMax bounds the readings that are remembered. Further ones are recorded each time, and the event log counts those.
+	// maxTrackedReads limits the remembered reads. Further ones are logged every time, and the event log counts those.
 	usesMax = 4096
-	// How many orders of one caller go into the event log that have failed before they were recorded. The others are counted.
+	// Rate limit per caller for logging operations that failed before they were recorded. The excess is only counted.
 	failedPerSecond, failedBurst = 1, 100
 )
 
-// logbook writes into the event log what callers have done, and keeps them from filling it. Nobody waits for that. A nil one writes nothing.
+// auditor writes callers' actions to the event log without blocking, and keeps them from flooding it. A nil auditor
+// writes nothing.
 type logbook struct {
 	add    func(audit.Event) // does not block
 	now    func() time.Time
@@ -29,7 +31,7 @@ type logbook struct {
 	uses map[use]time.Time // when each was recorded last
 }
 
-// use is who reads what from where.
+// readKey identifies who reads what from where.
 type use struct {
 	kind                                           audit.Kind
 	guest, what, actor, address, session, loggedIn string
@@ -39,7 +41,7 @@ func newLogbook(add func(audit.Event), now func() time.Time) *logbook {
 	return &logbook{add: add, now: now, failed: throttle.NewDigest[audit.Event](throttle.New(failedPerSecond, failedBurst, usersMax), nil), uses: map[use]time.Time{}}
 }
 
-// outcome records what has come of a request. One that has become an order always gets its line.
+// outcome logs the outcome of a request. If its operation was recorded, it is never rate-limited.
 func (b *logbook) outcome(e audit.Event, ordered bool) {
 	switch {
 	case b == nil:
@@ -59,14 +61,14 @@ func (b *logbook) addWith(e audit.Event, others int) {
 	b.add(e)
 }
 
-// settle writes what was only counted, as far as that is due, or all of it at the end.
+// flush logs the counts of suppressed events that are due, or all of them if end is true.
 func (b *logbook) settle(end bool) {
 	for _, l := range b.failed.Due(b.now(), end) {
 		b.addWith(l.Newest, l.Count-1)
 	}
 }
 
-// keepSettled does so until the server has ended.
+// flushLoop flushes periodically until the server is closed.
 func (b *logbook) keepSettled(ended <-chan struct{}) {
 	t := time.NewTicker(refusalsInterval)
 	defer t.Stop()
@@ -81,7 +83,7 @@ func (b *logbook) keepSettled(ended <-chan struct{}) {
 	}
 }
 
-// did records that the sender of a request has done something that is no order.
+// record logs an action of the caller that is not an operation.
 func (b *logbook) did(r *http.Request, kind audit.Kind, guest string, detail map[string]any) {
 	if b != nil {
 		originOf(r).Tell(detail)
@@ -89,7 +91,8 @@ func (b *logbook) did(r *http.Request, kind audit.Kind, guest string, detail map
 	}
 }
 
-// looked is did for what is asked again and again. Requests count as the same if they are about the same guest, whatever else they select.
+// recordRead is like record for repeated reads. Requests about the same guest count as the same, whatever their other
+// filters.
 func (b *logbook) looked(r *http.Request, kind audit.Kind, guest string, detail map[string]any) {
 	if b == nil {
 		return

@@ -18,23 +18,24 @@ import (
 )
 
 const (
-	// How often an address may show a wrong password for one name. Nobody is kept out by what others try, from elsewhere, with his name. A member
-	// does not know what the others are asked, so that each allows its share.
+	// Rate limit for wrong passwords per address and name, so that attempts from elsewhere can't lock a user out.
+	// Members don't share their counts, so each allows only its share.
 	passwordPerSecond, passwordBurst = 0.1, 15
-	// An address may be that of a whole site, behind a proxy or a NAT. After so many wrong passwords from there, whatever the names, further ones
-	// are looked at one after another, at this pace. Whoever knows his waits for a moment.
+	// An address may be a whole site behind a proxy or NAT. After this many wrong passwords from it, for any names,
+	// further attempts are paced instead of rejected. A user with the right password only waits briefly.
 	loginPerSecond, loginBurst = 1, 60
 	sharesMax                  = 5
-	// A look at a password takes a processor and memory. So many are looked at at once, and whoever waits longer is told so.
+	// Verifying a password costs CPU and memory, so concurrent checks are limited. An attempt that waits longer than
+	// loginWait is rejected.
 	looksAtOnce = 2
 	lookTime    = 10 * time.Second
-	// listTime bounds the wait for the others to know of a new session.
+	// sessionPostTimeout limits the wait for a new session to be replicated.
 	listTime = 3 * time.Second
-	// userSessionsMax bounds the sessions of a user. The oldest ones end.
+	// maxUserSessions limits the sessions of a user. The oldest ones are ended.
 	userSessionsMax = 32
 )
 
-// attempts limits logins.
+// attempts rate-limits logins.
 type attempts struct {
 	known            *known
 	addresses, names *throttle.Limiter
@@ -48,15 +49,15 @@ func newAttempts() attempts {
 	}
 }
 
-// take says how long an address has to wait until it may try a name. Where it has to, the attempt costs nothing. back takes it back: it was no
-// wrong attempt.
+// take returns how long an address must wait before it may try a name. If it must wait, nothing is charged. refund
+// undoes the charge for an attempt that was not wrong.
 func (a *attempts) take(from, name string, shares int, now time.Time) (wait time.Duration, back func()) {
 	shares = min(max(shares, 1), sharesMax)
 	both := from + " " + name
 	return a.names.TakeN(both, shares, now), func() { a.names.GiveN(both, shares) }
 }
 
-// pace waits until an attempt of an address may be looked at. back takes it back.
+// pace waits until an attempt from an address may be checked. refund undoes the charge.
 func (a *attempts) pace(ctx context.Context, from string, shares int, now func() time.Time) (back func(), err error) {
 	shares = min(max(shares, 1), sharesMax)
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
@@ -72,7 +73,7 @@ func (a *attempts) pace(ctx context.Context, from string, shares int, now func()
 	}
 }
 
-// look waits until one more password may be looked at.
+// acquireHashSlot waits until another password may be verified.
 func (a *attempts) look(ctx context.Context) (done func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
@@ -84,12 +85,12 @@ func (a *attempts) look(ctx context.Context) (done func(), err error) {
 	}
 }
 
-// proof is a user who has shown who he is.
+// proof is an authenticated user.
 type proof struct {
 	user auth.User
 	way  string
-	own  auth.Signer // nil: he has no key
-	// browser says that the session is for one, which keeps it as a cookie.
+	own  auth.Signer // nil if the user has no key
+	// browser is true if the session is kept in a cookie.
 	browser bool
 }
 
@@ -98,7 +99,7 @@ func (s *Server) login(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.Cookie && !sameSite(r) { // nobody logs somebody else's browser in
+	if q.Cookie && !sameSite(r) { // prevents login CSRF
 		return nil, errOtherSite(r)
 	}
 	session, u, err := s.begin(r, q)
@@ -112,7 +113,7 @@ func (s *Server) login(r *http.Request) (any, error) {
 	return console.LoggedIn{Session: told, Token: session.String()}, nil
 }
 
-// begin begins a session for whoever shows that he is a user.
+// openSession verifies the credentials and creates a session.
 func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Session, auth.User, error) {
 	p, err := s.check(r, q)
 	if err != nil {
@@ -125,7 +126,7 @@ func (s *Server) begin(r *http.Request, q console.LoginRequest) (*sessions.Sessi
 	return s.admit(r, p)
 }
 
-// check finds out who wants to log in, unless he has tried too often.
+// check verifies the credentials, subject to the rate limits.
 func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
 	if q.Token == "" && (q.Name == "" || q.Password == "") {
 		return proof{}, console.Errorf(console.CodeInvalid, "enter a name and a password, or a token")
@@ -135,7 +136,7 @@ func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
 		s.guard.refusals.strangers.Skip(from, s.failed(r, q, from))
 		return proof{}, tooMany(wait, "attempts to log in from %s", from)
 	}
-	if q.Token != "" { // nobody guesses one: a good one is good, whatever others have tried
+	if q.Token != "" { // tokens can't be guessed, so a valid one bypasses the limits
 		p, err := s.prove(r.Context(), q)
 		if !errors.Is(err, auth.ErrToken) {
 			return p, err
@@ -171,12 +172,12 @@ func (s *Server) check(r *http.Request, q console.LoginRequest) (proof, error) {
 	return p, err
 }
 
-// admit begins the session of a user who has shown who he is.
+// createSession creates a session for an authenticated user.
 func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, auth.User, error) {
 	now := time.Now()
 	from := addressOf(r)
 	g := sessions.Grant{User: p.user.Name, Role: p.user.Role, Way: p.way, From: from, At: s.d.Name(), Cluster: s.d.Identity().CAFingerprint(), Seen: s.d.Node().Applied()}
-	if p.browser && p.way == sessions.ByToken && p.user.Role == auth.Viewer { // a screen on a wall; it ends with the token
+	if p.browser && p.way == sessions.ByToken && p.user.Role == auth.Viewer { // a wall display; the session ends with the token
 		g.Ends = now.Add(sessions.ScreenLongest).Unix()
 	}
 	session, err := sessions.New(g, p.own, now)
@@ -195,7 +196,7 @@ func (s *Server) admit(r *http.Request, p proof) (*sessions.Session, auth.User, 
 	return session, p.user, nil
 }
 
-// lateEvery is how often a member tries to tell the others of sessions that began while there was no majority.
+// lateSessionInterval is the time between attempts to replicate sessions that began without a quorum.
 const lateEvery = time.Second
 
 func (s *Server) tellLateSessions() {
@@ -215,7 +216,7 @@ func (s *Server) tellLateSessions() {
 	}
 }
 
-// prove finds out who wants to log in.
+// verifyCredentials checks a token or password and returns its user.
 func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, err error) {
 	if q.Token != "" {
 		p.way = sessions.ByToken
@@ -237,7 +238,8 @@ func (s *Server) prove(ctx context.Context, q console.LoginRequest) (p proof, er
 	return p, err
 }
 
-// failed is what the event log gets of a failed login. A name that is no user's may be a password in the wrong field.
+// loginRejection returns the event for a failed login. An unknown name is omitted, because it may be a password in the
+// wrong field.
 func (s *Server) failed(r *http.Request, q console.LoginRequest, from string) rejection {
 	f := refused("stranger", r, from, "a failed login")
 	f.detail["user"] = "nobody's name"
@@ -249,7 +251,7 @@ func (s *Server) failed(r *http.Request, q console.LoginRequest, from string) re
 	return f
 }
 
-// addressOf is the address that a request comes from, as limits count it.
+// addressOf returns a request's source address, as used for rate limits.
 func addressOf(r *http.Request) string {
 	if c, ok := console.Origin(r.Context()).(console.Visitor); ok {
 		return throttle.Address(c.RemoteAddr())

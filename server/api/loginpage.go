@@ -19,12 +19,13 @@ var loginTemplate = template.Must(template.ParseFS(templates, "templates/login.h
 type loginView struct {
 	Host, Name, Next string
 	Why, Wrong       string
-	Provider         string // what its button says; empty: there is none
-	// Again has the browser ask the same once more: it keeps its cookie to itself where a link of another site has led here.
+	Provider         string // the button's label; empty without single sign-on
+	// Again makes the browser repeat the request, because it withholds a SameSite cookie after a link from another
+	// site.
 	Again bool
 }
 
-// next is where a login leads: a page of this member.
+// safeRedirect returns path if it is a local page suitable as the target of a login, and "/" otherwise.
 func next(path string) string {
 	u, err := url.Parse(path)
 	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, "/") || strings.HasPrefix(path, "//") || strings.ContainsAny(path, "\\\r\n\t") || u.Path == "/login" || u.Path == "/leave" {
@@ -55,7 +56,7 @@ func (s *Server) showLogin(status int, v loginView) page {
 	}
 }
 
-// formTargets are where a form may lead: also to the provider, to which one of them is passed on.
+// formTargets returns the CSP's form-action sources. With single sign-on, one form redirects to the provider.
 func (s *Server) formTargets() string {
 	if s.provider == nil {
 		return "'self'"
@@ -102,14 +103,14 @@ func (s *Server) leaveForm(r *http.Request) (any, error) {
 	}), nil
 }
 
-// What ends the session of whoever asks: the button "Log out", and the API.
+// The routes that end the caller's session: the "Log out" button, and the API.
 const (
 	leaveButton = "POST /leave"
 	leaveByAPI  = "DELETE /api/v1/session"
 )
 
-// leaveAnyway takes a browser's cookie back where its session could not be ended, or is not good any more: whoever sits there next must not go
-// on with it. It reports that it has answered, with a page.
+// forceLogout clears a browser's cookie even if its session is invalid or could not be ended, so that the next person
+// at that browser can't use it. It reports whether it has written the response.
 func (s *Server) leaveAnyway(w http.ResponseWriter, r *http.Request, what string, err *console.Error) bool {
 	if what != leaveButton && what != leaveByAPI || !sameSite(r) {
 		return false
@@ -127,7 +128,7 @@ func (s *Server) leaveAnyway(w http.ResponseWriter, r *http.Request, what string
 	return true
 }
 
-// toLogin sends a browser that shows no good session to the login page, and from there back to what it wanted.
+// toLogin redirects a browser without a valid session to the login page, which then returns it to the requested page.
 func (s *Server) toLogin(r *http.Request, err *console.Error) (page, bool) {
 	if s.pages.Load() == nil || ofAPI(r.URL.Path) || err.Code != console.CodeUnauthorized || r.Method != http.MethodGet || !strings.Contains(r.Header.Get("Accept"), "text/html") {
 		return nil, false
@@ -141,7 +142,7 @@ func (s *Server) toLogin(r *http.Request, err *console.Error) (page, bool) {
 	}, true
 }
 
-// sentence makes a message of the API one that stands alone.
+// sentence capitalizes an API message and ends it with a period.
 func sentence(text string) string {
 	if text == "" {
 		return text

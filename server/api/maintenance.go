@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// maintenanceWait is how long the guests of a host may take to leave it where the caller does not say, not counting memory copies.
+	// maintenanceWait is the default time for a host's guests to leave it, not counting memory copies.
 	maintenanceWait = 5 * time.Minute
 	maintenanceLook = 100 * time.Millisecond
 )
@@ -80,7 +80,8 @@ func maintenanceRevision(work maintenance.Host, w *maintenanceplan.Window) strin
 	return revisionOf(work, w.From, w.Until, w.Note)
 }
 
-// maintenanceState reads the maintenance and the window of the host in the route, for a request that replaces the document of a kind.
+// maintenanceState reads the maintenance and the window of the host in the route, for a request that replaces the
+// document of a kind.
 func (c *call) maintenanceState(kind string) (state, maintenance.Host, *maintenanceplan.Window) {
 	c.watch(kind, c.name)
 	work, _ := maintenance.Of(c.d.Node().Document(maintenance.Kind, c.name))

@@ -10,19 +10,19 @@ import (
 )
 
 const (
-	// monthEvery is how often it is found out for how long guests were protected: all members are asked what they saw.
+	// coverageMaxAge is how long coverage is cached. Computing it queries all members.
 	monthEvery = 30 * time.Second
 	monthWait  = 2 * time.Second
 )
 
-// month keeps for how long guests were protected in this one.
+// month caches the guests' coverage for the current month.
 type month struct {
 	mu    sync.Mutex
 	asked time.Time
 	last  []console.Coverage
 }
 
-// of returns it, found out anew where it is old. What could not be found out is left as it was.
+// of returns the coverage, refreshing it if it is stale. On an error it returns the previous value.
 func (m *month) of(ctx context.Context, coverage func(*http.Request) (any, error)) []console.Coverage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -42,7 +42,7 @@ func (m *month) of(ctx context.Context, coverage func(*http.Request) (any, error
 	return m.last
 }
 
-// month adds how guests were protected in this month.
+// month adds the guests' coverage for the current month.
 func (e *exposition) month(all []console.Coverage) {
 	for _, c := range all {
 		e.gauge("pollux_guest_month_unprotected_seconds", float64(c.UnprotectedSeconds), c.Guest)

@@ -13,7 +13,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// metricKind is what a metric is to Prometheus.
+// metricKind is a Prometheus metric type.
 type metricKind = dto.MetricType
 
 const (
@@ -22,7 +22,7 @@ const (
 	histogram = dto.MetricType_HISTOGRAM
 )
 
-// metric is one of those in metricTable.
+// metric is an entry of metricTable.
 type metric struct {
 	name   string
 	kind   metricKind
@@ -30,14 +30,14 @@ type metric struct {
 	help   string
 }
 
-// processMetrics are the daemon's own memory, processor time and the like, by the names that all Go programs use.
+// processMetrics holds the standard Go runtime and process metrics.
 var processMetrics = func() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }()
 
-// metrics answers Prometheus in the format that it asks for.
+// metrics serves the metrics in the format that the client negotiates.
 func (s *Server) metrics(r *http.Request) (any, error) {
 	refreshed := s.refreshIncidents(r)
 	v, err := s.now(r.Context())
@@ -58,11 +58,11 @@ func (s *Server) metrics(r *http.Request) (any, error) {
 	return page(h.ServeHTTP), nil
 }
 
-// exposition gathers the metrics of one answer. It makes the families itself: prometheus.Registry would check the metrics of each guest
-// against all others, each time.
+// exposition collects the metrics of one response. It builds the families itself, because prometheus.Registry would
+// check each guest's metrics against all others on every scrape.
 type exposition struct {
 	families map[string]*dto.MetricFamily
-	seen     map[string]bool // metrics with their labels: Prometheus refuses to read what is there twice
+	seen     map[string]bool // by name and labels; Prometheus rejects duplicates
 }
 
 func newExposition() *exposition {
@@ -100,7 +100,7 @@ func (e *exposition) counter(name string, value float64, labels ...string) {
 	e.add(name, labels...).Counter = &dto.Counter{Value: &value}
 }
 
-// yes is a gauge of 1 or 0.
+// boolGauge adds a gauge of 1 or 0.
 func (e *exposition) yes(name string, is bool, labels ...string) {
 	value := 0.0
 	if is {

@@ -1,8 +1,8 @@
 package api
 
-// metricTable has every metric of /metrics beside those of all Go programs. docs/metrics.md has the same table.
+// metricTable lists every metric of /metrics except the standard Go ones. docs/metrics.md has the same table.
 var metricTable = []metric{
-	// Of the cluster: each member says the same.
+	// Cluster-wide: every member reports the same.
 	{"pollux_cluster_safe", gauge, nil, "1 if all guests that should be running would survive the loss of any one member, those in mirror mode by a restart."},
 	{"pollux_loss_harmless", gauge, []string{"member"}, "1 if no guest would be lost with this member."},
 	{"pollux_reserve_enough", gauge, nil, "1 if there is capacity for a new replica of each pool guest after the loss of any one host. Needs three or more hosts."},
@@ -44,7 +44,7 @@ var metricTable = []metric{
 	{"pollux_guest_month_objective_seconds", gauge, []string{"guest"}, "Unprotected time plus downtime allowed per month, if the guest has an objective."},
 	{"pollux_guest_month_objective_left_seconds", gauge, []string{"guest"}, "Time left in this month's objective, excluding planned work unless it counts; negative if missed."},
 
-	// Of the member that answers.
+	// Of the scraped member.
 	{"pollux_member_info", gauge, []string{"member", "role", "version", "cluster_id"}, "Always 1, with the member's identity as labels."},
 	{"pollux_raft_leader", gauge, nil, "1 if the member is the cluster leader."},
 	{"pollux_raft_term", gauge, nil, "Raft term, which increases with each election."},
@@ -60,7 +60,7 @@ var metricTable = []metric{
 	{"pollux_link_up", gauge, []string{"address"}, "1 if the replication link to the peer address is healthy."},
 	{"pollux_link_round_trip_seconds", gauge, []string{"address"}, "Round-trip time of the replication link."},
 
-	// Of guests that run on the member that answers.
+	// Of the guests that run on the scraped member.
 	{"pollux_guest_epochs_total", counter, []string{"guest"}, "Checkpoints."},
 	{"pollux_guest_dirty_bytes_total", counter, []string{"guest"}, "Guest memory found dirty by checkpoints."},
 	{"pollux_guest_stream_bytes_total", counter, []string{"guest"}, "Bytes sent to the replica."},

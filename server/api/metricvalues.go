@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// cluster adds what every member says.
+// cluster adds the cluster-wide metrics.
 func (e *exposition) cluster(v view) {
 	e.yes("pollux_cluster_safe", v.Readiness.Safe)
 	for _, l := range v.Readiness.Losses {
@@ -54,7 +54,7 @@ func (e *exposition) cluster(v view) {
 	}
 }
 
-// runs says whether a host runs a guest in that state.
+// runs reports whether a guest in that state is running on a host.
 func runs(state string) bool {
 	switch state {
 	case health.Stopped, health.Suspending, health.Suspended, health.Starting, health.Crashed, health.Down, health.Lost, health.Unknown:
@@ -63,7 +63,7 @@ func runs(state string) bool {
 	return true
 }
 
-// member adds what the member that answers says of itself, and of the guests that run there.
+// member adds the metrics of this member and of the guests that run on it.
 func (e *exposition) member(s *console.ClusterStatus) {
 	e.gauge("pollux_member_info", 1, s.Host, s.Role, s.Version, s.Cluster)
 	e.yes("pollux_raft_leader", s.Leader == s.Host)
@@ -84,7 +84,7 @@ func (e *exposition) member(s *console.ClusterStatus) {
 			if p.Host == s.Host && p.Status != nil && p.Status.Role == ipc.RolePrimary {
 				e.process(g.Name, p.Status)
 				worst(links, p.Status.Links)
-				break // there is one, but for moments
+				break // there is only one, except briefly
 			}
 		}
 	}
@@ -96,7 +96,8 @@ func (e *exposition) member(s *console.ClusterStatus) {
 	}
 }
 
-// worst sums up what several guests say of the same links: their processes differ in the port alone.
+// mergeLinks merges a guest's links into all, keeping the worst values. Links of different guests differ only in the
+// port.
 func worst(all map[string]ipc.Link, of []ipc.Link) {
 	for _, l := range of {
 		host, _, err := net.SplitHostPort(l.Address)
@@ -127,7 +128,7 @@ func (e *exposition) process(guest string, s *ipc.Status) {
 		e.gauge("pollux_guest_lockstep_saved_seconds", l.SavedSeconds, guest)
 	}
 	for name, metric := range map[string]string{ipc.HistogramPause: "pollux_guest_pause_seconds", ipc.HistogramLatency: "pollux_guest_added_latency_seconds"} {
-		if h, told := s.Histograms[name]; told { // before level 2: not by every process
+		if h, told := s.Histograms[name]; told { // before level 2, not every process reports them
 			e.histogram(metric, h, guest)
 		}
 	}

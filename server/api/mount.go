@@ -16,19 +16,20 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Mount has h answer what is no API: everything but /api/, /livez, /readyz, /metrics and /login. It gets requests of users alone, and CallerOf
-// tells which one. Only /assets/ is for anybody. A browser that shows no session is sent to /login.
+// Mount makes h serve everything except /api/, /livez, /readyz, /metrics and /login. h gets only authenticated
+// requests, for which CallerOf returns the user; only /assets/ is public. A browser without a session is redirected to
+// /login.
 func (s *Server) Mount(h http.Handler) { s.pages.Store(&h) }
 
-// page is an answer that writes itself.
+// page is a response that writes itself.
 type page func(http.ResponseWriter, *http.Request)
 
-// ofAPI reports that a path is one of the API. What it does not know there is told to a program, never by a page.
+// isAPIPath reports whether a path belongs to the API. Unknown paths there get a JSON error, never a page.
 func ofAPI(path string) bool {
 	return path == "/api" || strings.HasPrefix(path, "/api/") || slices.Contains([]string{"/livez", "/readyz", "/metrics"}, path)
 }
 
-// paged is what Mount was given, or that there is no such thing.
+// serveMounted returns the handler given to Mount, or an error if there is none for the path.
 func (s *Server) paged(r *http.Request) (any, error) {
 	h := s.pages.Load()
 	if h == nil || ofAPI(r.URL.Path) {
@@ -42,11 +43,11 @@ func (s *Server) paged(r *http.Request) (any, error) {
 
 type insideKey struct{}
 
-// lookingKey is true in the requests of a page that somebody only looks at.
+// pageViewKey is true in the API requests that a page makes while it serves a GET.
 type lookingKey struct{}
 
-// Ask asks the API inside this process, as the caller of r, who may ask no more in this way than from outside. path begins with /api/v1. body
-// and into may be nil; an io.Writer as into gets the answer as it is. Errors are *Error.
+// Ask calls the API in-process as the caller of r, with the same permissions as from outside. path begins with /api/v1.
+// body and into may be nil; if into is an io.Writer, it gets the raw response. Errors are *console.Error.
 func (s *Server) Ask(r *http.Request, method, path string, body, into any) error {
 	var b []byte
 	if body != nil {
@@ -92,13 +93,13 @@ func (s *Server) Ask(r *http.Request, method, path string, body, into any) error
 	return nil
 }
 
-// answer takes what an endpoint says.
+// responseRecorder captures the response to an in-process request.
 type answer struct {
 	header http.Header
 	status int
 	body   bytes.Buffer
-	to     io.Writer // gets what is no error; nil: body does
-	lost   error     // why to has not got all of it
+	to     io.Writer // gets a successful response; if nil, body does
+	lost   error     // the first error from to
 }
 
 func (a *answer) Header() http.Header    { return a.header }

@@ -34,7 +34,7 @@ var SetObjective = declare(Declaration{
 	return func() error { return c.postObjective(c.ctx, c.name, o, q.Operator) }, nil
 })
 
-// postObjective has all members know an objective; the zero one removes it.
+// postObjective replicates a guest's objective. The zero value removes it.
 func (s *Server) postObjective(ctx context.Context, guest string, o availability.Objective, operator string) error {
 	old := s.d.Node().Document(availability.ObjectiveKind, guest)
 	if o.UnprotectedMaxSeconds == 0 && old.Version == 0 {

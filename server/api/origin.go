@@ -20,13 +20,13 @@ import (
 
 const (
 	forwardedFor = "X-Forwarded-For"
-	// noLogin is the login user ID of a process that no login has led to.
+	// noLogin is the loginuid of a process that does not descend from a login.
 	noLogin = "4294967295"
-	// actorBytes bounds a name that a caller at the socket gives himself, where no order has checked it.
+	// maxActorBytes limits the name that a caller on the Unix socket gives, where no operation has validated it.
 	actorBytes = 200
 )
 
-// originOf says from where a request has come.
+// originOf returns where a request came from.
 func originOf(r *http.Request) (o origin.Origin) {
 	switch c := console.Origin(r.Context()).(type) {
 	case *net.UnixConn:
@@ -44,7 +44,8 @@ func originOf(r *http.Request) (o origin.Origin) {
 	return o
 }
 
-// forwarded is the address that the last proxy has added to a request. Those before it are whatever its client has sent.
+// forwarded returns the address that the last proxy added to X-Forwarded-For. Earlier ones are controlled by the
+// client.
 func forwarded(r *http.Request) string {
 	all := strings.Join(r.Header.Values(forwardedFor), ",")
 	last := strings.TrimSpace(all[strings.LastIndexByte(all, ',')+1:])
@@ -57,7 +58,7 @@ func forwarded(r *http.Request) string {
 	return ""
 }
 
-// peerOf asks the kernel who is at the other end of the socket.
+// peerOf returns the UID and login UID of the socket's peer.
 func peerOf(c *net.UnixConn) (uid, login string) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -73,7 +74,7 @@ func peerOf(c *net.UnixConn) (uid, login string) {
 	return strconv.FormatUint(uint64(peer.Uid), 10), login
 }
 
-// actorOf is how the event log calls the sender of a request.
+// actorOf returns the caller's name for the event log.
 func actorOf(r *http.Request) string {
 	if a := attemptOf(r); a != nil && a.actor != "" {
 		return a.actor

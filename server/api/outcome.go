@@ -18,40 +18,41 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// Every request that may change something ends in an order-outcome event, whichever route it takes and however far it comes. No handler has to
-// think of that.
+// Every request that may change something ends in an order-outcome event, whatever its route and however far it gets.
+// Handlers don't have to log it.
 
 const (
-	// reasonBytes bounds the reason in an outcome, and repeatedBytes what it repeats of its order.
+	// reasonBytes limits the reason in an outcome, and maxRepeatedBytes each value that it repeats from the operation's
+	// record.
 	reasonBytes   = 1000
 	repeatedBytes = 2000
 	nameBytes     = 200
 )
 
-// attempt is one request on a route that takes orders. Only the goroutine that answers it uses it.
+// attempt is one request for an operation. Only the request's goroutine uses it.
 type attempt struct {
 	op     *Declaration
 	trail  operations.Trail
 	origin origin.Origin
-	actor  string // "": the caller was turned away before anybody knew him, which is an access event
-	// What the request says, once it is read.
+	actor  string // empty if authentication failed, which is logged as an access event
+	// Set once the request has been read.
 	name           string
 	dryRun, noWait bool
-	// hasTask says that a task with its ID has begun before the order was recorded.
+	// hasTask is true if a task with its ID started before the operation was recorded.
 	hasTask bool
-	// partly is why an order that is answered without an error has failed all the same.
+	// partialErr is the failure of an operation that nevertheless responds with success.
 	partly error
 }
 
 type attemptKey struct{}
 
-// attemptOf is that of a request; nil: it is no order.
+// attemptOf returns a request's attempt, or nil if it is not an operation.
 func attemptOf(r *http.Request) *attempt {
 	a, _ := r.Context().Value(attemptKey{}).(*attempt)
 	return a
 }
 
-// beginAttempt has a request carry its attempt, if its route takes orders.
+// beginAttempt attaches an attempt to the request, if its route is an operation.
 func beginAttempt(r *http.Request, e endpoint) (*http.Request, *attempt) {
 	if e.operation == nil {
 		return r, nil
@@ -60,7 +61,7 @@ func beginAttempt(r *http.Request, e endpoint) (*http.Request, *attempt) {
 	return r.WithContext(context.WithValue(a.trail.Follow(r.Context()), attemptKey{}, a)), a
 }
 
-// withOrigin has all that is recorded for an order or a login know from where it has come.
+// withOrigin attaches the request's origin, so that all events of an operation or a login include it.
 func withOrigin(r *http.Request, e endpoint, a *attempt) *http.Request {
 	if a == nil && (!e.open || !fromOutside(r)) {
 		return r
@@ -73,21 +74,21 @@ func withOrigin(r *http.Request, e endpoint, a *attempt) *http.Request {
 	return r.WithContext(origin.With(r.Context(), o))
 }
 
-// turnedAway notes that a user's role does not allow the order.
+// forbidden notes that the user's role does not allow the operation.
 func (a *attempt) turnedAway(r *http.Request, user string) {
 	if a != nil {
 		a.origin, a.actor = originOf(r), userPrefix+user
 	}
 }
 
-// read notes what a request says, which sign has seen.
+// read notes the request's common fields. It is called after setOperator.
 func (a *attempt) read(request any) {
 	if q := envelopeOf(request); a != nil {
 		a.actor, a.name, a.dryRun, a.noWait = cmp.Or(textfmt.Short(q.operator, actorBytes), a.actor), q.newName, q.dryRun, !wanted(q.wait)
 	}
 }
 
-// outcome is the word for how a request has ended. One that was refused has changed nothing, and has not become an order.
+// outcome classifies how a request ended. A refused one has changed nothing, and has no operation record.
 func (a *attempt) outcome(err *console.Error, gone bool) string {
 	switch {
 	case err == nil && a.noWait:
@@ -104,7 +105,7 @@ func (a *attempt) outcome(err *console.Error, gone bool) string {
 	return operations.Refused
 }
 
-// subject is the guest that a request names, and what else it is about.
+// subject returns the guest that a request names, and details about any other target.
 func (a *attempt) subject(r *http.Request) (guest string, detail map[string]any) {
 	detail = map[string]any{"what": a.op.Name}
 	key, name := "name", cmp.Or(r.PathValue("name"), a.name)
@@ -126,13 +127,13 @@ func (a *attempt) subject(r *http.Request) (guest string, detail map[string]any)
 	return "", detail
 }
 
-// end records what has come of a request. It does not block.
+// end logs the outcome of a request. It does not block.
 func (a *attempt) end(r *http.Request, failure error, book *logbook) {
 	if a == nil || a.actor == "" {
 		return
 	}
 	order, failure := a.trail.Order(), cmp.Or(failure, a.partly)
-	// A page that somebody looks at tries orders, to show what they would do.
+	// A page makes dry runs while it renders, to preview their effects.
 	looks := r.Context().Value(lookingKey{}) == true
 	if order == nil && (looks || failure == nil && (a.dryRun || a.op.Quiet)) {
 		return
@@ -163,12 +164,12 @@ func (a *attempt) end(r *http.Request, failure error, book *logbook) {
 	if order != nil {
 		tell(order.Guest, repeated(order.Detail))
 	}
-	if order == nil || guest != "" && guest != order.Guest { // a clone is a matter of two guests
+	if order == nil || guest != "" && guest != order.Guest { // a clone concerns two guests
 		tell(guest, detail)
 	}
 }
 
-// repeated is what an outcome repeats of its order, so that it can be read alone.
+// repeated returns the details that an outcome repeats from the operation's record, so that it can be read alone.
 func repeated(detail map[string]any) map[string]any {
 	short := maps.Clone(detail)
 	maps.DeleteFunc(short, func(_ string, v any) bool {

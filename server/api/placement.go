@@ -100,7 +100,8 @@ func (s *Server) checkRule(r *http.Request, guest string, rule *console.Rule) er
 	return s.d.Placer().CheckRule(r.Context(), rule)
 }
 
-// checkPlaced is checkNew for the request of a new guest. One of the pool gets its hosts first, and a processor that suits the others as well.
+// checkPlaced is checkNew for a create request. A pool guest first gets its hosts, and a CPU model that also suits the
+// pool's other hosts.
 func (s *Server) checkPlaced(r *http.Request, q *console.CreateRequest) (a raftstate.Assignment, warnings []string, err error) {
 	var wide raftstate.CPUSpec
 	if q.Pool != nil {
@@ -126,7 +127,7 @@ func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, ra
 	if len(spec.Hosts) > 0 {
 		return nil, spec.CPU, console.Errorf(console.CodeInvalid, "the cluster chooses the hosts of a pool guest: omit spec.hosts, and list the allowed hosts in its rule")
 	}
-	spec.Hosts = []string{s.d.Name()} // hosts are asked only about a spec that is one
+	spec.Hosts = []string{s.d.Name()} // hosts are queried only about a valid spec
 	spec.UserFiles = asksAsUser(r) && admission.HasBootFiles(spec)
 	_, policy := cpu.ParsePolicy(spec.CPU.Policy)
 	if err := errors.Join(errdefs.At("name", names.Guest(q.Name)), spec.Validate(), errdefs.At("cpu", policy)); err != nil {
@@ -141,7 +142,7 @@ func (s *Server) choose(r *http.Request, q *console.CreateRequest) ([]string, ra
 	return s.d.Placer().Choose(r.Context(), q.Name, spec, q.Pool)
 }
 
-// pool puts a guest into the pool that was just made for it.
+// pool adds a newly created guest to the pool, if the request asks for it.
 func (s *Server) pool(r *http.Request, q *console.CreateRequest) error {
 	if q.Pool == nil {
 		return nil
@@ -156,7 +157,7 @@ func (s *Server) pool(r *http.Request, q *console.CreateRequest) error {
 	return nil
 }
 
-// reserveAfter is what the forecast has against the start of a guest.
+// reserveAfter returns the capacity forecast's warnings about starting a guest.
 func (s *Server) reserveAfter(r *http.Request, name string) []string {
 	a, exists := s.d.Node().Guest(name)
 	if !exists || a.Runs() {
@@ -165,7 +166,7 @@ func (s *Server) reserveAfter(r *http.Request, name string) []string {
 	return s.d.Placer().Warnings(r.Context(), a, s.d.Placer().Rule(&a))
 }
 
-// forecast adds whether one more host could be lost.
+// forecast adds the metrics on whether one more host could be lost.
 func (e *exposition) forecast(f *console.Forecast) {
 	if f == nil {
 		return

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// pendingCookie keeps a login while the browser is at the provider. It comes back from another site, and so this cookie has to be shown
-	// then, unlike that of a session.
+	// pendingCookie holds the login state while the browser is at the provider. Unlike the session cookie it is
+	// SameSite=Lax, because the browser returns from another site.
 	pendingCookie    = "__Host-pollux-login"
 	pendingSeconds   = 10 * 60
 	providerBackPath = "/login/provider/back"
@@ -24,7 +24,7 @@ func setPending(h http.Header, value string, seconds int) {
 	h.Add("Set-Cookie", c.String())
 }
 
-// toProvider sends the browser to the provider of single sign-on.
+// toProvider redirects the browser to the single sign-on provider.
 func (s *Server) toProvider(r *http.Request) (any, error) {
 	if s.provider == nil {
 		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
@@ -50,7 +50,7 @@ func (s *Server) toProvider(r *http.Request) (any, error) {
 	}), nil
 }
 
-// fromProvider begins the session of whom the provider has sent back.
+// fromProvider handles the provider's callback and creates the session.
 func (s *Server) fromProvider(r *http.Request) (any, error) {
 	if s.provider == nil {
 		return nil, console.Errorf(console.CodeInvalid, "single sign-on is not configured: see login.oidc in pollux.toml")
@@ -58,7 +58,7 @@ func (s *Server) fromProvider(r *http.Request) (any, error) {
 	var pending sso.Pending
 	if c, err := r.Cookie(pendingCookie); err == nil {
 		b, _ := base64.RawURLEncoding.DecodeString(c.Value)
-		_ = json.Unmarshal(b, &pending) // a wrong one fits no answer
+		_ = json.Unmarshal(b, &pending) // an invalid cookie matches no state
 	}
 	to := next(pending.Next)
 	q := r.URL.Query()
@@ -66,7 +66,7 @@ func (s *Server) fromProvider(r *http.Request) (any, error) {
 		s.guard.refusals.stranger(addressOf(r), refused("stranger", r, addressOf(r), "a failed login at the provider"), s.guard.now())
 		return s.showLogin(status, loginView{Next: to, Wrong: sentence(why)}), nil
 	}
-	if !pending.Began(q.Get("state")) { // anybody can make a link that leads here, with any words in it
+	if !pending.Began(q.Get("state")) { // check first: a forged link could carry any error text
 		return fail(http.StatusUnauthorized, sso.ErrNotBegun.Error())
 	}
 	if why := q.Get("error"); why != "" {
@@ -83,7 +83,7 @@ func (s *Server) fromProvider(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The browser shows the new cookie only once a page of this member has asked.
+	// The browser sends the new cookie only on a request from one of this member's pages.
 	again := s.showLogin(http.StatusOK, loginView{Again: true, Next: to})
 	return page(func(w http.ResponseWriter, r *http.Request) {
 		setPending(w.Header(), "", -1)

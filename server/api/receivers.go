@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/server/notify/deliver"
 )
 
-// pageAddresses are those of the members' pages, that of this member first. Those of members that do not answer would lead nowhere.
+// pageAddresses returns the URLs of the live members' web consoles, this member's first.
 func (s *Server) pageAddresses() []string {
 	own := Endpoint{Name: s.d.Name()}
 	if address := s.d.Config().PageAddress(); address != "" {
@@ -65,7 +65,7 @@ func (s *Server) asReceiver(e notify.Entry) console.Receiver {
 	return r
 }
 
-// addProgress adds how this member is doing with a collector, and whose events that has lacked for too long.
+// addProgress adds this member's progress with a collector, and the members whose events lag.
 func (s *Server) addProgress(r *console.Receiver) {
 	own := s.overview.Desk().Progress()[r.Name]
 	if r.Waiting = own.Waiting; !own.Last.IsZero() {
@@ -84,7 +84,7 @@ func (s *Server) addProgress(r *console.Receiver) {
 	}
 }
 
-// collectors adds how far each is behind this member's event log.
+// collectors adds how far each collector is behind this member's event log.
 func (e *exposition) collectors(all map[string]notify.Progress, now time.Time) {
 	for name, p := range all {
 		e.gauge("pollux_collector_waiting_events", float64(p.Waiting), name)

@@ -9,16 +9,17 @@ import (
 )
 
 const (
-	// How many refusals go into the event log: of a user, of an address that shows no good token, and of all such addresses together. The
-	// others are counted there.
+	// Rate limits for logging refusals: per user or unauthenticated address, and for all unauthenticated addresses
+	// together. The excess is only counted.
 	recordPerSecond, recordBurst       = 0.1, 20
 	strangersPerSecond, strangersBurst = 1, 100
-	// refusalsInterval is how often those that were only counted are looked at.
+	// refusalsInterval is how often the counts of suppressed refusals are flushed.
 	refusalsInterval = 10 * time.Second
 	refusedPathBytes = 200
 )
 
-// refusals writes into the event log who was turned away. A stranger who tries again and again takes no room there from users.
+// refusals logs rejected requests. Unauthenticated clients have their own limits, so they can't crowd out the refusals
+// of users.
 type refusals struct {
 	record           func(actor string, detail map[string]any)
 	users, strangers *throttle.Digest[rejection]
@@ -49,14 +50,14 @@ func refused(actor string, r *http.Request, from, reason string) rejection {
 	return rejection{actor, detail}
 }
 
-// user notes that a user was refused something. He has shown a good token.
+// user logs the refusal of an authenticated user.
 func (n *refusals) user(f rejection, now time.Time) {
 	if before, tell := n.users.Add(f.actor, f, now); tell {
 		n.write(f, before)
 	}
 }
 
-// stranger notes that an address has shown no good token.
+// anonymous logs a failed authentication from an address.
 func (n *refusals) stranger(from string, f rejection, now time.Time) {
 	if before, tell := n.strangers.Add(from, f, now); tell {
 		n.write(f, before)
@@ -68,7 +69,7 @@ func (n *refusals) write(f rejection, before int) {
 	n.record(f.actor, f.detail)
 }
 
-// settle writes what was only counted, as far as that is due, or all of it at the end.
+// flush logs the counts that are due, or all of them if end is true.
 func (n *refusals) settle(now time.Time, end bool) {
 	for _, l := range append(n.users.Due(now, end), n.strangers.Due(now, end)...) {
 		if l.Mixed {
@@ -79,7 +80,7 @@ func (n *refusals) settle(now time.Time, end bool) {
 	}
 }
 
-// settleRefusals writes what is due now and then, and the rest when the server has ended.
+// flushRefusals flushes periodically, and completely when the server is closed.
 func (g *guard) settleRefusals(ended <-chan struct{}) {
 	t := time.NewTicker(refusalsInterval)
 	defer t.Stop()

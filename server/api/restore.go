@@ -68,7 +68,7 @@ var CreateSnapshot = declare(Declaration{
 	Roles: admins, Level: 3, Overlap: conflicts.Snapshot, Task: tasks.Disks,
 	Audit: logged("create", "began to create", "a snapshot[ {snapshot}] of {guest}", opinfo.Data),
 }, func(c *call, q *console.SnapshotRequest, out *console.DiskJobBegun) (action, error) {
-	keep := time.Duration(min(max(q.KeepSeconds, -1), diskjobs.MaxKeep.Seconds()+1) * float64(time.Second)) // what is out of bounds stays so
+	keep := time.Duration(min(max(q.KeepSeconds, -1), diskjobs.MaxKeep.Seconds()+1) * float64(time.Second)) // an out-of-range value stays out of range
 	return c.diskJob(out, guests.RestoreOptions{Host: q.Host, Order: diskjobs.Order{
 		Kind: hostinfo.JobSnapshot, Guest: c.name, From: diskjobs.Origin{Guest: c.name}, Snapshot: q.Snapshot, Note: q.Note, Keep: keep, NoFreeze: q.NoFreeze, Memory: q.Memory,
 		Operator: q.Operator,
@@ -90,7 +90,7 @@ func (c *call) diskJob(answer *console.DiskJobBegun, w guests.RestoreOptions) (a
 		answer.Warnings = []string{"the guest has no replica, so it is paused while its memory is saved"}
 	}
 	if p.Spec != nil {
-		// Whoever can write where backups lie has named the boot files of their description, and he need not be root here.
+		// Anyone with write access to the backups chose the boot files in their description, and need not be root here.
 		p.Spec.UserFiles = p.Spec.UserFiles || p.From.Directory != ""
 		if _, answer.Warnings, err = c.checkNew(c.r, p.Guest, p.Spec, p.Start); err != nil {
 			return nil, err
@@ -180,7 +180,7 @@ func (s *Server) diskJobs(r *http.Request) (any, error) {
 		all = append(all, hosts[h].DiskJobs...)
 	}
 	for i := range all {
-		if j := &all[i]; j.Done && j.Error == "" && j.Index > s.d.Node().Applied() { // the next order would not find the new guest here
+		if j := &all[i]; j.Done && j.Error == "" && j.Index > s.d.Node().Applied() { // the next operation would not find the new guest here
 			j.Done, j.Final, j.Step = false, true, "waiting for "+s.d.Name()+" to catch up"
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// reduces has receivers notified before the action runs. text follows the user's name. The last call counts.
+// reduces makes execute notify receivers before the action runs. text follows the user's name. The last call wins.
 func (c *call) reduces(guest, text string) {
 	c.notice = retention.Notice{Guest: guest, Text: textfmt.Short(operations.Name(c.operator), 64) + " " + text}
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// ifNoneMatch has the revisions that the caller knows already.
+// ifNoneMatch is the header with the revisions that the caller already has.
 const ifNoneMatch = "If-None-Match"
 
-// revised gives a status its revision, also as an ETag, and reports whether the caller knows that one. The status is as the caller may see it: a sum
-// of more would let him try passwords. Other answers have none.
+// withRevision sets a status's revision and ETag, and reports whether the caller already has it. The status must
+// already be redacted: a hash of hidden fields would allow guessing passwords offline. Other responses are returned
+// unchanged.
 func revised(h http.Header, r *http.Request, answer any) (_ any, known bool) {
 	s, is := answer.(console.ClusterStatus)
 	if !is || ofPage(r) {
@@ -23,7 +24,7 @@ func revised(h http.Header, r *http.Request, answer any) (_ any, known bool) {
 	}
 	s.Revision = revision(s)
 	tag := `"` + s.Revision + `"`
-	h.Set("ETag", "W/"+tag) // weak, because figures move under it
+	h.Set("ETag", "W/"+tag) // weak, because measurements change under it
 	for given := range strings.SplitSeq(strings.Join(r.Header.Values(ifNoneMatch), ","), ",") {
 		given = strings.TrimPrefix(strings.TrimSpace(given), "W/")
 		known = known || given == tag || given == "*"
@@ -31,7 +32,7 @@ func revised(h http.Header, r *http.Request, answer any) (_ any, known bool) {
 	return s, known
 }
 
-// revision is a sum of a status without the figures that move while nothing happens.
+// revision hashes a status without the measurements that change constantly.
 func revision(s console.ClusterStatus) string {
 	sum := sha256.New()
 	to := json.NewEncoder(sum)
@@ -43,7 +44,7 @@ func revision(s console.ClusterStatus) string {
 		_ = to.Encode(g) // what can't be encoded is not sent either
 	}
 	for _, m := range s.Members {
-		m.FileSystems = nil // where room is short, there is an alarm
+		m.FileSystems = nil // low space raises an alarm, which is included
 		_ = to.Encode(m)
 	}
 	s.Guests, s.Members, s.RaftIndex = nil, nil, 0

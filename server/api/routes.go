@@ -13,12 +13,12 @@ import (
 	"github.com/pollux-ha/pollux/server/api/openapi"
 )
 
-// endpoint is one thing that can be asked.
+// endpoint is one route.
 type endpoint struct {
 	pattern string
-	// allow are the roles whose users may ask it. Who comes through the Unix socket may ask everything.
+	// allow lists the roles that may call it. Callers on the Unix socket may call everything.
 	allow []auth.Role
-	// open lets anybody ask, without a token.
+	// open allows calls without authentication.
 	open   bool
 	answer func(*http.Request) (any, error)
 	doc    openapi.Operation
@@ -27,7 +27,7 @@ type endpoint struct {
 	handle    func(*Server, *http.Request) (any, error) // answer, before there is a Server
 }
 
-// livez is what load balancers ask.
+// livez is the liveness probe for load balancers.
 const livez = "GET /livez"
 
 var (
@@ -38,7 +38,7 @@ var (
 	overseers = []auth.Role{auth.Auditor, auth.Administrator}
 )
 
-// endpoints are the declared operations and all other routes: queries, logins, pages and the calls of other sites.
+// endpoints returns the declared operations and all other routes: queries, logins, pages and the calls of other sites.
 func (s *Server) endpoints() []endpoint {
 	all := []endpoint{
 		get[console.ClusterStatus]("/api/v1/status", everyUser, s.status, "Show the cluster's members, guests and alarms",
@@ -120,12 +120,12 @@ func (s *Server) endpoints() []endpoint {
 // logout has no request and no dry run, but its outcome is logged like an operation's.
 var logout = &Declaration{Name: "log out", Quiet: true}
 
-// get is a query. Without roles it is open to anybody.
+// get declares a query. Without roles it needs no authentication.
 func get[A any](path string, roles []auth.Role, answer func(*http.Request) (any, error), summary string, q ...openapi.Parameter) endpoint {
 	return endpoint{pattern: "GET " + path, allow: roles, open: roles == nil, answer: answer, doc: openapi.Operation{Summary: summary, Query: q, Answer: openapi.JSON[A]()}}
 }
 
-// post is a login or a call of another site, which checks its own credentials.
+// post declares a login or a call of another site, which checks its own credentials.
 func post[Q, A any](path string, answer func(*http.Request) (any, error), summary string) endpoint {
 	return endpoint{pattern: "POST " + path, open: true, answer: answer, doc: openapi.Operation{Summary: summary, Request: openapi.JSON[Q](), Answer: openapi.JSON[A]()}}
 }

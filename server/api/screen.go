@@ -44,7 +44,7 @@ func (s *Server) screenshot(r *http.Request) (any, error) {
 	}
 	return page(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "image/png")
-		w.Header().Set("X-Content-Type-Options", "nosniff") // a guest's process has made it
+		w.Header().Set("X-Content-Type-Options", "nosniff") // it comes from a guest's process
 		w.Header().Set("Cache-Control", "no-store")
 		_, _ = taken{w, r}.Write(p.Parts[0].PNG)
 	}), nil

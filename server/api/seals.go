@@ -39,7 +39,7 @@ func (s *Server) sealed() console.Seals {
 	return all
 }
 
-// sealed adds the logs that members write, as the one that answers holds them.
+// sealed adds the metrics of the current members' logs, as this member holds them.
 func (e *exposition) sealed(all console.Seals) {
 	for _, l := range all.Logs {
 		if l.Current {
@@ -49,7 +49,7 @@ func (e *exposition) sealed(all console.Seals) {
 	}
 }
 
-// checkWords says why a text can't stand in the event logs as somebody's own words.
+// checkFreeText returns an error if a user's text is unfit for the event log.
 func checkWords(what, text string) error {
 	switch {
 	case strings.TrimSpace(text) == "":

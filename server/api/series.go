@@ -13,7 +13,7 @@ import (
 
 const seriesMinutesMax = timeseries.MonthSeconds / 60
 
-// lastMinutes is how far back a request asks.
+// lastMinutes returns the period that a request asks for.
 func lastMinutes(r *http.Request, unsaid time.Duration) (time.Duration, error) {
 	text := r.URL.Query().Get("minutes")
 	if text == "" {
@@ -50,7 +50,7 @@ func (s *Server) hostSeries(r *http.Request) (any, error) {
 	return asSeries(s.d.Series().OfHost(r.Context(), name, last)), nil
 }
 
-// hasLoad refuses a name that is no host's.
+// checkIsHost returns an error unless name is a host.
 func (s *Server) hasLoad(name string) error {
 	switch m, ok := s.d.Node().Member(name); {
 	case !ok:

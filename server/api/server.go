@@ -1,7 +1,7 @@
-// Package api answers what programs, pages and the command line ask of a daemon: the handlers behind the types and the client of package console.
+// Package api serves the HTTP API whose types and client are in package console.
 //
-// Whatever can change something is declared once (operation.go) and run by execute.go. routes.go has the queries. guard.go tells who asks, and how
-// much he may ask.
+// Every operation that can change something is declared once (operation.go) and run by execute.go, so all get the same
+// authorization, dry run and audit events. routes.go lists the queries. guard.go authenticates and rate-limits callers.
 package api
 
 import (
@@ -31,17 +31,17 @@ import (
 
 const (
 	maxRequestBytes = 1 << 20
-	writeTimeout    = 30 * time.Second // from when the answer is there
-	// The waits of operations that do not say how long.
+	writeTimeout    = 30 * time.Second // counted from when the response is ready
+	// Default waits of operations.
 	startWait      = 60 * time.Second
 	switchoverWait = 30 * time.Second
 	noDeadline     = time.Duration(math.MaxInt64) // for waits that a guests.Control.SwitchoverClock limits
 	protectWait    = 10 * time.Minute
-	stopWaitBeyond = 20 * time.Second // beyond the time to force
+	stopWaitBeyond = 20 * time.Second // added to the shutdown timeout
 	askTimeout     = time.Second
 )
 
-// Server answers the API.
+// Server serves the API.
 type Server struct {
 	overview *overview.Overview
 	journal  *overview.TaskJournal
@@ -50,24 +50,24 @@ type Server struct {
 	guard    *guard
 	book     *logbook
 	http     *console.Server
-	latest   func(context.Context) (*overview.View, error) // that of overview
+	latest   func(context.Context) (*overview.View, error) // overview.Now
 
 	incidentLog incidentSource
 	shared      shared
-	month       month // for how long guests were protected in it
+	month       month // cached coverage
 	mux         *http.ServeMux
 	seal        sessions.Seal // signs as this member
 	attempts    attempts
-	directory   *sso.Directory               // nil: there is none
-	provider    *sso.Provider                // nil: there is none
-	pages       atomic.Pointer[http.Handler] // what Mount was given
+	directory   *sso.Directory               // nil if not configured
+	provider    *sso.Provider                // nil if not configured
+	pages       atomic.Pointer[http.Handler] // set by Mount
 	ended       chan struct{}
 	wg          sync.WaitGroup
 }
 
 func init() { console.RegisterDaemon(Serve) }
 
-// Serve begins to answer on l, which it closes in the end.
+// Serve starts serving the daemon's API on l, and takes ownership of l.
 func Serve(l net.Listener, d *daemon.Daemon, log *zap.Logger) *Server {
 	s := &Server{d: d, log: log, attempts: newAttempts(), guard: newGuard(d.Users().Who, d.Records().TurnedAway)}
 	s.book = newLogbook(d.Records().Add, time.Now)
@@ -98,10 +98,10 @@ func (s *Server) serve(l net.Listener, endpoints []endpoint) {
 	s.wg.Go(func() { s.guard.endWatchers(s.ended) })
 }
 
-// ServeAlso answers on one more listener, that of ListenTLS, and closes it in the end.
+// ServeAlso serves on an additional listener, from console.ListenTLS, and takes ownership of it.
 func (s *Server) ServeAlso(l net.Listener) { s.http.ServeAlso(l) }
 
-// ready says whether this daemon can do what it is for: it knows what the cluster has decided, and a leader.
+// ready succeeds if this daemon has caught up with the cluster and knows a leader.
 func (s *Server) ready(*http.Request) (any, error) {
 	st := s.d.Node().Status()
 	if !s.d.Node().Current() || st.Leader == "" {
@@ -110,7 +110,7 @@ func (s *Server) ready(*http.Request) (any, error) {
 	return map[string]any{"ready": true, "leader": st.Leader}, nil
 }
 
-// Close ends the API; whoever waits for an outcome is cut off.
+// Close stops the server and drops the connections of pending requests.
 func (s *Server) Close() error {
 	err := s.http.Close()
 	close(s.ended)
@@ -167,7 +167,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 		}
 		tell := s.log.Info
 		if r.Method == http.MethodGet || e.Code == console.CodeUnauthorized || e.Code == console.CodeTooMany {
-			tell = s.log.Debug // asked again and again by whoever waits for something, or by a stranger
+			tell = s.log.Debug // pollers and unauthenticated clients would flood the log
 		}
 		tell("request failed", zap.String("method", r.Method), zap.String("path", r.URL.Path), zap.String("code", string(e.Code)), zap.String("message", e.Message))
 		if s.leaveAnyway(w, r, what, e) {
@@ -178,14 +178,14 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, e endpoint) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	if fromOutside(r) {
-		// An answer may have to be waited for, but who asked has to take it then.
+		// The handler may take long, but the client must then read promptly.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	}
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-// explain gives each error its code.
+// explain converts an error to an API error with the matching code.
 func explain(err error) *console.Error {
 	if e, ok := errors.AsType[*console.Error](err); ok {
 		return e
@@ -235,11 +235,11 @@ func read[T any](r *http.Request) (T, error) {
 	return v, nil
 }
 
-// seconds converts what a caller gave, which may be any number, to at most a month.
+// seconds converts an arbitrary number from a request to a duration of at most a month.
 func seconds(s float64) time.Duration {
 	const most = 31 * 24 * time.Hour
 	return time.Duration(min(max(s, -most.Seconds()), most.Seconds()) * float64(time.Second))
 }
 
-// wanted reports that the caller wants to wait for the outcome.
+// wantsWait reports whether the caller wants to wait for the outcome.
 func wanted(w console.Wait) bool { return w.WaitSeconds >= 0 }

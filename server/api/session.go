@@ -25,23 +25,23 @@ func cookie(r *http.Request) (string, bool) {
 	return all[0].Value, true
 }
 
-// setCookie hands a session to a browser; nil takes it back.
+// setCookie sets the session cookie, or clears it if s is nil.
 func setCookie(h http.Header, s *sessions.Session) {
 	c := http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode, MaxAge: -1}
 	if s != nil {
-		c.Value, c.MaxAge = s.String(), 0 // until the browser is closed; it ends by itself before
+		c.Value, c.MaxAge = s.String(), 0 // until the browser closes; the session has its own expiry
 	}
 	h.Add("Set-Cookie", c.String())
 }
 
-// sameSite reports that a request which a browser has sent comes from a page of this very member, as far as it changes anything. To look is
-// safe: the page that has had it sent does not get the answer.
+// sameSite reports whether a browser's request is free of CSRF: it comes from a page of this member, or is a GET or
+// HEAD, whose response another site can't read.
 func sameSite(r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return true
 	}
 	switch r.Header.Get("Sec-Fetch-Site") {
-	case "same-origin": // the browser knows, also where a proxy between has changed the name that it has asked for
+	case "same-origin": // reliable even if a proxy has rewritten the Host header
 		return true
 	case "":
 		origin, err := url.Parse(r.Header.Get("Origin"))
@@ -50,7 +50,7 @@ func sameSite(r *http.Request) bool {
 	return false
 }
 
-// errOtherSite refuses what sameSite does not take.
+// errCrossSite returns the error for a request that fails sameSite.
 func errOtherSite(r *http.Request) error {
 	if origin, err := url.Parse(r.Header.Get("Origin")); err == nil && origin.Host != "" && r.Header.Get("Sec-Fetch-Site") == "" {
 		return console.Errorf(console.CodeForbidden, "the request's origin is %q, but its host is %q: if both are the same member, a proxy has changed the Host header (nginx: proxy_set_header Host $http_host)", origin.Host, r.Host)
@@ -58,7 +58,7 @@ func errOtherSite(r *http.Request) error {
 	return console.Errorf(console.CodeForbidden, "the request comes from a page of another site")
 }
 
-// front is this member's address as the browser knows it. A proxy between may have another name for the member.
+// externalOrigin returns this member's origin as the browser sees it, which may differ behind a proxy.
 func front(r *http.Request) string {
 	if origin := r.Header.Get("Origin"); r.Header.Get("Sec-Fetch-Site") == "same-origin" && strings.HasPrefix(origin, "https://") {
 		return origin
@@ -70,13 +70,14 @@ func asSession(s *sessions.Session, u auth.User) console.Session {
 	return console.Session{Name: u.Name, Role: u.Role, Session: s.ID, Ends: time.Unix(s.Ends, 0).UTC(), IdleUntil: s.Until.UTC()}
 }
 
-// withCookie is an answer that changes the browser's cookie.
+// withCookie is a response that also changes the session cookie.
 type withCookie struct {
 	answer  any
-	session *sessions.Session // nil: takes it back
+	session *sessions.Session // nil clears it
 }
 
-// keepSession has a session go on that is used by its user. What a page asks by itself, again and again, is no use of it.
+// renewSession extends a session's idle timeout on user activity. A page's background requests don't count, except on a
+// wall display.
 func (s *Server) keepSession(h http.Header, r *http.Request) {
 	session, has := sessionOf(r)
 	_, inside := r.Context().Value(insideKey{}).(auth.User)
@@ -95,10 +96,10 @@ func (s *Server) keepSession(h http.Header, r *http.Request) {
 	}
 }
 
-// sessionHeader has the renewed session for a program that shows it as a bearer token.
+// sessionHeader returns the renewed session to a client that sends it as a bearer token.
 const sessionHeader = "Pollux-Session"
 
-// whoAmI tells a user how he is known.
+// whoAmI returns the caller's identity and session.
 func (s *Server) whoAmI(r *http.Request) (any, error) {
 	c, is := CallerOf(r)
 	if !is {

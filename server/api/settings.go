@@ -8,8 +8,9 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// Settings is the table of guest settings. Each entry yields an operation, a flag of `guest create`, `guest import` and `guest set`, a command of
-// its own, a form of the console and a row in docs/guests.md. After a change, run `go test ./server/api -run Generated -update`.
+// Settings is the table of guest settings. Each entry yields an operation, a flag of `guest create`, `guest import` and
+// `guest set`, a command of its own, a form of the console and a row in docs/guests.md. After a change, run `go test
+// ./server/api -run Generated -update`.
 var Settings = []*Setting{
 	setting[console.SetModeRequest, raftstate.OutputMode]{
 		Setting: Setting{Flag: "mode", Type: "mode",
@@ -144,7 +145,7 @@ var Settings = []*Setting{
 	}.declare(),
 }
 
-// modeWarnings say what a guest's mode costs, or that it brings nothing.
+// modeWarnings returns warnings about the cost of a guest's mode, or that it has no benefit.
 func modeWarnings(s raftstate.Spec) []string {
 	switch {
 	case s.Mode == raftstate.Mirror:

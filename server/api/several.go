@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	severalMax = 1000 // guests in one order
-	atOnce     = 8    // of them are waited for at a time
-	// namesPerRecord keeps the record of the order far below audit.MaxLine. Each guest has a record of its own.
+	severalMax = 1000
+	atOnce     = 8 // guests handled at a time
+	// namesPerRecord keeps the operation's record far below audit.MaxLine. Each guest also has its own record.
 	namesPerRecord = 20
 )
 
-// severalRequests are the requests for one of several guests, by console.SeveralRequest.Order.
+// severalRequests returns the per-guest requests, keyed by console.SeveralRequest.Order.
 func severalRequests(guest string, q *console.SeveralRequest) map[string]Request {
 	return map[string]Request{
 		"start":      StartGuest.Request(guest, console.StartRequest{}),
@@ -37,7 +37,7 @@ func severalRequests(guest string, q *console.SeveralRequest) map[string]Request
 	}
 }
 
-// inTurnKey is true in a start that is one of several: the guest waits for those that it starts after.
+// inTurnKey is true in a start that is part of a bulk operation: the guest waits for those that it starts after.
 type inTurnKey struct{}
 
 func inTurn(ctx context.Context) bool { return ctx.Value(inTurnKey{}) == true }
@@ -63,14 +63,15 @@ var OrderSeveral = declare(Declaration{
 	}, nil
 })
 
-// runSeveral gives each guest the order through its own route, as the caller. So it has the same checks, records and answers as when it is alone.
+// runSeveral runs the operation on each guest through its own route, as the caller, so that checks, records and
+// responses are those of a single operation.
 func (c *call) runSeveral(guests []string, q *console.SeveralRequest) console.Several {
 	r := c.r
 	goesOn, stop := context.WithCancelCause(r.Context())
 	defer stop(nil)
 	order, step := attemptOf(r), func() {}
 	if !q.DryRun {
-		// Where the log can't be written, each guest's own order is refused or not.
+		// If the log can't be written, each guest's own operation decides whether to proceed.
 		detail := map[string]any{"verb": q.Order, "number": len(guests), "guests": textfmt.Some(guests, namesPerRecord), "tag": q.Tag, "force": q.Force}
 		c.d.Operators().RecordAnyway(r.Context(), q.Operator, "", c.what, detail)
 		task := c.d.Operators().Start(c.ctx, tasks.Steps.Task(c.what, "", ""))
@@ -85,7 +86,7 @@ func (c *call) runSeveral(guests []string, q *console.SeveralRequest) console.Se
 	for n, wave := range all {
 		each := *q
 		if !wanted(q.Wait) && ends(q.Order) && n < len(all)-1 {
-			each.WaitSeconds = 0 // or else those that they need would end under them
+			each.WaitSeconds = 0 // otherwise the guests that they depend on would stop first
 		}
 		var wg sync.WaitGroup
 		places := make(chan struct{}, atOnce)
@@ -110,12 +111,12 @@ func (c *call) runSeveral(guests []string, q *console.SeveralRequest) console.Se
 	return out
 }
 
-// ends says that an order ends guests.
+// stopsGuests reports whether an operation stops or suspends guests.
 func ends(order string) bool { return order == "stop" || order == "suspend" }
 
 func eachOnce(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
-// chosen are the guests that a request is for, sorted, or what is wrong with it.
+// selectGuests validates a request and returns the guests that it selects, sorted.
 func (s *Server) chosen(q *console.SeveralRequest) ([]string, error) {
 	invalid := func(format string, a ...any) ([]string, error) {
 		return nil, console.Errorf(console.CodeInvalid, format, a...)
@@ -156,7 +157,7 @@ func (s *Server) chosen(q *console.SeveralRequest) ([]string, error) {
 	return guests, nil
 }
 
-// wavesOf are the guests in the order in which they get an order.
+// wavesOf groups the guests into batches, in the order in which the operation is applied.
 func (s *Server) wavesOf(guests []string, q *console.SeveralRequest) [][]string {
 	if q.Order != "start" && !ends(q.Order) {
 		return [][]string{guests}
@@ -171,7 +172,8 @@ func (s *Server) wavesOf(guests []string, q *console.SeveralRequest) [][]string 
 	return all
 }
 
-// waves puts each guest behind those of the others that it starts after, also by way of guests that are not among them.
+// waves groups guests so that each comes after those that it starts after, including dependencies through unselected
+// guests.
 func waves(guests []string, after func(guest string) []string) [][]string {
 	chosen, ahead := map[string]bool{}, map[string]int{}
 	for _, name := range guests {
@@ -180,7 +182,7 @@ func waves(guests []string, after func(guest string) []string) [][]string {
 	var count func(string) int
 	count = func(name string) int {
 		if _, known := ahead[name]; !known {
-			ahead[name] = 0 // which ends a circle
+			ahead[name] = 0 // breaks cycles
 			most := 0
 			for _, other := range after(name) {
 				n := count(other)
@@ -204,7 +206,7 @@ func waves(guests []string, after func(guest string) []string) [][]string {
 	return all
 }
 
-// orderOne gives the order to one guest.
+// runOne runs the operation on one guest.
 func (s *Server) orderOne(r *http.Request, name string, q *console.SeveralRequest) console.GuestOutcome {
 	var g console.Guest
 	var err error

@@ -25,7 +25,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// heardRecently is for how long a request of a site speaks against its being off.
+// recentContact is how long a request from a site counts as evidence that it is still running.
 const heardRecently = 5 * time.Minute
 
 func (s *Server) sites(*http.Request) (any, error) {
@@ -148,7 +148,7 @@ var TakeOverSite = declare(Declaration{
 	}, c.Sites.CheckIdle(t.Name)
 })
 
-// planTakeover plans a restore for each step, and puts them in the order in which their guests start.
+// planFailover plans a restore for each step, and sorts the steps into start order.
 func (s *Server) planTakeover(r *http.Request, t *site.Site, q console.SiteTakeoverRequest, found []sitesync.Step) (steps []sitesync.Step) {
 	after, byName, intents := map[string][]string{}, map[string]sitesync.Step{}, map[string]site.Intent{}
 	plans := map[string]guests.Plan{}
@@ -202,8 +202,8 @@ func (s *Server) planCopy(r *http.Request, q console.SiteTakeoverRequest, from d
 	return p, err
 }
 
-// planTaken fits a guest of another site to this one. What the copy says of the guest is that site's word: it chooses no bridge here, and no
-// file that a user could not name.
+// adaptToSite adapts a guest of another site to this one. The copy's description is untrusted: it can't choose a local
+// bridge, or a file that a user could not name.
 func (s *Server) planTaken(r *http.Request, q console.SiteTakeoverRequest, p *guests.Plan) (warnings []string, err error) {
 	for i, n := range p.Spec.Nets {
 		switch nic := &p.Spec.Nets[i]; {
@@ -253,7 +253,7 @@ func (s *Server) withReplica(r *http.Request, p guests.Plan) (best *raftstate.Sp
 	return best, warnings
 }
 
-// beginTaken orders such a restore, when those of the guests before it are over.
+// beginSiteRestore starts a planned restore. It is called once the preceding guests' restores have ended.
 func (s *Server) beginTaken(ctx context.Context, p guests.Plan) error {
 	// A guest that was restored before may have taken an address since the plan was made.
 	if err := s.d.Guests().Register.CheckCreate(p.Guest, *p.Spec); err != nil {
@@ -265,7 +265,7 @@ func (s *Server) beginTaken(ctx context.Context, p guests.Plan) error {
 	return s.d.Guests().Restores.Begin(ctx, p)
 }
 
-// sites adds the copies at other sites, and those of other sites here.
+// sites adds the metrics of sent and received site copies.
 func (e *exposition) sites(all []site.Status) {
 	for _, t := range all {
 		direction := "to"

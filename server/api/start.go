@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// startLook is how often the hosts are asked for a guest that is to start.
+	// startPollInterval is how often the hosts are asked about a starting guest.
 	startLook = time.Second
-	// downLooks is how many times in a row it has to be down, or its host has to lack something for it, before a caller who has not said how long he
-	// waits is told. What is over in a moment, as while a daemon or the host's networking restarts, ends no wait.
+	// maxDownPolls is how many consecutive polls must find the guest down or blocked before a caller without its own
+	// timeout gets an error. This tolerates brief problems, such as a restart of a daemon or of the host's networking.
 	downLooks = 3
 )
 
-// warnIfHindered adds to a dry run what comesUp would find.
+// warnIfBlocked adds to a dry run what awaitRunning would find.
 func (c *call) warnIfHindered(host string) {
 	if c.dryRun && !c.before.Runs() {
 		if why := c.hinders(c.ctx, c.before, host); why != "" {
@@ -34,7 +34,8 @@ func (c *call) warnIfHindered(host string) {
 	}
 }
 
-// hinders says what the host lacks that is to start a guest; "": nothing that is known. host is the operator's choice, if he has made one.
+// startBlocker returns what prevents a host from starting a guest, or "" if nothing is known. host is the operator's
+// choice, if any.
 func (s *Server) hinders(ctx context.Context, a raftstate.Assignment, host string) string {
 	if why := s.d.Guests().Sites.Blocked(a); why != "" && host == "" {
 		return why
@@ -45,8 +46,8 @@ func (s *Server) hinders(ctx context.Context, a raftstate.Assignment, host strin
 	return s.d.Guests().Hosts.Hinders(ctx, a, host)
 }
 
-// comesUp waits until a guest runs whose start was ordered: until its assignment says so, and until a process does. The error for one that
-// is down says what gets it going. host is the one that is to start it; "": that with its current disk.
+// awaitRunning waits after a start until both the guest's assignment and a process show it running. If the guest is
+// down, the error includes the remedy. host is the one that starts it; empty means the one with its current disk.
 func (s *Server) comesUp(ctx context.Context, w console.Wait, name, host string, runs func(raftstate.Assignment) bool) error {
 	limit := startWait
 	if a, _ := s.d.Node().Guest(name); a.Suspended.Stands() {

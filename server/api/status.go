@@ -29,7 +29,7 @@ func (s *Server) one(ctx context.Context, name string) (*console.Guest, error) {
 	return s.among(s.d.Reports().About(ctx, name, askTimeout), name)
 }
 
-// among is a guest as the hosts tell of it.
+// guestFromReports builds a guest's status from the hosts' reports.
 func (s *Server) among(hosts map[string]peers.HostInfo, name string) (*console.Guest, error) {
 	a, err := s.d.Node().Find(name)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *Server) status(r *http.Request) (any, error) {
 	return status, nil
 }
 
-// asStatus is a picture as the API has it, without what follows from it.
+// asStatus converts a cluster view to the API's form, without alarms and other derived fields.
 func (s *Server) asStatus(p *clusterview.ClusterView) *console.ClusterStatus {
 	q := p.Quorum
 	out := &console.ClusterStatus{

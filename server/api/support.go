@@ -13,13 +13,13 @@ import (
 
 func (s *Server) support(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	if _, known := s.d.Node().Member(name); !known && name != s.d.Name() { // a member that is still joining knows nobody
+	if _, known := s.d.Node().Member(name); !known && name != s.d.Name() { // a member that is still joining knows no members
 		return nil, errdefs.NoMember(name)
 	}
 	return s.d.Support(r.Context(), name)
 }
 
-// AsViewer returns a copy of an answer without the texts that only operators may see.
+// AsViewer returns a copy of a response without the texts that only operators may see.
 func AsViewer(answer any) any { return veil(reflect.ValueOf(answer)).Interface() }
 
 var CollectGuestData = declare(Declaration{

@@ -15,10 +15,10 @@ import (
 	"github.com/pollux-ha/pollux/internal/errdefs"
 )
 
-// imageRate is how fast a host is expected to write or read a guest's memory at least, in bytes a second.
+// imageRate is the lowest expected rate at which a host writes or reads a guest's memory, in bytes per second.
 const imageRate = 32 << 20
 
-// imageWait is how long a caller waits for a guest's memory who has not said it.
+// imageWait returns the default wait for a guest's memory to be saved or loaded.
 func imageWait(a raftstate.Assignment) time.Duration {
 	return startWait + time.Duration(a.Spec.MemoryBytes/imageRate)*time.Second
 }
@@ -43,7 +43,8 @@ var SuspendGuest = declare(Declaration{
 	}, err
 })
 
-// comesToRest waits until all hosts that answer have saved a guest's memory, and says what has become of the guest otherwise.
+// awaitSuspended waits until all reachable hosts have saved a guest's memory. If the guest is not suspended, the error
+// describes its state.
 func (s *Server) comesToRest(ctx context.Context, w console.Wait, before raftstate.Assignment) error {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(seconds(w.WaitSeconds), imageWait(before)))
 	defer cancel()
@@ -89,7 +90,7 @@ var ResumeGuest = declare(Declaration{
 	}, nil
 })
 
-// resumed waits for a suspended guest whose start was ordered, and warns of images that were of no use.
+// resumed waits for a suspended guest to resume, and warns about unusable memory images.
 func (c *call) resumed(g *console.Guest) error {
 	before := c.before
 	lost := before.Suspended.Lost

@@ -15,11 +15,11 @@ import (
 
 const (
 	tasksShown, tasksMax = 50, 10000
-	// pageRecords is how old the records may be that open pages share.
+	// pageRecordsMaxAge is how long open pages share the same records.
 	pageRecords = time.Second / 2
 )
 
-// allTasks are the tasks, and warnings of what is missing in them.
+// allTasks returns the tasks, and warnings about what is missing.
 func (s *Server) allTasks(r *http.Request) ([]console.Task, []string, error) {
 	age := time.Duration(0)
 	if r.Context().Value(lookingKey{}) == true {

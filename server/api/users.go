@@ -107,7 +107,8 @@ var RemoveUser = declare(Declaration{
 	return func() error { return c.d.Users().Remove(c.ctx, c.name, q.Operator) }, err
 })
 
-// mayHear says whether the caller may know of an alarm. Those of tokens are for who may know the users; a user hears of his own in any case.
+// maySeeAlarm reports whether the caller may see an alarm. Token expiry alarms are for the token's owner, and for roles
+// that may list users.
 func mayHear(r *http.Request, a alarms.Alarm) bool {
 	caller, isUser := r.Context().Value(callerKey{}).(auth.User)
 	return !isUser || a.Code != alarms.TokenEnds && a.Code != alarms.TokenEnded || caller.Name == a.Subject || slices.Contains(overseers, caller.Role)

@@ -12,20 +12,20 @@ import (
 	"github.com/pollux-ha/pollux/server/overview"
 )
 
-// view is how the cluster is at one moment, and the same as the API says it. Nothing is hidden in it: what leaves the process for a user has to pass
-// visible first.
+// view is the cluster's state at one point in time, with its API form. It is not redacted: anything sent to a user must
+// pass through visible.
 type view struct {
 	*overview.View
 	status *console.ClusterStatus
 }
 
-// shared keeps the last view that pages share, as the API says it: there may be thousands of guests in it.
+// viewCache holds the last shared view, because converting it is costly with thousands of guests.
 type shared struct {
 	mu   sync.Mutex
 	last view
 }
 
-// now is a view that is at most a second old.
+// now returns a view that is at most a second old.
 func (s *Server) now(ctx context.Context) (view, error) {
 	v, err := s.latest(ctx)
 	if err != nil {
@@ -39,11 +39,11 @@ func (s *Server) now(ctx context.Context) (view, error) {
 	return s.shared.last, nil
 }
 
-// Changes is closed as soon as a guest has changed its state or its host, or a member has fallen silent or answers again.
+// Changes returns a channel that is closed when a guest changes state or host, or a member stops or resumes responding.
 func (s *Server) Changes() <-chan struct{} { return s.overview.Changes() }
 
-// viewFor is what an answer to r tells of. Pages that are open ask each second, and for several things at once: they share a view. So do programs
-// that ask whether there is something new. All others get one of their own: they may have given an order just before.
+// viewFor returns the view for a response to r. Open pages, which make several requests every second, and conditional
+// requests share a cached view. Other callers get a fresh one, because they may just have changed something.
 func (s *Server) viewFor(r *http.Request) (view, error) {
 	if ofPage(r) || r.Header.Get(ifNoneMatch) != "" {
 		return s.now(r.Context())
@@ -51,13 +51,13 @@ func (s *Server) viewFor(r *http.Request) (view, error) {
 	return s.told(s.overview.Look(s.hosts(r))), nil
 }
 
-// ofPage says that a page asks, by Ask.
+// isFromPage reports whether a user's request was made in-process, by Ask.
 func ofPage(r *http.Request) bool {
 	_, inside := r.Context().Value(insideKey{}).(auth.User)
 	return inside
 }
 
-// hosts asks all members. A page looks again in a moment, and does not wait for one that is silent.
+// hosts queries all members. A page does not wait for unresponsive ones, because it refreshes soon.
 func (s *Server) hosts(r *http.Request) map[string]peers.HostInfo {
 	if ofPage(r) {
 		return s.d.Reports().Soon(r.Context())
@@ -65,7 +65,7 @@ func (s *Server) hosts(r *http.Request) map[string]peers.HostInfo {
 	return s.d.Reports().All(r.Context(), askTimeout)
 }
 
-// told is a view as the API says it.
+// newView adds the API form to a view.
 func (s *Server) told(v *overview.View) view {
 	status := s.asStatus(v.ClusterView)
 	status.Alarms, status.Troubles = sentences(v.Alarms), sentences(alarmrules.Hosts(v.Hosts))

@@ -8,21 +8,23 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Some texts in answers may hold a secret: what somebody has typed for a guest, or what a program with a password has said. Their fields are
-// tagged `see:"operator"`. Other users than operators and administrators get hidden in their place, wherever in an answer the field lies.
+// Some texts in responses may hold a secret, such as input typed for a guest or the output of a program that was given
+// a password. Their fields are tagged `see:"operator"`. For roles other than operator and administrator they are
+// replaced by hidden, at any depth.
 
 const (
 	seeTag = "see"
 	hidden = "(operators see it)"
 )
 
-// seesAll reports that the caller may read what is tagged for operators.
+// seesAll reports whether the caller may read fields tagged for operators.
 func seesAll(r *http.Request) bool {
 	u, isUser := r.Context().Value(callerKey{}).(auth.User)
 	return !isUser || u.Role == auth.Operator || u.Role == auth.Administrator
 }
 
-// visible is the part of an answer that the caller may see. The answer itself, which may share memory with the daemon, is not changed.
+// visible returns a response redacted for the caller. It does not modify the original, which may share memory with the
+// daemon.
 func visible(r *http.Request, answer any) any {
 	if answer == nil || seesAll(r) {
 		return answer
@@ -30,7 +32,7 @@ func visible(r *http.Request, answer any) any {
 	return veil(reflect.ValueOf(answer)).Interface()
 }
 
-// veil copies v, as far as hidden fields lie below it, and hides them in the copy.
+// redact returns v with its tagged fields hidden, copying only the parts that can contain one.
 func veil(v reflect.Value) reflect.Value {
 	if !hides(v.Type()) || v.IsZero() {
 		return v
@@ -68,10 +70,10 @@ func veil(v reflect.Value) reflect.Value {
 	return c
 }
 
-// hiding remembers what hides has found, by type.
+// hiddenTypes caches the results of hasHiddenField.
 var hiding sync.Map
 
-// hides reports that values of a type may hold a hidden field.
+// hasHiddenField reports whether values of a type may hold a tagged field.
 func hides(t reflect.Type) bool {
 	if known, ok := hiding.Load(t); ok {
 		return known.(bool)

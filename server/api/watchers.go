@@ -9,13 +9,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/auth"
 )
 
-// Some answers go on for as long as somebody looks: open pages, consoles, long lists. They end when whoever looks may not any more. An order that
-// has begun is carried out: its user was allowed to give it.
+// Some responses stream for as long as the client reads: open pages, consoles, long lists. They are cancelled when
+// their user loses access. An operation that has started is completed, because its user was allowed to start it.
 
-// watchersRest is the least time between two looks at who may still look: a user can begin and end many sessions.
+// minRecheckInterval is the minimum time between rechecks, because a user can create and end many sessions.
 const watchersRest = 200 * time.Millisecond
 
-// watchers are the requests under way that only look.
+// watchers tracks the GET requests in progress.
 type watchers struct {
 	mu  sync.Mutex
 	all map[*watcher]struct{}
@@ -27,7 +27,7 @@ type watcher struct {
 	end   context.CancelFunc
 }
 
-// add has a request end with what its user may do.
+// add makes a GET request end when its user's credential or role changes.
 func (w *watchers) add(r *http.Request, who shown) (_ *http.Request, leave func()) {
 	if r.Method != http.MethodGet {
 		return r, func() {}
@@ -48,7 +48,8 @@ func (w *watchers) add(r *http.Request, who shown) (_ *http.Request, leave func(
 	}
 }
 
-// look ends the requests of those who may not look any more. may finds the role of whoever shows something, or none.
+// recheck cancels the requests whose credential no longer has its role. roleOf returns a credential's current role, or
+// "".
 func (w *watchers) look(may func(shown string) auth.Role) {
 	by := map[string][]*watcher{}
 	w.mu.Lock()
@@ -66,7 +67,7 @@ func (w *watchers) look(may func(shown string) auth.Role) {
 	}
 }
 
-// role is that of whoever shows something; "": nobody's.
+// role returns the role of a token or session, or "" if it is invalid.
 func (g *guard) role(shown string) auth.Role {
 	_, u, err := g.known(shown)
 	if err != nil {
@@ -75,7 +76,7 @@ func (g *guard) role(shown string) auth.Role {
 	return u.Role
 }
 
-// endWatchers looks whenever somebody may do less than before, until the server has ended.
+// endWatchers rechecks whenever permissions are reduced, until the server is closed.
 func (g *guard) endWatchers(ended <-chan struct{}) {
 	for {
 		change := g.fewer()

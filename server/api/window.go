@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// newWindow is one that somebody asks for.
+// newWindow returns a validated maintenance window.
 func newWindow(from, until time.Time, note, operator string) (maintenanceplan.Window, error) {
 	w := maintenanceplan.Window{From: from.UTC(), Until: until.UTC(), Note: note, By: operations.Name(operator)}
 	if err := w.Check(time.Now()); err != nil {
