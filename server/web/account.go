@@ -16,26 +16,26 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// ownSession is a session of the one who looks.
+// ownSession is a session of the current user.
 type ownSession struct {
 	console.UserSession
 	This bool
 }
 
-// accountBody is what the page of the user's own account shows.
+// accountBody is the data of the user's account page.
 type accountBody struct {
 	Name, Role             string
-	Password, Codes, Token bool // what he has
-	Elsewhere              bool // the site's directory or single sign-on knows him
+	Password, Codes, Token bool // the user's login methods
+	Elsewhere              bool // managed by the directory or single sign-on
 	Expires, FormerUntil   time.Time
 	Ended                  bool
 	Sessions               []ownSession
-	Wrong                  string // what the last form came to
+	Wrong                  string // error from the last form
 }
 
 func lookAccount(v *pageRequest) (*view, error) { return accountView(v, nil) }
 
-// accountView is the page, after an order that has failed with an error, if there is one.
+// accountView returns the account page, with the error of a failed operation if there is one.
 func accountView(v *pageRequest, failed error) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
@@ -70,13 +70,13 @@ func accountView(v *pageRequest, failed error) (*view, error) {
 	return o, nil
 }
 
-// again shows the page once more where an order has failed.
+// accountError shows the account page again with an error.
 func again(v *pageRequest, failed error) (string, *view, error) {
 	o, err := accountView(v, failed)
 	return "", o, err
 }
 
-// changePassword gives the user another password. His other sessions end, and this browser gets a new one.
+// changePassword changes the user's password. All sessions end, and this browser gets a new one.
 func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("new") != q.Get("again") {
 		return again(v, console.Errorf(console.CodeInvalid, "the new passwords do not match; nothing was changed"))
@@ -93,14 +93,14 @@ func changePassword(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/account", nil, nil
 }
 
-// codesBody is a secret for one-time codes, which the user's program gets now.
+// codesBody is a new secret for the user's authenticator app.
 type codesBody struct {
 	console.OwnCodes
-	Has   bool // codes are asked for already
+	Has   bool // codes are already enabled
 	Wrong string
 }
 
-// Groups are the secret as people copy it.
+// Groups returns the secret in groups of four characters, for typing.
 func (b codesBody) Groups() string {
 	var all []string
 	for part := range slices.Chunk([]byte(b.Secret), 4) {
@@ -109,12 +109,12 @@ func (b codesBody) Groups() string {
 	return strings.Join(all, " ")
 }
 
-// QR is the same for a camera: dark on light, whatever colours the page has.
+// QR returns the secret as a QR code, dark on light whatever the page's colours.
 func (b codesBody) QR() template.HTML {
-	const margin = 4 // that readers need
+	const margin = 4 // the quiet zone that scanners need
 	c, err := qr.Encode(b.URI, qr.M)
 	if err != nil {
-		return "" // the text says the same
+		return "" // the page also shows the secret as text
 	}
 	var path strings.Builder
 	for y := range c.Size {
@@ -138,7 +138,7 @@ func codesView(c console.OwnCodes, has bool, failed error) *view {
 	return o
 }
 
-// lookCodes shows a new secret. Nothing changes before the user has shown that he has it.
+// viewCodes shows a new secret. Nothing changes until the user enters a code generated from it.
 func lookCodes(v *pageRequest) (*view, error) {
 	var a console.Account
 	if err := v.get("/session/account", &a); err != nil {
@@ -167,7 +167,7 @@ func switchCodesOff(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/account", nil, nil
 }
 
-// endSession ends a session of the user's, as one that he has left open elsewhere.
+// endSession ends one of the user's sessions, such as one left open elsewhere.
 func endSession(v *pageRequest, q url.Values) (string, *view, error) {
 	if q.Get("session") == "" {
 		return "", nil, console.Errorf(console.CodeInvalid, "no session specified")

@@ -13,15 +13,16 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// API answers the questions of pages as it answers everybody's: api.Server does, and a double in tests.
+// API is what pages call. api.Server implements it, and a fake in tests.
 type API interface {
-	// Ask asks the API as the caller of r. body and into may be nil; an io.Writer as into gets the answer as it is.
+	// Ask calls the API as the caller of r. body and into may be nil; if into is an io.Writer, it gets the raw
+	// response.
 	Ask(r *http.Request, method, path string, body, into any) error
 }
 
-// The types here are what pages read of the API's answers. console has the whole of them.
+// The types here are the subsets of API responses that pages read. Package console has the full types.
 
-// caller is the answer to GET /api/v1/session.
+// caller is the response to GET /api/v1/session.
 type caller struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
@@ -43,7 +44,7 @@ var templateOperations = map[string]permission{
 	"SetHardware": api.SetHardware, "SetSite": api.SetSite, "EnableEncryption": api.EnableEncryption, "TestReceiver": api.TestReceiver, "CollectGuestData": api.CollectGuestData,
 }
 
-// status is the answer to GET /api/v1/status.
+// status is the response to GET /api/v1/status.
 type status struct {
 	Host    string   `json:"host"`
 	Version string   `json:"version"`
@@ -75,7 +76,7 @@ type member struct {
 	Leader      bool                 `json:"leader"`
 	Standby     bool                 `json:"standby"`
 	FileSystems []console.FileSystem `json:"file_systems"`
-	// Maintenance is the planned work for which it is left alone; nil: there is none.
+	// Maintenance is nil unless the member is in maintenance.
 	Maintenance *console.Maintenance `json:"maintenance"`
 	// Window is maintenance that has not begun; nil: none is planned.
 	Window              *console.MaintenanceWindow `json:"maintenance_window"`
@@ -117,12 +118,12 @@ func (g guest) DiskBytes() (sum uint64) {
 // IPSummary is the guest's address in lists.
 func (g guest) IPSummary() string { return console.Guest{Addresses: g.Addresses}.IPSummary() }
 
-// Down says that nobody runs the guest: Primary is where it ran last.
+// Down reports whether no host runs the guest. Primary is then where it last ran.
 func (g guest) Down() bool { return health.IsDown(g.State) }
 
 type reason = health.Reason
 
-// readiness is the answer to GET /api/v1/readiness.
+// readiness is the response to GET /api/v1/readiness.
 type readiness struct {
 	Sentence string       `json:"sentence"`
 	Safe     bool         `json:"safe"`

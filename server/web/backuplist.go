@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// lookBackups lists the last backup of each guest with disks: overdue ones first, then the oldest.
+// viewBackups lists the last backup of each guest with disks: overdue ones first, then the oldest.
 func lookBackups(v *pageRequest) (*view, error) {
 	st, err := v.status()
 	if err != nil {

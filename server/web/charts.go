@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// chart says which lines stand in one plot.
+// chart defines the lines of one plot.
 type chart struct {
 	title, unit string
 	curves      []curve
@@ -47,7 +47,7 @@ var (
 	}
 )
 
-// plottedMax is how many values of a line are drawn: with more, dashes and dots can't be told apart on a phone.
+// maxPlotPoints limits the points of a line. With more, dashes and dots can't be told apart on a phone.
 const plottedMax = 120
 
 // figure is a plot with a legend.
@@ -58,7 +58,7 @@ type figure struct {
 
 type legend struct{ Stroke, Name, Figures string }
 
-// figures draws the charts of which something is known. memory is how much there is of it.
+// figures returns the charts that have data. memory is the total memory, the top of the memory charts.
 func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 	for _, c := range charts {
 		f := figure{plot: plot{Title: c.title, Unit: c.unit, From: s.From, Limit: map[string]float64{"%": 1, "bytes": memory}[c.unit]}}
@@ -66,7 +66,7 @@ func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 			values := s.Values[curve.line.String()]
 			mean, most, known := timeseries.MeanAndMost(values)
 			each := (len(values) + plottedMax - 1) / plottedMax
-			if drawn := thinned(values, each, curve.line == timeseries.CPUPeak); i == 0 { // each line keeps its stroke, whichever are known
+			if drawn := thinned(values, each, curve.line == timeseries.CPUPeak); i == 0 { // each line keeps its stroke, even if others have no data
 				f.Values, f.Step = drawn, time.Duration(s.StepSeconds*int64(each))*time.Second
 			} else {
 				f.Others = append(f.Others, drawn)
@@ -87,7 +87,7 @@ func figures(charts []chart, s console.Series, memory float64) (all []figure) {
 	return all
 }
 
-// thinned makes one value of each few: their mean, or the highest of peaks.
+// downsample reduces each group of values to its mean, or for peaks to its maximum.
 func thinned(values []*float64, each int, peaks bool) (out []*float64) {
 	for some := range slices.Chunk(values, max(each, 1)) {
 		switch mean, most, known := timeseries.MeanAndMost(some); {

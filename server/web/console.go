@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// consoleText is the answer to GET /api/v1/guests/{name}/console.
+// consoleText is the response to GET /api/v1/guests/{name}/console.
 type consoleText struct {
 	Host string `json:"host"`
 	Text string `json:"text"`
@@ -20,23 +20,23 @@ type consoleText struct {
 }
 
 const (
-	// consoleWhole is how much of a console its own page has without a script, in bytes.
+	// consolePageBytes is how much output the console page shows without JavaScript.
 	consoleWhole = 200 << 10
-	// keysAtOnce is how much a page may type at once, in bytes.
+	// maxKeyBytes limits the input in one request.
 	keysAtOnce = 4096
 )
 
-// lookConsole shows a guest's screen, or its serial console if it has none.
+// viewConsole shows a guest's screen, or its serial console if it has none.
 func lookConsole(v *pageRequest) (*view, error) { return consoleView(v, false) }
 
-// lookSerial shows what a guest writes to its serial console, and takes what is typed there.
+// viewSerial shows a guest's interactive serial console.
 func lookSerial(v *pageRequest) (*view, error) { return consoleView(v, true) }
 
-// consoleBody is that of both pages.
+// consoleBody is the data of both pages.
 type consoleBody struct {
 	Name, Text string
 	Screen     bool // the guest has one
-	Serial     bool // the page shows that console
+	Serial     bool // the page shows the serial console
 }
 
 func consoleView(v *pageRequest, serial bool) (*view, error) {
@@ -52,7 +52,7 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 	if g.Spec.Screen && !serial {
 		return displayView(g), nil
 	}
-	_, live := v.Context().Value(renderedKey{}).(*rendered) // the script has the text from its own stream
+	_, live := v.Context().Value(renderedKey{}).(*rendered) // the script gets the text from its own stream
 	log, err := consoleOf(v, at, live)
 	o := &view{Heading: "Serial console of " + name, Lead: name + " is not running. This is its last output."}
 	if g.Primary != "" {
@@ -73,7 +73,8 @@ func consoleView(v *pageRequest, serial bool) (*view, error) {
 	return o, nil
 }
 
-// consoleOf is what a guest has written: little of it where that is to say whether there is any. All of it is much, and not kept for others.
+// readConsole returns a guest's serial output. brief reads only enough to learn whether there is any. The full output
+// is large, so it is not cached.
 func consoleOf(v *pageRequest, at string, little bool) (t consoleText, err error) {
 	if little {
 		return hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown))
@@ -86,7 +87,7 @@ func consoleOf(v *pageRequest, at string, little bool) (t consoleText, err error
 	return t, err
 }
 
-// keys gives a guest what is typed on its console's page.
+// keys forwards input from the console page to the guest.
 func (w *Web) keys(rw http.ResponseWriter, r *http.Request) {
 	text, err := io.ReadAll(http.MaxBytesReader(rw, r.Body, keysAtOnce))
 	if err == nil {
@@ -96,7 +97,7 @@ func (w *Web) keys(rw http.ResponseWriter, r *http.Request) {
 	typed(rw, r, err)
 }
 
-// typed tells a page what has come of its input.
+// writeInputResult writes the response to an input request.
 func typed(rw http.ResponseWriter, r *http.Request, err error) {
 	if err != nil {
 		e := asError(err)

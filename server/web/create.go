@@ -14,15 +14,15 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// The form of a new guest, which an import uses too. What it sends is a raftstate.Spec, as `pollux guest create` does.
+// The form for a new guest, which imports also use. It produces a raftstate.Spec, as `pollux guest create` does.
 
 const (
-	anyHost = "*" // which is no host's name
-	// osWindows is how forms say that a guest runs Windows.
+	anyHost = "*" // not a valid host name
+	// osWindows is the form value for a Windows guest.
 	osWindows = "windows"
 )
 
-// lookCreate proposes a guest that fits the hosts.
+// viewCreate proposes a guest that fits the hosts.
 func lookCreate(v *pageRequest) (*view, error) {
 	if err := v.require(api.CreateGuest); err != nil {
 		return nil, err
@@ -32,11 +32,11 @@ func lookCreate(v *pageRequest) (*view, error) {
 		return nil, err
 	}
 	e := &editor{q: s.proposal()}
-	maps.Copy(e.q, v.URL.Query()) // another page may know some of it
+	maps.Copy(e.q, v.URL.Query()) // another page may prefill fields
 	return e.createView(s), nil
 }
 
-// takeCreate makes a guest, or shows the form again.
+// submitCreate creates a guest, or shows the form again.
 func takeCreate(v *pageRequest, q url.Values) (string, *view, error) {
 	e := &editor{q: q, wrong: faults{}}
 	if !e.editRows() {
@@ -61,7 +61,7 @@ type warned struct {
 	Warnings []string `json:"warnings"`
 }
 
-// then leads to a page, by way of the warnings if there are any.
+// then redirects to page, or first shows the warnings if there are any.
 func (w warned) then(page, heading string) (string, *view, error) {
 	if len(w.Warnings) == 0 {
 		return page, nil, nil
@@ -74,7 +74,7 @@ func (e *editor) createView(s *site) *view {
 	return e.show(&view{Heading: "New guest", Lead: "The guest is replicated to a second host, which takes over if the first one fails."}, editorPage{Sheet: f}, "The guest was not created")
 }
 
-// newGuestGroups are the parts of the form. importer is the host of an import; empty for a guest with new disks.
+// newGuestGroups returns the sections of the form. importer is the host of an import; empty for a guest with new disks.
 func (e *editor) newGuestGroups(s *site, importer string) []group {
 	boot := []input{
 		{Name: "os", Label: "Operating system", Options: []option{{"", "Linux or other"}, {osWindows, "Windows"}}},
@@ -187,7 +187,7 @@ func (e *editor) readBoot(s *raftstate.Spec) {
 	}
 }
 
-// orNone is for choices in which none is one.
+// orNone appends an option for none.
 func orNone(all []option, none string) []option {
 	return append(slices.Clone(all), option{"", cmp.Or(none, "none")})
 }

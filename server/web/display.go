@@ -14,10 +14,10 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// inputAtOnce is how much a page may send of keyboard and mouse at once, in bytes.
+// maxInputBytes limits the keyboard and mouse input in one request.
 const inputAtOnce = 16 << 10
 
-// displayView is the page of a guest's screen. Its script fetches the picture.
+// displayView returns the page of a guest's screen. Its script fetches the frames.
 func displayView(g *console.Guest) *view {
 	o := &view{Heading: "Screen of " + g.Name, Lead: g.Name + " is not running. Its screen appears here when it starts.", Body: consoleBody{Name: g.Name, Screen: true}}
 	if g.Primary != "" {
@@ -26,7 +26,7 @@ func displayView(g *console.Guest) *view {
 	return o
 }
 
-// pictures sends what happens on a guest's screen: GET /live/screen/{name}?after=NEXT.
+// streamFrames streams a guest's screen: GET /live/screen/{name}?after=NEXT.
 func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
 	v, err := w.visit(r)
 	if err == nil && !v.who.can(api.TypeOnScreen) {
@@ -39,7 +39,7 @@ func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
 	}
 	streams(rw)
 	to := http.NewResponseController(rw)
-	_ = to.SetReadDeadline(time.Time{}) // the page says nothing more
+	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
 	say := func(event string, what any) bool {
 		b, err := json.Marshal(what)
 		if err != nil {
@@ -66,7 +66,7 @@ func (w *Web) pictures(rw http.ResponseWriter, r *http.Request) {
 	say("again", after)
 }
 
-// input gives a guest what is done with keyboard and mouse on the page of its screen.
+// input forwards keyboard and mouse events from the screen page to the guest.
 func (w *Web) input(rw http.ResponseWriter, r *http.Request) {
 	var q console.ScreenRequest
 	err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, inputAtOnce)).Decode(&q.ScreenInput)

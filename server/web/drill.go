@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// The orders about drills.
+// The actions for drills.
 var (
 	drillOrder = order[*console.Guest]{
 		ID: "drill", requires: "a running guest with a replica, and no other drill", tab: historyTab, Group: testsGroup, Title: "Run drill", Fields: drillFields, call: bind(api.StartDrill, func(_ *console.Guest, q *formValues) console.DrillRequest {
@@ -36,7 +36,7 @@ var (
 	}
 )
 
-// drillFields begin as the guest's usual drill.
+// drillFields default to the guest's usual drill.
 var drillFields = []guestField{
 	{Name: "address", Label: "Guest IP address", Help: "With prefix length, such as 10.0.0.5/24", Now: func(g *console.Guest) string { return g.Drill.Usual().Address }},
 	{Name: "probes", Label: "Probes", Help: "Space-separated: " + drill.ProbeForms, Now: func(g *console.Guest) string { return strings.Join(g.Drill.Usual().Probes, " ") }},
@@ -56,7 +56,7 @@ func drillOf(q *formValues) console.Drill {
 		TimeoutSeconds: int64(q.number("timeout_seconds", 1)), RoomBytes: int64(q.number("room_bytes", 1<<20)), CompareSeconds: int64(q.number("compare_seconds", 1))}
 }
 
-// planNow is the plan of a guest's drills; the zero one: it has none.
+// currentDrillPlan returns a guest's drill plan, or the zero value if it has none.
 func planNow(g *console.Guest) (p drill.Plan) {
 	if g.Drill != nil && g.Drill.Plan != nil {
 		p = *g.Drill.Plan

@@ -21,11 +21,11 @@ type editor struct {
 	wrong faults
 	// base has the devices that rows refer to, and all that the form does not show. It is empty for a new guest.
 	base raftstate.Spec
-	// restrict says what cannot be done to a device of base.
+	// restrict returns what cannot be done to a device of base.
 	restrict func(k *deviceKind, number int) restriction
-	// existing says that base is a guest, whose devices have numbers already.
+	// existing is true if base is a guest, whose devices already have numbers.
 	existing bool
-	// undecided says that the request has failed in a way that may have changed something.
+	// undecided is true if the request failed in a way that may have changed something.
 	undecided bool
 }
 
@@ -37,7 +37,7 @@ type restriction struct {
 
 func (e *editor) text(name string) string { return strings.TrimSpace(e.q.Get(name)) }
 
-// number is that of a row's device in base, or -1.
+// number returns the index of a row's device in base, or -1.
 func (e *editor) number(k *deviceKind, r deviceRow) int { return k.find(k.rows(specValues(e.base)), r) }
 
 func (e *editor) restriction(k *deviceKind, r deviceRow) restriction {

@@ -17,7 +17,8 @@ import (
 // deviceKind describes the rows of disks or NICs. Each column is a form field that occurs once in every row.
 type deviceKind struct {
 	name, title string
-	// id is the hidden column that says which existing device a row stands for: a disk's ID or a NIC's MAC address. A new row has none.
+	// id is the hidden column that identifies a row's existing device: a disk's ID or a NIC's MAC address. A new row
+	// has none.
 	id      string
 	columns []string
 	limit   int

@@ -20,7 +20,7 @@ type editorPage struct {
 	Import   *importReview
 	Warnings []string
 	Confirm  *input
-	// Unchanged says that there was nothing to review.
+	// Unchanged is true if there was nothing to review.
 	Unchanged bool
 }
 

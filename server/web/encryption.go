@@ -24,7 +24,7 @@ func lookEncryption(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// takeKey handles a form with a recovery key.
+// submitKey handles a form with a recovery key.
 func takeKey(op api.Operation[console.EncryptionKeyRequest]) func(*pageRequest, url.Values) (string, *view, error) {
 	return func(v *pageRequest, q url.Values) (string, *view, error) {
 		return "/encryption", nil, v.run(op.Request("", console.EncryptionKeyRequest{Key: q.Get("secret"), Saved: q.Get("saved") != ""}), new(console.Encryption))

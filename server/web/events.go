@@ -23,14 +23,14 @@ import (
 
 const (
 	eventsPerPage = 100
-	// factBytes keeps the beginning of what nobody reads to its end, such as all that a processor can do.
+	// factBytes truncates long values, such as a CPU's feature list.
 	factBytes = 400
 )
 
-// line is an event as people read it.
+// line is an event prepared for display.
 type line struct {
 	console.Event
-	Facts []fact // all that it holds, behind a click
+	Facts []fact // all its details, shown on a click
 }
 
 type fact struct{ Name, Text string }
@@ -52,14 +52,14 @@ func lineOf(e console.Event) line {
 	return l
 }
 
-// Order is the identity of the order that the event is a record of; "": it is none.
+// Order returns the ID of the event's operation, or "" if it has none.
 func (l line) Order() string {
 	id, _ := l.Detail["order_id"].(string)
 	return id
 }
 
-// wanted makes the API's question of the form's. Times of the form are those of the reader's clock: in the zone named tz, which knows
-// when its summer time was, or else zone minutes behind UTC.
+// historyParams converts the form's values to API parameters. The form's times are the reader's local time: in the zone
+// named tz, which handles daylight saving time, or else zone minutes behind UTC.
 func wanted(q url.Values) (url.Values, error) {
 	out := url.Values{}
 	for _, name := range []string{"guest", "actor", "kind", "member", "about", "order", "since_review", "before"} {
@@ -86,7 +86,7 @@ func wanted(q url.Values) (url.Values, error) {
 	return out, nil
 }
 
-// rawAnswer takes an answer of the API as it is.
+// rawResponse captures an API response without decoding it.
 type rawAnswer struct{ text []byte }
 
 func (a *rawAnswer) Write(b []byte) (int, error) {
@@ -98,11 +98,11 @@ func (a *rawAnswer) Write(b []byte) (int, error) {
 type eventList struct {
 	Title string
 	Lines []line
-	Older string // the address of the next page; "": there is none
+	Older string // URL of the next page; empty if there is none
 	end   *console.HistoryEnd
 }
 
-// events asks for the newest events that a form selects.
+// events returns the newest events that a form selects.
 func (v *pageRequest) events(form url.Values) (*eventList, error) {
 	return v.newest(form, eventsPerPage)
 }
@@ -150,7 +150,8 @@ type eventsPage struct {
 	Q       map[string]string
 	Export  string
 	Review  *console.Review
-	// Through is how far the page shows all events since the last review, for the form that records the next one; "": there is no such form.
+	// Through is how far the page shows all events since the last review, for the form that records the next one. If
+	// empty, there is no such form.
 	Through string
 }
 
@@ -192,7 +193,7 @@ func lookEvents(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// review has the page show the exceptions, and then the rest.
+// review lists the exceptions, and then the other events.
 func (p *eventsPage) review(v *pageRequest, q url.Values) error {
 	for _, part := range []struct{ topic, title string }{{eventtext.Exceptions, "Exceptions"}, {eventtext.Routine, "Other events"}} {
 		form := maps.Clone(q)
@@ -209,13 +210,13 @@ func (p *eventsPage) review(v *pageRequest, q url.Values) error {
 			delete(through, log)
 		}
 	}
-	if ask, _ := wanted(q); len(ask) == 1 && v.who.can(api.RecordReview) { // a selection is no review of all that it has passed over
+	if ask, _ := wanted(q); len(ask) == 1 && v.who.can(api.RecordReview) { // a filtered list is not a complete review
 		p.Through = through.String()
 	}
 	return nil
 }
 
-// takeReview records that the user has read the events that the page has shown.
+// submitReview records that the user has read the events that the page showed.
 func takeReview(v *pageRequest, q url.Values) (string, *view, error) {
 	through, err := console.ParsePlaces(q.Get("through"))
 	if err != nil {
@@ -234,7 +235,7 @@ func takeReview(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/events?since_review=1", nil, v.run(api.RecordReview.Request("", r), nil)
 }
 
-// export sends all events that are wanted, as a table for spreadsheets or as they stand in the log.
+// export downloads all selected events, as CSV or as raw log lines.
 func (w *Web) export(rw http.ResponseWriter, r *http.Request) {
 	v, err := w.visit(r)
 	var ask url.Values
@@ -268,7 +269,7 @@ func (w *Web) export(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// late begins an answer when there is some of it: until then it can still be another one.
+// lazyWriter calls begin before the first write, so that an error page can still be sent until then.
 type late struct {
 	to    io.Writer
 	begin func()
@@ -283,7 +284,7 @@ func (l *late) Write(b []byte) (int, error) {
 	return l.to.Write(b)
 }
 
-// table turns lines of the event log into those of a table.
+// csvWriter converts event log lines to CSV.
 type table struct {
 	to    io.Writer
 	rest  []byte

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// lookEvidence shows what the records prove of one takeover of a guest, and lists its other ones and its tests.
+// viewEvidence shows the evidence of one failover of a guest, and lists its other failovers and tests.
 func lookEvidence(v *pageRequest) (*view, error) {
 	name, r := v.PathValue("name"), &console.Evidence{}
 	if err := v.get("/guests/"+url.PathEscape(name)+"/evidence", r); err != nil {
@@ -17,7 +17,7 @@ func lookEvidence(v *pageRequest) (*view, error) {
 	var term uint64
 	asked := v.URL.Query().Get("term")
 	if asked != "" {
-		term, _ = strconv.ParseUint(asked, 10, 64) // 0 is no term
+		term, _ = strconv.ParseUint(asked, 10, 64) // 0 matches no term
 	}
 	p := evidence.Page{Report: r, Shown: r.Of(term)}
 	if asked != "" && (term == 0 || p.Shown == nil) {

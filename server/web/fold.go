@@ -4,7 +4,7 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms"
 )
 
-// fold has one notice stand for many guests that suffer from one cause.
+// fold merges the notices of many guests with the same cause into one.
 func fold(all []notice) (lines []notice) {
 	told, each := make([]alarms.Alarm, len(all)), map[string]notice{}
 	for i, n := range all {

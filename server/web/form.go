@@ -9,16 +9,16 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// form is an order that a page can give.
+// form is a POST route of the console.
 type form struct {
 	path string
-	// page shows what has come of it, where that is not another page's.
+	// page is the template for a result that is shown directly.
 	page string
-	// order carries it out, and says which page tells of it, or gives the answer to show.
+	// handle runs the operation. It returns either a page to redirect to, or a view to show.
 	order func(v *pageRequest, fields url.Values) (next string, answer *view, err error)
 }
 
-// maxForm bounds what a page may send.
+// maxForm limits a form's body, in bytes.
 const maxForm = 64 << 10
 
 func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
@@ -40,7 +40,7 @@ func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
 		w.fail(rw, r, err)
 		return
 	}
-	w.looks.forget(make(chan struct{})) // whoever has ordered something sees what comes of it
+	w.looks.forget(make(chan struct{})) // so that the user sees the effect at once
 	if answer != nil {
 		w.show(rw, r, page{name: cmp.Or(answer.form, f.page), fixed: true}, answer)
 		return
@@ -48,7 +48,7 @@ func (w *Web) take(rw http.ResponseWriter, r *http.Request, f form) {
 	http.Redirect(rw, r, next, http.StatusSeeOther)
 }
 
-// forms are all orders of pages.
+// forms returns all form routes.
 func forms() []form {
 	return []form{
 		{path: "/alarms/{id}/acknowledge", order: takeAlarm},
@@ -97,7 +97,6 @@ func takeAlarm(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/alarms", nil, v.run(api.AcknowledgeAlarm.Request(v.PathValue("id"), console.AcknowledgeRequest{Note: q.Get("note")}), nil)
 }
 
-// releaseAlarm takes back that somebody takes care of an alarm.
 func releaseAlarm(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/alarms", nil, v.run(api.UnacknowledgeAlarm.Request(v.PathValue("id"), console.AcknowledgeRequest{}), nil)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// timeline is the answer to GET /api/v1/guests/{name}/timeline.
+// timeline is the response to GET /api/v1/guests/{name}/timeline.
 type timeline struct {
 	Spans []struct {
 		From    time.Time `json:"from"`
@@ -37,13 +37,13 @@ type mark struct {
 	Text string    `json:"text"`
 }
 
-// story is the answer to GET /api/v1/guests/{name}/story.
+// story is the response to GET /api/v1/guests/{name}/story.
 type story struct {
-	At        time.Time `json:"at"` // missing: nobody knows of a change
+	At        time.Time `json:"at"` // zero if no change is known
 	Sentences []string  `json:"sentences"`
 }
 
-// guestBody is what the page of a guest shows.
+// guestBody is the data of a guest's page.
 type guestBody struct {
 	*console.Guest
 	Tone             tone
@@ -60,7 +60,7 @@ type guestBody struct {
 	Rate, Latency    string
 	Behind           string
 	Console          string
-	Looks            bool // whoever looks may use its console and its screen
+	Looks            bool // the user may use its console and screen
 	Screen           bool // it has one
 	Silent           bool // it runs, and has written nothing to its serial console
 	SyncDone, SyncOf uint64
@@ -68,10 +68,10 @@ type guestBody struct {
 	Holds            holdList
 }
 
-// Down says that nobody runs the guest: Primary is where it ran last.
+// Down reports whether no host runs the guest. Primary is then where it last ran.
 func (b *guestBody) Down() bool { return health.IsDown(b.State) }
 
-// Band is the last day in one line.
+// Band draws the last day's states as one bar.
 func (b *guestBody) Band() any { return band(b.Day, b.DayFrom, b.DayTo) }
 
 const (
@@ -123,13 +123,13 @@ func (b *guestBody) summary(v *pageRequest, at string) {
 	}
 	if v.who.can(api.TypeOnConsole) {
 		b.Looks, b.Screen = true, g.Spec.Screen
-		log, err := hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown)) // the page does without
+		log, err := hasty[consoleText](v, at+"/console?bytes="+fmt.Sprint(consoleShown)) // optional
 		b.Console = strings.TrimSpace(screen(log.Text))
 		b.Silent = err == nil && b.Console == "" && runs(g)
 	}
 }
 
-// is says a guest's state as the end of a sentence.
+// statePhrase describes a guest's state as the predicate of a sentence.
 func is(state string, ready bool) string {
 	switch {
 	case ready:
@@ -159,7 +159,7 @@ func (b *guestBody) lead() string {
 	return strings.TrimSpace(text)
 }
 
-// past adds how the guest was. The page does without what can't be had.
+// addHistory adds the guest's timeline, story and plots, omitting what is unavailable.
 func (b *guestBody) past(v *pageRequest, at string) {
 	now := time.Now()
 	if day, err := past[timeline](v, at+"/timeline?hours=24"); err == nil && len(day.Spans) > 0 {
@@ -179,7 +179,7 @@ func (b *guestBody) past(v *pageRequest, at string) {
 		b.Marks = slices.Clone(day.Marks[max(0, len(day.Marks)-marksShown):])
 		slices.Reverse(b.Marks)
 	}
-	if v.who.Role != string(auth.Viewer) { // who does not read the event log
+	if v.who.Role != string(auth.Viewer) { // viewers may not read the event log
 		if last, err := past[story](v, at+"/story"); err == nil && !last.At.IsZero() {
 			b.Story = strings.Join(last.Sentences, " ")
 		}
@@ -196,7 +196,7 @@ func (b *guestBody) past(v *pageRequest, at string) {
 		p := plot{Title: d.title, Unit: d.unit, From: s.From, Step: time.Duration(s.StepSeconds) * time.Second, Values: values, Shaded: b.Day}
 		b.Plots = append(b.Plots, p)
 		if p.From.Add(p.Step * time.Duration(len(values)+3)).Before(now) {
-			continue // it has ended
+			continue // the series is no longer current
 		}
 		switch d.curves[0].line {
 		case timeseries.Stream:
@@ -219,10 +219,11 @@ func toneOfSpan(state string) tone {
 	return quiet
 }
 
-// escapes are what programs say to a terminal, which a page is not.
+// escapes matches terminal escape sequences.
 var escapes = regexp.MustCompile(`\x1b(\[[0-9;?<=>]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|[()][0-9A-Z]|[=>78MDEHc])`)
 
-// screen is a console's text as it can be read: without colours, and with what each line had in the end.
+// plainConsoleText strips escape sequences from console output, and keeps only the text after each line's last carriage
+// return.
 func screen(text string) string {
 	lines := strings.Split(escapes.ReplaceAllString(text, ""), "\n")
 	for i, l := range lines {

@@ -18,7 +18,7 @@ func hasPlan(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Pl
 func hasOwnPlan(g *console.Guest) bool { return hasPlan(g) && g.Backups.Policy == "" }
 func backsUp(g *console.Guest) bool    { return g.Backups != nil && g.Backups.Running != nil }
 
-// ofPlan fills a field from the guest's plan, or from what a new one has.
+// planValue fills a field from the guest's plan, or from the defaults if it has none.
 func ofPlan(field func(*console.BackupPlan) any) func(*console.Guest) string {
 	return func(g *console.Guest) string {
 		p := &console.BackupPlan{

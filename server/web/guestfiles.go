@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// downloadStall is how long a browser may take no data.
+// downloadStall is the write timeout of a download.
 const downloadStall = 5 * time.Minute
 
 type filesBody struct {
@@ -50,7 +50,8 @@ func lookFiles(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// downloadFiles sends a file, or a folder as a zip archive. It is always an attachment, so that no guest's HTML runs in the console.
+// downloadFiles sends a file, or a folder as a zip archive. It is always an attachment, so that no guest's HTML runs in
+// the console.
 func (w *Web) downloadFiles(rw http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(rw, r.Body, maxForm)
 	q := console.ReadFilesRequest{Point: r.PathValue("point"), Path: r.PostFormValue("file")}

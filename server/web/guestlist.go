@@ -14,7 +14,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookGuests shows all guests, a part of them at a time.
+// viewGuests shows one page of the guest list.
 func lookGuests(v *pageRequest) (*view, error) {
 	rows, err := v.rows()
 	if err != nil {
@@ -29,7 +29,7 @@ func lookGuests(v *pageRequest) (*view, error) {
 		tags = append(tags, r.Tags...)
 	}
 	slices.Sort(tags)
-	risk, meant := 0, 0 // of those that are meant to run
+	risk, meant := 0, 0 // risk counts only guests that should run
 	all, coming, level := len(rows), v.coming(rows), protection(rows)
 	rows = slices.DeleteFunc(rows, func(r row) bool {
 		risk += b2i(r.Risk())

@@ -22,20 +22,20 @@ type guestField = field[*console.Guest]
 func runs(g *console.Guest) bool    { return g.Primary != "" && !waits(g) }
 func stopped(g *console.Guest) bool { return g.State == health.Stopped }
 
-// suspended says that some host has the guest's memory, also while it is being saved or read.
+// suspended reports whether a host has the guest's saved memory, including while it is being saved or loaded.
 func suspended(g *console.Guest) bool { return g.Assignment.Suspended.Stands() }
 
-// waits says that a guest should run and does not: a host, or something that it lacks, has to come first.
+// awaitsStart reports whether a guest should run but does not, because a host or something else is missing.
 func waits(g *console.Guest) bool {
 	return g.State == health.Down || g.State == health.Lost || g.State == health.Starting
 }
 
-// stands says that a guest has crashed, and is kept for a dump of its memory.
+// pausedAfterCrash reports whether a guest has crashed and is kept for a memory dump.
 func stands(g *console.Guest) bool {
 	return slices.ContainsFunc(g.Processes, func(p console.Process) bool { return p.Status != nil && p.Status.Kept != "" })
 }
 
-// ofGuests is what can be ordered about guests.
+// guestActions are the actions on guests.
 var ofGuests = about[*console.Guest]{
 	word: "guest", page: "/guests/", after: "/guests", orders: slices.Concat(orders, diskOrders, settingOrders()),
 	name:     func(g *console.Guest) string { return g.Name },
@@ -49,7 +49,7 @@ var ofGuests = about[*console.Guest]{
 	},
 }
 
-// objectiveNow is a guest's objective; the zero one: it has none.
+// currentObjective returns a guest's objective, or the zero value if it has none.
 func objectiveNow(g *console.Guest) (o console.Objective) {
 	if g.Objective != nil {
 		o = *g.Objective
@@ -57,7 +57,7 @@ func objectiveNow(g *console.Guest) (o console.Objective) {
 	return o
 }
 
-// agentSaid shows what a guest's agent has answered.
+// agentResult shows the guest agent's reply.
 func agentSaid(g *console.Guest, said json.RawMessage) (*view, string, error) {
 	var a console.AgentAnswer
 	if len(said) > 0 {
@@ -69,7 +69,7 @@ func agentSaid(g *console.Guest, said json.RawMessage) (*view, string, error) {
 	return &view{Heading: fmt.Sprintf("The guest agent of %s responded", g.Name), Tone: well}, string(pretty), err
 }
 
-// orders are all of them, in the order in which they are shown.
+// baseActions are listed in display order.
 var orders = []order[*console.Guest]{
 	{ID: "start", Title: "Start", Notice: "Boots %[1]s. It can fail over once its replica is synchronized.", fits: stopped, checked: true, call: constant(api.StartGuest, console.StartRequest{Wait: noWait})},
 	{ID: "resume", Title: "Resume", Notice: "Resumes %[1]s from its saved state. It can fail over once its replica is synchronized.",
@@ -207,7 +207,7 @@ func mediumIn(drive int) func(*console.Guest, *formValues) console.SetCDROMReque
 	}
 }
 
-// settingOrders are the forms of api.Settings.
+// settingActions returns the forms of api.Settings.
 func settingOrders() (all []order[*console.Guest]) {
 	for _, s := range api.Settings {
 		f := s.Form

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// guestTab is the path of a tab below the guest's page. Each tab is a page of its own, so reloads, live updates and the Back button keep it.
+// guestTab is the path of a tab below the guest's page. Each tab is a page of its own, so reloads, live updates and the
+// Back button keep it.
 type guestTab string
 
 const (
@@ -29,7 +30,7 @@ func (t guestTab) links(guest string) []tabLink {
 	return []tabLink{link("Summary", summaryTab), link("Hardware", hardwareTab), link("Backups", backupsTab), link("History", historyTab), link("Load", loadTab)}
 }
 
-// look returns the tab's page. add, if not nil, loads what only this tab shows.
+// viewFunc returns the handler of the tab's page. add, if not nil, loads what only this tab shows.
 func (t guestTab) look(add func(b *guestBody, v *pageRequest, at string)) func(*pageRequest) (*view, error) {
 	return func(v *pageRequest) (*view, error) {
 		b, err := loadGuest(v, t)

@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// hardwareOrder offers the editor on a guest's page and in the search. Its address has handlers of its own.
+// hardwareAction offers the editor on a guest's page and in the search. Its URL has its own handlers.
 var hardwareOrder = order[*console.Guest]{
 	ID: "hardware", Group: hardwareGroup, Title: "Edit hardware", Notice: "Changes the memory, vCPUs, disks, NICs or firmware of %[1]s.",
 	keywords: "memory vcpus add remove grow disks size bus nics network bridges vlan mac model firmware screen secure boot tpm clock uuid",
@@ -100,7 +100,7 @@ func (e *guestEditor) bootDiskInput() input {
 	return in
 }
 
-// lookHardware opens the editor. The address may press one of its buttons.
+// viewHardware opens the editor. The URL's query may press one of its buttons.
 func lookHardware(v *pageRequest) (*view, error) {
 	e, err := openGuestEditor(v)
 	if err != nil {

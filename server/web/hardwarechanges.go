@@ -95,7 +95,7 @@ func changeNIC(h *raftstate.Hardware, d difference, nics []raftstate.NetSpec, ro
 	}
 }
 
-// takesEffect says when the guest has a change, by the state machine's own preview of the request.
+// takesEffect returns when a change applies, according to the state machine's own preview of the request.
 func takesEffect(d difference, after raftstate.Assignment) string {
 	switch {
 	case isPending(d, after.Plugged()):

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// allGuests stands for the cluster's hold in addresses. No guest can have that name.
+// allGuests denotes the cluster-wide hold in URLs. No guest can have that name.
 const allGuests = "_all"
 
 var ofHolds = about[console.Hold]{

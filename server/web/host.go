@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookHost answers whether a machine may be switched off.
+// viewHost shows a member, and whether it may be powered off.
 func lookHost(v *pageRequest) (*view, error) {
 	m, err := v.station()
 	if err != nil {
@@ -40,7 +40,7 @@ func lookHost(v *pageRequest) (*view, error) {
 		Alarms       []notice
 		Loss         string
 		Load         loadNow
-		May          bool // begin and end maintenance
+		May          bool // the user may begin and end maintenance
 		Do           []offer
 	}{station: m, Do: ofMachines.offered(m, v.who, false), May: m.Role == "host" && v.who.can(api.SetMaintenance), Alarms: slices.DeleteFunc(notices, func(a notice) bool { return a.Host != name })}
 	o := &view{Heading: name, Tone: well}
@@ -49,12 +49,12 @@ func lookHost(v *pageRequest) (*view, error) {
 			o.Heading, b.Loss = strings.TrimSuffix(l.Sentence, "."), l.Sentence
 			if !l.Harmless {
 				o.Tone = careful
-			} else if m.Role == "witness" { // the sentence goes on as if it were lost
+			} else if m.Role == "witness" { // the sentence describes its loss
 				o.Heading, o.Lead = name+" is online", "If it fails: "+l.Sentence
 			}
 		}
 	}
-	for _, h := range ready.Hosts { // of which more is known
+	for _, h := range ready.Hosts { // hosts have more detail
 		if h.Name == name {
 			b.Against, b.Moves, o.Heading, o.Lead = h.Reasons, h.Moves, strings.TrimSuffix(h.Sentence, "."), b.Loss
 			if !h.MayEnd {
@@ -85,7 +85,7 @@ func lookHost(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// takeMaintenance has a host's guests leave it, or lets them come back.
+// submitMaintenance begins or ends a host's maintenance.
 func takeMaintenance(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.MaintenanceRequest{On: q.Get("on") != "", Note: strings.TrimSpace(q.Get("note")), Wait: noWait}
 	back := "/hosts/" + url.PathEscape(v.PathValue("name"))

@@ -12,17 +12,17 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// station is a machine with what its orders go by.
+// memberDetails is a member with the data that its actions depend on.
 type station struct {
 	machine
-	KeptOut []string // why the cluster keeps it out
-	Fence   string   // what switches its power, as the member that serves the page knows it
-	Others  []string // hosts that could take its place
+	KeptOut []string // reasons for its quarantine
+	Fence   string   // its fence agent, as the serving member knows it
+	Others  []string // hosts that could replace it
 }
 
 func (s *station) isHost() bool { return s.Role == "host" }
 
-// station finds the machine that a request is about.
+// findMember returns the member named in the request's path.
 func (v *pageRequest) station() (*station, error) {
 	all, err := v.machines()
 	if err != nil {
@@ -39,7 +39,7 @@ func (v *pageRequest) station() (*station, error) {
 			s.Others = append(s.Others, m.Name)
 		}
 	}
-	fencing, _ := shared[console.Fencing](v, "/fence") // the page does without
+	fencing, _ := shared[console.Fencing](v, "/fence") // optional
 	for _, o := range fencing.KeptOut {
 		if o.Host == name {
 			s.KeptOut = append(s.KeptOut, cmp.Or(o.Reason, string(o.Kind)))
@@ -53,7 +53,7 @@ func (v *pageRequest) station() (*station, error) {
 	return s, nil
 }
 
-// ofMachines is what can be ordered about machines, beside maintenance.
+// memberActions are the actions on members, except maintenance.
 var ofMachines = about[*station]{
 	word: "member", page: "/hosts/", after: "/",
 	name: func(s *station) string { return s.Name },
@@ -99,7 +99,7 @@ var ofMachines = about[*station]{
 	},
 }
 
-// lostWithIt says what nobody else has of guests.
+// lostWithIt describes what only the member being removed has.
 func lostWithIt(said json.RawMessage) string {
 	var m console.Member
 	if json.Unmarshal(said, &m) != nil || len(m.LostWithIt) == 0 {
@@ -108,7 +108,7 @@ func lostWithIt(said json.RawMessage) string {
 	return "Guests that would go down: " + strings.Join(m.LostWithIt, "; ") + "."
 }
 
-// powerSaid tells what a fence device has answered.
+// powerResult shows a fence device's reply.
 func powerSaid(s *station, said json.RawMessage) (*view, string, error) {
 	var d console.FenceDevice
 	if err := json.Unmarshal(said, &d); err != nil {
@@ -120,7 +120,7 @@ func powerSaid(s *station, said json.RawMessage) (*view, string, error) {
 	return &view{Heading: s.Name + " is " + d.Power, Tone: well}, d.Agent + ": " + d.Power, nil
 }
 
-// replaced tells how far a host is replaced.
+// replaceResult shows the progress of a host's replacement.
 func replaced(s *station, said json.RawMessage) (*view, string, error) {
 	var r console.Replacement
 	if err := json.Unmarshal(said, &r); err != nil {

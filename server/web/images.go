@@ -11,13 +11,13 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// library is what the page of the images shows.
+// library is the data of the images page.
 type library struct {
 	Images               []libraryRow
 	MayUpload, MayDelete bool
 	// Importing shows only what can be imported, and leads from an upload to its import.
 	Importing bool
-	// Witness says that this member stores no images. Hosts are the consoles that take uploads instead.
+	// Witness is true if this member stores no images. Hosts are the consoles that accept uploads instead.
 	Witness bool
 	Hosts   []Member
 }
@@ -29,7 +29,7 @@ type libraryRow struct {
 }
 
 func (v *pageRequest) images() (all []console.Image, err error) {
-	err = v.get("/images", &all) // not shared: an upload does not pass through the pages, so nothing would tell the cache
+	err = v.get("/images", &all) // not cached: uploads bypass the pages, so nothing would invalidate it
 	return all, err
 }
 
@@ -57,7 +57,7 @@ func lookImages(v *pageRequest) (*view, error) {
 	return &view{Heading: count(len(all), "image", "images"), Lead: "The cluster copies an ISO image to the hosts that need it. An OVA or a disk image stays on one host, where it is imported.", Body: b}, nil
 }
 
-// lookImport is the first step of an import: choose an image, or upload one.
+// viewImport is the first step of an import: choose an image, or upload one.
 func lookImport(v *pageRequest) (*view, error) {
 	o, err := lookImages(v)
 	if err = cmp.Or(v.require(api.ImportImage), err); err != nil {

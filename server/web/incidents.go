@@ -36,7 +36,7 @@ func (c incidentCard) Tone() tone {
 	return quiet
 }
 
-// Now is its recovery, with a time that commanded converts to the reader's zone.
+// Now returns its recovery status, with a time that formatMessage converts to the reader's zone.
 func (c incidentCard) Now() string {
 	return c.Recovery(func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 MST") })
 }

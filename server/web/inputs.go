@@ -7,19 +7,21 @@ import (
 	"strings"
 )
 
-// input is a field of a form as people see it.
+// input is a form field.
 type input struct {
 	Name, Label, Help string
-	Kind              string // "": a line of text; "area": several lines; "secret"; "unseen", a secret that is seen while it is typed; "check"; "number"; "hidden"
-	Value             string
-	Options           []option // it is one of these
-	Must              bool
-	Wrong             string // what is wrong with it
-	ID                string // empty: the name
-	Field             string // what the API's errors call it, if not by its ID
-	Hint              string // is shown while it is empty
-	Row               string // the title of its row
-	Locked            bool
+	// Kind is "" for one line of text, "area", "secret", "unseen" (a secret that is visible while it is typed),
+	// "check", "number" or "hidden".
+	Kind    string
+	Value   string
+	Options []option // makes it a select
+	Must    bool
+	Wrong   string // its error message
+	ID      string // empty: the name
+	Field   string // its name in API errors, if that is not its ID
+	Hint    string // placeholder
+	Row     string // the title of its row
+	Locked  bool
 }
 
 // with sets the value. A list that lacks it gains it, or the browser would silently send another.
@@ -38,16 +40,16 @@ type inputRow struct {
 	Inputs      []input
 }
 
-// option is one of several values, and how people call it.
+// option is a value of a select, with its label.
 type option struct{ Value, Label string }
 
-// group is a part of a form.
+// group is a section of a form.
 type group struct {
 	Title, Told string
 	Inputs      []input
 	Rows        []inputRow
-	More        string // what a further row of it is called, which a button adds
-	Folded      bool   // most people leave it as it is
+	More        string // the kind of row that its Add button adds
+	Folded      bool   // collapsed by default
 }
 
 func (g group) all() (all []*input) {
@@ -59,16 +61,16 @@ func (g group) all() (all []*input) {
 	return all
 }
 
-// sheet is a form whose fields tell what is wrong with them, and which keeps what was typed.
+// sheet is a form that shows errors next to its fields and keeps the entered values.
 type sheet struct {
 	Groups  []group
 	Basis   []input
-	Against string // what is wrong, and belongs to no field
+	Against string // errors that belong to no field
 	Button  string
 	Back    string
 }
 
-// Errors are the fields with which something is wrong.
+// Errors returns the fields that have errors.
 func (s sheet) Errors() (all []input) {
 	for _, g := range s.Groups {
 		for _, i := range g.all() {
@@ -80,12 +82,12 @@ func (s sheet) Errors() (all []input) {
 	return all
 }
 
-// Open says that a part that is folded has to be seen: something in it is wrong.
+// Open reports whether a collapsed section must be expanded because it has an error.
 func (g group) Open() bool {
 	return slices.ContainsFunc(g.Inputs, func(i input) bool { return i.Wrong != "" })
 }
 
-// At is the field's id in the page.
+// At returns the field's HTML id.
 func (i input) At() string {
 	if i.ID != "" {
 		return i.ID
@@ -93,20 +95,20 @@ func (i input) At() string {
 	return i.Name
 }
 
-// Checked says that a box is ticked.
+// Checked reports whether a checkbox is ticked.
 func (i input) Checked() bool { return i.Value != "" }
 
-// faults are what is wrong with fields, by their ids. What belongs to none has the id "".
+// fieldErrors maps field IDs to error messages. The ID "" holds those of no field.
 type faults map[string]string
 
-// add notes an error, where there is one. Only the first of a field is told.
+// add records err, unless it is nil or the field already has an error.
 func (f faults) add(id string, err error) {
 	if err != nil && f[id] == "" {
 		f[id] = err.Error()
 	}
 }
 
-// put adds to what is wrong with a field.
+// put appends a message to a field's errors.
 func (f faults) put(id, text string) {
 	if f[id] != "" {
 		text = f[id] + "; " + text
@@ -114,13 +116,13 @@ func (f faults) put(id, text string) {
 	f[id] = text
 }
 
-// refused notes an error of the API under the field that it names.
+// refused records an API error under the field that it names.
 func (f faults) refused(err error) {
 	e := asError(err)
 	f.put(e.Field, strings.ReplaceAll(strings.TrimPrefix(e.Message, "refused: "), "\n", "; "))
 }
 
-// at puts the faults beside their fields. What is left belongs to none.
+// assignTo moves the errors to their fields. The rest go to the sheet.
 func (f faults) at(s *sheet) {
 	for _, g := range s.Groups {
 		for _, in := range g.all() {
@@ -140,10 +142,10 @@ func (f faults) at(s *sheet) {
 	}
 }
 
-// numbered is the id of one of several fields of the same name, from 0 on.
+// numbered returns the ID of the i-th of several fields with the same name.
 func numbered(name string, i int) string { return fmt.Sprintf("%s-%d", name, i) }
 
-// values are all that was typed into fields of one name, at least so many.
+// values returns the values of all fields with a name, padded to at least least.
 func values(q url.Values, name string, least int) []string {
 	all := slices.Clone(q[name])
 	for len(all) < least {

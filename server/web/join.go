@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookJoin is the form for a machine that is to become a member.
+// viewJoin shows the form for adding a member.
 func lookJoin(v *pageRequest) (*view, error) {
 	if err := v.require(api.IssueToken); err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func joinForm(q url.Values, wrong faults) *view {
 	return o
 }
 
-// takeJoin shows a token, this once, and what to do with it.
+// submitJoin shows a join token, only once, with instructions.
 func takeJoin(v *pageRequest, q url.Values) (string, *view, error) {
 	name, wrong := strings.TrimSpace(q.Get("name")), faults{}
 	wrong.add("name", names.Machine(name))

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookLabels is the form for a guest's tags and its note.
+// viewLabels shows the form for a guest's tags and note.
 func lookLabels(v *pageRequest) (*view, error) {
 	q, err := v.openLabels()
 	return labelsForm(v.PathValue("name"), q, faults{}), err

@@ -13,25 +13,26 @@ import (
 )
 
 const (
-	// stillHere is how often an open page hears something where nothing happens, so that it notices the loss of its member.
+	// heartbeatInterval is how often an idle page gets a message, so that it notices the loss of its member.
 	stillHere = 10 * time.Second
-	// takeWithin is how long a browser may take for a message.
+	// writeTimeout is how long a browser may take to accept a message.
 	takeWithin = 10 * time.Second
-	// lasting is how long one connection serves an open page. Then the page asks again, and has to show who looks.
+	// defaultStreamLifetime is how long one stream serves an open page. The page then reconnects, and is authenticated
+	// again.
 	lasting = time.Minute
 	maxPath = 2000
-	// together is how long an open page waits for more changes after one.
+	// coalesceDelay is how long an open page waits for further changes after one.
 	together = 100 * time.Millisecond
 )
 
-// news is what has changed in a page: lines of its HTML.
+// pageUpdate is a change to the lines of a page's HTML.
 type news struct {
 	Title string `json:"title,omitempty"`
-	// All is the whole of it, where the page does not know yet from which lines changes count.
+	// All is the whole content, sent while there is no common base for a diff.
 	All string `json:"all,omitempty"`
-	// Cuts are lines that are replaced, the last ones first.
+	// Cuts are the replaced lines, last ones first.
 	Cuts []cut `json:"cuts,omitempty"`
-	// Digest tells the page of the next question, where the page asks by itself.
+	// Digest is what a polling page sends with its next request.
 	Digest string `json:"digest,omitempty"`
 }
 
@@ -41,13 +42,13 @@ type cut struct {
 	Lines []string `json:"lines,omitempty"`
 }
 
-// streams has an answer reach the browser piece by piece. nginx collects others before it passes them on.
+// setStreamHeaders sets the headers of an event stream. Without them nginx would buffer it.
 func streams(rw http.ResponseWriter) {
 	rw.Header().Set("Content-Type", "text/event-stream")
 	rw.Header().Set("X-Accel-Buffering", "no")
 }
 
-// changes is closed when something changes; nil: nobody tells of that.
+// changeSignal returns a channel that is closed when something changes, or nil if the API does not report changes.
 func (w *Web) changes() <-chan struct{} {
 	if a, tells := w.api.(interface{ Changes() <-chan struct{} }); tells {
 		return a.Changes()
@@ -60,9 +61,9 @@ func digest(main string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// changes are what makes the lines of is from those of was.
+// diffLines returns the splices that turn was into is.
 func changes(was, is []string) (cuts []cut) {
-	if len(was) != len(is) { // something has come or gone
+	if len(was) != len(is) { // lines were added or removed
 		begin := 0
 		for begin < min(len(was), len(is)) && was[begin] == is[begin] {
 			begin++
@@ -85,8 +86,9 @@ func changes(was, is []string) (cuts []cut) {
 	return cuts
 }
 
-// live keeps an open page up to date: GET /live?page=PATH&have=DIGEST. It sends what has changed, and next to nothing otherwise. With once=1 it
-// answers once: browsers open few connections to one server, so not every page can have one of its own.
+// live keeps an open page up to date: GET /live?page=PATH&have=DIGEST. It streams changes, and otherwise only
+// heartbeats. With once=1 it responds once, for polling: browsers open few connections per server, so not every page
+// can have a stream.
 func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 	path := r.URL.Query().Get("page")
 	if !strings.HasPrefix(path, "/") || len(path) > maxPath || strings.HasPrefix(path, "/live") || strings.HasPrefix(path, "/assets/") {
@@ -109,7 +111,7 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 	}
 	streams(rw)
 	to := http.NewResponseController(rw)
-	_ = to.SetReadDeadline(time.Time{}) // the page says nothing more
+	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
 	say := func(text string) bool {
 		_ = to.SetWriteDeadline(time.Now().Add(takeWithin))
 		_, err := fmt.Fprint(rw, text)
@@ -118,7 +120,7 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 	if !say("retry: 1000\n\n") {
 		return
 	}
-	var lines []string // that the page has; nil: it has others than those of its next look
+	var lines []string // the browser's current lines; nil if unknown
 	have, again := r.URL.Query().Get("have"), r.URL.Query().Get("lines") != ""
 	title, said, begun := "", time.Now(), time.Now()
 	tick := time.NewTicker(w.every)
@@ -163,7 +165,7 @@ func (w *Web) live(rw http.ResponseWriter, r *http.Request) {
 		select {
 		case <-tick.C:
 		case <-change:
-			// Changes come together: a host that is lost takes many guests along.
+			// Changes come in bursts: the loss of a host affects many guests.
 			if !throttle.Sleep(r.Context(), together) {
 				return
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// period is how far back a page of load looks.
+// period is the time range of a load page.
 type period struct {
 	ID, Title, Words string
 	minutes          int
@@ -23,10 +23,10 @@ var periods = []period{
 	{"week", "Week", "in the last 7 days", 7 * 24 * 60}, {"month", "Month", "in the last 30 days", 30 * 24 * 60},
 }
 
-// loadRowsMax is how many guests a page of load lists. The others are not what makes a host busy.
+// maxLoadRows limits the guests on a load page. The rest contribute little.
 const loadRowsMax = 50
 
-// loadBody is what the pages of load show.
+// loadBody is the data of the load pages.
 type loadBody struct {
 	Path    string
 	Periods []period
@@ -48,7 +48,7 @@ type figureGroup struct {
 type loadRow struct {
 	Name, Where string
 	Cores       float64
-	Part        string // for how long it is known, where that is much less than the period
+	Part        string // the time with data, if that is much less than the period
 	values      map[string]float64
 }
 
@@ -61,7 +61,7 @@ func (v *pageRequest) loadBody(offered []period, unsaid string) (*loadBody, erro
 	return &loadBody{Path: v.URL.EscapedPath(), Periods: offered, Period: offered[i]}, nil
 }
 
-// load asks for that of a host, or of all with "".
+// load returns the load of a host, or of all if host is empty.
 func (v *pageRequest) load(host string, p period) (console.Load, error) {
 	q := url.Values{}
 	if host != "" {
@@ -78,7 +78,7 @@ func (v *pageRequest) series(of string, p period) (console.Series, error) {
 	return sharedFor[console.Series](v, fmt.Sprintf("%s/series?minutes=%d", of, p.minutes), pastFor, false)
 }
 
-// lookLoad answers which host is the busiest, and because of whom.
+// viewLoad shows which host is the busiest, and which guests cause it.
 func lookLoad(v *pageRequest) (*view, error) {
 	b, err := v.loadBody(periods, "now")
 	if err != nil {
@@ -104,7 +104,7 @@ func lookLoad(v *pageRequest) (*view, error) {
 	return o, b.warn(v, o, "")
 }
 
-// lookHostLoad answers how busy a host was, and because of whom.
+// viewHostLoad shows a host's load history, and which guests caused it.
 func lookHostLoad(v *pageRequest) (*view, error) {
 	m, err := v.station()
 	if err != nil {
@@ -133,7 +133,7 @@ func lookHostLoad(v *pageRequest) (*view, error) {
 	return o, b.warn(v, o, m.Name)
 }
 
-// lookGuestLoad answers how busy a guest was, and what its protection has cost.
+// viewGuestLoad shows a guest's load history and replication overhead.
 func lookGuestLoad(v *pageRequest) (*view, error) {
 	at := "/guests/" + url.PathEscape(v.PathValue("name"))
 	g, err := shared[*console.Guest](v, at)
@@ -185,7 +185,7 @@ func (b *loadBody) part(seconds float64) string {
 	return span(seconds)
 }
 
-// warn adds the alarms of a host that is nearly full, or of all with "".
+// warn adds the CPU and memory alarms of a host, or of all if host is empty.
 func (b *loadBody) warn(v *pageRequest, o *view, host string) error {
 	all, err := v.notices()
 	b.Alarms = slices.DeleteFunc(all, func(a notice) bool {
@@ -197,7 +197,7 @@ func (b *loadBody) warn(v *pageRequest, o *view, host string) error {
 	return err
 }
 
-// loadNow is the load in a sentence on the page of a guest or a host, which does without it where it can't be had.
+// loadNow is the current load as a sentence for a guest's or host's page. Words is empty if it is unknown.
 type loadNow struct{ Path, Words string }
 
 func (v *pageRequest) hostLoadNow(name string) loadNow {
@@ -260,7 +260,7 @@ func (r loadRow) Written() string     { return r.of(timeseries.DiskWritten, "byt
 func (r loadRow) Received() string    { return r.of(timeseries.NetReceived, "bytes/s") }
 func (r loadRow) Sent() string        { return r.of(timeseries.NetSent, "bytes/s") }
 
-// Memory is that of a guest's copy where only that is there.
+// Memory returns the memory in use, or that of the replica if only the replica is there.
 func (r loadRow) Memory() string {
 	if !r.has(timeseries.Memory) {
 		return r.of(timeseries.ReplicaMemory, "bytes")
@@ -268,7 +268,7 @@ func (r loadRow) Memory() string {
 	return r.of(timeseries.Memory, "bytes")
 }
 
-// Overhead is the processor time that is not the guests' own.
+// Overhead returns the CPU time used outside the guests.
 func (r loadRow) Overhead() string {
 	if !r.has(timeseries.OverheadCores) && !r.has(timeseries.ReplicaCores) {
 		return "–"

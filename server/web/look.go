@@ -11,47 +11,48 @@ import (
 )
 
 const (
-	// lookFor is how long an answer serves all that one user has open, unless something changes.
+	// cacheTTL is how long a response is shared among a user's open pages, unless something changes.
 	lookFor = 900 * time.Millisecond
-	// pastFor is the same for what has been: members are asked for it, and it grows slowly.
+	// historyTTL is the same for history, which is costly to collect from the members and changes slowly.
 	pastFor = 10 * time.Second
-	// For settles after a change members still write down what has happened: an answer lasts no longer than settling then.
+	// For settlePeriod after a change, members are still logging its effects, so responses expire after at most
+	// settleTTL.
 	settles, settling = 10 * time.Second, 2 * time.Second
-	// askWithin bounds a question that pages share.
+	// fetchTimeout limits a shared request.
 	askWithin = 30 * time.Second
-	// A page does not stand still for what a silent host may have to say: it is shown without that, or with the answer before, and gets the
-	// new one when it is there.
+	// How long a page waits for optional data, which may be on an unresponsive host: without and with a stale response
+	// to fall back on. The new response appears with a later refresh.
 	firstWithin, againWithin = time.Second, 100 * time.Millisecond
-	// keepFor is how long an answer that is over may still stand for one that is late.
+	// maxStale is how long an expired response may substitute for a late one.
 	keepFor = time.Minute
 )
 
-// looks keeps what was asked a moment ago: a user may have many pages open, and each page asks for several things.
+// responseCache caches recent API responses, because a user may have many pages open, and each makes several requests.
 type looks struct {
 	mu     sync.Mutex
 	all    map[lookKey]*answered
-	change <-chan struct{} // the last one of which is known
-	at     time.Time       // when it was heard of
+	change <-chan struct{} // the last change seen
+	at     time.Time       // when it was seen
 }
 
 type lookKey struct{ user, role, path string }
 
 type answered struct {
-	there  chan struct{} // closed once it is there
-	until  time.Time     // zero: it is not there yet
+	there  chan struct{} // closed once the response has arrived
+	until  time.Time     // zero while in flight
 	v      any
 	err    error
-	before *answered // a good one; nil: there is none, or this one is there
-	fault  any       // of a question that has panicked
-	haste  bool      // nobody waits for it for long
-	passed bool      // something has changed since it was asked
+	before *answered // the last good response, while this one is in flight
+	fault  any       // the value with which the request panicked
+	haste  bool      // callers wait for it only briefly
+	passed bool      // something changed while it was in flight
 }
 
 func (a *answered) isOver(now time.Time) bool { return !a.until.IsZero() && now.After(a.until) }
 
 func newLooks() *looks { return &looks{all: map[lookKey]*answered{}} }
 
-// forget has everything asked anew, as something has changed. Each change counts once, however many pages hear of it.
+// invalidate expires all entries. Each change counts once, however many pages report it.
 func (l *looks) forget(change <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,7 +64,7 @@ func (l *looks) forget(change <-chan struct{}) {
 	l.at = now
 	for k, a := range l.all {
 		switch {
-		case a.until.IsZero() && a.haste: // it was asked before the change, and is better than nothing
+		case a.until.IsZero() && a.haste: // it predates the change, but is better than nothing
 			a.passed = true
 		case a.until.IsZero():
 			delete(l.all, k)
@@ -73,8 +74,9 @@ func (l *looks) forget(change <-chan struct{}) {
 	}
 }
 
-// of is the answer to a question, which may be a moment old. Nobody may change it. Who asks while it is awaited waits for it, too. It lasts from
-// when it is there: a member that is silent may delay it for longer than that. Where haste says so, nobody waits for long.
+// get returns a cached response, which must not be modified, or calls ask. Concurrent callers share one request. The
+// TTL counts from the response's arrival, because an unresponsive member may delay it for longer than the TTL. If
+// optional is true, get waits only briefly.
 func (l *looks) of(k lookKey, lasts time.Duration, haste bool, ask func() (any, error)) (any, error) {
 	l.mu.Lock()
 	now := time.Now()
@@ -138,27 +140,27 @@ func (l *looks) ask(a *answered, lasts time.Duration, ask func() (any, error)) {
 }
 
 var (
-	// errNoAnswer is what those get who waited for a question that has panicked.
+	// errNoResponse is returned to the other callers that waited for a request that panicked.
 	errNoAnswer = errors.New("the request got no response; reload the page")
 	errLate     = errors.New("no response yet")
 )
 
-// shared asks for something that other pages of the same user ask for too.
+// cachedGet makes a GET request that is shared among the user's pages.
 func shared[T any](v *pageRequest, path string) (T, error) {
 	return sharedFor[T](v, path, lookFor, false)
 }
 
-// hasty is shared for what may lie on a host that is silent.
+// cachedOptional is cachedGet for data that may be on an unresponsive host.
 func hasty[T any](v *pageRequest, path string) (T, error) {
 	return sharedFor[T](v, path, lookFor, true)
 }
 
-// past asks for what has been.
+// cachedHistory is cachedOptional with the longer historyTTL.
 func past[T any](v *pageRequest, path string) (T, error) { return sharedFor[T](v, path, pastFor, true) }
 
 func sharedFor[T any](v *pageRequest, path string, lasts time.Duration, haste bool) (T, error) {
 	a, err := v.web.looks.of(lookKey{v.who.Name, v.who.Role, path}, lasts, haste, func() (any, error) {
-		// Others may wait for the same: it goes on when the browser that has asked first gives up.
+		// Others may be waiting for it, so it continues if the first browser disconnects.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.Context()), askWithin)
 		defer cancel()
 		var into T
@@ -174,7 +176,7 @@ func (v *pageRequest) readiness() (readiness, error)         { return shared[rea
 func (v *pageRequest) alarms() ([]alarm, error)              { return shared[[]alarm](v, "/alarms") }
 func (v *pageRequest) coverage() ([]console.Coverage, error) { return v.coverageIn(time.Now()) }
 
-// coverageIn is that of a month, by the calendar of the member that shows the page.
+// coverageIn returns the coverage of a month, in the serving member's time zone.
 func (v *pageRequest) coverageIn(month time.Time) ([]console.Coverage, error) {
 	return past[[]console.Coverage](v, "/coverage?month="+month.Format("2006-01"))
 }

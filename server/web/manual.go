@@ -20,7 +20,7 @@ import (
 	"github.com/pollux-ha/pollux/docs"
 )
 
-// manualPage is where a browser finds a place of the manual, which is given as a page and an anchor in docs/.
+// manualPage converts a page and anchor in docs/ to a console URL. It returns "" if the manual has no such page.
 func manualPage(place string) string {
 	page, anchor, _ := strings.Cut(place, "#")
 	name, is := strings.CutSuffix(page, ".md")
@@ -37,11 +37,11 @@ func manualPage(place string) string {
 type chapter struct {
 	Name, Title string
 	HTML        template.HTML
-	generated   bool        // from the program's declarations
+	generated   bool        // from declarations in the source
 	menu        []menuGroup // of contentsPage only
 }
 
-// manual are all of them. They are made when somebody reads the first.
+// manual returns all chapters. They are rendered on first use.
 var manual = sync.OnceValues(func() (map[string]chapter, error) {
 	files, err := fs.Glob(docs.Pages, "*.md")
 	if err != nil {
@@ -69,7 +69,7 @@ var manual = sync.OnceValues(func() (map[string]chapter, error) {
 
 func chapterOf(page []byte) (c chapter, err error) {
 	root := parser.New(parser.WithExtensions(extension.NewTableParser()), parser.WithAutoHeadingID(), parser.WithIDGenerator(githubAnchors{})).Parse(page)
-	if h, is := root.FirstChild().(*ast.Heading); is && h.Level == 1 { // the page has it as its first line
+	if h, is := root.FirstChild().(*ast.Heading); is && h.Level == 1 { // the page shows it as its heading
 		c.Title = strings.ReplaceAll(string(h.Source()[0].Bytes(page)), "`", "")
 		root.RemoveChild(h)
 	}
@@ -89,7 +89,7 @@ func chapterOf(page []byte) (c chapter, err error) {
 			l.Destination = source.NewSingleLineValueFromString(to, source.IdentityDecoder)
 			continue
 		}
-		for in := l.Parent(); l.FirstChild() != nil; { // a file of the source, which is not here
+		for in := l.Parent(); l.FirstChild() != nil; { // unwrap links to source files, which are not served
 			in.InsertBefore(l, l.FirstChild())
 		}
 		l.Parent().RemoveChild(l)
@@ -103,7 +103,7 @@ func chapterOf(page []byte) (c chapter, err error) {
 	return c, err
 }
 
-// manualPicture serves a picture of the manual's. It has its colours in itself, which the policy for pages would not allow.
+// manualImage serves an image of the manual. Images have inline styles, which the pages' CSP would forbid.
 func manualPicture(rw http.ResponseWriter, r *http.Request) {
 	file := path.Join(r.PathValue("folder"), r.PathValue("picture"))
 	if ext := path.Ext(file); ext != ".svg" && ext != ".png" {

@@ -33,7 +33,7 @@ func joinVerbs(text string) string {
 	return phrasalVerb.ReplaceAllStringFunc(text, func(verb string) string { return strings.ReplaceAll(verb, " ", "") })
 }
 
-// manualThings are the sections of the manual, and the keys of the configuration file that it lists.
+// manualEntries holds the sections of the manual, and the configuration keys that it lists.
 type manualThings struct {
 	sections []manualSection
 	index    *textsearch.Index // of sections

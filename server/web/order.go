@@ -15,86 +15,88 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// order is something that can be done about a guest or a machine, as its page offers it. T is that one.
+// action is an operation that the page of a T, such as a guest or a member, offers.
 type order[T any] struct {
-	ID    string // in the page's address
-	Title string // what the button says
-	// Notice is what people notice of it. %[1]s is the name, and of a guest %[2]s its host and %[3]s the host of its replica.
+	ID    string // in the URL
+	Title string // the button's label
+	// Notice describes its effect. %[1]s is the name, and for a guest %[2]s is its host and %[3]s its replica's host.
 	Notice string
-	// Typed wants the name typed: somebody loses something.
+	// Typed requires the name to be typed, because the action is destructive.
 	Typed  bool
-	Group  *orderGroup // nil: it is shown without a click
+	Group  *orderGroup // nil: always visible
 	Fields []field[T]
 	// tab is where its form returns to, if that is not the tab of its group.
 	tab guestTab
 	// keywords are other words by which the search finds it.
 	keywords string
-	// fits says whether it makes sense now; nil: always.
+	// applies reports whether it is available now; nil means always.
 	fits func(T) bool
-	// requires describes fits, and is shown while the action is unavailable. Without it the action is hidden then, as is a "Cancel" with nothing to cancel.
+	// requires describes applies, and is shown while the action is unavailable. Without it the action is hidden then,
+	// as is a "Cancel" with nothing to cancel.
 	requires string
-	// checked says that the API can tell without the fields whether it would be refused.
+	// checked is true if a dry run without the fields shows whether it would be refused.
 	checked bool
-	// foresee tells what the API answers to that.
+	// preview describes the response to that dry run.
 	foresee func(json.RawMessage) string
-	// affects lists what the order would change, for one without fields.
+	// affects lists what an action without fields would change.
 	affects func(T) string
 	call    binding[T]
-	// warns says whether the submitted form gets a dry run first (warnFirst); nil: never.
+	// warns reports whether the submitted form gets a dry run first (warnFirst); nil means never.
 	warns func(T) bool
-	// answer is what is shown of the API's answer. nil: the page that offers the order shows what comes of it.
+	// result shows the API's response. If nil, the browser returns to the page that offers the action.
 	answer func(T, json.RawMessage) (*view, string, error)
-	// restores has the dry run shown and confirmed first: see reviewRestore.
+	// restores shows the dry run for confirmation first; see reviewRestore.
 	restores bool
-	// gone says that there is no such page any more.
+	// gone is true if the object's page no longer exists afterwards.
 	gone bool
 }
 
-// field is something that an order has to know.
+// field is a parameter of an action.
 type field[T any] struct {
 	Name, Label, Help string
-	Choices           []string                       // empty: a text
+	Choices           []string                       // empty: free text
 	Offers            func(T) []string               // choices that depend on T
-	Options           func(*pageRequest, T) []option // choices that the API lists. The page's address may select one
+	Options           func(*pageRequest, T) []option // choices that the API lists; the URL may preselect one
 	Must              bool
 	Secret            bool           // it is never shown
-	Now               func(T) string // what is in it at first
-	Zero              string         // what 0 stands for, where that is no number. People see and leave the field empty
+	Now               func(T) string // the initial value
+	// Zero is the special meaning of 0, if it has one. The form shows 0 as an empty field.
+	Zero string
 }
 
-// about is all that can be ordered about a kind of thing.
+// actionSet holds the actions on one kind of object.
 type about[T any] struct {
 	word   string // "guest" or "machine"
-	page   string // where its page is: the name comes behind
+	page   string // URL prefix of its page, before the name
 	after  string // the page to go to once it is gone
 	listed bool   // it has no page of its own, so forms return to after
 	name   func(T) string
 	told   func(notice string, t T) string
 	find   func(*pageRequest) (T, error)
-	// revision returns that of the settings with a key; nil: no order replaces any.
+	// revision returns the revision of the settings with a key; nil if no action replaces settings.
 	revision func(t T, key string) string
 	orders   []order[T]
 }
 
-// offer is an order about a certain thing, as pages show it.
+// offer is an action on a specific object, prepared for display.
 type offer struct {
 	ID, Title, Told string
 	Typed           bool
 	Group           *orderGroup
 	Asks            bool   // it has fields
 	Saves           bool   // it is a setting with fields: its title is no verb
-	Name, Word      string // of the thing, and what it is
+	Name, Word      string // the object's name and kind
 	Page            string
 	Tab             guestTab // of Page, to return to
-	Now             string   // how a setting is
+	Now             string   // a setting's current value
 	Inputs          []choice
 	Basis           []input
 	Unavailable     string // why it is disabled
 	Against         string // why it would be refused now
-	Refused         bool   // it was
-	Foreseen        string // what else it would do
+	Refused         bool   // it was submitted and refused
+	Foreseen        string // its side effects
 	Warned          string // the field values for which Foreseen holds
-	Answer          string // what has come of it
+	Answer          string // its result
 }
 
 // choice is a field as the form has it.
@@ -103,11 +105,11 @@ type choice struct {
 	Choices           []string
 	Options           []option
 	Must, Secret      bool
-	Unset             bool // it may be not set
+	Unset             bool // it may be left empty
 	Value             string
 }
 
-// offer tells of an order.
+// offer prepares an action on t for display.
 func (a *about[T]) offer(o *order[T], t T) offer {
 	f := offer{ID: o.ID, Title: o.Title, Told: a.told(o.Notice, t), Typed: o.Typed, Group: o.Group, Asks: len(o.Fields) > 0, Name: a.name(t), Word: a.word}
 	f.Saves = o.Group.isSetting() && f.Asks
@@ -121,7 +123,7 @@ func (a *about[T]) offer(o *order[T], t T) offer {
 	return f
 }
 
-// now says how a setting is, by its first field.
+// now describes a setting's current value, by its first field.
 func (o *order[T]) now(t T) string {
 	first := o.Fields[0]
 	now := first.Now(t)
@@ -131,13 +133,13 @@ func (o *order[T]) now(t T) string {
 		return "not set (" + first.Zero + ")"
 	case now == "":
 		return "not set"
-	case err == nil || len(o.Fields) > 1: // the title does not say what it is
+	case err == nil || len(o.Fields) > 1: // the title alone does not explain the value
 		return first.Label + ": " + choiceLabel(now)
 	}
 	return choiceLabel(now)
 }
 
-// form is the same with its fields. typed is what somebody has filled in before; nil: nothing.
+// form is like offer, with the fields. typed holds previously entered values, or is nil.
 func (a *about[T]) form(v *pageRequest, o *order[T], t T, typed url.Values) offer {
 	f := a.offer(o, t)
 	if o.affects != nil {
@@ -211,7 +213,7 @@ func (o *order[T]) offeredTo(who caller, t T) bool {
 	return who.can(o.call) && (o.fits == nil || o.fits(t))
 }
 
-// asked is the order that a request is about, and its object.
+// lookup returns the action that a request names, and its object.
 func (a *about[T]) asked(v *pageRequest) (o *order[T], t T, err error) {
 	i := slices.IndexFunc(a.orders, func(o order[T]) bool { return o.ID == v.PathValue("order") })
 	if i < 0 {
@@ -221,7 +223,7 @@ func (a *about[T]) asked(v *pageRequest) (o *order[T], t T, err error) {
 	return &a.orders[i], t, err
 }
 
-// look asks once before something is done.
+// confirmView shows an action's form or confirmation.
 func (a *about[T]) look(v *pageRequest) (*view, error) {
 	o, t, err := a.asked(v)
 	if err != nil {
@@ -263,7 +265,7 @@ func (a *about[T]) carryOut(v *pageRequest, o *order[T], t T, q url.Values, dry 
 	return v.run(request.FromForm(q.Get(revisionField)), into)
 }
 
-// take has an order carried out. Where it is refused, the form comes back with what was typed.
+// submit runs an action. If it is refused, the form is shown again with the entered values.
 func (a *about[T]) take(v *pageRequest, q url.Values) (string, *view, error) {
 	o, t, err := a.asked(v)
 	if err != nil {
@@ -324,7 +326,7 @@ func (a *about[T]) take(v *pageRequest, q url.Values) (string, *view, error) {
 	return "", shown, nil
 }
 
-// filled says what the form lacks.
+// validate returns an error if the confirmation or a required field is missing.
 func (o *order[T]) filled(name string, q url.Values) error {
 	if o.Typed && q.Get("name") != name {
 		return console.Errorf(console.CodeNeedsConfirmation, "The name you typed does not match %s. Nothing was changed.", name)
@@ -337,7 +339,8 @@ func (o *order[T]) filled(name string, q url.Values) error {
 	return nil
 }
 
-// measure takes a number, and says which unit it stands for. What a form shows with a fraction comes back as it was.
+// parseNumber reads a field and multiplies it by its unit. A value that a form shows with a fraction comes back
+// unchanged.
 func measure(q url.Values, name string, times float64) (float64, error) {
 	return api.ParseNumber(q.Get(name), times)
 }

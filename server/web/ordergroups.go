@@ -6,10 +6,10 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// orderGroup is a heading that unfolds to show its orders, in the sequence of their entries.
+// actionGroup is a heading that expands to show its actions, in the order of their entries.
 type orderGroup struct {
 	ID, Title string
-	setting   bool // its orders configure the guest rather than act on it now
+	setting   bool // its actions configure the guest rather than act on it now
 }
 
 func (g *orderGroup) isSetting() bool { return g != nil && g.setting }
@@ -29,13 +29,13 @@ var (
 	orderGroups = []*orderGroup{powerGroup, copiesGroup, upkeepGroup, testsGroup, hardwareGroup, protectionGroup, lifecycleGroup, schedulesGroup, deletionGroup, machineGroup}
 )
 
-// menuGroup is a group with the orders that are offered in it.
+// menuSection is a group with the actions that are offered in it.
 type menuSection struct {
 	ID, Title string
 	Offers    []offer
 }
 
-// shelve sorts offers into their groups, and leaves out empty groups.
+// groupOffers sorts offers into their groups, and omits empty groups.
 func shelve(offers []offer) (all []menuSection) {
 	for _, g := range orderGroups {
 		if in := slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return o.Group != g }); len(in) > 0 {

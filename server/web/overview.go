@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	guestsShown   = 25 // in the overview; those that are not as they should be come first
+	guestsShown   = 25 // in the overview; those at risk come first
 	guestsPerPage = 100
 	alarmsShown   = 6
 )
@@ -25,18 +25,18 @@ type row struct {
 	Tone                 tone
 	Why                  string
 	Percent, SecondsLeft float64
-	Known                bool // the rest of it
+	Known                bool // the coverage fields are set
 	Unprotected, Max     float64
 	CPU                  float64 // percent; negative: unknown
 	DiskUsed             uint64
 	DiskKnown            bool
-	Tick                 bool // it can be chosen for an order
+	Tick                 bool // it has a checkbox for bulk operations
 }
 
-// Risk reports that the guest is not as it should be.
+// Risk reports whether the guest needs attention.
 func (r row) Risk() bool { return r.Tone == act || r.Tone == careful }
 
-// rows are all guests, those first that want to be looked at.
+// rows returns all guests, those that need attention first.
 func (v *pageRequest) rows() ([]row, error) {
 	st, err := v.status()
 	if err != nil {
@@ -55,7 +55,7 @@ func (v *pageRequest) rows() ([]row, error) {
 		risk[name] = true
 	}
 	months := map[string]*console.Coverage{}
-	if all, err := v.coverage(); err == nil { // the table does without it
+	if all, err := v.coverage(); err == nil { // optional
 		for i := range all {
 			months[all[i].Guest] = &all[i]
 		}
@@ -75,9 +75,9 @@ func (v *pageRequest) rows() ([]row, error) {
 			}
 		}
 		switch r.Tone = toneOf(g.State, g.Reasons, r.Ready); {
-		case !risk[g.Name] && !r.Ready: // it is to stop, or a trial
+		case !risk[g.Name] && !r.Ready: // it is stopping, or is a trial
 			r.Tone = quiet
-		case risk[g.Name] && r.Ready: // its other host has to stay, too
+		case risk[g.Name] && r.Ready: // it also depends on its other host
 			r.Tone = careful
 		}
 		if m := months[g.Name]; m != nil {
@@ -101,7 +101,7 @@ type machine struct {
 	Used, Total, Free uint64
 }
 
-// machines are all members, with what may become of each.
+// machines returns all members, with the effect of losing each.
 func (v *pageRequest) machines() ([]machine, error) {
 	st, err := v.status()
 	if err != nil {
@@ -139,12 +139,12 @@ func (v *pageRequest) machines() ([]machine, error) {
 	return all, nil
 }
 
-// notice is an alarm as a reader gets it.
+// notice is an alarm prepared for display.
 type notice struct {
 	alarm
-	May        bool // acknowledge it
+	May        bool // the user may acknowledge it
 	ManualPage string
-	Each       []notice // those that this one stands for; see fold
+	Each       []notice // the alarms merged into this one; see fold
 }
 
 func (v *pageRequest) notices() ([]notice, error) {
@@ -167,7 +167,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-// verdict begins a view with what the cluster says of itself.
+// verdict returns a view headed by the cluster's readiness summary.
 func (v *pageRequest) verdict() (*view, error) {
 	st, err := v.status()
 	if err != nil {
@@ -189,12 +189,12 @@ func (v *pageRequest) verdict() (*view, error) {
 	return o, nil
 }
 
-// spare says which machines may fail, and how long it takes until more may.
+// failureTolerance describes which members may fail, and when the replicas will be synchronized.
 func spare(c readiness, st status) string {
 	var may, must []string
 	for _, l := range c.Losses {
 		if slices.ContainsFunc(st.Members, func(m member) bool { return m.Name == l.Member && m.State != "alive" }) {
-			continue // it has failed already, whatever that has done
+			continue // it has already failed
 		}
 		if l.Harmless {
 			may = append(may, l.Member)
@@ -204,7 +204,7 @@ func spare(c readiness, st status) string {
 	}
 	var said []string
 	switch {
-	case len(must) == 0 && (len(may) < 2 || !c.Safe): // a guest does not run, whatever else may fail
+	case len(must) == 0 && (len(may) < 2 || !c.Safe): // a guest is down regardless of further failures
 	case len(must) == 0:
 		said = append(said, fmt.Sprintf("Any one of %s can fail.", listed(may, "and")))
 	default:
@@ -258,7 +258,7 @@ func lookOverview(v *pageRequest) (*view, error) {
 		if shown[i].Each == nil {
 			left--
 		}
-		shown[i].Each = nil // the page of alarms has them
+		shown[i].Each = nil // the alarms page lists them
 	}
 	incident, otherIncidents := v.leadWithIncident(o)
 	o.Body = struct {
@@ -275,7 +275,7 @@ func lookOverview(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// others tells of guests that have no room.
+// describeOmitted summarizes the guests that don't fit on the page.
 func others(rows []row) string {
 	if risk := len(slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !r.Risk() })); risk > 0 {
 		return fmt.Sprintf("%d more, %d of them unprotected", len(rows), risk)

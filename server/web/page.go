@@ -14,18 +14,18 @@ import (
 //go:embed templates
 var templates embed.FS
 
-// page is one that can be looked at.
+// page is a GET route of the console.
 type page struct {
-	path  string // as http.ServeMux has it
+	path  string // an http.ServeMux pattern
 	name  string // of its template
-	fixed bool   // it stays as it is while it is open
+	fixed bool   // it has no live updates
 	look  func(*pageRequest) (*view, error)
 }
 
 // view is what a page shows.
 type view struct {
-	Heading string // answers the question that brought the reader here; the tab's title says the same
-	Lead    string // the next sentences
+	Heading string // the page's main message, and its title
+	Lead    string // the sentences below the heading
 	Tone    tone
 	Zone    string // the time zone of all its times; "": the reader's
 	Body    any
@@ -33,25 +33,25 @@ type view struct {
 	Going   going
 	Tabs    []tabLink
 	status  int // 0: 200
-	// form is the template of a form that comes back with what is wrong; empty: that of the answer.
+	// form is the template for a form that is shown again with errors. If empty, the route's own is used.
 	form string
 }
 
-// pageRequest is somebody's look at a page.
+// pageRequest is an authenticated request for a page.
 type pageRequest struct {
 	*http.Request
 	web *Web
 	who caller
-	// header is that of the answer to a form.
+	// header is the response header of a form submission.
 	header http.Header
 }
 
-// get asks the API for something.
+// get makes an uncached GET request to the API.
 func (v *pageRequest) get(path string, into any) error {
 	return v.web.api.Ask(v.Request, http.MethodGet, "/api/v1"+path, nil, into)
 }
 
-// require refuses a form to whom the API would refuse what it orders.
+// require refuses a form to users who may not run its operation.
 func (v *pageRequest) require(p permission) error {
 	if v.who.can(p) {
 		return nil
@@ -64,7 +64,7 @@ func (w *Web) visit(r *http.Request) (*pageRequest, error) {
 	return v, v.get("/session", &v.who)
 }
 
-// rendered is a page as browsers get it.
+// rendered is a page's title and main HTML.
 type rendered struct {
 	title, main string
 	status      int
@@ -72,7 +72,7 @@ type rendered struct {
 
 type renderedKey struct{}
 
-// render makes the part of a page that changes.
+// render renders the part of a page that live updates replace.
 func render(name string, v *view) (*rendered, error) {
 	var b bytes.Buffer
 	if err := pageTemplates()[name].ExecuteTemplate(&b, "main", v); err != nil {
@@ -81,7 +81,7 @@ func render(name string, v *view) (*rendered, error) {
 	return &rendered{title: v.Heading, main: b.String(), status: cmp.Or(v.status, http.StatusOK)}, nil
 }
 
-// show answers with a page. given is what it shows where that is known already.
+// show writes a page. given is its view, or nil to build it.
 func (w *Web) show(rw http.ResponseWriter, r *http.Request, p page, given *view) {
 	v, err := w.visit(r)
 	if err != nil {
@@ -106,13 +106,13 @@ func (w *Web) show(rw http.ResponseWriter, r *http.Request, p page, given *view)
 	w.send(rw, v, p, made)
 }
 
-// frame is what stands around a page.
+// frame is the layout around a page.
 type frame struct {
 	Title, Host, Path string
 	Sections, Pages   []tabLink
 	Main              template.HTML
 	Digest            string
-	Asked             string // of the search
+	Asked             string // the search query
 	Who               caller
 	Live, Bare        bool
 	Members           []Member
@@ -123,7 +123,7 @@ func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendere
 		*out = *made
 		return
 	}
-	st, _ := v.status() // the frame does without
+	st, _ := v.status() // optional
 	f := frame{
 		Title: made.title, Host: st.Host, Path: v.URL.RequestURI(), Main: template.HTML(made.main), Digest: digest(made.main),
 		Who: v.who, Live: !p.fixed, Bare: p.name == "wall", Members: w.members(),
@@ -142,7 +142,7 @@ func (w *Web) send(rw http.ResponseWriter, v *pageRequest, p page, made *rendere
 	_, _ = rw.Write(b.Bytes())
 }
 
-// fail tells what went wrong, in the frame of the pages as far as it can be had.
+// fail shows an error page, inside the frame if possible.
 func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
 	status := e.Code.HTTPStatus()
@@ -166,7 +166,7 @@ func (w *Web) fail(rw http.ResponseWriter, r *http.Request, err error) {
 	w.send(rw, visit, page{name: "error", fixed: true}, made)
 }
 
-// within is a request for another page, by whoever has sent r, whose answer goes into the result.
+// renderInternal renders another page for the caller of r, and returns it instead of sending it.
 func (w *Web) within(r *http.Request, path string) (*rendered, error) {
 	made := &rendered{}
 	q, err := http.NewRequestWithContext(context.WithValue(r.Context(), renderedKey{}, made), http.MethodGet, path, nil)
@@ -177,7 +177,7 @@ func (w *Web) within(r *http.Request, path string) (*rendered, error) {
 	return made, nil
 }
 
-// nowhere is where an answer goes that is taken in another way.
+// discardWriter is a ResponseWriter that discards everything.
 type nowhere struct{}
 
 func (nowhere) Header() http.Header         { return http.Header{} }

@@ -1,6 +1,6 @@
 package web
 
-// pages are all that can be looked at.
+// pages returns all page routes.
 func pages() []page {
 	return []page{
 		{path: "/{$}", name: "overview", look: lookOverview},

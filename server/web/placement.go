@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookPlacement answers whether one more host could be lost.
+// viewPlacement shows whether one more host could be lost.
 func lookPlacement(v *pageRequest) (*view, error) {
 	p, err := shared[console.Placement](v, "/placement")
 	if err != nil {
@@ -48,7 +48,7 @@ func lookPlacement(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// takePlacement switches placement on or off.
+// submitPlacement switches placement on or off.
 func takePlacement(v *pageRequest, q url.Values) (string, *view, error) {
 	r := console.PlacementRequest{On: q.Get("on") != ""}
 	if r.On && q.Get("minutes") != "" {
@@ -78,7 +78,7 @@ const (
 	anyRooms, twoRooms = "any", "two"
 )
 
-// ofRule is what a field has of a guest's rule at first.
+// ruleValue fills a field from a guest's placement rule.
 func ofRule(part func(*console.Rule) string) func(*console.Guest) string {
 	return func(g *console.Guest) string {
 		if g.Pool == nil {
@@ -88,7 +88,7 @@ func ofRule(part func(*console.Rule) string) func(*console.Guest) string {
 	}
 }
 
-// placementOrder says who chooses a guest's hosts.
+// placementAction puts a guest into the pool, or pins its hosts.
 var placementOrder = order[*console.Guest]{
 	ID: "placement", Group: protectionGroup, Title: "Placement",
 	Notice: "In the pool, %[1]s gets a new replica on any host with capacity, and the cluster may switch it over or move its replica. Fixed hosts never change automatically.",

@@ -10,36 +10,36 @@ import (
 	"time"
 )
 
-// The plots' coordinates: a plane of plotWidth by plotHeight, with numbers to its left and times below.
+// The plot area is plotWidth by plotHeight, with value labels to its left and times below.
 const (
 	plotWidth  = 300
 	plotHeight = 80
 )
 
-// stretch is a time that is shaded: the guest was without protection.
+// stretch is a period in one state. Plots shade those in which the guest was unprotected.
 type stretch struct {
 	From, To time.Time
 	Tone     tone
 	Text     string
 }
 
-// plot is how something went on.
+// plot is a time series chart.
 type plot struct {
 	Title, Unit string
 	From        time.Time
 	Step        time.Duration
-	Values      []*float64 // nil: not known
+	Values      []*float64 // nil: unknown
 	Shaded      []stretch
-	// Others are drawn beside Values, at most as many as there are strokes.
+	// Others are further lines, limited by the number of strokes.
 	Others [][]*float64
-	// Limit is how high values can be, and the top of the plot unless one is higher; 0: there is none.
+	// Limit is the highest possible value, and the top of the plot unless a value exceeds it; 0 if there is none.
 	Limit float64
 }
 
 // strokes are the classes of a plot's lines. They differ in more than colour.
 var strokes = []string{"line", "line dashed", "line dotted"}
 
-// Now is the last value that is known.
+// Now returns the last known value, formatted.
 func (p plot) Now() string {
 	for _, v := range slices.Backward(p.Values) {
 		if v != nil {
@@ -49,7 +49,7 @@ func (p plot) Now() string {
 	return "unknown"
 }
 
-// amount is a value as people read it. One with the unit "%" is a share of 1.
+// amount formats a value with its unit. For "%", v is a fraction of 1.
 func amount(v float64, unit string) string {
 	if per, is := strings.CutPrefix(unit, "bytes"); is {
 		return strings.Replace(size(v), "bytes", "B", 1) + per
@@ -68,7 +68,7 @@ func amount(v float64, unit string) string {
 	return number + " " + unit
 }
 
-// top is the limit, or a round number that no value exceeds.
+// top returns the limit, or a round number that no value exceeds.
 func (p plot) top() float64 {
 	most := 0.0
 	for _, v := range slices.Concat(p.Values, slices.Concat(p.Others...)) {
@@ -80,7 +80,7 @@ func (p plot) top() float64 {
 		return p.Limit
 	}
 	if p.Unit == "cores" {
-		most = max(most, 0.1) // less is not shown
+		most = max(most, 0.1) // the smallest scale
 	}
 	if strings.HasPrefix(p.Unit, "bytes") {
 		return math.Pow(2, math.Ceil(math.Log2(max(most, 1024))))
@@ -97,7 +97,7 @@ func (p plot) top() float64 {
 	return 10 * unit
 }
 
-// SVG draws it.
+// SVG draws the plot.
 func (p plot) SVG() template.HTML {
 	var b strings.Builder
 	end := p.From.Add(p.Step * time.Duration(max(len(p.Values)-1, 1)))
@@ -117,7 +117,7 @@ func (p plot) SVG() template.HTML {
 	return template.HTML(b.String())
 }
 
-// trace is the path through values. The pen is lifted where one is not known, and a value between two such is a dot.
+// trace returns the SVG path through values. Unknown values leave gaps, and an isolated value becomes a dot.
 func trace(values []*float64, top float64) string {
 	var b strings.Builder
 	for i, v := range values {
@@ -133,7 +133,7 @@ func trace(values []*float64, top float64) string {
 	return b.String()
 }
 
-// place is where a moment lies between two others, from 0 to plotWidth.
+// xOf maps a time between from and to onto 0 to plotWidth.
 func place(t, from, to time.Time) float64 {
 	return min(max(float64(t.Sub(from))/float64(max(to.Sub(from), 1)), 0), 1) * plotWidth
 }
@@ -150,7 +150,7 @@ func shades(all []stretch, from, to time.Time) string {
 	return b.String()
 }
 
-// hours are the times below a plot. The script has them told by the reader's clock.
+// timeAxis returns the time labels below a plot. The script converts them to the reader's zone.
 func hours(from, to time.Time, y int) string {
 	var b strings.Builder
 	b.WriteString(`<g class="x">`)
@@ -166,7 +166,7 @@ func hours(from, to time.Time, y int) string {
 	return b.String()
 }
 
-// band is the last day in one line: what the guest was, when.
+// band draws a guest's states over time as one bar.
 func band(spans []stretch, from, to time.Time) template.HTML {
 	var b strings.Builder
 	said := []string{}
@@ -176,7 +176,7 @@ func band(spans []stretch, from, to time.Time) template.HTML {
 	fmt.Fprintf(&b, `<svg class="band" viewBox="0 0 300 24" preserveAspectRatio="none" role="img" aria-label="%s">`+"\n", template.HTMLEscapeString(strings.Join(said[max(0, len(said)-12):], "; ")))
 	for _, s := range spans {
 		x, end := place(s.From, from, to), place(s.To, from, to)
-		height := map[tone]int{well: 8, quiet: 3, careful: 16, act: 24}[s.Tone] // told without colour too
+		height := map[tone]int{well: 8, quiet: 3, careful: 16, act: 24}[s.Tone] // height conveys it without colour
 		fmt.Fprintf(&b, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect>`+"\n", s.Tone, x, 24-height, max(end-x, 1), height, template.HTMLEscapeString(s.Text))
 	}
 	b.WriteString(`</svg><div class="hours">`)

@@ -13,7 +13,8 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// receiverForm is the form of a receiver; name: of the one that is changed. q has no secret that the page gets back.
+// receiverForm returns the form for a receiver. name is that of the one being edited, or empty. Secrets in q are never
+// sent back to the browser.
 func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*view, error) {
 	i := slices.Index(alert.Kinds, kind)
 	if i < 0 {
@@ -118,7 +119,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 	return o, nil
 }
 
-// receiverFields are the settings of a receiver as the form has them.
+// receiverFields converts a receiver's settings to form values.
 func receiverFields(r *alert.Settings) url.Values {
 	q := url.Values{}
 	set := func(name, value, usual string) {
@@ -172,7 +173,7 @@ func receiverFields(r *alert.Settings) url.Values {
 	return q
 }
 
-// readReceiver reads the form. The API knows the rules.
+// readReceiver reads the form. The API validates it.
 func readReceiver(kind alert.Kind, name string, q url.Values) (r console.AddReceiverRequest, wrong faults) {
 	wrong = faults{}
 	text := func(name string) string { return strings.TrimSpace(q.Get(name)) }

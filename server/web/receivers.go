@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// kindWords are the ways on which somebody is told of alarms.
+// receiverKinds has the label and purpose of each kind of receiver.
 var kindWords = []struct {
 	Kind      alert.Kind
 	Way, Told string
@@ -28,7 +28,7 @@ var kindWords = []struct {
 	{alert.Collector, "Event collector", "a SIEM or audit repository that receives all events, but no alarms"},
 }
 
-// told is a receiver as the page shows it.
+// receiverRow is a receiver prepared for display.
 type told struct {
 	console.Receiver
 	Way, To, Subscription string
@@ -55,7 +55,7 @@ func asTold(r console.Receiver) told {
 	return t
 }
 
-// wishes say what a receiver hears of, and when.
+// describeSubscription describes what a receiver is sent, and when.
 func wishes(r *alert.Settings) string {
 	if r.Kind == alert.Heartbeat {
 		return "every " + span(r.Every().Seconds())
@@ -83,7 +83,7 @@ func (v *pageRequest) receivers() ([]console.Receiver, error) {
 	return shared[[]console.Receiver](v, "/receivers")
 }
 
-// lookReceivers answers whether somebody hears of alarms.
+// viewReceivers lists the receivers, and whether alerts reach them.
 func lookReceivers(v *pageRequest) (*view, error) {
 	all, err := v.receivers()
 	if err != nil {
@@ -111,7 +111,7 @@ func lookReceivers(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// receiver is the one that a request is about.
+// receiver returns the receiver named in the request's path.
 func (v *pageRequest) receiver() (r console.Receiver, err error) {
 	all, err := v.receivers()
 	if err != nil {
@@ -124,7 +124,7 @@ func (v *pageRequest) receiver() (r console.Receiver, err error) {
 	return all[i], nil
 }
 
-// lookNewReceiver is the form for a receiver of a kind.
+// viewNewReceiver shows the form for a new receiver of a kind.
 func lookNewReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func lookNewReceiver(v *pageRequest) (*view, error) {
 	return receiverForm(alert.Kind(v.PathValue("kind")), "", url.Values{"zone": {alert.LocalZone()}}, nil)
 }
 
-// lookReceiver is the form to change one. Its secrets are not there.
+// viewReceiver shows the form for editing a receiver, without its secrets.
 func lookReceiver(v *pageRequest) (*view, error) {
 	if err := v.require(api.AddReceiver); err != nil {
 		return nil, err
@@ -144,7 +144,8 @@ func lookReceiver(v *pageRequest) (*view, error) {
 	return receiverForm(r.Kind, r.Name, opening(receiverFields(&r.Settings), r.Revision), nil)
 }
 
-// takeNewReceiver and takeReceiver add and change a receiver, or show the form again. What was typed is in it, except for secrets.
+// submitNewReceiver and submitReceiver add and change a receiver, or show the form again with the entered values,
+// except secrets.
 func takeNewReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	return postReceiver(v, alert.Kind(v.PathValue("kind")), "", q)
 }
@@ -187,7 +188,7 @@ func removeReceiver(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/receivers", nil, v.run(api.RemoveReceiver.Request(name, console.RemoveReceiverRequest{}), nil)
 }
 
-// testReceiver sends a test, and says what has become of it.
+// testReceiver sends a test message and shows the result.
 func testReceiver(v *pageRequest, _ url.Values) (string, *view, error) {
 	name := v.PathValue("name")
 	var t console.ReceiverTest
@@ -205,7 +206,7 @@ func testReceiver(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "", o, nil
 }
 
-// seconds of a field in minutes; 0 where it is empty.
+// minutes reads a field in minutes and returns seconds, or 0 if it is empty.
 func minutes(q url.Values, name string, wrong faults) int {
 	if strings.TrimSpace(q.Get(name)) == "" {
 		return 0

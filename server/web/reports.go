@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// report is that of a month, those guests first that lacked most: of the present month, unless another is asked for.
+// report returns the report of the requested month, by default the current one, with the least protected guests first.
 func (v *pageRequest) report() (*slareport.Report, error) {
 	now := time.Now()
 	month := cmp.Or(v.URL.Query().Get("month"), now.Format("2006-01"))
@@ -59,7 +59,7 @@ func lookReports(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// download sends a month's report as a table for spreadsheets.
+// download sends a month's report as CSV.
 func (w *Web) download(rw http.ResponseWriter, r *http.Request) {
 	v, err := w.visit(r)
 	if err != nil {

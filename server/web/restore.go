@@ -10,7 +10,7 @@ import (
 
 func hasSnapshots(g *console.Guest) bool { return len(g.Snapshots) > 0 }
 
-// snapshotNames are those of a guest, the newest first.
+// snapshotNames returns the names of a guest's snapshots, newest first.
 func snapshotNames(g *console.Guest) (all []string) {
 	for _, n := range slices.Backward(g.Snapshots) {
 		all = append(all, n.Name)
@@ -18,7 +18,7 @@ func snapshotNames(g *console.Guest) (all []string) {
 	return all
 }
 
-// snapshotPlan is a guest's, or what a new one begins with.
+// snapshotPlan returns a guest's plan, or the defaults for a new one.
 func snapshotPlan(g *console.Guest) console.SnapshotPlan {
 	if g.SnapshotSchedule == nil {
 		return console.SnapshotPlan{KeepSeconds: 7 * 24 * 60 * 60}
@@ -26,7 +26,7 @@ func snapshotPlan(g *console.Guest) console.SnapshotPlan {
 	return g.SnapshotSchedule.Plan
 }
 
-// cancellable are the guests that get a copy of this one's disks just now, itself included.
+// cancellable returns the target guests of this guest's cancellable disk jobs, which may include itself.
 func cancellable(g *console.Guest) (all []string) {
 	for _, j := range g.DiskJobs {
 		if !j.Done && !j.Final {
@@ -36,7 +36,7 @@ func cancellable(g *console.Guest) (all []string) {
 	return all
 }
 
-// What the fields of a restore offer.
+// Choices in the restore forms.
 const (
 	presentDisks = "as they are now"
 	staysStopped = "stays stopped"
@@ -65,7 +65,7 @@ var (
 	}
 )
 
-// restoreBody is for all orders that give a guest disks. Each has some of these fields.
+// restoreBody builds the request for restores, reverts and clones. Each form has only some of these fields.
 func restoreBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	r := console.RestoreRequest{
 		Point: q.text("point"), Host: q.text("host"), Directory: q.text("directory"), As: q.text("as"), Confirm: g.Name, Salvage: q.text("damage") == salvage,
@@ -90,7 +90,7 @@ func restoreAsBody(g *console.Guest, q *formValues) console.RestoreRequest {
 	return r
 }
 
-// diskOrders are those about snapshots, restores and clones.
+// diskActions are the actions for snapshots, restores and clones.
 var diskOrders = []order[*console.Guest]{
 	{ID: "cancel", tab: backupsTab, Title: "Cancel disk job", Notice: "Cancels a running restore, clone or snapshot of %[1]s and discards the partial data. The guest is not changed.",
 		fits:   func(g *console.Guest) bool { return len(cancellable(g)) > 0 },
@@ -112,7 +112,7 @@ var diskOrders = []order[*console.Guest]{
 				return strconv.FormatFloat(snapshotPlan(g).Keep().Hours()/24, 'f', -1, 64)
 			}},
 			lockField(func(g *console.Guest) int64 { return snapshotPlan(g).LockSeconds }),
-			{Name: "what", Label: "Include", Offers: func(g *console.Guest) []string { // what it has comes first
+			{Name: "what", Label: "Include", Offers: func(g *console.Guest) []string { // the current value comes first
 				if snapshotPlan(g).Memory {
 					return []string{withMemory, disksOnly}
 				}

@@ -14,7 +14,8 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// A guest that the cluster does not have has no page. It is restored by a form of its own, and the list of guests shows it until it is there.
+// A guest that does not exist in the cluster has no page. It is restored with a separate form, and the guest list shows
+// the job until the guest exists.
 
 func lookRestore(v *pageRequest) (*view, error) {
 	if err := v.require(api.RestoreGuest); err != nil {
@@ -65,14 +66,14 @@ func takeRestore(v *pageRequest, q url.Values) (string, *view, error) {
 	return "/guests", nil, nil
 }
 
-// cancelRestore stops the restore of a guest that is not there yet.
+// cancelRestore cancels the restore of a guest that does not exist yet.
 func cancelRestore(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/guests", nil, v.run(api.CancelDiskJob.Request(v.PathValue("name"), console.CancelRequest{}), nil)
 }
 
-// coming are the restores and clones, under way or failed, of guests that are not among rows.
+// pendingGuests returns the running or failed restores and clones of guests that are not among rows.
 func (v *pageRequest) coming(rows []row) []console.DiskJob {
-	all, _ := shared[[]console.DiskJob](v, "/disk-jobs") // the guests are worth showing without them
+	all, _ := shared[[]console.DiskJob](v, "/disk-jobs") // optional
 	return slices.DeleteFunc(slices.Clone(all), func(j console.DiskJob) bool {
 		return j.Kind == hostinfo.JobSnapshot || j.Kind == hostinfo.JobBackup || j.Done && j.Error == "" || slices.ContainsFunc(rows, func(r row) bool { return r.Name == j.Guest })
 	})

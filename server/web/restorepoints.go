@@ -15,7 +15,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// restorePoints returns those of a guest, newest first.
+// restorePoints returns a guest's restore points, newest first.
 func (v *pageRequest) restorePoints(guest string) ([]console.RestorePoint, error) {
 	var list console.RestorePoints
 	err := v.get("/guests/"+url.PathEscape(guest)+"/restore-points", &list)
@@ -77,7 +77,7 @@ func (b *guestBody) backups(v *pageRequest, _ string) {
 	}
 }
 
-// restorable says whether a guest's disks may be replaced: it is stopped, or its hosts may be lost.
+// restorable reports whether a guest's disks may be replaced: it is stopped or suspended, or its hosts may be lost.
 func restorable(g *console.Guest) bool {
 	return stopped(g) || g.State == health.Suspended || health.IsDown(g.State)
 }

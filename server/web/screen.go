@@ -17,30 +17,31 @@ import (
 )
 
 const (
-	// The size that Linux takes for that of a serial console.
+	// The size that Linux assumes for a serial console.
 	screenCols, screenRows = 80, 24
-	// screenBegin is how much of what a guest has written makes the first picture, in bytes.
+	// initialOutputBytes is how much past output is replayed to draw the first screen.
 	screenBegin = 64 << 10
-	// screenWait is how long a question waits for more of it, in seconds.
+	// screenWait is how long a request waits for more output, in seconds.
 	screenWait = 5
-	// screensMax bounds the screens that a member keeps. Of more, those that nobody looks at go first.
+	// maxScreens limits the screens that a member keeps. At the limit, unused ones are evicted.
 	screensMax = 100
-	// screenKept is how long a screen waits for its page to come back.
+	// screenIdleTimeout is how long a screen is kept for its page to reconnect.
 	screenKept = time.Minute
-	// screenRetry is the pause after a question that nobody has answered, as during a takeover.
+	// screenRetry is the delay after a failed request, for example during a failover.
 	screenRetry = 200 * time.Millisecond
 )
 
-// kept is the screen of an open page. The page comes back to it when its connection ends, which it does each minute.
+// terminalSession is the terminal of an open page. The page reattaches to it when its stream ends, which happens every
+// minute.
 type kept struct {
 	*terminal.Screen
-	end  string // of the text that is on it
+	end  string // cursor at the end of the output written to it
 	host string
-	used bool      // by a connection
-	left time.Time // when that has ended
+	used bool      // a stream is attached
+	left time.Time // when the last stream ended
 }
 
-// screens are those of all open pages, by user and the page's own name.
+// screens holds the terminals of all open pages, by user, guest and ID.
 type screens struct {
 	mu  sync.Mutex
 	all map[[3]string]*kept
@@ -48,7 +49,8 @@ type screens struct {
 
 func newScreens() *screens { return &screens{all: map[[3]string]*kept{}} }
 
-// take finds the screen of a page; nil: there is none any more. give has to be called in the end.
+// acquire returns a page's terminal, or a new one if it is gone or in use. k is nil if there are too many. The caller
+// must call release when done.
 func (s *screens) take(user, guest, id string) (name string, k *kept, give func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,23 +79,23 @@ func (s *screens) take(user, guest, id string) (name string, k *kept, give func(
 	}
 }
 
-// screenUpdate is what has changed on a screen.
+// screenUpdate is a change to a screen.
 type screenUpdate struct {
-	// ID is the screen's name. The page shows it when it comes back. New says that it begins anew.
+	// ID identifies the screen when the page reconnects. New is true if it starts empty.
 	ID  string `json:"id,omitempty"`
 	New bool   `json:"new,omitempty"`
-	// Gone are lines that have left it at the top, and Rows those that have changed.
+	// Gone are the lines that scrolled off the top, and Rows those that changed.
 	Gone []terminal.Line       `json:"gone,omitempty"`
 	Rows map[int]terminal.Line `json:"rows,omitempty"`
-	// Arrows and Paste say what the guest's program wants of keys, and Reply is what a terminal answers to it.
+	// Arrows and Paste are the keyboard modes that the guest has set. Reply is the terminal's reply to its queries.
 	Arrows bool   `json:"arrows,omitempty"`
 	Paste  bool   `json:"paste,omitempty"`
 	Reply  string `json:"reply,omitempty"`
-	Host   string `json:"host,omitempty"`  // that runs the guest, where that is another one
-	Waits  string `json:"waits,omitempty"` // why nothing comes just now
+	Host   string `json:"host,omitempty"`  // the guest's host, if it has changed
+	Waits  string `json:"waits,omitempty"` // why no output is arriving
 }
 
-// screen sends what happens on a guest's console: GET /live/console/{name}?id=ID.
+// streamConsole streams a guest's serial console: GET /live/console/{name}?id=ID.
 func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	v, err := w.visit(r)
 	name := r.PathValue("name")
@@ -114,7 +116,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	defer give()
 	streams(rw)
 	to := http.NewResponseController(rw)
-	_ = to.SetReadDeadline(time.Time{}) // the page says nothing more
+	_ = to.SetReadDeadline(time.Time{}) // the browser sends nothing more
 	say := func(event string, p screenUpdate) bool {
 		b, err := json.Marshal(p)
 		if err != nil {
@@ -134,7 +136,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 		text, err := w.more(v, at, k.end, change)
 		if err != nil {
 			select {
-			case <-change: // it has been asked too early
+			case <-change: // interrupted by a change; retry at once
 				continue
 			default:
 			}
@@ -147,7 +149,7 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 		fresh := k.end == ""
 		k.Write(text.Text)
 		if p.Reply = k.Reply(); fresh {
-			p.Reply = "" // what was asked has been answered, or is not asked any more
+			p.Reply = "" // queries in replayed output are stale
 		}
 		if text.Host != k.host {
 			k.host, p.Host = text.Host, text.Host
@@ -170,7 +172,8 @@ func (w *Web) screen(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// more is what a guest has written behind a place; "": the newest part. The question ends when something changes: the guest may be elsewhere now.
+// readOutput returns a guest's output after a cursor, or the latest output if after is empty. It is cancelled when
+// something changes, because the guest may have moved.
 func (w *Web) more(v *pageRequest, at, after string, change <-chan struct{}) (t consoleText, err error) {
 	ctx, cancel := context.WithCancel(v.Context())
 	defer cancel()
@@ -187,6 +190,6 @@ func (w *Web) more(v *pageRequest, at, after string, change <-chan struct{}) (t 
 	}
 	asks := *v
 	asks.Request = v.WithContext(ctx)
-	err = asks.get(path, &t) // before t is read, which one return would leave open
+	err = asks.get(path, &t) // separate, because a single return would not order the call and the read of t
 	return t, err
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookSeals answers whether any member could rewrite its logs unnoticed, or has.
+// viewSeals shows whether any member has rewritten its logs, or could do so unnoticed.
 func lookSeals(v *pageRequest) (*view, error) {
 	var page struct {
 		console.Seals
-		Open []string // members with findings that nobody has accepted
+		Open []string // members with unaccepted findings
 	}
 	if err := v.get("/seals", &page.Seals); err != nil {
 		return nil, err

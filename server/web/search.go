@@ -15,41 +15,41 @@ import (
 
 const (
 	maxQuery = 200 // characters
-	// hitsShown is how many a kind has among the others, and hitsOfAKind how many where it is asked for alone.
+	// The number of hits shown per kind: among other kinds, and when the search is limited to that kind.
 	hitsShown, hitsOfAKind = 6, 200
-	// excerptAround is how much of a long text stands on each side of the word that was found, in bytes.
+	// excerptAround is the context on each side of a match, in bytes.
 	excerptAround = 70
 )
 
-// thing is something that can be found.
+// searchItem is something that the search can find.
 type thing struct {
 	Title string
-	Link  string    // "": it has no page
+	Link  string    // empty if it has no page
 	At    time.Time // of an event
-	State string    // of a guest or a machine
-	Facts []fact    // what else it is found by. Of a hit: those by which it was
-	Also  []thing   // where it leads, if that is several places
-	More  int       // of those
-	rank  int       // 0: its title is what was asked for; 1: its title has all the words; 2: the others
+	State string    // of a guest or a member
+	Facts []fact    // further searchable text; in a hit, the facts that matched
+	Also  []thing   // its targets, if there are several
+	More  int       // targets not in Also
+	rank  int       // 0: the title equals the query; 1: it has all the words; 2: other
 }
 
-// factMAC names the facts that people write in several ways.
+// factMAC is the name of MAC address facts, which match in any notation.
 const factMAC = "MAC address"
 
-// query are the words that a thing has to have, all of them, in lower case.
+// query holds the lowercase words that must all match.
 type query []string
 
 func parseQuery(text string) (q query) {
 	for w := range strings.FieldsSeq(strings.ToLower(text)) {
-		if w = strings.Trim(w, "\"'`“”„‘’,;"); w != "" { // as it comes along from a mail or a ticket
+		if w = strings.Trim(w, "\"'`“”„‘’,;"); w != "" { // punctuation pasted from a mail or a ticket
 			q = append(q, w)
 		}
 	}
 	return q
 }
 
-// index is where a text in lower case has a word; -1: nowhere. One or two letters count only where they stand alone, or the host "a" would be
-// in everything.
+// index returns the position of word in lowercase text, or -1. Words of one or two bytes match only whole words, or the
+// host "a" would match everything.
 func index(text, word string) int {
 	if len(word) > 2 {
 		return strings.Index(text, word)
@@ -82,7 +82,7 @@ func (f fact) has(word string) bool {
 	return has(f.Text, word)
 }
 
-// finds reports whether a thing has all the words, and gives it as a hit.
+// match reports whether an item has all the words, and returns it as a hit.
 func (q query) finds(t thing) (thing, bool) {
 	facts := t.Facts
 	t.Facts, t.rank = nil, b2i(!strings.EqualFold(t.Title, strings.Join(q, " ")))
@@ -99,13 +99,13 @@ func (q query) finds(t thing) (thing, bool) {
 			shown[i], t.Facts = true, append(t.Facts, fact{facts[i].Name, excerpt(facts[i].Text, w)})
 		}
 	}
-	if len(t.Facts) == 0 && len(facts) > 0 && facts[0].Text != "" { // the first one says what it is
+	if len(t.Facts) == 0 && len(facts) > 0 && facts[0].Text != "" { // the first fact describes the item
 		t.Facts = []fact{{facts[0].Name, excerpt(facts[0].Text, "")}}
 	}
 	return t, true
 }
 
-// excerpt is the whole words around a word of a text.
+// excerpt returns the whole words around word in text.
 func excerpt(text, word string) string {
 	all := strings.Fields(text)
 	if len(all) == 0 {
@@ -122,7 +122,7 @@ func excerpt(text, word string) string {
 	return strings.Repeat("… ", b2i(from > 0)) + strings.Join(all[from:to], " ") + strings.Repeat(" …", b2i(to < len(all)))
 }
 
-// among are the hits of some things, the best first.
+// filter returns the matching items, best first.
 func (q query) among(things []thing) (hits []thing) {
 	for _, t := range things {
 		if hit, is := q.finds(t); is {
@@ -133,16 +133,16 @@ func (q query) among(things []thing) (hits []thing) {
 	return hits
 }
 
-// found are the hits of one kind.
+// resultGroup holds the hits of one kind.
 type found struct {
 	ID, Title string
 	Hits      []thing
 	More      int
-	All       string // the page that has more of them; "": this is it
+	All       string // URL of the page with more of them; empty on that page
 	Remark    string // what was not searched
 }
 
-// lookSearch finds words in all that the API answers to the user who looks. What it refuses him is left out.
+// viewSearch searches everything that the API returns to the user. It omits what the user may not read.
 func lookSearch(v *pageRequest) (*view, error) {
 	asked, only := strings.TrimSpace(v.URL.Query().Get("q")), v.URL.Query().Get("in")
 	if utf8.RuneCountInString(asked) > maxQuery {

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// eventsSearched is how far a search looks back. The page of events selects from all of them.
+	// eventsSearched is how many of the newest events are searched. The events page can filter all of them.
 	eventsSearched = 2000
-	// guestsOfAnOrder is for how many guests an order that was found has a link.
+	// guestsPerAction limits the guests that a matching action links to.
 	guestsOfAnOrder = 5
 )
 
-// search is one under way.
+// search is a search in progress.
 type search struct {
 	*pageRequest
 	query
-	remark string // what the kind that is searched has left out
+	remark string // what the current source has left out
 }
 
-// searched are the kinds of things, in the order in which they are shown.
+// searchSources are the kinds of results, in display order.
 var searched = []struct {
 	id, title string
 	find      func(*search) ([]thing, error)
@@ -53,7 +53,7 @@ func (s *search) guests() ([]thing, error) {
 	return s.among(things), err
 }
 
-// guestFacts are what a guest is found by, beside its name.
+// guestFacts returns a guest's searchable fields other than its name.
 func guestFacts(g *console.Guest) []fact {
 	facts := []fact{{"hosts", strings.Join(g.Spec.Hosts, ", ")}, {"state", g.State}, {"tags", strings.Join(g.Tags, ", ")}, {"note", g.Note}}
 	for _, n := range g.Spec.Nets {
@@ -87,7 +87,6 @@ func (s *search) members() ([]thing, error) {
 	return s.among(things), err
 }
 
-// open are the alarms.
 func (s *search) open() ([]thing, error) {
 	all, err := s.alarms()
 	var things []thing
@@ -101,7 +100,8 @@ func (s *search) open() ([]thing, error) {
 	return s.among(things), err
 }
 
-// orders are those that the user may give, each with the guests that it fits now. Words that it does not have choose among these.
+// actions finds the actions that the user may run, each with the guests that it applies to now. Query words that the
+// action lacks filter those guests.
 func (s *search) orders() (hits []thing, err error) {
 	all, err := s.allGuests()
 	for i := range ofGuests.orders {
@@ -133,7 +133,7 @@ func (s *search) orders() (hits []thing, err error) {
 	return hits, err
 }
 
-// pages are those that the top of a page does not lead to, and what stands on them by its name.
+// pages finds console pages, and the users, receivers and sites that they list.
 func (s *search) pages() ([]thing, error) {
 	page := func(title, link, about string) thing {
 		return thing{Title: title, Link: link, Facts: []fact{{"", about}}}
@@ -178,7 +178,7 @@ func (s *search) pages() ([]thing, error) {
 	return s.among(things), failed
 }
 
-// history are the events, the newest first.
+// history finds events, newest first.
 func (s *search) history() (hits []thing, err error) {
 	l, err := s.newest(url.Values{}, eventsSearched)
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *search) history() (hits []thing, err error) {
 	}
 	for _, e := range l.Lines {
 		t := thing{Title: e.Sentence(), At: e.Time, Facts: append([]fact{{}, {"kind", e.Kind}, {"guest", e.Guest}}, e.Facts...)}
-		if e.Seq != 0 { // the page of its machine's events that begins with it
+		if e.Seq != 0 { // link to the page of its member's events that starts with it
 			t.Link = "/events?" + url.Values{"member": {e.Host}, "before": {console.Places{e.Host: e.Seq + 1}.String()}}.Encode()
 		}
 		if hit, is := s.finds(t); is {

@@ -11,9 +11,9 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// severalOrder is one that the list of guests offers for those that are ticked.
+// bulkAction is an action that the guest list offers for the selected guests.
 type severalOrder struct {
-	ID, Title string // its ID is that of the API
+	ID, Title string // ID is the API's name for it
 	notice    string
 }
 
@@ -28,7 +28,7 @@ var severalOrders = []severalOrder{
 	{"resume", "Resume", "Resumes the guests from their saved state."},
 }
 
-// severalFor are the orders that somebody may give.
+// bulkActionsFor returns the bulk actions that a user may run.
 func severalFor(who caller) []severalOrder {
 	if who.can(api.OrderSeveral) {
 		return severalOrders
@@ -36,14 +36,14 @@ func severalFor(who caller) []severalOrder {
 	return nil
 }
 
-// severalBody is the question before the order, or what has come of it.
+// bulkBody is the data of the confirmation page, and of the result page.
 type severalBody struct {
 	severalOrder
 	console.Several
 	Typed, Given bool
 }
 
-// severalAsked is the request that a form stands for.
+// parseBulkForm converts a form to a request.
 func severalAsked(q url.Values) (b severalBody, r console.SeveralRequest, err error) {
 	i := slices.IndexFunc(severalOrders, func(o severalOrder) bool { return o.ID == q.Get("order") })
 	if i < 0 {
@@ -58,7 +58,8 @@ func severalAsked(q url.Values) (b severalBody, r console.SeveralRequest, err er
 	return severalBody{severalOrder: severalOrders[i], Typed: r.Interrupts()}, r, err
 }
 
-// lookSeveral asks once, with the names. Its form has those, and no tag: a guest that gets the tag meanwhile is not among them.
+// viewBulk asks for confirmation. Its form lists the names instead of the tag, so a guest that gets the tag meanwhile
+// is not affected.
 func lookSeveral(v *pageRequest) (*view, error) {
 	b, r, err := severalAsked(v.URL.Query())
 	if r.DryRun = true; err == nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// site is what the hosts have for a new guest.
+// inventory is what the hosts can offer a new guest.
 type site struct {
 	Self    string // the member that serves the page
 	Storage []option
@@ -24,7 +24,7 @@ type site struct {
 	ISOs    []option // of the library
 }
 
-// hostRoom is a host, and what it has left. What is 0 is not known.
+// hostCapacity is a host's free resources. Zero values are unknown.
 type hostRoom struct {
 	Name     string
 	Answers  bool
@@ -53,7 +53,7 @@ func (h hostRoom) told() string {
 	return "has " + size(h.Memory) + " of memory and " + size(h.Disk) + " of disk space free"
 }
 
-// site asks some hosts, by default all, what they have. Those come first that have the fewest guests.
+// inventory surveys the given hosts, by default all. Eligible hosts with the fewest guests come first.
 func (v *pageRequest) site(only ...string) (*site, error) {
 	st, err := v.status()
 	if err != nil {
@@ -79,7 +79,7 @@ func (v *pageRequest) site(only ...string) (*site, error) {
 			under.Go(func() {
 				var there console.Survey
 				if v.run(api.SurveyHost.Request(h.Name, console.SurveyRequest{Brief: true}), &there) != nil {
-					return // the form does without
+					return // optional
 				}
 				h.Memory, h.Disk, h.CPUs, h.Refuses = there.MemoryAvailableBytes, there.StateFreeBytes, there.Machine.Processors, there.NoGuests
 				for _, n := range there.Networks {
@@ -115,7 +115,8 @@ func (s *site) limitMemory(f console.Forecast) {
 	}
 }
 
-// largestGuest is the most memory, in whole MiB, with which a guest of up to so many vCPUs fits into free bytes beside its process.
+// largestGuest returns the most memory, in whole MiB, that a guest with up to cpus vCPUs can have within free bytes,
+// including its process's overhead.
 func largestGuest(free int64, cpus int) uint64 {
 	return uint64(sort.Search(int(max(free, 0)>>20), func(mib int) bool {
 		next := raftstate.Spec{MemoryBytes: uint64(mib+1) << 20, CPUs: cpus}
@@ -125,7 +126,7 @@ func largestGuest(free int64, cpus int) uint64 {
 
 func (h hostRoom) fit() bool { return h.Answers && !h.Full && h.Refuses == "" }
 
-// networks are those that guests can be on, and the hosts that lack each. Those that all have come first.
+// networks returns the networks available to guests, and the hosts that lack each. Those on the most hosts come first.
 func (s *site) networks() (all []string, lacking map[string][]string) {
 	lacking = map[string][]string{}
 	for _, h := range s.Hosts {
@@ -146,7 +147,7 @@ func (s *site) networks() (all []string, lacking map[string][]string) {
 	return all, lacking
 }
 
-// networkOptions are the networks as a choice; none, where no host has told any: then the name is typed.
+// networkOptions returns the networks as options. It returns nil if no host reported any, and the name is then typed.
 func (s *site) networkOptions() (options []option) {
 	all, lacking := s.networks()
 	if len(all) == 0 {
@@ -165,7 +166,7 @@ func whichLack(hosts []string) string {
 	return ", which " + listed(hosts, "and") + " " + map[bool]string{true: "lacks", false: "lack"}[len(hosts) == 1]
 }
 
-// storageOptions are the storage of some hosts, by default all, each with the least free space among them.
+// storageOptions returns the storage of the given hosts, by default all, each with the least free space among them.
 func (v *pageRequest) storageOptions(only []string) (options []option) {
 	all, _ := shared[console.StorageList](v, "/storage") // the default is always there
 	names, free := []string{raftstate.DefaultStorage}, map[string]map[string]uint64{}
@@ -199,7 +200,7 @@ func (v *pageRequest) storageOptions(only []string) (options []option) {
 	return options
 }
 
-// proposal is a guest that fits into what the first two hosts have left.
+// proposal returns the form values of a guest that fits on the first two hosts.
 func (s *site) proposal() url.Values {
 	memory, cpus, disk := uint64(4), 2, uint64(40)
 	pair := s.Hosts[:min(2, len(s.Hosts))]

@@ -17,7 +17,7 @@ type otherSite struct {
 	Offers []offer
 }
 
-// lookSites answers how much would be lost with a site.
+// viewSites shows how much data the loss of a site would cost.
 func lookSites(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.Site](v, "/sites")
 	if err != nil {
@@ -44,7 +44,7 @@ func lookSites(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// ofSites is what can be ordered about sites.
+// siteActions are the actions on sites.
 var ofSites = about[console.Site]{
 	word: "site", page: "/sites/", after: "/sites", listed: true,
 	name:     func(t console.Site) string { return cmp.Or(t.Name, "new site") },
@@ -92,7 +92,7 @@ func takeoverBody(_ console.Site, q *formValues) console.SiteTakeoverRequest {
 	return console.SiteTakeoverRequest{Bridges: bridges, Guests: q.list("guests"), AcceptOlder: q.list("accept_older"), Confirm: q.Get("name")}
 }
 
-// lostSince tells what a takeover gives up.
+// lostSince describes the data that a site failover loses.
 func lostSince(answer json.RawMessage) string {
 	var t console.SiteTakeover
 	if json.Unmarshal(answer, &t) != nil {

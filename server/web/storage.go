@@ -27,7 +27,7 @@ func (v *pageRequest) diskUse() map[string]uint64 {
 	return all.DiskBytes()
 }
 
-// lookStorage shows what fills the hosts, or one of them.
+// viewStorage shows the storage use of all hosts, or of one.
 func lookStorage(v *pageRequest) (*view, error) {
 	all, err := sharedFor[console.StorageList](v, "/storage", pastFor, false)
 	if err != nil {

@@ -63,7 +63,8 @@ func (w *Web) writeBundle(out io.Writer, r *http.Request, name string) error {
 	return err
 }
 
-// userTransport answers a client's requests in this process, as the user of a page. Their contexts must derive from the page's.
+// userTransport serves a client's requests in-process, as the user of a page. Their contexts must derive from the
+// page's.
 type userTransport struct {
 	api  API
 	page *http.Request

@@ -11,16 +11,16 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// goingShown is how many running tasks each page names.
+// runningShown is how many running tasks each page names.
 const goingShown = 2
 
-// task is one as pages show it.
+// task is a task prepared for display.
 type task struct {
 	console.Task
-	MayStop bool // whoever looks
+	MayStop bool // the user may stop it
 }
 
-// Tone is how its state is to be taken.
+// Tone returns the severity of its state.
 func (t task) Tone() tone {
 	switch t.State {
 	case tasks.Done:
@@ -33,26 +33,26 @@ func (t task) Tone() tone {
 	return quiet
 }
 
-// Word is its state.
+// Word returns its state.
 func (t task) Word() string { return string(t.State) }
 
-// Title is what it is, as a sentence begins.
+// Title returns its description, capitalized.
 func (t task) Title() string {
 	if t.Text == "" {
 		return ""
 	}
-	return strings.ToUpper(t.Text[:1]) + t.Text[1:] // which is a word of ours
+	return strings.ToUpper(t.Text[:1]) + t.Text[1:] // the first word is ours, never a name
 }
 
-// going is what each page says of running tasks.
+// runningTasks is the summary of running tasks on each page.
 type going struct {
 	Tasks []task
 	More  int
 }
 
-// going asks for them. The page does without.
+// runningTasks returns that summary, which is empty on an error.
 func (v *pageRequest) going() (g going) {
-	if v.who.Role == string(auth.Viewer) { // who does not read the event log
+	if v.who.Role == string(auth.Viewer) { // viewers may not read the event log
 		return g
 	}
 	all, _ := past[console.Tasks](v, "/tasks?open=1&limit=10000")
@@ -96,7 +96,7 @@ func lookTasks(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// lookStopTask asks once before a task is stopped.
+// viewStopTask asks for confirmation before a task is stopped.
 func lookStopTask(v *pageRequest) (*view, error) {
 	var all console.Tasks
 	if err := v.get("/tasks?open=1&limit=10000", &all); err != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/pollux-ha/pollux/cluster/alarms/alert"
 )
 
-// A page has one time zone. It is written in UTC, and the script has it told by the reader's clock, unless it has a zone of its own: view.Zone.
+// A page has one time zone. Times are written in UTC and the script converts them to the reader's zone, unless the page
+// sets view.Zone.
 
-// when is a moment.
+// formatTime returns a <time> element.
 func when(t time.Time) template.HTML {
 	if t.IsZero() {
 		return "unknown"
@@ -25,11 +26,12 @@ func timeTag(t time.Time, layout, attributes string) template.HTML {
 	return template.HTML(fmt.Sprintf(`<time datetime="%s"%s>%s UTC</time>`, t.Format(time.RFC3339), attributes, t.Format(layout)))
 }
 
-// spelled is a moment as the sentences of the API have it: with the short name of its zone, which may be a number.
+// timestampPattern matches a time in an API message, with a zone abbreviation that may be numeric.
 var spelled = regexp.MustCompile(`\b\d{4}-\d\d-\d\d \d\d:\d\d(:\d\d)? ([A-Z]{3,5}|[+-]\d\d(\d\d)?)\b`)
 
-// timed is a sentence whose moments are told as all others on the page. They keep their date, which the words around them count on. A short
-// name tells a zone only if it is UTC or the member's own, here. Other moments stay as they are, with that name.
+// markUpTimes turns the times in a sentence into <time> elements. They keep their date, which the surrounding words
+// rely on. A zone abbreviation is unambiguous only if it is UTC or belongs to here, the member's zone. Other times stay
+// as they are.
 func timed(text string, here *time.Location) template.HTML {
 	return template.HTML(spelled.ReplaceAllStringFunc(template.HTMLEscapeString(text), func(found string) string {
 		parts := spelled.FindStringSubmatch(found)
@@ -43,7 +45,8 @@ func timed(text string, here *time.Location) template.HTML {
 			return found
 		}
 		if zone != "UTC" {
-			// The hour that comes twice in autumn has two names: the offsets of the day before and of the day after are both tried.
+			// The repeated hour in autumn has two abbreviations, so try the offsets of the day before and the day
+			// after.
 			name, offset := t.AddDate(0, 0, -1).In(here).Zone()
 			if name != zone {
 				name, offset = t.AddDate(0, 0, 1).In(here).Zone()
@@ -57,5 +60,5 @@ func timed(text string, here *time.Location) template.HTML {
 	}))
 }
 
-// memberZone is the name of the zone by which this member's months begin.
+// memberZone returns the name of the time zone that defines this member's months.
 func memberZone() string { return cmp.Or(alert.LocalZone(), time.Now().Format("UTC-07:00")) }

@@ -10,19 +10,19 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// account is one who may use the API or these pages.
+// account is a user prepared for display.
 type account struct {
 	console.User
 	Ended bool
 	Self  bool
 }
 
-// Tokenless reports that the user logs in in other ways.
+// Tokenless reports whether the user logs in only by other means than a token.
 func (a account) Tokenless() bool {
 	return len(a.Logins) > 0 && !slices.Contains(a.Logins, console.LoginToken)
 }
 
-// roleWords say what a role is for.
+// roleDescriptions describes each role.
 var roleWords = []struct{ Role, Told string }{
 	{string(auth.Viewer), "views the cluster and its guests"},
 	{string(auth.Auditor), "also reads the event log and the user list"},
@@ -53,12 +53,12 @@ func lookUsers(v *pageRequest) (*view, error) {
 	return o, nil
 }
 
-// tokened shows a new token, this once.
+// tokenView shows a new token, only once.
 func tokened(u console.NewUser) *view {
 	return &view{Heading: "Token for " + u.Name, Lead: "The token is shown only once. Anyone who has it can act as " + u.Name + ", so share it securely.", Tone: careful, Body: u}
 }
 
-// addUser makes a user with a token.
+// addUser creates a user with a token.
 func addUser(v *pageRequest, q url.Values) (string, *view, error) {
 	body := console.AddUserRequest{Name: q.Get("name"), Role: auth.Role(q.Get("role"))}
 	if days := q.Get("days"); days != "" && days != "0" {
@@ -75,7 +75,7 @@ func addUser(v *pageRequest, q url.Values) (string, *view, error) {
 	return "", tokened(u), nil
 }
 
-// lookUser asks once before a user loses or changes a token.
+// viewUser shows the page for renewing a user's token or removing the user.
 func lookUser(v *pageRequest) (*view, error) {
 	all, err := shared[[]console.User](v, "/users")
 	if err != nil {

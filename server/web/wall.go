@@ -8,13 +8,13 @@ import (
 	"github.com/pollux-ha/pollux/cluster/health"
 )
 
-// Nobody scrolls a wall: it has so many of each, and the number of the others.
+// A wall display can't be scrolled, so it shows this many of each and counts the rest.
 const (
 	tilesShown = 24
 	wallAlarms = 3
 )
 
-// lookWall is the overview for a screen that is read from afar: alarms first, then the guests that are meant to run.
+// viewWall is the overview for a wall display: alarms first, then the guests that should run.
 func lookWall(v *pageRequest) (*view, error) {
 	o, err := v.verdict()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/pollux-ha/pollux/console"
 )
 
-// consequences formats the losses and warnings in the answer to a dry run.
+// consequences formats the losses and warnings in the response to a dry run.
 func consequences(said json.RawMessage) string {
 	var answer struct {
 		Warnings []string                `json:"warnings"`
@@ -21,7 +21,8 @@ func consequences(said json.RawMessage) string {
 	return strings.TrimSpace(text)
 }
 
-// warnFirst returns a submitted form again if its dry run has consequences that the user has not seen for these values, and otherwise nil.
+// warnFirst returns a submitted form again if its dry run has consequences that the user has not seen for these values,
+// and otherwise nil.
 func (a *about[T]) warnFirst(v *pageRequest, o *order[T], t T, q url.Values) *view {
 	values := url.Values{}
 	for _, f := range o.Fields {

@@ -1,5 +1,5 @@
-// Package web is the console for people with a browser: pages that every member serves, made on the server and kept up to date while they are
-// open. It asks the API for everything that it shows and orders, as the user who looks, so that it can do nothing that he may not do.
+// Package web is the web console: server-rendered pages that every member serves, and that update while they are open.
+// It reads and changes everything through the API, as the logged-in user, so it can do nothing that the user may not.
 package web
 
 import (
@@ -16,19 +16,19 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// Web serves the pages. It expects requests of users who have logged in, which api.Server.Mount takes care of.
+// Web serves the pages. It expects authenticated requests, which api.Server.Mount ensures.
 type Web struct {
 	api     API
 	members func() []Member
 	mux     *http.ServeMux
 	looks   *looks
 	screens *screens
-	every   time.Duration // between two looks of an open page
-	lasting time.Duration // of one connection for an open page
-	started string        // tells the pages of this process from those of another one
+	every   time.Duration // between re-renderings of an open page
+	lasting time.Duration // of one event stream
+	started string        // identifies this process; the ETag of assets
 }
 
-// Member is one that serves the same pages.
+// Member is a member that serves the console.
 type Member struct {
 	Name string `json:"name"`
 	URL  string `json:"url"` // like https://10.77.1.1:7702
@@ -36,20 +36,20 @@ type Member struct {
 
 const lookEvery = time.Second
 
-// New makes the pages. members are those that a page may go on with when the one that serves it dies; nil: none are known.
+// New returns the console's handler. members returns those that a page may switch to if this one dies; it may be nil.
 func New(api API, members func() []Member) *Web {
 	if members == nil {
 		members = func() []Member { return nil }
 	}
 	w := &Web{api: api, members: members, mux: http.NewServeMux(), looks: newLooks(), screens: newScreens(), every: lookEvery, lasting: lasting, started: fmt.Sprint(time.Now().UnixNano())}
-	pageTemplates() // so that nobody waits for them
+	pageTemplates() // parse now, so that no request waits for it
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
-		panic(err) // they are a part of the program
+		panic(err) // they are embedded
 	}
 	static := http.StripPrefix("/assets/", http.FileServerFS(files))
 	w.mux.HandleFunc("GET /assets/", func(rw http.ResponseWriter, r *http.Request) {
-		rw.Header().Set("Cache-Control", "no-cache") // another program may answer next time
+		rw.Header().Set("Cache-Control", "no-cache") // another version may serve the next request
 		rw.Header().Set("ETag", `"`+w.started+`"`)
 		static.ServeHTTP(rw, r)
 	})
@@ -77,7 +77,7 @@ func New(api API, members func() []Member) *Web {
 	return w
 }
 
-// codeNoPage is not one of the API's.
+// codeNoPage is the console's own error code. The API does not use it.
 const codeNoPage console.Code = "no_such_page"
 
 func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
@@ -89,7 +89,7 @@ func (w *Web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	w.mux.ServeHTTP(rw, r)
 }
 
-// policy lets a page use nothing but what comes with it, and ask other members whether they are there.
+// contentSecurityPolicy allows only the page's own resources, and connections to other members to probe them.
 func (w *Web) policy() string {
 	connect := "'self'"
 	for _, m := range w.members() {
@@ -98,7 +98,7 @@ func (w *Web) policy() string {
 	return "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; connect-src " + connect
 }
 
-// asError is what the API has said, or the like of it.
+// asError converts err to an API error.
 func asError(err error) *console.Error {
 	if e, ok := errors.AsType[*console.Error](err); ok {
 		return e

@@ -10,7 +10,7 @@ import (
 	"github.com/pollux-ha/pollux/server/api"
 )
 
-// lookWindow is the form for maintenance that begins and ends at a time.
+// viewWindow shows the form for scheduling maintenance.
 func lookWindow(v *pageRequest) (*view, error) {
 	q, err := v.openWindow()
 	return windowForm(v.PathValue("name"), q, faults{}), err
@@ -84,5 +84,5 @@ func callOffWindow(v *pageRequest, _ url.Values) (string, *view, error) {
 	return "/hosts/" + host, nil, v.run(api.CancelMaintenance.Request(v.PathValue("name"), console.CallOffMaintenanceRequest{}), nil)
 }
 
-// Ends says that the machine is in maintenance, and that this ends by itself.
+// Ends reports whether the member is in maintenance that ends automatically.
 func (m member) Ends() bool { return m.Maintenance != nil && !m.Maintenance.Until.IsZero() }

@@ -21,7 +21,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// tone says how much something wants to be looked at. A shape and a colour repeat it.
+// tone is the severity with which something is shown, by a shape and a colour.
 type tone string
 
 const (
@@ -43,14 +43,14 @@ func (t tone) shape() string {
 	return "○"
 }
 
-// toneOf is how a guest's state is to be taken.
+// toneOf returns the tone of a guest's state.
 func toneOf(state string, against []reason, ready bool) tone {
 	switch {
 	case ready:
 		return well
 	case health.Rests(state) || state == health.Stopping:
 		return quiet
-	case health.IsOutage(state), state == health.Starting && len(against) > 0: // nobody runs it, and somebody has to see to that
+	case health.IsOutage(state), state == health.Starting && len(against) > 0: // no host runs it, and it needs an operator
 		return act
 	}
 	return careful
@@ -63,7 +63,7 @@ func toneOfAlarm(severity alarms.Severity) tone {
 	return careful
 }
 
-// span tells a duration in the one unit that matters, or two.
+// span formats a duration in its one or two most significant units.
 func span(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second)).Round(time.Second)
 	unit := func(n time.Duration, one string) string {
@@ -85,7 +85,7 @@ func span(seconds float64) string {
 	return unit(d.Round(24*time.Hour)/(24*time.Hour), "day")
 }
 
-// size tells a number of bytes as people do.
+// size formats a number of bytes.
 func size(bytes any) string {
 	n, unit := number(bytes), 0
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB", "PiB"}
@@ -112,7 +112,7 @@ func number(v any) float64 {
 	return 0
 }
 
-// count is a number of things. many is their word where there is not one.
+// count formats n with the singular or plural noun.
 func count(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -120,7 +120,7 @@ func count(n int, one, many string) string {
 	return fmt.Sprintf("%d %s", n, many)
 }
 
-// listed are names in a sentence, not more than a reader takes in.
+// joinNames joins names for a sentence, and abbreviates a long list.
 func listed(names []string, last string) string {
 	const most = 4
 	if len(names) > most {
@@ -132,7 +132,7 @@ func listed(names []string, last string) string {
 	return strings.Join(names[:len(names)-1], ", ") + " " + last + " " + names[len(names)-1]
 }
 
-// commanded is a sentence in which commands, which stand in backquotes, look like some, and moments are told as all others.
+// formatMessage converts a message to HTML: backquoted commands become code, and times become <time> elements.
 func commanded(text string) template.HTML {
 	var b strings.Builder
 	parts := strings.Split(text, "`")
@@ -140,16 +140,17 @@ func commanded(text string) template.HTML {
 		if p = textfmt.Text(p); i%2 == 1 && i < len(parts)-1 {
 			b.WriteString("<code>" + template.HTMLEscapeString(p) + "</code>")
 		} else {
-			b.WriteString(strings.Repeat("`", i%2) + string(timed(p, time.Local))) // one that nothing closes is text
+			b.WriteString(strings.Repeat("`", i%2) + string(timed(p, time.Local))) // an unmatched backquote is literal
 		}
 	}
 	return template.HTML(b.String())
 }
 
-// A name of more than wholeName characters may be cut where there is no room. Its last nameEnd stay: names differ most at their end.
+// A name longer than maxUncutName characters may be truncated to fit. Its last nameSuffixLen characters stay, because
+// names differ most at the end.
 const wholeName, nameEnd = 12, 4
 
-// cutName is the name of a guest, a machine or a user where it stands alone, as in a table. It is never broken into lines.
+// formatName formats a standalone name of a guest, member or user, as in a table. It never wraps.
 func cutName(name string) template.HTML {
 	all := []rune(textfmt.Text(name))
 	text := func(part []rune) string { return template.HTMLEscapeString(string(part)) }
@@ -163,18 +164,19 @@ func cutName(name string) template.HTML {
 	return template.HTML(fmt.Sprintf(`<span class="name" title="%s"><span>%s</span>%s</span>`, text(all), text(all[:end]), text(all[end:])))
 }
 
-// state is a word, or a sentence, with the shape and the colour that repeat it.
+// state formats text with the shape and colour of its tone.
 func state(t tone, text string) template.HTML {
 	return template.HTML(fmt.Sprintf(`<span class="s %s"><i aria-hidden="true">%s</i>%s</span>`, t, t.shape(), commanded(text)))
 }
 
-// openers are words that are no names. Messages of the API begin in lower case, because they also stand within sentences.
+// sentenceOpeners are first words that are known not to be names. API messages begin in lower case, because they also
+// appear within sentences.
 var openers = strings.Fields(`alerts the its this their no too without whether while only all each guest guests host hosts disk disks replica network memory
 	keep replace run start set mend wait bring add plug put make stop look switch check free move give upgrade renew confirm repair ask
 	acknowledge add automatic backup backups cannot choose configure connect correct create delete disable enable enter failover find fix increase install
 	invalid not nothing permission quorum reconnect reduce release remove replication restart restore retry review select specify unknown update use verify`)
 
-// capital begins a text as a sentence does, unless it begins with what may be a name.
+// capital capitalizes a text, unless its first word may be a name.
 func capital(text string, names ...string) string {
 	if first, _, _ := strings.Cut(text, " "); !slices.Contains(openers, first) || slices.Contains(names, first) {
 		return text
@@ -182,12 +184,12 @@ func capital(text string, names ...string) string {
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-// complaint is what an error says, as a sentence of its own.
+// errorSentence formats an error as a sentence.
 func complaint(e *console.Error, names ...string) string {
 	return strings.TrimSuffix(capital(e.Message, names...), ".") + "."
 }
 
-// person is who has given an order, as people call him. The event log has users as "user:jane".
+// person strips the event log's "user:" prefix from an actor.
 func person(by string) string { return strings.TrimPrefix(by, "user:") }
 
 var words = template.FuncMap{
@@ -218,7 +220,7 @@ var words = template.FuncMap{
 	},
 }
 
-// lines is a text of several lines, each of them plain.
+// lines sanitizes each line of a text.
 func lines(text string) string {
 	all := strings.Split(text, "\n")
 	for i, l := range all {
@@ -227,11 +229,11 @@ func lines(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// and is the list of names in a sentence.
+// and joins names with "and".
 func and(names []string) string { return listed(names, "and") }
 
-// pageTemplates are a page's own templates in the common frame, by the page's name. They are parsed where there are pages. Guests' processes
-// run the same program: there they would be most of what each garbage collection looks at, and that takes time from the guest.
+// pageTemplates returns each page's templates, combined with the common ones, by page name. They are parsed lazily:
+// guest processes run the same binary, where they would dominate each garbage collection and take time from the guest.
 var pageTemplates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
