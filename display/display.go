@@ -1,8 +1,9 @@
-// Package display is a guest's screen, keyboard and mouse as people use them from afar.
+// Package display provides remote access to a guest's screen, keyboard and mouse.
 //
-// A Monitor stands beside the machine. It shows nothing that a takeover could undo, and confirms input once no takeover can lose it. Viewers
-// ask it through any number of members (Source) and keep all that they have to know themselves, so they go on with whichever host runs the
-// guest. Input is numbered, and the machine's state has the last number of each viewer: what is sent again after a takeover arrives once.
+// A Monitor runs in the VMM's process. It shows nothing that a failover could undo, and confirms input only once a
+// failover cannot lose it. Viewers reach it through any number of members (Source) and hold their own state, so they
+// continue with whichever host runs the guest. Input events are numbered, and the machine state holds each viewer's
+// last number, so input that is resent after a failover is applied once.
 package display
 
 import (
@@ -13,68 +14,70 @@ import (
 )
 
 const (
-	// MaxWidth and MaxHeight bound a screen, in pixels. A guest that asks for more shows nothing.
+	// MaxWidth and MaxHeight limit a screen, in pixels. A guest that sets a larger mode shows nothing.
 	MaxWidth, MaxHeight = 1920, 1200
-	// MaxEvents is how many events can be given at once.
+	// MaxEvents limits the events in one Input.
 	MaxEvents = 64
-	// MaxMotion is how far one event moves the mouse, in each direction, and MaxWheel how far it turns the wheel.
+	// MaxMotion limits one event's mouse motion on each axis, and MaxWheel its wheel steps.
 	MaxMotion, MaxWheel = 2048, 7
-	// MaxWait is how long a question may wait for a change of the picture.
+	// MaxWait limits how long Poll waits for a change.
 	MaxWait = 10 * time.Second
-	// HoldFor is how long modifiers and buttons stay down after the last event. A viewer that holds some says so each second.
+	// HoldTimeout is how long modifiers and buttons stay down after the last event. A viewer that holds any repeats
+	// them every second.
 	HoldFor = 3 * time.Second
 )
 
 // Source is a guest's screen, wherever it runs.
 type Source interface {
-	// Look returns what has changed since the picture whose Next is after, and waits a while for a change. Without after, or with one of another
-	// host, it returns all.
+	// Poll returns the changes since the picture whose Next is after, waiting up to wait for one. If after is empty or
+	// comes from another host, it returns the whole screen.
 	Look(ctx context.Context, after string, wait time.Duration) (*Picture, error)
-	// Give returns nil when the guest has all of the input for good. After an error that wraps ErrAway it may be given again.
+	// SendInput returns nil once a failover can no longer lose any of the input. After an error that wraps
+	// ErrUnavailable, the same input may be sent again.
 	Give(ctx context.Context, in Input) error
 }
 
 var (
-	// ErrAway says that the guest can't be reached just now, as during a takeover.
+	// ErrUnavailable means that the guest is temporarily unreachable, for example during a failover.
 	ErrAway = errors.New("the guest can't be reached just now")
-	// ErrBusy says that a machine has no room for an event yet.
+	// ErrBusy means that the machine's input queue is full.
 	ErrBusy = errors.New("the guest does not read its keyboard")
-	// ErrOff says that a key was dropped, as any keyboard does while its driver sets it up.
+	// ErrOff means that a key was dropped, as real keyboards do while their driver initializes them.
 	ErrOff = errors.New("the guest has switched its keyboard off")
 )
 
-// Picture is what has changed on a screen.
+// Picture is a screen update.
 type Picture struct {
-	Host string `json:"host"` // that runs the guest
-	// Next names the picture, for a question about what has changed since.
+	Host string `json:"host"` // the host that runs the guest
+	// Next identifies this frame. Pass it as after to get later changes.
 	Next   string `json:"next"`
 	Width  int    `json:"width"`
 	Height int    `json:"height"`
-	// Blank says that the guest has not switched its screen on: it is black.
+	// Blank is true if the guest has not enabled its display. The screen is then black.
 	Blank    bool   `json:"blank,omitempty"`
-	CapsLock bool   `json:"caps_lock,omitempty"` // its light is on
-	Parts    []Part `json:"parts,omitempty"`     // of a whole picture there is one
+	CapsLock bool   `json:"caps_lock,omitempty"` // the LED is on
+	Parts    []Part `json:"parts,omitempty"`     // a full frame has one part
 }
 
-// Part is a rectangle of a picture, by its upper left corner.
+// Part is a rectangle of a picture, positioned by its upper left corner.
 type Part struct {
 	X   int    `json:"x"`
 	Y   int    `json:"y"`
 	PNG []byte `json:"png"`
 }
 
-// Input is what somebody has done with keyboard and mouse.
+// Input is a batch of keyboard and mouse events.
 type Input struct {
-	// Viewer is a random number of whoever sends it, not 0. First is the number of the first event: he counts them from 1.
+	// Viewer is the sender's random, nonzero ID. First is the number of the first event; each viewer counts from 1.
 	Viewer uint64  `json:"viewer"`
 	First  uint64  `json:"first"`
 	Events []Event `json:"events"`
 }
 
-// Event is one thing that somebody does. It names all that is down, so a lost one leaves nothing stuck.
+// Event is one user action. It lists all held modifiers and buttons, so a lost event leaves nothing stuck.
 type Event struct {
 	Hold Modifiers `json:"hold,omitempty"`
-	// Key is pressed and released at once: however slow the network is, the guest never repeats it. 0: none.
+	// Key is pressed and released at once, so network delay never causes autorepeat in the guest. 0 means none.
 	Key     Key     `json:"key,omitempty"`
 	Buttons Buttons `json:"buttons,omitempty"`
 	// DX and DY move the mouse right and down, and Wheel scrolls down.
@@ -83,7 +86,7 @@ type Event struct {
 	Wheel int8  `json:"wheel,omitempty"`
 }
 
-// Buttons are those of the mouse.
+// Buttons is a set of mouse buttons.
 type Buttons uint8
 
 const (
@@ -92,13 +95,13 @@ const (
 	Middle
 )
 
-// holds reports that something is down after the event.
+// holds reports whether a modifier or button is down after the event.
 func (e Event) holds() bool { return e.Hold != 0 || e.Buttons != 0 }
 
-// moves reports that the event is a motion of the mouse, and no stroke.
+// moves reports whether the event is a mouse motion without a key or wheel step.
 func (e Event) moves() bool { return (e.DX != 0 || e.DY != 0) && e.Key == 0 && e.Wheel == 0 }
 
-// Check says what is wrong with an event.
+// Check returns an error if the event is invalid.
 func (e Event) Check() error {
 	switch {
 	case e.Key != 0 && !e.Key.Exists():
@@ -113,7 +116,7 @@ func (e Event) Check() error {
 	return nil
 }
 
-// Check says what is wrong with input.
+// Check returns an error if the input is invalid.
 func (in Input) Check() error {
 	switch {
 	case len(in.Events) > MaxEvents:

@@ -17,16 +17,16 @@ const (
 	blankWidth, blankHeight = 640, 480
 )
 
-// film is the newest picture that may be seen, and knows since when each of its tiles is what it is. So it has the changes for any viewer
-// without knowing of him.
+// framebuffer holds the latest committed frame, and the serial at which each tile last changed. It can therefore
+// compute the changes for any viewer without per-viewer state.
 type film struct {
-	id     string // of one size of the screen, in one process
-	serial uint64 // of the picture
+	id     string // unique to one screen size in one process
+	serial uint64 // of the frame
 	frame  Frame
-	tiles  []uint64 // the serial with which each has changed last
+	tiles  []uint64 // serial of each tile's last change
 }
 
-// shows reports that a frame is the film's picture.
+// equals reports whether a frame is identical to the stored one.
 func (f *film) shows(is *Frame) bool {
 	was := &f.frame
 	return was.Width == is.Width && was.Height == is.Height && was.CapsLock == is.CapsLock && bytes.Equal(was.Pixels, is.Pixels)
@@ -46,7 +46,8 @@ func (f *film) tile(i int) image.Rectangle {
 	return image.Rect(x, y, x+tileSide, y+tileSide).Intersect(f.bounds())
 }
 
-// with returns the film whose picture is a frame. The frame gets the memory of the picture before. f may be nil.
+// update stores a frame, and returns f, or a new framebuffer if f is nil or the size has changed. It takes the frame's
+// pixels, and leaves it the previous buffer for reuse.
 func (f *film) with(is *Frame) *film {
 	if f == nil || f.frame.Width != is.Width || f.frame.Height != is.Height {
 		f = &film{id: rand.Text(), frame: *is}
@@ -72,7 +73,7 @@ func (f *Frame) row(r image.Rectangle, y int) []byte {
 	return f.Pixels[(y*f.Width+r.Min.X)*4 : (y*f.Width+r.Max.X)*4]
 }
 
-// since is what has changed after an earlier picture.
+// since returns the changes since the picture whose Next is after.
 func (f *film) since(after string) (*Picture, error) {
 	p := &Picture{Next: fmt.Sprint(f.id, "/", f.serial), Width: f.bounds().Dx(), Height: f.bounds().Dy(), Blank: f.frame.Width == 0, CapsLock: f.frame.CapsLock}
 	changed := []image.Rectangle{f.bounds()}
@@ -90,7 +91,7 @@ func (f *film) since(after string) (*Picture, error) {
 	return p, nil
 }
 
-// changed covers the tiles that are newer than a serial, with at most one rectangle for each row of them.
+// changed returns rectangles that cover the tiles newer than serial, at most one per row of tiles.
 func (f *film) changed(serial uint64) (all []image.Rectangle) {
 	for first := 0; first < len(f.tiles); first += f.across() {
 		var r image.Rectangle
@@ -124,8 +125,8 @@ func (f *film) encode(r image.Rectangle) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// Draw paints a picture over the one before it, which may be nil, and says where. It believes nothing that the picture says: a guest's process
-// has made it.
+// Draw paints the picture over the previous image, which may be nil, and returns the result and the changed rectangles.
+// It validates everything, because the picture comes from a guest's process.
 func (p *Picture) Draw(over *image.RGBA) (_ *image.RGBA, changed []image.Rectangle, err error) {
 	if p.Width < 1 || p.Width > MaxWidth || p.Height < 1 || p.Height > MaxHeight || len(p.Parts) > MaxHeight/tileSide+1 {
 		return nil, nil, fmt.Errorf("a picture of %d by %d pixels, in %d parts", p.Width, p.Height, len(p.Parts))

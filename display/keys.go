@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// Key is a place on a PC's keyboard, whatever is printed on it: the guest's own layout says what it means. It is the scan code of set 1, with
-// Extended for those that begin with 0xe0.
+// Key is a physical key of a PC keyboard; the guest's layout determines its meaning. It is the scan code of set 1, with
+// Extended for codes prefixed by 0xe0.
 type Key uint8
 
 // Extended marks a key whose scan code begins with 0xe0.
 const Extended Key = 0x80
 
-// Keys that are treated in ways of their own.
+// Keys that need special handling.
 const (
 	CapsLock Key = 0x3a
 	SysRq    Key = 0x54
@@ -21,10 +21,10 @@ const (
 	Pause        = Extended | 0x46
 )
 
-// Exists reports that a keyboard can have the key. The release of the others would read as a prefix or an error.
+// Exists reports whether k is a valid key. The break codes of the others would read as a prefix or an error.
 func (k Key) Exists() bool { return !slices.Contains([]Key{0, 0x60, 0x61, 0x7f}, k&^Extended) }
 
-// Modifiers are keys that are held while others are struck, one bit each.
+// Modifiers is a set of modifier keys, one bit each.
 type Modifiers uint8
 
 const (
@@ -38,10 +38,10 @@ const (
 	RightWindows
 )
 
-// ModifierKeys are those of the Modifiers, by the numbers of their bits.
+// ModifierKeys maps the bits of Modifiers to keys.
 var ModifierKeys = [8]Key{0x1d, 0x2a, 0x38, Extended | 0x5b, Extended | 0x1d, 0x36, Extended | 0x38, Extended | 0x5c}
 
-// Modifier is the key's bit; 0: it is none.
+// Modifier returns the key's modifier bit, or 0.
 func (k Key) Modifier() Modifiers {
 	if i := slices.Index(ModifierKeys[:], k); i >= 0 {
 		return 1 << i
@@ -49,7 +49,7 @@ func (k Key) Modifier() Modifiers {
 	return 0
 }
 
-// american has the rows of an American keyboard: the first key, and what the keys make without Shift and with it.
+// usLayout has the rows of a US keyboard: the first key, and the characters without and with Shift.
 var american = []struct {
 	first          Key
 	plain, shifted string
@@ -60,7 +60,7 @@ var american = []struct {
 	{0x2b, `\zxcvbnm,./`, "|ZXCVBNM<>?"},
 }
 
-// American finds the key that makes a character on an American keyboard; 0: none does.
+// USKey returns the key that produces a character on a US keyboard, or 0.
 func American(c rune) (k Key, shift bool) {
 	for _, row := range american {
 		if i := strings.IndexRune(row.plain, c); i >= 0 {
@@ -73,7 +73,7 @@ func American(c rune) (k Key, shift bool) {
 	return 0, false
 }
 
-// named are the keys that make no character.
+// named maps names to the keys that are not named by their character.
 var named = map[string]Key{
 	"ctrl": 0x1d, "shift": 0x2a, "alt": 0x38, "altgr": Extended | 0x38, "win": Extended | 0x5b, "menu": Extended | 0x5d,
 	"esc": 0x01, "backspace": 0x0e, "tab": 0x0f, "enter": 0x1c, "space": 0x39, "minus": 0x0c,
@@ -83,10 +83,10 @@ var named = map[string]Key{
 	"end": Extended | 0x4f, "down": Extended | 0x50, "pagedown": Extended | 0x51, "insert": Extended | 0x52, "delete": Extended | 0x53, "del": Extended | 0x53,
 }
 
-// Named is the key of a name like "enter" or "f8"; 0: there is none.
+// Named returns the key with a name like "enter" or "f8", or 0.
 func Named(name string) Key { return named[name] }
 
-// ParseStroke reads keys that are pressed together, like ctrl-alt-del, and returns the events that leave none of them down.
+// ParseStroke parses a key combination, like ctrl-alt-del, and returns events that press and release it.
 func ParseStroke(text string) ([]Event, error) {
 	var e Event
 	for name := range strings.SplitSeq(strings.ReplaceAll(text, "+", "-"), "-") {

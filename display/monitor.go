@@ -9,67 +9,69 @@ import (
 )
 
 const (
-	// lookEvery is the pause between two readings of the screen while somebody waits for a change. On a slow or crowded host it is
-	// restFactor times as long as a reading takes, up to restMax: the guest needs the processor more.
+	// minPollInterval is the pause between screen reads while a viewer waits for a change. On a slow or busy host it is
+	// pollBackoffFactor times the duration of a read, up to maxPollInterval, to leave the CPU to the guest.
 	lookEvery, restMax = 100 * time.Millisecond, 2 * time.Second
 	restFactor         = 20
-	// forgetAfter is how long the copies of a screen are kept when nobody looks.
+	// idleTimeout is how long the frame buffers are kept without a viewer.
 	forgetAfter = time.Minute
-	// strokeEvery is the least time between two strokes. Those that have come together on their way would overflow the queues of a guest's
-	// programs, and a click would overtake the key that is held for it.
+	// minKeyInterval is the minimum time between events other than mouse motions. Events that the network has bunched
+	// would overflow the input queues of a guest's applications, and a click could overtake its modifier key.
 	strokeEvery = 10 * time.Millisecond
-	// busyFor is how long an event waits for a guest that does not read its keyboard.
+	// busyTimeout is how long an event waits for a guest that does not read its keyboard.
 	busyFor = 5 * time.Second
 )
 
-// Frame is what a screen shows.
+// Frame is the content of a screen.
 type Frame struct {
-	Width, Height int    // 0: it is off
-	Pixels        []byte // row after row; blue, green, red and a byte without meaning
+	Width, Height int    // 0 if the display is off
+	Pixels        []byte // row by row; blue, green, red and a padding byte
 	CapsLock      bool
 }
 
 // Machine is what a Monitor needs of vmm.Machine.
 type Machine interface {
-	// ReadScreen overwrites f, while the guest goes on.
+	// ReadScreen overwrites f, without pausing the guest.
 	ReadScreen(f *Frame) error
-	// GiveEvent drops an event unless its number is higher than the viewer's last one. ErrBusy: it has to be given again.
+	// InjectEvent drops an event unless its number is higher than the viewer's last one. After ErrBusy it must be
+	// retried.
 	GiveEvent(viewer, number uint64, e Event) error
-	// LetGo releases all keys and buttons.
+	// ReleaseInput releases all keys and buttons.
 	LetGo()
 }
 
-// Commit waits until no takeover can undo what a guest has done so far.
+// Commit waits until a failover can no longer undo what the guest has done so far.
 type Commit func(context.Context) error
 
-// Unprotected is the running of NewMonitor for a guest that nobody can take over.
+// Unprotected is NewMonitor's running argument for a guest without a replica.
 func Unprotected() Commit { return func(context.Context) error { return nil } }
 
-// Monitor is the Source beside a machine.
+// Monitor is the Source of a local machine.
 type Monitor struct {
 	machine Machine
 	running func() Commit
 	busyFor time.Duration
 
-	looking turn // guards film, next, read and rested
+	looking turn // guards fb, next, read and nextRead
 	film    *film
 	next    Frame
-	read    time.Time // when the reading of the film's picture began
-	rested  time.Time // when the next one may
+	read    time.Time // when the read of fb's frame began
+	rested  time.Time // earliest time of the next read
 
-	typing turn // guards struck
+	typing turn // guards lastKey
 	struck time.Time
-	heard  atomic.Pointer[time.Time] // of a viewer's input; nil: never
+	heard  atomic.Pointer[time.Time] // nil if there was none
 }
 
-// NewMonitor makes one. running returns the Commit of this time that the guest runs here; nil: it does not.
+// NewMonitor returns a Monitor for m. running returns the Commit of the guest's current run on this host, or nil if it
+// does not run here.
 func NewMonitor(m Machine, running func() Commit) *Monitor {
 	return &Monitor{machine: m, running: running, busyFor: busyFor, looking: make(turn, 1), typing: make(turn, 1)}
 }
 
 var errElsewhere = fmt.Errorf("%w: it has left its host", ErrAway)
 
-// turn is a mutex for which nobody waits longer than he wants to.
+// ctxMutex is a mutex whose wait can be cancelled.
 type turn chan struct{}
 
 func (t turn) take(ctx context.Context) error {
@@ -100,7 +102,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return away(ctx.Err())
 }
 
-// Look implements Source.
+// Poll implements Source.
 func (m *Monitor) Look(ctx context.Context, after string, wait time.Duration) (*Picture, error) {
 	for end := time.Now().Add(min(wait, MaxWait)); ; {
 		p, err := m.look(ctx, after)
@@ -110,7 +112,7 @@ func (m *Monitor) Look(ctx context.Context, after string, wait time.Duration) (*
 	}
 }
 
-// look answers with a picture that was read after the call. Viewers that ask at the same time share it.
+// pollOnce returns a frame that was read after the call began. Concurrent callers share one read.
 func (m *Monitor) look(ctx context.Context, after string) (*Picture, error) {
 	asked := time.Now()
 	if err := m.looking.take(ctx); err != nil {
@@ -125,7 +127,8 @@ func (m *Monitor) look(ctx context.Context, after string) (*Picture, error) {
 	return m.film.since(after)
 }
 
-// refresh reads the screen. The guest has drawn all of the copy before the end of the running epoch, so that epoch's commit covers it.
+// refresh reads the screen. Everything in the copy was drawn before the current epoch ends, so that epoch's commit
+// covers it.
 func (m *Monitor) refresh(ctx context.Context) error {
 	if err := sleep(ctx, time.Until(m.rested)); err != nil {
 		return err
@@ -149,7 +152,7 @@ func (m *Monitor) refresh(ctx context.Context) error {
 	return nil
 }
 
-// Give implements Source.
+// SendInput implements Source.
 func (m *Monitor) Give(ctx context.Context, in Input) error {
 	if err := in.Check(); err != nil {
 		return err
@@ -185,7 +188,7 @@ func (m *Monitor) give(ctx context.Context, in Input) error {
 	return nil
 }
 
-// offer gives the machine an event as soon as it has room for it.
+// inject passes an event to the machine, retrying while its queue is full.
 func (m *Monitor) offer(ctx context.Context, viewer, number uint64, e Event) error {
 	for began := time.Now(); ; {
 		now := time.Now()
@@ -200,7 +203,8 @@ func (m *Monitor) offer(ctx context.Context, viewer, number uint64, e Event) err
 	}
 }
 
-// Run looks after what viewers leave behind, until ctx ends. Keys that were down on the host that the guest has come from are among that.
+// Run releases abandoned keys and frees idle buffers until ctx is done. That includes keys that were down on the
+// guest's previous host.
 func (m *Monitor) Run(ctx context.Context) {
 	for sleep(ctx, time.Second) == nil {
 		m.tidy(time.Now())

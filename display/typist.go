@@ -10,15 +10,16 @@ import (
 )
 
 const (
-	// againFor is how long input is given again to a guest that is away. Nobody expects a key to arrive later than that.
+	// retryTimeout is how long input is retried while the guest is unavailable. Users don't expect a key to arrive
+	// later than that.
 	againFor = 20 * time.Second
-	// sendEvery is the pause between two requests with input: members limit them.
+	// sendInterval is the pause between input requests, which members rate-limit.
 	sendEvery = 100 * time.Millisecond
-	// waitingMax bounds the events that wait for their turn.
+	// maxQueued limits the queued events.
 	waitingMax = 4096
 )
 
-// Typist brings one viewer's events to a guest: in their order, and each once.
+// InputQueue delivers one viewer's events to a guest, in order and each once.
 type Typist struct {
 	source       Source
 	viewer, sent uint64
@@ -26,15 +27,15 @@ type Typist struct {
 
 	mu      sync.Mutex
 	waiting []Event
-	last    Event // that was added
+	last    Event // the last one added
 }
 
-// NewTypist makes one.
+// NewInputQueue returns a queue with a new random viewer ID.
 func NewTypist(s Source) *Typist {
 	return &Typist{source: s, viewer: 1 + rand.Uint64N(1<<52), wake: make(chan struct{}, 1)}
 }
 
-// Send returns when the guest has the events for good. After an error it may have some of them.
+// Send returns once the events are committed. After an error the guest may have received some of them.
 func (t *Typist) Send(ctx context.Context, events []Event) error {
 	for len(events) > 0 {
 		in := Input{Viewer: t.viewer, First: t.sent + 1, Events: events[:min(len(events), MaxEvents)]}
@@ -56,7 +57,7 @@ func (t *Typist) send(ctx context.Context, in Input) error {
 	}
 }
 
-// Add has Run send an event. It does not wait.
+// Add queues an event for Run. It does not block.
 func (t *Typist) Add(e Event) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,13 +78,14 @@ func (t *Typist) Add(e Event) error {
 	return nil
 }
 
-// continuedBy reports that two events are one motion.
+// continuedBy reports whether two events can be merged into one motion.
 func (e Event) continuedBy(next Event) bool {
 	sum := Event{DX: e.DX + next.DX, DY: e.DY + next.DY}
 	return e.moves() && next.moves() && e.Hold == next.Hold && e.Buttons == next.Buttons && sum.Check() == nil
 }
 
-// take returns what waits. Without that it returns what is held, if remind says so.
+// take returns the queued events. If there are none and keepHeld is true, it returns an event that repeats what is
+// held.
 func (t *Typist) take(remind bool) (events []Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,8 +96,9 @@ func (t *Typist) take(remind bool) (events []Event) {
 	return events
 }
 
-// Run sends what is added. When the viewer has gone it sends the rest, lets go of what is held, and returns. lost hears of events that may not
-// have arrived. Those behind them are dropped as well: half a password with its Enter is worse than none.
+// Run sends queued events. When gone is closed, it sends the rest, releases what is held, and returns. It calls lost if
+// events may not have arrived, and then drops those queued behind them: half a password followed by Enter is worse than
+// none.
 func (t *Typist) Run(ctx context.Context, gone <-chan struct{}, lost func(error)) {
 	for over := false; !over; {
 		remind := false

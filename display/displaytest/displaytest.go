@@ -1,4 +1,4 @@
-// Package displaytest is a machine with a screen that has no guest, for tests of what lies between it and a viewer.
+// Package displaytest provides a fake machine with a screen, for testing the path between a machine and a viewer.
 package displaytest
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// Machine is a display.Machine that shows what it is told to, and keeps its events. Its zero value has a screen that is off.
+// Machine is a display.Machine that shows a given image and records its events. The zero value has its display off.
 type Machine struct {
 	mu      sync.Mutex
 	frame   display.Frame
@@ -22,7 +22,7 @@ type Machine struct {
 	refusal error
 }
 
-// Pattern is a picture in which a pixel that is misplaced, or whose colours are, shows.
+// Pattern returns a test image in which misplaced pixels and swapped colours are detectable.
 func Pattern(width, height int, seed byte) *image.RGBA {
 	p := image.NewRGBA(image.Rect(0, 0, width, height))
 	for y := range height {
@@ -33,7 +33,7 @@ func Pattern(width, height int, seed byte) *image.RGBA {
 	return p
 }
 
-// Show has the screen show a picture.
+// Show sets the screen's content.
 func (m *Machine) Show(p *image.RGBA) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,7 +43,7 @@ func (m *Machine) Show(p *image.RGBA) {
 	}
 }
 
-// Refuse has events refused from now on; nil: they are taken.
+// Refuse makes later events fail with err. Nil accepts them again.
 func (m *Machine) Refuse(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,7 +60,7 @@ func (m *Machine) ReadScreen(f *display.Frame) error {
 	return nil
 }
 
-// GiveEvent implements display.Machine.
+// InjectEvent implements display.Machine.
 func (m *Machine) GiveEvent(viewer, number uint64, e display.Event) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,14 +76,14 @@ func (m *Machine) GiveEvent(viewer, number uint64, e display.Event) error {
 	return nil
 }
 
-// LetGo implements display.Machine.
+// ReleaseInput implements display.Machine.
 func (m *Machine) LetGo() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.note(display.Event{})
 }
 
-// note keeps an event, unless it only says again what is held: how many of those there are depends on time.
+// note records an event, unless it only repeats what is held: the number of those depends on timing.
 func (m *Machine) note(e display.Event) {
 	var last display.Event
 	if n := len(m.events); n > 0 {
@@ -94,14 +94,14 @@ func (m *Machine) note(e display.Event) {
 	}
 }
 
-// Events are all that it has got.
+// Events returns the recorded events.
 func (m *Machine) Events() []display.Event {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.events)
 }
 
-// Gets waits until it has got these events and no others, and forgets them. They leave nothing down.
+// Expect waits until exactly these events were recorded, and clears them. They must leave nothing held.
 func (m *Machine) Gets(t testing.TB, want ...display.Event) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !slices.Equal(m.Events(), want); time.Sleep(5 * time.Millisecond) {
@@ -114,7 +114,7 @@ func (m *Machine) Gets(t testing.TB, want ...display.Event) {
 	m.events = nil
 }
 
-// Way is a display.Source that leads to another one, and can fail.
+// Proxy is a display.Source that forwards to another, and can inject failures.
 type Way struct {
 	mu      sync.Mutex
 	to      display.Source
@@ -123,7 +123,7 @@ type Way struct {
 	swallow int
 }
 
-// Lead has it lead to a source from now on; nil: nowhere. Questions that are under way fail.
+// SetTarget switches to another source, or with nil to none. Calls in progress fail.
 func (w *Way) Lead(to display.Source) *Way {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -135,7 +135,7 @@ func (w *Way) Lead(to display.Source) *Way {
 	return w
 }
 
-// Swallow has the next answers to input lost, after the guest has got it.
+// DropReplies makes the next calls of SendInput fail after the guest has received the input.
 func (w *Way) Swallow(answers int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,7 +155,7 @@ func (w *Way) ask(ctx context.Context, how func(context.Context, display.Source)
 	return how(ctx, to)
 }
 
-// Look implements display.Source.
+// Poll implements display.Source.
 func (w *Way) Look(ctx context.Context, after string, wait time.Duration) (p *display.Picture, err error) {
 	err = w.ask(ctx, func(ctx context.Context, s display.Source) (err error) {
 		p, err = s.Look(ctx, after, wait)
@@ -164,7 +164,7 @@ func (w *Way) Look(ctx context.Context, after string, wait time.Duration) (p *di
 	return p, err
 }
 
-// Give implements display.Source.
+// SendInput implements display.Source.
 func (w *Way) Give(ctx context.Context, in display.Input) error {
 	err := w.ask(ctx, func(ctx context.Context, s display.Source) error { return s.Give(ctx, in) })
 	w.mu.Lock()

@@ -7,17 +7,17 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// hands makes events of what a viewer says of its keyboard and its pointer.
+// inputState converts a viewer's key and pointer messages to events.
 type hands struct {
 	hold    display.Modifiers
 	buttons display.Buttons
-	at      image.Point // of the pointer, if placed
+	at      image.Point // the pointer's last position, if placed
 	placed  bool
 }
 
 func (h *hands) event() display.Event { return display.Event{Hold: h.hold, Buttons: h.buttons} }
 
-// key takes a key by its place. One that is held comes again and again, as the viewer's own keyboard repeats it.
+// key handles a key by its scan code. A held key arrives repeatedly, through the viewer's autorepeat.
 func (h *hands) key(k display.Key, down bool) []display.Event {
 	was := h.hold
 	if h.hold &^= k.Modifier(); down {
@@ -33,7 +33,7 @@ func (h *hands) key(k display.Key, down bool) []display.Event {
 	return []display.Event{e}
 }
 
-// symbols are X's names of keys that make no character, and of the keypad's.
+// keysyms maps the X keysyms of non-character keys and of the keypad.
 var symbols = func() map[uint32]display.Key {
 	all := map[uint32]display.Key{
 		0xffe2: 0x36, 0xffe4: display.Extended | 0x1d, 0xffec: display.Extended | 0x5c, // Shift, Ctrl and Windows on the right
@@ -49,14 +49,14 @@ var symbols = func() map[uint32]display.Key {
 	}
 	for i := range 10 {
 		all[0xffbe+uint32(i)] = display.Named("f1") + display.Key(i)
-		all[0xffb0+uint32(i)], _ = display.American('0' + rune(i)) // whatever Num Lock is
+		all[0xffb0+uint32(i)], _ = display.American('0' + rune(i)) // regardless of Num Lock
 	}
 	all[0xffae], _ = display.American('.')
 	return all
 }()
 
-// symbol takes a key by what it means, from a viewer that does not tell where it is. That can only be right for one layout of the guest: the
-// American one, which firmware has. The viewer has applied Shift, AltGr and Caps Lock of its own keyboard already.
+// keysym handles a key by its X keysym, for a viewer that sends no scan codes. That can be right for only one guest
+// layout: US, which firmware uses. The viewer has already applied its own Shift, AltGr and Caps Lock.
 func (h *hands) symbol(symbol uint32, down, capsLock bool) []display.Event {
 	if k, is := symbols[symbol]; is {
 		return h.key(k, down)
@@ -80,7 +80,8 @@ func (h *hands) symbol(symbol uint32, down, capsLock bool) []display.Event {
 	return []display.Event{e, h.event()}
 }
 
-// pointer takes its buttons and its place. The guest's mouse knows only motions: a viewer that is relative sends those, around middle.
+// pointer handles a pointer message. The guest's mouse is relative. A viewer in relative mode sends motions as offsets
+// from middle.
 func (h *hands) pointer(mask byte, at image.Point, relative bool) (events []display.Event) {
 	const middle, wheelUp, wheelDown = 0x7fff, 1 << 3, 1 << 4
 	var by image.Point
@@ -90,7 +91,7 @@ func (h *hands) pointer(mask byte, at image.Point, relative bool) (events []disp
 		by = at.Sub(h.at)
 	}
 	h.at, h.placed = at, !relative
-	// A viewer that has not heard yet that it is to be relative sends a place, which is no motion that a hand makes.
+	// A viewer that has not yet switched to relative mode sends a position, which reads as an implausibly large motion.
 	if by != (image.Point{}) && by.In(image.Rect(-display.MaxMotion, -display.MaxMotion, display.MaxMotion, display.MaxMotion)) {
 		e := h.event()
 		e.DX, e.DY = int16(by.X), int16(by.Y)

@@ -9,7 +9,7 @@ import (
 	"github.com/pollux-ha/pollux/display"
 )
 
-// What viewers say (RFC 6143, 7.5), and QEMU's event with the place of a key.
+// Client message types (RFC 6143, 7.5), and QEMU's extended key event.
 const (
 	setPixelFormat = 0
 	setEncodings   = 2
@@ -20,10 +20,10 @@ const (
 	qemuMessage    = 255
 )
 
-// lengths are those of the messages behind their first byte, without their lists.
+// lengths has the length of each message after its type byte, without its variable part.
 var lengths = map[byte]int{setPixelFormat: 19, setEncodings: 3, updateRequest: 9, keyEvent: 7, pointerEvent: 5, cutText: 7, qemuMessage: 11}
 
-// receive follows what the viewer says, until that fails.
+// receive handles the viewer's messages until an error occurs.
 func (v *session) receive() error {
 	for {
 		kind, err := v.in.ReadByte()

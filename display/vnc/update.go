@@ -10,7 +10,7 @@ import (
 	"slices"
 )
 
-// Encodings of rectangles. The negative ones say what a viewer can do.
+// Rectangle encodings. The negative ones are pseudo-encodings, which announce a viewer's capabilities.
 const (
 	encodingRaw  = 0
 	encodingZRLE = 16
@@ -19,10 +19,10 @@ const (
 	sendsPlaces  = -258 // QEMU's extended key event
 
 	zrleTile  = 64
-	stainsMax = 32 // more become one
+	stainsMax = 32 // more are merged into one
 )
 
-// format is how a viewer wants its pixels (RFC 6143, 7.4).
+// format is a viewer's pixel format (RFC 6143, 7.4).
 type format struct {
 	bits, depth byte
 	big         bool
@@ -32,7 +32,7 @@ type format struct {
 
 var native = format{bits: 32, depth: 24, most: [3]uint16{255, 255, 255}, shift: [3]byte{16, 8, 0}}
 
-// append describes a format that is little-endian.
+// append appends the wire form of a little-endian format.
 func (f format) append(b []byte) []byte {
 	b = append(b, f.bits, f.depth, 0, 1)
 	for _, most := range f.most {
@@ -55,7 +55,8 @@ func parseFormat(b []byte) (format, error) {
 	return f, nil
 }
 
-// used are the bytes of a pixel that are sent, counted from its lowest. ZRLE leaves out one that has no colour.
+// used returns the range of a pixel's bytes that is sent, counted from the lowest. ZRLE omits a byte without colour
+// bits.
 func (f format) used(zrle bool) (from, to int) {
 	all := f.value([]byte{255, 255, 255})
 	low, high := all>>24 == 0, all&0xff == 0
@@ -93,21 +94,21 @@ func (f format) pixels(b []byte, p *image.RGBA, r image.Rectangle, zrle bool) []
 	return b
 }
 
-// updates knows what a viewer has not seen yet, and how it wants that.
+// updates tracks a viewer's dirty regions and its encoding preferences.
 type updates struct {
 	format  format
-	size    image.Rectangle // that the viewer takes for the screen's
-	asked   bool            // it waits for an update
+	size    image.Rectangle // the screen size that the viewer knows
+	asked   bool            // the viewer is waiting for an update
 	stains  []image.Rectangle
-	accepts []int32 // extensions of which it is still to hear that they are taken
+	accepts []int32 // extensions not yet confirmed to the viewer
 
 	zrle, resizes, relative bool
 
 	packed bytes.Buffer
-	zlib   *zlib.Writer // one stream for all of the connection
+	zlib   *zlib.Writer // one stream for the whole connection
 }
 
-// choose takes the list of what a viewer can do.
+// applyEncodings applies the viewer's list of encodings.
 func (u *updates) choose(list []byte) {
 	var can []int32
 	for ; len(list) > 0; list = list[4:] {
@@ -119,7 +120,7 @@ func (u *updates) choose(list []byte) {
 	u.accepts = slices.DeleteFunc([]int32{sendsMotions, sendsPlaces}, func(e int32) bool { return !slices.Contains(can, e) })
 }
 
-// stain notes that the viewer has to get rectangles anew.
+// markDirty marks rectangles to be sent again.
 func (u *updates) stain(all ...image.Rectangle) {
 	for _, r := range all {
 		if slices.ContainsFunc(u.stains, r.In) {
@@ -135,7 +136,7 @@ func (u *updates) stain(all ...image.Rectangle) {
 	}
 }
 
-// update is the message that a viewer is to get now; nil: none. One that can't change its size gets what fits.
+// update returns the next update message, or nil if none is due. A viewer that can't resize gets the part that fits.
 func (u *updates) update(p *image.RGBA) []byte {
 	if !u.asked {
 		return nil
@@ -149,12 +150,12 @@ func (u *updates) update(p *image.RGBA) []byte {
 		b, n = be.AppendUint32(b, uint32(encoding)), n+1
 	}
 	for _, e := range u.accepts {
-		head(u.size, e) // an x of 0 asks for motions
+		head(u.size, e) // x = 0 selects relative motion
 	}
 	u.accepts = nil
 	if u.resizes && u.size != p.Rect {
 		u.size, u.stains = p.Rect, []image.Rectangle{p.Rect}
-		head(u.size, resizes) // which has to be the last of an update
+		head(u.size, resizes) // must be last in an update
 	} else {
 		for _, r := range u.stains {
 			switch r = r.Intersect(u.size).Intersect(p.Rect); {
@@ -177,16 +178,16 @@ func (u *updates) update(p *image.RGBA) []byte {
 	return b
 }
 
-// pack appends a rectangle in ZRLE, of whose forms of a tile the plain one is enough: zlib finds the runs.
+// pack appends a rectangle in ZRLE. Raw tiles are enough, because zlib compresses the runs.
 func (u *updates) pack(b []byte, p *image.RGBA, r image.Rectangle) []byte {
 	if u.zlib == nil {
-		u.zlib, _ = zlib.NewWriterLevel(&u.packed, zlib.BestSpeed) // the level is a good one
+		u.zlib, _ = zlib.NewWriterLevel(&u.packed, zlib.BestSpeed) // the level is valid
 	}
 	var tile []byte
 	for y := r.Min.Y; y < r.Max.Y; y += zrleTile {
 		for x := r.Min.X; x < r.Max.X; x += zrleTile {
 			tile = u.format.pixels(append(tile[:0], 0), p, image.Rect(x, y, x+zrleTile, y+zrleTile).Intersect(r), true)
-			_, _ = u.zlib.Write(tile) // into memory
+			_, _ = u.zlib.Write(tile) // can't fail: it writes to memory
 		}
 	}
 	_ = u.zlib.Flush()

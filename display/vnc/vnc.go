@@ -1,7 +1,8 @@
-// Package vnc shows a guest's screen to VNC viewers (RFB, RFC 6143; the extensions are in the rfbproto document of the community).
+// Package vnc serves a guest's screen to VNC viewers (RFB, RFC 6143; the extensions are in the community's rfbproto
+// document).
 //
-// It runs where the viewer is and asks a display.Source, so a connection outlives the guest's host. It asks for no password: whoever can
-// connect may type.
+// It runs on the viewer's side and polls a display.Source, so a connection survives a failover. It has no
+// authentication: anyone who can connect can send input.
 package vnc
 
 import (
@@ -21,11 +22,11 @@ import (
 
 const (
 	viewersMax = 8
-	// takeWithin is how long a viewer may need for its greeting, and to take an update.
+	// ioTimeout is how long a viewer may take for the handshake, and to accept an update.
 	takeWithin = 30 * time.Second
-	lookWait   = 5 * time.Second        // of one question for a change
-	lookAgain  = 250 * time.Millisecond // after one that has failed
-	// dimAfter is how long the guest may be away before its last picture is dimmed.
+	lookWait   = 5 * time.Second        // of one long poll
+	lookAgain  = 250 * time.Millisecond // after a failed poll
+	// dimAfter is how long the guest may be unavailable before its last frame is dimmed.
 	dimAfter = 2 * time.Second
 )
 
@@ -33,10 +34,10 @@ const (
 type Server struct {
 	Source display.Source
 	Name   string       // the title of a viewer's window
-	Tell   func(string) // what people should know; it is called by several goroutines
+	Tell   func(string) // gets messages for the user; called concurrently
 }
 
-// Serve serves those who connect, until ctx ends. It closes l.
+// Serve accepts viewers until ctx is done. It closes l.
 func (s Server) Serve(ctx context.Context, l net.Listener) error {
 	var viewers sync.WaitGroup
 	defer viewers.Wait()
@@ -74,13 +75,13 @@ type session struct {
 	conn   net.Conn
 	in     *bufio.Reader
 	typist *display.Typist
-	hands  hands         // of the goroutine that reads
+	hands  hands         // owned by the reading goroutine
 	wake   chan struct{} // capacity 1: there may be something to send
 
 	mu       sync.Mutex // guards all below
 	picture  *image.RGBA
 	capsLock bool
-	ring     bool // the viewer's bell is to ring
+	ring     bool // a bell is pending
 	updates
 }
 
@@ -89,9 +90,9 @@ func (s Server) serve(ctx context.Context, conn net.Conn) error {
 	defer end(nil)
 	context.AfterFunc(open, func() { conn.Close() })
 	v := &session{Server: s, conn: conn, in: bufio.NewReader(conn), typist: display.NewTypist(s.Source), wake: make(chan struct{}, 1)}
-	v.picture = image.NewRGBA(image.Rect(0, 0, 640, 480)) // of a guest that does not run yet
+	v.picture = image.NewRGBA(image.Rect(0, 0, 640, 480)) // in case the guest is not running yet
 	first, cancel := context.WithTimeout(open, lookWait)
-	after, _ := v.look(first, "") // follow tries again, and tells
+	after, _ := v.look(first, "") // follow retries, and reports errors
 	cancel()
 	if err := v.greet(); err != nil {
 		return err
@@ -105,7 +106,7 @@ func (s Server) serve(ctx context.Context, conn net.Conn) error {
 	return context.Cause(open)
 }
 
-// greet agrees on version and security, and describes the screen (RFC 6143, 7.1 and 7.3).
+// handshake negotiates version and security, and describes the screen (RFC 6143, 7.1 and 7.3).
 func (v *session) greet() error {
 	const none = 1
 	_ = v.conn.SetDeadline(time.Now().Add(takeWithin))
@@ -130,7 +131,7 @@ func (v *session) greet() error {
 			next = []byte{0, 0, 0, 0}
 		}
 	}
-	if _, err := v.exchange(next, 1); err != nil { // whether others may stay: they always do
+	if _, err := v.exchange(next, 1); err != nil { // the shared flag is ignored: sessions are always shared
 		return err
 	}
 	v.size, v.format = v.picture.Rect, native
@@ -141,7 +142,7 @@ func (v *session) greet() error {
 	return err
 }
 
-// exchange says something, and reads n bytes.
+// exchange writes msg, and reads n bytes.
 func (v *session) exchange(say []byte, n int) ([]byte, error) {
 	if len(say) > 0 {
 		if _, err := v.conn.Write(say); err != nil {
@@ -153,7 +154,7 @@ func (v *session) exchange(say []byte, n int) ([]byte, error) {
 	return b, err
 }
 
-// change has what f does to the session sent to the viewer.
+// change calls f with mu held, and wakes the sender.
 func (v *session) change(f func()) {
 	v.mu.Lock()
 	f()
@@ -164,7 +165,7 @@ func (v *session) change(f func()) {
 	}
 }
 
-// look brings the picture up to date, and returns its name.
+// poll updates the picture, and returns its cursor.
 func (v *session) look(ctx context.Context, after string) (next string, err error) {
 	p, err := v.Source.Look(ctx, after, lookWait)
 	if err != nil {
@@ -180,7 +181,8 @@ func (v *session) look(ctx context.Context, after string) (next string, err erro
 	return next, err
 }
 
-// follow keeps the picture up to date. That of a guest which is away is dimmed: nobody is to take it for the present.
+// follow keeps the picture up to date. It dims it while the guest is unavailable, so that it is not mistaken for a live
+// one.
 func (v *session) follow(ctx context.Context, after string) {
 	var failed time.Time
 	for told := false; ctx.Err() == nil; {
@@ -214,13 +216,13 @@ func (v *session) dim() {
 	v.stain(v.picture.Rect)
 }
 
-// lost tells of input that may not have arrived.
+// lost reports input that may not have arrived.
 func (v *session) lost(err error) {
 	v.change(func() { v.ring = true })
 	v.Tell(fmt.Sprintf("what you typed last may not have arrived: %v", err))
 }
 
-// send writes what the viewer has asked for, as soon as there is some of it.
+// send writes the updates that the viewer has requested, as they become available.
 func (v *session) send(ctx context.Context) error {
 	const bell = 2
 	for {
