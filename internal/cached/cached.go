@@ -1,6 +1,7 @@
-// Package cached is for questions to the host that are answered at once on any good day, and never where a file system hangs: a stat,
-// a statfs. Whoever holds a lock, signs a proposal or answers another member can't wait for that. A Value gives them the last answer
-// instead, and at most one question is open: each takes a thread of the process until the file system answers.
+// Package cached wraps calls such as stat and statfs, which normally return at once but block forever on a hung file
+// system. A caller that holds a lock, signs a proposal or responds to another member can't wait for that, so a Value
+// returns the previous result instead. At most one call is in flight, because each blocks a thread until the file
+// system responds.
 package cached
 
 import (
@@ -8,31 +9,32 @@ import (
 	"time"
 )
 
-// moment is how long an answer is waited for. Only the first who asks waits in vain: the others see that one is overdue.
+// maxWait is how long Get waits for a result. Only the first caller waits in vain; later ones see that the call is
+// overdue.
 const moment = 10 * time.Millisecond
 
-// Value is what was found out last.
+// Value caches the last result of a call that may hang.
 type Value[T any] struct {
 	find func() T
 
 	mu    sync.Mutex
 	last  T
 	known bool
-	begun uint64        // how many times it was asked for
-	ended uint64        // the last of them that was answered
-	open  chan struct{} // closed when the question that is open is answered; nil: none is
-	late  bool          // somebody has waited for that answer in vain
+	begun uint64        // calls started
+	ended uint64        // the last call that completed
+	open  chan struct{} // closed when the running call completes; nil if there is none
+	late  bool          // a caller has timed out on the running call
 }
 
-// New makes a value that find finds out. find is never called twice at once.
+// New returns a Value that find computes. find is never called concurrently.
 func New[T any](find func() T) *Value[T] { return &Value[T]{find: find} }
 
-// Get finds out anew, and returns the last answer where that takes long. False: there was none yet.
+// Get returns a fresh result, or the previous one if that takes too long. It returns false if there is no result yet.
 func (v *Value[T]) Get() (T, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var limit *time.Timer
-	for need := v.begun + 1; v.ended < need && !v.late; { // an answer to a question that was asked before this call may be out of date
+	for need := v.begun + 1; v.ended < need && !v.late; { // a call that started before this Get may be stale
 		if v.open == nil {
 			v.ask()
 		}
@@ -57,7 +59,7 @@ func (v *Value[T]) Get() (T, bool) {
 	return v.last, v.known
 }
 
-// ask asks beside; mu is held.
+// start calls fetch in a new goroutine. The caller holds mu.
 func (v *Value[T]) ask() {
 	v.begun++
 	n, open := v.begun, make(chan struct{})

@@ -8,14 +8,15 @@ import (
 )
 
 const (
-	// acceptAgain is the pause after an error of accept: out of file descriptors, most likely, and some may come free.
+	// acceptRetryDelay is the pause after an accept error. The likely cause is a lack of file descriptors, which may
+	// pass.
 	acceptAgain = 50 * time.Millisecond
-	// troubleEvery bounds how often such errors are told: the log is to tell of them, not to fill the disk.
+	// errorReportInterval limits how often accept errors are reported, so that they don't fill the disk.
 	troubleEvery = 10 * time.Second
 )
 
-// Accepter takes connections in for as long as its listener is open. An error of accept is no reason to give up: who
-// can't be called is as good as gone.
+// Accepter accepts connections for as long as its listener is open. It retries after errors, because a member that
+// accepts no connections is effectively down.
 type Accepter struct {
 	From    net.Listener
 	Trouble func(error)
@@ -23,7 +24,7 @@ type Accepter struct {
 	told time.Time
 }
 
-// Next waits for the next connection. False: the listener is closed.
+// Next waits for the next connection. It returns false if the listener is closed.
 func (a *Accepter) Next() (net.Conn, bool) {
 	for {
 		conn, err := a.From.Accept()
@@ -41,9 +42,9 @@ func (a *Accepter) Next() (net.Conn, bool) {
 	}
 }
 
-// Limiter holds connections that have not shown yet who they are. It has room for few: where one comes
-// and there is none, the one that has waited longest has to go, of those from the busiest address. So
-// connections that say nothing keep nobody out for longer than a member needs to show its certificate.
+// Limiter holds a limited number of unauthenticated connections. When it is full, a new connection evicts the oldest
+// one of the address with the most. Idle connections therefore can't lock out a member, which needs only a short time
+// to present its certificate.
 type Limiter struct {
 	room int
 
@@ -58,11 +59,11 @@ type visitor struct {
 	from  string
 }
 
-// New makes a connection limiter for that many connections.
+// New returns a Limiter for capacity connections.
 func New(room int) *Limiter { return &Limiter{room: room, waiting: map[*visitor]struct{}{}} }
 
-// Enter takes a connection in until leave is called; if it has to go before, it is closed. False: the
-// connection limiter is closed, and so is conn now.
+// Enter holds a connection until leave is called, and closes it if it is evicted before. If the Limiter is closed,
+// Enter closes conn and returns false.
 func (l *Limiter) Enter(conn net.Conn) (leave func(), ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,15 +85,15 @@ func (l *Limiter) Enter(conn net.Conn) (leave func(), ok bool) {
 	}, true
 }
 
-// Waiting is how many connections are in it.
+// Waiting returns the number of connections held.
 func (l *Limiter) Waiting() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.waiting)
 }
 
-// Receive takes in the connections that come to a listener, until either is closed, and has each served, which must
-// not keep the next one waiting. Errors of accept are told now and then.
+// Receive accepts connections until the listener or the Limiter is closed, and calls serve for each. serve must not
+// block. Accept errors go to onError, at a limited rate.
 func (l *Limiter) Receive(from net.Listener, trouble func(error), serve func(conn net.Conn, leave func())) {
 	next := Accepter{From: from, Trouble: trouble}
 	for {
@@ -108,7 +109,7 @@ func (l *Limiter) Receive(from net.Listener, trouble func(error), serve func(con
 	}
 }
 
-// longest is the one that has to go; mu is held.
+// evictionCandidate returns the connection to evict. The caller holds mu.
 func (l *Limiter) longest() *visitor {
 	count := map[string]int{}
 	for v := range l.waiting {
@@ -123,7 +124,7 @@ func (l *Limiter) longest() *visitor {
 	return victim
 }
 
-// Close closes all that wait, and all that come.
+// Close closes all held connections, and all that enter later.
 func (l *Limiter) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

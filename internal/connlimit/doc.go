@@ -1,2 +1,3 @@
-// Package connlimit bounds the connections of those who have not shown yet who they are.
+// Package connlimit limits the number of unauthenticated connections, so that idle or hostile clients can't lock others
+// out.
 package connlimit

@@ -1,7 +1,7 @@
-// Package cpuyield is for work that nobody waits for and that keeps a processor busy, such as the copying of a guest's whole memory. On
-// a host with no processor to spare, those for whom somebody waits would have to wait for it: a thread that runs is mostly
-// interrupted by the next tick of the host's kernel, after up to 4 ms. So the work is done in short pieces, with rests between them
-// for as long as somebody needs the processors.
+// Package cpuyield throttles CPU-heavy background work, such as copying a guest's whole memory. On a host without a
+// spare CPU it would delay latency-sensitive threads, because a running thread is usually preempted only at the next
+// kernel tick, after up to 4 ms. The work is therefore done in short pieces, with sleeps between them while others need
+// the CPUs.
 package cpuyield
 
 import (
@@ -12,44 +12,46 @@ import (
 )
 
 const (
-	lookEvery = 250 * time.Microsecond // of work, or more, lie between two looks
-	restMost  = 5 * time.Millisecond   // at a time
-	// scarceFor is how long processors count as scarce after others have waited for a good part of the time. Whoever needs one then has it soon:
-	// the work rests after each piece, also where nobody has waited for that one, but no longer than scarceRest.
+	lookEvery = 250 * time.Microsecond // minimum work between two checks
+	restMost  = 5 * time.Millisecond   // of one sleep
+	// contentionPeriod is how long the CPUs count as contended after others have waited for a large part of the time.
+	// The work then sleeps after every piece, for up to maxContendedSleep, even if that piece delayed no other thread,
+	// so that a waking thread gets a CPU soon.
 	scarceFor  = 50 * time.Millisecond
-	scarceRest = 2 * lookEvery // what looks like a longer piece of work was mostly a wait for something else
+	scarceRest = 2 * lookEvery // a piece that seems longer was mostly a wait for something else
 )
 
-// Others are those who come first.
+// Others are the threads that take priority.
 type Others interface {
-	// Waited is for how long they have been ready to run while somebody else had the processors, in all. It never decreases.
+	// Waited returns the total time that they were runnable but not running. It never decreases.
 	Waited() time.Duration
 }
 
-// Worker is one goroutine's courtesy. It rests for half of the time at most: where all processors are busy for ever, its work gets done, too.
+// Worker throttles one goroutine. It sleeps for at most half of the time, so the work completes even if all CPUs are
+// always busy.
 type Worker struct {
-	others Others // nil: nobody is known
+	others Others // nil: never yield
 	now    func() time.Duration
 	sleep  func(time.Duration)
 
 	looked time.Duration
-	waited time.Duration // the others, until then
-	scarce time.Duration // processors are, until then
+	waited time.Duration // Others.Waited at lastCheck
+	scarce time.Duration
 }
 
-// New makes a Worker that gives way to others; nil: to nobody. Its clock is now.
+// New returns a Worker that yields to others, or never if that is nil. now is its clock.
 func New(others Others, now func() time.Duration) *Worker {
 	return &Worker{others: others, now: now, sleep: nap}
 }
 
-// nap sleeps for as long as it is told. The runtime's timers would make a millisecond of the shortest rest where the process has nothing
-// else to do.
+// nanosleep sleeps precisely. In an otherwise idle process, the runtime's timers would round the shortest sleep up to a
+// millisecond.
 func nap(d time.Duration) {
 	t := unix.NsecToTimespec(int64(d))
 	_ = unix.Nanosleep(&t, nil) // a signal ends it earlier
 }
 
-// GiveWay is called between two pieces of the work, while no mutex is held that others may need.
+// Yield is called between two pieces of work. The caller must hold no mutex that others may need.
 func (w *Worker) GiveWay() {
 	if w.others == nil {
 		return
@@ -66,22 +68,23 @@ func (w *Worker) GiveWay() {
 	if now < w.scarce {
 		rest = max(rest, min(worked, scarceRest))
 	}
-	if rest > worked/16 { // a thread waits for a moment whenever it wakes
+	if rest > worked/16 { // ignore the brief wait of every wakeup
 		w.sleep(min(rest, worked, restMost))
 	}
 	w.looked, w.waited = w.now(), w.others.Waited()
 }
 
-// Thread is the thread that does the work: while it waits for a processor, others have it. It is for those who don't know whom to give way to.
-// Where a thread is never made to leave its processor, it has not waited for it: it has slept, or the kernel has handled interrupts.
+// Thread implements Others for callers that don't know which threads to yield to. It measures the working thread
+// itself: while that waits for a CPU, others have it. Time off the CPU counts only if the thread was preempted;
+// otherwise it slept, or the kernel handled interrupts.
 type Thread struct {
-	switches int64         // how often it had to leave the processor, until the last look
-	off      time.Duration // for how long it had not been on one until then, since it began
+	switches int64         // involuntary context switches at the last call
+	off      time.Duration // total time off the CPU at the last call
 	waited   time.Duration
 }
 
-// Waited is described at Others. What happened before the first call does not count, nor what did since the last one where the goroutine has
-// another thread now.
+// Waited implements Others. It ignores the time before the first call, and the time since the last call if the
+// goroutine has moved to another thread.
 func (t *Thread) Waited() time.Duration {
 	var now, used unix.Timespec
 	var usage unix.Rusage
@@ -97,7 +100,7 @@ func (t *Thread) Waited() time.Duration {
 	return t.waited
 }
 
-// Begin returns the GiveWay of a Worker for the calling goroutine, which keeps its thread until end.
+// Begin returns the Yield of a Worker for the calling goroutine, which is locked to its thread until end is called.
 func Begin() (giveWay, end func()) {
 	runtime.LockOSThread()
 	began := time.Now()

@@ -1,5 +1,5 @@
-// Package errdefs has the errors by which an operator's order fails, wherever in the control plane that is decided. The API gives each a
-// status and a code of its own. Errors of a proposal to the cluster are the package consensus's.
+// Package errdefs defines the errors with which operations fail anywhere in the control plane. The API maps them to
+// status and error codes. Errors of Raft proposals are in package consensus.
 package errdefs
 
 import (
@@ -8,19 +8,20 @@ import (
 )
 
 var (
-	// ErrRefused says that the order makes no sense as things are, and that nothing was done. What wraps it says why.
+	// ErrRefused means that the current state does not allow the operation, and that nothing was done. The wrapping
+	// error gives the reason.
 	ErrRefused = errors.New("refused")
-	// ErrUnreachable says that the member, or the guest's agent, that the order is for can't be reached.
+	// ErrUnreachable means that the member or guest agent that the operation needs can't be reached.
 	ErrUnreachable = errors.New("not reachable")
 	ErrNoGuest     = errors.New("there is no such guest")
 	ErrExists      = errors.New("the guest already exists")
 	ErrUnprotected = errors.New("the guest is not protected")
 	ErrTimeout     = errors.New("timed out")
-	// ErrOutdated says that the request is based on a revision that is no longer current.
+	// ErrOutdated means that the request is based on a revision that is no longer current.
 	ErrOutdated = errors.New("the settings were changed meanwhile: read them again, and repeat the change")
 	// ErrNoGuests refuses what only a host can do.
 	ErrNoGuests = errors.New("a witness runs no guests")
-	// ErrEnding says that the daemon is ending, and begins nothing any more.
+	// ErrStopping means that the daemon is shutting down, and starts no new work.
 	ErrEnding = errors.New("the daemon is stopping")
 )
 
@@ -29,12 +30,12 @@ func Errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrRefused, fmt.Errorf(format, args...))
 }
 
-// NoMember is the error for a member that the cluster does not have.
+// NoMember returns the error for an unknown member.
 func NoMember(name string) error {
 	return &UnknownName{Member: name, Err: fmt.Errorf("%w: %q is not a member of the cluster", ErrRefused, name)}
 }
 
-// NoGuest is the error for a guest that the cluster does not have. It wraps ErrNoGuest.
+// NoGuest returns the error for an unknown guest. It wraps ErrNoGuest.
 func NoGuest(name string) error {
 	return &UnknownName{Guest: name, Err: fmt.Errorf("%w: %q", ErrNoGuest, name)}
 }
@@ -48,10 +49,10 @@ type UnknownName struct {
 func (e *UnknownName) Error() string { return e.Err.Error() }
 func (e *UnknownName) Unwrap() error { return e.Err }
 
-// Behind is the error of a host that does not know yet what an order of another member rests on.
+// Behind returns the error of a host that has not yet applied the state on which another member's request depends.
 func Behind(err error) error {
 	return fmt.Errorf("%w: this host has not caught up: %w", ErrUnreachable, err)
 }
 
-// NoOrder is the error for a kind of order that this version does not know.
+// UnknownOperation returns the error for a kind of operation that this version does not know.
 func NoOrder(kind string) error { return fmt.Errorf("%w: unknown operation %q", ErrRefused, kind) }

@@ -5,7 +5,8 @@ import (
 	"os"
 )
 
-// Bound has the file that the queue writes to keep its newest part only, up to limit bytes. Anything but a regular file stays as it is.
+// Bound limits the file that the queue writes to its newest limit bytes. It has no effect on anything but a regular
+// file.
 func (q *Queue) Bound(limit int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -32,14 +33,15 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// trim keeps the newer half. Before level 2: a daemon may have opened the file for writing only. Then the last lines are all that is known.
+// trim keeps the newer half. Before level 2, a daemon may have opened the file write-only; only the last write can be
+// kept then.
 func (b *bounded) trim(size int64, last []byte) error {
 	rest := make([]byte, b.limit/2)
 	if _, err := b.f.ReadAt(rest, size-int64(len(rest))); err != nil {
 		rest = last[max(0, len(last)-len(rest)-1):]
 	}
 	if int64(len(rest)) >= b.limit/2 {
-		_, rest, _ = bytes.Cut(rest, []byte("\n")) // the first line is not whole
+		_, rest, _ = bytes.Cut(rest, []byte("\n")) // drop the partial first line
 	}
 	if err := b.f.Truncate(0); err != nil {
 		return err

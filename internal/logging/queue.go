@@ -1,10 +1,10 @@
-// Package logging is the way from a process to whoever keeps its log. That one may stop reading: journald hangs on its disk, a
-// terminal was halted, a pipe has a reader that died. Nobody who logs waits for it. Locks are held and elections are due while lines
-// are written, in libraries as well.
+// Package logging writes a process's log without ever blocking on its reader, which may stop: journald can hang on its
+// disk, a terminal can be paused, a pipe's reader can die. Code logs while it holds locks and while elections are due,
+// in libraries too.
 //
-// Lines go through a bounded queue. A line that finds no room is dropped and counted, and the log says how many are missing as soon as
-// it is read again. While somebody reads, a line has been written when the call that logs it returns: what a process says right
-// before it crashes is there.
+// Lines go through a bounded queue. If it is full they are dropped and counted, and the count is logged once the reader
+// resumes. While the reader keeps up, a line has been written when its log call returns, so the last lines before a
+// crash are not lost.
 package logging
 
 import (
@@ -20,22 +20,23 @@ import (
 )
 
 const (
-	// queueBytes is how much waits at most: some thousand lines.
+	// queueBytes is the queue's capacity: a few thousand lines.
 	queueBytes = 1 << 20
-	// patience is how long a line waits to be written. Only the first one does that: as long as the reader does not go on, no other line
-	// waits at all.
+	// writeWait is how long Write waits for its line to be written. After one timeout, no line waits until the reader
+	// has caught up.
 	patience = 5 * time.Millisecond
-	// farewell is how long the end of a process waits for its last lines.
+	// syncTimeout is how long an exiting process waits for its last lines.
 	farewell = time.Second
-	// unreadAfter is how long a write may take before people are told, and lossStays how long they are told of lost lines.
+	// stallThreshold is how long a write may take before Problem reports it, and lossReportPeriod how long Problem
+	// reports lost lines.
 	unreadAfter = 2 * time.Second
 	lossStays   = time.Minute
 )
 
-// errUnread says that lines still wait.
+// errUnread means that lines are still queued.
 var errUnread = errors.New("the log is not being read")
 
-// Queue takes lines without making anybody wait for long. It is a zapcore.WriteSyncer.
+// Queue is a zapcore.WriteSyncer that never blocks for long.
 type Queue struct {
 	wake chan struct{} // capacity 1
 
@@ -43,25 +44,25 @@ type Queue struct {
 	to      io.Writer
 	waiting []byte        // lines that are not being written yet
 	written chan struct{} // closed once they have been
-	late    bool          // a line has waited in vain, and the queue has not been empty since
-	since   time.Time     // of the write that is under way; zero: there is none
-	failed  error         // the last write; nil: it has not
+	late    bool          // a wait has timed out, and the queue has not been empty since
+	since   time.Time     // start of the running write; zero if there is none
+	failed  error         // error of the last write
 
 	lost   uint64    // lines, since the start
-	lastly time.Time // when the last one was
-	// Lines that are missing before and after those that wait, and not said to be.
+	lastly time.Time // when the last one was lost
+	// Lines lost before and after the queued ones, and not yet reported.
 	before, after uint64
-	cause         error // why the last ones are; nil: there was no room
+	cause         error // why the last ones were lost; nil: the queue was full
 }
 
-// NewQueue begins to write to an io.Writer, whose Write may take as long as it likes.
+// NewQueue returns a Queue that writes to a writer, which may block indefinitely.
 func NewQueue(to io.Writer) *Queue {
 	q := &Queue{to: to, wake: make(chan struct{}, 1), written: make(chan struct{})}
 	go q.run()
 	return q
 }
 
-// Write takes lines. It never fails: what can't be written is counted.
+// Write queues lines. It never fails: lines that can't be written are counted.
 func (q *Queue) Write(p []byte) (int, error) {
 	q.mu.Lock()
 	if len(q.waiting)+len(p) > queueBytes {
@@ -88,7 +89,7 @@ func (q *Queue) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Sync waits until all that was logged has been written, but not for long.
+// Sync waits up to syncTimeout until all queued lines have been written.
 func (q *Queue) Sync() error {
 	q.mu.Lock()
 	written, idle := q.written, len(q.waiting) == 0 && q.since.IsZero()
@@ -117,12 +118,12 @@ func (q *Queue) run() {
 	}
 }
 
-// next writes what waits; false: nothing does.
+// next writes the queued lines. It returns false if there are none.
 func (q *Queue) next() bool {
 	q.mu.Lock()
 	lines, written, missing := q.waiting, q.written, q.before
 	q.waiting, q.written = nil, make(chan struct{})
-	if len(lines) == 0 && (missing == 0 || q.failed != nil) { // what is missing is said with the next line, where it can't be now
+	if len(lines) == 0 && (missing == 0 || q.failed != nil) { // after a failed write, the gap is reported with the next line
 		q.late = false
 		q.mu.Unlock()
 		close(written)
@@ -154,7 +155,7 @@ func (q *Queue) next() bool {
 	return true
 }
 
-// lose counts lines that will not be written; mu is held.
+// lose counts lines that will not be written. The caller holds mu.
 func (q *Queue) lose(p []byte, why error) uint64 {
 	lines := uint64(max(bytes.Count(p, []byte{'\n'}), 1))
 	q.lost += lines
@@ -162,7 +163,7 @@ func (q *Queue) lose(p []byte, why error) uint64 {
 	return lines
 }
 
-// gap is the line that stands for those that are missing.
+// gapLine returns the log line that reports lost lines.
 func gap(lines uint64, why error) []byte {
 	reason := "nobody read the log"
 	if why != nil {
@@ -173,14 +174,14 @@ func gap(lines uint64, why error) []byte {
 		time.Now().Format(time.RFC3339Nano), lines, textfmt.JSON(string(text)))
 }
 
-// Lost is how many lines were dropped.
+// Lost returns the number of dropped lines.
 func (q *Queue) Lost() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.lost
 }
 
-// Trouble says, for people, that the log is not kept at the moment; "": it is.
+// Problem describes why the log is currently incomplete, or returns "".
 func (q *Queue) Trouble() string {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -8,22 +8,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Stderr is the way to this process's standard error, the same for all logs of the process.
+// Stderr returns the queue for standard error, which all logs of the process share.
 var Stderr = sync.OnceValue(func() *Queue { return NewQueue(unblock(unix.Stderr)) })
 
-// pipeBytes is how much of a crash's text a pipe takes while its reader is slow: what a user may ask the kernel for.
+// pipeBytes is the pipe size to request, so that a crash report fits while the reader is slow. It is the most that an
+// unprivileged user may request.
 const pipeBytes = 1 << 20
 
-// unblock returns a descriptor of its own for what fd writes to, and sees to it that nobody who writes to fd waits either, as far as
-// that is nobody else's business: the text of a crash goes there, past every queue, and the process would hang with it and not end.
+// unblock returns a separate descriptor for fd's file, and makes fd itself non-blocking where that affects no other
+// process. A crash report is written directly to fd, bypassing the queue, and would otherwise hang the process instead
+// of ending it.
 //
-// A file of its own also means that a reader who has gone is an error like others: on descriptor 2 it ends a Go program.
+// With a separate descriptor, a broken pipe is also an ordinary error. On descriptor 2 it would kill a Go program.
 func unblock(fd int) *os.File {
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) == nil {
 		switch st.Mode & unix.S_IFMT {
 		case unix.S_IFIFO, unix.S_IFCHR:
-			// Whoever else has the pipe or the terminal open must not find it changed: it is opened anew.
+			// Reopen it, so that other processes that share the pipe or terminal are unaffected.
 			own, err := unix.Open("/proc/self/fd/"+strconv.Itoa(fd), unix.O_WRONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 			if err == nil {
 				_, _ = unix.FcntlInt(uintptr(own), unix.F_SETPIPE_SZ, pipeBytes)
@@ -31,7 +33,7 @@ func unblock(fd int) *os.File {
 				return os.NewFile(uintptr(own), "standard error")
 			}
 		case unix.S_IFSOCK:
-			if os.Getenv("JOURNAL_STREAM") != "" { // systemd has made it for this service alone
+			if os.Getenv("JOURNAL_STREAM") != "" { // systemd created it for this service alone
 				_ = unix.SetNonblock(fd, true)
 			}
 		}

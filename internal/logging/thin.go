@@ -10,18 +10,20 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// What can't be done is tried again, for days where a link is down, and each attempt has something to say. A log that keeps all of it fills a disk, or /run,
-// which is memory, and hides what has changed. So a line that comes again and again is written seldom; one that says something else is written at once.
+// Failed operations are retried, for days if a link is down, and each attempt logs a line. Keeping them all would fill
+// a disk, or /run, which is memory, and would hide what has changed. Repeated lines are therefore written rarely, and
+// different ones at once.
 
 const (
-	thinFree     = 20               // lines of a series that are all written
+	thinFree     = 20               // lines of a series that are always written
 	thinPauseMin = time.Minute      // then the pauses between them double
 	thinPauseMax = time.Hour        // up to this
-	thinCalm     = 10 * time.Minute // a series that was quiet for so long is over
-	thinSeries   = 1000             // that are known at a time; all others are one
+	thinCalm     = 10 * time.Minute // a series ends after this long without a line
+	thinSeries   = 1000             // series tracked at a time; all further ones share one
 )
 
-// Thin returns a log that writes only some of the lines that say the same: the same but for numbers. A log of level debug stays whole.
+// Thin returns a logger that rate-limits lines that are identical except for numbers. A logger at debug level is
+// returned unchanged.
 func Thin(log *zap.Logger) *zap.Logger {
 	if log.Core().Enabled(zapcore.DebugLevel) {
 		return log
@@ -33,7 +35,7 @@ func Thin(log *zap.Logger) *zap.Logger {
 type thin struct {
 	zapcore.Core
 	all  *repetitions
-	with string // what the fields say that every line has
+	with string // text of the fields added by With
 }
 
 func (t *thin) With(fields []zapcore.Field) zapcore.Core {
@@ -58,7 +60,7 @@ func (t *thin) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	return t.Core.Write(e, fields)
 }
 
-// textOf is what the words among the fields say. Numbers differ from attempt to attempt.
+// textOf returns the text of the string, error and Stringer fields. It ignores numbers, which differ between attempts.
 func textOf(fields []zapcore.Field) string {
 	var b strings.Builder
 	for _, f := range fields {
@@ -72,7 +74,8 @@ func textOf(fields []zapcore.Field) string {
 	return b.String()
 }
 
-// numberless is a sentence without its numbers: ports, times. A single word, as the name of a guest, stays whole.
+// stripNumbers removes numbers, such as ports and times, from a sentence. A single word, such as a guest's name, is
+// unchanged.
 func numberless(text string) string {
 	if !strings.Contains(text, " ") {
 		return text
@@ -92,13 +95,13 @@ type repetitions struct {
 
 type series struct {
 	lines   int
-	left    int // out, since the last one that was written
+	left    int // since the last written line
 	last    time.Time
 	written time.Time
 	pause   time.Duration
 }
 
-// take says whether a line is written, and how many like it were not before.
+// take reports whether to write a line, and how many like it were suppressed before.
 func (r *repetitions) take(key string, now time.Time) (left int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

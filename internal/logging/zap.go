@@ -11,7 +11,7 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// New makes a log of JSON lines.
+// New returns a logger that writes JSON lines.
 func New(level string, to zapcore.WriteSyncer) (*zap.Logger, error) {
 	l, err := zapcore.ParseLevel(level)
 	if err != nil {
@@ -22,14 +22,15 @@ func New(level string, to zapcore.WriteSyncer) (*zap.Logger, error) {
 	return zap.New(zapcore.NewCore(visible{zapcore.NewJSONEncoder(c)}, to, l), zap.AddCaller(), zap.ErrorOutput(to)), nil
 }
 
-// NewForTerminal makes a log of all that is said, for somebody who looks at it on standard error.
+// NewForTerminal returns a debug-level logger that writes readable lines to standard error.
 func NewForTerminal() *zap.Logger {
 	to := zapcore.Lock(os.Stderr)
 	e := sentences{visible{zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())}}
 	return zap.New(zapcore.NewCore(e, to, zapcore.DebugLevel), zap.Development(), zap.AddCaller(), zap.AddStacktrace(zapcore.WarnLevel), zap.ErrorOutput(to))
 }
 
-// visible writes fields that do nothing to a terminal. What other machines and guests say ends up in them.
+// escapingEncoder escapes characters that could control a terminal. Fields may hold text from other machines and
+// guests.
 type visible struct{ zapcore.Encoder }
 
 func (v visible) Clone() zapcore.Encoder { return visible{v.Encoder.Clone()} }
@@ -45,7 +46,7 @@ func (v visible) EncodeEntry(e zapcore.Entry, fields []zapcore.Field) (*buffer.B
 	return b, nil
 }
 
-// sentences keeps a message on its line where it is written as it is.
+// oneLineEncoder escapes the message, which the console encoder would write verbatim, so that it stays on one line.
 type sentences struct{ zapcore.Encoder }
 
 func (s sentences) Clone() zapcore.Encoder { return sentences{s.Encoder.Clone()} }

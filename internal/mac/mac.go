@@ -1,4 +1,4 @@
-// Package mac draws the addresses of new network cards.
+// Package mac generates MAC addresses for new NICs.
 package mac
 
 import (
@@ -6,7 +6,8 @@ import (
 	"net"
 )
 
-// New is a locally administered unicast address. 40 random bits keep guests of one network apart without a register of addresses.
+// New returns a random, locally administered unicast address. Its 40 random bits make collisions unlikely without a
+// registry.
 func New() net.HardwareAddr {
 	address := net.HardwareAddr{0x02, 0, 0, 0, 0, 0}
 	rand.Read(address[1:])

@@ -1,10 +1,10 @@
-// Package names has the rules for what people, programs and machine descriptions call things, one for each kind of thing. Every way in
-// asks it: the command line, the API, the configuration, an import, a join, a call between members.
+// Package names validates the names of guests, members, users and other objects, with one rule for each kind. Every
+// entry point uses it: the command line, the API, the configuration, imports, joins and calls between members.
 //
-// What applies an entry of Raft's log does not ask it: all versions must come to the same state. A guest that got its names under older
-// rules is shown, run and deleted as ever.
+// Code that applies Raft entries must not use it, because all versions must reach the same state. A guest that was
+// named under older rules can still be shown, run and deleted.
 //
-// An error says which character is in the way and at which place, and gives a name that would do.
+// Errors name the offending character and its position, and suggest a valid name.
 package names
 
 import (
@@ -20,15 +20,16 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// rule says what a kind of name consists of.
+// rule defines the valid names of one kind.
 type rule struct {
 	what string // "a guest's name"
-	form string // what to give instead
-	most int    // bytes
-	// inside says which characters a name may have. Of these, its ends have only letters and digits where ends is set.
+	form string // describes a valid name
+	most int
+	// allowed reports whether a name may contain a character. If alnumEnds is set, the first and last must be a letter
+	// or digit.
 	inside func(rune) bool
 	ends   bool
-	// words are names that mean something else.
+	// reserved lists names that mean something else.
 	words   []string
 	example string
 }
@@ -63,8 +64,8 @@ var (
 		what: "a user's name", form: "give lower-case letters, digits, dots, hyphens and underscores, a letter or digit first and last", most: 63,
 		inside: func(r rune) bool { return lower(r) || strings.ContainsRune("._-", r) }, ends: true, example: "jane.doe",
 	}
-	// What Linux takes as an interface's name, and of that what can be seen. The kernel looks at bytes by Latin-1, where a0 is a space:
-	// it refuses "à" and takes "é". It makes a number of %d.
+	// The visible subset of what Linux accepts as an interface name. The kernel classifies bytes as Latin-1, where a0
+	// is a space, so it refuses "à" and accepts "é". It also replaces %d with a number.
 	device = rule{
 		what: "the name of a network interface", form: "give what `ip link` shows, without spaces", most: 15,
 		inside: func(r rune) bool {
@@ -84,47 +85,47 @@ var (
 		inside: func(r rune) bool { return r > ' ' && r <= '~' }, example: "disk-1",
 	}
 	file = rule{
-		what: "a file's path", form: "rename the file", most: 4096 - 1, // PATH_MAX has the final zero byte
+		what: "a file's path", form: "rename the file", most: 4096 - 1, // PATH_MAX includes the final zero byte
 		inside: shown,
 	}
 )
 
 func lower(r rune) bool { return r >= 'a' && r <= 'z' || r >= '0' && r <= '9' }
 
-// shown reports that a character can be seen.
+// isVisible reports whether a character can be visible.
 func shown(r rune) bool { return leans(r) || textfmt.Text(string(r)) == string(r) }
 
-// leans reports that it depends on its neighbours whether a character can be seen: of a mark or a joiner.
+// isCombining reports whether a character's visibility depends on its neighbours, as for a mark or a joiner.
 func leans(r rune) bool { return unicode.IsMark(r) || unicode.Is(unicode.Join_Control, r) }
 
-// Guest says what is wrong with the name of a new guest. It becomes a part of paths.
+// Guest checks the name of a new guest, which becomes part of paths.
 func Guest(name string) error { return guest.check(name) }
 
-// Machine says what is wrong with the name of a member of the cluster: a DNS label in lower case.
+// Machine checks the name of a cluster member: a DNS label in lower case.
 func Machine(name string) error { return machine.check(name) }
 
-// Site says why a name can't be that of another site.
+// Site checks the name of another site.
 func Site(name string) error { return site.check(name) }
 
 // Storage checks the name of a storage directory.
 func Storage(name string) error { return storage.check(name) }
 
-// Label says why a text can't be a label of a host, or the name of its room.
+// Label checks a host's label, or the name of its server room.
 func Label(name string) error { return label.check(name) }
 
-// Probe says why a command that drills run can't have that name.
+// Probe checks the name of a command that drills run.
 func Probe(name string) error { return probe.check(name) }
 
-// User says what is wrong with the name of a user of the API.
+// User checks the name of an API user.
 func User(name string) error { return user.check(name) }
 
-// Snapshot says what is wrong with the name of a snapshot.
+// Snapshot checks the name of a snapshot.
 func Snapshot(name string) error { return snapshot.check(name) }
 
-// Tag says what is wrong with a tag of a guest. It has no capitals, so that no two tags differ by those alone.
+// Tag checks a guest's tag. Capitals are not allowed, so that no two tags differ only in case.
 func Tag(name string) error { return tag.check(name) }
 
-// Interface says what is wrong with the name of a bridge or another network interface of a host.
+// Interface checks the name of a host's bridge or other network interface.
 func Interface(name string) error {
 	if strings.HasPrefix(name, "-") {
 		return device.refuse(name, "it begins with a hyphen, and commands would take it for an option")
@@ -132,8 +133,8 @@ func Interface(name string) error {
 	return device.check(name)
 }
 
-// Network says what is wrong with what a guest calls the bridge that it needs. It is the bridge's own name, or one that the configuration of
-// each host maps to a bridge.
+// Network checks the name by which a guest refers to a bridge: the bridge's own name, or one that each host's
+// configuration maps to a bridge.
 func Network(name string) error {
 	if name != strings.TrimSpace(name) {
 		return network.refuse(name, "it begins or ends with a space")
@@ -141,7 +142,7 @@ func Network(name string) error {
 	return network.check(name)
 }
 
-// Serial says what is wrong with a disk's serial number; none is one, too.
+// Serial checks a disk's serial number, which may be empty.
 func Serial(text string) error {
 	if text == "" {
 		return nil
@@ -149,10 +150,10 @@ func Serial(text string) error {
 	return serial.check(text)
 }
 
-// File says what is wrong with the path of a kernel, an image or another file. It does not look whether there is one.
+// File checks the path of a kernel, an image or another file. It does not check that the file exists.
 func File(path string) error { return file.check(path) }
 
-// MAC reads the address of a guest's network card in any usual form, and returns it in the one that Linux shows.
+// MAC parses a guest's MAC address in any common notation, and returns it in Linux's.
 func MAC(address string) (string, error) {
 	mac, err := net.ParseMAC(address)
 	const form = "give six bytes like 52:54:00:12:34:56"
@@ -192,7 +193,7 @@ func (r *rule) check(name string) error {
 	if slices.Contains(r.words, name) {
 		return r.refuse(name, "it has a meaning of its own")
 	}
-	// A mark or a joiner has nothing to lean on.
+	// A mark or joiner without a valid base character.
 	if textfmt.Text(name) != name {
 		return r.refuse(name, "it has characters that can't be seen")
 	}
@@ -203,7 +204,7 @@ func (r *rule) refuse(name, why string) error {
 	return fmt.Errorf("%s can't be %s: %s%s", quote(name), r.what, why, r.like(name))
 }
 
-// like says what to give instead, with a name that is near to the one that was given.
+// suggestion describes a valid name, with an example close to the given one.
 func (r *rule) like(name string) string {
 	if r.example == "" {
 		return "; " + r.form
@@ -231,7 +232,7 @@ func (r *rule) like(name string) string {
 	return fmt.Sprintf("; %s, like \"%s\"", r.form, near)
 }
 
-// character names a character to somebody who looks for it.
+// describeRune names a character for an error message.
 func character(r rune) string {
 	switch r {
 	case ' ':
@@ -244,7 +245,7 @@ func character(r rune) string {
 	return strconv.QuoteRune(r)
 }
 
-// quoteMax is how much of a name an error repeats, in bytes.
+// maxQuoted limits how much of a name an error repeats, in bytes.
 const quoteMax = 100
 
 func quote(name string) string { return `"` + textfmt.Short(name, quoteMax) + `"` }

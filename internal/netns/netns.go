@@ -1,5 +1,4 @@
-// Package netns has network namespaces without a name: each is held by a thread of this process, and
-// vanishes with it.
+// Package netns provides anonymous network namespaces. Each is held by a thread of this process, and vanishes with it.
 package netns
 
 import (
@@ -17,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace is a network namespace, held by a thread that never leaves it. Everything that has to
-// happen inside is done by that thread: sockets that it opens and processes that it starts belong there.
+// Namespace is a network namespace, held by a thread that never leaves it. That thread does all work inside it, so the
+// sockets that it opens and the processes that it starts belong to the namespace.
 type Namespace struct {
 	Name string
 	// FD refers to the namespace, for moving interfaces into it.
@@ -27,7 +26,7 @@ type Namespace struct {
 	over chan struct{}
 }
 
-// New makes a network namespace with its loopback up and without IPv6.
+// New creates a network namespace with its loopback up and without IPv6.
 func New(name string) (*Namespace, error) {
 	n := &Namespace{Name: name, work: make(chan func()), over: make(chan struct{})}
 	ready := make(chan error)
@@ -39,8 +38,7 @@ func New(name string) (*Namespace, error) {
 }
 
 func (n *Namespace) live(ready chan<- error) {
-	// Never unlocked: the runtime ends the thread with the goroutine, so that no other goroutine
-	// ever finds itself in this namespace.
+	// Never unlocked: the runtime ends the thread with the goroutine, so no other goroutine can run in this namespace.
 	runtime.LockOSThread()
 	err := func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
@@ -75,13 +73,12 @@ func Prepare() error {
 			return fmt.Errorf("disable IPv6: %w", err)
 		}
 	}
-	// Where bridges pass their frames to the packet filter, a host's rules could drop them. Most kernels
-	// have no such switch.
+	// If bridges pass frames to netfilter, a host's rules could drop them. Most kernels lack these settings.
 	for _, f := range []string{"bridge-nf-call-iptables", "bridge-nf-call-ip6tables", "bridge-nf-call-arptables"} {
 		_ = os.WriteFile("/proc/sys/net/bridge/"+f, []byte("0"), 0)
 	}
-	// Clients of a guest mostly have CUBIC, as Linux and Windows come with it, whatever this machine prefers: BBR would send
-	// at the pace at which the guest's acknowledgements have come so far. Reno is as good where CUBIC is not for everybody.
+	// Use CUBIC, the default of Linux and Windows clients, whatever this machine prefers: BBR would pace itself by the
+	// guest's past acknowledgements. Reno will do where CUBIC is restricted.
 	for _, name := range []string{"cubic", "reno"} {
 		if os.WriteFile("/proc/sys/net/ipv4/tcp_congestion_control", []byte(name), 0) == nil {
 			break
@@ -108,7 +105,7 @@ func (n *Namespace) Do(f func() error) error {
 	}
 }
 
-// Start starts a process inside. It is killed when the namespace's holder ends.
+// Start starts a process in the namespace. It is killed when the namespace's thread ends.
 func (n *Namespace) Start(cmd *exec.Cmd) error {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -131,8 +128,7 @@ func (n *Namespace) Run(ctx context.Context, stdin string, name string, args ...
 	return out.String(), nil
 }
 
-// Dial opens a connection from inside. Keep-alive is off: a connection's end is to be the doing
-// of its peer alone.
+// Dial opens a connection from the namespace. Keep-alive is off, so that only the peer can end it.
 func (n *Namespace) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d := net.Dialer{KeepAlive: -1}
 	var c net.Conn
@@ -143,8 +139,8 @@ func (n *Namespace) Dial(ctx context.Context, network, address string) (net.Conn
 	return c, err
 }
 
-// AddBridge makes a bridge, in the calling thread's namespace, that forwards at once (the kernel's
-// default is no spanning tree) and keeps quiet itself.
+// AddBridge creates a bridge in the calling thread's namespace. It forwards at once (spanning tree is off by default)
+// and sends nothing itself.
 func AddBridge(name string) error {
 	off := false
 	b := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: name}, MulticastSnooping: &off}
@@ -157,5 +153,5 @@ func AddBridge(name string) error {
 	return nil
 }
 
-// Close lets go of the namespace. It vanishes once its processes and interfaces have.
+// Close releases the namespace. It vanishes once its processes and interfaces are gone.
 func (n *Namespace) Close() { close(n.over) }

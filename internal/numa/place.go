@@ -21,8 +21,8 @@ type Claim struct {
 	VCPUs int
 }
 
-// Place returns the least loaded node that has room for a guest's memory and vCPUs, or Interleaved. It never overcommits a
-// node's CPUs, because a pinned guest could not use idle ones elsewhere.
+// Place returns the least loaded node with capacity for a guest's memory and vCPUs, or Interleaved. It never
+// overcommits a node's CPUs, because a pinned guest could not use idle ones elsewhere.
 func (t Topology) Place(bytes uint64, vcpus int, others []Claim) Claim {
 	best, least := Claim{Interleaved, bytes, vcpus}, 2.0
 	nodes := t.usable()

@@ -63,7 +63,7 @@ func Exempt() error {
 	return callError("set_mempolicy", errno)
 }
 
-// Probe returns why policies can't be set, as in some containers.
+// Probe returns an error if policies can't be set, as in some containers.
 func Probe() (err error) {
 	onSpareThread(func() { err = policy{mode: modeLocal}.set() })
 	return err

@@ -1,5 +1,5 @@
-// Package ovmf tells whether a build of OVMF can enforce Secure Boot without system management mode. Builds differ in that, and their
-// file names don't tell.
+// Package ovmf checks whether an OVMF build can enforce Secure Boot without system management mode. Builds differ in
+// that, and their file names don't show it.
 package ovmf
 
 import (
@@ -11,20 +11,22 @@ import (
 	"github.com/ulikunitz/xz/lzma"
 )
 
-// ErrNoSecureBoot says that a firmware would boot anything, whatever its variables say, or would not run here at all.
+// ErrNoSecureBoot means that a firmware would boot anything regardless of its variables, or would not run here at all.
 var ErrNoSecureBoot = errors.New("this firmware can't do Secure Boot here")
 
-// OVMF's drivers lie in one compressed section, each under a GUID of its own. These are the GUIDs as they are stored.
+// OVMF's drivers are in one compressed section, each under its own GUID. These are the GUIDs in their stored byte
+// order.
 const (
 	CompressedSection = "\x98\x58\x4e\xee\x14\x39\x59\x42\x9d\x6e\xdc\x7b\xd7\x94\x03\xcf"
 	SecureBootDriver  = "\x4f\xa4\xe6\xf0\x95\x71\xc3\x41\xac\x64\x54\xf2\x02\xcd\x0a\x21" // SecureBootConfigDxe
 	SMMDriver         = "\xda\xa6\xa2\x2f\xd5\x11\xc3\x4d\x99\x9a\x74\x96\x48\xb0\x3c\x56" // PiSmmIpl
 )
 
-// maxDrivers bounds that section, and the dictionary of its compression, in bytes. OVMF has about 16 MiB.
+// maxDrivers limits that section and its LZMA dictionary, in bytes. OVMF needs about 16 MiB.
 const maxDrivers = 64 << 20
 
-// CheckSecureBoot says why the code is of no use to a guest with Secure Boot. It takes about a second.
+// CheckSecureBoot returns an error if the firmware code is unusable for a guest with Secure Boot. It takes about a
+// second.
 func CheckSecureBoot(code []byte) error {
 	drivers, err := unpackDrivers(code)
 	switch {
@@ -41,7 +43,7 @@ func CheckSecureBoot(code []byte) error {
 }
 
 func unpackDrivers(code []byte) ([]byte, error) {
-	const rest = 4 // of the section's header: where its data begin u16, attributes u16
+	const rest = 4 // of the section's header: data offset u16, attributes u16
 	_, section, _ := bytes.Cut(code, []byte(CompressedSection))
 	if len(section) < rest {
 		return nil, errors.New("there are none")

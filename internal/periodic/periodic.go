@@ -1,4 +1,4 @@
-// Package periodic is the loop that starts a daemon's planned work. Each Job decides what is due.
+// Package periodic runs the loop that starts a daemon's scheduled work. Each Job decides what is due.
 package periodic
 
 import (
@@ -17,7 +17,7 @@ const (
 	retryPause = 2 * time.Second // the minimum after an error
 )
 
-// Job is one kind of planned work.
+// Job is one kind of scheduled work.
 type Job struct {
 	Name  string
 	Every time.Duration
@@ -25,7 +25,7 @@ type Job struct {
 	StartDue func(context.Context) error
 }
 
-// Run calls the jobs while ready holds. It returns when ctx has ended and all calls have returned.
+// Run calls the jobs whenever ready returns true. It returns when ctx is done and all calls have returned.
 func Run(ctx context.Context, log *zap.Logger, ready func() bool, jobs ...Job) {
 	var calls sync.WaitGroup
 	defer calls.Wait()

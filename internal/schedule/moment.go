@@ -8,11 +8,12 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// MomentForms says how a moment is written.
+// TimeForms lists example times.
 const MomentForms = `"22:00", "2027-03-27 22:00" or "2027-03-27 22:00+01:00"`
 
-// ParseMoment reads a moment in one of the MomentForms, by the clocks of a zone unless it has an offset. A time of the day alone is the first such
-// time after another moment. What daylight saving leaves out or repeats is refused: unlike a schedule, whoever types it can be asked.
+// ParseTime parses a time in one of the TimeForms, in zone unless it has an offset. A time of day alone means its first
+// occurrence later than after. Times that daylight saving skips or repeats are refused: unlike with a schedule, the
+// user can be asked.
 func ParseMoment(text string, zone *time.Location, after time.Time) (time.Time, error) {
 	typed := strings.Replace(strings.TrimSpace(text), "T", " ", 1)
 	if minute, err := ParseMinute(typed); err == nil {
@@ -33,10 +34,11 @@ func ParseMoment(text string, zone *time.Location, after time.Time) (time.Time, 
 	return time.Time{}, fmt.Errorf("%q is not a time; write it like %s", textfmt.Short(text, shownMax), MomentForms)
 }
 
-// onlyMoment is the one at which a zone's clocks show what those of UTC show at wall.
+// uniqueTime interprets wall, given in UTC, as a local time in zone. It returns an error unless that occurs exactly
+// once.
 func onlyMoment(wall time.Time, zone *time.Location) (time.Time, error) {
 	var found []time.Time
-	for _, near := range []time.Time{wall.Add(-day), wall.Add(day)} { // before and after a change of the clocks
+	for _, near := range []time.Time{wall.Add(-day), wall.Add(day)} { // the offsets before and after a transition
 		_, offset := near.In(zone).Zone()
 		at := wall.Add(-time.Duration(offset) * time.Second).In(zone)
 		if _, then := at.Zone(); then == offset && (len(found) == 0 || !found[0].Equal(at)) {

@@ -1,8 +1,8 @@
-// Package schedule says when something that recurs is due: on days of the week at times of the day, or at an interval. It has no clock, and does not
-// know what is done at these times.
+// Package schedule computes when recurring work is due: at times of day on days of the week, or at an interval. It has
+// no clock.
 //
-// Each time of a day counts once, also where daylight saving leaves it out or repeats it. Times that were missed are made up for once, however many they
-// were: see Schedule.Due.
+// Each time of day counts once, even if daylight saving time skips or repeats it. Any number of missed times causes one
+// catch-up run; see Schedule.Due.
 package schedule
 
 import (
@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	// EveryMin and EveryMax bound an interval.
+	// MinInterval and MaxInterval limit an interval.
 	EveryMin, EveryMax = time.Minute, 366 * day
-	// textMax bounds the words of a schedule.
+	// maxTextBytes limits the text of a schedule.
 	textMax = 200
-	// skew is by how much the clocks of two machines may differ before one of them counts as wrong.
+	// maxSkew is how far two machines' clocks may differ before one counts as wrong.
 	skew = time.Hour
 	day  = 24 * time.Hour
 )
 
-// Forms says how a schedule is written.
+// Forms lists example schedules.
 const Forms = `"daily 02:00", "mon-fri 12:00,22:00", "sun 03:30" or "every 6h"`
 
-// Schedule is when something recurs. The zero value is never due.
+// Schedule is a recurrence rule. The zero value is never due.
 type Schedule struct {
 	zone    *time.Location
-	every   time.Duration // or else:
+	every   time.Duration // if 0, days and minutes apply
 	days    Days
-	minutes []int // of such a day
+	minutes []int // minutes since midnight
 }
 
-// Parse reads a schedule in one of the Forms. zone is that of its days and times, as Zone takes it.
+// Parse parses a schedule in one of the Forms. zone is its time zone, as accepted by Zone.
 func Parse(text, zone string) (Schedule, error) {
 	s, err := parse(text)
 	if err != nil {
@@ -76,7 +76,7 @@ func parse(text string) (s Schedule, err error) {
 	return s, nil
 }
 
-// interval reads one like 90m, 6h or 30d.
+// interval parses a duration like 90m, 6h or 30d.
 func interval(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if number, is := strings.CutSuffix(text, "d"); is {
@@ -90,8 +90,8 @@ func interval(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// Next is the first of the schedule's times after a moment; zero for the zero Schedule. Intervals count from midnight in UTC of 1 January 1970, so they
-// neither drift nor heed daylight saving.
+// Next returns the schedule's first time later than after, or zero for the zero Schedule. Intervals count from the Unix
+// epoch, so they don't drift and ignore daylight saving time.
 func (s Schedule) Next(after time.Time) (next time.Time) {
 	if s.every > 0 {
 		step := int64(s.every / time.Second)
@@ -101,7 +101,7 @@ func (s Schedule) Next(after time.Time) (next time.Time) {
 		return next
 	}
 	year, month, today := after.In(s.zone).Date()
-	for d := today - 1; d <= today+7; d++ { // a time of yesterday that the clocks have left out may be today's
+	for d := today - 1; d <= today+7; d++ { // a time that daylight saving skipped yesterday may fall on today
 		date := time.Date(year, month, d, 0, 0, 0, 0, time.UTC)
 		if !s.days[date.Weekday()] {
 			continue
@@ -115,27 +115,28 @@ func (s Schedule) Next(after time.Time) (next time.Time) {
 	return next
 }
 
-// onClocks is the moment at which the zone's clocks show what those of UTC show at wall. If they leave that out, it is later by as much as they jump.
+// fromWallTime interprets wall, given in UTC, as a local time in the schedule's zone. A time that daylight saving skips
+// is moved later by the size of the jump.
 func (s Schedule) onClocks(wall time.Time) time.Time {
 	at := time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), 0, 0, s.zone)
 	_, offset := at.Zone()
-	if early := wall.Unix() - at.Unix() - int64(offset); early > 0 { // time.Date may answer with a moment before the gap
+	if early := wall.Unix() - at.Unix() - int64(offset); early > 0 { // time.Date may return a time before the gap
 		return at.Add(time.Duration(early) * time.Second)
 	}
 	return at
 }
 
-// Due says whether a time of the schedule has come since last, which is when the thing was begun the last time, or when it was scheduled. It is also due
-// if last is Ahead: a clock that was wrong by years must not put it off by years.
+// Due reports whether a scheduled time has come since last, which is when the work last started or was scheduled. It is
+// also due if last is Ahead, so that a clock that was wrong by years does not postpone it by years.
 func (s Schedule) Due(last, now time.Time) bool {
 	next := s.Next(last)
 	return !next.IsZero() && (!now.Before(next) || Ahead(last, now))
 }
 
-// Ahead says that a moment which should be past is so far in the future that a clock was wrong then, or is now.
+// Ahead reports whether a supposedly past time is so far in the future that a clock was wrong then, or is now.
 func Ahead(past, now time.Time) bool { return past.Sub(now) > skew }
 
-// In is a moment as the clocks of the schedule's zone show it.
+// In returns at in the schedule's time zone.
 func (s Schedule) In(at time.Time) time.Time {
 	if s.zone == nil {
 		return at.UTC()

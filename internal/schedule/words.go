@@ -12,18 +12,18 @@ import (
 	"github.com/pollux-ha/pollux/internal/textfmt"
 )
 
-// MinutesADay is what ParseMinute makes of 24:00.
+// MinutesPerDay is what ParseMinute returns for 24:00.
 const MinutesADay = 24 * 60
 
-// shownMax bounds what an error repeats of its input.
+// maxQuoted limits how much of its input an error repeats.
 const shownMax = 60
 
-// Days are some days of the week, by time.Weekday.
+// Days is a set of weekdays, indexed by time.Weekday.
 type Days [7]bool
 
 var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-// ParseDays reads days in lower case, like "daily", "mon-fri" or "sat,sun".
+// ParseDays parses lowercase days, like "daily", "mon-fri" or "sat,sun".
 func ParseDays(text string) (days Days, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		if part == "daily" {
@@ -47,7 +47,7 @@ func ParseDays(text string) (days Days, err error) {
 	return days, nil
 }
 
-// ParseMinute reads a time from 00:00 to 24:00, and says which minute of the day it is.
+// ParseMinute parses a time from 00:00 to 24:00, and returns the minutes since midnight.
 func ParseMinute(text string) (int, error) {
 	h, m, _ := strings.Cut(text, ":")
 	hours, err := strconv.ParseUint(h, 10, 8)
@@ -58,7 +58,7 @@ func ParseMinute(text string) (int, error) {
 	return 0, fmt.Errorf("%q is not a time of day", textfmt.Short(text, shownMax))
 }
 
-// Zone finds a time zone like Europe/Berlin; "" is UTC. Go's "Local" is none: it is another one on each machine.
+// Zone loads a time zone like Europe/Berlin; "" is UTC. It refuses "Local", which differs between machines.
 func Zone(name string) (*time.Location, error) {
 	if zone, known := zones.Load(name); known {
 		return zone.(*time.Location), nil
@@ -71,5 +71,5 @@ func Zone(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// zones are those that were found, by name. Schedules are read again at each look, and time.LoadLocation reads a file each time.
+// zones caches locations by name. Schedules are parsed at every check, and time.LoadLocation reads a file each time.
 var zones sync.Map

@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Direct is a TCP connection that reads and writes without telling Go's scheduler of a system call. None of these calls waits. But each one that
-// the scheduler hears of in an otherwise idle process wakes its monitor thread, which then polls every 20 µs. For a heartbeat or a small
-// checkpoint that costs as much as the message. Waiting, deadlines and Close are those of net.TCPConn.
+// Direct is a TCP connection that reads and writes with raw system calls, which bypass Go's scheduler. None of them
+// blocks. In an otherwise idle process, an ordinary system call wakes the runtime's monitor thread, which then polls
+// every 20 µs; for a heartbeat or a small checkpoint that costs as much as the message. Waiting, deadlines and Close
+// are those of net.TCPConn.
 type Direct struct {
 	*net.TCPConn
 	raw     syscall.RawConn
@@ -32,18 +33,18 @@ const directBytes = 144 << 10
 // tlsRecordBytes is the most plaintext in one record.
 const tlsRecordBytes = 16 << 10
 
-// transfer is the call that is under way in one direction. It is used again, so that a call leaves no garbage.
+// transfer is the call in progress in one direction. It is reused to avoid allocations.
 type transfer struct {
 	sync.Mutex
 	trap uintptr
-	try  func(fd uintptr) bool // attempt
+	try  func(fd uintptr) bool // the attempt method, bound once
 
 	p     []byte
 	n     uintptr
 	errno unix.Errno
 }
 
-// NewDirect takes a connection over.
+// NewDirect wraps a connection, and takes ownership of it.
 func NewDirect(c *net.TCPConn) (*Direct, error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -55,7 +56,7 @@ func NewDirect(c *net.TCPConn) (*Direct, error) {
 	return d, nil
 }
 
-// attempt reports false where the socket has to be waited for.
+// attempt makes the system call. It returns false if the socket is not ready.
 func (t *transfer) attempt(fd uintptr) bool {
 	for {
 		t.n, _, t.errno = unix.RawSyscall(t.trap, fd, uintptr(unsafe.Pointer(&t.p[0])), uintptr(min(len(t.p), directBytes)))
@@ -65,7 +66,8 @@ func (t *transfer) attempt(fd uintptr) bool {
 	}
 }
 
-// move transfers a part of p, which is not empty, as soon as the socket is ready. Its errors read as those of package net.
+// move transfers a part of p, which must not be empty, once the socket is ready. Its errors have the form of package
+// net's.
 func (d *Direct) move(op string, t *transfer, whenReady func(func(fd uintptr) bool) error, p []byte) (int, error) {
 	t.p = p
 	err := whenReady(t.try)
@@ -121,9 +123,9 @@ func (d *Direct) beginBatch(bytes int) {
 	d.batchBytes = bytes
 }
 
-// WriteBatched writes to a TLS connection over a Direct with one system call for several records, and to any other connection as usual.
-// The last record flushes the batch, since ciphertext is longer than plaintext. So it only ever blocks inside of the TLS connection's
-// Write, which Close interrupts.
+// WriteBatched writes to a TLS connection over a Direct with one system call for several records, and to any other
+// connection as usual. The last record flushes the batch, since ciphertext is longer than plaintext. So it only ever
+// blocks inside of the TLS connection's Write, which Close interrupts.
 func WriteBatched(conn net.Conn, p []byte) (written int, err error) {
 	var d batcher
 	if t, ok := conn.(*tls.Conn); ok && len(p) > tlsRecordBytes {
@@ -150,7 +152,7 @@ func (d *Direct) write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// tcpInfo is unix.GetsockoptTCPInfo in the manner of Direct: it is asked with each heartbeat.
+// tcpInfo is unix.GetsockoptTCPInfo with a raw system call, as in Direct, because it runs with each heartbeat.
 func tcpInfo(fd int, info *unix.TCPInfo) error {
 	size := uint32(unix.SizeofTCPInfo)
 	_, _, errno := unix.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, unix.TCP_INFO, uintptr(unsafe.Pointer(info)), uintptr(unsafe.Pointer(&size)), 0)

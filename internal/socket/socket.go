@@ -1,4 +1,4 @@
-// Package socket asks the kernel about the socket under a connection, be there TLS in between.
+// Package socket queries and configures the kernel socket under a connection, even through TLS.
 package socket
 
 import (
@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Do does something with the descriptor of a connection or a listener.
+// Do calls do with the descriptor of a connection or listener.
 func Do(socket any, do func(fd int) error) error {
 	if t, ok := socket.(interface{ NetConn() net.Conn }); ok { // TLS
 		socket = t.NetConn()
@@ -29,27 +29,28 @@ func Do(socket any, do func(fd int) error) error {
 	return err
 }
 
-// Info says how a TCP connection does; false: it is none, or closed.
+// Info returns a connection's TCP_INFO. ok is false if it is closed or not TCP.
 func Info(c net.Conn) (info *unix.TCPInfo, ok bool) {
 	info = new(unix.TCPInfo)
 	err := Do(c, func(fd int) error { return tcpInfo(fd, info) })
 	return info, err == nil
 }
 
-// ReceivedWithin reports that the kernel has lately received data on a TCP connection, whether or not it has been read.
+// ReceivedWithin reports whether the kernel has received data on a TCP connection within d, whether or not it has been
+// read.
 func ReceivedWithin(c net.Conn, d time.Duration) bool {
 	age, ok := SinceReceived(c)
 	return ok && age < d
 }
 
-// SinceReceived is how long ago that was.
+// SinceReceived returns the time since the kernel last received data on a TCP connection.
 func SinceReceived(c net.Conn) (age time.Duration, ok bool) {
 	i, ok := Info(c)
 	return time.Duration(i.Last_data_recv) * time.Millisecond, ok
 }
 
-// Segments counts the data segments that a TCP connection has received, and those of them that arrived while an earlier one was missing.
-// Both counters wrap around. A connection that is no socket may count them itself.
+// Segments returns the number of data segments that a TCP connection has received, and how many of them were out of
+// order. Both counters wrap around. A connection that is not a socket may provide its own Segments method.
 func Segments(c net.Conn) (received, outOfOrder uint32, ok bool) {
 	if own, ok := c.(interface{ Segments() (uint32, uint32) }); ok {
 		received, outOfOrder = own.Segments()
@@ -66,12 +67,13 @@ func ResetOnClose(c net.Conn) error {
 	})
 }
 
-// smallBytes is what an empty socket always takes. Linux grants each one 4 KiB even when it is short of memory (tcp_wmem_schedule), and counts its own
-// records in that.
+// smallBytes is what an empty socket always accepts. Linux grants each one 4 KiB even under memory pressure
+// (tcp_wmem_schedule), including its own overhead.
 const smallBytes = 2 << 10
 
-// Takes reports that a write of so many bytes does not wait, unless another one comes first. That is known of a small one, when the peer's host has
-// acknowledged all before it. A connection that is no socket may say so itself.
+// CanWriteNow reports whether a write of that size would not block, unless another write comes first. That is known
+// only for a small write, once the peer has acknowledged all earlier data. A connection that is not a socket may
+// provide an Empty method.
 func Takes(c net.Conn, bytes int) bool {
 	if bytes > smallBytes {
 		return false

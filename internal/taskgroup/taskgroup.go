@@ -1,4 +1,4 @@
-// Package taskgroup runs what an owner has done beside its own work, and ends with the owner.
+// Package taskgroup runs background goroutines that end with their owner.
 package taskgroup
 
 import (
@@ -6,20 +6,20 @@ import (
 	"sync"
 )
 
-// Group is the tasks of one owner.
+// Group is the goroutines of one owner.
 type Group struct {
 	ctx  context.Context
-	mu   sync.Mutex // held while a task is begun
+	mu   sync.Mutex // held while a task is started
 	work sync.WaitGroup
 }
 
-// New makes a group that begins nothing any more once ctx has ended.
+// New returns a Group that starts no tasks once ctx is done.
 func New(ctx context.Context) *Group { return &Group{ctx: ctx} }
 
-// Context is for the tasks. It ends when they should.
+// Context returns the context for the tasks. It is done when they should end.
 func (g *Group) Context() context.Context { return g.ctx }
 
-// Begin runs f beside the caller. It reports false, and does nothing, where the owner has ended.
+// Go runs f in a new goroutine. If the context is done, it does nothing and returns false.
 func (g *Group) Begin(f func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -30,13 +30,13 @@ func (g *Group) Begin(f func()) bool {
 	return true
 }
 
-// Wait returns when all tasks are over.
+// Wait waits for all tasks.
 func (g *Group) Wait() {
-	g.Begin(func() {}) // it waits for whoever begins something just now
+	g.Begin(func() {}) // waits for a concurrent Go
 	g.work.Wait()
 }
 
-// UnlessHung does something with a file system, and leaves it to itself when ctx ends: a file server may never answer.
+// UnlessHung calls do, and abandons it when ctx is done, because a file server may never respond.
 func UnlessHung[T any](ctx context.Context, do func() (T, error)) (T, error) {
 	type result struct {
 		value T

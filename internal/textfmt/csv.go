@@ -6,8 +6,9 @@ import (
 	"unicode/utf8"
 )
 
-// CSV returns one record for a spreadsheet, without its line end. A cell in which a spreadsheet would see a formula begins with an
-// apostrophe, and one that has any separator is quoted: also the semicolon and the tab, which spreadsheets take for one in many countries.
+// CSV returns one record for a spreadsheet, without a line terminator. A cell that a spreadsheet would treat as a
+// formula is prefixed with an apostrophe. A cell with any separator is quoted, including the semicolon, which is the
+// separator in many locales.
 func CSV(cells ...string) string {
 	record := make([]string, len(cells))
 	for i, c := range cells {
@@ -28,6 +29,6 @@ var number = regexp.MustCompile(`^[+-][0-9]+([.,][0-9]+)?$`)
 
 const formulaStarts = "-=+@＝＋－＠"
 
-// innerFormula finds what becomes a formula when a spreadsheet splits at another separator than the comma. Our quotes don't prevent
-// that: they are then in the middle of a cell, where they mean nothing.
+// innerFormula matches what becomes a formula if a spreadsheet splits at a separator other than the comma. Quoting does
+// not prevent that: the quotes are then inside a cell, where they mean nothing.
 var innerFormula = regexp.MustCompile(`([;|])([\pZ"]*[` + formulaStarts + `])`)

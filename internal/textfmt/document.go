@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// JSON returns a JSON document that means the same and does nothing to a terminal: what Text would escape is escaped as JSON does it.
-// Encoders leave some of that as it is, such as the control characters beyond ASCII and directional marks.
+// JSON returns an equivalent JSON document that is safe for a terminal: what Text would escape becomes a JSON escape.
+// Encoders leave some of that alone, such as non-ASCII control characters and directional marks.
 func JSON(document string) string {
 	return visible(document, func(r rune) string {
 		if high, low := utf16.EncodeRune(r); high != utf8.RuneError {
@@ -28,7 +28,8 @@ func YAML(document string) string {
 	})
 }
 
-// visible escapes what can't be seen. ASCII control characters are left alone: in a document they stand between the texts only.
+// escapeInvisible escapes invisible characters. It leaves ASCII control characters alone, because in a document they
+// occur only outside strings.
 func visible(document string, escape func(rune) string) string {
 	if !strings.ContainsFunc(document, func(r rune) bool { return r >= 0x7f }) {
 		return document

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Size writes a size as people say it: 1536 is "1.5 KiB".
+// Size formats a number of bytes: 1536 is "1.5 KiB".
 func Size(n uint64) string {
 	const unit = 1024
 	if n < unit {
@@ -20,7 +20,7 @@ func Size(n uint64) string {
 	return s + " " + []string{"KiB", "MiB", "GiB", "TiB", "PiB"}[i]
 }
 
-// Count writes a number with a noun that has a regular plural: "1 guest", "2 guests".
+// Count formats a number with a noun that has a regular plural: "1 guest", "2 guests".
 func Count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

@@ -6,11 +6,12 @@ import (
 	"unicode"
 )
 
-// Shell returns a command for somebody who pastes it into a shell. Each word arrives there as it was given, whatever it holds; words that
-// need no quotes have none. A word that Text would change is written as $'…', which bash, zsh, ksh and the POSIX shell of 2024 understand.
-// An older dash takes that for another word, and runs nothing of what is in it. No shell can pass a zero byte.
+// Shell quotes words as a command that can be pasted into a shell. Each word arrives unchanged, and is quoted only if
+// necessary. A word that Text would change is written as $'…', which bash, zsh, ksh and the POSIX shell of 2024
+// understand. An older dash reads that as a different word, but executes none of its content. No shell can pass a zero
+// byte.
 //
-// To put a value into a command that is a part of a sentence, give that value alone: "`ip link show " + Shell(name) + "`".
+// To put a value into a command within a sentence, quote only that value: "`ip link show " + Shell(name) + "`".
 func Shell(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, w := range words {
@@ -26,7 +27,7 @@ func Shell(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// bare reports that a word means itself to every shell.
+// bare reports whether a word needs no quoting in any shell.
 func bare(w string) bool {
 	return w != "" && w[0] != '=' && !strings.ContainsFunc(w, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_@%+=:,./-", r)
@@ -42,7 +43,7 @@ func dollarQuoted(w string) string {
 			b.WriteString(`\\`)
 		case piece == "\n" || piece == "\r" || piece == "\t":
 			b.WriteString(escaped(piece))
-		case !seen || piece == "'" || piece == "!": // interactive shells look for ! before they look at quotes
+		case !seen || piece == "'" || piece == "!": // interactive shells expand ! before they parse quotes
 			for i := range len(piece) {
 				fmt.Fprintf(&b, `\%03o`, piece[i])
 			}

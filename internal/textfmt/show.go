@@ -2,9 +2,9 @@ package textfmt
 
 import "reflect"
 
-// Show calls show while all texts that v leads to are plain, wherever they lie: in fields, lists, maps and their keys. A table that show makes
-// can't be forged by a field that nobody thought of. v is a pointer, a list or a map; afterwards it is what it was. Fields that are not
-// exported stay as they are, and so do bytes.
+// Show calls show while every string reachable from v is escaped by Text, in fields, slices, maps and map keys. No
+// overlooked field can then forge a table that show prints. v is a pointer, slice or map, and is restored afterwards.
+// Unexported fields and byte slices are not escaped.
 func Show(v any, show func()) {
 	switch v := reflect.ValueOf(v); v.Kind() {
 	case reflect.Pointer:
@@ -28,7 +28,7 @@ func Show(v any, show func()) {
 	show()
 }
 
-// swap cleans v, and returns the way back.
+// swap escapes v in place, and returns a function that restores it.
 func swap(v reflect.Value) (back func()) {
 	truth := reflect.New(v.Type()).Elem()
 	truth.Set(v)
@@ -42,7 +42,7 @@ func fill(to, from reflect.Value, as func(reflect.Value) reflect.Value) {
 	}
 }
 
-// clean changes v, which shares nothing with the original but what it points to.
+// clean escapes v in place. It copies whatever v points to, which the original still shares.
 func clean(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -83,7 +83,7 @@ func clean(v reflect.Value) {
 	}
 }
 
-// cleaned returns a clean copy that can be changed.
+// cleaned returns an escaped, settable copy of v.
 func cleaned(v reflect.Value) reflect.Value {
 	c := reflect.New(v.Type()).Elem()
 	c.Set(v)

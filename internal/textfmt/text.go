@@ -1,11 +1,11 @@
-// Package textfmt shows texts that people, machine descriptions and guests have written. Such a text may hold anything: line ends that
-// forge a line of a table or a log, escape sequences that move a terminal's cursor, marks that reverse what stands behind them, shell
-// commands, formulas. Here each of them stays a text.
+// Package textfmt formats untrusted text from users, machine descriptions and guests. Such text may hold newlines that
+// forge a line of a table or log, terminal escape sequences, bidirectional overrides, shell commands or formulas. This
+// package makes all of them inert.
 //
-// Use Text for a value within a line, Lines for a message of several lines, Shell for a command that somebody may paste, CSV for
-// a spreadsheet, and Show for a whole answer that becomes a table. JSON and YAML keep the true value: see JSON.
+// Use Text for a value within a line, Lines for a multi-line message, Shell for a command that may be pasted, CSV for a
+// spreadsheet, and Show for a whole response that becomes a table. JSON and YAML preserve the value; see JSON.
 //
-// The package knows nothing of Pollux.
+// The package is independent of Pollux.
 package textfmt
 
 import (
@@ -16,20 +16,22 @@ import (
 	"unicode/utf8"
 )
 
-// Text returns s as a part of one line. It escapes what can't be seen or what acts on its surroundings: control characters, line ends,
-// directional and invisible format characters, and bytes that are not UTF-8. A line end becomes \n, an escape character \x1b. Letters
-// and signs of all scripts stay as they are, and so does a backslash: a text that went through Text once does not change any more.
+// Text returns s escaped for use within one line. It escapes what is invisible or affects its surroundings: control
+// characters, newlines, directional and invisible format characters, and invalid UTF-8. A newline becomes a backslash
+// and an n, and ESC becomes \x1b. Letters and symbols of all scripts are unchanged, and so is a backslash, which makes
+// Text idempotent.
 func Text(s string) string { return Short(s, math.MaxInt) }
 
 const ellipsis = "…"
 
-// Short is Text in at most limit bytes. A longer text ends with an ellipsis. The limit is at least that of the ellipsis, 3.
+// Short is like Text, but truncates to at most limit bytes, ending with an ellipsis. limit must be at least 3, the size
+// of the ellipsis.
 func Short(s string, limit int) string {
 	if len(s) <= limit && ordinary(s) {
 		return s
 	}
 	var b strings.Builder
-	fits := 0 // what stays where an ellipsis has to follow
+	fits := 0 // length of the prefix that leaves space for an ellipsis
 	for piece, seen := range pieces(s) {
 		if !seen {
 			piece = escaped(piece)
@@ -45,7 +47,8 @@ func Short(s string, limit int) string {
 	return b.String()
 }
 
-// Page returns a whole page with its line ends: whoever made it has seen to it that each line is one of his own.
+// Page escapes each line of s and keeps the newlines. The caller must ensure that none of them comes from untrusted
+// text.
 func Page(s string) string {
 	lines := strings.Split(s, "\n")
 	for i, l := range lines {
@@ -54,8 +57,8 @@ func Page(s string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Lines returns s with its line ends, for a message of several lines. All lines but the first are indented: none of them can pass for a
-// message of its own.
+// Lines escapes a multi-line message. All lines but the first are indented, so that none can pass for a separate
+// message.
 func Lines(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\r\n"), "\n")
 	for i, l := range lines {
@@ -64,7 +67,7 @@ func Lines(s string) string {
 	return strings.Join(lines, "\n  ")
 }
 
-// ordinary reports that s consists of printable ASCII characters.
+// isPrintableASCII reports whether s has only printable ASCII characters.
 func ordinary(s string) bool {
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] > '~' {
@@ -74,18 +77,19 @@ func ordinary(s string) bool {
 	return true
 }
 
-// marksMax is how many marks a character may bear. The scripts that stack them need fewer; more of them cover the lines above and below.
+// maxMarks limits the combining marks on one character. Scripts that stack them need fewer, and more would cover the
+// lines above and below.
 const marksMax = 8
 
-// pieces goes through the characters of s, and says which of them can be seen. A byte that is not UTF-8 is a piece of its own.
+// pieces yields the characters of s, and whether each is visible. An invalid UTF-8 byte is a piece of its own.
 func pieces(s string) func(yield func(piece string, seen bool) bool) {
 	return func(yield func(string, bool) bool) {
-		base, marks := rune(-1), 0 // the last character that can be seen, and its marks
+		base, marks := rune(-1), 0 // the last visible character, and its number of marks
 		before := rune(-1)
 		for len(s) > 0 {
 			r, n := utf8.DecodeRuneInString(s)
 			next, width := utf8.DecodeRuneInString(s[n:])
-			if next == utf8.RuneError && width <= 1 { // the end, or a byte that is no character: not the sign U+FFFD
+			if next == utf8.RuneError && width <= 1 { // the end or an invalid byte, but not a literal U+FFFD
 				next = -1
 			}
 			seen := false
@@ -96,8 +100,8 @@ func pieces(s string) func(yield func(piece string, seen bool) bool) {
 			case r == joiner || r == nonJoiner:
 				seen = joins(base, next)
 			case unicode.Is(unicode.Variation_Selector, r):
-				seen = varies(base) && !unicode.Is(unicode.Variation_Selector, before) // of several, one counts
-			case unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r): // letters and marks that nobody sees
+				seen = varies(base) && !unicode.Is(unicode.Variation_Selector, before) // only the first of several counts
+			case unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r): // invisible letters and marks
 			case unicode.IsMark(r):
 				marks++
 				seen = base >= 0 && marks <= marksMax && unicode.IsPrint(r)
@@ -117,9 +121,9 @@ func pieces(s string) func(yield func(piece string, seen bool) bool) {
 	}
 }
 
-// The two joiners are invisible, and belong to how some languages are written: Persian has a word's parts side by side with the one,
-// Sinhala and Malayalam form letters with the other, and families and professions among the emoji are several signs with joiners between.
-// Between other characters a joiner makes two names that look the same.
+// The two joiners are invisible, but some text needs them: Persian separates parts of a word with the non-joiner,
+// Sinhala and Malayalam form letters with the joiner, and emoji for families and professions are joined sequences.
+// Elsewhere a joiner would allow two names that look the same.
 const (
 	nonJoiner = '\u200c'
 	joiner    = '\u200d'
@@ -129,10 +133,11 @@ func joins(before, after rune) bool {
 	return sign(before) && sign(after) || unicode.In(before, shaped...) && unicode.IsLetter(after) && unicode.In(after, shaped...)
 }
 
-// varies reports that a character has variants, which an invisible selector behind it chooses: emoji, and characters in Japanese names.
+// hasVariants reports whether a variation selector may follow a character, as for emoji and characters in Japanese
+// names.
 func varies(r rune) bool { return sign(r) || unicode.In(r, unicode.Han, unicode.Mongolian) }
 
-// sign reports that r may be a part of an emoji.
+// isEmojiPart reports whether r may be part of an emoji.
 func sign(r rune) bool {
 	return r > unicode.MaxASCII && unicode.In(r, unicode.So, unicode.Sk, unicode.Sm)
 }
@@ -143,7 +148,7 @@ var shaped = []*unicode.RangeTable{
 	unicode.Tamil, unicode.Telugu, unicode.Kannada, unicode.Malayalam, unicode.Sinhala, unicode.Khmer, unicode.Myanmar, unicode.Tibetan,
 }
 
-// escaped writes a piece that can't be seen, as Go does in its strings.
+// escaped returns an invisible piece as a Go string escape.
 func escaped(piece string) string {
 	r, n := utf8.DecodeRuneInString(piece)
 	switch {

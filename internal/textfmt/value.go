@@ -5,7 +5,8 @@ import (
 	"strconv"
 )
 
-// Value writes what was decoded from JSON as fmt.Sprint does, but with all digits of its numbers: 420000000, not 4.2e+08. Texts in it stay as they are.
+// Value formats a decoded JSON value like fmt.Sprint, but without exponents: 420000000, not 4.2e+08. It does not escape
+// strings.
 func Value(v any) string { return fmt.Sprint(withDigits(v)) }
 
 func withDigits(v any) any {

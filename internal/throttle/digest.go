@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Digest picks those of many events that are told one by one, and counts the others. Each key has a limit of its own. Nothing is left out
-// in silence: the next event of a key that is told, or Due, says how many were not. It is safe for concurrent use.
+// Digest rate-limits the reporting of events per key, and counts those that it suppresses. None is dropped silently:
+// the count comes with the key's next reported event, or from Due. It is safe for concurrent use.
 type Digest[T any] struct {
 	each, all *Limiter
 
@@ -14,22 +14,22 @@ type Digest[T any] struct {
 	late map[string]*Late[T]
 }
 
-// Late stands for events that were not told.
+// Suppressed summarizes events that were not reported.
 type Late[T any] struct {
 	Newest T
 	Count  int
-	Mixed  bool // they are of several keys
+	Mixed  bool // they have several keys
 }
 
-// lateKeys is for how many keys events are counted apart. Those of further keys are counted together.
+// maxSuppressedKeys is how many keys are counted separately. Further keys share one count.
 const lateKeys = 64
 
-// NewDigest makes a digest. all, which may be nil, limits the events of all keys together.
+// NewDigest returns a Digest. all, which may be nil, limits the events of all keys together.
 func NewDigest[T any](each, all *Limiter) *Digest[T] {
 	return &Digest[T]{each: each, all: all, late: map[string]*Late[T]{}}
 }
 
-// Add says whether an event is to be told, and how many of its key were not told before it.
+// Add returns whether to report an event, and how many of its key were suppressed before it.
 func (d *Digest[T]) Add(key string, event T, now time.Time) (before int, tell bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -48,7 +48,7 @@ func (d *Digest[T]) may(key string, now time.Time) bool {
 	return d.each.Take(key, now) == 0 && (d.all == nil || d.all.Take("", now) == 0)
 }
 
-// Skip counts an event that is not to be told by itself.
+// Skip counts an event as suppressed.
 func (d *Digest[T]) Skip(key string, event T) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +70,7 @@ func (d *Digest[T]) skip(key string, event T) {
 	l.Count++
 }
 
-// Due returns what is to be told by now of events that were not, or all of that where nobody will ask again.
+// Due returns the summaries that the limits allow to be reported now, or all of them if end is true.
 func (d *Digest[T]) Due(now time.Time, end bool) (due []Late[T]) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

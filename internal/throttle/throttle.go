@@ -1,5 +1,5 @@
-// Package throttle limits how often something may happen: a bucket for each key, which fills at a steady rate and
-// holds a burst. It has no clock: callers say what time it is.
+// Package throttle provides rate limits. A Limiter has a token bucket for each key, and no clock: callers pass the
+// time.
 package throttle
 
 import (
@@ -24,19 +24,19 @@ type bucket struct {
 	at   time.Time
 }
 
-// New makes a limiter: perSecond in the long run, burst at once, for at most keysMax keys at a time. Where more
-// are busy at once, the one that has been quiet for longest is forgotten.
+// New returns a Limiter with a rate of perSecond and a bucket size of burst, for at most maxKeys keys. Beyond that, the
+// least recently used key is evicted.
 func New(perSecond, burst float64, keysMax int) *Limiter {
 	return &Limiter{perSecond: perSecond, burst: burst, keysMax: keysMax, buckets: map[string]bucket{}}
 }
 
-// Take takes one from a key's bucket and returns 0, or how long it will be until there is one.
+// Take takes a token from a key's bucket and returns 0, or returns the time until one is available.
 func (l *Limiter) Take(key string, now time.Time) time.Duration { return l.TakeN(key, 1, now) }
 
-// TakeN takes n from a key's bucket and returns 0, or takes none and returns how long it will be until there are n. More than the burst are
-// never there.
+// TakeN takes n tokens from a key's bucket and returns 0, or takes none and returns the time until n are available. It
+// never succeeds if n exceeds the burst.
 func (l *Limiter) TakeN(key string, n int, now time.Time) time.Duration {
-	const rounding = 1e-6 // of how a bucket fills: whoever comes when he was told finds what he was promised
+	const rounding = 1e-6 // so that a caller that waits the returned time succeeds
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b, ok := l.buckets[key]
@@ -55,7 +55,7 @@ func (l *Limiter) TakeN(key string, n int, now time.Time) time.Duration {
 	return wait
 }
 
-// GiveN puts back what TakeN has taken: it has turned out to be nothing that is limited.
+// RefundN returns tokens that TakeN took for something that should not count.
 func (l *Limiter) GiveN(key string, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,7 +65,7 @@ func (l *Limiter) GiveN(key string, n int) {
 	}
 }
 
-// filled is a bucket as of now. A clock that went back fills nothing.
+// refilled returns a bucket as of now. A clock that went back adds nothing.
 func (l *Limiter) filled(b bucket, now time.Time) bucket {
 	if d := now.Sub(b.at); d > 0 {
 		b.left, b.at = min(l.burst, b.left+d.Seconds()*l.perSecond), now
@@ -73,7 +73,7 @@ func (l *Limiter) filled(b bucket, now time.Time) bucket {
 	return b
 }
 
-// room makes room for one more key: full buckets say nothing that a new one doesn't.
+// evict makes space for another key. Full buckets go first, because they are the same as new ones.
 func (l *Limiter) room(now time.Time) {
 	if len(l.buckets) < l.keysMax {
 		return
@@ -93,8 +93,7 @@ func (l *Limiter) room(now time.Time) {
 	}
 }
 
-// Address is the key of a remote address: an IPv4 address, or an IPv6 network of 64 bits, of which one machine
-// may use every address.
+// Address returns the key for a remote address: an IPv4 address, or an IPv6 /64, because one machine may use all of it.
 func Address(a net.Addr) string {
 	if a == nil {
 		return ""
