@@ -105,7 +105,7 @@ func lostWithIt(said json.RawMessage) string {
 	if json.Unmarshal(said, &m) != nil || len(m.LostWithIt) == 0 {
 		return ""
 	}
-	return "Guests that would go down: " + strings.Join(m.LostWithIt, "; ") + "."
+	return "Lost with it: " + strings.Join(m.LostWithIt, "; ") + "."
 }
 
 // powerResult shows a fence device's reply.

@@ -53,7 +53,7 @@ func receiverForm(kind alert.Kind, name string, q url.Values, wrong faults) (*vi
 			line("user", "SMTP user", "Leave empty if the server requires no authentication"), secret("password", "Password", ""), line("from", "Sender", "Empty: the user name if it is a mail address, otherwise the first recipient"))
 		more = group{Title: "OAuth 2.0 (for Microsoft 365)", Folded: true, Inputs: []input{
 			line("token_url", "Token URL", "For example https://login.microsoftonline.com/TENANT/oauth2/v2.0/token"), line("client_id", "Client ID", ""),
-			secret("client_secret", "Client secret", ""), line("scope", "Rights", "Empty: the defaults for Microsoft 365"),
+			secret("client_secret", "Client secret", ""), line("scope", "Scope", "Empty: the defaults for Microsoft 365"),
 		}}
 	case alert.Webhook:
 		way.Inputs = append(way.Inputs, address,

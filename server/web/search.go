@@ -179,7 +179,7 @@ func lookSearch(v *pageRequest) (*view, error) {
 	}
 	o := &view{Heading: count(total, "result", "results") + " for “" + asked + "”", Body: all}
 	if total == 0 {
-		o.Heading, o.Lead = "No results for “"+asked+"”", "Try fewer words or part of a name. A guest's IP address is found only if it appears in a note or a drill."
+		o.Heading, o.Lead = "No results for “"+asked+"”", "Try fewer words or part of a name. A guest's IP address is found once the guest has used it."
 	}
 	if !whole {
 		o.Tone = careful
